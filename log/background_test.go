@@ -186,7 +186,7 @@ func TestDeletionDeadlineCreatesPressure(t *testing.T) {
 		must(t, e.sealActive())
 		for _, want := range []bool{false, true} {
 			w.advance(25 * time.Minute)
-			if e.compact.pick(); e.background.jobPressure() >= 1 != want {
+			if e.rewrite.pick(); e.background.jobPressure() >= 1 != want {
 				t.Errorf("pressure %v at %v", e.background.jobPressure(), w.clock.Now().Sub(testTime))
 			}
 		}

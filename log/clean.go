@@ -61,7 +61,7 @@ func (d *dirtyPart) ratio(withWaiting bool) float64 {
 // would make more data cleanable. Unreadable logs are omitted, and skipped is the first such error.
 func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, skipped error) {
 	now := c.e.env.Clock.Now()
-	unreadable := func(r run) bool { return c.e.compact.faults.isUnreadable(r.file, now) }
+	unreadable := func(r run) bool { return c.e.rewrite.faults.isUnreadable(r.file, now) }
 	for _, l := range logs {
 		d, err := c.dirtyPart(l, now)
 		if err != nil {
@@ -105,7 +105,7 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 		d.overdue = d.cfg.MaxCompactionLag > 0 && millis(l.unsealed.entries[0].maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
 	}
 	l.mu.Unlock()
-	if !usable || c.e.compact.faults.isCorrupt(l) {
+	if !usable || c.e.rewrite.faults.isCorrupt(l) {
 		return nil, nil
 	}
 	stable, err := d.cfg.cleanupBound(l, l.LastStable(high), now.UnixMilli())
@@ -204,7 +204,7 @@ func (d *dirtyPart) exceedsMaxLag(now time.Time) (late bool, err error) {
 // mapBytes returns the size of the map for the keys of the dirty part.
 func (d *dirtyPart) mapBytes(e *Engine) int64 {
 	keys := min(int64(d.bound-d.from), d.dirty)
-	return min(keys*cleanSlotBytes*10/9+1024, max(e.compact.cleaner.mapBytes(), cleanSlotBytes*16))
+	return min(keys*cleanSlotBytes*10/9+1024, max(e.rewrite.cleaner.mapBytes(), cleanSlotBytes*16))
 }
 
 // clean reads the keys of the dirty part, and returns the runs to copy, with the filter that removes records.

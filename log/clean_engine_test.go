@@ -98,7 +98,7 @@ func mustClean(t *testing.T, e *Engine) {
 func TestEmptySortedFileInvalidatesOlderRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		beside := mustLog(t, e, topic(2, 0))
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {
@@ -127,7 +127,7 @@ func TestEmptySortedFileInvalidatesOlderRecords(t *testing.T) {
 				t.Fatalf("round %d: %v, %d tombstones", round, values, tombstones)
 			}
 			for _, lost := range []bool{false, true} {
-				again, _ := w.crashed(lost).open(compacting).Log(l.id)
+				again, _ := w.crashed(lost).open(rewriting).Log(l.id)
 				if got, n, _ := lastValues(t, again); !maps.Equal(got, values) || n != records {
 					t.Errorf("round %d, index lost %v: %d records, want %d: %v", round, lost, n, records, got)
 				}
@@ -140,7 +140,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rng := rand.New(rand.NewPCG(3, 4))
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {
 			t.Fatal(err)
@@ -175,7 +175,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 			t.Errorf("%d records for %d keys, %d of them tombstones", records, len(values), tombstones)
 		}
 		for _, lost := range []bool{false, true} {
-			again, _ := w.crashed(lost).open(compacting).Log(l.id)
+			again, _ := w.crashed(lost).open(rewriting).Log(l.id)
 			if got, n, _ := lastValues(t, again); !maps.Equal(got, values) || n != records || again.Ends().Next != l.Ends().Next {
 				t.Errorf("index lost %v: %d records, want %d: %v, want %v", lost, n, records, got, values)
 			}
@@ -186,7 +186,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 func TestYoungAndUncommittedRecordsAreNotCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		cfg := byKey
 		cfg.MinCompactionLag = time.Minute
 		l, err := e.CreateLog(topic(1, 0), cfg)
@@ -230,7 +230,7 @@ func TestManyKeysTakeSeveralPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
-			compacting(o)
+			rewriting(o)
 			o.CleanMapBytes = 16 * cleanSlotBytes
 		})
 		l, err := e.CreateLog(topic(1, 0), byKey)
@@ -256,7 +256,7 @@ func TestManyKeysTakeSeveralPasses(t *testing.T) {
 func TestAbortedTransactionsAreRemovedWithTheirMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		cfg := byKey
 		cfg.DeleteRetention = time.Second
 		l, err := e.CreateLog(topic(1, 0), cfg)
@@ -309,7 +309,7 @@ func TestAbortedTransactionsAreRemovedWithTheirMarkers(t *testing.T) {
 		}
 		check("running", l)
 		for _, lost := range []bool{false, true} {
-			again, _ := w.crashed(lost).open(compacting).Log(l.id)
+			again, _ := w.crashed(lost).open(rewriting).Log(l.id)
 			check(fmt.Sprint("index lost ", lost), again)
 		}
 	})
@@ -319,7 +319,7 @@ func TestCrashDuringCompactionByKeyLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rng := rand.New(rand.NewPCG(5, 6))
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {
 			t.Fatal(err)
@@ -335,7 +335,7 @@ func TestCrashDuringCompactionByKeyLosesNothing(t *testing.T) {
 				continue
 			}
 			for _, lost := range []bool{false, true} {
-				l, ok := w.on(c).crashed(lost).open(compacting).Log(l.id)
+				l, ok := w.on(c).crashed(lost).open(rewriting).Log(l.id)
 				if !ok {
 					t.Fatalf("place %d of %d, index lost %v: no log", i, len(clones), lost)
 				}
@@ -352,7 +352,7 @@ func TestCrashDuringCompactionByKeyLosesNothing(t *testing.T) {
 func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		options := func(o *Options) { compacting(o); o.SortedFileBytes = 1 } // a file for each run, those that are empty too
+		options := func(o *Options) { rewriting(o); o.SortedFileBytes = 1 } // a file for each run, those that are empty too
 		e := w.open(options)
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {
@@ -409,7 +409,7 @@ func TestMaxCompactionLagDoesNotDependOnSorting(t *testing.T) {
 			}
 			must(t, errors.Join(e.DeleteLogs(busy.id), e.sealActive()))
 			if sorted {
-				mustCompact(t, e)
+				mustRewrite(t, e)
 			}
 			mustClean(t, e)
 			wantRecords(t, 1)(fmt.Sprint("sorted: ", sorted), l)

@@ -40,7 +40,7 @@ func TestActiveSegmentIsNotCompacted(t *testing.T) {
 		for _, sealed := range []bool{false, true} {
 			testwait.Run(t, fmt.Sprint(name, ", sealed ", sealed), func(t *testing.T) {
 				w := newWorld(t)
-				e := w.open(compacting)
+				e := w.open(rewriting)
 				l := mustLog(t, e, topic(1, 0))
 				for i := range 7 {
 					write(t, l, w.clock.Now(), "a", fmt.Sprint(i))
@@ -66,7 +66,7 @@ func TestSegmentBoundariesSurviveCompaction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 300}) // four batches
 		must(t, err)
 		for i := range 14 {
@@ -81,7 +81,7 @@ func TestActiveSegmentDoesNotPinWALFiles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
 		must(t, err)
 		other := mustLog(t, e, topic(2, 0))
@@ -106,7 +106,7 @@ func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
 		for seed := range uint64(20) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			w := newWorld(t)
-			e := w.open(compacting)
+			e := w.open(rewriting)
 			l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 500, SegmentTime: 10 * time.Second})
 			must(t, err)
 			at := w.clock.Now()
@@ -144,7 +144,7 @@ func TestCleanerDoesNotRereadActiveSegment(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
 		must(t, err)
 		write(t, l, w.clock.Now(), "a", "b")

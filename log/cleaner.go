@@ -12,7 +12,7 @@ import (
 // cleaner schedules compaction by key (clean.go) on up to log.cleaner.threads workers. Each works on different logs.
 type cleaner struct {
 	e          *Engine
-	started    time.Time // when workers were last started; used by the compactor's goroutine
+	started    time.Time // when workers were last started; used by the rewriter's goroutine
 	running    atomic.Int64
 	backlog    atomic.Int64 // dirty bytes of the logs that were due at the last check
 	iterations sync.RWMutex // read-locked during each iteration of a worker; Engine.Clean excludes them
@@ -37,7 +37,7 @@ func (c *cleaner) startWorkers() {
 	c.started = now
 	for range c.threads() - c.running.Load() {
 		c.running.Add(1)
-		c.e.compact.workers.Go(c.work)
+		c.e.rewrite.workers.Go(c.work)
 	}
 }
 
@@ -48,7 +48,7 @@ func (c *cleaner) work() {
 		more, err := c.cleanOnce(true)
 		c.iterations.RUnlock()
 		if err != nil || !more {
-			c.e.compact.report("compact by key", err)
+			c.e.rewrite.report("compact by key", err)
 			return
 		}
 	}
@@ -57,7 +57,7 @@ func (c *cleaner) work() {
 // Clean compacts by key all logs that are due. The engine also does this in the background, at every CleanInterval.
 func (e *Engine) Clean() error {
 	defer e.background.hurry()()
-	c := &e.compact.cleaner
+	c := &e.rewrite.cleaner
 	c.iterations.Lock()
 	defer c.iterations.Unlock()
 	for {
@@ -98,7 +98,7 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 	for i := range due {
 		some, err := j.clean(&due[i])
 		if errors.Is(err, ErrCorrupt) {
-			c.e.compact.report("compact by key", c.e.compact.faults.noteCorrupt(due[i].l.id, err))
+			c.e.rewrite.report("compact by key", c.e.rewrite.faults.noteCorrupt(due[i].l.id, err))
 			continue // noteCorrupt excludes the log from compaction
 		}
 		if err != nil {
@@ -114,8 +114,8 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 // current state: another job may have moved their runs since they were found.
 func (c *cleaner) claim(j *job, due []dirtyPart) ([]dirtyPart, error) {
 	e := c.e
-	e.compact.lockPlanning()
-	defer e.compact.planning.unlock()
+	e.rewrite.lockPlanning()
+	defer e.rewrite.planning.unlock()
 	claimed := c.claims()
 	var logs []*Log
 	var bytes, memory int64

@@ -18,7 +18,7 @@ const (
 	minPause   = 2 * time.Millisecond
 )
 
-// job copies runs to sorted files. It belongs to one goroutine, and lasts for one step of the compactor or one
+// job copies runs to sorted files. It belongs to one goroutine, and lasts for one step of the rewriter or one
 // iteration of a cleaner.
 type job struct {
 	e          *Engine
@@ -64,7 +64,7 @@ func (j *job) pace(bytes int64) error {
 		select {
 		case <-timer.C():
 			j.worker.Resume()
-		case <-j.e.compact.stop:
+		case <-j.e.rewrite.stop:
 			timer.Stop()
 			return errStop
 		}
@@ -82,7 +82,7 @@ func (j *job) rateLimit() int64 {
 	case j.kind != jobClean && e.background.copying.Pressure() < 1:
 		return e.opts.CompactBytesPerSecond
 	case j.kind == jobClean && e.tuned.cleanRate.Load() > 0 && !e.Full(): // reclamation may be waiting for the claimed runs
-		return max(e.tuned.cleanRate.Load()/max(e.compact.cleaner.running.Load(), 1), 1)
+		return max(e.tuned.cleanRate.Load()/max(e.rewrite.cleaner.running.Load(), 1), 1)
 	}
 	return 0
 }
@@ -125,7 +125,7 @@ func (j *job) copy(tasks []copyTask) error {
 		if j.kind == jobClean && len(tasks) > 0 {
 			tasks[0].claimRemoved(f)
 			if tasks[0].absorb(f) {
-				j.e.compact.report("remove an empty sorted file", j.e.files.unlink(f.id))
+				j.e.rewrite.report("remove an empty sorted file", j.e.files.unlink(f.id))
 				continue
 			}
 		}
@@ -211,14 +211,14 @@ func (j *job) fill(w *sortedWriter, tasks []copyTask) error {
 		}
 		if m.filter != nil {
 			if b, err = m.filter(b); err != nil || len(b) == 0 {
-				return j.e.compact.faults.noteCorrupt(m.log, err)
+				return j.e.rewrite.faults.noteCorrupt(m.log, err)
 			}
 		}
 		if w.size() > maxSorted {
 			return fmt.Errorf("%s is too large", w.out.file.path)
 		}
 		m.kept += int64(len(b))
-		j.e.counts.compacted.Add(int64(len(b)))
+		j.e.counts.rewritten.Add(int64(len(b)))
 		return w.add(b, from)
 	})
 	if err != nil {

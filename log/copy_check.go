@@ -9,7 +9,7 @@ import (
 // How a copy is checked before it replaces its sources
 //
 // Installing a sorted file is destructive: the index drops the runs that it replaces, and their files are unlinked.
-// Jobs are scheduled so that no two copy the same run (compact.go), but correctness does not depend on that. Each job
+// Jobs are scheduled so that no two copy the same run (rewrite.go), but correctness does not depend on that. Each job
 // lists the runs that it plans to read, and accounts for all their batches. checkCopies then compares this with the
 // index:
 //
@@ -115,7 +115,7 @@ func (c *logCopy) check(e *Engine) error {
 		if s.handled < r.bytes || s.deletedBelow > start {
 			err := fmt.Errorf("%w: it accounts for %d of %d bytes of log %s, offsets %d-%d, in file %d",
 				errIncompleteCopy, s.handled, r.bytes, c.log, r.base, r.last, r.file)
-			return e.compact.faults.noteUnreadable(c.log, r.file, err)
+			return e.rewrite.faults.noteUnreadable(c.log, r.file, err)
 		}
 	}
 	return nil

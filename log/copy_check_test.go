@@ -12,11 +12,11 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// planStep plans the step that is due, as the compactor would.
+// planStep plans the step that is due, as the rewriter would.
 func planStep(t *testing.T, e *Engine) (*job, []copyTask) {
 	t.Helper()
-	s, _ := e.compact.pick()
-	tasks, err := e.compact.plan(s)
+	s, _ := e.rewrite.pick()
+	tasks, err := e.rewrite.plan(s)
 	if err != nil || len(tasks) == 0 {
 		t.Fatalf("%d moves, %v", len(tasks), err)
 	}
@@ -119,11 +119,11 @@ func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
 			return err
 		})
 		copied := e.Stats().Compacted
-		if _, again := e.compact.round(false); !errors.Is(err, syscall.ENOSPC) || !errors.Is(again, syscall.ENOSPC) || e.Stats().Compacted != copied {
+		if _, again := e.rewrite.round(false); !errors.Is(err, syscall.ENOSPC) || !errors.Is(again, syscall.ENOSPC) || e.Stats().Compacted != copied {
 			t.Errorf("commit: %v; the next step copied %d bytes: %v", err, e.Stats().Compacted-copied, again)
 		}
 		w.fault.Set(env.FaultHooks{})
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		mustKeep(t, w, e, want)
 	})
 }

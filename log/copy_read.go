@@ -115,7 +115,7 @@ func (j *job) flush(each batchFunc) error {
 			continue // the file was unlinked since the lookup; checkCopies confirms that its records are dead
 		}
 		if err != nil {
-			return j.e.compact.faults.noteUnreadable(f.task.log, f.file, err)
+			return j.e.rewrite.faults.noteUnreadable(f.task.log, f.file, err)
 		}
 		if h.maxTime, err = j.e.files.resolveTime(f.file, h.maxTime); err != nil {
 			h.maxTime = writtenAt(j.e.env.Clock.Now().UnixMilli()) // later than the true time, so nothing expires too early

@@ -170,7 +170,7 @@ func TestSortingStepFitsThePageCache(t *testing.T) {
 		o.PageCacheBytes = cache
 	})
 	interleave(t, e, createLogs(t, e, 1, 100), 5000)
-	more, err := e.compact.round(false)
+	more, err := e.rewrite.round(false)
 	must(t, err)
 	if copied := e.Stats().Compacted; !more || copied < cache/2 || copied > cache+e.opts.FileBytes {
 		t.Errorf("a step copied %d bytes with a page cache of %d", copied, cache)

@@ -132,7 +132,7 @@ func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
 		mustAppend(t, l, spec{size: 10_000}) // keeps the first WAL file
 		must(t, e.sealActive())
 		fillForSorting(t, e, "", 1)
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		want := contents(t, e)
 		flush(t, e)
 		end := position(e.write.publishedEnd.Load())
@@ -160,7 +160,7 @@ func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 			fillForSorting(t, e, "", 1)
 			cut := topic(2, 0) // its frames are last in both kinds of file
 			if kind == fileSorted {
-				mustCompact(t, e)
+				mustRewrite(t, e)
 			}
 			want := contents(t, e)
 			last, _, err := e.index.before(cut, 20)

@@ -164,7 +164,7 @@ func newCrashRound(t *testing.T, seed uint64, policy FlushPolicy, want int) *cra
 	}
 	fileBytes := []int64{4 << 10, 16 << 10, 64 << 10}[rng.IntN(3)]
 	r.options = func(o *Options) {
-		compacting(o)
+		rewriting(o)
 		o.FlushPolicy, o.FileBytes, o.RetentionInterval, o.CleanInterval = policy, fileBytes, time.Second, time.Second
 		o.CopyJobs = testCopyJobs
 		if (seed+uint64(policy))%2 == 0 {
@@ -217,7 +217,7 @@ func (r *crashTrial) run() crashCounts {
 	running.Wait()
 	stop()
 	r.w.fault.Set(env.FaultHooks{})
-	r.mu.Lock() // the index may still be compacting, behind a hook that it has seen
+	r.mu.Lock() // the index may still be rewriting, behind a hook that it has seen
 	counts := crashCounts{points: len(r.taken), passed: r.passed, compacted: r.e.Stats().Compacted, parallel: r.e.Stats().ParallelCopies}
 	r.mu.Unlock()
 	for _, g := range r.logs {

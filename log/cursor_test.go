@@ -60,7 +60,7 @@ func countReads(w *world, reads *int, failing *int) {
 // Every read returns the same result with and without a cursor, even after a failed read.
 func TestCursorDoesNotChangeReadResults(t *testing.T) {
 	testwait.Run(t, "in memory", func(t *testing.T) { compareWithCursor(t, nil, 30, 12) })
-	testwait.Run(t, "in the index", func(t *testing.T) { compareWithCursor(t, compacting, 400, 3) })
+	testwait.Run(t, "in the index", func(t *testing.T) { compareWithCursor(t, rewriting, 400, 3) })
 }
 
 func compareWithCursor(t *testing.T, options func(*Options), frames, batches int) {
@@ -129,7 +129,7 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 func TestACursorDoesNotOutliveCompactionByKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@
 // configuration. Package partition calls it, and package node maps the configuration to Options.
 //
 // Read engine.go first, then append.go and wal_writer.go (writing), read.go (reading), replay.go (crash recovery) and
-// compact.go (background jobs). The on-disk formats are described in docs/format.
+// rewrite.go (background jobs). The on-disk formats are described in docs/format.
 //
 // # Terms
 //
@@ -51,7 +51,7 @@
 //
 // Names that are easy to confuse:
 //
-//	compact*     schedules reclamation, sorting and merging. They move records between files and remove no live one.
+//	rewrite*     schedules reclamation, sorting and merging. They move records between files and remove no live one.
 //	clean*       is Kafka's log compaction (cleanup.policy=compact), called "compaction by key". It removes records.
 //	copy*        is the rewrite that both use: read runs, write a sorted file, check the copy.
 //	positions    reports how far a log is queued, in the file and durable. The type in position.go is a byte in the WAL.
@@ -70,7 +70,7 @@
 //	Files           frame, control, position (formats), scan, file_table, file_list, recycle
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
-//	Rewriting       picker, compact*, clean*, copy*, sorted* (the file and its commit)
+//	Rewriting       picker, rewrite*, clean*, copy*, sorted* (the file and its commit)
 //	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), unlink*
 //	Startup         recover, replay*, incarnations, index_rebuild, doubt
 //	Corruption      check, read_errors, scrub, holes, verify*, dump

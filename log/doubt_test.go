@@ -125,7 +125,7 @@ func newMixedDirectory(t *testing.T) mixedDirectory {
 	}
 	write(60)
 	must(t, e.sealActive())
-	mustCompact(t, e)
+	mustRewrite(t, e)
 	write(10)
 	must(t, e.sealActive())
 	must(t, e.seal.runJob(func() error { // which keeps the sealer busy

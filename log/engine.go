@@ -15,7 +15,7 @@ import (
 
 // Engine is the storage engine of one data directory. It has eight goroutines, whatever the number of logs: the writer
 // (wal_writer.go), two syncers (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
-// checker (read_errors.go) and the compactor (compact.go). Scrub adds the scrubber. The compactor's steps and the workers for
+// checker (read_errors.go) and the rewriter (rewrite.go). Scrub adds the scrubber. The rewriter's steps and the workers for
 // compaction by key (cleaner.go) run only while there is work.
 //
 // The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
@@ -38,7 +38,7 @@ type Engine struct {
 	maintenance maintenance
 
 	background background
-	compact    compactor
+	rewrite    rewriter
 	unlink     unlinker
 	disk       diskMonitor
 	linked     linkedFiles
@@ -61,7 +61,7 @@ type Engine struct {
 }
 
 type counters struct {
-	appends, appendedBytes, frames, writtenBytes, writes, syncs, seals, unlinks, scrubbed, compacted, sorts, cleaned, cleanedAway, recycled atomic.Int64
+	appends, appendedBytes, frames, writtenBytes, writes, syncs, seals, unlinks, scrubbed, rewritten, sorts, cleaned, cleanedAway, recycled atomic.Int64
 
 	parallelCopies atomic.Int64
 	scrubLate      atomic.Bool
@@ -138,13 +138,13 @@ func Open(o Options) (*Engine, error) {
 	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
 	e.flow.init(&o, e.disk.admits)
-	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.compact.e = e, e, e, e, e
+	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.rewrite.e = e, e, e, e, e
 	e.disk.e = e
 	e.Syncs.e = e
 	e.files.recent = newRecentData(&o)
 	e.write.io.init(e)
 	e.unlink.init(e)
-	e.compact.init()
+	e.rewrite.init()
 	e.sync.init()
 	e.seal.init()
 	e.maintenance.init()
@@ -172,7 +172,7 @@ func (e *Engine) start() {
 			run()
 		}()
 	}
-	e.compact.workers.Go(e.compact.run)
+	e.rewrite.workers.Go(e.rewrite.run)
 }
 
 // Close shuts the engine down cleanly. It writes, syncs and seals everything, so that the next startup replays no WAL
@@ -183,7 +183,7 @@ func (e *Engine) Close() error {
 		return nil
 	}
 	e.background.scheduler.Close()
-	e.compact.close()
+	e.rewrite.close()
 	e.maintenance.close()
 	e.pushHighWatermarks()
 	e.queue.close(asStorageError(ErrClosed))
@@ -387,13 +387,13 @@ func (e *Engine) Stats() Stats {
 		l.mu.Unlock()
 	}
 	slices.SortFunc(s.Quarantined, kafkaproto.TopicPartition.Compare)
-	e.compact.addStats(&s)
+	e.rewrite.addStats(&s)
 	s.Size += s.LiveBytes
 	s.QueuedBytes, s.UnsealedBytes = e.flow.inFlight.Load(), e.flow.unsealed.Load()
 	c := &e.counts
 	s.Appends, s.AppendedBytes = c.appends.Load(), c.appendedBytes.Load()
 	s.Frames, s.WrittenBytes, s.Writes = c.frames.Load(), c.writtenBytes.Load(), c.writes.Load()
-	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.compacted.Load()
+	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.rewritten.Load()
 	s.ScrubLate = c.scrubLate.Load()
 	s.Sorts = c.sorts.Load()
 	s.ParallelCopies = c.parallelCopies.Load()

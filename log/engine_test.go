@@ -96,7 +96,7 @@ func TestDeletedLogLowersSizeWithoutFurtherWrites(t *testing.T) {
 func TestSlowlyUnlinkedFilesAreNotReportedMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, beside := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 		for range 4 {
 			mustAppend(t, l, spec{size: 1000})
@@ -105,7 +105,7 @@ func TestSlowlyUnlinkedFilesAreNotReportedMissing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		mustCompact(t, e) // so that a sorted file is unlinked too
+		mustRewrite(t, e) // so that a sorted file is unlinked too
 		for _, dying := range []*Log{l, beside} {
 			mustAppend(t, dying, spec{size: 10})
 			if err := dying.AdvanceStart(dying.Ends().Next); err != nil {
@@ -143,7 +143,7 @@ func TestSlowlyUnlinkedFilesAreNotReportedMissing(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, lost := range []bool{false, true} {
-			mustEqual(t, fmt.Sprint("index lost ", lost), contents(t, w.crashed(lost).open(compacting)), want)
+			mustEqual(t, fmt.Sprint("index lost ", lost), contents(t, w.crashed(lost).open(rewriting)), want)
 		}
 	})
 }

@@ -186,7 +186,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
-			compacting(o)
+			rewriting(o)
 			o.FileBytes, o.CompactRunBytes = 8<<10, 6<<10
 		})
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -197,7 +197,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 				if err := e.sealActive(); err != nil {
 					t.Fatal(err)
 				}
-				mustCompact(t, e)
+				mustRewrite(t, e)
 			}
 		}
 		flush(t, e)

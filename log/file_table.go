@@ -86,7 +86,7 @@ type fileTable struct {
 }
 
 // errUnlinked means that a file was unlinked after one of its entries was looked up. Its records are dead, or
-// compaction has copied them to another file, so the caller must repeat the lookup.
+// a rewrite has copied them to another file, so the caller must repeat the lookup.
 var errUnlinked = errors.New("the file was removed")
 
 // maxRetries is how often a lookup is repeated after errUnlinked.

@@ -71,7 +71,7 @@ func (s *timeSearch) run(l *Log) (TimestampOffset, bool, error) {
 }
 
 // retry reports whether the search should restart after an error, because the log has changed meanwhile: it was
-// deleted, its start offset advanced, or compaction moved the records to another file.
+// deleted, its start offset advanced, or a rewrite moved the records to another file.
 func (s *timeSearch) retry(l *Log, err error) bool {
 	if err == nil {
 		return false

@@ -285,7 +285,7 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 // before returns the last entry of a log that starts below o.
 //
 // It uses a single iterator, which sees a snapshot of the index. With two lookups, one for the entry at o and one for
-// the entry before it, compaction could replace the entries in between, and both would find nothing. Truncate would
+// the entry before it, a rewrite could replace the entries in between, and both would find nothing. Truncate would
 // then remove the whole log.
 func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
 	if err := x.readers.enter(); err != nil {

@@ -183,7 +183,7 @@ func (b *indexChange) addCapture(c *capture) error {
 		b.set(offsetKey(nil, keyAborted, id, a.Last), encodeAborted(nil, a))
 	}
 	// Entries in older files are already in the index. If a truncation has shortened one, trimRun looks it up again,
-	// because compaction may have copied it to another file meanwhile. Entries below the log start offset are dead.
+	// because a rewrite may have copied it to another file meanwhile. Entries below the log start offset are dead.
 	// They must not enter the index, because a later truncation would remove their run but not the entries.
 	entries := c.entries
 	for len(entries) > 0 && (entries[0].file != b.f.id || entries[0].last < c.start) {
@@ -305,7 +305,7 @@ func (b *indexChange) trimRun(c *capture, r *run) error {
 }
 
 // truncatedEntry returns the part of an entry below to. The log has computed it already, but it is recomputed if
-// compaction has copied the entry to another file since.
+// a rewrite has copied the entry to another file since.
 func (b *indexChange) truncatedEntry(c *capture, e *entry, to offset) (*entry, error) {
 	for i := range c.entries {
 		if k := &c.entries[i]; k.file == e.file && k.pos == e.pos && k.last < to {

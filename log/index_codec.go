@@ -88,7 +88,7 @@ type fileKind uint8
 
 const (
 	fileWAL    fileKind = 0
-	fileSorted fileKind = 1 // written by compaction; see sorted.go
+	fileSorted fileKind = 1 // written by a rewrite; see sorted.go
 	fileLinked fileKind = 2 // a segment of Apache Kafka; see linked.go
 )
 

@@ -89,7 +89,7 @@ func ioSelection(t *testing.T) func(*ioInjector) bool {
 		t.Fatalf("-log.io-errors=%s is not K/N with K from 1 to N", *flagIOErrors)
 	}
 	return func(in *ioInjector) bool {
-		rewrite := in.point.activity == "compact" || in.point.activity == "clean" || in.point.activity == "overlap"
+		rewrite := in.point.activity == "rewrite" || in.point.activity == "clean" || in.point.activity == "overlap"
 		if *flagIOErrors == "" && rewrite && in.point.op == "create" && in.point.file != "sst" && in.fault.name == "ENOSPC" && in.duration == ioOnce {
 			return true
 		}
@@ -197,10 +197,10 @@ func (b ioBase) run(t *testing.T, in *ioInjector) *ioRun {
 }
 
 func (r *ioRun) workload() {
-	r.compact(func() { r.append(ioKept) }) // merges
+	r.rewrite(func() { r.append(ioKept) }) // merges
 	r.appendToAll(5)
 	r.seal()
-	r.compact(r.seal) // sorts
+	r.rewrite(r.seal) // sorts
 	r.appendToAll(2)
 	r.clean(r.seal)
 	r.readAll()
@@ -213,7 +213,7 @@ func (r *ioRun) workload() {
 	r.seal()
 	r.delete(ioDeleted)
 	r.step("retain", func() error { return r.e.Retain() })
-	r.compact(func() { // reclaims
+	r.rewrite(func() { // reclaims
 		r.truncate(ioTruncated)
 		r.append(ioTruncated)
 		r.seal()
@@ -222,7 +222,7 @@ func (r *ioRun) workload() {
 	r.advanceStart(ioTruncated)
 	r.clean(func() { r.append(ioCompacted) })
 	r.w.clock.Advance(r.e.opts.DeletionDeadline)
-	r.compact(func() { r.advanceStart(ioTruncated) }) // purges
+	r.rewrite(func() { r.advanceStart(ioTruncated) }) // purges
 	r.overlapSteps()
 	r.restart(r.closeAndLoseIndex)
 
@@ -397,18 +397,18 @@ func (r *ioRun) delete(log int) {
 
 func (r *ioRun) seal() { r.step("seal", func() error { return r.e.sealActive() }) }
 
-// compact runs the steps of the compactor that are due. meanwhile runs in the middle of the first one. A step that fails is repeated, with
+// rewrite runs the steps of the rewriter that are due. meanwhile runs in the middle of the first one. A step that fails is repeated, with
 // a seal in the middle, which is usual on a busy node.
-func (r *ioRun) compact(meanwhile func()) {
+func (r *ioRun) rewrite(meanwhile func()) {
 	r.tick()
 	for more, failures := true, 0; more && failures < 3; meanwhile = nil {
 		if failures > 0 {
 			meanwhile = r.seal
 		}
-		if !r.job("compact", meanwhile, func() (err error) {
-			next, _ := r.e.compact.pick()
+		if !r.job("rewrite", meanwhile, func() (err error) {
+			next, _ := r.e.rewrite.pick()
 			r.ran[next.kind] = true
-			more, err = r.e.compact.round(false)
+			more, err = r.e.rewrite.round(false)
 			return err
 		}) {
 			more = true
@@ -430,15 +430,15 @@ func (r *ioRun) overlapSteps() {
 		sortedFileBytes := r.e.opts.SortedFileBytes
 		defer func() { r.e.opts.SortedFileBytes = sortedFileBytes }()
 		r.e.opts.SortedFileBytes = 1 // one file in each step
-		if first, err = r.e.compact.next(nil); first != nil {
-			second, err = r.e.compact.next([]*step{first})
+		if first, err = r.e.rewrite.next(nil); first != nil {
+			second, err = r.e.rewrite.next([]*step{first})
 		}
 		return err
 	})
 	if second == nil || r.e.Failed() != nil {
 		return
 	}
-	c := &r.e.compact
+	c := &r.e.rewrite
 	r.job("overlap", func() {
 		r.overlapped = r.step("overlap", func() error { return c.perform(second, false) })
 	}, func() error { return c.perform(first, false) })

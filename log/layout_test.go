@@ -32,7 +32,7 @@ func TestRetentionDoesNotDependOnTheLayout(t *testing.T) {
 					mustAppend(t, neighbour, spec{size: 8000})
 					must(t, mixed.e.DeleteLogs(neighbour.id))
 					must(t, mixed.e.sealActive())
-					mustCompact(t, mixed.e)
+					mustRewrite(t, mixed.e)
 				}
 				pause := time.Duration(r.IntN(90)) * time.Second
 				plainWorld.advance(pause)

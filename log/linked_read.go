@@ -156,7 +156,7 @@ func (j *job) linkedEntry(m *copyTask, ent *entry, each batchFunc) error {
 				m.sourceOf(ent).handled += int64(p.length) // it has no offsets that are still part of the log
 				return nil
 			}
-			return j.e.compact.faults.noteCorrupt(m.log, j.e.linked.corruptionError(p))
+			return j.e.rewrite.faults.noteCorrupt(m.log, j.e.linked.corruptionError(p))
 		})
 	}
 	if errors.Is(err, errUnlinked) {
@@ -164,7 +164,7 @@ func (j *job) linkedEntry(m *copyTask, ent *entry, each batchFunc) error {
 	}
 	if isIO(err) {
 		j.e.files.reportLoss(ent.file, 0, int64(ent.length), err)
-		return j.e.compact.faults.noteUnreadable(m.log, ent.file, err)
+		return j.e.rewrite.faults.noteUnreadable(m.log, ent.file, err)
 	}
 	return err
 }

@@ -348,7 +348,7 @@ func (s *simulation) step() {
 	case n < 88:
 		s.retain()
 	case n < 90:
-		s.compact()
+		s.rewrite()
 	case n < 92:
 		s.restart()
 	case n < 95:
@@ -539,7 +539,7 @@ func (s *simulation) retain() {
 	s.durable()
 }
 
-func (s *simulation) compact() {
+func (s *simulation) rewrite() {
 	for len(s.copies) > 0 {
 		s.installCopy(0)
 	}
@@ -553,7 +553,7 @@ func (s *simulation) compact() {
 		s.t.Fatal(err)
 	}
 	copied := s.e.Stats().Compacted - before
-	s.note("compact: %d bytes", copied)
+	s.note("rewrite: %d bytes", copied)
 	if copied > 0 {
 		s.durable()
 	}

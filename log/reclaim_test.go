@@ -53,7 +53,7 @@ func onDisk(w *world, text string) bool {
 
 // manual disables the background ticks, so that a test decides when each job runs.
 func manual(o *Options) {
-	compacting(o)
+	rewriting(o)
 	o.MaintenanceInterval = 1 << 60
 }
 
@@ -70,7 +70,7 @@ func TestFullDiskRecoversAfterDeletion(t *testing.T) {
 		for _, size := range []int{10, 1500} { // of the surviving batches: files become nearly empty, or stay mostly live
 			w := newWorld(t)
 			e := w.open(func(o *Options) {
-				compacting(o)
+				rewriting(o)
 				o.FlushPolicy = FlushNever
 				o.Env.FS = smallDisk{w.fault, 512 << 10}
 				o.ReserveBytes = 96 << 10
@@ -150,7 +150,7 @@ func TestDeletedRecordsLeaveTheDiskByTheDeadline(t *testing.T) {
 			}
 			if where != "active file" {
 				must(t, e.sealActive())
-				mustCompact(t, e)
+				mustRewrite(t, e)
 			}
 			must(t, l.AdvanceStart(1))
 			want := contents(t, e)
@@ -213,7 +213,7 @@ func TestSmallFramesAreSortedByRetentionWithFewReads(t *testing.T) {
 		}
 		var reads atomic.Int64
 		w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) error { reads.Add(1); return nil }})
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		if s := e.Stats(); s.SortedFiles != 2 || s.Backlog.Sort != 0 || reads.Load() > 10 {
 			t.Errorf("%d sorted files after %d reads, backlog %d", s.SortedFiles, reads.Load(), s.Backlog.Sort)
 		}
@@ -233,7 +233,7 @@ func TestReclamationWaitsForRecordsAboutToExpire(t *testing.T) {
 		must(t, first.AdvanceStart(1))
 		must(t, e.sealActive())
 		for _, copies := range []bool{false, true} {
-			mustCompact(t, e)
+			mustRewrite(t, e)
 			if n := e.Stats().Compacted; n > 0 != copies {
 				t.Errorf("%d bytes copied at %v", n, w.clock.Now())
 			}
@@ -264,15 +264,15 @@ func TestCleanerThreadsRunBesideReclamation(t *testing.T) {
 			}
 		}
 		update()
-		e.compact.cleaner.startWorkers()
+		e.rewrite.cleaner.startWorkers()
 		testwait.Idle(t, "two passes at once", func() bool { return gate.waiting.Load() == 2 })
 		update()
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		if s := e.Stats(); s.Unlinks == 0 || s.Compacted == 0 || s.Backlog.Clean == 0 {
 			t.Errorf("during the passes: %+v", s)
 		}
 		open()
-		testwait.Idle(t, "the end of the passes", func() bool { return e.compact.cleaner.running.Load() == 0 })
+		testwait.Idle(t, "the end of the passes", func() bool { return e.rewrite.cleaner.running.Load() == 0 })
 		mustClean(t, e)
 		for _, l := range logs {
 			if _, records, _ := lastValues(t, l); records != 1 {
@@ -324,7 +324,7 @@ func TestCrashDuringReclamationLosesNothing(t *testing.T) {
 			for more := true; more; {
 				must(t, e.unlink.runThrottled())
 				var err error
-				more, err = e.compact.round(true)
+				more, err = e.rewrite.round(true)
 				must(t, err)
 			}
 		}), want)
@@ -337,7 +337,7 @@ func TestCrashDuringIndexRebuildLosesNothing(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		want := scattered(t, w, e)
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		w = w.crashed(true)
 		checkClones(t, w, cloned(w, func() { w.open(manual) }), want)
 	})

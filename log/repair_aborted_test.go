@@ -12,7 +12,7 @@ const manyAborts = 2000
 
 // logWithManyAborts returns a sealed log of aborted transactions, and its size.
 func logWithManyAborts(t *testing.T, w *world) (*Log, int64) {
-	l := logWith(t, w.open(compacting), 1, byKey)
+	l := logWith(t, w.open(rewriting), 1, byKey)
 	var batches []byte
 	for i := range manyAborts {
 		for j, b := range []kafkaproto.Batch{spec{pid: 7, txn: true, seq: int32(i), key: "k"}.batch(t), markerOf(kafkaproto.ControlAbort, 7, 0)} {
@@ -50,7 +50,7 @@ func TestMarkersAreReadOnce(t *testing.T) {
 
 	closeEngine(t, l.e)
 	must(t, w.mem.RemoveAll(testDir+"/"+indexDir))
-	rebuild := bytesRead(meter, func() { l, _ = w.open(compacting).Log(l.id) })
+	rebuild := bytesRead(meter, func() { l, _ = w.open(rewriting).Log(l.id) })
 	if rebuild > 16<<20 {
 		t.Errorf("the index rebuild read %d bytes for a log with %d", rebuild, size)
 	}
@@ -67,7 +67,7 @@ func setIndexKey(t *testing.T, e *Engine, key, value []byte) {
 func TestRepairOnceNoticesCompactionByOlderRelease(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	e := w.open(compacting)
+	e := w.open(rewriting)
 	l := logWith(t, e, 1, byKey)
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
@@ -96,7 +96,7 @@ func TestRepairOnceNoticesCompactionByOlderRelease(t *testing.T) {
 func TestCorruptMarkerKeepsTransactionAborted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	l := logWith(t, w.open(compacting), 1, byKey)
+	l := logWith(t, w.open(rewriting), 1, byKey)
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
 	write(t, l, w.clock.Now(), "key", "value")

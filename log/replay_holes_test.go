@@ -18,7 +18,7 @@ func TestRebuildMarksOnlyLostOffsets(t *testing.T) {
 		write(t, compacted, testTime, "key", "new")
 		must(t, e.sealActive())
 		mustClean(t, e)
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		for i := range 3 {
 			mustAppend(t, follower, spec{follower: true, base: offset(5 + 10*i)})
 			mustAppend(t, victim, spec{size: 100, text: fmt.Sprint("victim ", i)})

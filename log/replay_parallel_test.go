@@ -68,9 +68,9 @@ func TestRebuildReportsItsProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		scattered(t, w, e)
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		flush(t, e)
 		w = w.crashed(true)
 		w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) error { w.clock.Advance(progressInterval); return nil }})

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// How recovery finds the records that compaction has copied to sorted files. A sorted file is valid if a durable record
+// How recovery finds the records that a rewrite has copied to sorted files. A sorted file is valid if a durable record
 // in the WAL names it.
 //
 // An intact index already has most sorted files. The others are named by unsealed WAL files, and applySorted adds them

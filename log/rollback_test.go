@@ -13,7 +13,7 @@ func TestRollbackReopensWithTheTruncation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		l := mustLog(t, w.open(compacting), topic(1, 0))
+		l := mustLog(t, w.open(rewriting), topic(1, 0))
 		mustAppend(t, l, spec{n: 2})
 		mustAppend(t, l, spec{pid: 7, txn: true})
 		endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
@@ -34,13 +34,13 @@ func TestCompactionIsNotInstalledAroundRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, installFirst := range []bool{true, false} {
 			w := newWorld(t)
-			e := w.open(compacting)
+			e := w.open(rewriting)
 			l, err := e.CreateLog(topic(1, 0), byKey)
 			must(t, err)
 			write(t, l, w.clock.Now(), "a", "kept", "b", "kept")
 			write(t, l, w.clock.Now(), "a", "abandoned")
 			must(t, e.sealActive())
-			dirty, err := e.compact.cleaner.dirtyPart(l, w.clock.Now())
+			dirty, err := e.rewrite.cleaner.dirtyPart(l, w.clock.Now())
 			must(t, err)
 			j := newJob(e, jobClean, false)
 			tasks, err := j.clean(dirty)

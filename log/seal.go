@@ -32,7 +32,7 @@ import (
 //   - fileInfo.live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a value
 //     that is too low would destroy records.
 
-// sealer is the goroutine that changes the index: it seals WAL files, and adds the sorted files of compaction.
+// sealer is the goroutine that changes the index: it seals WAL files, and adds the sorted files of rewrites.
 type sealer struct {
 	e    *Engine
 	mu   sync.Mutex

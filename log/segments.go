@@ -111,7 +111,7 @@ func (w *segmentWalk) skipTo(boundary offset) {
 	w.below = 0
 }
 
-// measure determines the size of the log. It must be called before run. If compaction moves records during the walk and
+// measure determines the size of the log. It must be called before run. If a rewrite moves records during the walk and
 // their old file is unlinked, the error of measure or run wraps errUnlinked, and the caller restarts.
 func (w *segmentWalk) measure() error {
 	w.head, w.runs, w.remaining = w.head[:0], w.runs[:0], payloadBytes(w.entries)

@@ -300,7 +300,7 @@ func TestRecordsWithoutATimestampExpireByWhenTheyWereWritten(t *testing.T) {
 func TestSortedFilesKeepWhenRecordsWithoutATimestampWereWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		timeless := spec{n: 1, size: 100, time: int64(kafkaproto.NoTimestamp)}
 		logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0)), mustLog(t, e, topic(4, 0))}
 		for range 40 {

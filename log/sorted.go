@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
-// A sorted file holds records that compaction has copied from several files. The records of each log are contiguous, in
+// A sorted file holds records that a rewrite has copied from several files. The records of each log are contiguous, in
 // frames like those of the WAL. The file starts with a table of its runs. See docs/format/sorted.md for the format, and
 // sorted_commit.go for how the file enters the index.
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 )
 
-// How compaction atomically replaces records with their copies
+// How a rewrite atomically replaces records with their copies
 //
 // A job writes a sorted file and makes it durable while the logs keep changing. The file is then installed:
 //
@@ -34,8 +34,8 @@ import (
 // install makes durable sorted files valid. It runs on the sealer's goroutine. valid reports whether the files may be
 // valid now, in which case they must not be removed, even if there is an error.
 func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
-	s.e.compact.installing.lock()
-	defer s.e.compact.installing.unlock()
+	s.e.rewrite.installing.lock()
+	defer s.e.rewrite.installing.unlock()
 	if err := s.commitPending(); err != nil {
 		return false, err
 	}

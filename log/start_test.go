@@ -12,7 +12,7 @@ func acrossRestarts(t *testing.T, w *world, l *Log, check func(when string, l *L
 	check("running", l)
 	flush(t, l.e)
 	for when, lost := range map[string]bool{"restarted": false, "index rebuilt": true} {
-		again, ok := w.crashed(lost).open(compacting).Log(l.id)
+		again, ok := w.crashed(lost).open(rewriting).Log(l.id)
 		if !ok {
 			t.Fatalf("%s: the log is missing", when)
 		}
@@ -25,7 +25,7 @@ func TestEmptyLogAcceptsBatchContainingItsStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for seals := range 1 << 4 { // every combination of seals between the steps
 			w := newWorld(t)
-			e := w.open(compacting)
+			e := w.open(rewriting)
 			l := mustLog(t, e, topic(1, 0))
 			sealAfter := func(step int) {
 				if seals&(1<<step) != 0 {

@@ -87,7 +87,7 @@ func (c Carried) Complete(from kafkaproto.Offset, mark *Bookmark) (segments int,
 }
 
 // walk visits the segment that contains the offset from, all later ones, and possibly some earlier ones. begin must set
-// segmentWalk.ended. It is called again if the walk restarts because compaction has moved records.
+// segmentWalk.ended. It is called again if the walk restarts because a rewrite has moved records.
 func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) error {
 	l := c.l
 	for retries := 0; ; retries++ {

@@ -32,7 +32,7 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		must(t, err)
 		mustAppend(t, l, spec{pid: 7, txn: true})
@@ -140,7 +140,7 @@ func TestCompactionBeginsAtLogStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for start := range offset(5) { // before, inside and after the aborted transaction, and inside the next batch
 			w := newWorld(t)
-			e := w.open(compacting)
+			e := w.open(rewriting)
 			l, err := e.CreateLog(topic(1, 0), byKey)
 			must(t, err)
 			mustAppend(t, l, spec{pid: 7, txn: true, n: 2})

@@ -69,7 +69,7 @@ func (t *Truncation) write() error {
 	return err
 }
 
-var errInstallPending = errors.New("the index does not have the result of a compaction yet")
+var errInstallPending = errors.New("the index does not have the result of a rewrite yet")
 
 // PauseCompaction prevents compaction by key from changing the log until resume is called, so that a check of the log's
 // contents is still valid when it is truncated. A pass that began before the truncation is discarded.
@@ -79,8 +79,8 @@ func (l *Log) PauseCompaction() (resume func(), err error) {
 		defer l.mu.Unlock()
 		l.mutableRare().cleanPauses += delta
 	}
-	l.e.compact.installing.lock()
-	defer l.e.compact.installing.unlock()
+	l.e.rewrite.installing.lock()
+	defer l.e.rewrite.installing.unlock()
 	if l.e.seal.hasPending.Load() {
 		return nil, errInstallPending
 	}
@@ -291,7 +291,7 @@ func (l *Log) find(o offset) (entry, bool, error) {
 // because the index may be stale from there on.
 //
 // An entry can span that bound. The index reflects a truncation only once the WAL file with its record is sealed. If
-// compaction copies the log's records before the truncation and installs the copy after it, the copy may have merged
+// a rewrite copies the log's records before the truncation and installs the copy after it, the copy may have merged
 // valid and truncated batches into one entry.
 func (e *Engine) validPart(ent *entry, bound offset) (*entry, error) {
 	if ent.last < bound {

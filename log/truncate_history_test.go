@@ -34,7 +34,7 @@ func TestRepeatedTruncationsLeaveNoTraceInTransactions(t *testing.T) {
 		testwait.Run(t, fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 2))
 			w := newWorld(t)
-			l := mustLog(t, w.open(compacting), topic(1, 0))
+			l := mustLog(t, w.open(rewriting), topic(1, 0))
 			var kept, upcoming []kafkaproto.Batch
 			var trace []string
 			for range 150 {
@@ -57,7 +57,7 @@ func TestRepeatedTruncationsLeaveNoTraceInTransactions(t *testing.T) {
 					flush(t, l.e)
 					w = w.crashed(n == 6)
 					closeEngine(t, l.e)
-					l, _ = w.open(compacting).Log(l.id)
+					l, _ = w.open(rewriting).Log(l.id)
 					l.RepairOnce()
 				case n == 7 || n == 8:
 					step = "seal"

@@ -44,7 +44,7 @@ func openTransactions(l *Log) map[kafkaproto.ProducerID]offset {
 func restarted(t *testing.T, w *world, l *Log) *Log {
 	t.Helper()
 	closeEngine(t, l.e)
-	again, ok := w.open(compacting).Log(l.id)
+	again, ok := w.open(rewriting).Log(l.id)
 	if !ok {
 		t.Fatal("the log is missing")
 	}
@@ -86,8 +86,8 @@ func TestTruncatedLogEqualsReplicaWithoutTheTail(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			w := newWorld(t)
-			l := mustLog(t, w.open(compacting), topic(1, 0))
-			other := mustLog(t, newWorld(t).open(compacting), topic(1, 0))
+			l := mustLog(t, w.open(rewriting), topic(1, 0))
+			other := mustLog(t, newWorld(t).open(rewriting), topic(1, 0))
 			batches := randomTransactions(t, random)
 			kept := random.IntN(len(batches))
 			for i, b := range batches {
@@ -138,7 +138,7 @@ func TestTruncatedLogEqualsReplicaWithoutTheTail(t *testing.T) {
 func TestTruncationReopensTransactionOfExpiredProducer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	l := mustLog(t, w.open(compacting), topic(1, 0))
+	l := mustLog(t, w.open(rewriting), topic(1, 0))
 	mustAppend(t, l, spec{n: 2})
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	endTxn(t, l, kafkaproto.ControlCommit, 7, 1)
@@ -155,7 +155,7 @@ func TestTruncationReopensTransactionAroundLogStart(t *testing.T) {
 	for start, stable := range []offset{0, 1, 2, 3, 5} { // the transaction has the offsets 0 to 3
 		for _, tiered := range []bool{false, true} {
 			w := newWorld(t)
-			l := mustLog(t, w.open(compacting), topic(1, 0))
+			l := mustLog(t, w.open(rewriting), topic(1, 0))
 			mustAppend(t, l, spec{pid: 7, txn: true, n: 2})
 			mustAppend(t, l, spec{pid: 7, txn: true, n: 2, seq: 2})
 			mustAppend(t, l, spec{})
@@ -181,7 +181,7 @@ func TestTruncationReopensTransactionAroundLogStart(t *testing.T) {
 
 // transactionWithFiller returns a log whose committed transaction has the offsets 1 and 3, and its marker at 5.
 func transactionWithFiller(t *testing.T, w *world) *Log {
-	l := mustLog(t, w.open(compacting), topic(1, 0))
+	l := mustLog(t, w.open(rewriting), topic(1, 0))
 	mustAppend(t, l, spec{size: 20, text: "before"})
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	mustAppend(t, l, spec{size: 20, text: "inside"})
@@ -275,7 +275,7 @@ func TestOrdinaryTruncationReadsLittle(t *testing.T) {
 	const batchBytes, batches = 32 << 10, 400
 	for restart, maxBytes := range map[bool]int64{false: batchBytes, true: 4 << 20} {
 		w, meter := meteredWorld(t)
-		l := mustLog(t, w.open(compacting), topic(1, 0))
+		l := mustLog(t, w.open(rewriting), topic(1, 0))
 		for range batches {
 			mustAppend(t, l, spec{size: batchBytes})
 		}
@@ -295,7 +295,7 @@ func TestOrdinaryTruncationReadsLittle(t *testing.T) {
 
 // logWithLongTransaction returns a log with a batch of the producer 7, 3 MiB of other records, and the given batches.
 func logWithLongTransaction(t *testing.T, w *world, tail ...kafkaproto.Batch) *Log {
-	l := mustLog(t, w.open(compacting), topic(1, 0))
+	l := mustLog(t, w.open(rewriting), topic(1, 0))
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	for range 100 {
 		mustAppend(t, l, spec{size: 32 << 10})

@@ -77,7 +77,7 @@ type Options struct {
 	// (128 MiB).
 	CleanInterval time.Duration
 	CleanMapBytes int64
-	// SortedFileBytes is about the size of the files that compaction writes (512 MiB). This default and that of FileBytes are
+	// SortedFileBytes is about the size of the files that rewrites create (512 MiB). This default and that of FileBytes are
 	// lowered to a quarter of DefaultReserve, unless there is no reserve.
 	SortedFileBytes int64
 	// DeletionDeadline is the time within which deleted records leave the disk, even if space is plentiful (24 h).
@@ -338,7 +338,7 @@ type Stats struct {
 	ProducerBytes                                int64 // estimated memory of the loaded producer state
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
 	ScrubLate                                    bool  // its current or last pass has exceeded ScrubOptions.Deadline
-	Compacted                                    int64 // bytes of batches that compaction copied
+	Compacted                                    int64 // bytes of batches that rewrites copied
 	Sorts                                        int64 // completed steps of the sorting job
 	ParallelCopies                               int64 // steps of reclamation and sorting that began beside another
 	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort

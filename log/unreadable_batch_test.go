@@ -28,7 +28,7 @@ func writeBatch(t *testing.T, l *Log, batch []byte) offset {
 
 func TestSearchByTimeStopsAtAnUnreadableBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := mustLog(t, newWorld(t).open(compacting), topic(1, 0))
+		l := mustLog(t, newWorld(t).open(rewriting), topic(1, 0))
 		now := int64(1000)
 		for name := range badbatch.Unreadable(0) {
 			now++
@@ -54,7 +54,7 @@ func TestSearchByTimeStopsAtAnUnreadableBatch(t *testing.T) {
 func TestCompactionKeepsUnreadableBatchesAndIgnoresTheirKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {
 			t.Fatal(err)

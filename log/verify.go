@@ -226,7 +226,7 @@ func (v *verifier) files(ids []uint32) error {
 	return nil
 }
 
-// sorted reads the sorted files that the index has. They must be intact up to their end. There may be others, of a compaction that did
+// sorted reads the sorted files that the index has. They must be intact up to their end. There may be others, of a rewrite that did
 // not finish; these are ignored.
 func (v *verifier) sorted() error {
 	for id, info := range v.infos {

@@ -72,7 +72,7 @@ func TestVerifyReportsLostRecords(t *testing.T) {
 			}
 			fillForSorting(t, e, c.key, 1)
 			if c.sorted {
-				mustCompact(t, e)
+				mustRewrite(t, e)
 			}
 			report := verifyStopped(t, w, e)
 			if c.evidence == "" {
@@ -106,16 +106,16 @@ func TestVerifyAcceptsGapsOfCompaction(t *testing.T) {
 			mustClean(t, e)
 			l.SetConfig(LogConfig{})
 			fillForSorting(t, e, "", 1)
-			mustCompact(t, e)
+			mustRewrite(t, e)
 		}},
 		"replicated": {fill: func(t *testing.T, e *Engine) { fillForSorting(t, e, "k", 2) }},
 		"replicated and sorted": {unexplained: 2, fill: func(t *testing.T, e *Engine) {
 			fillForSorting(t, e, "k", 2)
-			mustCompact(t, e)
+			mustRewrite(t, e)
 		}},
 		"replicated, sorted and compacted": {fill: func(t *testing.T, e *Engine) {
 			fillForSorting(t, e, "k", 2)
-			mustCompact(t, e)
+			mustRewrite(t, e)
 			for _, l := range e.all() {
 				l.SetConfig(byKey)
 				l.NoteHighWatermark(l.Ends().Written)

@@ -14,7 +14,7 @@ import (
 //   - Sorting makes the records of each log contiguous, so that a consumer needs few disk reads.
 //   - Compaction by key (clean.go) copies a log through a filter that removes records.
 //
-// The compactor performs the first two in bounded steps: pick files (picker.go), find their runs (compact_plan.go),
+// The rewriter performs the first two in bounded steps: pick files (picker.go), find their runs (rewrite_plan.go),
 // read them (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), and unlink the sources
 // (unlink.go). Compaction by key has its own workers (cleaner.go), because a pass over a large log takes long.
 //
@@ -48,8 +48,8 @@ const (
 	sortStepFiles = 2
 )
 
-// compactor runs reclamation and sorting.
-type compactor struct {
+// rewriter runs reclamation and sorting.
+type rewriter struct {
 	e       *Engine
 	cleaner cleaner
 	faults  readFaults
@@ -71,7 +71,7 @@ func newFIFOLock() fifoLock { return make(fifoLock, 1) }
 func (l fifoLock) lock()    { l <- struct{}{} }
 func (l fifoLock) unlock()  { <-l }
 
-func (c *compactor) init() {
+func (c *rewriter) init() {
 	c.stop = make(chan struct{})
 	c.planning = newFIFOLock()
 	c.installing = newFIFOLock()
@@ -80,12 +80,12 @@ func (c *compactor) init() {
 	c.cleaner.claimed = map[tp]offset{}
 }
 
-func (c *compactor) close() {
+func (c *rewriter) close() {
 	close(c.stop)
 	c.workers.Wait()
 }
 
-func (c *compactor) run() {
+func (c *rewriter) run() {
 	timer := c.e.env.Clock.NewTimer(c.e.opts.MaintenanceInterval)
 	defer timer.Stop()
 	for {
@@ -109,7 +109,7 @@ func (c *compactor) run() {
 }
 
 // report reports the failure of a background job. A full disk has its own event.
-func (c *compactor) report(operation string, err error) {
+func (c *rewriter) report(operation string, err error) {
 	if err != nil && !errors.Is(err, errStop) && !errors.Is(err, ErrFull) && c.e.usable() == nil {
 		c.e.reportRetriable(operation, err)
 	}
@@ -121,7 +121,7 @@ func (e *Engine) Compact() error {
 	defer e.background.hurry()()
 	for more := true; more; {
 		var err error
-		if more, err = e.compact.round(false); err != nil {
+		if more, err = e.rewrite.round(false); err != nil {
 			return err
 		}
 	}
@@ -132,7 +132,7 @@ func (e *Engine) Compact() error {
 }
 
 // picker returns a picker for the current state. It may be used while sealer.mu is held.
-func (c *compactor) picker() picker {
+func (c *rewriter) picker() picker {
 	e := c.e
 	disk := e.Disk()
 	sortBytes := sortStepFiles * e.opts.SortedFileBytes
@@ -146,15 +146,15 @@ func (c *compactor) picker() picker {
 	}
 }
 
-// lockPlanning takes compactor.planning. The current round starts no further step meanwhile.
-func (c *compactor) lockPlanning() {
+// lockPlanning takes rewriter.planning. The current round starts no further step meanwhile.
+func (c *rewriter) lockPlanning() {
 	c.planningWaiters.Add(1)
 	defer c.planningWaiters.Add(-1)
 	c.planning.lock()
 }
 
 // pick returns the next step beside the running ones, and the bytes that wait to be copied.
-func (c *compactor) pick(running ...*step) (s step, backlog int64) {
+func (c *rewriter) pick(running ...*step) (s step, backlog int64) {
 	p := c.picker()
 	p.stepCount = c.stepCount
 	if p.lowSpace && !c.wasLow {
@@ -174,7 +174,7 @@ func (c *compactor) pick(running ...*step) (s step, backlog int64) {
 
 // round performs a step, and further ones beside it for as long as the scheduler admits them. more is false if there was nothing to do.
 // After an error it only waits for the running steps.
-func (c *compactor) round(background bool) (more bool, err error) {
+func (c *rewriter) round(background bool) (more bool, err error) {
 	c.lockPlanning()
 	defer c.planning.unlock()
 	type result struct {
@@ -208,13 +208,13 @@ func (c *compactor) round(background bool) (more bool, err error) {
 }
 
 // admits reports whether a step may start beside the running ones.
-func (c *compactor) admits(running int) bool {
+func (c *rewriter) admits(running int) bool {
 	return running == 0 ||
 		running < c.e.opts.CopyJobs && c.planningWaiters.Load() == 0 && c.e.usable() == nil && c.e.background.copying.Admits(running)
 }
 
 // next returns the step to start, or nil.
-func (c *compactor) next(running []*step) (*step, error) {
+func (c *rewriter) next(running []*step) (*step, error) {
 	if err := c.e.seal.retryPending(); err != nil {
 		return nil, err
 	}
@@ -239,7 +239,7 @@ func (c *compactor) next(running []*step) (*step, error) {
 }
 
 // perform plans a step, and writes and installs its copies.
-func (c *compactor) perform(s *step, background bool) error {
+func (c *rewriter) perform(s *step, background bool) error {
 	tasks, err := c.plan(*s)
 	if err != nil {
 		return err
@@ -256,7 +256,7 @@ func (c *compactor) perform(s *step, background bool) error {
 }
 
 // postponeUnchanged postpones the files from which nothing could be copied, so that they do not block other candidates.
-func (c *compactor) postponeUnchanged(files []*fileInfo) {
+func (c *rewriter) postponeUnchanged(files []*fileInfo) {
 	delay := min(retryDelay, c.e.opts.DeletionDeadline/8)
 	if c.e.disk.low.Load() {
 		delay = lowSpaceRetryDelay
@@ -272,7 +272,7 @@ func (c *compactor) postponeUnchanged(files []*fileInfo) {
 	}
 }
 
-func (c *compactor) resumeAll() {
+func (c *rewriter) resumeAll() {
 	until := c.e.env.Clock.Now().Add(2 * retryDelay)
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
@@ -280,7 +280,7 @@ func (c *compactor) resumeAll() {
 }
 
 // addStats fills in the sizes and backlogs.
-func (c *compactor) addStats(s *Stats) {
+func (c *rewriter) addStats(s *Stats) {
 	p := c.picker()
 	overdue := c.e.env.Clock.Now().Add(-c.e.opts.DeletionDeadline)
 	s.Backlog.Clean = c.cleaner.backlog.Load()

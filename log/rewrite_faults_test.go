@@ -48,14 +48,14 @@ func TestOneBadFileDoesNotStopReclamation(t *testing.T) {
 			if err := e.Compact(); err == nil && fault != "known hole" {
 				t.Error("the fault was not reported")
 			}
-			mustCompact(t, e)
+			mustRewrite(t, e)
 			if dead := e.Stats().Backlog.DeadBytes; dead > 40_000 {
 				t.Errorf("%d dead bytes remain", dead)
 			}
 			if fault == "read error" {
 				w.fault.Set(env.FaultHooks{})
 				w.advance(time.Hour)
-				mustCompact(t, e)
+				mustRewrite(t, e)
 				if dead := e.Stats().Backlog.DeadBytes; dead > 5000 || len(readAll(t, small, 0, 1<<20)) != 20 {
 					t.Errorf("after the disk recovered: %d dead bytes, or records are missing", dead)
 				}

@@ -79,11 +79,11 @@ func TestNumberOfParallelSteps(t *testing.T) {
 			want := scattered(t, w, e)
 			c.prepare(w, e)
 			held, resume := holdJobs(w)
-			done := inBackground(func() error { _, err := e.compact.round(false); return err })
+			done := inBackground(func() error { _, err := e.rewrite.round(false); return err })
 			if held.Load() != c.want {
 				t.Errorf("%d jobs run, want %d", held.Load(), c.want)
 			}
-			e.compact.planningWaiters.Add(1) // ends the round
+			e.rewrite.planningWaiters.Add(1) // ends the round
 			close(resume)
 			must(t, <-done)
 			mustKeep(t, w, e, want)
@@ -102,13 +102,13 @@ func TestFailedStepLeavesTheOthersToFinish(t *testing.T) {
 		resume <- syscall.ENOSPC
 		synctest.Wait()
 		close(resume)
-		if err := <-done; !errors.Is(err, syscall.ENOSPC) || e.compact.stepCount != testCopyJobs || e.Stats().SortedFiles == 0 {
-			t.Errorf("%d steps have written %d files: %v", e.compact.stepCount, e.Stats().SortedFiles, err)
+		if err := <-done; !errors.Is(err, syscall.ENOSPC) || e.rewrite.stepCount != testCopyJobs || e.Stats().SortedFiles == 0 {
+			t.Errorf("%d steps have written %d files: %v", e.rewrite.stepCount, e.Stats().SortedFiles, err)
 		}
 		if n := e.disk.allocated.Load(); n != 0 {
 			t.Errorf("%d bytes stay allocated", n)
 		}
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		mustKeep(t, w, e, want)
 	})
 }
@@ -123,14 +123,14 @@ func TestCleanerWaitsOnlyForRunningSteps(t *testing.T) {
 		done := inBackground(e.Compact)
 		var steps int
 		claimed := inBackground(func() error {
-			e.compact.lockPlanning()
-			defer e.compact.planning.unlock()
-			steps = e.compact.stepCount
+			e.rewrite.lockPlanning()
+			defer e.rewrite.planning.unlock()
+			steps = e.rewrite.stepCount
 			return nil
 		})
 		close(resume)
 		must(t, errors.Join(<-claimed, <-done))
-		if all := e.compact.stepCount; steps != testCopyJobs || all == steps {
+		if all := e.rewrite.stepCount; steps != testCopyJobs || all == steps {
 			t.Errorf("the cleaner had its turn after %d of %d steps", steps, all)
 		}
 	})
@@ -164,7 +164,7 @@ func TestCrashDuringParallelStepsLosesNothing(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(parallelCopies)
 		want := scattered(t, w, e)
-		checkClones(t, w, cloned(w, func() { mustCompact(t, e) }), want)
+		checkClones(t, w, cloned(w, func() { mustRewrite(t, e) }), want)
 		if e.Stats().ParallelCopies == 0 {
 			t.Error("no steps ran in parallel")
 		}
@@ -243,11 +243,11 @@ func (s *simulation) startCopy() {
 		running = append(running, c.step)
 	}
 	expireDeletions(s.e)
-	next, err := s.e.compact.next(running)
+	next, err := s.e.rewrite.next(running)
 	if must(s.t, err); next == nil {
 		return
 	}
-	tasks, err := s.e.compact.plan(*next)
+	tasks, err := s.e.rewrite.plan(*next)
 	must(s.t, err)
 	c := unfinishedCopy{step: next, job: newJob(s.e, next.kind, false)}
 	for len(tasks) > 0 {

@@ -55,7 +55,7 @@ func (f expiryForecast) remaining(t, now int64) float64 {
 	return max(end+f.retained-float64(now), 0)
 }
 
-func (c *compactor) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
+func (c *rewriter) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
 	l.mu.Lock()
 	cfg, start, sealed, prefix := l.cfg, l.start, l.sealed, l.rare().deletedPrefix
 	l.mu.Unlock()
@@ -81,7 +81,7 @@ type expiringRun struct {
 }
 
 // expiryGroups returns the group of each run. The runs are ordered by log and offset.
-func (c *compactor) expiryGroups(runs []sourceRun, logs map[tp]sourceLog) ([]int, error) {
+func (c *rewriter) expiryGroups(runs []sourceRun, logs map[tp]sourceLog) ([]int, error) {
 	o, now := &c.e.opts, c.e.env.Clock.Now().UnixMilli()
 	expiring := make([]expiringRun, len(runs))
 	var forecast expiryForecast

@@ -19,7 +19,7 @@ func TestTruncationDuringCompaction(t *testing.T) {
 
 func cutDuringCompaction(t *testing.T, at offset) {
 	w := newWorld(t)
-	e := w.open(compacting)
+	e := w.open(rewriting)
 	const late = 1 << 40 // timestamp of the truncated records
 	for i := range 40 {
 		for n := 1; n <= 6; n++ {
@@ -47,8 +47,8 @@ func cutDuringCompaction(t *testing.T, at offset) {
 			}
 		}
 	}
-	// Do the compactor's work, with the truncation just before the copies become valid.
-	c := &e.compact
+	// Do the rewriter's work, with the truncation just before the copies become valid.
+	c := &e.rewrite
 	from, _ := c.pick()
 	tasks, err := c.plan(from)
 	if err != nil || len(tasks) < 3 {
@@ -104,7 +104,7 @@ func cutDuringCompaction(t *testing.T, at offset) {
 	}
 	check("when the truncations are sealed", e)
 	for what, w := range map[string]*world{"after a crash": kept, "with a rebuilt index": lost, "after another crash": w.crashed(false)} {
-		again := w.open(compacting)
+		again := w.open(rewriting)
 		check(what, again)
 	}
 }
@@ -114,7 +114,7 @@ func cutDuringCompaction(t *testing.T, at offset) {
 func TestTruncatedEntryBelowLogStartIsNotIndexed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(func(o *Options) { compacting(o); o.FileBytes = 1 << 20 })
+		e := w.open(func(o *Options) { rewriting(o); o.FileBytes = 1 << 20 })
 		l := mustLog(t, e, topic(1, 0))
 		next := manyBatches(t, l, 1, 3) // [0-0], [1-2], [3-5]
 		must := func(err error) {

@@ -21,8 +21,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// compacting sets thresholds at which little data triggers compaction.
-func compacting(o *Options) {
+// rewriting sets thresholds at which little data triggers a rewrite.
+func rewriting(o *Options) {
 	o.FileBytes, o.CompactRunBytes, o.CompactDeadBytes, o.SortedFileBytes = 16<<10, 3<<10, 1<<10, 24<<10
 }
 
@@ -81,7 +81,7 @@ func mustEqual(t *testing.T, what string, got, want map[tp][]modelBatch) {
 	}
 }
 
-func mustCompact(t *testing.T, e *Engine) {
+func mustRewrite(t *testing.T, e *Engine) {
 	t.Helper()
 	if err := e.Compact(); err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestSortingMakesLogsContiguous(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e, d, err := w.tryOpen(func(o *Options) {
-			compacting(o)
+			rewriting(o)
 			o.CompactRunBytes = 4 << 10  // two files have less of a log, three more
 			o.CompactDeadBytes = 1 << 20 // no reclamation, whose steps are smaller
 		})
@@ -124,7 +124,7 @@ func TestSortingMakesLogsContiguous(t *testing.T) {
 		want := contents(t, e)
 		before := runsOf(t, e, topic(1, 0))
 		files := e.Stats().WALFiles
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		s := e.Stats()
 		if after := runsOf(t, e, topic(1, 0)); after*2 > before || s.SortedFiles == 0 || s.WALFiles >= files || s.Compacted == 0 || s.Sorts == 0 {
 			t.Errorf("runs of a log: %d, before %d; files %d, before %d; %+v", after, before, s.WALFiles, files, s)
@@ -142,8 +142,8 @@ func TestSortingMakesLogsContiguous(t *testing.T) {
 		if report, err := Verify(w.mem, testDir); err != nil || len(report.Problems) > 0 {
 			t.Fatalf("verify: %v %v", err, report.Problems)
 		}
-		mustEqual(t, "opened again", contents(t, w.open(compacting)), want)
-		mustEqual(t, "with a rebuilt index", contents(t, w.crashed(true).open(compacting)), want)
+		mustEqual(t, "opened again", contents(t, w.open(rewriting)), want)
+		mustEqual(t, "with a rebuilt index", contents(t, w.crashed(true).open(rewriting)), want)
 	})
 }
 
@@ -151,9 +151,9 @@ func TestSortingMakesLogsContiguous(t *testing.T) {
 func TestReclamationFreesDeadSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		want := scattered(t, w, e)
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		for n := 3; n <= 6; n++ {
 			if err := e.DeleteLogs(topic(n, 0)); err != nil {
 				t.Fatal(err)
@@ -163,11 +163,11 @@ func TestReclamationFreesDeadSpace(t *testing.T) {
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		if err := e.sealActive(); err != nil { // the older files then hold nothing but checkpoints
 			t.Fatal(err)
 		}
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		total := int64(0)
 		for _, f := range e.seal.sealedFiles(true) {
 			total += f.end
@@ -204,9 +204,9 @@ func cloned(w *world, f func()) []*env.MemFS {
 func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		want := scattered(t, w, e)
-		clones := cloned(w, func() { mustCompact(t, e) })
+		clones := cloned(w, func() { mustRewrite(t, e) })
 		if len(clones) < 30 {
 			t.Fatalf("only %d places", len(clones))
 		}
@@ -215,13 +215,13 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 				continue
 			}
 			w := w.on(c)
-			e, d, err := w.tryOpen(compacting)
+			e, d, err := w.tryOpen(rewriting)
 			if err != nil {
 				t.Fatalf("place %d of %d: %v", i, len(clones), err)
 			}
 			mustEqual(t, fmt.Sprintf("place %d of %d", i, len(clones)), contents(t, e), want)
 			if i%3 == 0 {
-				mustCompact(t, e)
+				mustRewrite(t, e)
 				mustEqual(t, fmt.Sprintf("place %d of %d, compacted", i, len(clones)), contents(t, e), want)
 			}
 			if err := e.Close(); err != nil {
@@ -236,7 +236,7 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 			if err := c.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
 				t.Fatal(err)
 			}
-			mustEqual(t, fmt.Sprintf("place %d of %d, with a rebuilt index", i, len(clones)), contents(t, w.open(compacting)), want)
+			mustEqual(t, fmt.Sprintf("place %d of %d, with a rebuilt index", i, len(clones)), contents(t, w.open(rewriting)), want)
 		}
 	})
 }
@@ -245,7 +245,7 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 func TestReadsContinueDuringCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		want := scattered(t, w, e)
 		lent := map[tp]*Read{}
 		for id := range want {
@@ -278,7 +278,7 @@ func TestReadsContinueDuringCompaction(t *testing.T) {
 			}()
 		}
 		for range 3 {
-			mustCompact(t, e)
+			mustRewrite(t, e)
 			mustAppend(t, mustLog(t, e, topic(9, 0)), spec{size: 5000})
 		}
 		over.Store(true)
@@ -298,7 +298,7 @@ func TestCompactionDoesNotCopyCorruptRecords(t *testing.T) {
 		var reported []*CorruptionError
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
-			compacting(o)
+			rewriting(o)
 			o.Events.Corruption = func(c *CorruptionError) { reported = append(reported, c) }
 		})
 		want := scattered(t, w, e)
@@ -307,7 +307,7 @@ func TestCompactionDoesNotCopyCorruptRecords(t *testing.T) {
 			t.Fatalf("%v, reported %v", err, reported)
 		}
 		runs := runsOf(t, e, topic(5, 0))
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		if now := runsOf(t, e, topic(5, 0)); now >= runs || e.Stats().SortedFiles == 0 {
 			t.Errorf("the corrupt log's runs are %d now, were %d; %+v", now, runs, e.Stats())
 		}
@@ -341,7 +341,7 @@ func TestSortedFileWriteErrors(t *testing.T) {
 	} {
 		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
-			e := w.open(compacting)
+			e := w.open(rewriting)
 			want := scattered(t, w, e)
 			w.fault.Set(c.hooks)
 			if err := e.Compact(); err == nil || errors.Is(e.Failed(), ErrFailed) != c.failed {
@@ -350,10 +350,10 @@ func TestSortedFileWriteErrors(t *testing.T) {
 			w.fault.Set(env.FaultHooks{})
 			if !c.failed {
 				mustEqual(t, "full", contents(t, e), want)
-				mustCompact(t, e)
+				mustRewrite(t, e)
 				mustEqual(t, "free space", contents(t, e), want)
 			}
-			mustEqual(t, "after a crash", contents(t, w.crashed(false).open(compacting)), want)
+			mustEqual(t, "after a crash", contents(t, w.crashed(false).open(rewriting)), want)
 		})
 	}
 }
@@ -371,18 +371,18 @@ func onSorted(f func(n int) (int, error)) func(string, int64, int) (int, error) 
 func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		want := scattered(t, w, e)
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		for _, text := range []string{"12 of 1", "12 of 6"} { // the first run of a file, and the last
 			id := topic(int(text[len(text)-1]-'0'), 0)
 			c := w.crashed(true)
 			flipIn(t, c.mem, fileSorted.suffix(), text, 3)
-			if _, _, err := c.tryOpen(compacting); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), ".sorted") {
+			if _, _, err := c.tryOpen(rewriting); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), ".sorted") {
 				t.Fatalf("%s: %v", text, err)
 			}
 			accepting := func(o *Options) {
-				compacting(o)
+				rewriting(o)
 				o.AcceptCorruption = true
 			}
 			again := c.open(accepting)
@@ -417,7 +417,7 @@ func TestCompactionLeavesTheReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
-			compacting(o)
+			rewriting(o)
 			o.ReserveBytes = 1 << 20
 		})
 		want := scattered(t, w, e)
@@ -428,7 +428,7 @@ func TestCompactionLeavesTheReserve(t *testing.T) {
 		}
 		w.mem.SetUsage(1<<29, 1<<30)
 		e.disk.check()
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		mustEqual(t, "free space", contents(t, e), want)
 	})
 }
@@ -438,9 +438,9 @@ func TestCompactionLeavesTheReserve(t *testing.T) {
 func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(compacting)
+		e := w.open(rewriting)
 		scattered(t, w, e)
-		mustCompact(t, e)
+		mustRewrite(t, e)
 		for _, id := range e.Logs() {
 			l, _ := e.Log(id)
 			if err := l.AdvanceStart(l.Ends().Next - 1); err != nil {
@@ -479,7 +479,7 @@ func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 		}
 		want := contents(t, e)
 		for _, lose := range []bool{false, true} {
-			mustEqual(t, fmt.Sprintf("index lost: %v", lose), contents(t, w.crashed(lose).open(compacting)), want)
+			mustEqual(t, fmt.Sprintf("index lost: %v", lose), contents(t, w.crashed(lose).open(rewriting)), want)
 		}
 	})
 }

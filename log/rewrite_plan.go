@@ -18,7 +18,7 @@ type copyTask struct {
 	bytes   int64     // of the sources
 	kept    int64     // bytes that were given to the writer
 	class   retentionClass
-	group   int // within the class, by expiry (compact_groups.go)
+	group   int // within the class, by expiry (rewrite_groups.go)
 	// filter returns the part of a batch to copy. If filter is nil, all batches are copied.
 	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
 	cancelled func() bool // reports that the filter's result must not be installed; nil without a filter
@@ -79,7 +79,7 @@ type sourceLog struct {
 	holes       []hole // above its start
 }
 
-func (c *compactor) sourceLog(id tp) sourceLog {
+func (c *rewriter) sourceLog(id tp) sourceLog {
 	l := c.e.lookup(id)
 	if l == nil {
 		return sourceLog{cfg: &noConfig}
@@ -106,7 +106,7 @@ func (l *sourceLog) expiresSoon(r *run, now time.Time) bool {
 }
 
 // plan returns the copy tasks of a step. It merges adjacent runs of a log. It runs within a round, so no cleaner claims runs meanwhile.
-func (c *compactor) plan(s step) ([]copyTask, error) {
+func (c *rewriter) plan(s step) ([]copyTask, error) {
 	files := map[uint32]*fileInfo{}
 	for _, f := range s.files {
 		files[f.id] = f
