@@ -30,6 +30,8 @@ type FaultHooks struct {
 	Create func(name string) error
 	// Preallocate is called before File.Preallocate.
 	Preallocate func(name string) error
+	// PunchHole is called before Sparse.PunchHole.
+	PunchHole func(name string) error
 	// ReadAt is called before File.ReadAt.
 	ReadAt func(name string, off int64) error
 	// VFSWrite and VFSSync are called before writes and syncs of Pebble's files, SyncDir before those of directories.
@@ -73,7 +75,7 @@ func (f *FaultFS) Hang(matches func(name string) bool) (resume func()) {
 		return nil
 	}
 	f.Set(FaultHooks{
-		SyncData: wait, WriteBack: wait, Create: wait, Preallocate: wait, VFSWrite: wait, VFSSync: wait, SyncDir: wait,
+		SyncData: wait, WriteBack: wait, Create: wait, Preallocate: wait, PunchHole: wait, VFSWrite: wait, VFSSync: wait, SyncDir: wait,
 		WriteVAt: func(name string, _ int64, length int) (int, error) { return length, wait(name) },
 	})
 	return sync.OnceFunc(func() { close(resumed) })

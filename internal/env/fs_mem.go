@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -22,20 +23,24 @@ type MemFS struct {
 	free, total uint64
 	handles     map[*memFile]bool // the open files; see Truncate
 	truncated   map[string]bool   // files whose truncation may not be durable
+
+	holeAlignment atomic.Int64
 }
 
 // NewMem returns an empty file system of 1 TiB.
-func NewMem() *MemFS { return wrapMem(vfs.NewCrashableMem()) }
+func NewMem() *MemFS { return wrapMem(vfs.NewCrashableMem(), BlockSize) }
 
-func wrapMem(m *vfs.MemFS) *MemFS {
-	return &MemFS{mem: m, free: 1 << 40, total: 1 << 40, handles: map[*memFile]bool{}, truncated: map[string]bool{}}
+func wrapMem(mem *vfs.MemFS, holeAlignment int64) *MemFS {
+	m := &MemFS{mem: mem, free: 1 << 40, total: 1 << 40, handles: map[*memFile]bool{}, truncated: map[string]bool{}}
+	m.SetHoleAlignment(holeAlignment)
+	return m
 }
 
 // CrashClone returns a copy as a crash at this moment may leave it. The original does not change.
 func (m *MemFS) CrashClone(cfg vfs.CrashCloneCfg) *MemFS {
 	m.linking.Lock()
 	defer m.linking.Unlock()
-	return wrapMem(m.mem.CrashClone(cfg))
+	return wrapMem(m.mem.CrashClone(cfg), m.holeAlignment.Load())
 }
 
 // Crash is CrashClone where each block and directory entry that was not synced survives with a probability of kept percent.

@@ -234,3 +234,11 @@ func (f *watchedFile) Close() error {
 	defer f.dir.begin().end()
 	return f.File.Close()
 }
+
+func (f *watchedFile) HoleAlignment() (int64, error)    { return SparseOf(f.File).HoleAlignment() }
+func (f *watchedFile) Evict() (func(int64) bool, error) { return SparseOf(f.File).Evict() }
+
+func (f *watchedFile) PunchHole(off, length int64) error {
+	defer f.dir.begin().end()
+	return SparseOf(f.File).PunchHole(off, length)
+}

@@ -65,3 +65,5 @@ func AdviseHugePages([]byte) {}
 
 // PopulatePages does nothing on this system.
 func PopulatePages([]byte) {}
+
+func sparseOf(File) Sparse { return notSparse{} }
