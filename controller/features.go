@@ -35,6 +35,9 @@ const (
 // newestLevel is the highest level of streambus.version that this release supports. New clusters start at it.
 const newestLevel = 7
 
+// ErasureLevel is the first level at which brokers punch holes in their log files. An earlier release would report those as corruption.
+const ErasureLevel = 7
+
 // supportedFeatures lists the features of this release, sorted by name, with the initial level for a new cluster. A
 // Kafka feature is listed only if its APIs are implemented, because clients use the features that ApiVersions
 // advertises.

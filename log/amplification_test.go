@@ -1,6 +1,7 @@
 package log
 
 import (
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -14,7 +15,8 @@ import (
 
 // The cost of storage over several retention periods. Times and batch sizes are real; files are 1/128 of their default size, and the
 // data rate is low enough to finish in seconds. The test runs the background jobs itself, so it does not depend on timing.
-// The index is not counted, because its fixed cost per file does not scale. bench/disk-cost.sh includes it.
+// The index is not counted, because its fixed cost per file does not scale. Neither are the writes of erasure lists.
+// bench/disk-cost.sh includes both.
 
 const (
 	oneDay  = 24 * time.Hour
@@ -24,14 +26,16 @@ const (
 	costFileBytes = DefaultFileBytes / 128
 )
 
-// deviceFS counts the traffic of a device. A sync writes each block that has changed since the last one.
+// deviceFS counts the traffic of a device, and its holes. A sync writes each block that has changed since the last one.
 type deviceFS struct {
 	env.FS
 	written, read atomic.Int64
+	holes         sync.Map // by file name, a map[int64]bool of block numbers; only erasure changes it
 }
 
-func (m *deviceFS) Create(name string) (env.File, error) { return m.wrap(m.FS.Create(name)) }
-func (m *deviceFS) Open(name string) (env.File, error)   { return m.wrap(m.FS.Open(name)) }
+func (m *deviceFS) OpenDisk(name string) (env.File, error) { return m.Open(name) }
+func (m *deviceFS) Create(name string) (env.File, error)   { return m.wrap(m.FS.Create(name)) }
+func (m *deviceFS) Open(name string) (env.File, error)     { return m.wrap(m.FS.Open(name)) }
 func (m *deviceFS) OpenReadWrite(name string) (env.File, error) {
 	return m.wrap(m.FS.OpenReadWrite(name))
 }
@@ -60,6 +64,31 @@ func (f *deviceFile) WriteVAt(bufs [][]byte, off int64) (int, error) {
 	return n, err
 }
 
+func (f *deviceFile) HoleAlignment() (int64, error)    { return env.SparseOf(f.File).HoleAlignment() }
+func (f *deviceFile) Evict() (func(int64) bool, error) { return env.SparseOf(f.File).Evict() }
+
+func (f *deviceFile) PunchHole(off, length int64) error {
+	known, _ := f.fs.holes.LoadOrStore(f.Name(), map[int64]bool{})
+	holes := known.(map[int64]bool)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for block := off / env.BlockSize; block*env.BlockSize < off+length; block++ {
+		if block*env.BlockSize >= off && (block+1)*env.BlockSize <= off+length {
+			holes[block] = true
+		} else if !holes[block] {
+			f.dirty[block] = true
+			f.fs.read.Add(env.BlockSize)
+		}
+	}
+	return env.SparseOf(f.File).PunchHole(off, length)
+}
+
+func (m *deviceFS) holeBytes(name string) int64 {
+	known, _ := m.holes.Load(name)
+	holes, _ := known.(map[int64]bool)
+	return int64(len(holes)) * env.BlockSize
+}
+
 func (f *deviceFile) SyncData() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -80,7 +109,7 @@ type costTopic struct {
 	partitions int
 	batchBytes int
 	perTick    int // batches
-	perSync    int
+	perSync    int // of the first topic; it applies to all
 }
 
 func timeLimit(retention time.Duration) LogConfig {
@@ -98,6 +127,7 @@ type costWorkload struct {
 	name     string
 	topics   []costTopic
 	strict   bool // expired records get no more time than deleted ones
+	copies   bool // the file system cannot punch holes
 	follower bool // the leader's retention moves the log start offsets
 	max      cost
 }
@@ -105,7 +135,7 @@ type costWorkload struct {
 func costWorkloads() []costWorkload {
 	bulk := bulkTopic(timeLimit(oneWeek), 6)
 	small := costTopic{cfg: timeLimit(oneWeek), partitions: 48, batchBytes: 1000, perTick: 384, perSync: 48}
-	compacted := costTopic{cfg: LogConfig{Compact: true, MinDirtyRatio: 0.5, SegmentTime: oneDay}, partitions: 1, batchBytes: 200, perTick: 2, perSync: 2}
+	compacted := costTopic{cfg: LogConfig{Compact: true, MinDirtyRatio: 0.5, SegmentTime: oneDay}, partitions: 1, batchBytes: 200, perTick: 2}
 	bySize := LogConfig{Delete: true, RetentionTime: -1, RetentionBytes: 1_400_000, SegmentBytes: 1_200_000, SegmentTime: oneWeek}
 	// Short segments make the worst mix: half of each file dies at once, and the rest stays for a week.
 	shortSegments := func(retention time.Duration) costTopic {
@@ -113,18 +143,37 @@ func costWorkloads() []costWorkload {
 		cfg.SegmentBytes = 1
 		return bulkTopic(cfg, 6)
 	}
+	medium := func(retention time.Duration, perTick int) costTopic {
+		return costTopic{cfg: timeLimit(retention), partitions: 12, batchBytes: 16 << 10, perTick: perTick, perSync: 6} // a sync has 100 KB, as in bulk
+	}
+	shortMedium := func(retention time.Duration) costTopic {
+		c := medium(retention, 18)
+		c.cfg.SegmentBytes = 1
+		return c
+	}
+	target := cost{1.2, 0.1, 1.15}
 	return []costWorkload{
-		{name: "bulk", topics: []costTopic{bulk}, max: cost{1.1, 0.05, 1.4}},
-		{name: "small batches", topics: []costTopic{small}, max: cost{2.5, 1.5, 1.5}},
-		{name: "mixed retention", topics: []costTopic{bulkTopic(timeLimit(oneDay), 3), bulkTopic(timeLimit(oneWeek), 3)}, max: cost{1.3, 0.3, 1.9}},
-		// Compaction keeps its deadline, so the bulk data is copied once, out of the files that they share.
-		{name: "bulk beside a compacted topic", topics: []costTopic{bulk, compacted}, max: cost{2.2, 1.1, 1.5}},
+		{name: "bulk", topics: []costTopic{bulk}, max: target},
+		{name: "mixed retention", topics: []costTopic{bulkTopic(timeLimit(oneDay), 3), bulkTopic(timeLimit(oneWeek), 3)}, max: target},
+		{name: "bulk beside a compacted topic", topics: []costTopic{bulk, compacted}, max: target},
+		{name: "16 KB", topics: []costTopic{medium(oneWeek, 36)}, max: target},
+		{name: "16 KB with mixed retention", topics: []costTopic{medium(oneDay, 36), medium(oneWeek, 36)}, max: target},
+		{name: "16 KB beside a compacted topic", topics: []costTopic{medium(oneWeek, 36), compacted}, max: target},
+		{name: "small batches", topics: []costTopic{small}, max: cost{2.5, 1.5, 1.15}},
 
-		{name: "bulk on a follower", topics: []costTopic{bulk}, follower: true, max: cost{1.1, 0.05, 1.4}},
-		{name: "bulk with retention.bytes", topics: []costTopic{bulkTopic(bySize, 6)}, max: cost{1.1, 0.05, 1.4}},
-		{name: "bulk with retention below segment.ms", topics: []costTopic{bulkTopic(timeLimit(oneDay), 6)}, max: cost{1.2, 0.1, 1.9}},
-		{name: "bulk without an expiry delay", topics: []costTopic{bulk}, strict: true, max: cost{2.2, 1.1, 1.2}},
-		{name: "an hour beside a week", topics: []costTopic{shortSegments(time.Hour), shortSegments(oneWeek)}, max: cost{1.3, 0.3, 1.7}},
+		{name: "bulk on a follower", topics: []costTopic{bulk}, follower: true, max: target},
+		{name: "bulk with retention.bytes", topics: []costTopic{bulkTopic(bySize, 6)}, max: target},
+		{name: "bulk with retention below segment.ms", topics: []costTopic{bulkTopic(timeLimit(oneDay), 6)}, max: target},
+		{name: "bulk without an expiry delay", topics: []costTopic{bulk}, strict: true, max: target},
+		{name: "16 KB without an expiry delay", topics: []costTopic{medium(oneWeek, 36)}, strict: true, max: cost{1.45, 0.35, 1.15}},
+		{name: "an hour beside a week", topics: []costTopic{shortSegments(time.Hour), shortSegments(oneWeek)}, max: target},
+		// The worst case: the remnants alone are an eighth of the live bytes, so some files are copied.
+		{name: "16 KB, an hour beside a week", topics: []costTopic{shortMedium(time.Hour), shortMedium(oneWeek)}, max: cost{1.3, 0.25, 1.15}},
+
+		{name: "copying bulk", topics: []costTopic{bulk}, copies: true, max: cost{1.1, 0.05, 1.4}},
+		{name: "copying mixed retention", topics: []costTopic{bulkTopic(timeLimit(oneDay), 3), bulkTopic(timeLimit(oneWeek), 3)}, copies: true, max: cost{1.3, 0.3, 1.95}},
+		// Compaction keeps its deadline, so the bulk data is copied once, out of the files that they share.
+		{name: "copying bulk beside a compacted topic", topics: []costTopic{bulk, compacted}, copies: true, max: cost{2.2, 1.1, 1.5}},
 	}
 }
 
@@ -155,6 +204,7 @@ type costRun struct {
 	costWorkload
 	t          *testing.T
 	w          *world
+	rng        *rand.Rand
 	fs         *deviceFS
 	e          *Engine
 	logs       [][]*Log // by topic
@@ -165,16 +215,23 @@ type costRun struct {
 }
 
 func newCostRun(t *testing.T, c costWorkload) *costRun {
-	r := &costRun{costWorkload: c, t: t, w: newWorld(t), batches: make([]int, len(c.topics))}
+	r := &costRun{costWorkload: c, t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(1, 1)), batches: make([]int, len(c.topics))}
 	r.fs = &deviceFS{FS: r.w.mem}
+	if r.w.erasing(env.BlockSize); c.copies {
+		r.w.mem.SetHoleAlignment(0)
+	}
 	r.e = r.w.open(func(o *Options) {
 		o.Env.FS = r.fs
 		o.MaintenanceInterval = 1 << 60
 		o.FileBytes = costFileBytes
 		o.SortedFileBytes = DefaultSortedFile / 128
 		o.RecycleBytes = DefaultRecycle / 128
+		o.CompactDeadBytes = DefaultCompactDead / 128
 		o.CopyBufferBytes = costFileBytes
-		o.CompactRunBytes = 40 << 10 // as by default, batches of 1 KB are small and bulk data is not
+		o.CompactRunBytes = DefaultCompactRun / 128
+		if c.topics[0].batchBytes < largeFrameBytes {
+			o.CompactRunBytes = 40 << 10 // as by default, batches of 1 KB are small
+		}
 		if c.strict {
 			o.ExpiryDelay = -1
 		}
@@ -224,16 +281,14 @@ func (r *costRun) diskBytes() (total int64) {
 		if filepath.Ext(path) != spareSuffix {
 			n, err := r.w.mem.Size(path)
 			must(r.t, err)
-			total += n
+			total += n - r.fs.holeBytes(path)
 		}
 	}
 	return total
 }
 
 func (r *costRun) tick() {
-	for i := range r.topics {
-		r.produce(i)
-	}
+	r.produce()
 	r.w.clock.Advance(costTick)
 	r.checkReads -= r.fs.read.Load()
 	for _, l := range slices.Concat(r.logs...) {
@@ -253,23 +308,33 @@ func (r *costRun) tick() {
 	runJobs(r.t, r.e)
 }
 
-func (r *costRun) produce(i int) {
-	c, now := &r.topics[i], r.w.clock.Now()
-	begun := min(c.partitions, 1+int(now.Sub(testTime)*time.Duration(c.partitions)/oneWeek))
-	batch := spec{size: c.batchBytes, time: now.UnixMilli(), key: "key"}.batch(r.t)
-	for range c.perTick / c.perSync {
+// produce appends the batches of a tick, those of all topics in random order.
+func (r *costRun) produce() {
+	var order []int
+	for i, c := range r.topics {
+		order = append(order, slices.Repeat([]int{i}, c.perTick)...)
+	}
+	r.rng.Shuffle(len(order), func(a, b int) { order[a], order[b] = order[b], order[a] })
+	for topics := range slices.Chunk(order, r.topics[0].perSync) {
 		// The writer waits in this record until the batches are queued, so that they share a sync.
 		queued := make(chan struct{})
 		must(r.t, r.e.queue.push(item{noSync: true, build: func() []byte { <-queued; return nil }}))
-		for range c.perSync {
-			r.batches[i]++
-			_, err := r.logs[i][r.batches[i]%begun].Append(Append{Data: slices.Clone(batch)})
-			must(r.t, err)
-			r.produced += int64(len(batch))
+		for _, i := range topics {
+			r.append(i)
 		}
 		close(queued)
 		synctest.Wait()
 	}
+}
+
+func (r *costRun) append(i int) {
+	c, now := &r.topics[i], r.w.clock.Now()
+	begun := min(c.partitions, 1+int(now.Sub(testTime)*time.Duration(c.partitions)/oneWeek))
+	batch := spec{size: c.batchBytes, time: now.UnixMilli(), key: "key"}.batch(r.t)
+	r.batches[i]++
+	r.produced += int64(len(batch))
+	_, err := r.logs[i][r.batches[i]%begun].Append(Append{Data: batch})
+	must(r.t, err)
 }
 
 // runJobs does the background work that is due, except for retention.

@@ -12,26 +12,39 @@ type catalog struct {
 	limits fileLimits
 	infos  map[uint32]*fileInfo // the values are replaced, never modified
 
+	erasure  bool              // see Engine.EnableErasure
 	unlinked map[uint32]bool   // files that are gone from the disk, but still in the index
 	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again, in seconds since 1970
-	waiting  map[uint32]int64  // files whose remaining records are about to expire, and their live bytes when that was detected
+	mustCopy map[uint32]bool   // files that erasure has refused since their last change
 
-	present           fileQueue // all files on the disk
-	empty             fileQueue // without live records
-	reclaimable       fileQueue // ranked by their share of live bytes; excludes those in expired
-	expired           fileQueue // reclaimable files whose removed records have all merely expired; see expiredRank
-	expiredNotWaiting fileQueue // the files in expired that are not in waiting
-	deleted           fileQueue // with removed records, ranked by the start of their deletion deadline
-	fragmented        fileQueue // WAL files with short runs or small frames
-	small             fileQueue // worth copying only together with others
-	postponed         fileQueue // ranked by retryAt
+	present    fileQueue // all files on the disk
+	empty      fileQueue // without live records
+	deleted    fileQueue // with removed records, ranked by the start of their deletion deadline
+	fragmented fileQueue // WAL files with short runs or small frames
+	small      fileQueue // worth copying only together with others
+	postponed  fileQueue // ranked by retryAt
+	// A file with enough dead bytes is in one of these. It counts as expired if all its removed records have merely expired.
+	eraseDeleted deadQueue // in order
+	eraseExpired deadQueue // see expiredRank
+	copyExpired  deadQueue // likewise; files that erasure has left, or cannot change
+	reclaimable  deadQueue // all others, ranked by their share of live bytes
 
+	live, dead     int64
+	emptyDead      int64 // the part of dead that unlinking frees
+	mostlyDeadLive int64 // live bytes of the reclaimable files that are mostly dead
+	fragmentedLive int64
+}
+
+// deadQueue is a queue of files with their live bytes, and the dead bytes that the queue's job would free.
+type deadQueue struct {
+	files      fileQueue
 	live, dead int64
-	// expiredDead is the dead bytes of the files whose removed records have all merely expired. expiredLive is the live
-	// bytes of the files in expired.
-	expiredDead, expiredLive int64
-	// Live bytes of the reclaimable files, of those among them that are mostly dead, and of the fragmented files.
-	reclaimableLive, mostlyDeadLive, fragmentedLive int64
+}
+
+func (q *deadQueue) change(sign int64, rank uint32, f *fileInfo, dead int64) {
+	q.files.change(sign, rank, f.id)
+	q.live += sign * f.live
+	q.dead += sign * dead
 }
 
 // fileLimits are the thresholds that make a file a candidate.
@@ -49,7 +62,7 @@ const (
 	// largeFrameBytes is the mean frame size from which a file is not sorted, however short its runs are. Sorting would
 	// write bulk data twice to save few reads. Full batches of Kafka's default size are above this limit.
 	largeFrameBytes = 12 << 10
-	// expiredRanks is the number of ranks in catalog.expired.
+	// expiredRanks is the number of ranks of files with expired records.
 	expiredRanks = 8
 )
 
@@ -70,35 +83,51 @@ func expiredRank(live, dead int64) uint32 { return uint32(expiredRanks * dead / 
 // it do not count, because removing those is left to sorting.
 func (f *fileInfo) deadBytes() int64 {
 	if f.kind != fileWAL {
-		return f.total - f.live
+		return max(f.total-f.live-f.erasure.freed, 0)
 	}
 	headers := int64(0)
 	if f.payload > 0 {
 		headers = f.frames * f.live / f.payload * 2 * frameHeaderLen
 	}
-	dead := max(f.end-f.live-headers, 0)
+	dead := max(f.allocated()-f.live-headers, 0)
 	if f.live == f.payload && f.deletedAt == 0 && dead < f.live {
 		return 0 // only checkpoints, which unlinking the file would write again
 	}
 	return dead
 }
 
+// allocated returns the file's size without its holes.
+func (f *fileInfo) allocated() int64 { return f.end - f.erasure.freed }
+
+// unerasedBytes returns the bytes that have become dead since the file's last erasure.
+func (f *fileInfo) unerasedBytes() int64 {
+	if f.erasure.live == 0 {
+		return f.deadBytes()
+	}
+	return f.erasure.live - f.live
+}
+
+// hasLargeWrites reports whether the ranges that erasure finds in a file are likely to be so large that their remnants are cheap to clear.
+func (f *fileInfo) hasLargeWrites() bool {
+	if f.kind == fileSorted {
+		return f.live >= largeWriteBytes*int64(f.runs)
+	}
+	return f.frames > 0 && f.payload >= largeWriteBytes*f.frames
+}
+
 func newCatalog(limits fileLimits) catalog {
 	return catalog{
 		limits: limits, infos: map[uint32]*fileInfo{},
-		unlinked: map[uint32]bool{}, retryAt: map[uint32]uint32{}, waiting: map[uint32]int64{},
+		unlinked: map[uint32]bool{}, retryAt: map[uint32]uint32{}, mustCopy: map[uint32]bool{},
 	}
 }
 
-// put adds or replaces a file. Any change ends a postponement. A wait for retention ends only when a quarter of the
-// live bytes are gone, because a file changes once for each of its logs, and each new decision reads all its runs.
+// put adds or replaces a file. Any change ends a postponement, and lets erasure try again.
 func (c *catalog) put(f *fileInfo) {
 	c.update(f.id, func() {
 		c.infos[f.id] = f
 		delete(c.retryAt, f.id)
-		if f.live < c.waiting[f.id]/4*3 {
-			delete(c.waiting, f.id)
-		}
+		delete(c.mustCopy, f.id)
 	})
 }
 
@@ -106,18 +135,37 @@ func (c *catalog) remove(id uint32) {
 	c.update(id, func() {
 		delete(c.infos, id)
 		delete(c.unlinked, id)
-		delete(c.waiting, id)
+		delete(c.mustCopy, id)
 		delete(c.retryAt, id)
 	})
 }
 
 func (c *catalog) markUnlinked(id uint32) { c.update(id, func() { c.unlinked[id] = true }) }
 
-// wait leaves a file to retention, unless the deletion deadline or the limit of dead bytes forbids that.
-func (c *catalog) wait(id uint32) {
-	if f := c.infos[id]; f != nil {
-		c.update(id, func() { c.waiting[id] = f.live })
+// copyOnly leaves a file to the jobs that copy.
+func (c *catalog) copyOnly(id uint32) { c.update(id, func() { c.mustCopy[id] = true }) }
+
+func (c *catalog) setErasure(enabled bool) {
+	next := newCatalog(c.limits)
+	next.erasure, next.infos, next.unlinked, next.retryAt = enabled, c.infos, c.unlinked, c.retryAt
+	for f := range c.files(c.present) {
+		next.account(f.id, +1)
 	}
+	*c = next
+}
+
+// erasable reports whether erasure may be tried on a file. Small frames would leave no whole block to free.
+func (c *catalog) erasable(f *fileInfo) bool {
+	return c.erasure && !c.mustCopy[f.id] && !c.limits.smallFrames(f)
+}
+
+// deadlineStart is fileLimits.deadlineStart, except that expired records get no delay where erasure is cheap.
+func (c *catalog) deadlineStart(f *fileInfo) uint32 {
+	start := c.limits.deadlineStart(f)
+	if f.onlyExpired() && f.unerasedAt != 0 && c.erasable(f) && f.hasLargeWrites() {
+		return min(start, f.unerasedAt)
+	}
+	return start
 }
 
 // postpone hides a file with live records from the picker.
@@ -150,29 +198,24 @@ func (c *catalog) account(id uint32, sign int64) {
 	dead := f.deadBytes()
 	c.live += sign * f.live
 	c.dead += sign * dead
-	if f.onlyExpired() && f.live > 0 && f.kind != fileLinked {
-		c.expiredDead += sign * dead
-	}
 	c.present.change(sign, 0, id)
 	if f.live == 0 {
 		c.empty.change(sign, 0, id)
+		c.emptyDead += sign * dead
 		return
 	}
 	if f.kind == fileLinked {
 		return // it stays until all of it is dead, as in Kafka
 	}
 	if f.deletedAt > 0 {
-		c.deleted.change(sign, c.limits.deadlineStart(f), id)
+		c.deleted.change(sign, c.deadlineStart(f), id)
 	}
 	if until, ok := c.retryAt[id]; ok {
 		c.postponed.change(sign, until, id)
 		return
 	}
-	if dead >= c.limits.deadBytes && dead*maxCopyPerFreed >= f.live {
-		c.accountReclaimable(f, dead, sign)
-		if dead > f.live {
-			return
-		}
+	if c.accountDead(f, dead, sign) && dead > f.live {
+		return
 	}
 	switch {
 	case f.kind == fileWAL && f.runs > 1 && (c.limits.shortRuns(f) || c.limits.smallFrames(f)):
@@ -183,20 +226,26 @@ func (c *catalog) account(id uint32, sign int64) {
 	}
 }
 
-func (c *catalog) accountReclaimable(f *fileInfo, dead, sign int64) {
-	if f.onlyExpired() {
-		c.expired.change(sign, expiredRank(f.live, dead), f.id)
-		c.expiredLive += sign * f.live
-		if _, waits := c.waiting[f.id]; !waits {
-			c.expiredNotWaiting.change(sign, expiredRank(f.live, dead), f.id)
+// accountDead accounts for a file in the queue of the job that frees its dead bytes, and reports whether there is one.
+func (c *catalog) accountDead(f *fileInfo, dead, sign int64) bool {
+	unerased := f.unerasedBytes()
+	erase := c.erasable(f) && unerased >= c.limits.deadBytes
+	switch {
+	case erase && f.onlyExpired():
+		c.eraseExpired.change(sign, expiredRank(f.live, unerased), f, unerased)
+	case erase && f.live*maxCopyPerFreed > unerased: // a nearly empty file is cheaper to copy
+		c.eraseDeleted.change(sign, 0, f, unerased)
+	case dead < c.limits.deadBytes || dead*maxCopyPerFreed < f.live:
+		return false
+	case f.onlyExpired():
+		c.copyExpired.change(sign, expiredRank(f.live, dead), f, dead)
+	default:
+		c.reclaimable.change(sign, uint32(100*liveShare(f)), f, dead)
+		if dead > f.live {
+			c.mostlyDeadLive += sign * f.live
 		}
-		return
 	}
-	c.reclaimable.change(sign, uint32(100*f.live/(f.live+dead)), f.id)
-	c.reclaimableLive += sign * f.live
-	if dead > f.live {
-		c.mostlyDeadLive += sign * f.live
-	}
+	return true
 }
 
 // backward yields the files of a queue in reverse order.

@@ -83,7 +83,7 @@ func (x logEntry) check() error {
 // Unlike other reads, it does not report failures to the readChecker, which is one of its callers.
 func (x logEntry) verify() (lost hole, err error) {
 	lost = hole{first: x.base, last: x.last, file: x.file, pos: int64(x.pos), entry: x.entry}
-	f, err := x.l.e.files.acquire(x.file)
+	f, err := x.l.e.files.acquireEntry(&x.entry)
 	if err != nil {
 		return lost, asStorageError(err)
 	}

@@ -63,6 +63,7 @@ type crashCounts struct {
 	ended      int // crashes that were followed by more appends and another crash
 	operations int
 	compacted  int64 // bytes
+	erased     int64 // bytes
 	parallel   int64 // steps
 	// Started operations over all crashes: those that had to survive, those that survived without a guarantee, and
 	// those that were lost.
@@ -77,6 +78,7 @@ func (c *crashCounts) add(o crashCounts) {
 	c.ended += o.ended
 	c.operations += o.operations
 	c.compacted += o.compacted
+	c.erased += o.erased
 	c.parallel += o.parallel
 	c.promised += o.promised
 	c.survived += o.survived
@@ -162,11 +164,15 @@ func newCrashRound(t *testing.T, seed uint64, policy FlushPolicy, want int) *cra
 	r := &crashTrial{
 		t: t, seed: seed, w: newWorld(t), rng: rng, dice: rand.New(rand.NewPCG(seed, 77)), want: want, enough: make(chan struct{}),
 	}
+	r.w.erasing([]int64{16, 0, 64}[(seed+uint64(policy))%3])
 	fileBytes := []int64{4 << 10, 16 << 10, 64 << 10}[rng.IntN(3)]
 	r.options = func(o *Options) {
 		rewriting(o)
 		o.FlushPolicy, o.FileBytes, o.RetentionInterval, o.CleanInterval = policy, fileBytes, time.Second, time.Second
 		o.CopyJobs = testCopyJobs
+		if r.w.erases {
+			o.CompactDeadBytes, o.DeletionDeadline = 200, 2*time.Second
+		}
 		if (seed+uint64(policy))%2 == 0 {
 			o.SortedFileBytes = min(o.SortedFileBytes, fileBytes/2) // a step has one file, so that several are due at once
 		}
@@ -220,6 +226,7 @@ func (r *crashTrial) run() crashCounts {
 	r.mu.Lock() // the index may still be rewriting, behind a hook that it has seen
 	counts := crashCounts{points: len(r.taken), passed: r.passed, compacted: r.e.Stats().Compacted, parallel: r.e.Stats().ParallelCopies}
 	r.mu.Unlock()
+	counts.erased = r.e.Stats().Erased
 	for _, g := range r.logs {
 		counts.operations += len(g.states) - 1
 	}
@@ -237,7 +244,7 @@ func (r *crashTrial) run() crashCounts {
 func (r *crashTrial) hooks(f func()) env.FaultHooks {
 	pass := func(string) error { f(); return nil }
 	return env.FaultHooks{
-		SyncData: pass, SyncDir: pass, Create: pass, VFSSync: pass, VFSWrite: pass, Preallocate: pass,
+		SyncData: pass, SyncDir: pass, Create: pass, VFSSync: pass, VFSWrite: pass, Preallocate: pass, PunchHole: pass,
 		WriteVAt: func(_ string, _ int64, n int) (int, error) { f(); return n, nil },
 	}
 }

@@ -27,34 +27,35 @@
 //	run             The consecutive entries of one log in one file.
 //	seal            To add a full, durable WAL file to the Pebble index.
 //	live, dead      Bytes that are still, or no longer, part of a log. A dead file has no live bytes.
+//	erase           To free dead frames in place, by punching a hole into their file. Its remnants share a block with live frames.
 //	sorted file     A file that a background job has written, in which each log is contiguous.
 //	linked file     A segment file that was imported from Apache Kafka by a hard link.
 //	segment         A range of offsets that Kafka would keep in one file. It is computed, not stored.
 //	checkpoint      A control record with the whole state of one log, written before older files are unlinked.
 //	roster          A control record that lists all existing logs, for the same purpose.
 //	incarnation     Distinguishes a log from a deleted one with the same ID.
-//	hole            Offsets whose records were lost to corruption. A gap is offsets without records, as after compaction.
+//	hole            Of a log: offsets whose records were lost to corruption. A gap is offsets without records, as after compaction.
 //
 // # The end of a log
 //
 // Kafka's log end offset is four offsets here, because writes are asynchronous. Each is at or above the next one:
 //
-//	Ends     Positions  the records below it
-//	Next                have offsets, and may still wait in the write queue
-//	Written  Queued     are published, and may be only in the ring
-//	         InFile     are in the file, and survive kill -9
-//	Flushed  Durable    are synced, and survive a power failure
+//	         the records below it
+//	Next     have offsets, and may still wait in the write queue
+//	Written  are published, and may be only in the ring
+//	InFile   are in the file, and survive kill -9
+//	Flushed  are synced, and survive a power failure
 //
-// So Queued is after the write queue, and Written does not imply InFile. positions.go has an example.
+// Written does not imply InFile. positions.go has an example.
 //
 // # Map of the files
 //
 // Names that are easy to confuse:
 //
-//	rewrite*     schedules reclamation, sorting and merging. They move records between files and remove no live one.
+//	rewrite*     schedules erasure, reclamation, sorting and merging. None of them removes a live record.
 //	clean*       is Kafka's log compaction (cleanup.policy=compact), called "compaction by key". It removes records.
 //	copy*        is the rewrite that both use: read runs, write a sorted file, check the copy.
-//	positions    reports how far a log is queued, in the file and durable. The type in position.go is a byte in the WAL.
+//	positions    reports how far a log is written, in the file and flushed. The type in position.go is a byte in the WAL.
 //	recover      is the startup as a whole; replay* is the part that applies unsealed files.
 //	repair*      corrects transaction state that contradicts the records.
 //	check        checks a range of a running log; scrub checks all files in the background; verify* checks a stopped directory.
@@ -71,7 +72,7 @@
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
 //	Rewriting       picker, rewrite*, clean*, copy*, sorted* (the file and its commit)
-//	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), unlink*
+//	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*
 //	Startup         recover, replay*, incarnations, index_rebuild, doubt
 //	Corruption      check, read_errors, scrub, holes, verify*, dump
 //	Tiered storage  tiered*, store_check

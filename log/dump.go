@@ -37,6 +37,8 @@ type WALFrame struct {
 	Gap       uint32       `json:"gap,omitempty"`
 	Batches   []WALBatch   `json:"batches,omitempty"`
 	Control   []WALControl `json:"control,omitempty"`
+	// Erased marks a range of removed frames. Only Position and Length are set.
+	Erased bool `json:"erased,omitempty"`
 }
 
 // WALBatch is the header of a record batch.
@@ -110,6 +112,9 @@ func directoryOf(fs env.FS, path string) (directory [16]byte, err error) {
 }
 
 func (d *WALDump) read(s *scanner, off int64, limit int) error {
+	if r, erased := s.erased.ranges.find(off); erased {
+		off = r.begin
+	}
 	d.End = off
 	for off < s.size && (limit == 0 || len(d.Frames) < limit) {
 		h, payload, err := s.frame(off)
@@ -152,6 +157,9 @@ func (s *scanner) empty(off int64) (bool, error) {
 
 func dumpFrame(h *frameHeader, payload []byte, off int64) (WALFrame, error) {
 	f := WALFrame{Position: off, Length: h.span(), Sequence: h.sequence, Synced: h.synced.String()}
+	if h.kind == frameErased {
+		return WALFrame{Position: off, Length: h.span(), Erased: true}, nil
+	}
 	if h.kind == frameControl {
 		for len(payload) > 0 {
 			c, rest, err := nextControl(payload)
@@ -266,6 +274,7 @@ type IndexKey struct {
 var indexKinds = map[byte]string{
 	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyTiered: "tiered", keyFile: "file", keyEngine: "engine",
 	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention", keyGarbage: "deleted keys",
+	keyFrames:  "frame map",
 	keyChecked: "checked files",
 }
 
@@ -299,7 +308,7 @@ func dumpKey(k, val []byte) IndexKey {
 	}
 	var last offset
 	switch k[0] {
-	case keyFile, keyEngine, keyStats, keyContents, keyGarbage:
+	case keyFile, keyEngine, keyStats, keyContents, keyFrames, keyGarbage:
 	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention, keyChecked:
 		id, err := decodeLogKey(k)
 		out.Partition = orError(id.String(), err)
@@ -352,6 +361,10 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case keyRetention:
 		s, _, err := decodeRetention(val)
 		return fmt.Sprintf("%d ms, %d bytes, lowered at offset %d", s.time, s.bytes, s.loweredAt), err
+	case keyFrames:
+		id, keyErr := decodeFileKey(k)
+		frames, err := decodeFrameMap(val)
+		return fmt.Sprintf("file %d: %d data frames", id, len(frames)), errors.Join(keyErr, err)
 	case keyContents:
 		runs := 0
 		id, err := decodeFileKey(k)

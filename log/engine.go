@@ -64,6 +64,7 @@ type counters struct {
 	appends, appendedBytes, frames, writtenBytes, writes, syncs, seals, unlinks, scrubbed, rewritten, sorts, cleaned, cleanedAway, recycled atomic.Int64
 
 	parallelCopies atomic.Int64
+	erased         atomic.Int64
 	scrubLate      atomic.Bool
 }
 
@@ -396,6 +397,7 @@ func (e *Engine) Stats() Stats {
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.rewritten.Load()
 	s.ScrubLate = c.scrubLate.Load()
 	s.Sorts = c.sorts.Load()
+	s.Erased = c.erased.Load()
 	s.ParallelCopies = c.parallelCopies.Load()
 	s.Recycled, s.Spares = c.recycled.Load(), e.files.spareCount()
 	s.Cleaned, s.CleanedAway = c.cleaned.Load(), c.cleanedAway.Load()

@@ -217,6 +217,7 @@ func (b *indexChange) markExpired(id tp, file uint32) {
 		info.deletedAt = b.now()
 	}
 	info.expiredTopics |= topicSetOf(id)
+	info.unerasedAt = cmp.Or(info.unerasedAt, b.now())
 }
 
 // endDelays starts the deletion deadline of the files with expired records of the topics in which the change deletes explicitly.
@@ -304,7 +305,7 @@ func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
 }
 
 // noteSkipped records that an index rebuild has skipped records in a file, because they belong to an earlier
-// incarnation of their log.
+// incarnation of their log, or because they are in the erasure list. Their bytes may still be on the disk.
 func (s *sealer) noteSkipped(file uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -201,30 +201,28 @@ func TestPickerLimitsExpiredBytes(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		live    []int64 // of files of 1000 bytes; the rest has expired
-		waiting bool
+		erasure bool
 		want    []uint32
 	}{
-		{"below the target", []int64{1000, 1000, 400, 400}, false, nil},
-		{"nearly empty", []int64{1000, 1000, 100}, false, []uint32{2}},
-		{"nearly empty, but waiting", []int64{1000, 1000, 100}, true, nil},
-		{"above the target: the newest, until it is met", []int64{1000, 450, 450, 420}, false, []uint32{3}},
-		{"above the target, but waiting", []int64{1000, 450, 450, 420}, true, nil},
-		{"above the limit: the emptiest, though waiting", []int64{1000, 200, 450, 450}, true, []uint32{1}},
+		{"erasure below its limit", []int64{1000, 1000, 900}, true, nil},
+		{"erasure above it: the newest, until it is met", []int64{1000, 1000, 850, 850, 850}, true, []uint32{4}},
+		{"erasure: the emptiest first", []int64{1000, 200, 450}, true, []uint32{1, 2}},
+		{"copying below its limit", []int64{1000, 1000, 100, 400}, false, nil},
+		{"copying above it: the emptiest, until it is met", []int64{1000, 200, 450, 450}, false, []uint32{1}},
 	} {
 		c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
 		for id, live := range test.live {
 			c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1, fileStats: fileStats{deletedAt: 50, expiredTopics: 1}})
-			if test.waiting {
-				c.wait(uint32(id))
-			}
 		}
+		c.setErasure(test.erasure)
 		p := picker{catalog: &c, reclaimBytes: 5000, reclaimSpace: 5000}
 		var got []uint32
-		for _, f := range p.pick().files {
+		s := p.pick()
+		for _, f := range s.files {
 			got = append(got, f.id)
 		}
-		if !slices.Equal(got, test.want) {
-			t.Errorf("%s: files %v, want %v", test.name, got, test.want)
+		if !slices.Equal(got, test.want) || len(got) > 0 && (s.kind == jobErase) != test.erasure {
+			t.Errorf("%s: job %d with files %v, want %v", test.name, s.kind, got, test.want)
 		}
 	}
 }

@@ -57,6 +57,9 @@ type file struct {
 	reads       atomic.Int32 // pins by unreleased Reads
 	// suspectUntil is set after a failed read, in nanoseconds since 1970; see read_errors.go.
 	suspectUntil atomic.Int64
+	// hasErasures is set once this process erases frames of the file. erased has all their ranges, or is nil; see isErased.
+	hasErasures atomic.Bool
+	erased      atomic.Pointer[erasedRanges]
 	// Used by the writer and the syncer.
 	dirSynced bool
 	staleEnd  int64 // a recycled file has stale bytes up to this position
@@ -85,7 +88,7 @@ type fileTable struct {
 	background *background  // likewise
 }
 
-// errUnlinked means that a file was unlinked after one of its entries was looked up. Its records are dead, or
+// errUnlinked means that a file was unlinked, or a frame erased, after its entry was looked up. Its records are dead, or
 // a rewrite has copied them to another file, so the caller must repeat the lookup.
 var errUnlinked = errors.New("the file was removed")
 
@@ -152,12 +155,25 @@ func (t *fileTable) lookup(id uint32) *file {
 	return t.byID[id]
 }
 
-// acquireFor is acquire for reading an entry. It reports a file that is missing or unreadable.
+// acquireFor is acquireEntry that also reports a file that is missing or unreadable.
 func (t *fileTable) acquireFor(ent *entry) (*file, error) {
-	f, err := t.acquire(ent.file)
+	f, err := t.acquireEntry(ent)
 	if err != nil {
 		t.reportLoss(ent.file, int64(ent.pos), int64(ent.length), err)
 		return nil, asStorageError(err)
+	}
+	return f, nil
+}
+
+// acquireEntry is acquire for reading an entry. Its bytes do not change until the reference is released.
+func (t *fileTable) acquireEntry(ent *entry) (*file, error) {
+	f, err := t.acquire(ent.file)
+	if err != nil {
+		return nil, err
+	}
+	if erased, err := f.isErased(ent); erased || err != nil {
+		t.release(f)
+		return nil, cmp.Or(err, unlinkedError(f.id))
 	}
 	return f, nil
 }
@@ -243,6 +259,7 @@ func (t *fileTable) takeHandle(f *file) env.File {
 	}
 	h := f.handle
 	f.handle = nil
+	f.erased.Store(nil)
 	t.open.Remove(f.queued)
 	t.readable.CompareAndDelete(f.id, f)
 	return h

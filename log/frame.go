@@ -36,6 +36,8 @@ type frameKind uint8
 const (
 	frameData    frameKind = 1
 	frameControl frameKind = 2
+	// frameErased is in no file. scanner.frame returns it for a range in the erasure list.
+	frameErased frameKind = 255
 )
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"flag"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -44,18 +45,31 @@ type world struct {
 	mem   *env.MemFS
 	fault *env.FaultFS
 	rand  *testRand
+	// erases enables erasure in the engines that are opened.
+	erases bool
 }
+
+var flagErase = flag.Int64("log.erase", 0, "enable erasure in all tests, with blocks of this size; tests that count copies then fail")
 
 var testTime = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 func newWorld(t testing.TB) *world {
 	mem := env.NewMem()
-	return &world{t: t, clock: env.NewFakeClock(testTime), mem: mem, fault: env.NewFaultFS(mem), rand: &testRand{s: 1}}
+	w := &world{t: t, clock: env.NewFakeClock(testTime), mem: mem, fault: env.NewFaultFS(mem), rand: &testRand{s: 1}}
+	return w.erasing(*flagErase)
+}
+
+// erasing enables erasure with blocks of the given size, unless that is 0. Small blocks let it work on small frames.
+func (w *world) erasing(blockBytes int64) *world {
+	if w.erases = blockBytes > 0; w.erases {
+		w.mem.SetHoleAlignment(blockBytes)
+	}
+	return w
 }
 
 // on returns the same machine with another disk.
 func (w *world) on(mem *env.MemFS) *world {
-	return &world{t: w.t, clock: w.clock, mem: mem, fault: env.NewFaultFS(mem), rand: w.rand}
+	return &world{t: w.t, clock: w.clock, mem: mem, fault: env.NewFaultFS(mem), rand: w.rand, erases: w.erases}
 }
 
 // crashed returns the machine after a power failure that lost all unsynced data and, with loseIndex, the index.
@@ -95,6 +109,9 @@ func (w *world) tryOpen(change func(*Options)) (*Engine, *Directory, error) {
 	if err != nil {
 		_ = d.Close()
 		return nil, nil, err
+	}
+	if w.erases {
+		e.EnableErasure()
 	}
 	return e, d, nil
 }

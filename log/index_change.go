@@ -59,6 +59,18 @@ func (b *indexChange) updateCatalog() {
 	}
 }
 
+// commit applies a change that seals no WAL file to the index and the catalog.
+func (b *indexChange) commit() error {
+	b.setFiles()
+	if err := b.s.ingest(b); err != nil {
+		return err
+	}
+	b.s.mu.Lock()
+	defer b.s.mu.Unlock()
+	b.updateCatalog()
+	return nil
+}
+
 // countRun adds a run to the sizes of its file and its log (sign +1), or subtracts it (-1).
 func (b *indexChange) countRun(id tp, r *run, sign int) {
 	b.growth[id] += int64(sign) * r.bytes
@@ -87,6 +99,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	}
 	b.storeChecked()
 	b.set(fileKey(keyContents, f.id), b.contents)
+	b.setFrameMap(captures)
 	b.markSkipped(f.id)
 	b.endDelays()
 	if err := b.endTieredDelays(); err != nil {
@@ -137,7 +150,7 @@ func (b *indexChange) setFiles() {
 		b.set(fileKey(keyStats, id), info.fileStats.encode())
 	}
 	for _, id := range b.unlinked {
-		for _, kind := range []byte{keyFile, keyStats, keyContents} {
+		for _, kind := range []byte{keyFile, keyStats, keyContents, keyFrames} {
 			b.set(fileKey(kind, id), nil)
 		}
 	}

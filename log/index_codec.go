@@ -27,6 +27,7 @@ const (
 	keyDelta     = 'q' // log -> epochs, and the producers that changed since keyState
 	keyStats     = 'n' // file -> fileStats
 	keyContents  = 'l' // file -> extents that it was written with
+	keyFrames    = 'o' // file -> frameMap
 	keyEngine    = 's' // -> engineState
 	keyGarbage   = 'z' // -> see indexGarbage; the last of all keys
 )

@@ -22,17 +22,33 @@ type fileStats struct {
 	// applies its own, stricter rule.
 	expiredTopics topicSet
 	untieredAt    uint32 // when the first of those expired records also left an object store; 0: none has
+	unerasedAt    uint32 // when the first of those expired since the last erasure; 0: none has
+	erasure       erasureStats
+}
+
+// erasureStats describes the last complete erasure of a file (erase.go). It is zero if there was none.
+type erasureStats struct {
+	live        int64 // the file's live bytes at that time
+	listed      int64 // size of the ranges in its erasure list
+	freed       int64 // size of the whole blocks in them
+	hasRemnants bool  // the other bytes in them may not be cleared
 }
 
 func (s *fileStats) encode() []byte {
 	b := binary.AppendUvarint(nil, uint64(s.frames))
 	b = binary.AppendUvarint(b, uint64(s.payload))
 	b = binary.AppendUvarint(b, uint64(s.deletedAt))
-	if s.onlyExpired() {
-		b = binary.AppendUvarint(b, uint64(s.expiredTopics))
-		b = binary.AppendUvarint(b, uint64(s.untieredAt))
+	if !s.onlyExpired() && s.erasure.live == 0 {
+		return b
 	}
-	return b
+	b = binary.AppendUvarint(b, uint64(s.expiredTopics))
+	for _, v := range [...]int64{int64(s.untieredAt), int64(s.unerasedAt), s.erasure.live, s.erasure.listed, s.erasure.freed} {
+		b = binary.AppendUvarint(b, uint64(v))
+	}
+	if s.erasure.hasRemnants {
+		return append(b, 1)
+	}
+	return append(b, 0)
 }
 
 func (s *fileStats) decode(v []byte) error {
@@ -43,6 +59,10 @@ func (s *fileStats) decode(v []byte) error {
 	}
 	if len(r.b) > 0 {
 		s.untieredAt = uint32(r.uint())
+	}
+	if len(r.b) > 0 {
+		s.unerasedAt = uint32(r.uint())
+		s.erasure = erasureStats{live: int64(r.uint()), listed: int64(r.uint()), freed: int64(r.uint()), hasRemnants: r.byte() == 1}
 	}
 	if r.bad {
 		return errIndex

@@ -59,7 +59,7 @@ func (x *index) withGarbage(w indexWrite) (_ *indexWrite, deleted, total int64) 
 // of a corrupt range.
 func (x *index) deletedBytes(w *indexWrite) (n int64) {
 	for _, kv := range w.sets {
-		if kv.value == nil && kv.key[0] == keyContents { // the only large values that are deleted by key
+		if kv.value == nil && (kv.key[0] == keyContents || kv.key[0] == keyFrames) { // the only large values that are deleted by key
 			v, _ := x.get(kv.key)
 			n += int64(len(v))
 		}

@@ -27,8 +27,8 @@ type ioFault struct {
 }
 
 var ioFaults = []ioFault{
-	{"EIO", syscall.EIO, "create open list stat read write allocate truncate sync rename link unlink"},
-	{"ENOSPC", syscall.ENOSPC, "create write allocate sync rename link"},
+	{"EIO", syscall.EIO, "create open list stat read write allocate truncate punch sync rename link unlink"},
+	{"ENOSPC", syscall.ENOSPC, "create write allocate punch sync rename link"},
 	{"EMFILE", syscall.EMFILE, "create open list"},
 	{"short-read", io.EOF, "read"},
 }
@@ -178,6 +178,8 @@ func (f ioErrorFS) OpenReadWrite(name string) (env.File, error) {
 	return f.open("open", name, f.FS.OpenReadWrite)
 }
 
+func (f ioErrorFS) OpenDisk(name string) (env.File, error) { return f.Open(name) }
+
 func (f ioErrorFS) OpenDirect(name string) (env.File, error) {
 	return f.open("open", name, f.FS.OpenDirect)
 }
@@ -250,4 +252,15 @@ func (f ioErrorFile) Preallocate(off, length int64) error {
 		return err
 	}
 	return f.File.Preallocate(off, length)
+}
+
+func (f ioErrorFile) HoleAlignment() (int64, error)    { return env.SparseOf(f.File).HoleAlignment() }
+func (f ioErrorFile) Evict() (func(int64) bool, error) { return env.SparseOf(f.File).Evict() }
+
+func (f ioErrorFile) PunchHole(off, length int64) error {
+	if err := f.before("punch", f.Name()); err != nil {
+		_ = env.SparseOf(f.File).PunchHole(off+length/2, length/2)
+		return err
+	}
+	return env.SparseOf(f.File).PunchHole(off, length)
 }

@@ -45,7 +45,7 @@ func testIOErrors(t *testing.T, mode WALIO) {
 	base.mode = mode
 	counter := &ioInjector{}
 	faultless := base.run(t, counter)
-	for _, kind := range []jobKind{jobReclaim, jobPurge, jobSort, jobMerge, jobClean} {
+	for _, kind := range []jobKind{jobReclaim, jobPurge, jobSort, jobMerge, jobClean, jobErase} {
 		if !faultless.ran[kind] {
 			t.Fatalf("the workload does not run job %d", kind)
 		}
@@ -78,7 +78,7 @@ func testIOErrors(t *testing.T, mode WALIO) {
 }
 
 // ioSelection selects the cases to run. The sample has one in 200 (800 under -short), and a momentary lack of space at
-// each file that a rewrite creates.
+// each file that a rewrite creates, and a failure of the first hole.
 func ioSelection(t *testing.T) func(*ioInjector) bool {
 	sample := "1/200"
 	if testing.Short() {
@@ -91,6 +91,9 @@ func ioSelection(t *testing.T) func(*ioInjector) bool {
 	return func(in *ioInjector) bool {
 		rewrite := in.point.activity == "rewrite" || in.point.activity == "clean" || in.point.activity == "overlap"
 		if *flagIOErrors == "" && rewrite && in.point.op == "create" && in.point.file != "sst" && in.fault.name == "ENOSPC" && in.duration == ioOnce {
+			return true
+		}
+		if *flagIOErrors == "" && in.point.op == "punch" && in.point.nth == 1 && in.duration == ioOnce {
 			return true
 		}
 		return crc32.ChecksumIEEE([]byte(in.name()))%parts == part-1
@@ -224,6 +227,7 @@ func (r *ioRun) workload() {
 	r.w.clock.Advance(r.e.opts.DeletionDeadline)
 	r.rewrite(func() { r.advanceStart(ioTruncated) }) // purges
 	r.overlapSteps()
+	r.erase()
 	r.restart(r.closeAndLoseIndex)
 
 	r.appendToAll(1)
@@ -417,6 +421,22 @@ func (r *ioRun) rewrite(meanwhile func()) {
 	}
 	r.tick()
 	r.compare()
+}
+
+// erase erases frames of WAL files and sorted files: whole blocks at first, and their remnants at the deadline.
+func (r *ioRun) erase() {
+	r.w.erasing(64)
+	r.e.EnableErasure()
+	for range 2 {
+		r.appendBatch(&r.logs[ioKept], spec{size: 3000, pid: 1, seq: int32(r.logs[ioKept].state.model.next)}.batch(r.t), nil)
+		r.appendBatch(&r.logs[ioDeleted], spec{size: 3000}.batch(r.t), nil)
+	}
+	r.delete(ioDeleted)
+	r.advanceStart(ioTruncated)
+	r.seal()
+	r.rewrite(nil)
+	r.w.clock.Advance(r.e.opts.DeletionDeadline)
+	r.rewrite(nil)
 }
 
 // overlapSteps runs two steps at once, on adjacent runs of the same logs. The second is installed first.
@@ -659,7 +679,7 @@ func (r *ioRun) checkNoStrayFiles() {
 	must(r.t, err)
 	known := r.e.files.ids()
 	for _, name := range names {
-		if id, _, ok := parseFileName(name); !ok || !slices.Contains(known, id) {
+		if id, _, ok := parseFileName(strings.TrimSuffix(name, erasedSuffix)); !ok || !slices.Contains(known, id) {
 			r.t.Errorf("%s was left behind", name)
 		}
 	}

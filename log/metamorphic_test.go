@@ -199,7 +199,8 @@ type simulation struct {
 	maybe []model
 	trace []string
 
-	copies []unfinishedCopy
+	copies   []unfinishedCopy
+	appended []kafkaproto.Batch
 }
 
 func TestRandomOperationsMatchModel(t *testing.T) {
@@ -223,6 +224,9 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 		},
 	}
 	optionSets["imported, always"], optionSets["imported, tiny files"] = optionSets["always"], optionSets["interval, tiny files"]
+	optionSets["erasing, always"], optionSets["erasing, tiny files"] = optionSets["always"], optionSets["interval, tiny files"]
+	optionSets["erasing, parallel copies"] = optionSets["parallel copies"]
+	optionSets["erasing, unsorted"] = func(o *Options) { o.FileBytes, o.CompactRunBytes = 4<<10, 1 }
 	for _, name := range slices.Sorted(maps.Keys(optionSets)) {
 		for i := range uint64(scaled(*flagSeeds)) {
 			seed := *flagSeed + i
@@ -234,6 +238,9 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 					}
 					if strings.HasPrefix(name, "imported") {
 						s.importLogs()
+					}
+					if strings.HasPrefix(name, "erasing") {
+						s.w.erasing([]int64{8, 16, 64}[seed%3])
 					}
 					s.run(*flagOps)
 				})
@@ -268,8 +275,36 @@ func (s *simulation) run(ops int) {
 		}
 	}
 	s.compare(s.now)
+	if s.w.erases {
+		s.purge()
+	}
 	s.loseIndex()
 	s.compare(s.now)
+}
+
+// purge lets all deletion deadlines pass, and then searches the files for the batches that the logs no longer have.
+func (s *simulation) purge() {
+	s.note("purge")
+	for len(s.copies) > 0 {
+		s.installCopy(0)
+	}
+	s.e.disk.low.Store(false)
+	for range 3 { // a copy leaves its originals to the next deadline
+		must(s.t, s.e.sealActive())
+		s.w.advance(s.e.opts.ExpiryDelay + s.e.opts.DeletionDeadline)
+		must(s.t, errors.Join(s.e.Compact(), s.e.unlink.run(), s.e.files.removeSpares()))
+	}
+	live := map[uint32]bool{}
+	for _, m := range s.now {
+		for _, b := range m.visible() {
+			live[b.crc] = true
+		}
+	}
+	for _, b := range s.appended {
+		if !live[b.CRC()] && onDisk(s.w, string(b[17:43])) { // from the CRC to the timestamps
+			s.t.Errorf("the removed batch %d-%d of %d bytes is still on the disk", b.BaseOffset(), b.LastOffset(), len(b))
+		}
+	}
 }
 
 func (s *simulation) note(format string, args ...any) {
@@ -280,6 +315,9 @@ func (s *simulation) reopen() {
 	e, _, err := s.w.tryOpen(func(o *Options) {
 		o.CompactRunBytes, o.CompactDeadBytes, o.SortedFileBytes = 3<<10, 1<<10, 8<<10
 		o.CopyBufferBytes = 2 << 10
+		if s.w.erases {
+			o.CompactDeadBytes = 200
+		}
 		s.options(o)
 	})
 	if err != nil {
@@ -322,6 +360,9 @@ func (s *simulation) pick() (tp, *Log) {
 }
 
 func (s *simulation) step() {
+	if s.w.erases && s.rng.IntN(8) == 0 {
+		s.rewrite()
+	}
 	switch n := s.rng.IntN(100); {
 	case n < 60:
 		s.append()
@@ -410,6 +451,7 @@ func (s *simulation) append() {
 		s.t.Fatalf("append: %v", err)
 	}
 	m.append(b)
+	s.appended = append(s.appended, b)
 	if r.First != b.BaseOffset() || !sp.follower && r.First != s.now[id].next {
 		s.t.Fatalf("append answered %+v, model has %d", r, s.now[id].next)
 	}
@@ -663,7 +705,7 @@ func (s *simulation) wholeWAL() bool {
 	ids, err := listFiles(s.w.mem, dir, fileWAL)
 	sorted, err2 := listFiles(s.w.mem, dir, fileSorted)
 	linked := len(s.e.linked.files)
-	return err == nil && err2 == nil && len(ids) > 0 && int(ids[0]) == linked+1 && int(ids[len(ids)-1]) == linked+len(ids)+len(sorted)
+	return err == nil && err2 == nil && len(erasureLists(s.w)) == 0 && len(ids) > 0 && int(ids[0]) == linked+1 && int(ids[len(ids)-1]) == linked+len(ids)+len(sorted)
 }
 
 func exactAlways(key string) bool { return strings.ContainsRune("emht", rune(key[0])) }
@@ -680,7 +722,7 @@ func (s *simulation) dump() map[string][]byte {
 			}
 			live[r.file] += r.bytes
 		}
-		if k[0] != keyEngine && k[0] != keyFile && k[0] != keyStats && k[0] != keyRetention && k[0] != keyContents && k[0] != keyGarbage {
+		if k[0] != keyEngine && k[0] != keyFile && k[0] != keyStats && k[0] != keyRetention && k[0] != keyContents && k[0] != keyFrames && k[0] != keyGarbage {
 			out[string(k)] = bytes.Clone(v)
 		}
 		return true, nil

@@ -1,8 +1,14 @@
 package log
 
-import "time"
+import (
+	"cmp"
+	"iter"
+	"math"
+	"slices"
+	"time"
+)
 
-// The picker chooses the next step of background copying. It is a pure function of the catalog and a few numbers, and looks only at the
+// The picker chooses the next step of background rewriting. It is a pure function of the catalog and a few numbers, and looks only at the
 // heads of the catalog's queues.
 
 // jobKind is the purpose of a step.
@@ -15,16 +21,17 @@ const (
 	jobSort            // make the records of each log contiguous
 	jobMerge           // combine small files
 	jobClean           // compaction by key, which picks logs instead of files (clean.go)
+	jobErase           // free dead frames in place, instead of jobReclaim and jobPurge (erase.go)
 )
 
 const (
 	// maxStepFiles is the maximum number of source files of a step.
 	maxStepFiles = 32
-	// maxDeadPercent is the ratio of dead to live bytes in a directory above which files are reclaimed that are mostly live.
-	maxDeadPercent = 15
-	// Expired records have limits of their own, as ratios to the directory's live bytes. See reclaimExpired.
-	targetExpiredPercent = 60
-	maxExpiredPercent    = 80
+	// The limits of dead bytes in a directory, as ratios to its live bytes. Above maxUnerasedPercent, expired records are erased. Above
+	// maxDeadPercent, files are copied that are mostly live. Without erasure, expired records count only towards maxExpiredPercent.
+	maxUnerasedPercent = 8
+	maxDeadPercent     = 13
+	maxExpiredPercent  = 80
 )
 
 // schedule specifies which job has priority in each step. Reclamation has it in most steps, and is also the first
@@ -33,10 +40,10 @@ var schedule = [...]jobKind{jobReclaim, jobReclaim, jobPurge, jobReclaim, jobSor
 
 // step is a bounded unit of work.
 type step struct {
-	kind    jobKind
-	files   []*fileInfo
-	bytes   int64 // live in files
-	mayWait bool  // skip files whose remaining records are about to expire
+	kind  jobKind
+	files []*fileInfo
+	bytes int64                  // to copy
+	only  map[uint32]map[tp]bool // unless nil, the logs to copy from each file
 }
 
 func (s *step) add(f *fileInfo) {
@@ -76,7 +83,7 @@ func (p *picker) pickBeside(running []*step) step {
 		copying += s.bytes
 		for _, f := range s.files {
 			p.busy[f.id] = true
-			if !f.onlyExpired() {
+			if s.kind != jobErase && (!f.onlyExpired() || p.catalog.erasure) {
 				p.freeing += f.deadBytes()
 			}
 		}
@@ -109,7 +116,7 @@ func (p *picker) pick() step {
 			s = p.merge()
 		}
 		if len(s.files) > 0 {
-			s.kind = kind
+			s.kind = cmp.Or(s.kind, kind)
 			return s
 		}
 	}
@@ -118,23 +125,54 @@ func (p *picker) pick() step {
 
 // needsSpace reports whether space is scarce enough to justify copying more bytes than the copy frees.
 func (p *picker) needsSpace() bool {
-	return p.lowSpace || (p.catalog.dead-p.catalog.expiredDead-p.freeing)*100 > p.catalog.live*maxDeadPercent
+	return p.lowSpace || p.excess() > p.catalog.copyExpired.dead
 }
 
-// reclaim takes the emptiest files first: they free the most space for each byte copied.
-func (p *picker) reclaim() step {
-	deleted, expired := p.reclaimDeleted(), p.reclaimExpired()
+// excess returns by how much the dead bytes that only copying can free exceed maxDeadPercent.
+func (p *picker) excess() int64 {
+	c := p.catalog
+	return c.dead - c.emptyDead - c.eraseDeleted.dead - c.eraseExpired.dead - p.freeing - c.live*maxDeadPercent/100
+}
+
+// reclaim erases where it can. Otherwise it copies the emptiest files first: they free the most space for each byte copied.
+//
+// Retention eventually empties a file with expired records by itself, so both only free its space earlier. They wait until the
+// directory exceeds a limit, and stop when it is met.
+func (p *picker) reclaim() (s step) {
+	c := p.catalog
+	if s = p.erase(c.files(c.eraseDeleted.files), math.MaxInt64); len(s.files) == 0 {
+		s = p.erase(c.backward(c.eraseExpired.files), p.unerasedExcess())
+	}
+	if len(s.files) > 0 {
+		return s
+	}
+	deleted, expired := p.copyDeleted(), p.copyExpired()
 	if len(deleted.files) == 0 || len(expired.files) > 0 && liveShare(expired.files[0]) < liveShare(deleted.files[0]) {
 		return expired
 	}
 	return deleted
 }
 
+// erase takes files until they have enough bytes to erase.
+func (p *picker) erase(files iter.Seq[*fileInfo], wanted int64) step {
+	s := step{kind: jobErase}
+	wanted = min(wanted, p.reclaimBytes)
+	for f := range files {
+		if wanted <= 0 || len(s.files) == maxStepFiles {
+			break
+		}
+		if !p.busy[f.id] {
+			s.files = append(s.files, f)
+			wanted -= f.unerasedBytes()
+		}
+	}
+	return s
+}
+
 func liveShare(f *fileInfo) float64 { return float64(f.live) / float64(f.live+f.deadBytes()) }
 
-func (p *picker) reclaimDeleted() (s step) {
-	s.mayWait = !p.lowSpace
-	for f := range p.catalog.files(p.catalog.reclaimable) {
+func (p *picker) copyDeleted() (s step) {
+	for f := range p.catalog.files(p.catalog.reclaimable.files) {
 		if f.deadBytes() <= f.live && !p.needsSpace() || !p.extend(&s, f) {
 			break
 		}
@@ -142,60 +180,61 @@ func (p *picker) reclaimDeleted() (s step) {
 	return s
 }
 
-// reclaimExpired trades disk space against writes for files that hold expired records. Retention eventually empties
-// those by itself, so a copy only frees their space earlier:
-//
-//   - A nearly empty file is cheap, and is always copied.
-//   - Above targetExpiredPercent, files that are a third dead are copied until the target is met. Whatever the mix of
-//     short and long retention, that copies at most 24% of the bytes produced. Copying every file that is half dead
-//     would copy up to 50%.
-//   - Both rules skip a file whose remaining records are about to expire too. If all logs have the same retention, that
-//     is true of all files.
-//   - Above maxExpiredPercent, and when space is low, no file waits. One WAL file is added to that limit, so that a
-//     small directory does not copy its oldest file each time.
-func (p *picker) reclaimExpired() (s step) {
-	c := p.catalog
-	if excess := p.expiredExcess(); excess > 0 || p.lowSpace {
-		for f := range c.backward(c.expired) {
-			if excess <= 0 && !p.lowSpace || !p.extend(&s, f) {
-				break
-			}
-			excess -= f.deadBytes()
-		}
-		return s
-	}
-	s.mayWait = true
-	excess := c.expiredDead - c.live*targetExpiredPercent/100
-	for f := range c.backward(c.expiredNotWaiting) {
-		dead := f.deadBytes()
-		rank := expiredRank(f.live, dead)
-		if rank < expiredRanks-1 && excess <= 0 || rank < expiredRanks/3 {
+func (p *picker) copyExpired() (s step) {
+	excess := p.expiredExcess()
+	for f := range p.catalog.backward(p.catalog.copyExpired.files) {
+		if excess <= 0 || !p.extend(&s, f) {
 			break
 		}
-		if dead*2 < f.live {
-			continue
-		}
-		if !p.extend(&s, f) {
-			break
-		}
-		excess -= dead
+		excess -= f.deadBytes()
 	}
 	return s
 }
 
-// expiredExcess returns by how many bytes the expired records exceed their limit.
-func (p *picker) expiredExcess() int64 {
-	return p.catalog.expiredDead - p.catalog.live*maxExpiredPercent/100 - p.fileBytes
+// unerasedExcess returns how many bytes of expired records are to be erased.
+func (p *picker) unerasedExcess() int64 {
+	c := p.catalog
+	if p.lowSpace {
+		return c.eraseExpired.dead
+	}
+	return min(c.dead-c.emptyDead-c.live*maxUnerasedPercent/100, c.eraseExpired.dead)
 }
 
+// expiredExcess returns how many bytes of expired records are to be freed by copying. One WAL file is added to maxExpiredPercent, so that
+// a small directory does not copy its oldest file each time.
+func (p *picker) expiredExcess() int64 {
+	c := p.catalog
+	switch {
+	case p.lowSpace:
+		return c.copyExpired.dead
+	case c.erasure:
+		return p.excess()
+	}
+	return c.copyExpired.dead - c.live*maxExpiredPercent/100 - p.fileBytes
+}
+
+// purge takes the files whose deletion deadline is nearest, as far as they need the same job.
 func (p *picker) purge() (s step) {
 	c := p.catalog
+	var erasable []*fileInfo
 	for f := range c.files(c.deleted[:c.deleted.countUpTo(p.purgeBefore)]) {
-		if _, postponed := c.retryAt[f.id]; !postponed && !p.extend(&s, f) {
+		if _, postponed := c.retryAt[f.id]; postponed || p.busy[f.id] {
+			continue
+		}
+		if !c.erasable(f) {
+			if len(erasable) > 0 || !p.extend(&s, f) {
+				break
+			}
+			continue
+		}
+		if erasable = append(erasable, f); len(s.files) > 0 || len(erasable) == maxStepFiles {
 			break
 		}
 	}
-	return s
+	if len(s.files) > 0 {
+		return s
+	}
+	return p.erase(slices.Values(erasable), math.MaxInt64)
 }
 
 // extend adds a file to a step if there is space for its copy. It returns false when the step is complete.
@@ -248,16 +287,18 @@ func (p *picker) merge() (s step) {
 	return s
 }
 
-// backlogs returns the live bytes that reclamation and sorting have yet to copy.
+// backlogs returns the bytes that reclamation and sorting have yet to copy or erase.
 func (p *picker) backlogs() (reclaim, sort int64) {
-	reclaim = p.catalog.mostlyDeadLive
+	c := p.catalog
+	reclaim = c.mostlyDeadLive
 	if p.needsSpace() {
-		reclaim = p.catalog.reclaimableLive
+		reclaim = c.reclaimable.live
 	}
+	reclaim += c.eraseDeleted.dead + max(p.unerasedExcess(), 0)
 	if p.lowSpace {
-		reclaim += p.catalog.expiredLive
+		reclaim += c.copyExpired.live
 	} else {
-		reclaim += max(p.reclaimExpired().bytes, min(p.expiredExcess(), p.catalog.expiredLive))
+		reclaim += max(p.copyExpired().bytes, min(p.expiredExcess(), c.copyExpired.live))
 	}
 	if p.catalog.fragmentedLive > p.sortSpace || len(p.sort().files) > 0 {
 		sort = p.catalog.fragmentedLive

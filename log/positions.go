@@ -2,22 +2,22 @@ package log
 
 // The positions of a log
 //
-// An append gets its offsets (Ends.Next), and then reaches the three positions of kafkaproto.Positions in order:
+// An append gets its offsets (Ends.Next), and then reaches three positions in order:
 //
 //	position  reached                                            survives
-//	queued    when its frame is published (Ends.Written)         nothing for certain
+//	written   when its frame is published                        nothing for certain
 //	in file   at once in a buffered file. In a direct file at    kill -9
 //	          once if it is written through, else with its sync
-//	durable   with its sync (Ends.Flushed)                       a power failure
+//	flushed   with its sync                                      a power failure
 //
 // The positions are facts about the bytes, and their meaning does not depend on the flush policy. The policy only
 // decides how soon they advance: under FlushAlways frames stay in the ring until the sync that follows anyway, and
 // under the other policies they are written through. So code that acknowledges at a position need not know under which
 // policy a record was appended, or to which kind of file.
 //
-// Example: a log is durable up to 100, and offsets 100-109 are appended.
+// Example: a log is flushed up to 100, and offsets 100-109 are appended.
 //
-//	after                                       queued  in file  durable
+//	after                                       written in file  flushed
 //	publishing to the ring, under FlushAlways   110     100      100
 //	publishing in any other case                110     110      100
 //	the sync                                    110     110      110
@@ -41,7 +41,7 @@ import (
 // nothingInRing is the value of offsets.ringStart while all published records are known to be in the file.
 const nothingInRing offset = math.MaxInt64
 
-// Positions returns how far the log's records are queued, in the file and durable. Acknowledgements, and reports that
+// Positions returns how far the log's records are written, in the file and flushed. Acknowledgements, and reports that
 // may lead to one, must use these instead of Ends. It also returns the log start offset, so that a listener can read
 // everything that may have changed with one lock acquisition.
 func (l *Log) Positions() (_ kafkaproto.Positions, start kafkaproto.Offset) {
@@ -60,7 +60,7 @@ func (l *Log) Positions() (_ kafkaproto.Positions, start kafkaproto.Offset) {
 // reports that.
 func (o *offsets) inFile() offset { return min(o.written, max(o.ringStart, o.flushed)) }
 
-// RequestSync makes the log's queued position durable soon, whatever its flush policy. It does not wait; the listener
+// RequestSync flushes the log's written records soon, whatever its flush policy. It does not wait; the listener
 // is called when Positions has advanced.
 func (l *Log) RequestSync() {
 	if p, _ := l.Positions(); !p.AllDurable() {

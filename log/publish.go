@@ -119,6 +119,7 @@ func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 
 // applyControls applies the records of a control frame. replay is nil unless this is a recovery.
 func (e *Engine) applyControls(h *frameHeader, payloads [][]byte, replay *replay) error {
+	e.seal.noteOtherFrames(h.at.file(), h.span(), nil)
 	for _, payload := range payloads {
 		for len(payload) > 0 {
 			c, rest, err := nextControl(payload)

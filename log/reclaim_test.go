@@ -221,27 +221,6 @@ func TestSmallFramesAreSortedByRetentionWithFewReads(t *testing.T) {
 	})
 }
 
-func TestReclamationWaitsForRecordsAboutToExpire(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		e := w.open(manual)
-		cfg := LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1}
-		first, second := logWith(t, e, 1, cfg), logWith(t, e, 2, cfg)
-		mustAppend(t, first, spec{size: 8000})
-		mustAppend(t, second, spec{size: 5000})
-		must(t, first.AdvanceStart(1))
-		must(t, e.sealActive())
-		for _, copies := range []bool{false, true} {
-			mustRewrite(t, e)
-			if n := e.Stats().Compacted; n > 0 != copies {
-				t.Errorf("%d bytes copied at %v", n, w.clock.Now())
-			}
-			w.advance(maxExpiryWait)
-		}
-	})
-}
-
 func TestCleanerThreadsRunBesideReclamation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -61,8 +61,17 @@ func (e *Engine) recover() error {
 	if err := r.loss.narrowDoubt(); err != nil {
 		return err
 	}
-	if err := e.files.findSpares(); err != nil {
+	names, err := e.fs.List(wal)
+	if err != nil {
 		return err
+	}
+	e.files.findSpares(names)
+	erased, err := e.files.findErasureLists(names)
+	if err != nil {
+		e.reportRetriable("remove obsolete erasure lists", err)
+	}
+	if erased {
+		e.EnableErasure()
 	}
 	e.recovery.Logs = len(e.logs)
 	e.recovery.Took = e.env.Clock.Now().Sub(began)

@@ -50,16 +50,16 @@ type spares struct {
 //   - It is a WAL file that this process created. Sockets of an earlier process may still hold pages of older files.
 //   - It has no references, so no read or sync is in progress.
 //   - It has no outstanding Loan, and was never lent permanently.
-//   - It is not oversized, the disk has space for spares, and their limit is not reached.
+//   - It has no holes and is not oversized, the disk has space for spares, and their limit is not reached.
 func (t *fileTable) retire(id uint32) error {
 	f, unused := t.detach(id)
 	switch {
 	case f == nil:
 		return nil
 	case !unused || f.kind == fileLinked:
-		return t.removePaths(f.path)
+		return errors.Join(t.removePaths(f.path), t.removeErasureList(f.path))
 	case !t.wantsSpare(f):
-		return t.removeGradually(f.path)
+		return errors.Join(t.removeGradually(f.path), t.removeErasureList(f.path))
 	}
 	name := f.path + spareSuffix
 	if t.fs.Rename(f.path, name) != nil {
@@ -75,8 +75,13 @@ func (t *fileTable) wantsSpare(f *file) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := &t.spares
-	return f.kind == fileWAL && f.createdByProcess && f.lent.Load() == 0 && !f.lentForever.Load() &&
+	return f.kind == fileWAL && !f.mayBeLent() && !f.hasErasures.Load() &&
 		f.end <= s.maxSize && !s.noSpace && len(s.ready)+len(s.renamed) < s.max
+}
+
+// mayBeLent reports whether a socket may have pages of the file.
+func (f *file) mayBeLent() bool {
+	return !f.createdByProcess || f.lent.Load() > 0 || f.lentForever.Load()
 }
 
 // syncRetired makes the spares of earlier calls of retire ready for reuse. It syncs the directory first, or a power
@@ -129,12 +134,8 @@ func (t *fileTable) create(f *file) (env.File, error) {
 	return h, nil
 }
 
-// findSpares finds the spares of an earlier process. It removes those above the limit.
-func (t *fileTable) findSpares() error {
-	names, err := t.fs.List(t.dir)
-	if err != nil {
-		return err
-	}
+// findSpares finds the spares of an earlier process among the names in the directory. It removes those above the limit.
+func (t *fileTable) findSpares(names []string) {
 	t.mu.Lock()
 	for _, name := range names {
 		if filepath.Ext(name) != spareSuffix {
@@ -149,7 +150,6 @@ func (t *fileTable) findSpares() error {
 	}
 	t.mu.Unlock()
 	_ = t.removeLeftovers() // the unlinker retries, and reports the error
-	return nil
 }
 
 // allowSpares sets whether spares may be kept, which depends on the free disk space. If not, it removes those that are

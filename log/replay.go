@@ -60,7 +60,7 @@ type replay struct {
 	e     *Engine
 	state engineState // how far the index covers the WAL
 	// rebuild is set if the replay's history is incomplete, because files were unlinked once they had no live records,
-	// or because records were moved to sorted files. This happens only if the index was lost. Offset gaps then prove no
+	// or because records were erased or moved to sorted files. This happens only if the index was lost. Offset gaps then prove no
 	// loss.
 	rebuild bool
 
@@ -262,6 +262,7 @@ func (r *replay) chooseFiles(all []*scanner) {
 		r.rebuild = r.rebuild || f.id > r.state.sealed && !r.inChain(f.id)
 	}
 	for _, s := range r.chain {
+		r.rebuild = r.rebuild || s.hasErasures
 		if s.first != nil && s.first.prev != 0 {
 			prev := s.first.prev.file()
 			r.rebuild = r.rebuild || prev > r.state.sealed && !r.inChain(prev)
@@ -423,8 +424,9 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 			h, payload, err = s.frame(off)
 		}
 		// Sequence numbers are consecutive within a file. There is no predecessor to compare with at the start of the
-		// file and after a resynchronization, and the check ends once any invalid data has been found.
-		if err == nil && prevSequence != 0 && h.sequence != prevSequence+1 && !r.stopped && len(r.invalid) == 0 {
+		// file, after erased frames and after a resynchronization, and the check ends once any invalid data has been found.
+		erased := h.kind == frameErased
+		if err == nil && !erased && prevSequence != 0 && h.sequence != prevSequence+1 && !r.stopped && len(r.invalid) == 0 {
 			err = errSequence
 		}
 		if err != nil {
@@ -443,7 +445,9 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 			prevSequence = 0
 			continue
 		}
-		prevSequence = h.sequence
+		if prevSequence = h.sequence; erased {
+			prevSequence = 0
+		}
 		r.durable = max(r.durable, h.synced)
 		r.maxSequence = max(r.maxSequence, h.sequence)
 		if !r.stopped {
@@ -479,7 +483,10 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	if h.kind == frameControl {
 		return r.e.applyControls(h, [][]byte{payload}, r)
 	}
-	if r.ofEarlierIncarnation(h, h.log) {
+	if h.kind == frameErased {
+		r.e.seal.noteOtherFrames(s.id, h.span(), nil)
+	}
+	if h.kind == frameErased || r.ofEarlierIncarnation(h, h.log) {
 		r.e.seal.noteSkipped(s.id)
 		return nil
 	}

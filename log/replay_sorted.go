@@ -180,6 +180,9 @@ func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
 			return nil, err
 		}
 	}
+	if f.erased > 0 {
+		r.e.seal.noteSkipped(f.id)
+	}
 	r.e.files.add(f.id, fileSorted)
 	r.e.files.list(f.id, uint32(f.end))
 	return f, nil

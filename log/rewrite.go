@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// Background copying. Files are immutable, so every reorganization copies records to new sorted files:
+// Background rewriting. Live frames are immutable, so every reorganization copies records to new sorted files:
 //
-//   - Reclamation copies the live records out of files with dead bytes, so that those files can be unlinked.
+//   - Reclamation copies the live records out of files with dead bytes, so that those files can be unlinked. Where it can, it erases
+//     the dead frames instead (erase.go).
 //   - Sorting makes the records of each log contiguous, so that a consumer needs few disk reads.
 //   - Compaction by key (clean.go) copies a log through a filter that removes records.
 //
@@ -55,6 +56,8 @@ type rewriter struct {
 	faults  readFaults
 	stop    chan struct{}
 	workers sync.WaitGroup
+
+	enableErasure sync.Once
 
 	installing fifoLock // held while sorted files are checked and installed
 
@@ -140,10 +143,18 @@ func (c *rewriter) picker() picker {
 		sortBytes = min(sortBytes, e.opts.PageCacheBytes) // see copy_load.go
 	}
 	return picker{
-		catalog: &e.seal.catalog, lowSpace: disk.Low, purgeBefore: e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2),
+		catalog: &e.seal.catalog, lowSpace: disk.Low, purgeBefore: c.purgeBefore(),
 		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
 		reclaimSpace: e.disk.available(disk.floor(reclaimFloor)), sortSpace: e.disk.available(disk.Reserve),
 	}
+}
+
+// A file is purged if its deletion deadline started by purgeBefore, and at full speed if it did by hurryBefore.
+func (c *rewriter) purgeBefore() time.Time {
+	return c.e.env.Clock.Now().Add(-c.e.opts.DeletionDeadline / 2)
+}
+func (c *rewriter) hurryBefore() time.Time {
+	return c.e.env.Clock.Now().Add(-c.e.opts.DeletionDeadline / 4 * 3)
 }
 
 // lockPlanning takes rewriter.planning. The current round starts no further step meanwhile.
@@ -167,7 +178,7 @@ func (c *rewriter) pick(running ...*step) (s step, backlog int64) {
 	p.catalog.resume(now)
 	reclaim, sort := p.backlogs()
 	s = p.pickBeside(running)
-	deadlineNear := p.catalog.deleted.countUpTo(now.Add(-c.e.opts.DeletionDeadline/4*3)) > 0
+	deadlineNear := p.catalog.deleted.countUpTo(c.hurryBefore()) > 0
 	c.e.background.deadlineNear.Store(deadlineNear && (s.kind != jobNone || len(running) > 0))
 	return s, reclaim + sort
 }
@@ -238,8 +249,15 @@ func (c *rewriter) next(running []*step) (*step, error) {
 	return &s, nil
 }
 
-// perform plans a step, and writes and installs its copies.
+// perform erases the files of a step, or plans it and writes and installs its copies.
 func (c *rewriter) perform(s *step, background bool) error {
+	if s.kind == jobErase {
+		rest, err := c.erase(s, background)
+		if err != nil || len(rest.files) == 0 {
+			return err
+		}
+		s = &rest
+	}
 	tasks, err := c.plan(*s)
 	if err != nil {
 		return err
@@ -257,11 +275,7 @@ func (c *rewriter) perform(s *step, background bool) error {
 
 // postponeUnchanged postpones the files from which nothing could be copied, so that they do not block other candidates.
 func (c *rewriter) postponeUnchanged(files []*fileInfo) {
-	delay := min(retryDelay, c.e.opts.DeletionDeadline/8)
-	if c.e.disk.low.Load() {
-		delay = lowSpaceRetryDelay
-	}
-	until := c.e.env.Clock.Now().Add(delay)
+	until := c.e.env.Clock.Now().Add(c.retryDelay())
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -270,6 +284,13 @@ func (c *rewriter) postponeUnchanged(files []*fileInfo) {
 			s.catalog.postpone(f.id, until)
 		}
 	}
+}
+
+func (c *rewriter) retryDelay() time.Duration {
+	if c.e.disk.low.Load() {
+		return lowSpaceRetryDelay
+	}
+	return min(retryDelay, c.e.opts.DeletionDeadline/8)
 }
 
 func (c *rewriter) resumeAll() {

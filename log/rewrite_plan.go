@@ -65,16 +65,11 @@ func sortByClass(tasks []copyTask) {
 	slices.SortStableFunc(tasks, func(a, b copyTask) int { return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.group, b.group)) })
 }
 
-// maxExpiryWait is how long reclamation waits for the remaining records of a file with deleted ones to expire. Without the wait, many
-// records would be copied just before their deletion.
-const maxExpiryWait = time.Hour
-
 // sourceLog is a log's state at the time of planning.
 type sourceLog struct {
 	log         *Log
 	cfg         *LogConfig
 	incarnation uint64
-	end         offset
 	exists      bool
 	holes       []hole // above its start
 }
@@ -87,22 +82,13 @@ func (c *rewriter) sourceLog(id tp) sourceLog {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	holes := slices.DeleteFunc(slices.Clone(l.rare().holes), func(h hole) bool { return h.last < l.start })
-	return sourceLog{l, l.cfg, l.incarnation, l.written, l.dead == nil && l.created, holes}
+	return sourceLog{l, l.cfg, l.incarnation, l.dead == nil && l.created, holes}
 }
 
 // movable reports whether a run may be copied. Runs next to a hole may not: their copy would claim the hole's offsets,
 // and an index rebuild would mistake it for an ordinary gap.
 func (l *sourceLog) movable(r *sourceRun) bool {
 	return l.exists && !slices.ContainsFunc(l.holes, func(h hole) bool { return h.last+1 >= r.after && h.first <= r.last+1 })
-}
-
-// expiresSoon reports whether a run is among the next that retention deletes.
-func (l *sourceLog) expiresSoon(r *run, now time.Time) bool {
-	age := now.UnixMilli() - millis(r.maxTime)
-	byTime := l.cfg.RetentionTime >= 0 && age > l.cfg.RetentionTime.Milliseconds()/4*3
-	bytesToEnd := float64(r.bytes) / float64(r.last-r.base+1) * float64(l.end-r.base) // if records have similar sizes
-	bySize := l.cfg.RetentionBytes >= 0 && bytesToEnd > float64(l.cfg.RetentionBytes)/4*3
-	return l.cfg.Delete && (byTime || bySize)
 }
 
 // plan returns the copy tasks of a step. It merges adjacent runs of a log. It runs within a round, so no cleaner claims runs meanwhile.
@@ -119,36 +105,26 @@ func (c *rewriter) plan(s step) ([]copyTask, error) {
 	now := c.e.env.Clock.Now()
 	logs := map[tp]sourceLog{}
 	pinned := map[uint32]bool{}
-	expiring := map[uint32]int64{}
 	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
+		if s.only != nil && !s.only[r.file][r.log] {
+			return true
+		}
 		l, ok := logs[r.log]
 		if !ok {
 			l = c.sourceLog(r.log)
 			logs[r.log] = l
-		}
-		if l.expiresSoon(&r.run, now) {
-			expiring[r.file] += r.bytes
 		}
 		stays := !l.movable(&r) || r.base < claimed[r.log] || c.faults.isUnreadable(r.file, now)
 		pinned[r.file] = pinned[r.file] || stays
 		return stays
 	})
 	limits := c.e.opts.fileLimits()
-	waiting := map[uint32]bool{}
-	for _, f := range s.files {
-		waiting[f.id] = s.mayWait && worthWaiting(f, expiring[f.id], now)
-		if waiting[f.id] && f.onlyExpired() {
-			c.e.seal.mu.Lock()
-			c.e.seal.catalog.wait(f.id)
-			c.e.seal.mu.Unlock()
-		}
-	}
 	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
 		f := files[r.file]
 		if s.kind == jobSort {
 			return r.bytes >= limits.runBytes && (pinned[f.id] || !limits.smallFrames(f))
 		}
-		return waiting[f.id] || pinned[f.id] // copying the other runs of a pinned file would free nothing
+		return pinned[f.id] // copying the other runs of a pinned file would free nothing
 	})
 	groups := make([]int, len(runs))
 	if s.kind != jobMerge { // a merge must reduce the number of files
@@ -157,11 +133,6 @@ func (c *rewriter) plan(s step) ([]copyTask, error) {
 		}
 	}
 	return joinRuns(runs, groups, logs, c.e.opts.SortedFileBytes), nil
-}
-
-// worthWaiting reports whether to leave a file to retention. One with deleted records waits only briefly, and not if it is nearly empty.
-func worthWaiting(f *fileInfo, expiring int64, now time.Time) bool {
-	return expiring > f.live/2 && (f.onlyExpired() || f.live > f.end/16 && now.Sub(time.Unix(int64(f.deletedAt), 0)) < maxExpiryWait)
 }
 
 func joinRuns(runs []sourceRun, groups []int, logs map[tp]sourceLog, maxBytes int64) (tasks []copyTask) {

@@ -35,6 +35,10 @@ type scanner struct {
 	table    []sortedRun // the table in the first frame of a sorted file
 	firstEnd int64       // where the first frame ends
 	surveyed []uint32    // offsets of the frames that replay.controls needs; nil: it must read the whole file
+	// erased is the file's erasure list. It is empty if the list is invalid, and erasedErr then holds the cause.
+	erased      erasureList
+	erasedErr   error
+	hasErasures bool // also while the scanner is suspended
 
 	sparse bool // bytes reads no more than requested
 	buf    []byte
@@ -61,7 +65,27 @@ func openScanner(open func(string) (env.File, error), path string, directory [16
 	if errors.Is(s.firstErr, ErrNewerFormat) || isIO(s.firstErr) {
 		return nil, errors.Join(fmt.Errorf("%s: %w", s.path, s.firstErr), h.Close())
 	}
+	if err := s.readErasures(); err != nil {
+		return nil, errors.Join(err, h.Close())
+	}
 	return s, nil
+}
+
+func (s *scanner) readErasures() (err error) {
+	s.erased, err = readErasureList(s.open, s.path, s.salt)
+	s.hasErasures = len(s.erased.ranges) > 0
+	if errors.Is(err, ErrCorrupt) {
+		s.erasedErr, err = err, nil
+	}
+	return err
+}
+
+// checkErasures checks the erasure list against the index.
+func (s *scanner) checkErasures(stats erasureStats) *CorruptionError {
+	if s.erasedErr == nil && s.erased.ranges.bytes() >= stats.listed {
+		return nil
+	}
+	return &CorruptionError{File: s.path + erasedSuffix, Detail: errErasureList.Error()}
 }
 
 func (s *scanner) readFirst() error {
@@ -115,12 +139,18 @@ func (s *scanner) suspend() {
 	s.handle = nil
 	s.buf = nil
 	s.sorted = nil
+	s.erased = erasureList{}
 }
 
 // reopen returns an independent scanner of the same file, which the caller must close.
 func (s *scanner) reopen() (_ *scanner, err error) {
 	own := *s
 	own.buf = nil
+	if s.hasErasures {
+		if err := own.readErasures(); err != nil {
+			return nil, err
+		}
+	}
 	own.handle, err = s.open(s.path)
 	return &own, err
 }
@@ -152,18 +182,34 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	return s.buf[off-s.at:][:n], nil
 }
 
-// frame reads and verifies the frame at off. The payload is valid until the next call.
-func (s *scanner) frame(off int64) (frameHeader, []byte, error) {
-	var h frameHeader
+// frameHeader reads the header at off. It does not verify the frame's checksum.
+func (s *scanner) frameHeader(off int64) (h frameHeader, err error) {
 	raw, err := s.bytes(off, frameHeaderLen)
+	if err == nil {
+		err = h.decode(raw)
+	}
+	if err == nil && h.at != at(s.id, off) {
+		err = errFramePosition
+	}
+	return h, err
+}
+
+// frame reads and verifies the frame at off. The payload is valid until the next call.
+//
+// It returns an erased range as one frame without a payload. That has the sequence of the file's last frame. It counts as synced,
+// because only sealed files are erased.
+func (s *scanner) frame(off int64) (frameHeader, []byte, error) {
+	if r, erased := s.erased.ranges.find(off); erased {
+		h := frameHeader{kind: frameErased, at: at(s.id, off), sequence: s.erased.sequence, synced: at(s.id, r.end)}
+		if off != r.begin {
+			return h, nil, errFramePosition
+		}
+		h.length = uint32(r.end - off - frameHeaderLen)
+		return h, nil, nil
+	}
+	h, err := s.frameHeader(off)
 	if err != nil {
 		return h, nil, err
-	}
-	if err := h.decode(raw); err != nil {
-		return h, nil, err
-	}
-	if h.at != at(s.id, off) {
-		return h, nil, errFramePosition
 	}
 	whole, err := s.bytes(off, frameHeaderLen+int(h.length))
 	if err != nil {
@@ -173,12 +219,13 @@ func (s *scanner) frame(off int64) (frameHeader, []byte, error) {
 	return h, payload, checkFrame(&h, whole[:frameHeaderLen], payload, s.salt)
 }
 
-// resync returns the position of the next intact frame after off, or limit if there is none.
+// resync returns the position of the next intact frame or erased range after off, or limit if there is none.
 //
 // The length in an invalid header cannot be trusted, so resync searches for the frame magic. A match counts only if it
 // is aligned, if the header names this very file and position, and if the salted checksum matches. So neither a stale
 // frame in a recycled file nor a record value that imitates a frame is accepted (see saltOf).
 func (s *scanner) resync(off, limit int64) (int64, error) {
+	limit = min(limit, s.erased.ranges.nextBegin(off))
 	magic := binary.BigEndian.AppendUint32(nil, frameMagic)
 	for off = alignUp(off + 1); off+frameHeaderLen <= limit; {
 		b, err := s.bytes(off, int(min(scanWindow/2, limit-off)))
@@ -210,9 +257,10 @@ func (s *scanner) resync(off, limit int64) (int64, error) {
 // be corrupt too.
 func (s *scanner) corruptionAt(off int64, cause error) *CorruptionError {
 	c := &CorruptionError{File: s.path, Position: off, Detail: cause.Error()}
-	var h frameHeader
-	raw, err := s.bytes(off, frameHeaderLen)
-	if err == nil && h.decode(raw) == nil && h.at == at(s.id, off) && h.kind == frameData {
+	if s.erasedErr != nil {
+		c.Detail += "; " + errErasureList.Error()
+	}
+	if h, err := s.frameHeader(off); err == nil && h.kind == frameData {
 		c.Known, c.Log, c.First, c.Last = true, h.log, h.first, h.last
 	}
 	return c

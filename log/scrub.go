@@ -60,7 +60,7 @@ func (s *scrubber) run() {
 		s.began = s.e.env.Clock.Now()
 		s.total, s.files, s.bytes = 0, 0, 0
 		for _, f := range s.e.seal.sealedFiles(true) {
-			s.total += f.end
+			s.total += f.end - f.erasure.listed
 		}
 		s.worker.Resume()
 		if !s.pass() {
@@ -152,9 +152,19 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 	if r.firstErr != nil {
 		s.noteCorruption(r.corruptionAt(0, r.firstErr), 0)
 	}
+	if corrupt := r.checkErasures(info.erasure); corrupt != nil {
+		s.report(corrupt)
+		if err := s.e.seal.purge(info.id); err != nil { // a rebuild of the index would take the holes for lost records
+			return true, err
+		}
+	}
 	for off := int64(fileHeaderLen); off < info.end; {
 		h, _, err := r.frame(off)
 		next := off + h.span()
+		if err == nil && h.kind == frameErased {
+			off = next
+			continue
+		}
 		if err != nil && isIO(err) {
 			return true, s.reportUnreadable(info.id, off, info.end, err)
 		}

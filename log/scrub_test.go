@@ -26,7 +26,9 @@ func scrubbed(t *testing.T, w *world, e *Engine) (corrupt []found, files int) {
 		BytesPerSecond: 1 << 20, Interval: time.Hour, Damaged: func(id tp, from offset) { reported <- found{id, from} },
 		Passed: func(files int, _ int64) { passed <- files },
 	})
-	w.advance(time.Second) // the scrubber may pause once for its rate limit
+	for pauses := 0; pauses < 20 && len(passed) == 0; pauses++ { // for the rate limit
+		w.advance(time.Second)
+	}
 	testwait.Idle(t, "the pass has ended", func() bool { return len(passed) == 1 })
 	for len(reported) > 0 {
 		corrupt = append(corrupt, <-reported)

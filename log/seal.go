@@ -44,6 +44,7 @@ type sealer struct {
 	deletes      map[uint32]bool       // files with the deletion of a log, or a roster
 	skipped      map[uint32]bool       // see noteSkipped
 	holes        map[uint32][]logHole
+	others       map[uint32]otherFrames
 	sealed       uint32
 	storedNewest uint32 // engineState.newest as stored at startup
 	closed       bool
@@ -89,6 +90,7 @@ func (s *sealer) init() {
 	s.touched, s.captures = map[uint32][]*Log{}, map[uint32][]*capture{}
 	s.deletes, s.skipped = map[uint32]bool{}, map[uint32]bool{}
 	s.holes = map[uint32][]logHole{}
+	s.others = map[uint32]otherFrames{}
 	s.catalog = newCatalog(s.e.opts.fileLimits())
 }
 
@@ -389,6 +391,7 @@ func (s *sealer) finish(f *file, b *indexChange) {
 	s.full = s.full[1:]
 	delete(s.deletes, f.id)
 	delete(s.holes, f.id)
+	delete(s.others, f.id)
 	s.cond.Broadcast()
 }
 

@@ -90,6 +90,7 @@ type sortedFile struct {
 	file    *file
 	tasks   []copyTask // from which the table was built; set from writing until checkCopies
 	holes   []logHole  // records lost to accepted corruption
+	erased  int64      // size of the frames that a rebuild has found erased
 }
 
 // sourceWAL returns the newest source WAL file of the file's runs.
@@ -328,6 +329,11 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 	at, corruptFrom := 0, int64(-1) // the run of the last intact frame, and where the corruption after it starts
 	for off := s.firstEnd; off < f.end; {
 		h, _, err := s.frame(off)
+		if err == nil && h.kind == frameErased {
+			f.erased += h.span()
+			off += h.span()
+			continue
+		}
 		i := at
 		if err == nil {
 			for i < len(f.table) && (f.table[i].log != h.log || f.table[i].last < h.first) {

@@ -90,7 +90,10 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 			contents = extent{r.log, r.first, r.last}.append(contents)
 		}
 		b.set(fileKey(keyContents, f.id), contents)
-		b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes()}
+		if len(f.holes) == 0 {
+			b.set(fileKey(keyFrames, f.id), f.frameMap().encode())
+		}
+		b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
 	}
 	if only == nil {
 		for i := range f.table {
@@ -109,13 +112,9 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 		s.worker.Yield()
 	}
 	b.markSkipped(f.id)
-	b.setFiles()
-	if err := s.ingest(b); err != nil {
+	if err := b.commit(); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	b.updateCatalog()
-	s.mu.Unlock()
 	s.checkLive(nil)
 	return nil
 }

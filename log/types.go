@@ -144,6 +144,8 @@ type Events struct {
 	// Trouble is called for a retriable error, such as a failed seal or a file that cannot be removed. The engine
 	// retries later.
 	Trouble func(what string, err error)
+	// ErasureUnsupported is called when the file system turns out not to free holes. The engine then copies live records instead.
+	ErasureUnsupported func(dir string, reason error)
 	// WALIO is called by Open with the mode in effect, and when WALAuto falls back to buffered writes under load.
 	WALIO func(mode WALIO, reason string)
 }
@@ -255,7 +257,7 @@ type Append struct {
 	// overtakes the others. It is at least len(Data).
 	Backlog int
 	// Done, unless nil, is called once when the engine no longer needs Data: with nil if the batches are readable, and
-	// otherwise with an error. That is the queued position (Log.Positions), so nil does not justify an acknowledgement.
+	// otherwise with an error. That is the written position (Log.Positions), so nil does not justify an acknowledgement.
 	// Done runs without the log's locks, on the goroutine that is writing: the writer, the syncer, or a caller of
 	// WriteInline. It must not block, and in particular must not wait for a sync. It is not called when Append returns
 	// an error or a duplicate.
@@ -339,6 +341,7 @@ type Stats struct {
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
 	ScrubLate                                    bool  // its current or last pass has exceeded ScrubOptions.Deadline
 	Compacted                                    int64 // bytes of batches that rewrites copied
+	Erased                                       int64 // bytes that erasure has freed in place
 	Sorts                                        int64 // completed steps of the sorting job
 	ParallelCopies                               int64 // steps of reclamation and sorting that began beside another
 	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort
@@ -357,10 +360,10 @@ type Stats struct {
 
 // Backlog is the pending work of the background jobs.
 type Backlog struct {
-	Reclaim      int64 // live bytes that reclamation has to copy
+	Reclaim      int64 // live bytes that reclamation has to copy, and dead bytes that it has to erase
 	Sort         int64 // live bytes that wait to be sorted
 	Clean        int64 // dirty bytes of the logs that are due for compaction by key
-	DeadBytes    int64 // in sealed files, and no longer part of a log
+	DeadBytes    int64 // allocated to sealed files, and no longer part of a log
 	OverdueFiles int   // files that hold deleted records beyond Options.DeletionDeadline
 }
 
@@ -382,6 +385,7 @@ func (s *Stats) Add(o Stats) {
 	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
 	s.ScrubLate = s.ScrubLate || o.ScrubLate
 	s.Sorts += o.Sorts
+	s.Erased += o.Erased
 	s.ParallelCopies += o.ParallelCopies
 	s.Recycled, s.Spares = s.Recycled+o.Recycled, s.Spares+o.Spares
 	s.Cleaned, s.CleanedAway = s.Cleaned+o.Cleaned, s.CleanedAway+o.CleanedAway

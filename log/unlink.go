@@ -65,9 +65,16 @@ func (u *unlinker) noteDeletion(l *Log, first, end offset) {
 	}
 	d := deletion{extent: extent{l.id, first, end - 1}, file: l.touched}
 	entries := l.unsealed.entries
+	var dropped frameMap
 	for i := search(entries, first); i < len(entries) && entries[i].base < end; i++ {
 		d.unsealed += int64(entries[i].length)
-		l.changes.dropped = l.changes.dropped || entries[i].file == l.touched
+		if entries[i].file == l.touched {
+			dropped.add(l.id, entries[i])
+		}
+	}
+	if len(dropped) > 0 {
+		l.changes.dropped = true
+		u.e.seal.noteOtherFrames(l.touched, 0, dropped)
 	}
 	u.report(d)
 }
@@ -267,28 +274,16 @@ func (u *unlinker) unlink(files deadFiles, roster bool) error {
 func (u *unlinker) checkpoint(files deadFiles, roster bool) error {
 	e := u.e
 	dead := files.ids()
-	logs := u.dependents(files)
-	size := 0
-	for len(logs) > 0 {
-		n := 0
-		build := func() (body []byte) {
-			for n = 0; n < min(len(logs), checkpointLogs) && len(body) < checkpointBytes; n++ {
-				body = appendCheckpoint(body, logs[n])
-			}
-			size += len(body)
-			return body
-		}
-		if err := e.waitWritten(item{build: build}); err != nil {
-			return err
-		}
-		logs = logs[n:]
+	size, err := e.writeCheckpoints(u.dependents(files))
+	if err != nil {
+		return err
 	}
 	u.nextCheckpoint = e.env.Clock.Now().Add(min(time.Duration(size/checkpointBytesPerSecond)*time.Second, u.sweepInterval()))
 	rosterFrom := u.rosterFrom
 	if roster {
 		rosterFrom = position(e.write.publishedEnd.Load()).file()
 	}
-	err := e.waitWritten(item{build: func() []byte {
+	err = e.waitWritten(item{build: func() []byte {
 		var body []byte
 		if roster {
 			body = appendControl(body, ctlRoster, tp{}, e.roster())
@@ -308,6 +303,25 @@ func (u *unlinker) checkpoint(files deadFiles, roster bool) error {
 		u.rosterFrom = rosterFrom
 	}
 	return err
+}
+
+// writeCheckpoints returns the size of the checkpoints when they are written. It does not wait for a sync.
+func (e *Engine) writeCheckpoints(logs []*Log) (size int, err error) {
+	for len(logs) > 0 {
+		n := 0
+		build := func() (body []byte) {
+			for n = 0; n < min(len(logs), checkpointLogs) && len(body) < checkpointBytes; n++ {
+				body = appendCheckpoint(body, logs[n])
+			}
+			size += len(body)
+			return body
+		}
+		if err := e.waitWritten(item{build: build}); err != nil {
+			return 0, err
+		}
+		logs = logs[n:]
+	}
+	return size, nil
 }
 
 func (e *Engine) roster() []byte {

@@ -131,7 +131,7 @@ func (u *unlinker) describe(ids []uint32) deadFiles {
 		overdue := f.deletedAt != 0 && int64(f.deletedAt) <= purgeBefore
 		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them
 		files[i] = deadFile{
-			id: id, sourceWAL: f.sourceWAL, gain: max(f.end, minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
+			id: id, sourceWAL: f.sourceWAL, gain: max(f.allocated(), minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
 			due: overdue || unknown || low && (hadRecords || e.Full()) || f.kind == fileLinked,
 		}
 	}

@@ -18,7 +18,8 @@ import (
 // Report is the result of Verify.
 type Report struct {
 	Files, Frames, Batches, Entries, Logs int
-	Bytes                                 int64
+	Bytes                                 int64 // excluding Erased
+	Erased                                int64 // size of the removed frames that the files' erasure lists name
 	Quarantined                           []kafkaproto.TopicPartition
 	// Torn is where the WAL ends, if a crash has left a torn tail. That is not corruption, and the next startup
 	// discards it.
@@ -292,6 +293,9 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 	if s.firstErr != nil {
 		bad = append(bad, s.corruptionAt(0, s.firstErr))
 	}
+	if err := s.checkErasures(v.infos[s.id].erasure); err != nil {
+		v.problem(err)
+	}
 	line := 0 // of a sorted file's table
 	ends := map[extent]bool{}
 	defer v.noteTable(s, ends)
@@ -317,6 +321,12 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 			continue
 		}
 		*durable = max(*durable, h.synced)
+		if h.kind == frameErased {
+			v.report.Erased += h.span()
+			v.report.Bytes -= h.span()
+			off += h.span()
+			continue
+		}
 		v.report.Frames++
 		v.report.Batches += int(h.batches)
 		if h.kind == frameData {

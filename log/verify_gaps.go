@@ -56,7 +56,7 @@ func (v *verifier) noteTable(s *scanner, ends map[extent]bool) {
 		c := v.claims[r.log]
 		if r.cleaned {
 			c.cleaned = true
-		} else if !ends[extent{r.log, r.last, r.last}] {
+		} else if !ends[extent{r.log, r.last, r.last}] && !s.hasErasures {
 			c.incomplete = append(c.incomplete, r)
 		}
 		v.claims[r.log] = c

@@ -51,6 +51,7 @@ func (w *writer) activate(f *file, pos int64) {
 	w.io.direct.Store(f.direct != nil)
 	w.e.files.recent.newest.Store(f.id)
 	w.e.flow.addUnsealed(pos)
+	w.e.seal.noteOtherFrames(f.id, pos-fileHeaderLen, nil)
 	w.e.sync.addFile(f)
 	w.publishedEnd.Store(uint64(at(f.id, pos)))
 }

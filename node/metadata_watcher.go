@@ -16,6 +16,11 @@ func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 	var topics *cluster.Topics
 	return func(next *controller.Image, c controller.Changes) {
 		n.applyDynamicConfig(next, c)
+		if (c.All || c.Features) && next.Features()[controller.StreambusVersion] >= controller.ErasureLevel {
+			for e := range n.engines {
+				e.EnableErasure()
+			}
+		}
 		n.forEachChangedBroker(last, next, c, func(old, b *controller.Broker) {
 			n.closeStaleConnections(old, b)
 			n.liveness.BrokerChanged(old, b)

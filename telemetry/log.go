@@ -65,6 +65,9 @@ func (m *Metrics) LogEvents() log.Events {
 		Truncated: func(id kafkaproto.TopicPartition, end, oldEnd kafkaproto.Offset) {
 			l.Info("replica truncated", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition), "end", int64(end), "old_end", int64(oldEnd))
 		},
+		ErasureUnsupported: func(dir string, reason error) {
+			l.Warn("log directory cannot free space in place, copying live records instead", "dir", dir, "reason", reason)
+		},
 		Trouble: func(what string, err error) {
 			e.troubles.Inc()
 			if errors.Is(err, log.ErrCorrupt) { // a retry does not help, and it may be reported only once
@@ -106,11 +109,12 @@ var engineRows = []struct {
 	row("streambus_log_unchecked_bytes", "Bytes of imported segments that have not passed their first check.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Linked.UncheckedBytes) }),
 	row("streambus_log_sorted_files", "Sorted files, which store each log's records contiguously.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.SortedFiles) }),
 	row("streambus_log_compaction_backlog_bytes", "Bytes of record batches waiting to be copied to sorted files.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.CompactionBacklog) }),
-	row("streambus_log_dead_bytes", "Bytes in sealed files that no longer belong to any log.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.DeadBytes) }),
-	row("streambus_log_reclaim_backlog_bytes", "Live bytes that space reclamation has to copy.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.Reclaim) }),
+	row("streambus_log_dead_bytes", "Bytes allocated to sealed files that no longer belong to any log.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.DeadBytes) }),
+	row("streambus_log_reclaim_backlog_bytes", "Bytes that space reclamation has to copy or erase.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.Reclaim) }),
 	row("streambus_log_sort_backlog_bytes", "Live bytes waiting to be sorted by partition.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.Sort) }),
 	row("streambus_log_cleaner_backlog_bytes", "Dirty bytes of the logs that are due for compaction by key.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.Clean) }),
 	row("streambus_log_deletion_overdue_files", "Files that hold deleted records beyond log.deletion.deadline.ms.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.OverdueFiles) }),
+	row("streambus_log_erased_bytes_total", "Bytes that were freed by punching holes in files.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Erased) }),
 	row("streambus_log_compacted_bytes_total", "Bytes of record batches that compaction has copied.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Compacted) }),
 	row("streambus_log_sorts_total", "Sorting steps, each of which rewrites WAL files with small writes.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Sorts) }),
 	row("streambus_log_cleaned_bytes_total", "Bytes of record batches read by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Cleaned) }),

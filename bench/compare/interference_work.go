@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -39,9 +40,14 @@ func works() []work {
 		prepare: writeSmallFiles(1.7), trigger: writeSmallFiles(0.65),
 		observe: fromMetrics("streambus_log_compacted_bytes_total", "streambus_log_sort_backlog_bytes"),
 	}, {
-		name: "reclaim", title: "reclamation after one of two topics expired", cold: true,
-		prepare: (*scene).fillMixed, trigger: configure("retention.ms", "1"),
-		observe: fromMetrics("streambus_log_compacted_bytes_total", "streambus_log_reclaim_backlog_bytes"),
+		name: "reclaim", title: "erasure of one of two topics, in batches of 16 KB", cold: true,
+		prepare: fillMixed(16), trigger: configure("retention.ms", "1"),
+		observe: fromMetrics("streambus_log_erased_bytes_total", "streambus_log_reclaim_backlog_bytes"),
+	}, {
+		name: "reclaim-large", title: "the same in batches of 250 KB, with a deadline that also clears the remnants", cold: true,
+		enable:  []string{"log.deletion.deadline.ms=8000"},
+		prepare: fillMixed(250), trigger: configure("retention.ms", "1"),
+		observe: fromMetrics("streambus_log_erased_bytes_total", "streambus_log_reclaim_backlog_bytes"),
 	}, {
 		name: "compact", title: "compaction by key", cold: true,
 		prepare: withOldFiles(2, (*scene).fillOldWithKeys), trigger: configure("max.compaction.lag.ms", "1000", "cleanup.policy", "compact"),
@@ -118,19 +124,19 @@ func withOldFiles(files float64, fill func(*scene, context.Context) error) func(
 	}
 }
 
-// fillMixed writes four files, of which oldTopic has 60% and another topic the rest.
-func (s *scene) fillMixed(ctx context.Context) error {
-	const turnsPerFile = 4
-	for range 4 * turnsPerFile {
-		_, err := s.b.load(ctx, oldTopic, 1, write(largeBatches, s.plan.walFiles(0.6/turnsPerFile)))
-		if err == nil {
-			_, err = s.b.load(ctx, "retained", 1, write(largeBatches, s.plan.walFiles(0.4/turnsPerFile)))
+// fillMixed writes four files, in which batches of oldTopic and of another topic alternate.
+func fillMixed(batchKB int) func(*scene, context.Context) error {
+	return func(s *scene, ctx context.Context) error {
+		const partitions = 4 // so that the batches in flight are not merged
+		var errs [2]error
+		var producers sync.WaitGroup
+		for i, topic := range []string{oldTopic, "retained"} {
+			o := bench.ProduceOptions{BatchRecords: batchKB, RecordSize: 1000, Connections: 1, InFlight: partitions, Acks: -1}
+			producers.Go(func() { _, errs[i] = s.b.load(ctx, topic, partitions, write(o, s.plan.walFiles(2))) })
 		}
-		if err != nil {
-			return err
-		}
+		producers.Wait()
+		return errors.Join(errs[:]...)
 	}
-	return nil
 }
 
 // fillBacklog writes more than the consumer reads in a window.

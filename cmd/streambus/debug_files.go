@@ -66,6 +66,9 @@ func (d walDump) WriteTable(w io.Writer) error {
 	}
 	for _, f := range d.Frames {
 		told(f.Position)
+		if f.Erased {
+			fmt.Fprintf(t, "%d\t\terased\t\t\t\t%d\t\n", f.Position, f.Length)
+		}
 		for _, b := range f.Batches {
 			detail := fmt.Sprintf("%d records, %s, max timestamp %d", b.Records, b.Codec, b.MaxTimestamp)
 			if b.ProducerID >= 0 {

@@ -82,6 +82,7 @@ type verified struct {
 	Logs        int          `json:"logs"`
 	Bytes       int64        `json:"bytes"`
 	Torn        string       `json:"torn,omitempty"` // where the log ends, if a crash left something unfinished behind it
+	Erased      int64        `json:"erasedBytes,omitempty"`
 	Quarantined []string     `json:"quarantined,omitempty"`
 	Digests     []digest     `json:"digests,omitempty"`
 	Gaps        []offsetGaps `json:"gaps,omitempty"`
@@ -115,7 +116,7 @@ func (v *verified) addDigests(of []log.Digest) {
 func newVerified(dir string, r log.Report) *verified {
 	v := &verified{
 		Directory: dir, Files: r.Files, Frames: r.Frames, Batches: r.Batches, Entries: r.Entries, Logs: r.Logs, Bytes: r.Bytes,
-		Torn: r.Torn, Problems: []string{},
+		Erased: r.Erased, Torn: r.Torn, Problems: []string{},
 	}
 	for _, id := range r.Quarantined {
 		v.Quarantined = append(v.Quarantined, id.String())

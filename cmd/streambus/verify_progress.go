@@ -1,8 +1,9 @@
 package main
 
 import (
-	"io/fs"
+	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/env"
@@ -33,20 +34,13 @@ func (w *watchedFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// dataSize returns the size of the log in a data directory.
-func dataSize(dir string) int64 {
-	var total int64
-	for _, sub := range []string{"wal", "sorted"} {
-		// Ignore errors here: the verification reports them.
-		_ = filepath.WalkDir(filepath.Join(dir, sub), func(_ string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() {
-				return nil
-			}
-			if info, err := d.Info(); err == nil {
-				total += info.Size()
-			}
-			return nil
-		})
+// dataSize returns the size of the log in a data directory, without the holes in its files.
+func dataSize(dir string) (total int64) {
+	entries, _ := os.ReadDir(filepath.Join(dir, "wal")) // the verification reports errors
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil {
+			total += min(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*512)
+		}
 	}
 	return total
 }

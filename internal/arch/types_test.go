@@ -56,7 +56,7 @@ var (
 		"log.Engine":                31,
 		"log.Log":                   38,
 		"log.Options":               35,
-		"log.Stats":                 34,
+		"log.Stats":                 35,
 		"log.writer":                31,
 		"partition.Manager":         39,
 		"sim.Sim":                   35,

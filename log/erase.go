@@ -1,0 +1,340 @@
+package log
+
+// Erasure: freeing dead frames in place
+//
+// Logs share files, so a removal leaves dead frames between live ones. Copying the live ones would cost as much as the whole file.
+// Erasure punches holes instead, and reads no records. For one sealed file, the steps are:
+//
+//  1. Find the dead frames (erase_plan.go).
+//  2. Checkpoint their logs, as before a file is unlinked.
+//  3. Add their ranges to the file's erasure list, durably (erase_list.go). That is the commit point.
+//  4. Make sure that no reader and no socket has them.
+//  5. Punch the holes, sync the file, and store the result in the index (erasureStats).
+//
+// Invariants:
+//
+//   - Only dead bytes. A range consists of whole data frames to which neither the index nor a log's memory points, and of sync marks.
+//     The index changes only with durable records and never regains an entry, so no crash revives such a frame. Control frames and a
+//     sorted file's table stay.
+//   - The list alone says what is erased. Readers skip a listed range whatever it contains, so a crash may interrupt step 5 anywhere.
+//     Zeros or holes outside the list are corruption, and so is an index entry within it.
+//   - Lost records are never listed. A range has only frames that were intact when they entered the frame map. A file is not erased if it is
+//     truncated, if its list is invalid, or while one of the affected logs has a hole.
+//   - A rebuild needs no erased frame. To the replay they are like the frames of an unlinked file, and the same rule covers them: the log
+//     is deleted, or has a durable checkpoint in a later WAL file.
+//   - A list only grows, and is removed after its file, durably in that order.
+//   - Bytes never change under a reader. Step 4 publishes the list, which makes later lookups of a listed entry fail and be repeated. It
+//     then requires that the file has no earlier reference, and that the kernel can evict the pages which it would clear in place.
+//
+// Freeing whole blocks writes no data. The remnants at both ends of a range share a block with live frames, and clearing them rewrites
+// that block with its live bytes unchanged. For frames of 16 KiB that would add a quarter to all writes. So remnants are cleared at the
+// deletion deadline. Unless that is cheap, expired records get a delay (expiry.go), by the end of which their file is usually gone.
+//
+// Erasure is an optimization. Whatever it leaves is copied (picker.go): files of small frames, frames that are partly live, and files that
+// it must not change.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+const (
+	// largeWriteBytes is the mean size of a file's frames or runs from which remnants are cheap to clear. That reads and writes a block
+	// for each end of a frame, and so takes about as many disk operations as the frame itself.
+	largeWriteBytes = 32 * env.BlockSize
+	// punchesPerPiece is how many holes make one piece of background I/O.
+	punchesPerPiece = 4
+	// busyRetryDelay is the maximum time after which the erasure of a file that was in use is repeated.
+	busyRetryDelay = 5 * time.Second
+)
+
+var (
+	errFileBusy    = errors.New("the file is in use")
+	errCopyInstead = errors.New("the file is left to reclamation")
+)
+
+// EnableErasure lets the engine free dead records by punching holes in its files. Releases before 0.6.0 would report those as corruption.
+// The setting lasts for as long as the directory has such files.
+func (e *Engine) EnableErasure() {
+	e.rewrite.enableErasure.Do(func() { e.seal.setErasure(true) })
+}
+
+func (c *rewriter) disableErasure(reason error) {
+	c.e.seal.setErasure(false)
+	if report := c.e.opts.Events.ErasureUnsupported; report != nil {
+		report(c.e.dir, reason)
+	}
+}
+
+// purge starts the deletion deadline of a file. If it cannot be erased, its live records are then copied.
+func (s *sealer) purge(id uint32) error {
+	return s.runJob(func() error {
+		b := s.newChange()
+		if info := b.info(id); info != nil {
+			b.startDeadline(info)
+		}
+		return b.commit()
+	})
+}
+
+func (s *sealer) setErasure(enabled bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.catalog.setErasure(enabled)
+}
+
+// erasure is the work on one file.
+type erasure struct {
+	*job
+	info           *fileInfo // as of the pick
+	start          uint32    // of the file's deletion deadline; 0: it has none
+	final          bool      // the deadline is near, and no delay applies any more
+	clearsRemnants bool
+
+	old, found erasedRanges
+	logs       map[tp]bool // with frames in found
+	partlyLive map[tp]bool // logs with removed batches in a live frame of the file
+
+	result erasureStats
+}
+
+// erase performs a step of erasure. It returns a step that copies the partly live frames which are due.
+func (c *rewriter) erase(s *step, background bool) (step, error) {
+	j := newJob(c.e, jobErase, background)
+	var done []*erasure
+	for _, f := range s.files {
+		x := c.newErasure(j, f)
+		switch err := x.run(); {
+		case err == nil:
+			done = append(done, x)
+		case c.e.usable() != nil:
+			return step{}, c.e.usable()
+		case errors.Is(err, errors.ErrUnsupported):
+			c.disableErasure(err)
+			return step{}, nil
+		default:
+			c.erasureFailed(f, x.start, err)
+		}
+	}
+	rest := step{kind: jobPurge, only: map[uint32]map[tp]bool{}}
+	if len(done) == 0 {
+		return rest, nil
+	}
+	err := c.e.seal.runJob(func() error {
+		b := c.e.seal.newChange()
+		for _, x := range done {
+			if info := x.store(b); info != nil && x.final && len(x.partlyLive) > 0 {
+				rest.add(info)
+				rest.only[info.id] = x.partlyLive
+			}
+		}
+		return b.commit()
+	})
+	c.e.disk.check()
+	return rest, err
+}
+
+func (c *rewriter) newErasure(j *job, f *fileInfo) *erasure {
+	x := &erasure{job: j, info: f, logs: map[tp]bool{}, partlyLive: map[tp]bool{}}
+	s := &c.e.seal
+	s.mu.Lock()
+	x.start = s.catalog.deadlineStart(f)
+	s.mu.Unlock()
+	isDue := func(start uint32) bool { return start != 0 && int64(start) <= c.purgeBefore().Unix() }
+	x.final = isDue(c.e.opts.fileLimits().deadlineStart(f))
+	// After a deletion, or when space is low, the space is freed first, which is much faster. But a file's records expire at many
+	// times, and clearing all its remnants again at each deadline would cost more than clearing the new ones at once.
+	x.clearsRemnants = isDue(x.start) || f.hasLargeWrites() && f.onlyExpired() && !c.e.disk.low.Load()
+	return x
+}
+
+// erasureFailed decides between trying a file again and leaving it to reclamation. start is that of its deletion deadline.
+func (c *rewriter) erasureFailed(f *fileInfo, start uint32, err error) {
+	s := &c.e.seal
+	expected := errors.Is(err, errCopyInstead) || errors.Is(err, env.ErrHardLinked)
+	if !expected && !errors.Is(err, errFileBusy) && !errors.Is(err, errUnlinked) {
+		c.report("erase records in "+f.name(), err)
+	}
+	delay := c.retryDelay()
+	if errors.Is(err, errFileBusy) {
+		delay = min(delay, busyRetryDelay)
+	}
+	now := c.e.env.Clock.Now()
+	late := start != 0 && int64(start) <= c.hurryBefore().Unix()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.catalog.infos[f.id] != f: // it is picked again with its new contents
+	case expected || late || isDataLoss(err):
+		s.catalog.copyOnly(f.id)
+	default:
+		s.catalog.postpone(f.id, now.Add(delay))
+	}
+}
+
+func (x *erasure) run() (err error) {
+	f, err := x.e.files.acquire(x.info.id) // a reference, so that the file is not recycled
+	if err != nil {
+		return err
+	}
+	defer func() {
+		x.e.files.release(f)
+		if f.unlinked.Load() {
+			err = errors.Join(errUnlinked, x.e.files.removeErasureList(f.path))
+		}
+	}()
+	h, err := x.e.fs.OpenReadWrite(f.path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = h.Close() }() // nothing is left unsynced on success
+	block, err := env.SparseOf(h).HoleAlignment()
+	if err != nil {
+		return err
+	}
+	if size, err := h.Size(); err != nil || size < x.info.end {
+		return cmp.Or[error](err, &CorruptionError{File: f.path, Position: size, Detail: errFileShort.Error()})
+	}
+	if err := x.findDeadFrames(f); err != nil {
+		return err
+	}
+	all := x.old.union(x.found)
+	holes, err := x.chooseHoles(all, block)
+	if err != nil {
+		return err
+	}
+	if len(x.found) > 0 {
+		if err := x.checkpoint(); err != nil {
+			return err
+		}
+		if err := x.e.files.writeErasureList(f, erasureList{x.info.sequence, all}); err != nil {
+			return err
+		}
+		x.worker.Resume()
+	}
+	if len(holes) == 0 {
+		return nil
+	}
+	if err := excludeReaders(f, env.SparseOf(h), all, holes); err != nil {
+		return err
+	}
+	return x.punch(h, holes)
+}
+
+// chooseHoles returns the ranges to punch, and sets the result.
+func (x *erasure) chooseHoles(all erasedRanges, block int64) (erasedRanges, error) {
+	last := x.info.erasure
+	fresh := all // if the last erasure was interrupted, or the index has been rebuilt since
+	if last.listed == x.old.bytes() {
+		fresh = x.found.widened(all, block)
+	}
+	exact := fresh
+	if last.hasRemnants {
+		exact = all
+	}
+	x.result = erasureStats{live: x.info.live, listed: all.bytes(), freed: all.wholeBlocks(block).bytes()}
+	switch {
+	case x.final && 2*block*exact.unalignedEnds(block) > x.info.live: // each of those blocks would be read and written
+		return nil, errCopyInstead
+	case x.clearsRemnants:
+		return exact, nil
+	}
+	x.result.hasRemnants = true
+	return fresh.wholeBlocks(block), nil
+}
+
+// checkpoint makes the state of the affected logs independent of their frames in the file.
+func (x *erasure) checkpoint() error {
+	var outdated []*Log
+	for id := range x.logs {
+		l := x.e.lookup(id)
+		if l == nil {
+			continue
+		}
+		l.mu.Lock()
+		hasHoles := slices.ContainsFunc(l.rare().holes, func(h hole) bool { return h.last >= l.start })
+		inMemory := slices.ContainsFunc(l.unsealed.entries, func(e entry) bool { return e.file == x.info.id && x.found.contains(int64(e.pos)) })
+		if l.checkpoint <= x.info.sourceWAL {
+			outdated = append(outdated, l)
+		}
+		l.mu.Unlock()
+		if hasHoles {
+			return errCopyInstead
+		}
+		if inMemory { // see unlinker.referenced
+			return errFileBusy
+		}
+	}
+	slices.SortFunc(outdated, func(a, b *Log) int { return a.id.Compare(b.id) })
+	if _, err := x.e.writeCheckpoints(outdated); err != nil {
+		return err
+	}
+	// The other logs may have been deleted or checkpointed by a frame that publishedEnd does not cover yet.
+	return x.e.sync.wait(position(x.e.sync.writtenEnd.Load()))
+}
+
+// excludeReaders fails with errFileBusy if anything may still read the holes. The caller has a reference to the file.
+func excludeReaders(f *file, s env.Sparse, all, holes erasedRanges) error {
+	f.erased.Store(&all)
+	f.hasErasures.Store(true) // the list may be that of an earlier process
+	if f.refs.Load() > 2 {    // those of the table and the caller
+		return errFileBusy
+	}
+	f.releaseMemory()
+	if !f.mayBeLent() {
+		return nil
+	}
+	inUse, err := s.Evict()
+	if err == nil && slices.ContainsFunc(holes, func(r erasedRange) bool { return inUse(r.begin) || inUse(r.end-1) }) {
+		return errFileBusy
+	}
+	return err
+}
+
+func (x *erasure) punch(h env.File, holes erasedRanges) (err error) {
+	for piece := range slices.Chunk(holes, punchesPerPiece) {
+		x.worker.Do(func() {
+			for _, r := range piece {
+				err = errors.Join(err, env.SparseOf(h).PunchHole(r.begin, min(r.end, x.info.end)-r.begin))
+			}
+			if err == nil && !x.result.hasRemnants {
+				err = env.WriteOut(h) // see sortedWriter.write
+			}
+		})
+		if err := errors.Join(err, x.e.usable()); err != nil {
+			return err
+		}
+	}
+	if x.worker.Do(func() { err = h.SyncData() }); err != nil {
+		return fmt.Errorf("sync %s: %w", h.Name(), err)
+	}
+	return nil
+}
+
+// store adds the result to a change of the index, and returns the file's new info.
+func (x *erasure) store(b *indexChange) *fileInfo {
+	info := b.info(x.info.id)
+	if info == nil {
+		return nil
+	}
+	b.s.mu.Lock()
+	unchanged := b.s.catalog.infos[info.id] == x.info
+	b.s.mu.Unlock()
+	x.e.counts.erased.Add(x.result.freed - info.erasure.freed)
+	info.erasure = x.result
+	if !unchanged {
+		return info
+	}
+	if !x.result.hasRemnants || !info.hasLargeWrites() {
+		info.unerasedAt = 0
+	}
+	if !x.result.hasRemnants && len(x.partlyLive) == 0 {
+		info.deletedAt, info.expiredTopics, info.untieredAt = 0, 0, 0
+	}
+	return info
+}

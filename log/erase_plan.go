@@ -1,0 +1,140 @@
+package log
+
+// How erasure finds the dead frames of a file: they are in its frame map, and have no entry in the index. Bytes that are in neither, such as
+// control frames, stay.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+var errLiveErased = errors.New("the erasure list overlaps a live frame")
+
+// findDeadFrames sets old, found, logs and partlyLive.
+func (x *erasure) findDeadFrames(f *file) error {
+	list, err := readErasureList(x.e.fs.Open, f.path, saltOf(x.e.files.directory, f.id))
+	if err != nil {
+		return err
+	}
+	if x.old = list.ranges; x.old.bytes() < x.info.erasure.listed {
+		return &CorruptionError{File: f.path + erasedSuffix, Detail: errErasureList.Error()}
+	}
+	frames, err := x.frameMap(f)
+	if err != nil {
+		return err
+	}
+	live, err := x.liveEntries()
+	if err != nil {
+		return err
+	}
+	for i, frame := range frames {
+		length, isLive := live[frame.pos]
+		delete(live, frame.pos)
+		switch {
+		case isLive && (x.old.contains(frame.begin()) || x.old.nextBegin(frame.begin()) < frame.end()):
+			return &CorruptionError{File: f.path, Position: frame.begin(), Detail: errLiveErased.Error()}
+		case isLive && length < frame.length: // the log was truncated in the frame
+			x.partlyLive[frame.log] = true
+			continue
+		case isLive:
+			continue
+		case !x.old.contains(frame.begin()):
+			x.logs[frame.log] = true
+			x.found.add(frame.begin(), frame.end())
+		}
+		x.addSyncMark(frames[i:])
+	}
+	if len(live) > 0 {
+		return &CorruptionError{File: f.path, Detail: fmt.Sprintf("%d index entries are not in the file's frame map", len(live))}
+	}
+	return nil
+}
+
+// addSyncMark adds the sync mark after the first of the frames, if there is one, so that it does not divide a range. No other frame is as
+// short.
+func (x *erasure) addSyncMark(frames frameMap) {
+	if end := frames[0].end(); len(frames) > 1 && frames[1].begin() == end+frameHeaderLen && !x.old.contains(end) {
+		x.found.add(end, end+frameHeaderLen)
+	}
+}
+
+// liveEntries returns the lengths of the file's entries by their positions. They must add up to its live bytes, which the index counts
+// independently. So a frame is no more likely to be erased by mistake than its file is to be unlinked.
+func (x *erasure) liveEntries() (map[uint32]uint32, error) {
+	index, id := x.e.index, x.info.id
+	live, bytes := map[uint32]uint32{}, int64(0)
+	runs, err := index.runsIn(map[uint32]*fileInfo{id: x.info})
+	for i := 0; i < len(runs) && err == nil; i++ {
+		r := &runs[i]
+		var first entry
+		err = index.entries(r.log, r.base, r.last+1, func(e *entry) (bool, error) {
+			if e.file == id {
+				first = cmp.Or(first, *e)
+				live[e.pos] = e.length
+				bytes += int64(e.length)
+			}
+			return true, nil
+		})
+		if err == nil && r.after == 0 && x.clearsRemnants { // the log's first run
+			err = x.checkLogStart(r.log, &first)
+		}
+		x.worker.Yield()
+	}
+	if err == nil && bytes != x.info.live {
+		err = fmt.Errorf("%w: its entries have changed", errFileBusy)
+	}
+	return live, x.e.handleIndexError(err)
+}
+
+// checkLogStart notes a frame that has whole batches below the log start offset.
+func (x *erasure) checkLogStart(id tp, e *entry) error {
+	start, err := x.e.index.logStart(id)
+	if err != nil || start <= e.base || e.length == 0 {
+		return err
+	}
+	below, err := x.e.shorten(e, start)
+	if below.length > 0 {
+		x.partlyLive[id] = true
+	}
+	return err
+}
+
+// frameMap returns the file's frame map. If the index has none, it reads the whole file, once.
+func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
+	v, err := x.e.index.get(fileKey(keyFrames, f.id))
+	if v != nil {
+		frames, err = decodeFrameMap(v)
+	}
+	if v != nil || err != nil {
+		return frames, x.e.handleIndexError(err)
+	}
+	s, err := openScanner(func(path string) (env.File, error) { return openUncached(x.e.fs, path, x.worker) }, f.path, x.e.files.directory)
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	for off := int64(fileHeaderLen); off < x.info.end; {
+		h, _, err := s.frame(off)
+		if err != nil && !isIO(err) {
+			err = s.corruptionAt(off, err)
+		}
+		if err = cmp.Or(err, x.e.usable()); err != nil {
+			return nil, err
+		}
+		if h.kind == frameData {
+			frames.add(h.log, entryOf(&h))
+		}
+		off += h.span()
+	}
+	return frames, x.e.seal.runJob(func() error {
+		b := x.e.seal.newChange()
+		if b.info(f.id) == nil {
+			return errUnlinked
+		}
+		b.set(fileKey(keyFrames, f.id), frames.encode())
+		return x.e.seal.ingest(b)
+	})
+}

@@ -1,0 +1,130 @@
+package log
+
+// The frame map of a file lists its data frames, including those that are dead. The index has entries only for the live ones, so without the
+// map erasure would have to read a header for each dead frame, to tell it from a control frame. On a cloud disk that would limit it to a few
+// megabytes a second.
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+)
+
+// mappedFrame locates the payload of a data frame.
+type mappedFrame struct {
+	log         tp
+	pos, length uint32
+}
+
+func (f *mappedFrame) begin() int64 { return int64(f.pos) - frameHeaderLen }
+func (f *mappedFrame) end() int64   { return alignUp(int64(f.pos) + int64(f.length)) }
+
+// frameMap is ordered by position once it is complete.
+type frameMap []mappedFrame
+
+func (m *frameMap) add(id tp, entries ...entry) {
+	for i := range entries {
+		*m = append(*m, mappedFrame{id, entries[i].pos, entries[i].length})
+	}
+}
+
+// sorted orders the frames. Of a truncated frame that was added more than once, it keeps the whole.
+func (m frameMap) sorted() frameMap {
+	slices.SortFunc(m, func(a, b mappedFrame) int { return cmp.Or(cmp.Compare(a.pos, b.pos), cmp.Compare(b.length, a.length)) })
+	return slices.CompactFunc(m, func(a, b mappedFrame) bool { return a.pos == b.pos })
+}
+
+func (m frameMap) encode() []byte {
+	b := binary.AppendUvarint(nil, uint64(len(m)))
+	logs := map[tp]int{}
+	end := int64(0)
+	for _, f := range m {
+		b = binary.AppendUvarint(b, uint64(f.begin()-end))
+		b = binary.AppendUvarint(b, uint64(f.length))
+		n, known := logs[f.log]
+		if !known {
+			n = len(logs)
+			logs[f.log] = n
+		}
+		if b = binary.AppendUvarint(b, uint64(n)); !known {
+			b = logKey(b, keyFrames, f.log)
+		}
+		end = f.end()
+	}
+	return b
+}
+
+func decodeFrameMap(v []byte) (m frameMap, err error) {
+	r := reader{b: v}
+	var logs []tp
+	end := int64(0)
+	for count := r.uint(); count > 0; count-- {
+		f := mappedFrame{pos: uint32(uint64(end) + r.uint() + frameHeaderLen), length: uint32(r.uint())}
+		n := r.uint()
+		if r.bad || n > uint64(len(logs)) || f.begin() < end {
+			return nil, errIndex
+		}
+		if n == uint64(len(logs)) {
+			id, err := decodeLogKey(r.b)
+			if err != nil {
+				return nil, err
+			}
+			logs, r.b = append(logs, id), r.b[logKeyLen:]
+		}
+		f.log = logs[n]
+		m, end = append(m, f), f.end()
+	}
+	if r.bad || len(r.b) > 0 {
+		return nil, errIndex
+	}
+	return m, nil
+}
+
+// otherFrames describes the frames of an unsealed WAL file that are in no capture.
+type otherFrames struct {
+	dropped frameMap // data frames that were deleted or truncated while the file was the active one
+	bytes   int64    // size of the control frames and erased ranges
+}
+
+// noteOtherFrames adds to the otherFrames of a file.
+func (s *sealer) noteOtherFrames(file uint32, bytes int64, dropped frameMap) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.others[file]
+	s.others[file] = otherFrames{append(o.dropped, dropped...), o.bytes + bytes}
+}
+
+// setFrameMap stores the frame map of the WAL file that is sealed, if it accounts for every byte. It does not after a replay that has
+// skipped frames.
+func (b *indexChange) setFrameMap(captures []*capture) {
+	if b.s.e.opts.fileLimits().smallFrames(b.infos[b.f.id]) {
+		return // see catalog.erasable
+	}
+	b.s.mu.Lock()
+	others := b.s.others[b.f.id]
+	b.s.mu.Unlock()
+	frames := slices.Clone(others.dropped)
+	for _, c := range captures {
+		for _, e := range c.entries {
+			if e.file == b.f.id {
+				frames.add(c.log.id, e)
+			}
+		}
+	}
+	frames = frames.sorted()
+	size := fileHeaderLen + others.bytes
+	for i := range frames {
+		size += frames[i].end() - frames[i].begin()
+	}
+	if size == alignUp(b.f.end) && len(frames) > 0 {
+		b.set(fileKey(keyFrames, b.f.id), frames.encode())
+	}
+}
+
+// frameMap returns the frame map of a sorted file.
+func (f *sortedFile) frameMap() (frames frameMap) {
+	for i := range f.table {
+		frames.add(f.table[i].log, f.entries[i]...)
+	}
+	return frames
+}
