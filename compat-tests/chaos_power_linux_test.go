@@ -82,7 +82,7 @@ func TestPowerChaosLosesUnflushedRecords(t *testing.T) {
 func TestPowerChaosDiskLosesUnflushedDirectWrites(t *testing.T) {
 	needPowerCuts(t)
 	ns := newMountNamespace(t)
-	disk := newVolatileDisk(t, ns, filepath.Join(t.TempDir(), "disk"))
+	disk := newVolatileDisk(t, ns, filepath.Join(t.TempDir(), "disk"), "ext4", volatileDiskBytes)
 	file := filepath.Join(disk.dir, "file")
 	const size = 64 * volatileBlockBytes
 	write := func(letter, conversions string) {
@@ -134,29 +134,44 @@ func needPowerCuts(t *testing.T) {
 	}
 }
 
-func startPowerChaos(t *testing.T, flushPolicy string) *powerChaos {
+// newPowerChaos returns a run with a mount namespace, but without nodes.
+func newPowerChaos(t *testing.T) *powerChaos {
 	needPowerCuts(t)
 	r := &powerChaos{chaos: newChaos(t), evidence: map[string]int64{}, counters: map[string]int64{}, walModes: []string{"direct", "auto"}}
-	if flushPolicy != "always" {
-		r.walModes = []string{"auto"}
-	}
 	r.seen = &timeline{}
 	r.ns = newMountNamespace(t)
 	r.program = filepath.Join(r.dir, "streambus")
 	binary, err := filepath.Abs(program)
 	noError(t, err)
 	noError(t, os.WriteFile(r.program, fmt.Appendf(nil, "#!/bin/sh\nexec %s '%s' \"$@\"\n", strings.Join(r.ns.prefix(), " "), binary), 0o755))
+	return r
+}
 
+func startPowerChaos(t *testing.T, flushPolicy string) *powerChaos {
+	r := newPowerChaos(t)
+	if flushPolicy != "always" {
+		r.walModes = []string{"auto"}
+	}
 	store := filepath.Join(r.dir, "store") // keeps its power
 	noError(t, os.Mkdir(store, 0o755))
 	r.ns.run("mount", "-t", "tmpfs", "-o", "size=1g", "store", store)
-	for _, property := range append([]string{"log.flush.policy=" + flushPolicy, "remote.log.storage.url=file://" + store}, powerProperties...) {
+	t.Cleanup(r.saveData) // after the nodes have ended
+	properties := append([]string{"log.flush.policy=" + flushPolicy, "remote.log.storage.url=file://" + store}, powerProperties...)
+	r.startOnDisks([]string{"ext4"}, volatileDiskBytes, properties)
+	r.load = startPowerLoad(r.c, &r.found)
+	r.load.awaitProgress("the start", 1)
+	return r
+}
+
+// startOnDisks starts each node on its own volatile disk. The nodes take the file systems in turn.
+func (r *powerChaos) startOnDisks(fileSystems []string, diskBytes int64, properties []string) {
+	t := r.t
+	for _, property := range properties {
 		r.flags = append(r.flags, "--set", property)
 	}
-	t.Cleanup(r.saveData) // after the nodes have ended
 	r.c = newCluster(t, nil)
-	for _, b := range r.c.nodes {
-		disk := newVolatileDisk(t, r.ns, filepath.Join(r.dir, fmt.Sprint("node", b.id)))
+	for i, b := range r.c.nodes {
+		disk := newVolatileDisk(t, r.ns, filepath.Join(r.dir, fmt.Sprint("node", b.id)), fileSystems[i%len(fileSystems)], diskBytes)
 		r.disks = append(r.disks, disk)
 		b.program = r.program
 		b.dir = filepath.Join(disk.dir, "data")
@@ -171,9 +186,6 @@ func startPowerChaos(t *testing.T, flushPolicy string) *powerChaos {
 		}
 	})
 	r.c.start()
-	r.load = startPowerLoad(r.c, &r.found)
-	r.load.awaitProgress("the start", 1)
-	return r
 }
 
 // configure chooses the WAL mode of a node's next start. With auto, it changes from buffered to direct writes under load.
@@ -198,7 +210,7 @@ func (r *powerChaos) saveData() {
 // cause injects a fault, waits until the cluster has recovered, and checks all records and replicas.
 func (r *powerChaos) cause(f fault) {
 	time.Sleep(r.between(4000, 12_000)) // background jobs reach a random state
-	r.collectEvidence()
+	r.collectEvidence(powerEvidence)
 	r.counts[f.name]++
 	r.seen.note("--- %s", f.name)
 	began := time.Now()
@@ -376,10 +388,10 @@ func (r *powerChaos) boot(ids ...int32) {
 }
 
 // collectEvidence adds what the nodes' counters have gained since the last call. Work between a call and the next cut is not counted.
-func (r *powerChaos) collectEvidence() {
+func (r *powerChaos) collectEvidence(metrics map[string]string) {
 	for _, b := range r.c.nodes {
 		pid, page := b.pid(), b.metricsPage()
-		for name, sample := range powerEvidence {
+		for name, sample := range metrics {
 			value := sumSamples(r.t, page, sample)
 			if strings.Contains(sample, "_total") {
 				counter := fmt.Sprint(pid, sample)
@@ -406,7 +418,7 @@ func sumSamples(t testing.TB, page, prefix string) (sum int64) {
 func (r *powerChaos) finish() {
 	r.load.stop()
 	r.audit()
-	r.collectEvidence()
+	r.collectEvidence(powerEvidence)
 	for _, b := range r.c.nodes {
 		b.stop()
 	}

@@ -1,7 +1,7 @@
 package compat
 
-// Disks with a volatile write cache. Each is ext4 on a loop device, whose backing file this process serves over FUSE. The loop device turns
-// a flush into an fsync of that file, so a write becomes durable exactly when a real disk must make it so. Unlike the shutdown ioctl of
+// Disks with a volatile write cache. Each is ext4 or XFS on a loop device, whose backing file this process serves over FUSE. The loop device
+// turns a flush into an fsync of that file, so a write becomes durable exactly when a real disk must make it so. Unlike the shutdown ioctl of
 // power_cut_linux_test.go, a power cut therefore also loses completed direct writes, and keeps blocks out of order.
 
 import (
@@ -23,9 +23,18 @@ import (
 
 const (
 	volatileBlockBytes = 4096
-	volatileDiskBytes  = 2 << 30
+	volatileDiskBytes  = 2 << 30 // enough for most tests
 	volatileFlushTime  = 2 * time.Millisecond
 )
+
+// volatileFileSystems have the command that creates each, and its mount options.
+var volatileFileSystems = map[string]struct {
+	mkfs    []string
+	options string
+}{
+	"ext4": {[]string{"mkfs.ext4", "-qF", "-b4096", "-N16384", "-Jsize=16", "-Enodiscard,lazy_itable_init=1"}, "loop,noinit_itable"},
+	"xfs":  {[]string{"mkfs.xfs", "-qfK"}, "loop"},
+}
 
 // mountNamespace is a private mount namespace, held by a child process.
 //
@@ -80,12 +89,13 @@ type volatileDisk struct {
 	*volatileDevice
 	ns         *mountNamespace
 	dir, image string
+	fileSystem string
 }
 
 // newVolatileDisk returns an empty file system that is mounted at dir. It fails the test if the machine cannot provide one.
-func newVolatileDisk(t testing.TB, ns *mountNamespace, dir string) *volatileDisk {
+func newVolatileDisk(t testing.TB, ns *mountNamespace, dir, fileSystem string, size int64) *volatileDisk {
 	t.Helper()
-	d := &volatileDisk{volatileDevice: newVolatileDevice(t), ns: ns, dir: dir, image: dir + ".img"}
+	d := &volatileDisk{volatileDevice: newVolatileDevice(t, size), ns: ns, dir: dir, image: dir + ".img", fileSystem: fileSystem}
 	noError(t, errors.Join(os.Mkdir(d.dir, 0o755), os.WriteFile(d.image, nil, 0o600)))
 	connection, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	if err != nil {
@@ -103,14 +113,14 @@ func newVolatileDisk(t testing.TB, ns *mountNamespace, dir string) *volatileDisk
 		server.Serve() // until the namespace ends
 		d.medium.Close()
 	}()
-	ns.run("mkfs.ext4", "-qF", "-b4096", "-N16384", "-Jsize=16", "-Enodiscard,lazy_itable_init=1", d.image)
+	ns.run(append(slices.Clone(volatileFileSystems[fileSystem].mkfs), d.image)...)
 	d.mount()
 	return d
 }
 
 func (d *volatileDisk) mount() {
 	d.ns.t.Helper()
-	d.ns.run("mount", "-t", "ext4", "-o", "loop,noinit_itable", d.image, d.dir)
+	d.ns.run("mount", "-t", d.fileSystem, "-o", volatileFileSystems[d.fileSystem].options, d.image, d.dir)
 }
 
 // reboot ends a power cut, and makes the kernel forget its page cache. The disk's users must have exited.
@@ -126,7 +136,8 @@ func (d *volatileDisk) reboot() {
 type volatileDevice struct {
 	fuse.RawFileSystem
 	t      testing.TB
-	medium *os.File // sparse and unlinked
+	medium *os.File // sparse, and without a name unless keep gives it one
+	size   int64
 
 	mu          sync.Mutex
 	cache       map[int64]*volatileBlock // by byte offset
@@ -140,11 +151,17 @@ type volatileBlock [volatileBlockBytes]byte
 
 var volatileBlocks = sync.Pool{New: func() any { return new(volatileBlock) }}
 
-func newVolatileDevice(t testing.TB) *volatileDevice {
-	medium, err := os.CreateTemp("", "streambus-disk")
+func newVolatileDevice(t testing.TB, size int64) *volatileDevice {
+	const tmpFile = 0x400000 | syscall.O_DIRECTORY // O_TMPFILE
+	medium, err := os.OpenFile(os.TempDir(), os.O_RDWR|tmpFile, 0o600)
 	noError(t, err)
-	noError(t, errors.Join(os.Remove(medium.Name()), medium.Truncate(volatileDiskBytes)))
-	return &volatileDevice{RawFileSystem: fuse.NewDefaultRawFileSystem(), t: t, medium: medium, cache: map[int64]*volatileBlock{}}
+	noError(t, medium.Truncate(size))
+	return &volatileDevice{RawFileSystem: fuse.NewDefaultRawFileSystem(), t: t, medium: medium, size: size, cache: map[int64]*volatileBlock{}}
+}
+
+// keep links the medium to a path in the temporary directory, so that it outlasts the test without being copied.
+func (d *volatileDevice) keep(path string) error {
+	return exec.Command("ln", "--logical", fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), d.medium.Fd()), path).Run()
 }
 
 // cutPower lets each cached block reach the medium with the given probability, and nothing after that. From now on flushes hang, so that a
@@ -231,7 +248,7 @@ func (d *volatileDevice) check(err error) {
 }
 
 func (d *volatileDevice) GetAttr(_ <-chan struct{}, _ *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
-	out.Attr = fuse.Attr{Ino: 1, Size: volatileDiskBytes, Mode: syscall.S_IFREG | 0o600, Nlink: 1, Blksize: volatileBlockBytes}
+	out.Attr = fuse.Attr{Ino: 1, Size: uint64(d.size), Mode: syscall.S_IFREG | 0o600, Nlink: 1, Blksize: volatileBlockBytes}
 	out.SetTimeout(time.Hour)
 	return fuse.OK
 }
@@ -244,8 +261,8 @@ func (d *volatileDevice) Open(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenO
 func (d *volatileDevice) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	start := min(int64(in.Offset), volatileDiskBytes)
-	buf = buf[:min(int64(in.Size), volatileDiskBytes-start)]
+	start := min(int64(in.Offset), d.size)
+	buf = buf[:min(int64(in.Size), d.size-start)]
 	_, err := d.medium.ReadAt(buf, start)
 	d.check(err)
 	for offset := start - start%volatileBlockBytes; offset < start+int64(len(buf)); offset += volatileBlockBytes {
