@@ -383,6 +383,11 @@ chaos-power: build ## Cut the power of three nodes on disks with a volatile cach
 soak: build ## Soak-test the storage of one node with repeated kills and restarts (DURATION=10m, SEED=n)
 	cd compat-tests && DURATION=$(or $(DURATION),10m) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestSoak(OnASmallDisk)?$$' .
 
+.PHONY: soak-erasure
+soak-erasure: build ## Check that live records survive power cuts and deleted ones leave the files (Linux, root, FUSE; DURATION=1h, SIZE=20GB, SEED=n)
+	@[ "$$(uname)" = Linux ] || { echo 'make soak-erasure needs Linux' >&2; exit 1; }
+	cd compat-tests && POWER=1 DURATION=$(or $(DURATION),1h) SIZE=$(if $(filter file,$(origin SIZE)),20GB,$(SIZE)) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestErasureSoak$$' .
+
 .PHONY: clean
 clean: ## Remove build output (not ./data)
 	rm -rf bin
