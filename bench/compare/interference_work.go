@@ -44,10 +44,14 @@ func works() []work {
 		prepare: fillMixed(16), trigger: configure("retention.ms", "1"),
 		observe: fromMetrics("streambus_log_erased_bytes_total", "streambus_log_reclaim_backlog_bytes"),
 	}, {
-		name: "reclaim-large", title: "the same in batches of 250 KB, with a deadline that also clears the remnants", cold: true,
-		enable:  []string{"log.deletion.deadline.ms=8000"},
-		prepare: fillMixed(250), trigger: configure("retention.ms", "1"),
-		observe: fromMetrics("streambus_log_erased_bytes_total", "streambus_log_reclaim_backlog_bytes"),
+		name: "remnants", title: "clearing the remnants of erased batches of 100 KB at their deadline", cold: true,
+		enable:  []string{"log.deletion.deadline.ms=24000"},
+		prepare: fillMixed(100),
+		observe: func(s *scene, ctx context.Context) (float64, bool, error) {
+			read, _, err := s.bytesRead(ctx)
+			return read * 100 / 8, false, err // in bytes of batches: each has two blocks of 4 KiB to read
+		},
+		trigger: sequence(configure("retention.ms", "1"), func(_ *scene, ctx context.Context) error { return pause(ctx, 11*time.Second) }),
 	}, {
 		name: "compact", title: "compaction by key", cold: true,
 		prepare: withOldFiles(2, (*scene).fillOldWithKeys), trigger: configure("max.compaction.lag.ms", "1000", "cleanup.policy", "compact"),
