@@ -4,17 +4,18 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 
 // A replica's log has three positions where Kafka has one log end offset. Each is an exclusive end offset: the records
 // below it have reached that stage. The types differ so that a report of one position cannot be counted as another by
-// mistake.
+// mistake. The positions are called written, in the file and flushed, as in log.Ends. The names Queued and Durable remain here because
+// they are exported.
 type (
-	// QueuedOffset is the end of the records that the log has handed to the page cache or to its buffer for direct
-	// writes, and serves to followers. "Queued" means queued for the disk: an append that still waits for the log's
-	// writer is above this offset. With direct writes they may be only in the memory of the process, so nothing is ever
+	// QueuedOffset is the written position: the end of the records that the log has handed to the page cache or to its buffer
+	// for direct writes, and serves to followers. An append that still waits in the log's write queue is above this
+	// offset. With direct writes they may be only in the memory of the process, so nothing is ever
 	// acknowledged at this position.
 	QueuedOffset Offset
 	// InFileOffset is the end of the records that have been written to the kernel. They survive kill -9, like the
 	// records that Kafka has written.
 	InFileOffset Offset
-	// DurableOffset is the end of the records that are synced, or flushed in Kafka's terms. They survive a power
+	// DurableOffset is the flushed position: the end of the records that are synced. They survive a power
 	// failure.
 	DurableOffset Offset
 )
@@ -33,10 +34,10 @@ func (p Positions) Ordered() Positions {
 	return p
 }
 
-// AllInFile reports whether every queued record is in the file.
+// AllInFile reports whether every written record is in the file.
 func (p Positions) AllInFile() bool { return p.InFile >= InFileOffset(p.Queued) }
 
-// AllDurable reports whether every queued record is durable.
+// AllDurable reports whether every written record is flushed.
 func (p Positions) AllDurable() bool { return p.Durable >= DurableOffset(p.Queued) }
 
 // FollowerReport is the state of a follower's log of one partition, as its Fetch request reports it.

@@ -127,7 +127,7 @@ func (p *Partition) LogEnds(epoch kafkaproto.LeaderEpoch) (log.Ends, error) {
 	return p.log().Ends(), v.err
 }
 
-// ReadLog reads whole batches from an offset up to the queued position, whether or not they are committed. A
+// ReadLog reads whole batches from an offset up to the written position, whether or not they are committed. A
 // coordinator uses it to load its state. At the end of the log the read is empty. The caller releases the read. cursor
 // may be nil. On a diskless topic it returns records, never references, and waits for the object store.
 func (p *Partition) ReadLog(epoch kafkaproto.LeaderEpoch, from kafkaproto.Offset, maxBytes int, cursor *log.Cursor) (*log.Read, error) {

@@ -8,7 +8,7 @@
 // decode client requests, and it holds no lock while it runs their callbacks. A few fetchers per leader node replicate
 // all followed partitions. An idle partition has no goroutine and no timer, so a node can have ten thousand of them.
 //
-// A log has three positions instead of one log end offset: queued, in the file, and durable (kafkaproto.Positions). A
+// A log has three positions instead of one log end offset: written, in the file, and flushed (kafkaproto.Positions). A
 // branch under planted.Is is a bug that only the simulator can enable.
 //
 // Read partition.go first, for the state and its locks. Then:

@@ -5,7 +5,7 @@ package partition
 // A fetcher repeats one fetch cycle: it sends a request, appends the records of the response, and reports the new
 // positions of its logs in the next request (follower_report.go). It sends that request as soon as the records are
 // queued, without waiting for their sync, so one sync covers all records that arrived during the previous one. This is
-// safe because the queued position never counts for the high watermark.
+// safe because the written position never counts for the high watermark.
 //
 // When a sync ends, a request is usually waiting at the leader. The fetcher sends a second request with the new durable
 // positions, which makes the leader complete the first. If the second request crosses a response with records, the

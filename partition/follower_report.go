@@ -6,7 +6,7 @@ package partition
 // requires (flush.go). The leader's and the follower's policy may differ: during a rolling change of log.flush.policy,
 // and while a topic's new configs have reached only one of them. The stricter policy then applies to the follower:
 //
-//   - If the follower's policy is "always", it reports its durable position as its in-file position too. After a power
+//   - If the follower's policy is "always", it reports its flushed position as its in-file position too. After a power
 //     failure, its broker registers as having lost no acknowledged record (unflushed.go), and that must be true under
 //     any leader.
 //   - If only the leader's policy is "always", the follower would sync late or never, and writes would wait until it
@@ -15,7 +15,7 @@ package partition
 //     response lacks that tag.
 //
 // The leader's guarantee depends on neither case, nor on the order of the changes: a follower never overstates a
-// position, and the leader never counts the queued one.
+// position, and the leader never counts the written one.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,7 +44,7 @@ func (f *followerState) reportFor(next replication.Fetch, inFile kafkaproto.InFi
 	return r
 }
 
-// reportIsDue reports whether the leader may be waiting for a new report: the durable position has advanced since the
+// reportIsDue reports whether the leader may be waiting for a new report: the flushed position has advanced since the
 // last one, and either that position counts, or the last report had records that were not yet in the file. p.mu is
 // held.
 func (f *followerState) reportIsDue(durable kafkaproto.DurableOffset) bool {

@@ -72,7 +72,7 @@ func (p *Partition) applyISR() bool {
 func (p *Partition) isrView(now time.Time) replication.View {
 	rules := p.topic.Load().rules
 	return replication.View{
-		Now: now, Lag: p.manager.replica.lag, LeaderEnd: p.queuedEnd, EpochStart: p.leader.EpochStart(),
+		Now: now, Lag: p.manager.replica.lag, LeaderEnd: p.writtenEnd, EpochStart: p.leader.EpochStart(),
 		High: p.leader.HighWatermark(), Durable: rules.Durable, Peers: p.manager.peersOf(p.isrState.replicas),
 		MinInSync: rules.MinInSync, Slow: p.manager.slowReplicasOf(p.id),
 	}
@@ -137,7 +137,7 @@ func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaprot
 	if brokerEpoch <= 0 {
 		brokerEpoch = replication.AnyBrokerEpoch
 	}
-	newRegistration, err := s.isr.RecordFetch(now, id, brokerEpoch, positions, p.queuedEnd)
+	newRegistration, err := s.isr.RecordFetch(now, id, brokerEpoch, positions, p.writtenEnd)
 	if err != nil {
 		return false, err
 	}

@@ -254,7 +254,7 @@ func (v *move) drainAppends() bool {
 	return v.wait(func() bool { ends := v.p.log().Ends(); return ends.Next == ends.Written }) && v.p.Dir().Failed() == nil
 }
 
-// flush syncs the copy and waits until it reports that, because the partition's durable position must not fall.
+// flush syncs the copy and waits until it reports that, because the partition's flushed position must not fall.
 func (v *move) flush() error {
 	v.log.SetListener(func() { signalOne(v.moved) })
 	if err := v.to.Engine.Flush(); err != nil {

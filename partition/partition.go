@@ -50,7 +50,7 @@ type Partition struct {
 	move           *move          // nil unless the log is being moved to another directory
 	// lastHighWatermark is the last known high watermark. It applies while this node neither leads nor follows.
 	lastHighWatermark kafkaproto.Offset
-	queuedEnd         kafkaproto.Offset // the log's queued position, as last reported
+	writtenEnd        kafkaproto.Offset // the log's written position, as last reported
 	logStart          kafkaproto.Offset // the log start offset, as last reported
 	acks              [2]ackQueue       // waiting appends: acks=1, acks=all
 	waiters           []*Waiter
@@ -112,7 +112,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	known := p.highWatermark()
 	old := p.clearRole()
 	p.startISR(a)
-	p.leader, p.leading, p.queuedEnd = replication.Lead(replication.Start{
+	p.leader, p.leading, p.writtenEnd = replication.Lead(replication.Start{
 		Self: self, Assignment: a.Assignment, Rules: p.topic.Load().rules,
 		Positions: positions, Next: ends.Next,
 		LogStart: ends.Start, KnownHighWatermark: known,
@@ -213,13 +213,13 @@ func (p *Partition) configure(t *topicSettings) {
 func (p *Partition) onLogUpdate() {
 	positions, start := p.log().Positions()
 	failed := p.Dir().Failed()
-	queued := kafkaproto.Offset(positions.Queued)
+	written := kafkaproto.Offset(positions.Queued)
 	if planted.Is(planted.LeaderCountsQueued) {
-		positions.InFile = kafkaproto.InFileOffset(queued)
+		positions.InFile = kafkaproto.InFileOffset(written)
 	}
 	p.mu.Lock()
-	highChanged, logChanged := false, queued > p.queuedEnd
-	p.queuedEnd = queued
+	highChanged, logChanged := false, written > p.writtenEnd
+	p.writtenEnd = written
 	if p.move != nil {
 		signalOne(p.move.moved)
 	}

@@ -32,7 +32,7 @@ type ReadRequest struct {
 	ReplicaID int32
 	// Report holds the follower's positions. The queued one equals Offset.
 	Report kafkaproto.FollowerReport
-	// FlushedEnd is for callers that leave Report zero. It is the follower's durable position, or -1 if unknown, and
+	// FlushedEnd is for callers that leave Report zero. It is the follower's flushed position, or -1 if unknown, and
 	// Offset is then its in-file position.
 	FlushedEnd kafkaproto.Offset
 	// FollowerStart is the follower's log start offset.
@@ -109,7 +109,7 @@ func (r *ReadResult) SyncIsDue(report kafkaproto.FollowerReport) bool {
 // Read reads batches from an offset, like Kafka's Partition.fetchRecords. It does not wait for new records: see Wait.
 // The upper bound depends on the reader:
 //
-//   - A follower reads up to the leader's queued position. Its read also reports its own positions
+//   - A follower reads up to the leader's written position. Its read also reports its own positions
 //     (updateFollowerState).
 //   - A consumer reads up to the high watermark or, with ReadCommitted, the last stable offset. In a delayed topic, it
 //     reads up to the due offset (delay.go).

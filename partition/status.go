@@ -14,7 +14,7 @@ type Status struct {
 	Start         kafkaproto.Offset // log start offset
 	End           kafkaproto.Offset // next offset to be assigned
 	Written       kafkaproto.Offset // the position in the file
-	Flushed       kafkaproto.Offset // the durable position
+	Flushed       kafkaproto.Offset // the flushed position
 	Leader        int32             // -1: none
 	LeaderEpoch   kafkaproto.LeaderEpoch
 	Leading       bool  // this node is the leader

@@ -66,10 +66,10 @@ func (l *Leader) Outcome(acks int16) error {
 
 // lowestWritten is used only by the injected bug planted.AcksBeforeFlush.
 func (l *Leader) lowestWritten() kafkaproto.Offset {
-	queued := Leader{replicas: slices.Clone(l.replicas)}
-	for i := range queued.replicas {
-		p := &queued.replicas[i].positions
+	written := Leader{replicas: slices.Clone(l.replicas)}
+	for i := range written.replicas {
+		p := &written.replicas[i].positions
 		p.InFile = kafkaproto.InFileOffset(p.Queued)
 	}
-	return queued.lowestEnd(true)
+	return written.lowestEnd(true)
 }

@@ -11,7 +11,7 @@ import (
 // Deprecated: A leader takes [kafkaproto.Positions].
 var UnknownEnds = Ends{Written: kafkaproto.NoOffset, Flushed: kafkaproto.NoOffset}
 
-// buffered converts e to the positions of a log whose queued records are all in the file.
+// buffered converts e to the positions of a log whose written records are all in the file.
 func (e Ends) buffered() kafkaproto.Positions {
 	return kafkaproto.Positions{
 		Queued: kafkaproto.QueuedOffset(e.Written), InFile: kafkaproto.InFileOffset(e.Written), Durable: kafkaproto.DurableOffset(e.Flushed),

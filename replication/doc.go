@@ -6,10 +6,9 @@
 // reads a clock or touches a log. Package partition drives it with the log positions that the storage engine and the
 // followers' fetches report.
 //
-// Kafka has one log end offset per replica. StreamBus has three positions (kafkaproto.Positions): queued, in the file,
-// and durable. Followers fetch up to the queued one. The topic's flush policy selects which of the other two is the
-// replica's counted offset, on which acknowledgements and the high watermark depend (countedOffset). Where a name has
-// "Written", it means the queued position, and "Flushed" means the durable one.
+// Kafka has one log end offset per replica. StreamBus has three positions (kafkaproto.Positions): written, in the file,
+// and flushed. Followers fetch up to the written one. The topic's flush policy selects which of the other two is the
+// replica's counted offset, on which acknowledgements and the high watermark depend (countedOffset).
 //
 // A branch under planted.Is is a bug that only the simulator can enable. Skip it when reading.
 //

@@ -22,7 +22,7 @@ type LocalLog struct {
 type Fetch struct {
 	Leader       int32
 	CurrentEpoch kafkaproto.LeaderEpoch // the leader epoch that the follower knows (KIP-320)
-	Offset       kafkaproto.Offset      // the fetch offset, which is the follower's queued position
+	Offset       kafkaproto.Offset      // the fetch offset, which is the follower's written position
 	LastEpoch    kafkaproto.LeaderEpoch // the leader epoch of the follower's last record (KIP-595)
 	FlushedEnd   kafkaproto.Offset
 	LogStart     kafkaproto.Offset
@@ -145,7 +145,7 @@ func (f *Follower) fetch() Fetch {
 	}
 }
 
-// Flushed records a new durable position, and reports whether it has advanced. If so, the caller should fetch even if
+// Flushed records a new flushed position, and reports whether it has advanced. If so, the caller should fetch even if
 // it expects no new records, because only a fetch reports that position to the leader.
 func (f *Follower) Flushed(end kafkaproto.Offset) bool {
 	end = min(end, f.log.Written)

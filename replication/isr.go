@@ -40,7 +40,7 @@ type Decided struct {
 	PartitionEpoch int32
 }
 
-// View is a snapshot of the inputs for ISR decisions. LeaderEnd is the leader's queued position, EpochStart is the
+// View is a snapshot of the inputs for ISR decisions. LeaderEnd is the leader's written position, EpochStart is the
 // start offset of the leader epoch, and High is the high watermark. Durable and MinInSync are the topic's Rules.
 type View struct {
 	Now        time.Time
@@ -63,37 +63,37 @@ type followerProgress struct {
 	positions          kafkaproto.Positions // reported in its last fetch
 	lastCaughtUpTime   time.Time            // when it is last known to have had all of the leader's records
 	lastFetchTime      time.Time            // ignores repeated fetch offsets while it is behind
-	lastFetchLeaderEnd kafkaproto.Offset    // the leader's queued position at lastFetchTime
+	lastFetchLeaderEnd kafkaproto.Offset    // the leader's written position at lastFetchTime
 	toFile             flushTimer
-	toDurable          flushTimer
+	toFlushed          flushTimer
 	// removed is set from the follower's removal from the ISR until its next fetch. joinCandidate is set by each fetch,
 	// and cleared when Propose has considered that fetch.
 	removed, joinCandidate bool
 }
 
-// queued returns the follower's last fetch offset.
-func (t *followerProgress) queued() kafkaproto.Offset { return kafkaproto.Offset(t.positions.Queued) }
+// written returns the follower's last fetch offset.
+func (t *followerProgress) written() kafkaproto.Offset { return kafkaproto.Offset(t.positions.Queued) }
 
-// flushTimer measures how long a follower's queued records take to reach the file, or to become durable. It times one
+// flushTimer measures how long a follower's written records take to reach the file, or to be flushed. It times one
 // offset, target, at a time.
 type flushTimer struct {
 	target kafkaproto.Offset
-	since  time.Time     // when the follower reported target as queued; zero if no record is outstanding
+	since  time.Time     // when the follower reported target as written; zero if no record is outstanding
 	took   time.Duration // how long the previous target took
 }
 
 // observe updates the timer with the positions of a fetch. reached is the position that the timer measures.
-func (f *flushTimer) observe(now time.Time, queued, reached kafkaproto.Offset) {
+func (f *flushTimer) observe(now time.Time, written, reached kafkaproto.Offset) {
 	switch pending := !f.since.IsZero(); {
-	case pending && reached < min(f.target, queued):
+	case pending && reached < min(f.target, written):
 		return
 	case pending:
 		f.took = now.Sub(f.since)
-	case reached > f.target: // queued and flushed between two fetches
+	case reached > f.target: // written and flushed between two fetches
 		f.took = 0
 	}
-	f.target, f.since = queued, time.Time{}
-	if reached < queued {
+	f.target, f.since = written, time.Time{}
+	if reached < written {
 		f.since = now
 	}
 }
@@ -101,7 +101,7 @@ func (f *flushTimer) observe(now time.Time, queued, reached kafkaproto.Offset) {
 // flush returns the timer for the follower's counted offset.
 func (t *followerProgress) flush(v View) *flushTimer {
 	if v.Durable {
-		return &t.toDurable
+		return &t.toFlushed
 	}
 	return &t.toFile
 }
@@ -184,7 +184,7 @@ func (s *ISR) find(id int32) *followerProgress {
 }
 
 // RecordFetch records a follower's fetch: its broker epoch (AnyBrokerEpoch if unknown), the positions of its log, and
-// the leader's queued position. It corresponds to Kafka's Replica.updateFetchStateOrThrow.
+// the leader's written position. It corresponds to Kafka's Replica.updateFetchStateOrThrow.
 //
 // newRegistration is true if the broker has registered again since its last fetch. The caller must then call
 // Leader.Forget, because a restart may have shortened the follower's log. A fetch with an older broker epoch is
@@ -211,21 +211,21 @@ func (s *ISR) RecordFetch(now time.Time, id int32, brokerEpoch int64, p kafkapro
 		*t = followerProgress{id: id, positions: unknownPositions, lastFetchLeaderEnd: kafkaproto.NoOffset}
 	}
 	p = p.Ordered()
-	queued := kafkaproto.Offset(p.Queued)
+	written := kafkaproto.Offset(p.Queued)
 	switch {
-	case queued >= leaderEnd:
+	case written >= leaderEnd:
 		t.lastCaughtUpTime = now
-	case t.lastFetchLeaderEnd >= 0 && queued >= t.lastFetchLeaderEnd && t.lastFetchTime.After(t.lastCaughtUpTime):
+	case t.lastFetchLeaderEnd >= 0 && written >= t.lastFetchLeaderEnd && t.lastFetchTime.After(t.lastCaughtUpTime):
 		t.lastCaughtUpTime = t.lastFetchTime
 	}
 	t.removed = false
 	t.joinCandidate = true
-	t.toFile.observe(now, queued, kafkaproto.Offset(p.InFile))
-	t.toDurable.observe(now, queued, kafkaproto.Offset(p.Durable))
+	t.toFile.observe(now, written, kafkaproto.Offset(p.InFile))
+	t.toFlushed.observe(now, written, kafkaproto.Offset(p.Durable))
 	t.brokerEpoch = max(t.brokerEpoch, brokerEpoch)
 	// A pipelined fetch repeats its offset while the records up to t.lastFetchLeaderEnd are in transit. If such a fetch
 	// raised that target, the follower of a busy partition would never reach it.
-	if repeated := queued == t.queued() && queued < t.lastFetchLeaderEnd; !repeated {
+	if repeated := written == t.written() && written < t.lastFetchLeaderEnd; !repeated {
 		t.lastFetchTime, t.lastFetchLeaderEnd = now, max(t.lastFetchLeaderEnd, leaderEnd)
 	}
 	t.positions = p
@@ -236,10 +236,10 @@ func (s *ISR) RecordFetch(now time.Time, id int32, brokerEpoch int64, p kafkapro
 // term keeps the follower of an idle partition in the ISR: its fetches skip the partition, so lastCaughtUpTime does not
 // advance.
 func (t *followerProgress) isCaughtUp(v View) bool {
-	return t.queued() == v.LeaderEnd || !t.lastCaughtUpTime.IsZero() && v.Now.Sub(t.lastCaughtUpTime) <= v.Lag
+	return t.written() == v.LeaderEnd || !t.lastCaughtUpTime.IsZero() && v.Now.Sub(t.lastCaughtUpTime) <= v.Lag
 }
 
-// flushStalled reports whether a replica has had queued records that have not reached its counted offset for longer
+// flushStalled reports whether a replica has had written records that have not reached its counted offset for longer
 // than View.Lag. A follower with a hung disk still fetches into its page cache or its write buffer, so it appears
 // caught up while the high watermark waits for it.
 func (t *followerProgress) flushStalled(v View) bool {
@@ -250,10 +250,10 @@ func (t *followerProgress) flushStalled(v View) bool {
 // isOutOfSync reports whether a member must leave the ISR. There are two reasons:
 //
 //   - It has not been caught up for View.Lag, as in Kafka.
-//   - Its flush has stalled, and it has queued records above the high watermark. If the high watermark already covers
+//   - Its flush has stalled, and it has written records above the high watermark. If the high watermark already covers
 //     all of its records, the stall delays no commit, and removing it would only reduce redundancy.
 func (t *followerProgress) isOutOfSync(v View) bool {
-	return !t.isCaughtUp(v) || t.flushStalled(v) && v.High < t.queued()
+	return !t.isCaughtUp(v) || t.flushStalled(v) && v.High < t.written()
 }
 
 // eligible reports whether a replica may join the ISR, regardless of how far its log reaches. All of the following must

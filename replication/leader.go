@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Ends holds the queued position (Written) and the durable position (Flushed) of a follower's own log. Flushed never
+// Ends holds the written and the flushed position of a follower's own log. Flushed never
 // exceeds Written. A leader also needs the in-file position, so it takes kafkaproto.Positions.
 type Ends struct {
 	Written kafkaproto.Offset
@@ -18,10 +18,10 @@ type Ends struct {
 var unknownPositions = kafkaproto.Positions{Queued: -1, InFile: -1, Durable: -1}
 
 // countedOffset returns a replica's counted offset: the offset below which its records count for acknowledgements and
-// the high watermark. That is the durable position under the flush policy "always", and otherwise the in-file position,
+// the high watermark. That is the flushed position under the flush policy "always", and otherwise the in-file position,
 // which equals Kafka's log end offset.
 //
-// The queued position never counts, because queued records may exist only in the memory of the process and would not
+// The written position never counts, because written records may exist only in the memory of the process and would not
 // survive kill -9. No other function chooses between the positions.
 func countedOffset(p kafkaproto.Positions, durable bool) kafkaproto.Offset {
 	if durable {
@@ -207,7 +207,7 @@ func (l *Leader) CaughtUp() bool {
 // Follows reports whether the broker is a follower: it has a replica of the partition and is not the leader.
 func (l *Leader) Follows(id int32) bool { return id != l.self && l.find(id) != nil }
 
-// End returns the leader's own counted offset: its durable position if the topic is durable, and otherwise its in-file
+// End returns the leader's own counted offset: its flushed position if the topic is durable, and otherwise its in-file
 // position.
 func (l *Leader) End() kafkaproto.Offset {
 	if own := l.find(l.self); own != nil {
@@ -268,7 +268,7 @@ func (l *Leader) setReplicas(a Assignment) {
 //
 // For example:
 //
-//	replica               queued   in file   durable
+//	replica               written  in file   flushed
 //	1 (leader)            120      120       110
 //	2 (in the ISR)        120      115       100
 //	3 (about to join)     105      105       90

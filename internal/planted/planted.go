@@ -12,9 +12,9 @@ const (
 	CommitIndexUnlimited
 	// RaftHeartbeatFastPath: Raft handles heartbeats beside its main loop.
 	RaftHeartbeatFastPath
-	// AcksBeforeFlush: under `always`, acks=all is acknowledged at the queued position instead of the durable one.
+	// AcksBeforeFlush: under `always`, acks=all is acknowledged at the written position instead of the flushed one.
 	AcksBeforeFlush
-	// HighFromWritten: under `always`, the high watermark follows the queued position instead of the durable one.
+	// HighFromWritten: under `always`, the high watermark follows the written position instead of the flushed one.
 	HighFromWritten
 	// NoDivergence: a leader does not report a diverging epoch, so followers do not truncate after an election.
 	NoDivergence
