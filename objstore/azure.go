@@ -23,19 +23,34 @@ import (
 
 // azureStore is the backend for Azure Blob Storage. Objects are block blobs, each written by one Put Blob request.
 // docs/object-stores.md lists the credential sources.
-type azureStore struct{ c *container.Client }
+type azureStore struct {
+	c          *container.Client
+	encryption *blob.CPKScopeInfo // may be nil
+}
 
 func openAzure(name string, options url.Values, _ env.Clock) (backend, error) {
+	c, err := azureClient(name, options)
+	if err != nil {
+		return nil, err
+	}
+	a := &azureStore{c: c}
+	if scope := options.Get("encryption-scope"); scope != "" {
+		a.encryption = &blob.CPKScopeInfo{EncryptionScope: &scope}
+	}
+	return a, nil
+}
+
+func azureClient(name string, options url.Values) (*container.Client, error) {
 	o := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: &http.Client{Transport: newTransport()},
 		Retry:     policy.RetryOptions{MaxRetries: -1}, // Store retries
 	}}
-	if s := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); s != "" && len(options) == 0 {
+	if s := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); s != "" && !options.Has("account") && !options.Has("endpoint") {
 		c, err := container.NewClientFromConnectionString(s, name, o)
 		if err != nil {
 			return nil, errors.New("AZURE_STORAGE_CONNECTION_STRING is malformed")
 		}
-		return &azureStore{c}, nil
+		return c, nil
 	}
 	account := cmp.Or(options.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT"))
 	if account == "" {
@@ -48,23 +63,16 @@ func openAzure(name string, options url.Values, _ env.Clock) (backend, error) {
 		if err != nil {
 			return nil, errors.New("AZURE_STORAGE_KEY is not base64")
 		}
-		return azureClient(container.NewClientWithSharedKeyCredential(address, shared, o))
+		return container.NewClientWithSharedKeyCredential(address, shared, o)
 	}
 	if sas := os.Getenv("AZURE_STORAGE_SAS_TOKEN"); sas != "" {
-		return azureClient(container.NewClientWithNoCredential(address+"?"+strings.TrimPrefix(sas, "?"), o))
+		return container.NewClientWithNoCredential(address+"?"+strings.TrimPrefix(sas, "?"), o)
 	}
 	chain, err := azidentity.NewDefaultAzureCredential(nil)
 	if err != nil {
 		return nil, err
 	}
-	return azureClient(container.NewClient(address, chain, o))
-}
-
-func azureClient(c *container.Client, err error) (backend, error) {
-	if err != nil {
-		return nil, err
-	}
-	return &azureStore{c}, nil
+	return container.NewClient(address, chain, o)
 }
 
 func azureError(err error) error {
@@ -98,6 +106,7 @@ func (a *azureStore) put(ctx context.Context, name string, content Content, repl
 	}{io.NewSectionReader(content, 0, content.Size()), io.NopCloser(nil)}
 	resp, err := a.c.NewBlockBlobClient(name).Upload(ctx, body, &blockblob.UploadOptions{
 		AccessConditions:        &blob.AccessConditions{ModifiedAccessConditions: condition},
+		CPKScopeInfo:            a.encryption,
 		TransactionalValidation: blob.TransferValidationTypeMD5(sum),
 	})
 	if err != nil {

@@ -125,8 +125,8 @@ func (e *Error) busy() bool {
 	return errors.Is(e.cause, errTimeout) || errors.Is(e.cause, context.DeadlineExceeded)
 }
 
-// retriable reports whether the same request may succeed later.
-func (e *Error) retriable() bool {
+// Retriable reports whether the same request may succeed later.
+func (e *Error) Retriable() bool {
 	switch {
 	case e.kind != nil || errors.Is(e.cause, errPermanent):
 		return false

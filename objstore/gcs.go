@@ -25,6 +25,7 @@ import (
 type gcsStore struct {
 	endpoint string // without a slash at its end
 	bucket   string
+	kmsKey   string // may be empty
 	http     *http.Client
 	// token is nil without credentials.
 	token *credentialCache[*oauth2.Token]
@@ -41,7 +42,7 @@ func openGCS(bucket string, options url.Values, clock env.Clock) (backend, error
 	if err != nil {
 		return nil, err
 	}
-	g := &gcsStore{endpoint: strings.TrimRight(endpoint.String(), "/"), bucket: bucket, http: &http.Client{Transport: newTransport()}}
+	g := &gcsStore{endpoint: strings.TrimRight(endpoint.String(), "/"), bucket: bucket, kmsKey: options.Get("kms-key"), http: &http.Client{Transport: newTransport()}}
 	if endpoint.Scheme == "https" {
 		g.token = newCredentialCache(clock, googleToken)
 	}
@@ -137,6 +138,9 @@ func (g *gcsStore) put(ctx context.Context, name string, content Content, replac
 		generation = string(replaces)
 	}
 	query := url.Values{"uploadType": {"media"}, "name": {name}, "ifGenerationMatch": {generation}, "fields": {"generation"}}
+	if g.kmsKey != "" {
+		query.Set("kmsKeyName", g.kmsKey)
+	}
 	resp, err := g.send(ctx, http.MethodPost, "/upload/storage/v1/b/"+g.bucket+"/o", query, header, content)
 	if err != nil {
 		return "", err

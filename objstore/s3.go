@@ -17,6 +17,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -26,8 +27,9 @@ type s3Store struct {
 	c           *minio.Client
 	bucket      string
 	credentials *credentialCache[credentials.Value]
-	bareETags   atomic.Bool // the server needs the ETag in a PUT's If-Match without quotes
-	quotedETags atomic.Bool // the server has accepted the quoted form, so its conflicts are real
+	encryption  encrypt.ServerSide // may be nil
+	bareETags   atomic.Bool        // the server needs the ETag in a PUT's If-Match without quotes
+	quotedETags atomic.Bool        // the server has accepted the quoted form, so its conflicts are real
 }
 
 func openS3(bucket string, options url.Values, clock env.Clock) (backend, error) {
@@ -53,6 +55,10 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 	if err != nil {
 		return nil, fmt.Errorf("dualstack=%q: must be true or false", options.Get("dualstack"))
 	}
+	encryption, err := parseS3Encryption(options)
+	if err != nil {
+		return nil, err
+	}
 	chain := awsChain{
 		client: &http.Client{Transport: newTransport()},
 		region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), options.Get("region")),
@@ -70,7 +76,7 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 		return nil, err
 	}
 	c.SetS3EnableDualstack(dualstack)
-	return &s3Store{c: c, bucket: bucket, credentials: cache}, nil
+	return &s3Store{c: c, bucket: bucket, credentials: cache, encryption: encryption}, nil
 }
 
 func s3Error(err error) error {
@@ -121,7 +127,7 @@ func (s *s3Store) put(ctx context.Context, name string, content Content, replace
 }
 
 func (s *s3Store) putObject(ctx context.Context, name string, content Content, md5Sum []byte, replaces Version, bareETag bool) (Version, error) {
-	o := minio.PutObjectOptions{ContentType: "application/octet-stream"}
+	o := minio.PutObjectOptions{ContentType: "application/octet-stream", ServerSideEncryption: s.encryption}
 	if replaces == Absent {
 		o.SetMatchETagExcept("*")
 	} else {

@@ -236,6 +236,27 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[Object, error
 	return s.listFrom(ctx, prefix, "")
 }
 
+// slowListingFactor extends the timeout of ListAfter.
+const slowListingFactor = 10
+
+// ListAfter is List for the names above after, in a prefix whose first objects are deleted continually. A versioned S3 bucket keeps a delete
+// marker for each, and takes minutes to skip millions of them. So the listing starts at that name where the store can, and has a longer timeout.
+func (s *Store) ListAfter(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	view := *s
+	view.o.Patience *= slowListingFactor
+	token := ""
+	if _, isS3 := s.b.(*s3Store); isS3 && after != "" { // the other services page with opaque tokens
+		token = s.prefix + after
+	}
+	return func(yield func(Object, error) bool) {
+		for o, err := range view.listFrom(ctx, prefix, token) {
+			if (err != nil || o.Name > after) && !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
 // listFrom is List from a page token on.
 func (s *Store) listFrom(ctx context.Context, prefix, start string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
@@ -296,7 +317,11 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 	for attempt := 1; ; attempt++ {
 		if s.guard != nil && kind == write {
 			if err := s.guard.permit(ctx); err != nil {
-				return failed(&Error{Text: short(err.Error()), cause: ctx.Err()})
+				denied := &Error{Text: short(err.Error()), cause: ctx.Err()}
+				if e, ok := errors.AsType[*Error](err); !ok || !e.Retriable() {
+					denied.cause = errors.Join(errPermanent, ctx.Err())
+				}
+				return failed(denied)
 			}
 		}
 		err := s.attempt(ctx, call, kind, bytes, send)
@@ -304,8 +329,8 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 			return nil
 		}
 		e := transportError(err)
-		uncertain = uncertain || (call == "put" || call == "delete") && e.retriable() && !errors.Is(e.cause, errNotSent)
-		if ctx.Err() != nil || !e.retriable() || attempt == s.o.Attempts {
+		uncertain = uncertain || (call == "put" || call == "delete") && e.Retriable() && !errors.Is(e.cause, errNotSent)
+		if ctx.Err() != nil || !e.Retriable() || attempt == s.o.Attempts {
 			return failed(e)
 		}
 		if err := s.pause(ctx, attempt); err != nil {

@@ -42,6 +42,11 @@ func Open(address string, o Options) (*Store, error) {
 			return nil, fmt.Errorf("%s: option %q is unknown or given twice; valid options are %q", name, option, k.options)
 		}
 	}
+	for _, option := range []string{"sse-kms-key-id", "kms-key", "encryption-scope"} {
+		if options.Has(option) && options.Get(option) == "" { // for example, from an unset variable
+			return nil, fmt.Errorf("%s: option %q is empty", name, option)
+		}
+	}
 	if u.Scheme == "file" {
 		return openDir(u, o)
 	}
@@ -69,9 +74,9 @@ var kinds = map[string]struct {
 	options []string
 	open    func(bucket string, options url.Values, clock env.Clock) (backend, error)
 }{
-	"s3":     {[]string{"dualstack", "endpoint", "path-style", "region"}, openS3},
-	"gs":     {[]string{"endpoint"}, openGCS},
-	"azblob": {[]string{"account", "endpoint"}, openAzure},
+	"s3":     {[]string{"dualstack", "endpoint", "path-style", "region", "sse", "sse-kms-key-id"}, openS3},
+	"gs":     {[]string{"endpoint", "kms-key"}, openGCS},
+	"azblob": {[]string{"account", "encryption-scope", "endpoint"}, openAzure},
 	"file":   {nil, nil},
 }
 

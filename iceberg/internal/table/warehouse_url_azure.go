@@ -19,7 +19,7 @@ type azureAccount struct {
 
 func findAzureAccount(options url.Values) (azureAccount, error) {
 	name := cmp.Or(options.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT"))
-	if text := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); text != "" && len(options) == 0 {
+	if text := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); text != "" && !options.Has("account") && !options.Has("endpoint") {
 		return parseConnectionString(text, name)
 	}
 	if name == "" {
