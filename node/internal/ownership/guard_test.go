@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -235,4 +237,21 @@ func TestContentDigestIgnoresToken(t *testing.T) {
 	if digest(c) != before || digest(c.recovered()) == before {
 		t.Error("the digest must change with the content, and not with the token")
 	}
+}
+
+func TestStalledTokenRequestDelaysWritesOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int32
+		began := time.Now()
+		got, err := hedged(t.Context(), env.System().Clock, func(ctx context.Context) (int32, error) {
+			n := requests.Add(1)
+			if n == 1 {
+				<-ctx.Done()
+			}
+			return n, ctx.Err()
+		})
+		if got != 2 || err != nil || time.Since(began) != hedgeDelay {
+			t.Errorf("request %d returned %v after %v", got, err, time.Since(began))
+		}
+	})
 }

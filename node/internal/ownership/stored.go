@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -44,12 +46,38 @@ func (s storedToken) replacedBy(t controller.WriterToken) storedToken {
 	return storedToken{Sequence: t.Sequence, ID: t.ID, version: s.version}
 }
 
+// hedgeDelay is how long a request for the token may take before it is repeated in parallel. All writes of the node wait for it.
+const hedgeDelay = time.Second
+
 func (g *Guard) read(ctx context.Context) (storedToken, error) {
-	return readToken(ctx, g.o.Store, g.object)
+	return hedged(ctx, g.o.Env.Clock, func(ctx context.Context) (storedToken, error) { return readToken(ctx, g.o.Store, g.object) })
 }
 
+// write may be repeated, because its condition lets only one request succeed.
 func (g *Guard) write(ctx context.Context, s storedToken) error {
-	return writeToken(ctx, g.o.Store, g.object, s)
+	_, err := hedged(ctx, g.o.Env.Clock, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, writeToken(ctx, g.o.Store, g.object, s)
+	})
+	return err
+}
+
+// hedged returns the first result of a request, which it makes again if it takes hedgeDelay.
+func hedged[T any](ctx context.Context, clock env.Clock, request func(context.Context) (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan result, 2)
+	send := func() {
+		value, err := request(ctx)
+		results <- result{value, err}
+	}
+	go send()
+	defer clock.AfterFunc(hedgeDelay, func() { go send() }).Stop()
+	r := <-results
+	return r.value, r.err
 }
 
 func readToken(ctx context.Context, store *objstore.Store, object string) (s storedToken, err error) {
