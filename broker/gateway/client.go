@@ -143,6 +143,7 @@ var errClosed = errors.New("the client's connection was closed")
 // Close closes all links once the forwarded requests have been written, because a producer with acks=0 may disconnect
 // right after its last request. It must be called by the goroutine that calls Forward.
 func (c *Client) Close() {
+	c.uploads.abandoned.Store(true)
 	c.drain()
 	c.o.Go(func() {
 		c.fetching.Wait()

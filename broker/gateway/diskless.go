@@ -41,6 +41,9 @@ type uploadQueue struct {
 	steps []func() // the first one is running
 	// unacknowledged counts the requests with acks=0 whose references the leaders have not confirmed yet.
 	unacknowledged sync.WaitGroup
+	// abandoned is set when the client has disconnected. It retries its unacknowledged requests on another connection, and continues
+	// there, so the queued ones would be appended after its later records.
+	abandoned atomic.Bool
 }
 
 // busy reports whether a request must be queued. Only the goroutine that adds steps may rely on the result.
@@ -82,9 +85,13 @@ func (c *Client) forwardInOrder(r Request) {
 		defer close(forwarded)
 		if r.Uploaded != nil {
 			<-r.Uploaded
-			if req.Acks == 0 {
-				r = c.withAcknowledgement(r, *req)
-			}
+		}
+		switch {
+		case produce && req.Acks != 0 && c.uploads.abandoned.Load():
+			r.Done(Response{Body: c.errorResponse(req, kafkaproto.ErrNotLeaderOrFollower)})
+			return
+		case r.Uploaded != nil && req.Acks == 0:
+			r = c.withAcknowledgement(r, *req)
 		}
 		c.forward(r)
 	})
