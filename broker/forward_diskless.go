@@ -4,7 +4,7 @@ package broker
 // resolves the references in fetch responses (gateway/diskless.go).
 //
 // The gateway uploads only what the leader would accept. It forwards any other batch unchanged, so that the leader
-// decides, reports and audits as usual.
+// decides, reports and audits as usual. It does the same while its own uploads fail.
 
 import (
 	"sync/atomic"
@@ -51,7 +51,7 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 	c := r.conn
 	service, image := c.s.partitions.Diskless(), c.s.quorum.Image()
 	if service == nil || image.UploadEpoch() == 0 || req.Version < 3 || req.Acks < -1 || req.Acks > 1 || hasReference(req) ||
-		req.TransactionID != nil && !r.may(writeTransactionalID, *req.TransactionID) {
+		req.TransactionID != nil && !r.may(writeTransactionalID, *req.TransactionID) || !service.Uploads() {
 		return nil
 	}
 	uploaded := make(chan struct{})

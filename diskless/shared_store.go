@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/objstore"
@@ -32,6 +33,18 @@ const (
 // checkPeers returns an error if a broker's store lacks the object, and no broker has found it. Unavailable brokers do not
 // stop writes: package gc reports separate stores later.
 func (s *Service) checkPeers(ctx context.Context, name string) error {
+	found, missing := s.askPeers(ctx, name)
+	if found {
+		return nil
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("broker %d cannot find this node's upload to %s: all nodes must share one store", missing[0], s.o.Store)
+	}
+	return ctx.Err()
+}
+
+// askPeers sends a lookup to a few brokers. Unless one responds with lookupFound, it returns those that respond with lookupMissing.
+func (s *Service) askPeers(ctx context.Context, name string) (found bool, missing []int32) {
 	type response struct {
 		broker int32
 		result lookupResult
@@ -39,21 +52,23 @@ func (s *Service) checkPeers(ctx context.Context, name string) error {
 	lookups, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	peers := s.o.Peers()
-	peers = peers[:min(len(peers), maxLookupPeers)]
+	if len(peers) > maxLookupPeers { // the first ones may all be in one zone
+		first := int(s.o.Env.Rand.Uint64() % uint64(len(peers)))
+		peers = slices.Concat(peers[first:], peers[:first])[:maxLookupPeers]
+	}
 	responses := make(chan response, len(peers))
 	for _, broker := range peers {
 		s.spawn(func() { responses <- response{broker, s.requestLookup(lookups, broker, name)} })
 	}
-	var missing error
 	for range peers {
 		switch r := <-responses; r.result {
 		case lookupFound:
-			return nil
+			return true, nil
 		case lookupMissing:
-			missing = fmt.Errorf("broker %d cannot find this node's upload to %s: all nodes must share one store", r.broker, s.o.Store)
+			missing = append(missing, r.broker)
 		}
 	}
-	return errors.Join(missing, ctx.Err())
+	return false, missing
 }
 
 func (s *Service) requestLookup(ctx context.Context, broker int32, name string) (result lookupResult) {
@@ -81,6 +96,9 @@ func (s *Service) ServeLookup(conn net.Conn) {
 }
 
 func (s *Service) lookup(ctx context.Context, name string) lookupResult {
+	if name == probeRequest {
+		return s.probe(ctx)
+	}
 	if _, ok := EpochOf(name); !ok {
 		return lookupUnknown
 	}

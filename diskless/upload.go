@@ -3,22 +3,26 @@ package diskless
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/objstore"
 )
 
 const (
-	// An upload has uploadTimeout, plus the transfer time at minUploadRate bytes per second, for maxAttempts attempts.
+	// An upload has uploadTimeout, plus the transfer time at minUploadRate bytes per second.
 	uploadTimeout = 10 * time.Second
 	minUploadRate = 1 << 20
 	congestedRate = 128 << 10
-	maxAttempts   = 3
-	retryBackoff  = 50 * time.Millisecond
+	// maxAttempts limits the attempts that run at once, and those that may fail for a reason that is not temporary.
+	maxAttempts     = 3
+	minRetryBackoff = 50 * time.Millisecond
+	maxRetryBackoff = time.Second
 	// An attempt is hedged when it has taken hedgeFactor times the average, and at least minHedgeDelay.
 	hedgeFactor   = 3
 	minHedgeDelay = 300 * time.Millisecond
@@ -72,17 +76,19 @@ func (u *uploader) hedge(data []byte, congested bool) (objectID, error) {
 	defer next.Stop()
 	delay := max(hedgeFactor*time.Duration(u.average.Load()), minHedgeDelay)
 	results := make(chan result, maxAttempts)
-	for started, failed := 0, 0; ; {
+	var lastErr error
+	for running, retries, failed := 0, 0, 0; ; {
 		select {
 		case <-next.C():
-			if started == maxAttempts {
+			if running == maxAttempts {
 				continue
 			}
-			started++
-			if !congested {
+			running++
+			if !congested && running == 1 {
 				next.Reset(delay)
+			} else if !congested {
+				next.Reset(2 * hedgeFactor * delay)
 			}
-			delay *= 2 * hedgeFactor
 			u.s.spawn(func() {
 				id, err := u.attempt(ctx, data)
 				results <- result{id, err}
@@ -91,17 +97,32 @@ func (u *uploader) hedge(data []byte, congested bool) (objectID, error) {
 			if r.err == nil {
 				return r.id, nil
 			}
-			u.checked.Store(false)
-			if failed++; failed == maxAttempts {
+			running--
+			if lastErr = r.err; !isTemporary(r.err) {
+				u.checked.Store(false)
+				failed++
+			}
+			if failed == maxAttempts {
 				return objectID{}, r.err
 			}
-			next.Reset(retryBackoff * time.Duration(failed))
+			next.Reset(backoff.Jitter(backoff.Delay(minRetryBackoff, maxRetryBackoff, retries), u.s.o.Env.Rand.Uint64()))
+			retries++
 		case <-deadline.C():
+			if lastErr != nil {
+				return objectID{}, fmt.Errorf("the upload has failed for %v: %w", timeout, lastErr)
+			}
 			return objectID{}, fmt.Errorf("the upload to %s timed out after %v", u.store, timeout)
 		case <-ctx.Done():
 			return objectID{}, errStopping
 		}
 	}
+}
+
+// isTemporary reports whether the store is throttling requests or has had a passing fault. Failing the upload would make producers without
+// idempotence retry out of order, and would lose records with acks=0.
+func isTemporary(err error) bool {
+	e, ok := errors.AsType[*objstore.Error](err)
+	return ok && e.Retriable()
 }
 
 // attempt creates one object, and ensures that it is in the cluster's store. A directory can be unmounted at any moment,

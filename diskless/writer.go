@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/backoff"
@@ -37,9 +38,10 @@ var errOverloaded = errors.New("uploads are slow, and too many requests are wait
 //
 // A failed upload starts an outage, in which Add fails at once, so that producers hold no memory. A probe ends it.
 type writer struct {
-	s        *Service
-	maxBytes int64
-	rejected recentError // of appends that were rejected outside an outage
+	s          *Service
+	maxBytes   int64
+	onIsolated atomic.Pointer[func()]
+	rejected   recentError // of appends that were rejected outside an outage
 
 	mu         sync.Mutex
 	open       *object
@@ -57,6 +59,7 @@ type writer struct {
 	closedAt   time.Time // of the previous object
 	closedSize int
 	outage     error
+	isolated   bool // see isolation.go
 }
 
 // object is a WAL object that has not been delivered yet.
@@ -291,10 +294,16 @@ func (w *writer) upload(o *object, congested bool) {
 
 // probe uploads an empty WAL object until that succeeds, and then ends the outage.
 func (w *writer) probe() {
+	outage, end := context.WithCancel(w.s.uploader.ctx)
+	defer end()
+	w.s.spawn(func() { w.detectIsolation(outage) })
 	for retries := 0; env.Sleep(w.s.uploader.ctx, w.s.o.Env.Clock, backoff.Delay(minProbeBackoff, maxProbeBackoff, retries)); retries++ {
 		_, err := w.s.uploader.upload([]byte(objectHeader), false)
 		w.mu.Lock()
-		w.outage = err
+		if w.outage = err; err == nil {
+			end()
+			w.isolated = false
+		}
 		w.mu.Unlock()
 		if err == nil {
 			return

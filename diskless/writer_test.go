@@ -197,3 +197,20 @@ func TestCongestedStoreGetsNoHedges(t *testing.T) {
 		}
 	})
 }
+
+func TestThrottlingCostsOnlyLatency(t *testing.T) {
+	for _, status := range []int{http.StatusServiceUnavailable, http.StatusTooManyRequests, http.StatusInternalServerError} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			s := c.service()
+			c.inject(objstore.Fault{Status: status})
+			time.AfterFunc(uploadTimeout-2*maxRetryBackoff, func() { c.inject(objstore.Fault{}) })
+			if c.write(s, 0, 12); len(c.errs) > 0 || c.puts.Load() > 40 {
+				t.Fatalf("status %d: %d uploads for two objects, errors %v", status, c.puts.Load(), c.errs)
+			}
+			for n := range 12 {
+				c.expect(s, n)
+			}
+		})
+	}
+}

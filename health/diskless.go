@@ -5,7 +5,7 @@ var (
 		"Repair the cause that is named: the object store, its credentials or its network. Clients retry, and service resumes by itself. " +
 			"If a WAL object is lost, put it back, or give up its records with `streambus topic delete-records`", "DisklessUnavailable"}
 	disklessGCBlocked = &Check{"diskless_gc_blocked", Warning, "Old WAL objects of diskless topics are not being deleted",
-		"Start or remove the broker that is named. For a partition, check for failing uploads and hanging transactions", "DisklessGCBlocked"}
+		"Start or remove the broker that is named. For a partition, check that it has a leader, and for failing uploads and hanging transactions", "DisklessGCBlocked"}
 )
 
 // Diskless says what fails for diskless topics on one node. Each field is empty if nothing does.

@@ -13,6 +13,8 @@ package partition
 //  3. Each leader keeps marked followers out of the ISR as long as it has enough other members
 //     (replication.ISR.Propose). They keep fetching, so they can rejoin immediately when another replica fails.
 //  4. The broker keeps measuring, and withdraws the report when the disk has recovered.
+//
+// A broker that alone has lost the object store reports its diskless replicas in the same way (diskless.Service.Isolated).
 
 import (
 	"context"
@@ -50,7 +52,7 @@ type SlowDisk struct {
 }
 
 // diskMonitor watches the syncs of the node's directories. Its goroutine runs only while one of them is not in the
-// state slowdisk.Calm, or the metadata marks a replica of this broker as slow.
+// state slowdisk.Calm, the node is isolated from the object store, or the metadata marks a replica of this broker as slow.
 type diskMonitor struct {
 	m         *Manager
 	quorum    Quorum
@@ -126,6 +128,13 @@ func (w *diskMonitor) open(m *Manager, bypass Quorum) {
 	}
 	for _, d := range w.dirs {
 		d.dir.Engine.Syncs.Observe(d)
+	}
+	if m.diskless != nil && w.quorum != nil {
+		m.diskless.OnIsolated(func() {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.start()
+		})
 	}
 }
 
@@ -211,6 +220,14 @@ func (w *diskMonitor) check() (busy, urgent bool) {
 		urgent = urgent || state == slowdisk.Unsettled || state == slowdisk.Suspect && incomplete
 		if state == slowdisk.Slow {
 			for _, p := range partitions {
+				report.Partitions = append(report.Partitions, p.id)
+			}
+		}
+	}
+	if m.diskless != nil && m.diskless.Isolated() {
+		busy = true
+		for _, p := range m.Partitions() {
+			if p.Diskless() {
 				report.Partitions = append(report.Partitions, p.id)
 			}
 		}

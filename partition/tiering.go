@@ -31,6 +31,9 @@ type tiering struct {
 //
 // There is no timeout for the only in-sync replica if its log is empty and has no tiering state. Its disk may have been
 // replaced, and appending at offset 0 would discard everything in the store.
+//
+// Nor is there one for a diskless topic, which cannot be written without the store anyway. Its leader also waits unless it has a record
+// of the previous leader epoch, because that leader may have been elected uncleanly, and may have been waiting too.
 const storeTimeout = 10 * time.Second
 
 // maxTieredSegmentBytes limits the segment size of tiered logs, because a segment is the unit of upload and deletion.
@@ -63,6 +66,8 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 	_, recorded := log.Carry(p.log()).Tiered()
 	switch empty := epoch > 0 && p.log().Ends().Next == 0; {
 	case empty && isrSize == 1 && !recorded:
+		t.deadline = math.MaxInt64
+	case p.Diskless() && epoch > 0 && (isrSize == 1 || p.log().LastRecordEpoch() < epoch-1):
 		t.deadline = math.MaxInt64
 	case empty, isrSize == 1 && replicas > 1:
 		t.deadline = p.manager.elapsed() + storeTimeout

@@ -8,7 +8,8 @@
 //     from epoch E-1 on (diskless.Service.Admit). That includes all future leaders and future partitions.
 //  2. Request a report from every broker with a diskless replica: the oldest epoch that it references or still accepts.
 //     Followers report too, even outside the ISR, because they may have references that the leader lacks, and may be
-//     elected. So a broker that is down holds deletion back.
+//     elected. So a broker that is down holds deletion back. So does a partition without a leader: only an election shows that a
+//     replica has all committed references, and is not, for example, an empty one whose volume was not mounted.
 //  3. Check that each report covers exactly the replicas and leader epochs of the image. Reports are not simultaneous,
 //     but a reference then cannot escape them: a replica that has reported can get it only from the leader of that epoch,
 //     whose report has counted it unless its records were tiered or deleted, or from a later leader, which has reported too.
@@ -40,7 +41,8 @@ import (
 
 const (
 	// concurrency limits the reports and deletions in flight.
-	concurrency = 16
+	concurrency       = 16
+	fullListingRounds = 30
 	// maxReferenceAge is far above the time after which references are normally replaced by tiered objects.
 	maxReferenceAge = 3 * time.Hour
 )
@@ -67,6 +69,10 @@ type Options struct {
 // Collector is one broker's part in deleting WAL objects.
 type Collector struct {
 	o Options
+
+	// Only Run uses these.
+	lastDeleted string // all objects up to this name were deleted
+	listings    int
 
 	mu       sync.Mutex
 	err      error
@@ -160,12 +166,17 @@ func withOldest(s controller.DisklessState, oldest uint32, now time.Time, delay 
 	return s
 }
 
-// deleteBelow lists from the start each time, so it also finds an upload that the store has applied late.
+// deleteBelow continues after the last deleted object. Every fullListingRounds it lists from the start, to find uploads that the store has
+// applied late.
 func (c *Collector) deleteBelow(ctx context.Context, below uint32) error {
 	deletions, ctx := errgroup.WithContext(ctx)
 	deletions.SetLimit(concurrency)
 	root := c.o.Root + "/"
-	for o, err := range c.o.Store.List(ctx, root+timeline.WALFolder) {
+	last, after := c.lastDeleted, c.lastDeleted
+	if c.listings++; c.listings%fullListingRounds == 0 {
+		after = ""
+	}
+	for o, err := range c.o.Store.ListAfter(ctx, root+timeline.WALFolder, after) {
 		if err != nil {
 			return errors.Join(deletions.Wait(), err)
 		}
@@ -174,8 +185,13 @@ func (c *Collector) deleteBelow(ctx context.Context, below uint32) error {
 			break
 		}
 		if ok {
+			last = max(last, o.Name)
 			deletions.Go(func() error { return c.o.Store.Delete(ctx, o.Name) })
 		}
 	}
-	return deletions.Wait()
+	if err := deletions.Wait(); err != nil {
+		return err
+	}
+	c.lastDeleted = last
+	return nil
 }

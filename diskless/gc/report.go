@@ -111,12 +111,18 @@ func (c *Collector) localReport(ctx context.Context) report {
 // gather returns the report with the oldest epoch. It fails unless every diskless replica of the image is accounted for.
 func (c *Collector) gather(ctx context.Context, image *controller.Image) (report, error) {
 	digests := map[int32]uint64{}
-	_ = eachPartition(image, func(id kafkaproto.TopicPartition, _ *controller.Topic, p *controller.Partition) error {
+	err := eachPartition(image, func(id kafkaproto.TopicPartition, t *controller.Topic, p *controller.Partition) error {
+		if p.Leader == controller.NoLeader {
+			return &ReplicaError{Replica{t.Name, int32(p.ID), p.Replicas[0]}, "the partition has no leader, so no replica is known to be complete"}
+		}
 		for _, broker := range p.Replicas {
 			digests[broker] += replicaDigest(id, p.LeaderEpoch)
 		}
 		return nil
 	})
+	if err != nil {
+		return report{}, err
+	}
 	oldest := report{Epoch: diskless.OldestAdmitted(image.UploadEpoch())}
 	var mu sync.Mutex
 	requests, ctx := errgroup.WithContext(ctx)
@@ -144,7 +150,7 @@ func (c *Collector) gather(ctx context.Context, image *controller.Image) (report
 			return nil
 		})
 	}
-	err := requests.Wait()
+	err = requests.Wait()
 	return oldest, err
 }
 
