@@ -30,7 +30,7 @@ type catalog struct {
 	reclaimable  deadQueue // all others, ranked by their share of live bytes
 
 	live, dead     int64
-	emptyDead      int64 // the part of dead that unlinking frees
+	waitingDead    int64 // the part of dead in files that are postponed, or leave the disk only as a whole
 	mostlyDeadLive int64 // live bytes of the reclaimable files that are mostly dead
 	fragmentedLive int64
 }
@@ -143,7 +143,11 @@ func (c *catalog) remove(id uint32) {
 func (c *catalog) markUnlinked(id uint32) { c.update(id, func() { c.unlinked[id] = true }) }
 
 // copyOnly leaves a file to the jobs that copy.
-func (c *catalog) copyOnly(id uint32) { c.update(id, func() { c.mustCopy[id] = true }) }
+func (c *catalog) copyOnly(id uint32) {
+	if c.infos[id] != nil {
+		c.update(id, func() { c.mustCopy[id] = true })
+	}
+}
 
 func (c *catalog) setErasure(enabled bool) {
 	next := newCatalog(c.limits)
@@ -162,7 +166,7 @@ func (c *catalog) erasable(f *fileInfo) bool {
 // deadlineStart is fileLimits.deadlineStart, except that expired records get no delay where erasure is cheap.
 func (c *catalog) deadlineStart(f *fileInfo) uint32 {
 	start := c.limits.deadlineStart(f)
-	if f.onlyExpired() && f.unerasedAt != 0 && c.erasable(f) && f.hasLargeWrites() {
+	if f.onlyExpired() && f.unerasedAt != 0 && c.erasure && f.hasLargeWrites() {
 		return min(start, f.unerasedAt)
 	}
 	return start
@@ -198,10 +202,12 @@ func (c *catalog) account(id uint32, sign int64) {
 	dead := f.deadBytes()
 	c.live += sign * f.live
 	c.dead += sign * dead
+	if _, postponed := c.retryAt[id]; postponed || f.live == 0 || f.kind == fileLinked {
+		c.waitingDead += sign * dead
+	}
 	c.present.change(sign, 0, id)
 	if f.live == 0 {
 		c.empty.change(sign, 0, id)
-		c.emptyDead += sign * dead
 		return
 	}
 	if f.kind == fileLinked {

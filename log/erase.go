@@ -91,9 +91,10 @@ func (s *sealer) setErasure(enabled bool) {
 // erasure is the work on one file.
 type erasure struct {
 	*job
-	info           *fileInfo // as of the pick
-	start          uint32    // of the file's deletion deadline; 0: it has none
-	final          bool      // the deadline is near, and no delay applies any more
+	info           *fileInfo // when it began
+	began          time.Time
+	start          uint32 // of the file's deletion deadline; 0: it has none
+	final          bool   // the deadline is near, and no delay applies any more
 	clearsRemnants bool
 
 	old, found erasedRanges
@@ -108,7 +109,10 @@ func (c *rewriter) erase(s *step, background bool) (step, error) {
 	j := newJob(c.e, jobErase, background)
 	var done []*erasure
 	for _, f := range s.files {
-		x := c.newErasure(j, f)
+		x := c.newErasure(j, f.id)
+		if x == nil {
+			continue
+		}
 		switch err := x.run(); {
 		case err == nil:
 			done = append(done, x)
@@ -118,62 +122,84 @@ func (c *rewriter) erase(s *step, background bool) (step, error) {
 			c.disableErasure(err)
 			return step{}, nil
 		default:
-			c.erasureFailed(f, x.start, err)
+			c.erasureFailed(x, err)
 		}
 	}
-	rest := step{kind: jobPurge, only: map[uint32]map[tp]bool{}}
 	if len(done) == 0 {
-		return rest, nil
+		return step{}, nil
 	}
 	err := c.e.seal.runJob(func() error {
 		b := c.e.seal.newChange()
 		for _, x := range done {
-			if info := x.store(b); info != nil && x.final && len(x.partlyLive) > 0 {
-				rest.add(info)
-				rest.only[info.id] = x.partlyLive
-			}
+			x.store(b)
 		}
 		return b.commit()
 	})
+	if err != nil {
+		return step{}, err
+	}
 	c.e.disk.check()
-	return rest, err
+	return c.partlyLiveStep(done), nil
 }
 
-func (c *rewriter) newErasure(j *job, f *fileInfo) *erasure {
-	x := &erasure{job: j, info: f, logs: map[tp]bool{}, partlyLive: map[tp]bool{}}
+// newErasure returns nil if the file has no live records any more.
+func (c *rewriter) newErasure(j *job, id uint32) *erasure {
+	x := &erasure{job: j, began: c.e.env.Clock.Now(), logs: map[tp]bool{}, partlyLive: map[tp]bool{}}
 	s := &c.e.seal
 	s.mu.Lock()
-	x.start = s.catalog.deadlineStart(f)
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	f := s.catalog.infos[id]
+	if f == nil || f.live == 0 {
+		return nil
+	}
+	x.info, x.start = f, s.catalog.deadlineStart(f)
 	isDue := func(start uint32) bool { return start != 0 && int64(start) <= c.purgeBefore().Unix() }
-	x.final = isDue(c.e.opts.fileLimits().deadlineStart(f))
+	x.final = isDue(s.catalog.limits.deadlineStart(f))
 	// After a deletion, or when space is low, the space is freed first, which is much faster. But a file's records expire at many
 	// times, and clearing all its remnants again at each deadline would cost more than clearing the new ones at once.
 	x.clearsRemnants = isDue(x.start) || f.hasLargeWrites() && f.onlyExpired() && !c.e.disk.low.Load()
 	return x
 }
 
-// erasureFailed decides between trying a file again and leaving it to reclamation. start is that of its deletion deadline.
-func (c *rewriter) erasureFailed(f *fileInfo, start uint32, err error) {
-	s := &c.e.seal
-	expected := errors.Is(err, errCopyInstead) || errors.Is(err, env.ErrHardLinked)
-	if !expected && !errors.Is(err, errFileBusy) && !errors.Is(err, errUnlinked) {
-		c.report("erase records in "+f.name(), err)
+// partlyLiveStep returns a step for the files whose partly live frames are due, and postpones those for whose copy there is no space.
+func (c *rewriter) partlyLiveStep(done []*erasure) step {
+	rest := step{kind: jobPurge, only: map[uint32]map[tp]bool{}}
+	p := c.picker()
+	c.e.seal.mu.Lock()
+	defer c.e.seal.mu.Unlock()
+	for _, x := range done {
+		switch f := p.catalog.infos[x.info.id]; {
+		case f == nil || !x.final || len(x.partlyLive) == 0:
+		case f.live > p.reclaimSpace:
+			p.catalog.postpone(f.id, c.e.env.Clock.Now().Add(c.retryDelay()))
+		case rest.bytes+f.live <= p.reclaimSpace: // a later step takes the others
+			rest.add(f)
+			rest.only[f.id] = x.partlyLive
+		}
+	}
+	return rest
+}
+
+// erasureFailed decides between trying a file again and leaving it to reclamation.
+func (c *rewriter) erasureFailed(x *erasure, err error) {
+	refused := errors.Is(err, errCopyInstead) || errors.Is(err, env.ErrHardLinked)
+	busy := errors.Is(err, errFileBusy) || errors.Is(err, errUnlinked)
+	if !refused && !busy {
+		c.report("erase records in "+x.info.name(), err)
 	}
 	delay := c.retryDelay()
-	if errors.Is(err, errFileBusy) {
+	if busy {
 		delay = min(delay, busyRetryDelay)
 	}
-	now := c.e.env.Clock.Now()
-	late := start != 0 && int64(start) <= c.hurryBefore().Unix()
+	late := x.start != 0 && int64(x.start) <= c.hurryBefore().Unix()
+	needsSpace := c.e.disk.low.Load() && !busy && !isNoSpace(err) // a copy needs more space than a list
+	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.catalog.infos[f.id] != f: // it is picked again with its new contents
-	case expected || late || isDataLoss(err):
-		s.catalog.copyOnly(f.id)
-	default:
-		s.catalog.postpone(f.id, now.Add(delay))
+	if refused || late && !isNoSpace(err) || needsSpace || isDataLoss(err) {
+		s.catalog.copyOnly(x.info.id)
+	} else {
+		s.catalog.postpone(x.info.id, c.e.env.Clock.Now().Add(delay))
 	}
 }
 
@@ -316,25 +342,29 @@ func (x *erasure) punch(h env.File, holes erasedRanges) (err error) {
 	return nil
 }
 
-// store adds the result to a change of the index, and returns the file's new info.
-func (x *erasure) store(b *indexChange) *fileInfo {
+// store adds the result to a change of the index.
+func (x *erasure) store(b *indexChange) {
 	info := b.info(x.info.id)
 	if info == nil {
-		return nil
+		return
 	}
-	b.s.mu.Lock()
-	unchanged := b.s.catalog.infos[info.id] == x.info
-	b.s.mu.Unlock()
 	x.e.counts.erased.Add(x.result.freed - info.erasure.freed)
 	info.erasure = x.result
-	if !unchanged {
-		return info
+	var later uint32 // the earliest time of a removal that this erasure has not seen, or 0 if there was none
+	b.s.mu.Lock()
+	if b.s.catalog.infos[info.id] != x.info {
+		later = uint32(x.began.Unix())
 	}
-	if !x.result.hasRemnants || !info.hasLargeWrites() {
-		info.unerasedAt = 0
+	b.s.mu.Unlock()
+	if info.unerasedAt != 0 && (!x.result.hasRemnants || !info.hasLargeWrites()) {
+		info.unerasedAt = later
 	}
-	if !x.result.hasRemnants && len(x.partlyLive) == 0 {
-		info.deletedAt, info.expiredTopics, info.untieredAt = 0, 0, 0
+	if x.result.hasRemnants || len(x.partlyLive) > 0 || info.deletedAt == 0 {
+		return
 	}
-	return info
+	if info.deletedAt = later; later == 0 {
+		info.expiredTopics, info.untieredAt = 0, 0
+	} else if info.untieredAt != 0 {
+		info.untieredAt = later
+	}
 }

@@ -211,21 +211,24 @@ func (t *fileTable) findErasureLists(names []string) (found bool, err error) {
 	return found, err
 }
 
-// isErased reports whether this process has erased an entry since the caller looked it up. The caller has a reference.
+// checkNotErased fails with errUnlinked if this process has erased an entry since the caller looked it up. The caller has a reference.
 //
 // The ranges of all files would not fit into memory, so they are kept only while the file is open.
-func (f *file) isErased(e *entry) (bool, error) {
+func (f *file) checkNotErased(e *entry) error {
 	if !f.hasErasures.Load() {
-		return false, nil
+		return nil
 	}
 	ranges := f.erased.Load()
 	if ranges == nil {
 		l, err := readErasureList(f.table.fs.Open, f.path, saltOf(f.table.directory, f.id))
 		if err != nil && !isDataLoss(err) { // the loss of a list must not make the file's live records unreadable
-			return false, err
+			return err
 		}
 		f.erased.CompareAndSwap(nil, &l.ranges)
 		ranges = &l.ranges
 	}
-	return ranges.contains(int64(e.pos)), nil
+	if ranges.contains(int64(e.pos)) {
+		return unlinkedError(f.id)
+	}
+	return nil
 }

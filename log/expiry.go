@@ -201,10 +201,12 @@ func (b *indexChange) markDeleted(id tp, file uint32) {
 func (b *indexChange) startDeadline(info *fileInfo) {
 	start := b.now()
 	if info.deletedAt != 0 {
-		start = min(start, b.s.e.opts.fileLimits().deadlineStart(info))
+		b.s.mu.Lock()
+		start = min(start, b.s.catalog.deadlineStart(info))
+		b.s.mu.Unlock()
 	}
 	info.deletedAt = start
-	info.expiredTopics, info.untieredAt = 0, 0
+	info.expiredTopics, info.untieredAt, info.unerasedAt = 0, 0, 0
 }
 
 // markExpired starts the deletion deadline of a file after the delay, unless it starts earlier anyway.

@@ -57,7 +57,7 @@ type file struct {
 	reads       atomic.Int32 // pins by unreleased Reads
 	// suspectUntil is set after a failed read, in nanoseconds since 1970; see read_errors.go.
 	suspectUntil atomic.Int64
-	// hasErasures is set once this process erases frames of the file. erased has all their ranges, or is nil; see isErased.
+	// hasErasures is set once this process erases frames of the file. erased has all their ranges, or is nil; see checkNotErased.
 	hasErasures atomic.Bool
 	erased      atomic.Pointer[erasedRanges]
 	// Used by the writer and the syncer.
@@ -171,9 +171,9 @@ func (t *fileTable) acquireEntry(ent *entry) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	if erased, err := f.isErased(ent); erased || err != nil {
+	if err := f.checkNotErased(ent); err != nil {
 		t.release(f)
-		return nil, cmp.Or(err, unlinkedError(f.id))
+		return nil, err
 	}
 	return f, nil
 }

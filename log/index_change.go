@@ -191,6 +191,11 @@ func (b *indexChange) addCapture(c *capture) error {
 	if c.state != nil {
 		b.setState(id, c.state, c.delta)
 	}
+	if c.changes.restored {
+		if err := b.delExisting(logKey(nil, keyAborted, id), afterLog(nil, keyAborted, id)); err != nil {
+			return err
+		}
+	}
 	for i := range c.aborted {
 		a := &c.aborted[i]
 		b.set(offsetKey(nil, keyAborted, id, a.Last), encodeAborted(nil, a))

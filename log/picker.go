@@ -131,7 +131,7 @@ func (p *picker) needsSpace() bool {
 // excess returns by how much the dead bytes that only copying can free exceed maxDeadPercent.
 func (p *picker) excess() int64 {
 	c := p.catalog
-	return c.dead - c.emptyDead - c.eraseDeleted.dead - c.eraseExpired.dead - p.freeing - c.live*maxDeadPercent/100
+	return c.dead - c.waitingDead - c.eraseDeleted.dead - c.eraseExpired.dead - p.freeing - c.live*maxDeadPercent/100
 }
 
 // reclaim erases where it can. Otherwise it copies the emptiest files first: they free the most space for each byte copied.
@@ -197,7 +197,7 @@ func (p *picker) unerasedExcess() int64 {
 	if p.lowSpace {
 		return c.eraseExpired.dead
 	}
-	return min(c.dead-c.emptyDead-c.live*maxUnerasedPercent/100, c.eraseExpired.dead)
+	return min(c.dead-c.waitingDead-c.live*maxUnerasedPercent/100, c.eraseExpired.dead)
 }
 
 // expiredExcess returns how many bytes of expired records are to be freed by copying. One WAL file is added to maxExpiredPercent, so that

@@ -21,6 +21,7 @@ type changes struct {
 	dropped   bool   // records that are in this file were deleted
 	retention bool   // the limits changed, perhaps before this file; see storedRetention
 	state     bool   // epochs or producers changed
+	restored  bool   // a rebuild has replaced the aborted transactions with those of a checkpoint
 }
 
 var noChanges = changes{truncated: -1}
@@ -176,6 +177,13 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 		return nil
 	}
 	err := l.applyControl(h, c, replay != nil)
+	if c.kind == ctlCheckpoint && replay != nil && replay.hasRebuildMarker {
+		// The replay may have missed a commit marker that was copied to a sorted file, and have taken a later abort marker for the end
+		// of that transaction. Such a rebuild seals each file before the next, so the capture has all aborted transactions.
+		l.mu.Lock()
+		l.changes.restored = true
+		l.mu.Unlock()
+	}
 	if c.kind == ctlDelete {
 		e.removeLog(l)
 	}

@@ -16,6 +16,9 @@ func (r *ReadRequest) spanLimit() int {
 // pin returns a file that stays open until the read is released. It returns nil if the read must end instead.
 func (c *collector) pin(ent *entry) (*file, error) {
 	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == ent.file {
+		if err := c.out.files[n-1].checkNotErased(ent); err != nil {
+			return nil, asStorageError(err)
+		}
 		return c.out.files[n-1], nil
 	}
 	table := c.l.e.files

@@ -248,7 +248,7 @@ func (r *replay) insertRuns(before uint32) error {
 			if err := r.extendLog(p.file, t, before); err != nil {
 				return err
 			}
-			r.noteClaim(extent{t.log, t.first, t.last})
+			r.noteClaim(p.file.claim(i))
 			if t.cleaned {
 				r.cleaned = append(r.cleaned, extent{t.log, t.first, t.last})
 			}

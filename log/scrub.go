@@ -145,6 +145,9 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 		return true, s.reportUnreadable(info.id, 0, info.end, err)
 	}
 	defer r.close()
+	if f.unlinked.Load() { // its erasure list may have been removed before the scanner read it
+		return true, nil
+	}
 	s.files++
 	if r.size < info.end {
 		f.readFailed(r.size, info.end-r.size, io.ErrUnexpectedEOF)

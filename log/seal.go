@@ -267,6 +267,8 @@ func (s *sealer) runJob(job func() error) error {
 		return err
 	case <-s.e.failedNow:
 		return s.e.Failed()
+	case <-s.stopped:
+		return s.e.usable()
 	}
 }
 

@@ -90,7 +90,9 @@ type sortedFile struct {
 	file    *file
 	tasks   []copyTask // from which the table was built; set from writing until checkCopies
 	holes   []logHole  // records lost to accepted corruption
-	erased  int64      // size of the frames that a rebuild has found erased
+	// Set by loadSorted: the size of the erased frames, and the runs whose last frames may be among them.
+	erased      int64
+	erasedTails map[int]bool
 }
 
 // sourceWAL returns the newest source WAL file of the file's runs.
@@ -325,22 +327,35 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 	if s.size < int64(listed.end) {
 		return nil, s.corruptionAt(s.size, errFileShort)
 	}
-	f := &sortedFile{id: listed.id, end: int64(listed.end), table: s.table, entries: make([][]entry, len(s.table))}
-	at, corruptFrom := 0, int64(-1) // the run of the last intact frame, and where the corruption after it starts
+	f := &sortedFile{id: listed.id, end: int64(listed.end), table: s.table, entries: make([][]entry, len(s.table)), erasedTails: map[int]bool{}}
+	at, corruptFrom := 0, int64(-1) // the run of the last frame with an intact header, and where the corruption after it starts
+	erased := false                 // frames were erased since that frame
+	skipTo := func(run int, next offset) {
+		if corruptFrom >= 0 {
+			f.addHoles(at, run, next, corruptFrom)
+		}
+		for i := at; erased && i < run; i++ {
+			f.erasedTails[i] = true
+		}
+		at, corruptFrom, erased = run, -1, false
+	}
 	for off := s.firstEnd; off < f.end; {
 		h, _, err := s.frame(off)
 		if err == nil && h.kind == frameErased {
 			f.erased += h.span()
-			off += h.span()
+			off, erased = off+h.span(), true
 			continue
 		}
+		// Beside an erased range, the table cannot tell which offsets were lost. The frame's header can, if it is intact.
+		_, headerIntact := errors.AsType[*badBatchError](err)
+		headerIntact = headerIntact && s.hasErasures
 		i := at
-		if err == nil {
+		if err == nil || headerIntact {
 			for i < len(f.table) && (f.table[i].log != h.log || f.table[i].last < h.first) {
 				i++
 			}
 			if i == len(f.table) || h.first < f.table[i].first || h.last > f.table[i].last {
-				err = errTable
+				err, headerIntact = errTable, false
 			}
 		}
 		switch {
@@ -348,6 +363,10 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 			return nil, err
 		case err != nil && accept == nil:
 			return nil, s.corruptionAt(off, err)
+		case headerIntact:
+			accept(s.corruptionAt(off, err))
+			skipTo(i, h.first)
+			f.holes = append(f.holes, logHole{h.log, hole{first: h.first, last: h.last, file: f.id, pos: off}})
 		case err != nil:
 			accept(s.corruptionAt(off, err))
 			if corruptFrom < 0 {
@@ -357,19 +376,27 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 				return nil, err
 			}
 			continue
+		default:
+			skipTo(i, h.first)
+			f.entries[i] = append(f.entries[i], entryOf(&h))
 		}
-		if corruptFrom >= 0 {
-			f.addHoles(at, i, h.first, corruptFrom)
-			corruptFrom = -1
-		}
-		at = i
-		f.entries[i] = append(f.entries[i], entryOf(&h))
 		off += h.span()
 	}
-	if corruptFrom >= 0 {
-		f.addHoles(at, len(f.table), 0, corruptFrom)
-	}
+	skipTo(len(f.table), 0)
 	return f, nil
+}
+
+// claim returns the offsets that the file accounts for in a run. Those of an erased tail were truncated or copied, so a later file must
+// account for them, or they are lost with that file.
+func (f *sortedFile) claim(run int) extent {
+	r, entries := &f.table[run], f.entries[run]
+	switch {
+	case !f.erasedTails[run]:
+		return extent{r.log, r.first, r.last}
+	case len(entries) == 0:
+		return extent{r.log, r.first, r.first - 1}
+	}
+	return extent{r.log, r.first, entries[len(entries)-1].last}
 }
 
 // addHoles records the offsets that were lost between two intact frames: the last one of the run from, and the one that
