@@ -698,8 +698,7 @@ func (s *simulation) loseIndex() {
 }
 
 // wholeWAL reports whether every file since the first still exists. If not, the remaining files determine the locations
-// of records and the state of logs exactly, but their history (how much of a run was dead before it was truncated,
-// transactions whose marker was truncated in an unlinked file) is known only from checkpoints.
+// of records and the state of logs exactly, but not their history, such as how much of a run was dead before it was truncated.
 func (s *simulation) wholeWAL() bool {
 	dir := filepath.Join(testDir, walDir)
 	ids, err := listFiles(s.w.mem, dir, fileWAL)
@@ -708,7 +707,7 @@ func (s *simulation) wholeWAL() bool {
 	return err == nil && err2 == nil && len(erasureLists(s.w)) == 0 && len(ids) > 0 && int(ids[0]) == linked+1 && int(ids[len(ids)-1]) == linked+len(ids)+len(sorted)
 }
 
-func exactAlways(key string) bool { return strings.ContainsRune("emht", rune(key[0])) }
+func exactAlways(key string) bool { return strings.ContainsRune("aemht", rune(key[0])) }
 
 func (s *simulation) dump() map[string][]byte {
 	out := map[string][]byte{}
