@@ -30,8 +30,8 @@ package log
 // that block with its live bytes unchanged. For frames of 16 KiB that would add a quarter to all writes. So remnants are cleared at the
 // deletion deadline. Unless that is cheap, expired records get a delay (expiry.go), by the end of which their file is usually gone.
 //
-// Erasure is an optimization. Whatever it leaves is copied (picker.go): files of small frames, frames that are partly live, and files that
-// it must not change.
+// Erasure is an optimization. Whatever it leaves is copied (picker.go): files of small frames, frames that are partly live, and files on
+// which it fails.
 
 import (
 	"cmp"
@@ -182,7 +182,7 @@ func (c *rewriter) partlyLiveStep(done []*erasure) step {
 
 // erasureFailed decides between trying a file again and leaving it to reclamation.
 func (c *rewriter) erasureFailed(x *erasure, err error) {
-	refused := errors.Is(err, errCopyInstead) || errors.Is(err, env.ErrHardLinked)
+	refused := errors.Is(err, errCopyInstead)
 	busy := errors.Is(err, errFileBusy) || errors.Is(err, errUnlinked)
 	if !refused && !busy {
 		c.report("erase records in "+x.info.name(), err)
@@ -191,12 +191,13 @@ func (c *rewriter) erasureFailed(x *erasure, err error) {
 	if busy {
 		delay = min(delay, busyRetryDelay)
 	}
-	late := x.start != 0 && int64(x.start) <= c.hurryBefore().Unix()
-	needsSpace := c.e.disk.low.Load() && !busy && !isNoSpace(err) // a copy needs more space than a list
+	urgent := x.start != 0 && int64(x.start) <= c.hurryBefore().Unix() || c.e.disk.low.Load() && !busy
+	// A copy needs more space than a list. And the copy of a file with another link would neither free space nor remove a record.
+	copyHelps := !isNoSpace(err) && !errors.Is(err, env.ErrHardLinked)
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if refused || late && !isNoSpace(err) || needsSpace || isDataLoss(err) {
+	if refused || urgent && copyHelps || isDataLoss(err) {
 		s.catalog.copyOnly(x.info.id)
 	} else {
 		s.catalog.postpone(x.info.id, c.e.env.Clock.Now().Add(delay))

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -285,8 +286,9 @@ func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 			if _, _, err := f.w.crashed(true).tryOpen(realBlocks); !errors.Is(err, ErrCorrupt) {
 				t.Errorf("rebuild: %v", err)
 			}
-			if r, err := Verify(f.w.crashed(false).mem, testDir); err != nil || len(r.Problems) == 0 {
-				t.Errorf("verification found nothing: %v", err)
+			if r, err := Verify(f.w.crashed(false).mem, testDir); err != nil || len(r.Problems) == 0 ||
+				strings.Contains(r.Problems[0].Error(), erasedSuffix) != strings.Contains(name, "list") {
+				t.Errorf("verification found %v: %v", r.Problems, err)
 			}
 			reports := make(chan *CorruptionError, 100)
 			f.e.opts.Events.Corruption = func(c *CorruptionError) { reports <- c }
@@ -439,6 +441,50 @@ func TestFilesThatCannotBeErasedAreCopiedByTheDeadline(t *testing.T) {
 			mustEqual(t, "rebuilt", contents(t, f.w.crashed(true).open(realBlocks)), f.want)
 		})
 	}
+}
+
+// linkedFS gives every file a second link while linked is set.
+type linkedFS struct {
+	env.FS
+	linked *atomic.Bool
+}
+
+type linkedHandle struct {
+	env.File
+	env.Sparse
+}
+
+func (linkedHandle) HoleAlignment() (int64, error) { return 0, env.ErrHardLinked }
+
+func (f linkedFS) OpenReadWrite(name string) (env.File, error) {
+	h, err := f.FS.OpenReadWrite(name)
+	if err == nil && f.linked.Load() {
+		h = linkedHandle{h, env.SparseOf(h)}
+	}
+	return h, err
+}
+
+func TestHardLinkedFileWaitsUntilTheLinkIsRemoved(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newSharedFile(t, 200_000)
+		closeEngine(t, f.e)
+		var linked atomic.Bool
+		linked.Store(true)
+		f.e = f.w.open(func(o *Options) { realBlocks(o); o.Env.FS = linkedFS{o.Env.FS, &linked} })
+		f.delete()
+		for range 3 {
+			f.passDeadline()
+		}
+		if s := f.e.Stats(); s.Compacted+s.Erased > 0 || s.Backlog.OverdueFiles != 1 {
+			t.Errorf("%d bytes are copied and %d erased, and %d files overdue", s.Compacted, s.Erased, s.Backlog.OverdueFiles)
+		}
+		linked.Store(false)
+		f.w.advance(2 * retryDelay)
+		if runJobs(t, f.e); onDisk(f.w, "secret") {
+			t.Error("erasure has not resumed")
+		}
+	})
 }
 
 // Readers race with the erasure of the very frames that they look up.

@@ -151,6 +151,9 @@ func (v *verifier) openIndex() (*index, error) {
 	err = x.scan([]byte{keyFile}, []byte{keyFile + 1}, func(k, val []byte) (bool, error) {
 		var f fileInfo
 		err := f.decode(k, val)
+		if stats, getErr := x.get(fileKey(keyStats, f.id)); stats != nil || getErr != nil {
+			err = errors.Join(err, getErr, f.fileStats.decode(stats))
+		}
 		v.infos[f.id] = f
 		return true, err
 	})

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/log"
 )
 
 // releaseFixture is the data directory and the object store that a release wrote in one run, which ended with kill -9. They have the records
@@ -69,6 +71,39 @@ func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
 		b.start(disk, keepOffsets)
 		b.expectStateOf(f)
 	})
+}
+
+// An earlier release would report holes as corruption.
+func TestErasureStartsWithItsFeatureLevel(t *testing.T) {
+	b, disk := newBackupTest(t), env.NewMem()
+	b.check(errors.Join(os.CopyFS(b.dir, os.DirFS("testdata/store-60d7d946")), unpack(disk, "testdata/data-60d7d946.tar.gz")))
+	b.start(disk, "log.deletion.deadline.ms=8000")
+	engine, admin := b.node.dirs[0].engine, kadm.NewClient(b.client)
+	removeTopic := func(name string) log.Stats {
+		_, err := admin.CreateTopic(t.Context(), 1, 1, nil, name)
+		b.check(err)
+		for range 5 {
+			produce(t, b.client, name, strings.Repeat("d", 400_000))
+			produce(t, b.client, "plain", strings.Repeat("k", 400_000))
+		}
+		before := engine.Stats()
+		_, err = admin.DeleteTopic(t.Context(), name)
+		b.check(err)
+		testwait.Until(t, "the space is freed", func() bool {
+			s := engine.Stats()
+			return s.Erased > 0 || s.Compacted-before.Compacted > 1_000_000
+		})
+		return engine.Stats()
+	}
+	if removeTopic("before").Erased > 0 {
+		t.Fatal("records were erased at level 6")
+	}
+	_, err := b.node.quorum.Submit(t.Context(), controller.UpdateFeatures{Updates: []controller.FeatureUpdate{
+		{Name: controller.StreambusVersion, Level: controller.ErasureLevel, Type: controller.Upgrade},
+	}})
+	if b.check(err); removeTopic("after").Erased == 0 {
+		t.Error("the records were copied at level 7")
+	}
 }
 
 func (b *backupTest) expectStateOf(f releaseFixture) {

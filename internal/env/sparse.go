@@ -20,7 +20,7 @@ type Sparse interface {
 }
 
 // ErrHardLinked means that a change of the file would also change a copy that was made with hard links.
-var ErrHardLinked = errors.New("the file has another hard link")
+var ErrHardLinked = errors.New("the file has another hard link: remove that copy to free its space")
 
 // SparseOf returns the Sparse of a file that is open for reading and writing.
 func SparseOf(f File) Sparse {
