@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/certs"
 )
 
@@ -169,7 +171,7 @@ func (s *Server) sweep() {
 	s.memory.sweepAccounts()
 	s.producerIDs.reserve(s)
 	s.node.eviction.check(s, now)
-	pressure := s.memory.responses.takePressure() || s.memory.handlersWait()
+	pressure := s.memory.responses.takePressure() || s.memory.handlersWait() || s.lowOnSpace()
 	handedOver := takeHandover(s.quorum)
 	s.mu.Lock()
 	for c := range s.conns {
@@ -197,6 +199,11 @@ func (s *Server) sweep() {
 	for _, v := range victims {
 		v.c.close(v.err)
 	}
+}
+
+// lowOnSpace reports whether a log directory is nearly full. The space of deleted records is not freed while a response refers to their file.
+func (s *Server) lowOnSpace() bool {
+	return slices.ContainsFunc(s.partitions.Dirs(), func(d *partition.Dir) bool { return d.Engine != nil && d.Engine.Disk().Low })
 }
 
 // overdue returns the timeout that the connection has exceeded, or nil. A connection with a delayed request is not

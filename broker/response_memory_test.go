@@ -81,6 +81,20 @@ func TestExhaustedPoolStillServesEveryPartition(t *testing.T) {
 
 func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
 	t.Parallel()
+	t.Run("memory", func(t *testing.T) {
+		testStalledConsumer(t, func(b *testBroker) {
+			b.server.memory.responses.clients.charge(int(b.server.memory.responses.clients.limit))
+		})
+	})
+	t.Run("disk space", func(t *testing.T) { // without any producer that is rejected
+		testStalledConsumer(t, func(b *testBroker) {
+			b.fs.Set(env.FaultHooks{FreeBytes: func() uint64 { return 0 }})
+			testwait.Until(t, "the disk is full", b.engine.Full)
+		})
+	})
+}
+
+func testStalledConsumer(t *testing.T, exhaust func(*testBroker)) {
 	b := startBroker(t)
 	req := fillInterleaved(b, 1, 10)
 	client, server := net.Pipe() // unbuffered, so the response stalls
@@ -96,10 +110,11 @@ func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
 	if c.ctx.Err() != nil {
 		t.Fatal("closed although memory is free")
 	}
-	pool := &b.server.memory.responses.clients
-	pool.charge(int(pool.limit))
+	held := b.server.Stats().ResponseBytes
+	exhaust(b)
+	others := b.server.Stats().ResponseBytes - held
 	b.server.sweep()
-	testwait.Until(t, "the connection is closed", func() bool { return c.ctx.Err() != nil && b.server.Stats().ResponseBytes == pool.limit })
+	testwait.Until(t, "the connection is closed", func() bool { return c.ctx.Err() != nil && b.server.Stats().ResponseBytes == others })
 }
 
 func TestFetchDoesNotWaitForProducersMemory(t *testing.T) {
