@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/partition"
 )
 
 // createOn creates a diskless topic with one partition.
@@ -60,48 +61,78 @@ func TestDisklessObjectsOutliveAnUnmountedVolume(t *testing.T) {
 	})
 }
 
+func (z *zones) elect(topic, kind string, broker int32) {
+	z.t.Helper()
+	testwait.Until(z.t, fmt.Sprint("broker ", broker, " is elected"), func() bool {
+		_, _ = cli.ElectLeaders(z.t.Context(), target(z.t, z.nodes[1]), cli.ElectLeadersOptions{Partitions: []cli.PartitionSelection{{Topic: topic}}, Type: kind})
+		return partitionOf(z.nodes[1].quorum.Image(), topic).Leader == broker
+	})
+}
+
+// leaveStaleReplica tiers the records 0 to 3 of the topic "pair". Only broker 3 then runs, which has the first of them.
+func (z *zones) leaveStaleReplica() {
+	z.t.Helper()
+	z.createOn("pair", 2, 3)
+	_, err := z.nodes[1].quorum.Submit(z.t.Context(), controller.ChangeConfigs{Resources: []controller.ChangeConfig{
+		{Kind: controller.TopicConfig, Name: "pair", Set: map[string]*string{"segment.ms": new("1")}},
+	}})
+	z.check(err)
+	z.produce(z.producer("pair"), 0, 1)
+	stopNode(z.t, z.nodes[3])
+	z.produce(z.producer("pair"), 1, 4)
+	p := leader(z.t, z.nodes[2], "pair", 0)
+	l, _ := p.Dir().Engine.Log(p.ID())
+	testwait.Until(z.t, "the records are tiered", func() bool { return l.Ends().Local == 4 })
+	stopNode(z.t, z.nodes[2])
+	z.start(3)
+}
+
 // The store must return when the producer's retry, and not the leader's read of the manifest, is next.
 func TestDisklessUncleanElectionInAnOutageKeepsTieredRecords(t *testing.T) {
-	for _, handsOver := range []bool{false, true} {
-		t.Run(fmt.Sprint("hands over ", handsOver), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				z := startZones(t, nil, "remote.log.manager.task.retry.backoff.ms=120000", "remote.log.manager.task.retry.backoff.max.ms=120000")
-				z.createOn("pair", 2, 3)
-				_, err := z.nodes[1].quorum.Submit(t.Context(), controller.ChangeConfigs{Resources: []controller.ChangeConfig{
-					{Kind: controller.TopicConfig, Name: "pair", Set: map[string]*string{"segment.ms": new("1")}},
-				}})
-				z.check(err)
-				z.produce(z.producer("pair"), 0, 1)
-				stopNode(t, z.nodes[3])
-				z.produce(z.producer("pair"), 1, 4)
-				p := leader(t, z.nodes[2], "pair", 0)
-				l, _ := p.Dir().Engine.Log(p.ID())
-				testwait.Until(t, "the records are tiered", func() bool { return l.Ends().Local == 4 })
-				stopNode(t, z.nodes[2])
-				z.start(3)
-				z.check(os.Rename(z.store, z.store+".unmounted"))
-				testwait.Until(t, "broker 3 is elected", func() bool {
-					_, _ = cli.ElectLeaders(t.Context(), target(t, z.nodes[1]), cli.ElectLeadersOptions{
-						Partitions: []cli.PartitionSelection{{Topic: "pair"}}, Type: "unclean",
-					})
-					return partitionOf(z.nodes[1].quorum.Image(), "pair").Leader == 3
-				})
-				if handsOver {
-					z.disks[2] = diskWith(t, oldSecret)
-					z.start(2)
-					z.awaitPartition("pair", "broker 2 is in sync", func(p *controller.Partition) bool { return len(p.ISR) == 2 })
-					_, err := cli.ElectLeaders(t.Context(), target(t, z.nodes[1]), cli.ElectLeadersOptions{
-						Partitions: []cli.PartitionSelection{{Topic: "pair"}}, Type: "preferred",
-					})
-					z.check(err)
-				}
-				env.Sleep(t.Context(), env.System().Clock, 20*time.Second)
-				z.check(os.Rename(z.store+".unmounted", z.store))
-				z.produce(z.producer("pair"), 4, 5)
-				z.expect(z.direct(kgo.ConsumeTopics("pair")), 0, 5)
-			})
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil, "remote.log.manager.task.retry.backoff.ms=120000", "remote.log.manager.task.retry.backoff.max.ms=120000")
+		z.leaveStaleReplica()
+		z.check(os.Rename(z.store, z.store+".unmounted"))
+		z.elect("pair", "unclean", 3)
+		env.Sleep(t.Context(), env.System().Clock, 20*time.Second)
+		z.check(os.Rename(z.store+".unmounted", z.store))
+		z.produce(z.producer("pair"), 4, 5)
+		z.expect(z.direct(kgo.ConsumeTopics("pair")), 0, 5)
+	})
+}
+
+// The waiter stands in for a marker that arrives during the change of role.
+func TestStaleLeaderAppendsNothingBeforeTieringStarts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		z.leaveStaleReplica()
+		z.awaitEpochs(2)
+		p := leader(t, z.nodes[3], "pair", 0)
+		w := partition.NewWaiter(func() {
+			p.AppendMarker(partition.MarkerRequest{Marker: partition.Marker{ProducerID: 7}, Timeout: time.Second, Done: func(partition.AppendResult) {}})
 		})
-	}
+		p.Wait(w)
+		w.Arm()
+		z.elect("pair", "unclean", 3)
+		z.produce(z.producer("pair"), 4, 5)
+		z.expect(z.direct(kgo.ConsumeTopics("pair")), 0, 5)
+	})
+}
+
+// The store's absence stands in for the time that the read of the manifest takes.
+func TestDisklessCleanHandoverDoesNotWaitForTheManifest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		z.produce(z.direct(), 0, 1)
+		stopNode(t, z.nodes[2])
+		z.start(2)
+		z.awaitPartition("orders", "broker 2 is in sync", func(p *controller.Partition) bool { return len(p.ISR) == 3 })
+		z.check(os.Rename(z.store, z.store+".unmounted"))
+		z.elect("orders", "preferred", 2)
+		env.Sleep(t.Context(), env.System().Clock, 8*time.Second)
+		z.check(os.Rename(z.store+".unmounted", z.store))
+		z.check(produceCode(z.dialLeader(), oneRecordEach(-1, "x", 0)))
+	})
 }
 
 // startZonesWithMounts gives each node its own path to the store, which it can lose.

@@ -29,6 +29,8 @@ type Partition struct {
 	location atomic.Pointer[logLocation]
 	topic    atomic.Pointer[topicSettings]
 	tiering  atomic.Pointer[tiering] // nil unless this node leads a tiered partition
+	// awaitsTiering rejects appends between an election and the start of tiering, if tiering.mustWait will do so afterwards.
+	awaitsTiering atomic.Bool
 	// mayLackTombstones is set if the log may have lost markers or tombstones, and has not been in sync since
 	// (rollback.go).
 	mayLackTombstones atomic.Bool
@@ -108,6 +110,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	ends := p.beginEpoch(a.Epoch)
 	positions, _ := p.log().Positions()
 	failed := p.Dir().Failed()
+	p.awaitsTiering.Store(p.storeDeadline(a.Epoch, len(a.ISR), len(a.Replicas)) != 0)
 	p.mu.Lock()
 	known := p.highWatermark()
 	old := p.clearRole()
@@ -126,6 +129,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	n.notify()
 	p.onLogUpdate() // the previous role may have received a change of the positions since they were read
 	p.updateTiering(len(a.ISR), len(a.Replicas))
+	p.awaitsTiering.Store(false)
 }
 
 // updateAssignment applies a change of the replicas or the ISR if this node already leads in that epoch, and otherwise

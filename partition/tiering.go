@@ -32,8 +32,7 @@ type tiering struct {
 // There is no timeout for the only in-sync replica if its log is empty and has no tiering state. Its disk may have been
 // replaced, and appending at offset 0 would discard everything in the store.
 //
-// Nor is there one for a diskless topic, which cannot be written without the store anyway. Its leader also waits unless it has a record
-// of the previous leader epoch, because that leader may have been elected uncleanly, and may have been waiting too.
+// Nor is there one for the only in-sync replica of a diskless topic, which cannot be written without the store anyway.
 const storeTimeout = 10 * time.Second
 
 // maxTieredSegmentBytes limits the segment size of tiered logs, because a segment is the unit of upload and deletion.
@@ -62,16 +61,7 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 		}
 		return
 	}
-	t := &tiering{p: p, epoch: epoch}
-	_, recorded := log.Carry(p.log()).Tiered()
-	switch empty := epoch > 0 && p.log().Ends().Next == 0; {
-	case empty && isrSize == 1 && !recorded:
-		t.deadline = math.MaxInt64
-	case p.Diskless() && epoch > 0 && (isrSize == 1 || p.log().LastRecordEpoch() < epoch-1):
-		t.deadline = math.MaxInt64
-	case empty, isrSize == 1 && replicas > 1:
-		t.deadline = p.manager.elapsed() + storeTimeout
-	}
+	t := &tiering{p: p, epoch: epoch, deadline: p.storeDeadline(epoch, isrSize, replicas)}
 	if p.Diskless() {
 		t.segments = p.manager.diskless.NewSegments(p.log().Ends().Next, p.segmentLimits)
 		settings.Segmenter = t.segments
@@ -79,6 +69,22 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 	t.lead = c.Lead(t, epoch, *settings)
 	p.tiering.Store(t)
 	t.Arrived() // the store may have responded already
+}
+
+// storeDeadline returns tiering.deadline for a new leader.
+func (p *Partition) storeDeadline(epoch kafkaproto.LeaderEpoch, isrSize, replicas int) time.Duration {
+	if p.manager.carrier == nil || !p.topic.Load().config.Tiering.Enable {
+		return 0
+	}
+	_, recorded := log.Carry(p.log()).Tiered()
+	empty, alone := epoch > 0 && p.log().Ends().Next == 0, isrSize == 1 && replicas > 1
+	switch {
+	case empty && isrSize == 1 && !recorded, alone && epoch > 0 && p.Diskless():
+		return math.MaxInt64
+	case empty, alone:
+		return p.manager.elapsed() + storeTimeout
+	}
+	return 0
 }
 
 // untier discards the tiered data of a log whose topic is no longer tiered. The leader also deletes the objects.
