@@ -95,6 +95,9 @@ func (c *Collector) localReport(ctx context.Context) report {
 			return nil
 		}
 		oldest, err := c.o.Partitions.OldestUploadEpoch(ctx, id, p.LeaderEpoch)
+		if err == nil && p.Leader == controller.NoLeader {
+			err = errNoLeader // gather checks this too, but not in release 0.5.0
+		}
 		if err != nil || oldest < r.Epoch {
 			r.Epoch = oldest
 			r.Holder = Replica{t.Name, int32(p.ID), c.o.NodeID}
@@ -108,12 +111,14 @@ func (c *Collector) localReport(ctx context.Context) report {
 	return r
 }
 
+var errNoLeader = errors.New("the partition has no leader, so no replica is known to be complete")
+
 // gather returns the report with the oldest epoch. It fails unless every diskless replica of the image is accounted for.
 func (c *Collector) gather(ctx context.Context, image *controller.Image) (report, error) {
 	digests := map[int32]uint64{}
 	err := eachPartition(image, func(id kafkaproto.TopicPartition, t *controller.Topic, p *controller.Partition) error {
 		if p.Leader == controller.NoLeader {
-			return &ReplicaError{Replica{t.Name, int32(p.ID), p.Replicas[0]}, "the partition has no leader, so no replica is known to be complete"}
+			return &ReplicaError{Replica{t.Name, int32(p.ID), p.Replicas[0]}, errNoLeader.Error()}
 		}
 		for _, broker := range p.Replicas {
 			digests[broker] += replicaDigest(id, p.LeaderEpoch)
