@@ -38,7 +38,7 @@ func (s *Service) OnIsolated(f func()) { s.writer.onIsolated.Store(&f) }
 // detectIsolation runs for the duration of an outage, which is that of ctx.
 func (w *writer) detectIsolation(ctx context.Context) {
 	for env.Sleep(ctx, w.s.o.Env.Clock, isolationInterval) {
-		if found, _ := w.s.askPeers(ctx, probeRequest); !found {
+		if found, _ := w.s.queryPeers(ctx, probeRequest); !found {
 			continue
 		}
 		// The store may have just returned for all nodes.

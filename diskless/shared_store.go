@@ -33,7 +33,7 @@ const (
 // checkPeers returns an error if a broker's store lacks the object, and no broker has found it. Unavailable brokers do not
 // stop writes: package gc reports separate stores later.
 func (s *Service) checkPeers(ctx context.Context, name string) error {
-	found, missing := s.askPeers(ctx, name)
+	found, missing := s.queryPeers(ctx, name)
 	if found {
 		return nil
 	}
@@ -43,8 +43,8 @@ func (s *Service) checkPeers(ctx context.Context, name string) error {
 	return ctx.Err()
 }
 
-// askPeers sends a lookup to a few brokers. Unless one responds with lookupFound, it returns those that respond with lookupMissing.
-func (s *Service) askPeers(ctx context.Context, name string) (found bool, missing []int32) {
+// queryPeers sends a lookup to a few brokers. Unless one responds with lookupFound, it returns those that respond with lookupMissing.
+func (s *Service) queryPeers(ctx context.Context, name string) (found bool, missing []int32) {
 	type response struct {
 		broker int32
 		result lookupResult

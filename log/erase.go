@@ -182,9 +182,9 @@ func (c *rewriter) partlyLiveStep(done []*erasure) step {
 
 // erasureFailed decides between trying a file again and leaving it to reclamation.
 func (c *rewriter) erasureFailed(x *erasure, err error) {
-	refused := errors.Is(err, errCopyInstead)
+	mustCopy := errors.Is(err, errCopyInstead)
 	busy := errors.Is(err, errFileBusy) || errors.Is(err, errUnlinked)
-	if !refused && !busy {
+	if !mustCopy && !busy {
 		c.report("erase records in "+x.info.name(), err)
 	}
 	delay := c.retryDelay()
@@ -197,7 +197,7 @@ func (c *rewriter) erasureFailed(x *erasure, err error) {
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if refused || urgent && copyHelps || isDataLoss(err) {
+	if mustCopy || urgent && copyHelps || isDataLoss(err) {
 		s.catalog.copyOnly(x.info.id)
 	} else {
 		s.catalog.postpone(x.info.id, c.e.env.Clock.Now().Add(delay))

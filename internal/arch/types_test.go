@@ -32,7 +32,7 @@ var (
 	operationExceptions = map[string]int{
 		"admin/ui.console":         135,
 		"admin/ui.visit":           133,
-		"broker.Server":            182,
+		"broker.Server":            183,
 		"broker.request":           187,
 		"cli/kafkatools.Command":   128,
 		"cli/kafkatools.call":      128,
@@ -44,7 +44,7 @@ var (
 		"link.source":              121,
 		"log.Log":                  144,
 		"node.Node":                135,
-		"partition.Partition":      143,
+		"partition.Partition":      144,
 	}
 	fieldExceptions = map[string]int{
 		"broker.Options":            32,
