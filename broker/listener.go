@@ -203,7 +203,7 @@ func (s *Server) sweep() {
 
 // lowOnSpace reports whether a log directory is nearly full. The space of deleted records is not freed while a response refers to their file.
 func (s *Server) lowOnSpace() bool {
-	return slices.ContainsFunc(s.partitions.Dirs(), func(d *partition.Dir) bool { return d.Engine != nil && d.Engine.Disk().Low })
+	return s.partitions != nil && slices.ContainsFunc(s.partitions.Dirs(), func(d *partition.Dir) bool { return d.Engine != nil && d.Engine.Disk().Low })
 }
 
 // overdue returns the timeout that the connection has exceeded, or nil. A connection with a delayed request is not
