@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -30,7 +31,7 @@ import (
 )
 
 // sendfile lends a page to a socket, which may transmit it long after the call has returned. So bytes that a reader may
-// still receive must never change: a file is unlinked, or is reused only when it has no readers. The first test stalls
+// still receive must never change: a file is unlinked, or is reused or erased only when it has no readers. The first test stalls
 // a reader in the middle of a sendfile response, removes the files in each of the possible ways, writes as much data
 // again, and then resumes reading.
 
@@ -42,6 +43,8 @@ type sentFS struct {
 	sent map[string]bool
 	// mayCompact, if not nil, blocks the creation of sorted files until it is closed.
 	mayCompact <-chan struct{}
+	// noHoles imitates a file system without sparse files.
+	noHoles atomic.Bool
 }
 
 type sentFile struct {
@@ -75,6 +78,19 @@ func (f *sentFile) Fd() (uintptr, bool) {
 	}
 	return f.File.Fd()
 }
+
+func (f *sentFile) HoleAlignment() (int64, error) {
+	if f.fs.noHoles.Load() {
+		return 0, errors.ErrUnsupported
+	}
+	return env.SparseOf(f.File).HoleAlignment()
+}
+
+func (f *sentFile) PunchHole(off, length int64) error {
+	return env.SparseOf(f.File).PunchHole(off, length)
+}
+
+func (f *sentFile) Evict() (func(int64) bool, error) { return env.SparseOf(f.File).Evict() }
 
 func (s *sentFS) names() (names []string) {
 	s.mu.Lock()
@@ -276,6 +292,7 @@ func TestStalledReaderSurvivesFileRemoval(t *testing.T) {
 			}
 		}},
 		{name: "reclamation", beside: 4, do: func(t *testing.T, s *stalled) {
+			s.fs.noHoles.Store(true)
 			if _, err := adminOf(t, s.n).DeleteTopic(t.Context(), "beside"); err != nil {
 				t.Fatal(err)
 			}
@@ -350,6 +367,33 @@ func TestStalledReaderSurvivesFileRemoval(t *testing.T) {
 			t.Logf("sent from %d files before the reader stalled, and from %d afterwards", len(sent), len(all)-len(sent))
 		})
 	}
+}
+
+// Erasure waits for the reader, and then frees the space by itself.
+func TestStalledReaderSurvivesErasure(t *testing.T) {
+	s := newStalled(t, nil, 1, 4)
+	conn, size := s.fetch()
+	await(t, "something is sent by sendfile", []*Node{s.n}, func(*controller.Image) bool { return len(s.fs.names()) > 0 })
+	s.allowCompaction()
+	if _, err := adminOf(t, s.n).DeleteTopic(t.Context(), "beside"); err != nil {
+		t.Fatal(err)
+	}
+	s.settle()
+	s.compact(false)
+	s.check(conn, size)
+	await(t, "the files that were sent from have shrunk to half", []*Node{s.n}, func(*controller.Image) bool {
+		s.settle()
+		s.compact(false)
+		var allocated int64
+		sent := s.fs.names()
+		for _, name := range sent {
+			var st syscall.Stat_t
+			if syscall.Stat(name, &st) == nil {
+				allocated += st.Blocks * 512
+			}
+		}
+		return allocated < int64(len(sent))<<19
+	})
 }
 
 // The broker regards a response as sent once all of it is in the socket.
