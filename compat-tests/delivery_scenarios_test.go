@@ -7,8 +7,11 @@ import (
 	"math/rand/v2"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // The scenarios only act and wait for progress. All other assertions are in checkDelivery.
@@ -21,6 +24,7 @@ var deliveryScenarios = []struct {
 }{
 	{"crash", func(consumerInterface) bool { return true }, crashWithBacklog},
 	{"handover", consumerInterface.confirms, scaleOutAndIn},
+	{"replace", func(c consumerInterface) bool { return c.estimated }, replaceDuringHandover},
 	{"stall", func(c consumerInterface) bool { return c.evictsStalled }, stallUntilEvicted},
 	{"from-latest", consumerInterface.confirms, func(k *deliveryTrack) { restartFromFirstPosition(k, "latest") }},
 	{"from-time", func(c consumerInterface) bool { return c.startsAtTime }, func(k *deliveryTrack) { restartFromFirstPosition(k, fromRecentTime) }},
@@ -55,6 +59,33 @@ func scaleOutAndIn(k *deliveryTrack) {
 	k.record(deliveryEvent{kind: groupSettled, actor: "group"})
 	k.write(30)
 	b.leave()
+	k.drain()
+}
+
+// replaceDuringHandover replaces a static member between the two rebalances that move its partitions, as after the loss of its node.
+// A member of another topic leads the group, because a leader that returns notices an outdated assignment by itself.
+func replaceDuringHandover(k *deliveryTrack) {
+	k.createTopic()
+	other, err := k.site.admin.CreateTopic(k.t.Context(), 1, 1, nil, k.topic+".other")
+	noError(k.t, err)
+	var assignments, revocations atomic.Int32
+	join := func(topic string, opts ...kgo.Opt) {
+		openClient(k.t, k.site, append(opts, kgo.ConsumerGroup(k.topic), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
+			kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { assignments.Add(1) }))...)
+	}
+	join(other.Topic)
+	k.await("the leader has joined", func() bool { return assignments.Load() == 1 })
+	join(k.topic, kgo.InstanceID("a"), kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, revoked map[string][]int32) {
+		if len(revoked) > 0 {
+			revocations.Add(1)
+			<-k.t.Context().Done()
+		}
+	}))
+	k.await("a has joined", func() bool { return assignments.Load() == 3 })
+	k.start("b", "earliest", false)
+	k.await("a gives up a partition", func() bool { return revocations.Load() > 0 })
+	k.start("a", "earliest", true)
+	k.write(5)
 	k.drain()
 }
 

@@ -9,7 +9,7 @@
 //   - A request superseded by the same member's next one gets REBALANCE_IN_PROGRESS.
 //   - Rejecting a member of an oversized group lets the rebalance continue immediately.
 //   - An empty group that has just issued a member ID does not expire.
-//   - A returning static member's new subscription applies immediately.
+//   - A returning static member causes a rebalance if it subscribes to other topics, or was handing over partitions.
 //
 // Read inputs.go for requests and responses, group.go for the state, then rebalance.go, which explains the state
 // machine.

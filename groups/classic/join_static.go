@@ -1,14 +1,18 @@
 package classic
 
 import (
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // replaceStatic handles a static member that rejoins without its member ID, typically after a restart (KIP-345). It
 // gets a new member ID, and replaces the member with the same instance ID. Requests with the old ID then fail with
-// FENCED_INSTANCE_ID. A stable group does not rebalance unless its selected protocol changes. Kafka:
-// GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin.
+// FENCED_INSTANCE_ID. A stable group does not rebalance unless its selected protocol changes, or its assignment is
+// outdated. Kafka: GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin.
 func (g *Group) replaceStatic(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	oldLeader := g.leader
 	old := g.static[*in.InstanceID]
@@ -27,11 +31,56 @@ func (g *Group) replaceStatic(s *machine.Step, t machine.Ticket, in *JoinGroup) 
 	switch {
 	case g.state == completingRebalance:
 		g.prepareRebalance(s, reason) // the leader may be computing an assignment for the old ID
-	case g.state == stable && g.protocol != nil && g.chooseProtocol() == *g.protocol:
+	case g.state == stable && g.protocol != nil && g.chooseProtocol() == *g.protocol && !g.isAssignmentOutdated(old, mb):
 		g.keepGeneration(s, mb, oldLeader, in.CanSkipAssignment)
 	default:
 		g.rebalanceOrCompleteJoin(s, reason)
 	}
+}
+
+// isAssignmentOutdated reports whether partitions would stay unread if mb took over the assignment of old.
+func (g *Group) isAssignmentOutdated(old, mb *member) bool {
+	if !g.isConsumer() {
+		return false
+	}
+	before, after := map[string]struct{}{}, map[string]struct{}{}
+	if !addSubscription(before, old.metadata(g.protocol)) || !addSubscription(after, mb.metadata(g.protocol)) {
+		return false
+	}
+	return !maps.Equal(before, after) || g.isHandingOver(old) // the first is KAFKA-12759
+}
+
+// isHandingOver reports whether a member has joined with a partition that the assignment gives to nobody. In the
+// cooperative protocol, that member must join again to release the partition, and its successor does not know that.
+func (g *Group) isHandingOver(mb *member) bool {
+	subscription := kmsg.NewConsumerMemberMetadata()
+	if subscription.ReadFrom(mb.metadata(g.protocol)) != nil {
+		return false
+	}
+	type topicPartition struct {
+		topic     string
+		partition int32
+	}
+	unassigned := map[topicPartition]bool{}
+	for _, t := range subscription.OwnedPartitions {
+		for _, p := range t.Partitions {
+			unassigned[topicPartition{t.Topic, p}] = true
+		}
+	}
+	// The member itself is first, because it usually keeps all its partitions.
+	for _, owner := range append([]*member{mb}, g.order...) {
+		if len(unassigned) == 0 {
+			break
+		}
+		assignment := kmsg.NewConsumerMemberAssignment()
+		_ = assignment.ReadFrom(owner.assignment) // it may be empty
+		for _, t := range assignment.Topics {
+			for _, p := range t.Partitions {
+				delete(unassigned, topicPartition{t.Topic, p})
+			}
+		}
+	}
+	return len(unassigned) > 0
 }
 
 // replacementFits reports whether the group's record still fits into a batch if the request's member ID and
