@@ -20,6 +20,8 @@ func (s *sealer) checkLive(captures []*capture) {
 	if err != nil {
 		return
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for id, info := range s.catalog.infos {
 		if info.live == live[id] {
 			continue
