@@ -24,11 +24,11 @@ func (e *enrollment) maintainMembership() {
 // rejoin joins again if the cluster has removed this node, as it does with an unregistered broker that appeared to have
 // stopped (voters.go). The node cannot learn that from its log, because the leader no longer replicates to it. So it
 // probes the other members whenever it has had no contact with a leader for rejoinInterval. It also corrects its stored
-// address, which has the same symptom if it is wrong.
+// address if that is wrong, which has the same symptom unless the leader still has a connection to the right one.
 func (e *enrollment) rejoin() {
 	q := e.q
 	for q.stream.pause(rejoinInterval) {
-		if q.raft.Load().State() == raft.Leader || time.Since(q.transport.lastContact()) < rejoinInterval {
+		if q.raft.Load().State() == raft.Leader || time.Since(q.transport.lastContact()) < rejoinInterval && e.joined() {
 			continue
 		}
 		if address := e.findMemberWithoutSelf(); address != "" {
