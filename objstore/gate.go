@@ -10,7 +10,7 @@ import (
 type gate struct {
 	mu       sync.Mutex
 	maxLimit int
-	limit    int // 1 to maxLimit
+	limit    int // at most maxLimit
 	inFlight int
 	cuts     int // how often limit was halved
 	waiting  [2][]chan struct{}
@@ -20,6 +20,9 @@ const (
 	read = iota
 	write
 )
+
+// minGateLimit leaves room for a second attempt beside a stalled request.
+const minGateLimit = 2
 
 func newGate(limit int) *gate { return &gate{maxLimit: limit, limit: limit} }
 
@@ -66,7 +69,7 @@ func (g *gate) leave(cuts int, busy, ok bool) {
 	g.inFlight--
 	switch {
 	case busy && cuts == g.cuts:
-		g.limit, g.cuts = max(1, g.limit/2), g.cuts+1
+		g.limit, g.cuts = max(min(minGateLimit, g.maxLimit), g.limit/2), g.cuts+1
 	case ok:
 		g.limit = min(g.maxLimit, g.limit+1)
 	}
