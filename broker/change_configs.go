@@ -156,8 +156,13 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		if err != nil {
 			return err
 		}
-		if before[remoteStorageKey] == "true" && next[remoteStorageKey] != "true" && next["remote.log.delete.on.disable"] != "true" && !config.IsDiskless(before) {
+		if before[remoteStorageKey] == "true" && next[remoteStorageKey] != "true" && next["remote.log.delete.on.disable"] != "true" && !config.IsDiskless(next) {
 			return errKeepsTiered
+		}
+		if _, own := next["cleanup.policy"]; !own && config.IsDiskless(next) && !config.IsDiskless(before) {
+			if policy, _ := s.config.TopicDefault("cleanup.policy"); policy != "delete" {
+				return kafkaproto.ErrInvalidConfig.With("%s implies cleanup.policy=delete, which this topic does not have. Set that first.", config.DisklessKey)
+			}
 		}
 		checked := pointers(next)
 		if before[config.IcebergModeKey] == next[config.IcebergModeKey] { // a broker without a warehouse must accept other changes

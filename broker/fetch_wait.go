@@ -277,7 +277,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	}
 	maxBytes := min(max(p.maxBytes, 0), budget.bytesLeft())
 	readBytes, references := maxBytes, partition.ResolveReferences
-	copies := f.replica < 0 && p.part.Diskless()
+	copies := f.replica < 0 && p.part.HasReferences()
 	if f.r.usesReferences() {
 		references = partition.KeepReferences
 	} else if copies {

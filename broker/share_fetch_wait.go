@@ -183,7 +183,7 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		wanted := leader.Wanted{
 			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.batchSize, Waiter: f.waiter,
 		}
-		if parts[i].Diskless() {
+		if parts[i].HasReferences() {
 			wanted.MaxBytes = min(wanted.MaxBytes, max(f.r.responsePool().recordAllowance()-copied, 0))
 			if f.r.usesReferences() {
 				wanted.References = partition.KeepReadableReferences
@@ -196,7 +196,7 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 			urgent = true
 		}
 		bytes += got.Bytes
-		if parts[i].Diskless() {
+		if parts[i].HasReferences() {
 			copied += got.Bytes
 		}
 		for _, t := range got.Taken {

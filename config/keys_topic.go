@@ -25,7 +25,7 @@ var topicKeys = []Key{
 	{Name: "delivery.delay.ms", Type: Long, Default: "0", Valid: between{0, maxDeliveryDelayMillis}, Meaning: Own,
 		Doc: "Consumers receive a batch only this long after it was appended. Implies message.timestamp.type=LogAppendTime."},
 	{Name: "diskless.enable", Type: Boolean, Default: "false", Meaning: Own,
-		Doc: "Write records directly to the object store, and replicate only references to them. Only at creation. Implies remote.storage.enable=true."},
+		Doc: "Write records directly to the object store, and replicate only references to them. Implies remote.storage.enable=true."},
 	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Meaning: Served,
 		Doc: "Allow share groups to use this topic as a dead-letter queue."},
 	{Name: "file.delete.delay.ms", Type: Long, Default: "60000", Valid: atLeast(0), Meaning: Accepted,

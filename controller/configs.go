@@ -64,7 +64,7 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 		return err
 	}
 	if id.Kind == TopicConfig {
-		if err := checkDiskless(config.IsDiskless(current), next); err != nil {
+		if err := d.checkDisklessChange(id.Name, current, next); err != nil {
 			return err
 		}
 		if err := d.claimIcebergName(id.Name, current, next); err != nil {
@@ -74,8 +74,11 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 	for _, e := range d.img.configEvents(id, next) {
 		d.emit(e)
 	}
-	if t, ok := d.img.Topic(id.Name); ok && id.Kind == TopicConfig && config.IcebergModeOf(current) != config.IcebergModeOf(next) {
-		d.changeIcebergMode(t.ID, config.IcebergModeOf(current), config.IcebergModeOf(next))
+	if t, ok := d.img.Topic(id.Name); ok && id.Kind == TopicConfig {
+		d.switchDiskless(t.ID, current, next)
+		if from, to := config.IcebergModeOf(current), config.IcebergModeOf(next); from != to {
+			d.changeIcebergMode(t.ID, from, to)
+		}
 	}
 	return nil
 }
@@ -120,7 +123,7 @@ func (c ChangeConfig) Resulting(current map[string]string) (map[string]string, e
 	next := map[string]string{}
 	if !c.Full {
 		maps.Copy(next, current)
-	} else if c.Kind == TopicConfig && config.IsDiskless(current) { // it cannot change, so AlterConfigs need not repeat it
+	} else if c.Kind == TopicConfig && config.IsDiskless(current) { // tools that do not know the config must not switch the topic
 		next[config.DisklessKey] = current[config.DisklessKey]
 	}
 	for key, value := range c.Set {
@@ -153,6 +156,9 @@ func (c ChangeConfig) Resulting(current map[string]string) (map[string]string, e
 			}
 		}
 		next[key] = strings.Join(list, ",")
+	}
+	if c.Kind == TopicConfig && config.IsDiskless(current) && !config.IsDiskless(next) {
+		keepImpliedByDiskless(next)
 	}
 	return next, nil
 }

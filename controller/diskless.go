@@ -53,6 +53,7 @@ func (c AdvanceUploadEpoch) decide(d *decision) {
 		unreferencedAtField.set("", c.UnreferencedAt),
 		deletableField.set("", uint64(c.Deletable)),
 	)
+	d.finishDisablingDiskless(c.Unreferenced)
 }
 
 func (c *AdvanceUploadEpoch) code(to *coder) {
@@ -71,12 +72,9 @@ func (d *decision) startDiskless(configs map[string]string) {
 	}
 }
 
-// checkDiskless checks the configs that a topic is to have. wasDiskless is the value that diskless.enable must keep.
-func checkDiskless(wasDiskless bool, next map[string]string) error {
-	if wasDiskless != config.IsDiskless(next) {
-		return kafkaproto.ErrInvalidConfig.With("%s cannot be changed after a topic's creation. Create a new topic instead.", config.DisklessKey)
-	}
-	if err := config.CheckDiskless(next); err != nil {
+// checkDiskless checks the configs that a topic is to have.
+func checkDiskless(configs map[string]string) error {
+	if err := config.CheckDiskless(configs); err != nil {
 		return kafkaproto.ErrInvalidConfig.With("%w", err)
 	}
 	return nil

@@ -38,6 +38,10 @@ const newestLevel = 7
 // ErasureLevel is the first level at which brokers punch holes in their log files. An earlier release would report those as corruption.
 const ErasureLevel = 7
 
+// DisklessGatewayLevel is the first level at which gateways use several virtual brokers and shared connections for diskless topics. An
+// earlier release would reject both.
+const DisklessGatewayLevel = 7
+
 // supportedFeatures lists the features of this release, sorted by name, with the initial level for a new cluster. A
 // Kafka feature is listed only if its APIs are implemented, because clients use the features that ApiVersions
 // advertises.

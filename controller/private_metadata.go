@@ -113,9 +113,9 @@ var privateKinds = []privateKind{
 	},
 	{
 		kind:            disklessConfig,
-		fields:          []anyField{uploadEpochField, unreferencedField, unreferencedAtField, deletableField},
+		fields:          []anyField{uploadEpochField, unreferencedField, unreferencedAtField, deletableField, disabledInField},
 		onRestore:       keepOnRestore, // nothing is deleted without new reports from the replicas
-		onTopicDeletion: keepOnDeletion,
+		onTopicDeletion: dropTopicResource,
 	},
 }
 
@@ -190,6 +190,8 @@ var (
 	unreferencedField   = newField(disklessConfig, "unreferenced", uintCodec(10), 0)
 	unreferencedAtField = newField(disklessConfig, "unreferenced.at", timestampCodec, 0)
 	deletableField      = newField(disklessConfig, "deletable", uintCodec(10), 0)
+	// The resource is a topic ID. With the highest epoch, the topic's logs are treated as having references for ever.
+	disabledInField = newField(disklessConfig, "disabled.in", uintCodec(10), math.MaxUint32)
 )
 
 // brokerResource is the name of the resource that has the records of a broker's replicas.

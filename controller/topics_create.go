@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -114,7 +113,7 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResu
 	for key, value := range t.Configs {
 		configs[key] = *value
 	}
-	if err := checkDiskless(config.IsDiskless(configs), configs); err != nil {
+	if err := checkDiskless(configs); err != nil {
 		return fail(err)
 	}
 	if err := b.claimIcebergName(t.Name, nil, configs); err != nil {

@@ -10,7 +10,8 @@
 //  2. The leader checks the reference with Service.Admit, appends it, and acknowledges it once it is committed.
 //  3. Readers turn references back into batches (resolve.go), through a cache of WAL objects (download.go).
 //  4. The leader groups the references into segments (segments.go), and tiered storage uploads their records as its
-//     usual objects. Each replica verifies those objects, and then deletes the references.
+//     usual objects. Each replica verifies those objects, and then deletes the references. Meanwhile, the batches of
+//     small segments are copied to merged objects (merge.go).
 //  5. Package gc deletes the WAL objects that no replica references.
 //
 // The package never assigns an offset or authorizes a client. Packages partition and broker drive it. docs/format

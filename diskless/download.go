@@ -17,6 +17,12 @@ const (
 	// request. An object that keeps being evicted is then read batch by batch, so that a backlog larger than the cache
 	// does not multiply the traffic by the number of partitions.
 	maxWholeDownloads = 3
+	// A consumer downloads a whole WAL object for at least 1/maxOverread of its bytes, or for maxSingleReads batches. It reads others
+	// batch by batch, so that the replay of a quiet partition does not download the traffic of all others.
+	maxOverread    = 16
+	maxSingleReads = 16
+	// sharedTime is the time within which the reads of two partitions show that many need an object, as when consumers keep up.
+	sharedTime = time.Second
 	// A reader prefetches up to prefetchExtents, among its next prefetchBatches, while fewer than maxPrefetching
 	// downloads are active.
 	prefetchExtents = 16
@@ -24,7 +30,7 @@ const (
 	maxPrefetching  = 64
 	// downloadBackoff is how long readers get the error of a download before it is tried again.
 	downloadBackoff = time.Second
-	// maxRemembered limits the entries of downloads.failed and downloads.completed.
+	// maxRemembered limits the entries of downloads.failed, completed and misses.
 	maxRemembered = 1 << 15
 )
 
@@ -45,12 +51,30 @@ type downloads struct {
 	failed     map[extent]failure
 	lastFailed extent
 	completed  map[extent]int // see maxWholeDownloads
+	misses     map[extent]miss
+}
+
+// miss describes the reads of single batches from a recent WAL object.
+type miss struct {
+	count  int
+	reader Reader // of the last one
+	at     time.Time
+}
+
+// demand is what one read needs of an extent.
+type demand struct {
+	batches int
+	bytes   int64
 }
 
 // Download starts to download the batches that Resolve has left over, and notifies the reader when the first one has
 // arrived or failed. If it has just failed, Download returns that error instead.
 func (s *Service) Download(unresolved []byte, reader Reader) error {
-	cached, err := s.downloads.request(unresolved, reader)
+	return s.download(unresolved, reader, forConsumer)
+}
+
+func (s *Service) download(unresolved []byte, reader Reader, purpose readPurpose) error {
+	cached, err := s.downloads.request(unresolved, reader, purpose)
 	if cached {
 		reader.Arrived()
 	}
@@ -63,7 +87,7 @@ func (s *Service) Uncached(batches []byte) []byte {
 	defer s.downloads.mu.Unlock()
 	for b := range kafkaproto.Batches(batches) {
 		if b.IsReference() {
-			if r, err := decode(b); err != nil || !s.cache.Has(s.downloads.extentOf(r)) {
+			if r, err := decode(b); err != nil || !s.downloads.isCached(r) {
 				break
 			}
 		}
@@ -73,7 +97,7 @@ func (s *Service) Uncached(batches []byte) []byte {
 }
 
 // request returns true if the first batch has arrived in the meantime.
-func (d *downloads) request(batches []byte, reader Reader) (cached bool, err error) {
+func (d *downloads) request(batches []byte, reader Reader, purpose readPurpose) (cached bool, err error) {
 	b, _, err := kafkaproto.NextBatch(batches)
 	if err != nil {
 		return false, err
@@ -84,51 +108,79 @@ func (d *downloads) request(batches []byte, reader Reader) (cached bool, err err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	e := d.extentOf(first)
-	if d.s.cache.Has(e) {
+	if d.isCached(first) {
 		return true, nil
 	}
+	if d.active[first.in][reader] || d.active[first.batchExtent()][reader] {
+		return false, nil
+	}
+	references, demands := nextReferences(batches)
+	choose := func(r reference) extent { return d.extentOf(r, demands[r.in], reader, purpose) }
+	e := choose(first)
 	if err := d.start(e, first); err != nil {
 		return false, &batchError{b.BaseOffset(), b.LastOffset(), err}
 	}
-	if !d.active[e][reader] {
-		d.active[e][reader] = true
-		d.prefetch(batches)
-	}
+	d.active[e][reader] = true
+	d.prefetch(references, choose)
 	return false, nil
 }
 
-// prefetch, extentOf and start are called with mu held.
-func (d *downloads) prefetch(batches []byte) {
-	var previous extent
-	var count, extents int
-	var size int64
+// nextReferences decodes up to prefetchBatches references.
+func nextReferences(batches []byte) (references []reference, demands map[extent]demand) {
+	demands = map[extent]demand{}
 	for b := range kafkaproto.Batches(batches) {
-		if count++; count > prefetchBatches || extents == prefetchExtents || size >= d.memory.bytes || len(d.active) >= maxPrefetching {
+		if r, err := decode(b); b.IsReference() && err == nil {
+			demands[r.in] = demand{demands[r.in].batches + 1, demands[r.in].bytes + int64(r.length)}
+			if references = append(references, r); len(references) == prefetchBatches {
+				break
+			}
+		}
+	}
+	return references, demands
+}
+
+// prefetch, and the following methods up to start, are called with mu held.
+func (d *downloads) prefetch(references []reference, choose func(reference) extent) {
+	var previous extent
+	var extents int
+	var size int64
+	for _, r := range references {
+		if extents == prefetchExtents || size >= d.memory.bytes || len(d.active) >= maxPrefetching {
 			return
 		}
-		if !b.IsReference() {
+		if r.in == previous || d.s.cache.Has(r.in) || d.isCached(r) {
 			continue
 		}
-		r, err := decode(b)
-		e := d.extentOf(r)
-		if err != nil || e == previous || d.s.cache.Has(r.in) || d.s.cache.Has(e) {
-			continue
-		}
-		if d.start(e, r) != nil {
+		if previous = choose(r); d.start(previous, r) != nil {
 			return
 		}
-		previous = e
 		extents++
-		size += int64(e.size)
+		size += int64(previous.size)
 	}
 }
 
-func (d *downloads) extentOf(r reference) extent {
-	if d.completed[r.in] >= maxWholeDownloads {
+func (d *downloads) isCached(r reference) bool {
+	return d.completed[r.in] < maxWholeDownloads && d.s.cache.Has(r.in) || d.s.cache.Has(r.batchExtent())
+}
+
+// extentOf returns what to download for a batch.
+func (d *downloads) extentOf(r reference, needed demand, reader Reader, purpose readPurpose) extent {
+	switch {
+	case d.completed[r.in] >= maxWholeDownloads || d.active[r.batchExtent()] != nil:
+		return r.batchExtent()
+	case purpose != forConsumer || !r.in.wholeWAL() || d.active[r.in] != nil:
+		return r.in
+	case needed.batches >= maxSingleReads || needed.bytes*maxOverread >= int64(r.in.size):
+		return r.in
+	case !d.s.Admits(r.in.wal.epoch): // its readers are scattered over more objects than the cache holds
 		return r.batchExtent()
 	}
-	return r.in
+	last, now := d.misses[r.in], d.s.o.Env.Clock.Now()
+	if last.count >= maxSingleReads || last.reader != reader && now.Sub(last.at) < sharedTime {
+		return r.in
+	}
+	remember(d.misses, r.in, miss{last.count + 1, reader, now})
+	return r.batchExtent()
 }
 
 // start ensures that a download of the extent is active, unless the last one has just failed.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math"
 
 	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
@@ -57,6 +56,8 @@ func ReadOf(batches []byte, next kafkaproto.Offset, release func()) *log.Read {
 	return log.ReadOf([]env.Span{env.InMemory(batches, 0, len(batches))}, next, release)
 }
 
+var errTruncated = errors.New("the log was truncated")
+
 // ReadSegment returns the resolved batches of the offsets [from, to), for an upload to tiered storage. It waits for
 // memory, which the read holds until its release, and for the store.
 func (s *Service) ReadSegment(ctx context.Context, l *log.Log, from, to kafkaproto.Offset) (*log.Read, error) {
@@ -77,13 +78,17 @@ func (s *Service) ReadSegment(ctx context.Context, l *log.Log, from, to kafkapro
 		releaseMemory()
 	}
 	for len(data) < size {
+		purpose := forConsumer
+		if ps := s.merger.piecesOf(l.ID()); ps != nil && from >= ps.inherited {
+			purpose = forSegment
+		}
 		var batches []byte
 		batches, from, err = ReadReferences(l.Read, log.ReadRequest{From: from, UpTo: to, MaxBytes: segmentStepBytes, MinOneBatch: true})
 		if err == nil && len(batches) == 0 {
-			err = errors.New("the log was truncated")
+			err = errTruncated
 		}
 		if err == nil {
-			data, _, err = s.Await(ctx, data, batches)
+			data, _, err = s.await(ctx, data, s.Redirect(l, batches), purpose)
 		}
 		if err != nil {
 			s.ReadFailed(l.ID(), err)
@@ -111,25 +116,3 @@ func (*Service) SameBatch(b, header kafkaproto.Batch) bool {
 
 // segmentStepBytes limits the memory that ReadSegment needs beside its result.
 const segmentStepBytes = 4 << 20
-
-// OldestReferenced returns the oldest upload epoch among a log's references below an offset, or math.MaxUint32 if it has
-// none. It reads them all, because epochs need not increase with offsets, for example after a restore of the metadata.
-func OldestReferenced(l *log.Log, end kafkaproto.Offset) (uint32, error) {
-	oldest := uint32(math.MaxUint32)
-	for b, err := range l.Batches(l.Ends().Local, end) {
-		if errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) { // retention has overtaken the scan
-			return OldestReferenced(l, end)
-		}
-		if err != nil {
-			return 0, err
-		}
-		if b.IsReference() {
-			r, err := decode(b)
-			if err != nil {
-				return 0, err
-			}
-			oldest = min(oldest, r.in.wal.epoch)
-		}
-	}
-	return oldest, nil
-}

@@ -41,9 +41,18 @@ type lostBatches struct {
 	byLog map[kafkaproto.TopicPartition]Lost
 }
 
-// ReadFailed attributes an error of Download or Await to a partition, for Status.Lost.
+func isLost(err error) bool {
+	e, ok := errors.AsType[*batchError](err)
+	return ok && errors.Is(e.cause, errLost)
+}
+
+// ReadFailed attributes an error of Download or Await to a partition, for Status.Lost. If a merged object is lost, the next read
+// uses the original WAL objects.
 func (s *Service) ReadFailed(id kafkaproto.TopicPartition, err error) {
-	if e, ok := errors.AsType[*batchError](err); !ok || !errors.Is(e.cause, errLost) {
+	if !isLost(err) {
+		return
+	}
+	if ps := s.merger.piecesOf(id); ps != nil && ps.discard() {
 		return
 	}
 	l := &s.lost

@@ -33,10 +33,10 @@ func EpochOf(name string) (uint32, bool) {
 	return id.epoch, id.name() == name
 }
 
-// extent is the unit of downloading and caching: a whole WAL object, a range of a tiered object, or one batch of either.
+// extent is the unit of downloading and caching: a whole WAL object, a range of a tiered or merged object, or one batch of either.
 type extent struct {
 	wal        objectID
-	tiered     string // the name of a tiered object; empty for a WAL object
+	tiered     string // the name of the object of a range; empty for a whole WAL object
 	from, size uint32
 	oneBatch   bool
 }

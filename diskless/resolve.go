@@ -7,16 +7,32 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
+// readPurpose determines how batches are downloaded and resolved.
+type readPurpose int8
+
+const (
+	// forConsumer downloads whole WAL objects only if enough of them is needed.
+	forConsumer readPurpose = iota
+	// forSegment downloads whole objects, because the node's other partitions need them in the same round.
+	forSegment
+	// forMerge is like forSegment, but returns only the referenced batches, and does not stamp them.
+	forMerge
+)
+
 // Resolve appends batches to dst, with each reference replaced by the batch that it stands for. It stops at the first
 // reference whose batch is not cached, and returns the rest for Download. It never waits for the store.
 //
 // The batches are copied, so that a slow consumer does not keep whole objects in memory.
 func (s *Service) Resolve(dst, batches []byte) (out, unresolved []byte) {
+	return s.resolve(dst, batches, forConsumer)
+}
+
+func (s *Service) resolve(dst, batches []byte, purpose readPurpose) (out, unresolved []byte) {
 	for b := range kafkaproto.Batches(batches) {
 		ok := true
 		if b.IsReference() {
-			dst, ok = s.resolveOne(dst, b)
-		} else {
+			dst, ok = s.resolveOne(dst, b, purpose)
+		} else if purpose != forMerge {
 			dst = append(dst, b...)
 		}
 		if !ok {
@@ -27,7 +43,7 @@ func (s *Service) Resolve(dst, batches []byte) (out, unresolved []byte) {
 	return dst, batches
 }
 
-func (s *Service) resolveOne(dst []byte, header kafkaproto.Batch) ([]byte, bool) {
+func (s *Service) resolveOne(dst []byte, header kafkaproto.Batch, purpose readPurpose) ([]byte, bool) {
 	r, err := decode(header)
 	if err != nil {
 		return dst, false // Download reports it
@@ -36,6 +52,9 @@ func (s *Service) resolveOne(dst []byte, header kafkaproto.Batch) ([]byte, bool)
 	b := kafkaproto.Batch(out[len(dst):])
 	if !s.readCached(r, b) {
 		return dst, false
+	}
+	if purpose == forMerge {
+		return out, true
 	}
 	// The leader has stamped the reference after the upload.
 	b.SetBaseOffset(header.BaseOffset())
@@ -67,12 +86,16 @@ func (s signal) Arrived() {
 
 // Await is like Resolve, but waits for the downloads. It leaves batches over only with an error.
 func (s *Service) Await(ctx context.Context, dst, batches []byte) (out, unresolved []byte, err error) {
+	return s.await(ctx, dst, batches, forConsumer)
+}
+
+func (s *Service) await(ctx context.Context, dst, batches []byte, purpose readPurpose) (out, unresolved []byte, err error) {
 	arrived := make(signal, 1)
 	for {
-		if dst, batches = s.Resolve(dst, batches); len(batches) == 0 {
+		if dst, batches = s.resolve(dst, batches, purpose); len(batches) == 0 {
 			return dst, nil, nil
 		}
-		if err := s.Download(batches, arrived); err != nil {
+		if err := s.download(batches, arrived, purpose); err != nil {
 			return dst, batches, err
 		}
 		select {

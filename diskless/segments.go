@@ -1,8 +1,6 @@
 package diskless
 
 import (
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -11,42 +9,15 @@ import (
 
 const (
 	// maxSegmentAge limits how long a partition with little traffic keeps the WAL objects of all others from being deleted.
+	// Each segment gets up to a quarter less, so that the partitions do not all upload at once.
 	maxSegmentAge = time.Hour
-	// minRoundBytes keeps a small cache from causing a stream of tiny tiered objects.
-	minRoundBytes = 64 << 20
-	// maxRoundObjects ends a round of many small WAL objects before the cache's limit on files is reached.
-	maxRoundObjects = 50_000
+	// minRoundSegment is the size from which a segment is closed at the end of a round. Smaller ones are merged.
+	minRoundSegment = 8 << 20
+	// maxPieceBytes is the size of one round's batches that is not worth a merge. Their segment is closed after the next round instead.
+	maxPieceBytes = 2 << 20
 	// maxScanBytes limits what one call of Segments.Due reads from the log.
 	maxScanBytes = 16 << 20
 )
-
-// rounds makes all leaders of a node close their segments while the cache still has the WAL objects. Each object holds
-// a little of many partitions, so otherwise it would be downloaded again for each of them.
-type rounds struct {
-	maxBytes int64
-	current  atomic.Uint64
-
-	mu      sync.Mutex
-	objects map[objectID]bool // referenced in the current round
-	bytes   int64
-}
-
-func (r *rounds) add(object extent) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.objects[object.wal] {
-		return
-	}
-	if r.objects == nil {
-		r.objects = map[objectID]bool{}
-	}
-	r.objects[object.wal] = true
-	if r.bytes += int64(object.size); r.bytes >= r.maxBytes || len(r.objects) >= maxRoundObjects {
-		r.objects = nil
-		r.bytes = 0
-		r.current.Add(1)
-	}
-}
 
 // SegmentLimits are a topic's limits on the records that are not in tiered storage yet.
 type SegmentLimits struct {
@@ -62,13 +33,15 @@ type SegmentLimits struct {
 type Segments struct {
 	s      *Service
 	limits func() SegmentLimits
-	// inherited is the log end offset at the election. On a forked timeline, earlier records are due at once.
-	inherited kafkaproto.Offset
+	pieces pieces
 
-	closed   []segment
-	open     segment // its end is where the scan continues
-	openedAt time.Time
-	round    uint64
+	closed    []segment
+	open      segment // its end is where the scan continues
+	openedAt  time.Time
+	maxAge    time.Duration
+	round     uint64
+	lastRound bool       // see maxPieceBytes
+	appended  mergeInput // the references in the open segment that are not inherited
 }
 
 type segment struct {
@@ -79,7 +52,23 @@ type segment struct {
 
 // NewSegments returns the segments of a log whose leader was just elected.
 func (s *Service) NewSegments(logEnd kafkaproto.Offset, limits func() SegmentLimits) *Segments {
-	return &Segments{s: s, limits: limits, inherited: logEnd}
+	return &Segments{s: s, limits: limits, pieces: pieces{cache: s.cache, inherited: logEnd}}
+}
+
+// Merge lets the node merge the partition's small segments with others, until stop is called. Unlike the other methods, it and stop may
+// be called concurrently with Due.
+func (g *Segments) Merge(id kafkaproto.TopicPartition) (stop func()) {
+	m := &g.s.merger
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.leaders[id] = &g.pieces
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.leaders[id] == &g.pieces {
+			delete(m.leaders, id)
+		}
+	}
 }
 
 // Due returns the end of the closed segment that contains the offset from, or from if there is none. stable is the last
@@ -89,6 +78,7 @@ func (g *Segments) Due(l *log.Log, from, stable kafkaproto.Offset) (kafkaproto.O
 	if g.open.end > ends.Written { // a mirror was truncated
 		g.closed = nil
 		g.open = segment{}
+		g.pieces.discard()
 	}
 	if start := max(from, ends.Local); g.open.end <= start {
 		g.open = segment{end: start}
@@ -101,15 +91,33 @@ func (g *Segments) Due(l *log.Log, from, stable kafkaproto.Offset) (kafkaproto.O
 	err := g.scan(l, stable, min(limits.Bytes, g.s.segments.bytes), now)
 	age := now.Sub(g.openedAt)
 	expired := limits.Retention >= 0 && g.open.newest >= 0 && now.Sub(time.UnixMilli(int64(g.open.newest))) > limits.Retention
-	if age >= min(limits.Age, maxSegmentAge) || expired && age >= limits.RetentionInterval || g.round != g.s.rounds.current.Load() {
+	if age >= min(limits.Age, g.maxAge) || expired && age >= limits.RetentionInterval {
 		g.closeSegment()
 	}
+	g.followRounds(ends.Local)
 	for _, s := range g.closed {
 		if s.end > from {
 			return s.end, nil
 		}
 	}
 	return from, err
+}
+
+// followRounds closes the open segment at the end of a round, or else offers it to the merger.
+func (g *Segments) followRounds(localStart kafkaproto.Offset) {
+	round := g.s.merger.round.Load()
+	ended := g.round != round
+	large := g.open.bytes >= minRoundSegment || g.lastRound
+	if g.round = round; ended && large {
+		g.closeSegment()
+	}
+	var open mergeInput
+	if g.open.bytes > 0 && !large {
+		open = g.appended
+	}
+	if unmerged := g.pieces.update(open, localStart); ended && unmerged >= maxPieceBytes {
+		g.lastRound = true
+	}
 }
 
 func (g *Segments) scan(l *log.Log, stable kafkaproto.Offset, maxBytes int64, now time.Time) error {
@@ -126,7 +134,10 @@ func (g *Segments) scan(l *log.Log, stable kafkaproto.Offset, maxBytes int64, no
 		if g.open.bytes == 0 {
 			g.openedAt = now
 			g.open.newest = kafkaproto.NoTimestamp
-			g.round = g.s.rounds.current.Load()
+			g.maxAge = maxSegmentAge - time.Duration(g.s.o.Env.Rand.Uint64()%uint64(maxSegmentAge/4))
+			g.round = g.s.merger.round.Load()
+			g.lastRound = false
+			g.appended = mergeInput{pieces: &g.pieces, first: max(b.BaseOffset(), g.pieces.inherited)}
 		}
 		g.open.end = b.NextOffset()
 		g.open.bytes += size
@@ -136,10 +147,15 @@ func (g *Segments) scan(l *log.Log, stable kafkaproto.Offset, maxBytes int64, no
 			if err != nil {
 				return err
 			}
-			g.s.rounds.add(r.in)
-			g.backdate(r.in.wal.epoch, now)
+			if g.open.end <= g.pieces.inherited {
+				g.backdate(r.in.wal.epoch, now)
+			} else {
+				g.appended.log, g.appended.next = l, g.open.end
+				g.appended.bytes += size
+				g.s.merger.add(r.in)
+			}
 		}
-		if g.s.o.Forked && g.open.end == g.inherited {
+		if g.s.o.Forked && g.open.end == g.pieces.inherited { // the parent does not keep their WAL objects
 			g.closeSegment()
 		}
 	}
@@ -148,9 +164,6 @@ func (g *Segments) scan(l *log.Log, stable kafkaproto.Offset, maxBytes int64, no
 
 // backdate derives the open segment's age from an inherited reference, so that elections do not postpone its upload.
 func (g *Segments) backdate(epoch uint32, now time.Time) {
-	if g.open.end > g.inherited {
-		return
-	}
 	wholeEpochs := int64(g.s.o.Epoch()) - int64(epoch) - 1
 	if uploaded := now.Add(-time.Duration(wholeEpochs) * g.s.o.EpochInterval); uploaded.Before(g.openedAt) {
 		g.openedAt = uploaded

@@ -1,6 +1,9 @@
 package diskless
 
 import (
+	"maps"
+	"math"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,26 +12,41 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
+func (c *cluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// newLogs returns empty logs of one topic.
+func (c *cluster) newLogs(s *Service, count int) (logs []*log.Log) {
+	dir, err := log.OpenDirectory(s.o.Env, "/data", 1)
+	c.check(err)
+	engine, err := log.Open(log.Options{Directory: dir, Env: s.o.Env, ReserveBytes: -1, FlushPolicy: log.FlushNever})
+	c.check(err)
+	c.t.Cleanup(func() { c.check(engine.Close()) })
+	for p := range count {
+		l, err := engine.CreateLog(kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}, Partition: kafkaproto.PartitionID(p)}, log.LogConfig{})
+		c.check(err)
+		logs = append(logs, l)
+	}
+	return logs
+}
+
 // logOf returns a log with the references that were delivered.
 func (c *cluster) logOf(s *Service) *log.Log {
-	check := func(err error) {
-		if err != nil {
-			c.t.Fatal(err)
-		}
-	}
-	dir, err := log.OpenDirectory(s.o.Env, "/data", 1)
-	check(err)
-	engine, err := log.Open(log.Options{Directory: dir, Env: s.o.Env, ReserveBytes: -1, FlushPolicy: log.FlushNever})
-	check(err)
-	c.t.Cleanup(func() { check(engine.Close()) })
-	l, err := engine.CreateLog(kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}}, log.LogConfig{})
-	check(err)
+	l := c.newLogs(s, 1)[0]
 	for _, reference := range c.references {
 		_, err := l.Append(log.Append{Data: reference})
-		check(err)
+		c.check(err)
 	}
 	synctest.Wait()
 	return l
+}
+
+func unlimited() SegmentLimits {
+	return SegmentLimits{Bytes: 1 << 30, Age: 24 * time.Hour, Retention: -1}
 }
 
 func TestWhenSegmentsClose(t *testing.T) {
@@ -37,13 +55,14 @@ func TestWhenSegmentsClose(t *testing.T) {
 		after  time.Duration
 		end    kafkaproto.Offset
 	}{
-		"max age":        {func(*cluster, *Service, *SegmentLimits) {}, time.Hour, 10},
 		"size":           {func(_ *cluster, _ *Service, l *SegmentLimits) { l.Bytes = 35_000 }, 0, 3},
 		"age":            {func(_ *cluster, _ *Service, l *SegmentLimits) { l.Age = 2 * time.Minute }, 2 * time.Minute, 10},
 		"old timestamps": {func(_ *cluster, _ *Service, l *SegmentLimits) { l.Retention = time.Hour }, 5 * time.Minute, 10},
-		"inherited age":  {func(c *cluster, _ *Service, _ *SegmentLimits) { c.epoch.Store(42) }, 20 * time.Minute, 10},
-		"fork":           {func(_ *cluster, s *Service, _ *SegmentLimits) { s.o.Forked = true }, 0, 4},
-		"full cache":     {func(_ *cluster, s *Service, _ *SegmentLimits) { s.rounds.maxBytes = 90_000 }, 0, 10},
+		"inherited age": {func(c *cluster, _ *Service, l *SegmentLimits) {
+			c.epoch.Store(22)
+			l.Age = 40 * time.Minute
+		}, 20 * time.Minute, 10},
+		"fork": {func(_ *cluster, s *Service, _ *SegmentLimits) { s.o.Forked = true }, 0, 4},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
@@ -76,6 +95,49 @@ func TestOldestReferenceNeedNotBeFirst(t *testing.T) {
 		}
 		if oldest, err := OldestReferenced(c.logOf(s), 3); oldest != 4 || err != nil {
 			t.Errorf("epoch %d, error %v", oldest, err)
+		}
+	})
+}
+
+func TestQuietSegmentsCloseAtDifferentTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.write(s, 0, 1)
+		l := c.logOf(s)
+		ages := map[time.Duration]bool{}
+		for range 20 {
+			segments := s.NewSegments(0, unlimited)
+			began := time.Now()
+			for end := kafkaproto.Offset(0); end == 0 && time.Since(began) < 2*time.Hour; time.Sleep(time.Minute) {
+				if end, _ = segments.Due(l, 0, 1); end > 0 {
+					ages[time.Since(began)] = true
+				}
+			}
+		}
+		if all := slices.Sorted(maps.Keys(ages)); len(all) < 3 || all[0] < 45*time.Minute || all[len(all)-1] > time.Hour {
+			t.Errorf("segments were closed after %v", all)
+		}
+	})
+}
+
+func TestSearchSkipsOnlyOrdinaryBatchesThatAreStillInTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.references = [][]byte{batch(0), batch(1)}
+		l := c.logOf(s)
+		var search ReferenceSearch
+		if oldest, err := search.Oldest(t.Context(), l, 2); oldest != math.MaxUint32 || err != nil || search.inline.Load().next != 2 {
+			t.Fatalf("without references: epoch %d, error %v", oldest, err)
+		}
+		c.write(s, 1, 2)
+		c.check(l.Truncate(1))
+		_, err := l.Append(log.Append{Data: c.references[2], Epoch: 1})
+		c.check(err)
+		synctest.Wait()
+		if oldest, err := search.Oldest(t.Context(), l, 2); oldest != 1 || err != nil {
+			t.Errorf("after a truncation: epoch %d, error %v", oldest, err)
 		}
 	})
 }

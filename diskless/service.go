@@ -59,12 +59,13 @@ type Service struct {
 	running sync.WaitGroup
 
 	writer    writer
+	gathering gathering
 	uploader  uploader
 	downloads downloads
 	cache     *cache.Cache[extent]
-	rounds    rounds
+	merger    merger
 	lost      lostBatches
-	segments  memoryLimit // of ReadSegment
+	segments  memoryLimit // of ReadSegment and merged objects
 }
 
 // New returns a Service that uploads until ctx ends, and reads until Close is called. ctx must end first.
@@ -73,11 +74,12 @@ func New(ctx context.Context, o Options) *Service {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	eighth := o.MemoryBytes / 8
 	s.writer = writer{s: s, maxBytes: 2 * eighth, window: initialWindow}
+	s.gathering.running = make(chan struct{}, 1)
 	// Uploads and downloads each have their own limit of requests, so that neither waits for the other or for tiered storage.
 	s.uploader = uploader{s: s, ctx: ctx, store: o.Store.Separate(1, o.Observe)}
 	s.downloads = downloads{
 		s: s, store: o.Store.Separate(2, o.Observe), memory: newMemoryLimit(eighth),
-		active: map[extent]map[Reader]bool{}, failed: map[extent]failure{}, completed: map[extent]int{},
+		active: map[extent]map[Reader]bool{}, failed: map[extent]failure{}, completed: map[extent]int{}, misses: map[extent]miss{},
 	}
 	s.segments = newMemoryLimit(2 * eighth)
 	s.cache = cache.New[extent](cache.Options{
@@ -85,7 +87,9 @@ func New(ctx context.Context, o Options) *Service {
 		Failed: func(err error) { o.Failed("diskless_cache", err) },
 	})
 	s.lost.byLog = map[kafkaproto.TopicPartition]Lost{}
-	s.rounds.maxBytes = max(max(o.CacheBytes, 3*eighth)/4, minRoundBytes)
+	s.merger = merger{
+		s: s, roundBytes: max(max(o.CacheBytes, 3*eighth)/4, minRoundBytes), objects: map[objectID]bool{}, leaders: map[kafkaproto.TopicPartition]*pieces{},
+	}
 	return s
 }
 
@@ -110,16 +114,19 @@ func (s *Service) Close() {
 	s.writer.mu.Lock()
 	s.writer.fail(errStopping)
 	s.writer.mu.Unlock()
+	s.gathering.run()
 	s.running.Wait()
 }
 
 // OldestAdmitted returns the oldest upload epoch that leaders accept while the given one is current.
 func OldestAdmitted(current uint32) uint32 { return max(current, 2) - 1 }
 
+// Admits reports whether leaders still accept references of an upload epoch.
+func (s *Service) Admits(epoch uint32) bool { return epoch >= OldestAdmitted(s.o.Epoch()) }
+
 // Admit returns a retriable error unless a leader may append these references now. The objects of older epochs may be
 // about to be deleted. The call and the append must be atomic with respect to the replica's report to package gc.
 func (s *Service) Admit(references []byte) error {
-	oldest := OldestAdmitted(s.o.Epoch())
 	for b := range kafkaproto.Batches(references) {
 		if !b.IsReference() {
 			continue
@@ -129,7 +136,7 @@ func (s *Service) Admit(references []byte) error {
 			return err
 		case r.in.wal.epoch == 0:
 			return unavailable(errors.New("the gateway's upload has failed; see `streambus cluster health`"))
-		case r.in.wal.epoch < oldest:
+		case !s.Admits(r.in.wal.epoch):
 			err := errors.New("the upload epoch has expired: the upload took longer than diskless.gc.interval.ms, or a gateway's metadata is stale")
 			s.writer.rejected.set(s, err)
 			return unavailable(err)

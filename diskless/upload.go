@@ -40,7 +40,7 @@ type uploader struct {
 }
 
 // upload writes an object. While the store is congested, more transfers would only slow it further, so the upload gets
-// more time instead of a hedge.
+// more time, and is hedged only if it is also much slower than the recent ones.
 func (u *uploader) upload(data []byte, congested bool) (objectID, error) {
 	id, err := u.hedge(data, congested)
 	if err != nil && u.ctx.Err() == nil {
@@ -75,6 +75,9 @@ func (u *uploader) hedge(data []byte, congested bool) (objectID, error) {
 	next := u.s.o.Env.Clock.NewTimer(0)
 	defer next.Stop()
 	delay := max(hedgeFactor*time.Duration(u.average.Load()), minHedgeDelay)
+	if congested {
+		delay = max(delay, slowUpload)
+	}
 	results := make(chan result, maxAttempts)
 	var lastErr error
 	for running, retries, failed := 0, 0, 0; ; {
@@ -84,9 +87,9 @@ func (u *uploader) hedge(data []byte, congested bool) (objectID, error) {
 				continue
 			}
 			running++
-			if !congested && running == 1 {
+			if running == 1 {
 				next.Reset(delay)
-			} else if !congested {
+			} else {
 				next.Reset(2 * hedgeFactor * delay)
 			}
 			u.s.spawn(func() {

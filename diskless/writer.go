@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 const (
@@ -23,6 +24,9 @@ const (
 	// Options.MaxHeldBytes applies once no upload has made progress for stallTime, or a burst has lasted burstTime.
 	stallTime = time.Second
 	burstTime = 5 * time.Second
+	// While a producer has a backlog, the upload interval is divided by backlogSpeedup. Its records are then older than backlogIntervals.
+	backlogSpeedup   = 10
+	backlogIntervals = 2
 	// entryBytes estimates the memory of a pending append, apart from its batches.
 	entryBytes = 512
 
@@ -58,6 +62,7 @@ type writer struct {
 	progressAt time.Time
 	closedAt   time.Time // of the previous object
 	closedSize int
+	hurried    bool // the open object, or else the next one; see ProducerBlocked
 	outage     error
 	isolated   bool // see isolation.go
 }
@@ -101,8 +106,25 @@ func (s *Service) Add(ctx context.Context, batches []byte, heldBytes int, done f
 	}
 }
 
-// Flush waits until the callbacks of all earlier calls of Add have returned, or ctx ends.
+// ProducerBlocked reports that the producer of the next batch has as many requests in flight as it may. That is normal, and costs nothing
+// if each request takes all waiting records. But if the batch's first record is old, the producer is falling behind, and only a
+// shorter upload interval lets it write faster.
+func (s *Service) ProducerBlocked(first kafkaproto.Timestamp) {
+	if s.o.Env.Clock.Now().Sub(time.UnixMilli(int64(first))) < backlogIntervals*s.o.UploadInterval {
+		return
+	}
+	w := &s.writer
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if o := w.open; o != nil && !o.due && !w.hurried {
+		o.timer.Reset(w.untilDue(s.o.UploadInterval / backlogSpeedup))
+	}
+	w.hurried = true
+}
+
+// Flush waits until the callbacks of all earlier calls of Add and Gather have returned, or ctx ends.
 func (s *Service) Flush(ctx context.Context) {
+	s.gathering.run()
 	s.writer.mu.Lock()
 	last := s.writer.last
 	s.writer.mu.Unlock()
@@ -167,15 +189,24 @@ func (w *writer) add(batches []byte, done func([]byte, error)) {
 	w.startUploads()
 }
 
-// openObject starts an object that is due one interval after the previous one. After a pause, it waits only long enough
-// to collect a burst of requests.
+// untilDue returns the time until one interval after the previous object. After a pause, it is only long enough to collect a burst of requests.
+func (w *writer) untilDue(interval time.Duration) time.Duration {
+	due := w.closedAt.Add(interval)
+	if w.closedSize < w.s.o.UploadBytes/2 { // otherwise its size may have closed it, at any time
+		due = due.Truncate(interval) // the same moment on all nodes; see gather.go
+	}
+	return min(max(due.Sub(w.s.o.Env.Clock.Now()), interval/10), interval)
+}
+
 func (w *writer) openObject() {
 	options := &w.s.o
 	o := &object{delivered: make(chan struct{})}
 	o.data = append(make([]byte, 0, min(w.closedSize+w.closedSize/4, options.UploadBytes)), objectHeader...)
 	interval := options.UploadInterval
-	wait := min(max(w.closedAt.Add(interval).Sub(options.Env.Clock.Now()), interval/10), interval)
-	o.timer = options.Env.Clock.AfterFunc(wait, func() {
+	if w.hurried {
+		interval /= backlogSpeedup
+	}
+	o.timer = options.Env.Clock.AfterFunc(w.untilDue(interval), func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		o.due = true
@@ -191,6 +222,7 @@ func (w *writer) closeObject() {
 	w.closedSize = len(w.open.data)
 	w.queued = append(w.queued, w.open)
 	w.open = nil
+	w.hurried = false
 }
 
 // startUploads fills the window. An object that is due keeps growing while the window is full.
@@ -239,6 +271,7 @@ func (w *writer) deliver() {
 		if o.err == nil {
 			w.s.cache.Put(in, o.data, true)
 		}
+		w.s.gathering.run()
 		for _, e := range o.entries {
 			e.done(referencesTo(o.data[e.from:e.to], in, e.from), o.err)
 		}

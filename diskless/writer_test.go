@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -190,6 +191,9 @@ func TestCongestedStoreGetsNoHedges(t *testing.T) {
 		c.inject(objstore.Fault{})
 		time.Sleep(time.Minute)
 		c.inject(objstore.Fault{Delay: 8 * time.Second})
+		c.write(s, 0, 24) // until then, the slowness could be that of single requests
+		c.references = nil
+		synctest.Wait()
 		c.puts.Store(0)
 		c.write(s, 0, 24)
 		if synctest.Wait(); len(c.references) != 24 || c.puts.Load() != 4 {
@@ -213,4 +217,75 @@ func TestThrottlingCostsOnlyLatency(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOneStalledRequestDelaysNoWriteForLong(t *testing.T) {
+	stall := []objstore.Fault{{Delay: time.Minute}, {}}
+	for name, prepare := range map[string]func(*cluster, *Service){
+		"after throttling": func(c *cluster, _ *Service) {
+			c.inject(append(slices.Repeat([]objstore.Fault{{Status: http.StatusServiceUnavailable}}, 5), stall...)...)
+		},
+		"after a slow upload": func(c *cluster, s *Service) {
+			c.inject(objstore.Fault{Status: http.StatusInternalServerError})
+			time.AfterFunc(3*time.Second, func() { c.inject(objstore.Fault{}) })
+			c.write(s, 0, 1)
+			c.inject(stall...)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			s := c.service()
+			prepare(c, s)
+			began := time.Now()
+			if c.write(s, 1, 2); len(c.errs) > 0 || time.Since(began) > 4*time.Second {
+				t.Errorf("%s: errors %v after %v", name, c.errs, time.Since(began))
+			}
+		})
+	}
+}
+
+func TestOnlyABacklogShortensTheInterval(t *testing.T) {
+	for age, want := range map[time.Duration]time.Duration{interval: interval, time.Second: interval / backlogSpeedup} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			s := c.service()
+			c.write(s, 0, 1)
+			c.write(s, 1, 2)
+			began := time.Now()
+			c.add(s, 2, 3)
+			s.ProducerBlocked(kafkaproto.Timestamp(began.Add(-age).UnixMilli()))
+			if s.Flush(t.Context()); time.Since(began) != want {
+				t.Errorf("with records of the age %v, the upload took %v", age, time.Since(began))
+			}
+			if c.write(s, 3, 4); time.Since(began) != max(2*want, interval) {
+				t.Errorf("with records of the age %v, the next upload ended after %v", age, time.Since(began))
+			}
+		})
+	}
+}
+
+func TestGatheredReferencesKeepTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s := c.service()
+		c.write(s, 0, 1)
+		var order []int
+		gather := func(n int, references []byte) { s.Gather(references, func() { order = append(order, n) }) }
+		if gather(0, nil); len(order) > 0 {
+			t.Fatal("a small batch has not waited")
+		}
+		if gather(1, c.references[0]); len(order) < 2 {
+			t.Fatal("a large batch has waited")
+		}
+		gather(2, nil)
+		for n := range 7 { // they fill an object, which is uploaded at once
+			s.Add(t.Context(), batch(n), 0, func([]byte, error) { order = append(order, 3) })
+		}
+		s.Flush(t.Context())
+		gather(4, nil)
+		time.Sleep(interval / gatherFraction)
+		if synctest.Wait(); !slices.IsSorted(order) || len(order) != 11 {
+			t.Errorf("the order is %v", order)
+		}
+	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// adaptDiskless sets diskless.enable in the configs for a mirror. An existing mirror keeps its value, which cannot change. A new one takes
+// adaptDiskless sets diskless.enable in the configs for a mirror. An existing mirror keeps its value, even if the source switches. A new one takes
 // the source topic's value, or else log.diskless.enable. If it cannot be diskless here, it is an ordinary topic, as the mirror of a tiered
 // topic is.
 func (s *source) adaptDiskless(image *controller.Image, m controller.MirrorTopic, configs map[string]string) error {
@@ -48,7 +48,7 @@ func (m *mirror) mayReopenTiered(ends partition.MirrorEnds, to kafkaproto.Offset
 	if to != ends.Local || ends.Start >= to {
 		return false, nil
 	}
-	if !m.P.Diskless() {
+	if !m.P.HasReferences() {
 		return true, nil
 	}
 	for from := to; ; {

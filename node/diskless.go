@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/diskless/gc"
 	"github.com/streambus/streambus/health"
@@ -104,7 +102,7 @@ func (n *Node) disklessHealth() (h health.Diskless) {
 		}
 	} else if image.UploadEpoch() > 0 {
 		for t := range image.Topics() {
-			if config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) {
+			if image.HasReferences(t) {
 				h.WriteError = text(n.o.Config.CheckDisklessStore())
 			}
 		}

@@ -445,13 +445,11 @@ func TestDisklessConfigRules(t *testing.T) {
 				t.Errorf("a change of %s: %v", key, err)
 			}
 		}
-		for _, value := range []*string{nil, new("false")} {
-			if err := z.alter("diskless.enable", value); !errors.Is(err, kerr.InvalidConfig) {
-				t.Errorf("a change of diskless.enable: %v", err)
-			}
-		}
 		replaced, err := z.admin.AlterTopicConfigsState(t.Context(), nil, "orders")
 		z.check(errors.Join(err, replaced[0].Err))
+		if z.awaitMetadata(); !leader(t, z.nodes[2], "orders", 0).Diskless() {
+			t.Error("AlterConfigs without diskless.enable has switched the topic")
+		}
 		if got := create(z.admin, kafkaproto.OffsetsTopic, "diskless.enable", "true"); !strings.Contains(got, "internal topic") {
 			t.Errorf("an internal topic: %q", got)
 		}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -117,7 +116,7 @@ func (w *importRollback) plan() (*disk.Back, error) {
 	}
 	image := w.n.quorum.Image()
 	for t := range image.Topics() {
-		if config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) {
+		if image.HasReferences(t) {
 			return nil, fmt.Errorf("topic %s is diskless, and Kafka cannot read its records in the object store: "+
 				"copy the records that you need, then delete the topic", t.Name)
 		}

@@ -165,7 +165,7 @@ func (n *Node) describeTimeline(image *controller.Image) timeline.Descriptor {
 	}
 	d.ForkedAt = time.UnixMilli(int64(own.ForkedAt)).UTC()
 	for t := range image.Topics() {
-		if own.InheritsManifests && config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) {
+		if own.InheritsManifests && image.HasReferences(t) {
 			d.InheritsWALFrom = new(image.Diskless().Deletable)
 		}
 		if isTiered(n.o.Config, image, t) {

@@ -33,6 +33,9 @@ type AppendRequest struct {
 	Reference bool
 	// HeldBytes is the request memory that ordinary topics lack while Append waits for the object store.
 	HeldBytes int
+	// Abandoned may be set on a diskless topic. If it returns true after the upload, the batches are not appended, because their
+	// producer may have retried them, and written later ones, in the meantime.
+	Abandoned func() bool
 	// Backlog estimates the bytes that the client is trying to write. See log.Append.Backlog.
 	Backlog int
 
@@ -131,11 +134,14 @@ func (p *Partition) Append(r AppendRequest) {
 	if len(data) > 0 && &data[0] != &r.Records[0] {
 		pd.releaseRecords() // the batches were rebuilt in new memory
 	}
-	if t.diskless {
+	if t.diskless || r.Reference {
 		p.appendDiskless(pd, data, r)
-	} else {
-		p.appendValid(pd, data, &r, now)
+		return
 	}
+	if p.uploads.Load() > 0 { // the topic was diskless until a moment ago, and the batches must keep their order
+		p.manager.diskless.Flush(p.manager.ctx)
+	}
+	p.appendValid(pd, data, &r, now)
 }
 
 // appendValid continues Append with the bytes for the log.
@@ -243,8 +249,9 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 		return errRegistryOwned
 	}
 	size := len(a.Data)
-	if p.Diskless() && diskless.HasReference(a.Data) {
-		if err := p.manager.diskless.Admit(a.Data); err != nil {
+	isReference := size > 0 && kafkaproto.Batch(a.Data).IsReference()
+	if isReference {
+		if err := p.admitReferences(a.Data); err != nil {
 			l.Refused(a.Data)
 			return err
 		}
@@ -252,7 +259,7 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	}
 	// One goroutine appends the uploaded references of all partitions and directories. It must not wait for a disk, nor
 	// for a lock of a marker or a gateway's reference that does.
-	a.NoWait = p.Diskless()
+	a.NoWait = isReference || p.Diskless()
 	appended, err := l.Append(a)
 	if err != nil {
 		return appendError(err)

@@ -214,6 +214,9 @@ func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettin
 	}
 	settings := s.newSettings(t.Name)
 	settings.generation = s.next.Generation(t.ID)
+	if settings.disklessUntil = s.next.DisklessDisabledIn(t.ID); settings.disklessUntil > 0 {
+		settings.log.References = true
+	}
 	settings.writesBlocked = s.next.BackStep() != ""
 	if old != nil {
 		settings.traffic = old.settings.traffic

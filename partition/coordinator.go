@@ -134,7 +134,7 @@ func (p *Partition) ReadLog(epoch kafkaproto.LeaderEpoch, from kafkaproto.Offset
 	if v := p.snapshot(epoch); v.err != nil {
 		return nil, v.err
 	}
-	if p.Diskless() {
+	if p.HasReferences() {
 		return p.awaitRecords(from, p.log().Ends().Written, maxBytes)
 	}
 	read, err := p.readLog(log.ReadRequest{

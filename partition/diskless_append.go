@@ -15,12 +15,16 @@ import (
 
 var (
 	errNoDisklessStore = kafkaproto.ErrKafkaStorageError.With("%w: this broker lacks remote.log.storage.url", diskless.ErrUnavailable)
-	// errNotDiskless is retriable: the topic was created again, and the gateway's metadata will catch up.
+	// errNotDiskless is retriable: the metadata of the gateway or of this node will catch up.
 	errNotDiskless = kafkaproto.ErrNotLeaderOrFollower.With("the topic is not diskless")
+	errAbandoned   = kafkaproto.ErrNetworkException.With("the producer has disconnected")
 )
 
 // Diskless reports whether the partition's topic is diskless.
 func (p *Partition) Diskless() bool { return p.topic.Load().diskless }
+
+// HasReferences reports whether the log may have references, which it also does for a while after diskless.enable is turned off.
+func (p *Partition) HasReferences() bool { return p.topic.Load().log.References }
 
 // Diskless returns the node's service for diskless topics, or nil if it has no object store.
 func (m *Manager) Diskless() *diskless.Service { return m.diskless }
@@ -29,43 +33,58 @@ func (m *Manager) Diskless() *diskless.Service { return m.diskless }
 // and then appends their references. The partition's state may change during the upload, so it is checked again.
 func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendRequest) {
 	service := p.manager.diskless
-	switch {
-	case service == nil:
+	if service == nil {
 		pd.reject(errNoDisklessStore)
 		return
-	case r.Reference:
-		p.appendValid(pd, data, &r, p.manager.now())
-		return
 	}
-	release := pd.release
-	pd.release = nil
 	pd.publisher = nil
 	pd.uploaded = true
 	later := AppendRequest{
 		Acks: r.Acks, Timeout: r.Timeout, CurrentLeaderEpoch: r.CurrentLeaderEpoch, Client: r.Client, Version: r.Version, TransactionalID: r.TransactionalID,
+		Abandoned: r.Abandoned,
 	}
-	service.Add(p.manager.ctx, data, r.HeldBytes, func(references []byte, err error) {
-		if rejection := p.admit(later.Acks, later.CurrentLeaderEpoch); rejection != nil {
-			err = rejection
-		}
-		if err != nil {
-			p.log().Refused(references)
-			pd.reject(err)
-			return
-		}
-		pd.deadline = p.manager.elapsed() + max(later.Timeout, 0) // as in Kafka, the timeout is that of the replication
-		p.appendValid(pd, references, &later, p.manager.now())
-	})
+	p.uploads.Add(1)
+	if r.Reference {
+		service.Gather(data, func() { p.appendUploaded(pd, data, &later, nil) })
+		return
+	}
+	release := pd.release
+	pd.release = nil
+	service.Add(p.manager.ctx, data, r.HeldBytes, func(references []byte, err error) { p.appendUploaded(pd, references, &later, err) })
 	if release != nil {
 		release()
 	}
 }
 
-// validateReference replaces validate for a reference from a gateway, which has validated the records.
-func (t *topicSettings) validateReference(r *AppendRequest) ([]byte, error) {
-	if !t.diskless {
-		return nil, errNotDiskless
+// appendUploaded continues appendDiskless with the result of the upload.
+func (p *Partition) appendUploaded(pd *pendingAppend, references []byte, r *AppendRequest, err error) {
+	defer p.uploads.Add(-1)
+	if rejection := p.admit(r.Acks, r.CurrentLeaderEpoch); rejection != nil {
+		err = rejection
+	} else if r.Abandoned != nil && r.Abandoned() {
+		err = errAbandoned
 	}
+	if err != nil {
+		p.log().Refused(references)
+		pd.reject(err)
+		return
+	}
+	pd.deadline = p.manager.elapsed() + max(r.Timeout, 0) // as in Kafka, the timeout is that of the replication
+	p.appendValid(pd, references, r, p.manager.now())
+}
+
+// admitReferences returns a retriable error unless the leader may append references now. It accepts the uploads that were in flight when
+// diskless.enable was turned off, for as long as its report to package gc keeps the topic from becoming ordinary. roleMu is held.
+func (p *Partition) admitReferences(references []byte) error {
+	t := p.topic.Load()
+	if !t.diskless && !p.manager.diskless.Admits(t.disklessUntil) {
+		return errNotDiskless
+	}
+	return p.manager.diskless.Admit(references)
+}
+
+// validateReference replaces validate for a reference from a gateway, which has validated the records.
+func validateReference(r *AppendRequest) ([]byte, error) {
 	b, err := kafkaproto.SingleBatch(r.Records)
 	if err != nil {
 		return nil, err
@@ -126,7 +145,7 @@ func (m *Manager) OldestUploadEpoch(ctx context.Context, id kafkaproto.TopicPart
 			return 0, ctx.Err()
 		}
 	}
-	oldest, err := diskless.OldestReferenced(l, end)
+	oldest, err := p.references.Oldest(ctx, l, end)
 	return oldest, errors.Join(err, checkEpoch())
 }
 

@@ -52,6 +52,7 @@ func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode, res *Rea
 	case service == nil:
 		return nil, errNoDisklessStore
 	}
+	stored = service.Redirect(p.log(), stored)
 	tiered := p.tiering.Load().has(kafkaproto.Batch(stored).LastOffset())
 	size := diskless.RecordBytes(stored)
 	if tiered && mode != ResolveReferences {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
@@ -192,6 +193,9 @@ func (f *followerState) decodeResponse(p *kmsg.FetchResponseTopicPartition) (rep
 		return resp, nil
 	}
 	records, err := appendableBatches(p.RecordBatches, f.sent)
+	if !f.p.HasReferences() && diskless.HasReference(records) { // this replica would send them to consumers
+		records, err = nil, kafkaproto.ErrUnknownLeaderEpoch.With("the leader has diskless records, but this node's metadata has an ordinary topic")
+	}
 	resp.Err, resp.Records = err, len(records) > 0
 	return resp, records
 }

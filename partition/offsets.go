@@ -75,7 +75,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	case LatestTieredTimestamp, EarliestPendingUploadTimestamp:
 		return p.listTiered(r.Timestamp), nil
 	case MaxTimestamp:
-		if p.Diskless() {
+		if p.HasReferences() {
 			return p.findDisklessMax(v, bound)
 		}
 		// As in Kafka, a read_committed consumer gets no result if the record with the largest timestamp is not stable
@@ -102,7 +102,7 @@ func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound
 		}
 	}
 	find := p.log().FindTimestamp
-	if p.Diskless() {
+	if p.HasReferences() {
 		find = p.findDiskless
 	}
 	at, ok, err := find(timestamp, bound)

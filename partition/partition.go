@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -36,6 +37,8 @@ type Partition struct {
 	mayLackTombstones atomic.Bool
 	compactable       atomic.Int64 // the offset below which a mirror may compact; see CompactionGrant
 
+	uploads       atomic.Int32 // appends that wait for a WAL object
+	references    diskless.ReferenceSearch
 	verifications verifications
 	Gate          DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
 	Hold          TableHold    // keeps records until the Iceberg table has them (hold.go)

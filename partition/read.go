@@ -193,7 +193,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 	}
 	var read *log.Read
 	var err error
-	if r.ReplicaID < 0 && p.Diskless() {
+	if r.ReplicaID < 0 && p.HasReferences() {
 		read, err = p.readDiskless(request, r.References, res)
 	} else {
 		read, err = p.readLog(request)
@@ -260,7 +260,7 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 	if bound = min(bound, due.offset); offset >= bound {
 		return 0
 	}
-	if p.Diskless() {
+	if p.HasReferences() {
 		return p.availableDiskless(offset, bound)
 	}
 	read, err := p.readLog(log.ReadRequest{From: offset, UpTo: bound, MaxBytes: math.MaxInt32, MinOneBatch: true})

@@ -46,7 +46,7 @@ func (r RegistryAppend) AppendTo(p *Partition) (next kafkaproto.Offset, err erro
 // a connection's appends in order.
 func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
 	if r.Reference {
-		return t.validateReference(r)
+		return validateReference(r)
 	}
 	if t.sampled && r.Sampler != nil && r.Client && !t.log.Internal {
 		return t.validateSampled(p.manager, r, now)

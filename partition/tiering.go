@@ -17,10 +17,12 @@ import (
 // tiering is the tiered storage state of a partition that this node leads. It implements carrier.Source, the remote log
 // manager's view of the log.
 type tiering struct {
-	p        *Partition
-	epoch    kafkaproto.LeaderEpoch
-	lead     *carrier.Lead
-	segments carrier.Segmenter // nil unless the topic is diskless
+	p     *Partition
+	epoch kafkaproto.LeaderEpoch
+	lead  *carrier.Lead
+	// segments and stopMerging are nil unless the log may have references. Manager.applyMu guards them.
+	segments    carrier.Segmenter
+	stopMerging func()
 	// deadline is the time until which appends are rejected while the object store has not responded, or 0 if they are
 	// not. See storeTimeout.
 	deadline time.Duration
@@ -48,12 +50,13 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 	old := p.tiering.Load()
 	switch {
 	case wanted && old != nil && old.epoch == epoch:
-		settings.Segmenter = old.segments
+		settings.Segmenter = old.updateSegments(p.HasReferences())
 		old.lead.Configure(*settings)
 		return
 	case old != nil:
 		p.tiering.Store(nil)
 		old.lead.Close()
+		old.updateSegments(false)
 	}
 	if !wanted {
 		if _, ok := log.Carry(p.log()).Tiered(); ok && p.topic.Load().config.Tiering.DeleteOnDisable && settings == nil {
@@ -62,13 +65,23 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 		return
 	}
 	t := &tiering{p: p, epoch: epoch, deadline: p.storeDeadline(epoch, isrSize, replicas)}
-	if p.Diskless() {
-		t.segments = p.manager.diskless.NewSegments(p.log().Ends().Next, p.segmentLimits)
-		settings.Segmenter = t.segments
-	}
+	settings.Segmenter = t.updateSegments(p.HasReferences())
 	t.lead = c.Lead(t, epoch, *settings)
 	p.tiering.Store(t)
 	t.Arrived() // the store may have responded already
+}
+
+// updateSegments starts or stops the division of a log with references into segments, and returns t.segments.
+func (t *tiering) updateSegments(wanted bool) carrier.Segmenter {
+	switch p := t.p; {
+	case wanted && t.segments == nil:
+		segments := p.manager.diskless.NewSegments(p.log().Ends().Next, p.segmentLimits)
+		t.segments, t.stopMerging = segments, segments.Merge(p.id)
+	case !wanted && t.segments != nil:
+		t.stopMerging()
+		t.segments, t.stopMerging = nil, nil
+	}
+	return t.segments
 }
 
 // storeDeadline returns tiering.deadline for a new leader.
@@ -121,6 +134,10 @@ func (t *topicSettings) tiering() *carrier.Settings {
 func (t *tiering) mustWait() bool {
 	return t != nil && t.deadline != 0 && !t.lead.Ready() && t.p.manager.elapsed() < t.deadline
 }
+
+// waitsAlone reports whether the only in-sync replica waits without a timeout. No follower may join the ISR meanwhile: it would lack the same
+// records, and would not wait for the store if it were elected.
+func (t *tiering) waitsAlone() bool { return t.mustWait() && t.deadline == math.MaxInt64 }
 
 var errAwaitingTieredStorage = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
 
@@ -209,7 +226,7 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		return
 	}
 	var location *carrier.Location
-	if r.References != ResolveReferences && p.Diskless() {
+	if r.References != ResolveReferences && p.HasReferences() {
 		location = new(carrier.Location)
 	}
 	read, aborted, err := t.lead.Read(carrier.ReadRequest{

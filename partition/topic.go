@@ -28,6 +28,8 @@ type topicSettings struct {
 	delay    time.Duration // delivery.delay.ms; see delay.go
 	iceberg  bool          // the topic has a table; see hold.go
 	diskless bool          // see diskless_append.go
+	// disklessUntil is controller.Image.DisklessDisabledIn. The log may have references if that or diskless is set: see log.References.
+	disklessUntil uint32
 
 	registryOwned bool // only RegistryAppend writes to it; see schemas.go
 	validation    topicconfig.Validation

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -15,7 +16,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/kafkaproto"
@@ -63,7 +63,7 @@ func replicaDigest(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch) u
 // eachPartition calls f with each diskless partition, until it returns an error.
 func eachPartition(image *controller.Image, f func(kafkaproto.TopicPartition, *controller.Topic, *controller.Partition) error) error {
 	for t := range image.Topics() {
-		if !config.IsDiskless(image.Config(controller.TopicConfig, t.Name)) {
+		if !image.HasReferences(t) {
 			continue
 		}
 		for _, p := range t.Partitions {
@@ -94,7 +94,12 @@ func (c *Collector) localReport(ctx context.Context) report {
 		if !slices.Contains(p.Replicas, c.o.NodeID) {
 			return nil
 		}
+		replica, err := c.o.Partitions.Partition(id)
+		uploads := err == nil && replica.Diskless() // before the log is read; the replica may not have applied the image yet
 		oldest, err := c.o.Partitions.OldestUploadEpoch(ctx, id, p.LeaderEpoch)
+		if disabledIn := image.DisklessDisabledIn(t.ID); disabledIn > 0 && (uploads || oldest != math.MaxUint32) {
+			oldest = min(oldest, disabledIn) // so that the topic stays as it is, even if the reference is from a later epoch
+		}
 		if err == nil && p.Leader == controller.NoLeader {
 			err = errNoLeader // gather checks this too, but not in release 0.5.0
 		}
