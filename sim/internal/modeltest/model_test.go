@@ -56,13 +56,14 @@ func (c topicConfig) deletes() bool  { return strings.Contains(c.Policy, "delete
 func (c topicConfig) compacts() bool { return strings.Contains(c.Policy, "compact") }
 
 type topic struct {
-	name       string
-	id         [16]byte
-	config     topicConfig
-	delayMs    int64 // delivery.delay.ms
-	evicted    bool  // some records may be only in the object store
-	diskless   bool
-	partitions []*partition
+	name        string
+	id          [16]byte
+	config      topicConfig
+	delayMs     int64 // delivery.delay.ms
+	evicted     bool  // some records may be only in the object store
+	diskless    bool
+	wasDiskless bool // it stays tiered
+	partitions  []*partition
 }
 
 func (t *topic) addPartition() *partition {

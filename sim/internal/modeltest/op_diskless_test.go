@@ -54,7 +54,7 @@ func (op *useDiskless) generate(g *generator) {
 func (*useDiskless) apply(*run) {}
 
 func (op *useDiskless) includes(topic int) bool {
-	return op != nil && slices.Contains(op.Topics, topic)
+	return op != nil && (topic == disklessTopic || slices.Contains(op.Topics, topic))
 }
 
 func (e *environment) setUpDiskless(p plan) {
@@ -69,10 +69,11 @@ func (e *environment) setUpDiskless(p plan) {
 }
 
 // withDiskless adds to the settings of a node that is about to start.
-func (e *environment) withDiskless(o pernode.Overrides) pernode.Overrides {
+func (e *environment) withDiskless(node int, o pernode.Overrides) pernode.Overrides {
 	config := map[string]string{
 		"diskless.upload.interval.ms":    fmt.Sprint(uploadInterval.Milliseconds()),
 		"diskless.gc.interval.ms":        fmt.Sprint(gcInterval.Milliseconds()),
+		"remote.log.storage.url":         e.store.urlOf[node],
 		"listener.security.protocol.map": "CLIENT:PLAINTEXT,GATEWAY:PLAINTEXT",
 		"listener.name.gateway.gateway":  "true",
 		"advertised.listeners":           "GATEWAY://gateway.invalid:9094", // unused: no Metadata request goes through a gateway
@@ -153,6 +154,8 @@ func (r *run) verifyWALObjectsExpire() {
 		for i, p := range t.partitions {
 			if t.diskless {
 				r.probeUploadEpoch(p)
+			}
+			if t.diskless || t.wasDiskless {
 				(&applyRetention{target{n, i}}).apply(r)
 			}
 		}

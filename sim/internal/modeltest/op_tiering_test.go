@@ -17,7 +17,7 @@ const (
 
 // tieringOf counts a diskless topic as tiered: it drops its references as soon as tiered objects have the records.
 func (s *site) tieringOf(t *topic) tiering {
-	if t.diskless {
+	if t.diskless || t.wasDiskless {
 		return evict
 	}
 	return s.tiering[t.id]
@@ -36,7 +36,7 @@ func (op *setTiering) generate(g *generator) {
 func (op *setTiering) apply(r *run) { r.setTiering(r.topic(op.Topic), op.Mode) }
 
 func (r *run) setTiering(t *topic, mode tiering) {
-	if t.diskless || mode == r.tiering[t.id] {
+	if t.diskless || t.wasDiskless || mode == r.tiering[t.id] {
 		return
 	}
 	r.tiering[t.id] = mode

@@ -43,7 +43,7 @@ func (c topicConfig) properties() map[string]string {
 	}
 }
 
-// properties includes those that are fixed at creation.
+// properties includes those that configure does not change.
 func (t *topic) properties() map[string]string {
 	all := t.config.properties()
 	if t.diskless {

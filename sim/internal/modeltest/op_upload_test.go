@@ -29,6 +29,7 @@ type interruptUpload struct {
 	Kill   string `json:",omitempty"` // "leader", or "uploader", which is the gateway if the client uses one
 	// KillLate delays the kill until the responses have arrived, so that the node's cache can't stand in for a missing object.
 	KillLate bool `json:",omitempty"`
+	Switch   bool `json:",omitempty"` // diskless.enable is turned off after the first write
 }
 
 // uploadFault describes what happens to the WAL uploads that the store holds.
@@ -44,7 +45,7 @@ func (op *interruptUpload) generate(g *generator) {
 		target: target{Partition: g.target().Partition}, Batches: batches[:min(len(batches), maxInFlight)], Idempotent: !g.oneIn(3),
 		uploadFault: uploadFault{g.oneIn(2), pick(g, "before", "after", "never"), g.oneIn(3)},
 		HoldMs:      pick(g, 0, 0, 0, 50, 50, 500, (epochsToCollect+1)*int(gcInterval.Milliseconds())),
-		Kill:        pick(g, "", "leader", "uploader"), KillLate: g.oneIn(3),
+		Kill:        pick(g, "", "leader", "uploader"), KillLate: g.oneIn(3), Switch: g.oneIn(5),
 	}
 }
 
@@ -124,7 +125,10 @@ func (op *interruptUpload) interrupt(r *run, p *partition, writes []*pipelinedWr
 	defer r.store.hold.Store(nil)
 
 	go readResults(conn, writes)
-	for _, w := range writes {
+	for i, w := range writes {
+		if i == 1 && op.Switch {
+			r.switchDiskless(p.topic)
+		}
 		if r.writeRequest(conn, w.request) != nil {
 			conn.Close() // fails the remaining writes
 		}

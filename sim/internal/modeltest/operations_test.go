@@ -96,6 +96,10 @@ var disklessOperations = []operationKind{
 	{prototype: &useGateway{}, enabled: 0.7, weight: 3},
 	{prototype: &interruptUpload{}, enabled: 0.9, weight: 5},
 	{prototype: &collectGarbage{}, enabled: 0.6, weight: 1},
+	{prototype: &switchDiskless{}, enabled: 0.7, weight: 5},
+	{prototype: &cutOffStore{}, enabled: 0.5, weight: 1},
+	{prototype: &unmountVolume{}, enabled: 0.4, weight: 1},
+	{prototype: &electStaleInOutage{}, enabled: 0.4, weight: 1},
 	{prototype: &storeOutage{}, enabled: 0.7, weight: 3},
 }
 

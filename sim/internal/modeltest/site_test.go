@@ -68,7 +68,7 @@ func (r *run) startSite(name, dir string) *site {
 	ctx = pernode.WithOverrides(ctx, overrides.of)
 	gateways := new(gateways)
 	if r.diskless != nil {
-		ctx = pernode.WithOverrides(ctx, func(node int) pernode.Overrides { return r.withDiskless(overrides.of(node)) })
+		ctx = pernode.WithOverrides(ctx, func(node int) pernode.Overrides { return r.withDiskless(node, overrides.of(node)) })
 		ctx = env.WithNetWrapper(ctx, gateways.wrap)
 	}
 	if name == cloneSite {

@@ -28,12 +28,14 @@ const (
 
 // objectStore is the S3 server that all clusters of a run share.
 type objectStore struct {
-	url    string          // for the nodes
-	direct *objstore.Store // for the operator's tools, without faults
+	url    string                // for the nodes
+	urlOf  [maxNodeID + 1]string // the same by node ID, for deniedNode
+	direct *objstore.Store       // for the operator's tools, without faults
 	bucket *bucket
 
-	walEpochs sync.Map // by root: the upload epoch of the latest WAL upload
-	hold      atomic.Pointer[uploadHold]
+	walEpochs  sync.Map // by root: the upload epoch of the latest WAL upload
+	deniedNode atomic.Int32
+	hold       atomic.Pointer[uploadHold]
 
 	mu         sync.RWMutex
 	mounted    *bucket
@@ -64,6 +66,15 @@ func (r *run) startStore() *objectStore {
 	s := &objectStore{bucket: r.newBucket()}
 	s.mount(s.bucket)
 	s.url = serve(s)
+	for node := range s.urlOf {
+		s.urlOf[node] = serve(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if s.deniedNode.Load() == int32(node) {
+				w.WriteHeader(http.StatusForbidden)
+			} else {
+				s.ServeHTTP(w, req)
+			}
+		}))
+	}
 	var err error
 	s.direct, err = objstore.Open(serve(s.bucket), objstore.Options{Env: env.System()})
 	r.must("store starts", err)
