@@ -279,6 +279,12 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 	}
 	if part.Diskless() {
 		req.HeldBytes = p.r.conn.beginUpload(frame)
+		if p.r.conn.forwarded && p.req.Acks != 0 {
+			req.Abandoned = p.r.conn.isDisconnected
+		}
+		if !req.Reference {
+			p.r.conn.noteUpload(p.s.partitions.Diskless(), records)
+		}
 	}
 	if pp != &p.onePartition[0] {
 		req.Done = pp.done

@@ -59,7 +59,7 @@ func handleMetadata(s *Server, r *request) {
 	if m.image.Standby() != nil {
 		resp.UnknownTags.Set(kafkaproto.TagStandby, nil)
 	}
-	resp.Brokers = m.brokers(s.liveness)
+	m.topology = m.withDisklessBrokers()
 	resp.ClusterID = kmsg.StringPtr(s.node.clusterID())
 	resp.ControllerID = s.controllerID(m.topology)
 	if req.Version >= 8 && req.IncludeClusterAuthorizedOperations {
@@ -76,6 +76,8 @@ func handleMetadata(s *Server, r *request) {
 	} else {
 		resp.Topics = m.requestedTopics(req, failed)
 	}
+	m.topology = m.withoutUnusedBrokers(&r.conn.diskless, resp.Topics)
+	resp.Brokers = m.brokers(s.liveness)
 	if m.isolation.redirects(r.conn) {
 		m.isolation.unlist(resp)
 		defer r.conn.drain()
@@ -202,7 +204,7 @@ func (m metadataBuilder) topic(t *controller.Topic, buf []kmsg.MetadataResponseT
 	out.AuthorizedOperations = m.operationsOn(t.Name)
 	out.Partitions = slices.Grow(buf[:0], len(t.Partitions))
 	for _, p := range t.Partitions {
-		out.Partitions = append(out.Partitions, m.partition(t.ID, p))
+		out.Partitions = append(out.Partitions, m.partition(t, p))
 	}
 	return out
 }
@@ -234,10 +236,10 @@ func (m metadataBuilder) operationsOn(topic string) int32 {
 	return m.r.operations(kmsg.ACLResourceTypeTopic, topic, topicOperations)
 }
 
-func (m metadataBuilder) partition(topic kafkaproto.TopicID, p *controller.Partition) kmsg.MetadataResponseTopicPartition {
+func (m metadataBuilder) partition(topic *controller.Topic, p *controller.Partition) kmsg.MetadataResponseTopicPartition {
 	out := kmsg.NewMetadataResponseTopicPartition()
-	leader, noListener := m.leader(p)
-	if m.isolation.hides(kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}, p.Leader) {
+	leader, noListener := m.leader(topic, p)
+	if m.isolation.hides(kafkaproto.TopicPartition{Topic: topic.ID, Partition: p.ID}, p.Leader) {
 		leader = controller.NoLeader
 	}
 	out.Partition, out.Leader, out.LeaderEpoch = int32(p.ID), leader, int32(p.LeaderEpoch)

@@ -121,7 +121,7 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	leader := p.Leader
 	if b, ok := t.image.Broker(leader); ok && t.isAlive(leader) && !isolation.hides(kafkaproto.TopicPartition{Topic: topic.ID, Partition: p.ID}, leader) {
 		at, _ := t.address(b)
-		return coordinator{id: t.target(leader), at: at}
+		return coordinator{id: t.target(topic, p), at: at}
 	}
 	none.err = kafkaproto.ErrCoordinatorNotAvailable
 	return none

@@ -41,7 +41,7 @@ func handleAPIVersions(s *Server, r *request) {
 			r.reply(resp)
 			return
 		}
-		if err := s.checkDestination(req, r.conn.brokerID()); err != nil && !r.conn.sasl.required {
+		if err := s.checkDestination(req, r.conn); err != nil && !r.conn.sasl.required {
 			resp.ErrorCode = kafkaproto.Code(err)
 			r.reply(resp)
 			return
@@ -61,7 +61,7 @@ func handleAPIVersions(s *Server, r *request) {
 }
 
 // checkDestination compares the cluster and node ids that a client expects with those that Metadata would report to it.
-func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest, id int32) error {
+func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest, c *conn) error {
 	switch {
 	case req.Version < 5 || req.ClusterID == nil && req.NodeID == unknownNode:
 		return nil
@@ -69,7 +69,7 @@ func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest, id int32) error 
 		return kafkaproto.ErrInvalidRequest
 	case isLinkedWith(s.quorum.Image(), *req.ClusterID):
 		return nil
-	case *req.ClusterID != s.node.clusterID() || req.NodeID != id:
+	case *req.ClusterID != s.node.clusterID() || !c.isOwnID(req.NodeID):
 		return kafkaproto.ErrRebootstrapRequired
 	}
 	return nil

@@ -113,7 +113,7 @@ func (p *topicPage) add(name string, from int32) bool {
 	first := min(int(from), len(t.Partitions))
 	end := min(len(t.Partitions), first+p.left)
 	for _, partition := range t.Partitions[first:end] {
-		out.Partitions = append(out.Partitions, p.partition(partition))
+		out.Partitions = append(out.Partitions, p.partition(t, partition))
 	}
 	p.left -= end - first
 	p.resp.Topics = append(p.resp.Topics, out)
@@ -130,9 +130,9 @@ func (p *topicPage) setCursor(name string, partition int32) {
 	p.resp.NextCursor = &next
 }
 
-func (p *topicPage) partition(from *controller.Partition) kmsg.DescribeTopicPartitionsResponseTopicPartition {
+func (p *topicPage) partition(t *controller.Topic, from *controller.Partition) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	leader, _ := p.leader(from)
+	leader, _ := p.leader(t, from)
 	out.Partition, out.LeaderID, out.LeaderEpoch = int32(from.ID), leader, int32(from.LeaderEpoch)
 	out.Replicas, out.ISR, out.OfflineReplicas = from.Replicas, from.ISR, p.offline(from.Replicas)
 	out.EligibleLeaderReplicas, out.LastKnownELR = orEmpty(from.ELR), orEmpty(from.LastKnownELR)

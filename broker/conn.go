@@ -70,6 +70,7 @@ type conn struct {
 	reason       error
 
 	sessionless     atomic.Pointer[fetchSession] // see takeSessionless
+	gatewaySession  atomic.Int32                 // the fetch session of a forwarded connection, which ends with it
 	hasShareSession atomic.Bool                  // a share session was opened on this connection
 
 	// These four times are in Unix nanoseconds. The sweeper (listener.go) uses the first three to detect idle and
@@ -464,6 +465,9 @@ func (c *conn) finish() {
 	}
 	c.close(errPeerClosed)
 	c.sessionless.Swap(nil).release()
+	if id := c.gatewaySession.Load(); id != noSession {
+		c.s.sessions.drop(id)
+	}
 	c.memory.closeAccount()
 	if c.gateway != nil {
 		c.gateway.Close()

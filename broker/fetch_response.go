@@ -73,6 +73,9 @@ func (f *fetch) respond(mayBlock bool) {
 	f.session.sentRecords = b.bytes > 0
 	if f.cacheSession {
 		f.s.sessions.add(f.session, f.s.env.Clock.Now())
+		if f.r.conn.forwarded {
+			f.r.conn.gatewaySession.Store(f.session.id)
+		}
 	}
 	// The response that opens a follower's session announces that this leader supports kafkaproto.TagAllFlushed and
 	// kafkaproto.TagPipelined.

@@ -21,14 +21,18 @@ import (
 // clients.
 const ForwardedListener = "FORWARDED"
 
-// Gateway makes a listener present the whole cluster as one broker, at a single address.
+// Gateway makes a listener present the whole cluster at a single address.
 type Gateway struct {
 	// Host and Port are the advertised address.
 	Host string
 	Port int32
+	// Brokers is the number of virtual brokers, or 0 to use several only for diskless topics.
+	Brokers int32
 	// Dial connects to a node's broker, which serves the connection with ServeKnown under ForwardedListener. A
 	// connection for fetches should be a real socket even within one node, so that records need not be copied.
 	Dial func(node int32, who security.Client, fetches bool) (net.Conn, error)
+	// DialShared is like Dial, for a connection that mostly carries references. It may be nil.
+	DialShared func(node int32, who security.Client) (net.Conn, error)
 }
 
 var errNotByGateway = kafkaproto.ErrInvalidRequest.With("per-broker changes are not supported on a gateway listener: change the cluster-wide default, or use another listener")
@@ -60,6 +64,9 @@ func forward(r *request) {
 		uploaded = uploadForGateway(r, req)
 	} else {
 		r.releaseFrame()
+	}
+	if req, ok := r.req.(*kmsg.FetchRequest); ok {
+		c.diskless.noteFetch(c.s.quorum.Image(), req)
 	}
 	tagHandBack(c, r.req)
 	reserved := reserveForwardedFetch(r)
@@ -105,16 +112,27 @@ func reserveForwardedFetch(r *request) (reserved int) {
 // re-authentication.
 func newGatewayClient(c *conn) *gateway.Client {
 	s, who := c.s, security.Client{Principal: *c.principal, Address: c.address, Groups: c.groups}
+	logged := func(node int32, err error) error {
+		if err != nil && s.logLimiter.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
+			s.log.Warn("gateway cannot connect to node", "listener", c.listener, "node", node, "error", err)
+		}
+		return err
+	}
+	var dialShared func(int32) (net.Conn, error)
+	if dial := c.options.Gateway.DialShared; dial != nil {
+		dialShared = func(node int32) (net.Conn, error) {
+			nc, err := dial(node, who)
+			return nc, logged(node, err)
+		}
+	}
 	return gateway.NewClient(gateway.Options{
 		Clock: s.env.Clock, NodeID: s.nodeID, Image: s.quorum.Image, Refuse: errorResponse, GetBuffer: bufferpool.Get, PutBuffer: bufferpool.Put, HangUp: c.close,
-		SendsPipes: c.raw != nil && c.tls == nil, Diskless: s.partitions.Diskless(),
+		SendsPipes: c.raw != nil && c.tls == nil, Diskless: s.partitions.Diskless(), Disconnected: c.isDisconnected,
 		Dial: func(node int32, fetches bool) (net.Conn, error) {
 			nc, err := c.options.Gateway.Dial(node, who, fetches)
-			if err != nil && s.logLimiter.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
-				s.log.Warn("gateway cannot connect to node", "listener", c.listener, "node", node, "error", err)
-			}
-			return nc, err
+			return nc, logged(node, err)
 		},
+		DialShared: dialShared,
 		CatchUp: func() {
 			if s.node.catchUp != nil {
 				s.node.catchUp(c.ctx)
@@ -153,14 +171,6 @@ func (c *conn) endFetchWait() {
 	}
 }
 
-// brokerID returns the id under which the client knows this broker.
-func (c *conn) brokerID() int32 {
-	if c.options.Gateway != nil {
-		return kafkaproto.GatewayID
-	}
-	return c.s.nodeID
-}
-
 // namesBroker reports whether a config resource refers to one specific broker.
 func namesBroker(kind kmsg.ConfigResourceType, name string) bool {
 	return name != "" && (kind == kmsg.ConfigResourceTypeBroker || kind == kmsg.ConfigResourceTypeBrokerLogger)
@@ -169,7 +179,7 @@ func namesBroker(kind kmsg.ConfigResourceType, name string) bool {
 // ownName translates a config resource name from the broker id that the client knows to this node's real id. Other
 // names are returned unchanged.
 func (c *conn) ownName(kind kmsg.ConfigResourceType, name string) string {
-	if namesBroker(kind, name) && name == strconv.Itoa(int(c.brokerID())) {
+	if id, err := brokerNamed(name); namesBroker(kind, name) && err == nil && c.isOwnID(id) {
 		return strconv.Itoa(int(c.s.nodeID))
 	}
 	return name

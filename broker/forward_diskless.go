@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/internal/socket"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -25,6 +26,7 @@ type disklessConn struct {
 	// On a gateway listener: the validators of the topics that the client has written to since the metadata last changed.
 	validators map[string]partition.Validator
 	imageIndex uint64
+	usesTopics bool // see withoutUnusedBrokers
 	// On a forwarded connection: this node may still be uploading a batch, which a later reference must not overtake.
 	uploading bool
 }
@@ -38,6 +40,25 @@ func (c *conn) beginUpload(f *frame) (heldBytes int) {
 	}
 	c.diskless.hasUploaded.Store(!c.forwarded)
 	return len(f.buf) + int(c.memory.handlerBytes)
+}
+
+// isDisconnected reports whether the peer has gone, even if the reader is waiting for a response to be written, and has not noticed.
+func (c *conn) isDisconnected() bool { return c.ctx.Err() != nil || socket.PeerClosed(c.raw) }
+
+// maxIdempotentRequests is how many requests an idempotent producer may have in flight on a connection.
+const maxIdempotentRequests = 5
+
+// noteUpload tells the service about a batch whose producer cannot send more until an upload has finished.
+func (c *conn) noteUpload(service *diskless.Service, b kafkaproto.Batch) {
+	if service == nil || len(b) < kafkaproto.BatchHeaderLen {
+		return
+	}
+	c.mu.Lock()
+	queued := c.queued
+	c.mu.Unlock()
+	if queued >= maxQueuedRequests || queued >= maxIdempotentRequests && b.ProducerID() >= 0 {
+		service.ProducerBlocked(b.BaseTimestamp())
+	}
 }
 
 // usesReferences reports whether the request comes from a gateway that sends or resolves references.
@@ -70,6 +91,7 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 		if err != nil || !acceptsReferences(image, topic) || !r.may(writeTopic, topic.Name) {
 			continue
 		}
+		c.diskless.usesTopics = true
 		validator := c.diskless.validator(c.s.partitions, image, topic.Name)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
@@ -79,6 +101,7 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 			}
 			uploads++
 			pending.Add(1)
+			c.noteUpload(service, data)
 			// The leader rejects the reference of a failed upload, and then keeps the producer's later batches behind its retry.
 			service.Add(c.ctx, data, c.beginUpload(r.frame.Load()), func(references []byte, _ error) {
 				p.Records = references

@@ -14,30 +14,39 @@ type topology struct {
 	image    *controller.Image
 	listener string
 	byID     bool     // the connection is from ServeKnown; see addressOfNode
-	gateway  *Gateway // set on a gateway listener, whose clients see a single broker
+	gateway  *Gateway // set on a gateway listener, whose clients see only virtual brokers
+	virtual  virtualBrokers
 	// alive caches the sorted ids for which isAlive is true; see withAliveCache. If it is nil, isAlive consults the
 	// image.
 	alive []int32
 }
 
 func (c *conn) topology(image *controller.Image) topology {
-	return topology{image: image, listener: c.listener, byID: c.preauthenticated, gateway: c.options.Gateway}
+	t := topology{image: image, listener: c.listener, byID: c.preauthenticated, gateway: c.options.Gateway}
+	if t.gateway != nil {
+		t.virtual.count = max(t.gateway.Brokers, 1)
+	}
+	return t
 }
 
 // advertised iterates over the brokers that responses may list.
 func (t topology) advertised() iter.Seq[*controller.Broker] {
 	if t.gateway != nil {
-		return slices.Values([]*controller.Broker{{ID: kafkaproto.GatewayID}})
+		brokers := make([]*controller.Broker, t.virtual.count)
+		for i := range brokers {
+			brokers[i] = &controller.Broker{ID: kafkaproto.GatewayID + int32(i)}
+		}
+		return slices.Values(brokers)
 	}
 	return t.image.Brokers()
 }
 
-// target returns the broker id that the client must use to reach a broker.
-func (t topology) target(id int32) int32 {
+// target returns the broker id that the client must use to reach a partition's leader.
+func (t topology) target(topic *controller.Topic, p *controller.Partition) int32 {
 	if t.gateway != nil {
-		return kafkaproto.GatewayID
+		return t.virtual.leader(t.image, topic, p.ID)
 	}
-	return id
+	return p.Leader
 }
 
 // address returns a broker's address on the client's listener, false if the broker doesn't have that listener.
@@ -111,9 +120,9 @@ func (t topology) online(replicas []int32) []int32 {
 
 // leader returns a partition's leader, or -1 if the client cannot reach it. noListener reports that the leader is
 // registered but lacks the client's listener. That is a configuration mistake, for which clients get a distinct error.
-func (t topology) leader(p *controller.Partition) (id int32, noListener bool) {
+func (t topology) leader(topic *controller.Topic, p *controller.Partition) (id int32, noListener bool) {
 	if t.alive != nil && t.isAlive(p.Leader) {
-		return t.target(p.Leader), false
+		return t.target(topic, p), false
 	}
 	b, ok := t.image.Broker(p.Leader)
 	if !ok {
@@ -122,7 +131,7 @@ func (t topology) leader(p *controller.Partition) (id int32, noListener bool) {
 	if !t.reachable(b) {
 		return controller.NoLeader, true
 	}
-	return t.target(p.Leader), false
+	return t.target(topic, p), false
 }
 
 // controllerID returns the broker to which clients send admin requests, -1 if there is none. Any broker can handle them. The first choice

@@ -5,12 +5,17 @@ import (
 	"slices"
 )
 
+// MaxGatewayBrokers is the max of gateway.brokers.
+const MaxGatewayBrokers = 256
+
 // markGateways notes which listeners are gateways. given are the addresses of advertised.listeners. A gateway must be among them: an address
 // that a node finds by itself is its own, not the cluster's.
 func markGateways(c *Config, listeners, given []Listener) error {
 	for i := range listeners {
 		l, v := &listeners[i], c.Listener(listeners[i].Name)
 		switch l.Gateway = v.Bool("gateway"); {
+		case !l.Gateway && v.Own("gateway.brokers"):
+			return v.Error("gateway.brokers", "the listener is not a gateway")
 		case !l.Gateway:
 		case !v.Own("gateway"):
 			return v.Error("gateway", "it must be set for one listener, as listener.name.NAME.gateway")

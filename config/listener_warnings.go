@@ -22,7 +22,7 @@ func ofHTTPTokens(name string) bool {
 // readForListeners tells whether a property can have another value for one listener. The others are the same for all.
 func readForListeners(property string) bool {
 	return ofTLS(property) || ofSASL(property) && property != "sasl.shared.user.names" ||
-		slices.Contains([]string{"gateway", "max.connections", "max.connection.creation.rate", "principal.builder.class"}, property)
+		slices.Contains([]string{"gateway", "gateway.brokers", "max.connections", "max.connection.creation.rate", "principal.builder.class"}, property)
 }
 
 // withoutListener returns warnings about what is set for a listener that does not exist or never reads it, and about TLS and SASL where no

@@ -58,7 +58,7 @@ override it.
 
 ### Per-listener settings
 ` + "`listener.name.NAME.PROPERTY`" + `, with the listener's name in lower case, sets a property for one listener: all that begin with ` + "`ssl.`" + ` or ` + "`sasl.`" + `,
-` + "`gateway`" + `, ` + "`max.connections`" + `, ` + "`max.connection.creation.rate`" + ` and ` + "`connections.max.reauth.ms`" + `. Settings for one SASL mechanism also include its name:
+` + "`gateway`" + `, ` + "`gateway.brokers`" + `, ` + "`max.connections`" + `, ` + "`max.connection.creation.rate`" + ` and ` + "`connections.max.reauth.ms`" + `. Settings for one SASL mechanism also include its name:
 ` + "`listener.name.NAME.MECHANISM.PROPERTY`" + `.
 ` + "```properties" + `
 listeners=PLAINTEXT://127.0.0.1:9092,PUBLIC://broker1.example.com:9094

@@ -73,7 +73,7 @@ func ParseTopicID(s string) (TopicID, error) {
 	return id, nil
 }
 
-// GatewayID is the id of the only broker that clients of a gateway listener are told of. It stands for all nodes.
+// GatewayID is the id of the first virtual broker of a gateway listener. It stands for all nodes, as do any with the following ids.
 const GatewayID int32 = 1_000_000_000
 
 // AnyHighWatermark is the HighWatermark in the Fetch of a follower that does not wait for a higher one (KIP-1166).

@@ -10,7 +10,6 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/socket"
 	"github.com/streambus/streambus/kafkaproto"
@@ -51,28 +50,6 @@ func resetOnClose(c net.Conn, err error) (net.Conn, error) {
 		socket.ResetOnClose(c)
 	}
 	return c, err
-}
-
-// gatewayPrefix marks the identity of a gateway's client when its connection is forwarded to another node.
-const gatewayPrefix = "gateway "
-
-// localFetchBufferBytes is the send buffer size of the socket pair through which a gateway fetches from its own node.
-// Unlike a TCP buffer it does not grow automatically, and a small one causes more context switches between writer and
-// reader.
-const localFetchBufferBytes = 2 << 20
-
-// dialGateway implements broker.Gateway.Dial.
-func (n *Node) dialGateway(id int32, client security.Client, fetches bool) (net.Conn, error) {
-	if fetches && id == n.settings.nodeID && !n.o.noSocketPairs {
-		clientEnd, serverEnd, err := env.SocketPair()
-		if err != nil {
-			return nil, err
-		}
-		_ = serverEnd.SetWriteBuffer(localFetchBufferBytes) // a failure only slows down responses
-		n.server.ServeKnown(serverEnd, broker.ForwardedListener, client)
-		return clientEnd, nil
-	}
-	return n.dialBrokerAs(id, broker.ForwardedListener, gatewayPrefix, client)
 }
 
 // dialBrokerAs connects to a broker on behalf of an authenticated client. It reaches the local broker through a pipe,

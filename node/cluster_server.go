@@ -49,6 +49,10 @@ func (n *Node) serviceHandler(service *extension.Service) func(net.Conn) {
 		return func(c net.Conn) { n.stores.collector.ServeReport(n.ctx, c) }
 	case service == extension.DisklessLookup && n.stores.diskless != nil:
 		return n.stores.diskless.ServeLookup
+	case service == extension.GatewayStreams && n.server != nil:
+		return func(c net.Conn) {
+			n.gatewayStreams.Serve(c, func(stream net.Conn, client string) { n.serveClusterConn(stream, gatewayPrefix+client) })
+		}
 	case service == extension.NodeKeys:
 		return func(c net.Conn) { n.listenerSecurity.keyRefresher(n).ServeNode(n.ctx, c) }
 	case service == extension.AdminAPI && n.http.server != nil:

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
@@ -136,7 +139,7 @@ func TestDisklessCleanHandoverDoesNotWaitForTheManifest(t *testing.T) {
 }
 
 // startZonesWithMounts gives each node its own path to the store, which it can lose.
-func startZonesWithMounts(t *testing.T) (z *zones, setMounted func(node int, mounted bool)) {
+func startZonesWithMounts(t *testing.T, settings ...string) (z *zones, setMounted func(node int, mounted bool)) {
 	dir := t.TempDir()
 	store := filepath.Join(dir, "store")
 	setMounted = func(node int, mounted bool) {
@@ -151,7 +154,7 @@ func startZonesWithMounts(t *testing.T) (z *zones, setMounted func(node int, mou
 	for node := 1; node <= 3; node++ {
 		setMounted(node, true)
 	}
-	return startZones(t, nil, "remote.log.storage.url=file://"+store+"{id}/"), setMounted
+	return startZones(t, nil, append(settings, "remote.log.storage.url=file://"+store+"{id}/")...), setMounted
 }
 
 func TestDisklessNodeWithoutStoreHandsOverAndForwards(t *testing.T) {
@@ -205,5 +208,55 @@ func TestDisklessGatewayDropsTheQueuedWritesOfAClosedConnection(t *testing.T) {
 		z.nodes[3].stores.diskless.Flush(t.Context())
 		z.produce(z.via(3), 3, 4)
 		z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 4)
+	})
+}
+
+// Not in a bubble: the gateway learns from the socket that a client has gone, while its reader waits to serve a Metadata request.
+func TestDisklessGatewayDropsAClosedConnectionsWriteBeforeAnotherRequest(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs POLLRDHUP")
+	}
+	z := startZones(t, nil, "diskless.upload.interval.ms=5000", "diskless.gc.interval.ms=60000")
+	slow := z.dial(3)
+	slow.send(oneRecordEach(-1, "abandoned", 0))
+	slow.send(&kmsg.MetadataRequest{Version: 9})
+	slow.Close()
+	testwait.Until(t, "the batch is uploaded", func() bool { return len(z.walObjects()) > 0 })
+	z.produce(z.via(1), 0, 1)
+	z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 1)
+}
+
+func TestDisklessLeaderDropsTheForwardedRecordsOfAClosedConnection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z, setMounted := startZonesWithMounts(t, "diskless.upload.interval.ms=5000", "diskless.gc.interval.ms=60000")
+		setMounted(3, false)
+		z.produce(z.via(3), 0, 1)
+		slow := z.dial(3)
+		slow.send(oneRecordEach(-1, "abandoned", 0))
+		testwait.Until(t, "the leader has the records", func() bool { return z.nodes[2].stores.diskless.Status().PendingBytes > 0 })
+		slow.Close()
+		z.produce(z.direct(), 1, 2)
+		z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 2)
+	})
+}
+
+func TestStaleLeaderAdmitsNoFollowerBeforeTheStoreHasResponded(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		z.leaveStaleReplica()
+		z.check(os.Rename(z.store, z.store+".unmounted"))
+		z.elect("pair", "unclean", 3)
+		var move kadm.AlterPartitionAssignmentsReq
+		move.Assign("pair", 0, []int32{1, 3})
+		_, err := z.admin.AlterPartitionAssignments(t.Context(), move)
+		z.check(err)
+		time.Sleep(time.Minute)
+		if p := partitionOf(z.nodes[1].quorum.Image(), "pair"); len(p.ISR) > 1 {
+			t.Errorf("the ISR is %v", p.ISR)
+		}
+		z.check(os.Rename(z.store+".unmounted", z.store))
+		z.elect("pair", "preferred", 1)
+		z.produce(z.producer("pair"), 4, 5)
+		z.expect(z.direct(kgo.ConsumeTopics("pair")), 0, 5)
 	})
 }

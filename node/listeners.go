@@ -93,7 +93,9 @@ func (e *listenerSecurity) build(n *Node, l config.Listener) (o *broker.Listener
 	o = &broker.ListenerOptions{ClientsOnly: l.Name != n.settings.interBroker}
 	v := n.o.Config.Listener(l.Name)
 	if l.Gateway {
-		o.Gateway = &broker.Gateway{Host: l.AdvertisedHost, Port: l.AdvertisedPort, Dial: n.dialGateway}
+		o.Gateway = &broker.Gateway{
+			Host: l.AdvertisedHost, Port: l.AdvertisedPort, Brokers: int32(v.Int("gateway.brokers")), Dial: n.dialGateway, DialShared: n.dialGatewayShared,
+		}
 	}
 	if l.TLS() {
 		o.TLS, err = certs.Open(certs.Options{

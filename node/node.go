@@ -20,6 +20,8 @@ import (
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/multiplex"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/node/internal/replicacheck"
@@ -79,6 +81,7 @@ type Node struct {
 	disks            *stall.Detector
 	clients          []net.Listener
 	listenerSecurity listenerSecurity
+	gatewayStreams   *multiplex.Pool
 	http             httpListeners
 	ready            chan struct{} // closed when clients are served
 
@@ -136,6 +139,9 @@ func start(ctx context.Context, o Options) (*Node, error) {
 		}
 	}}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
+	n.gatewayStreams = multiplex.NewPool(o.Env.Clock, func(id int32) (net.Conn, error) {
+		return n.quorum.CallBroker(id, extension.GatewayStreams.Name, clusterDialTimeout)
+	})
 	n.monitor = monitor.New(n.ctx, o.version(), o.Env.Clock.Now())
 	n.log.Info("starting", "version", o.version(), "node", set.nodeID)
 

@@ -89,6 +89,7 @@ func (n *Node) closeListeners(ctx context.Context) error {
 		errs = append(errs, ignoreClosed(n.server.Drain(ctx)))
 		n.server.Close()
 	}
+	n.gatewayStreams.Close()
 	for _, l := range n.clients {
 		errs = append(errs, ignoreClosed(l.Close()))
 	}

@@ -1,5 +1,5 @@
-// Package gateway serves the whole cluster at one address. Clients of a gateway listener see one virtual broker,
-// kafkaproto.GatewayID, as every leader and coordinator. This package splits their requests among the real brokers and
+// Package gateway serves the whole cluster at one address. Clients of a gateway listener see virtual brokers, from
+// kafkaproto.GatewayID on, as the leaders and coordinators. This package splits their requests among the real brokers and
 // merges the responses.
 //
 // Each client connection has its own upstream connections, called links (link.go; they are unrelated to cluster links).
@@ -25,7 +25,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Options holds a Client's dependencies on its node and its connection. All fields but Diskless must be set.
+// Options holds a Client's dependencies on its node and its connection. All fields but Diskless, DialShared and Disconnected must be set.
 type Options struct {
 	Clock  env.Clock
 	NodeID int32
@@ -33,6 +33,8 @@ type Options struct {
 	// Dial connects to the broker of a node, possibly the local one, on behalf of the client. fetches is true if the
 	// connection carries only Fetch requests.
 	Dial func(node int32, fetches bool) (net.Conn, error)
+	// DialShared replaces Dial if the first request is for diskless topics. The connection combines its small messages with those of others.
+	DialShared func(node int32) (net.Conn, error)
 	// SendsPipes indicates that the client's connection can send Chunks that are spans of an env.Pipe.
 	SendsPipes bool
 	// CatchUp waits until Image includes all metadata changes committed before the call. AwaitFencing waits until Image
@@ -45,6 +47,8 @@ type Options struct {
 	PutBuffer func([]byte)
 	// HangUp closes the client's connection.
 	HangUp func(error)
+	// Disconnected reports whether the client has closed its connection, which may not have been read to its end yet.
+	Disconnected func() bool
 	// Go starts a goroutine in which a panic closes only the client's connection.
 	Go func(func())
 	// Diskless resolves references. Without it, the leaders do.
@@ -84,6 +88,7 @@ type Client struct {
 	fallbackUntil atomic.Int64 // in Unix nanoseconds; see resolve
 
 	// The current Serial request owns these fields, so they need no lock.
+	session  *clientSession // nil unless the client has a fetch session
 	sources  map[int32]*source
 	arrived  chan struct{} // signaled when a leader responds to a Fetch
 	fetching sync.WaitGroup
@@ -170,7 +175,10 @@ func (c *Client) closeLinks() {
 }
 
 // link returns the upstream connection for a key, and opens a new one if there is none or the last one has failed.
-func (c *Client) link(key linkKey) *link {
+func (c *Client) link(key linkKey) *link { return c.linkFor(key, false) }
+
+// linkFor is link for a request that may be only for diskless topics.
+func (c *Client) linkFor(key linkKey, diskless bool) *link {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.links[key]
@@ -181,6 +189,7 @@ func (c *Client) link(key linkKey) *link {
 		l.err = errClosed
 		return l
 	}
+	l.shared = diskless && c.o.DialShared != nil
 	c.links[key] = l
 	c.o.Go(l.write)
 	return l

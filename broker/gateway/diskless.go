@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/kafkaproto"
@@ -87,7 +86,7 @@ func (c *Client) forwardInOrder(r Request) {
 			<-r.Uploaded
 		}
 		switch {
-		case produce && req.Acks != 0 && c.uploads.abandoned.Load():
+		case produce && req.Acks != 0 && (c.uploads.abandoned.Load() || c.o.Disconnected != nil && c.o.Disconnected()):
 			r.Done(Response{Body: c.errorResponse(req, kafkaproto.ErrNotLeaderOrFollower)})
 			return
 		case r.Uploaded != nil && req.Acks == 0:
@@ -130,10 +129,8 @@ func (c *Client) resolves(image *controller.Image, it item) bool {
 	if c.o.Diskless == nil {
 		return false
 	}
-	if t, ok := image.TopicByID(it.topicID); ok {
-		it.topic = t.Name
-	}
-	return config.IsDiskless(image.Config(controller.TopicConfig, it.topic)) && c.o.Clock.Now().UnixNano() >= c.fallbackUntil.Load()
+	t, ok := topicOf(image, it)
+	return ok && image.HasReferences(t) && c.o.Clock.Now().UnixNano() >= c.fallbackUntil.Load()
 }
 
 // resolve replaces each partition's references with the records, in buffers from get. A partition keeps only the batches

@@ -12,11 +12,10 @@ package gateway
 //     time, and the Fetch waits for that response. Otherwise a client that is slow, or whose requests keep changing,
 //     would get records from the fastest leader only.
 //
-// Clients get no fetch session, which the protocol allows.
+// This file sees only full requests and responses. client_session.go and link_session.go implement fetch sessions.
 
 import (
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -91,19 +90,21 @@ type fetch struct {
 	c        *Client
 	r        Request
 	req      *kmsg.FetchRequest
+	session  *clientSession // nil without one
 	maxBytes int
 	waits    bool
 	until    time.Time
 	required []*upstreamFetch // must complete before the client gets its response
 }
 
-func (c *Client) fetch(r Request, req *kmsg.FetchRequest) {
-	if req.Version >= 7 && req.SessionEpoch != 0 && req.SessionEpoch != -1 {
-		r.Done(Response{Body: &kmsg.FetchResponse{Version: req.Version, ErrorCode: kafkaproto.ErrFetchSessionIDNotFound.Num}})
+func (c *Client) fetch(r Request, sent *kmsg.FetchRequest) {
+	req, session, err := c.joinSession(sent)
+	if err != nil {
+		r.Done(Response{Body: &kmsg.FetchResponse{Version: sent.Version, ErrorCode: err.Num}})
 		return
 	}
 	now := c.o.Clock.Now()
-	f := &fetch{c: c, r: r, req: req, maxBytes: min(max(int(req.MaxBytes), 0), maxFetchBytes), until: now}
+	f := &fetch{c: c, r: r, req: req, session: session, maxBytes: min(max(int(req.MaxBytes), 0), maxFetchBytes), until: now}
 	if f.waits = req.MaxWaitMillis > 0 && req.MinBytes > 0; f.waits {
 		f.until = now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	}
@@ -134,17 +135,13 @@ func (f *fetch) split() map[int32]*source {
 				s = &source{node: node, req: kmsg.NewFetchRequest(), wanted: map[item]position{}}
 				sources[node] = s
 			}
-			if n := len(s.req.Topics); n == 0 || s.req.Topics[n-1].Topic != t.Topic || s.req.Topics[n-1].TopicID != t.TopicID {
-				s.req.Topics = append(s.req.Topics, kmsg.FetchRequestTopic{Topic: t.Topic, TopicID: t.TopicID})
-			}
-			last := &s.req.Topics[len(s.req.Topics)-1]
 			p.UnknownTags = kmsg.Tags{}
-			last.Partitions = append(last.Partitions, p)
+			s.req.Topics = appendPartition(s.req.Topics, it, p)
 			s.wanted[it] = position{p.FetchOffset, p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.PartitionMaxBytes}
 		}
 	}
 	for _, s := range sources {
-		s.req.Version, s.req.IsolationLevel, s.req.SessionEpoch = f.req.Version, f.req.IsolationLevel, -1
+		s.req.Version, s.req.IsolationLevel, s.req.SessionEpoch = f.req.Version, f.req.IsolationLevel, lastEpoch
 		s.req.ReplicaID, s.req.ReplicaState.ID, s.req.ReplicaState.Epoch = f.req.ReplicaID, f.req.ReplicaState.ID, f.req.ReplicaState.Epoch
 		if undelayed(f.req) {
 			s.req.UnknownTags.Set(kafkaproto.TagUndelayed, nil)
@@ -212,10 +209,13 @@ func (f *fetch) send(s *source, until time.Time) {
 	c, req, u := f.c, s.req, &upstreamFetch{until: until}
 	s.upstream = u
 	req.MaxWaitMillis = int32(max(until.Sub(c.o.Clock.Now())+time.Millisecond-1, 0) / time.Millisecond)
-	image := c.o.Image()
-	references := req.Version >= 4 && req.ReplicaID < 0 && req.ReplicaState.ID < 0 && slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool {
-		return c.resolves(image, item{topic: t.Topic, topicID: t.TopicID})
-	})
+	image, diskless := c.o.Image(), 0
+	for _, t := range req.Topics {
+		if c.resolves(image, item{topic: t.Topic, topicID: t.TopicID}) {
+			diskless++
+		}
+	}
+	references := req.Version >= 4 && req.ReplicaID < 0 && req.ReplicaState.ID < 0 && diskless > 0
 	complete := func(o outcome) {
 		if o.err != nil {
 			o.resp = c.errorResponse(&req, kafkaproto.ErrNotLeaderOrFollower)
@@ -228,7 +228,12 @@ func (f *fetch) send(s *source, until time.Time) {
 		default:
 		}
 	}
-	c.link(linkKey{node: s.node, fetches: true}).send(f.r.Header.ClientID, &req, references, func(o outcome) {
+	l := c.linkFor(linkKey{node: s.node, fetches: true}, references && diskless == len(req.Topics))
+	reduced := l.session.reduce(req, s.wanted)
+	l.send(f.r.Header.ClientID, reduced, references, func(o outcome) {
+		if o.err == nil {
+			l.session.complete(reduced, o.resp.(*kmsg.FetchResponse), s.wanted)
+		}
 		if !references || o.err != nil || u.dropped.Load() { // a dropped response never reaches the client
 			complete(o)
 			return
@@ -242,7 +247,7 @@ func (f *fetch) send(s *source, until time.Time) {
 
 func newFetched(o outcome, now time.Time) *fetched {
 	res := &fetched{resp: o.resp.(*kmsg.FetchResponse), frame: o.frame, at: now}
-	res.urgent = res.resp.ThrottleMillis > 0
+	res.urgent = res.resp.ThrottleMillis > 0 || res.resp.ErrorCode != 0
 	for _, p := range res.partitions {
 		if o.err != nil {
 			p.HighWatermark, p.LogStartOffset = -1, -1

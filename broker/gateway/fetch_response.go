@@ -37,7 +37,7 @@ func (f *fetch) buildResponse() Response {
 		out := kafkaproto.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: make([]kafkaproto.FetchResponsePartition, 0, len(t.Partitions))}
 		for i := range t.Partitions {
 			it := item{topic: t.Topic, topicID: t.TopicID, partition: t.Partitions[i].Partition}
-			if r, ok := rows[it]; ok {
+			if r, ok := rows[it]; ok && (f.session == nil || f.session.mustSend(it, r)) {
 				out.Partitions = append(out.Partitions, r.partition(it.partition, f.req.IsolationLevel == 1))
 				delete(rows, it) // a partition that is listed twice appears once
 			}
@@ -45,6 +45,10 @@ func (f *fetch) buildResponse() Response {
 		if len(out.Partitions) > 0 {
 			resp.Topics = append(resp.Topics, out)
 		}
+	}
+	if f.session != nil {
+		f.session.rotate()
+		resp.SessionID = f.session.id
 	}
 	chunks, size := kafkaproto.EncodeFetch(f.req.Version, f.r.Header.CorrelationID, &resp)
 	return Response{Chunks: chunks, Size: size, Release: func() {

@@ -46,8 +46,10 @@ var (
 // link is an upstream connection to one node on behalf of one client. One goroutine dials and writes, and another
 // reads.
 type link struct {
-	c   *Client
-	key linkKey
+	c       *Client
+	key     linkKey
+	shared  bool        // see Options.DialShared
+	session linkSession // of a link for fetches
 
 	mu           sync.Mutex
 	changed      sync.Cond // on mu; wakes the writer
@@ -148,10 +150,17 @@ func (l *link) watchNode() {
 	}
 }
 
+func (l *link) dial() (net.Conn, error) {
+	if l.shared {
+		return l.c.o.DialShared(l.key.node)
+	}
+	return l.c.o.Dial(l.key.node, l.key == linkKey{node: l.key.node, fetches: true})
+}
+
 // write is the goroutine that dials and then writes the queued requests.
 func (l *link) write() {
 	defer l.fail(errClosed)
-	nc, err := l.c.o.Dial(l.key.node, l.key == linkKey{node: l.key.node, fetches: true})
+	nc, err := l.dial()
 	if err != nil {
 		l.fail(err)
 		return

@@ -21,7 +21,7 @@ func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
 	find, batches, links := c.finder(byPartition), idempotentBatches(req), map[int32]*link{}
 	linkTo := func(node int32) *link {
 		if links[node] == nil {
-			links[node] = c.link(linkKey{node: node})
+			links[node] = c.linkFor(linkKey{node: node}, r.Uploaded != nil)
 		}
 		return links[node]
 	}

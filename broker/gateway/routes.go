@@ -115,11 +115,15 @@ func routeOf(req kmsg.Request) *route {
 	return routes[kmsg.Key(req.Key())]
 }
 
-func partitionOf(image *controller.Image, it item) *controller.Partition {
-	t, ok := image.Topic(it.topic)
+func topicOf(image *controller.Image, it item) (*controller.Topic, bool) {
 	if it.topic == "" {
-		t, ok = image.TopicByID(it.topicID)
+		return image.TopicByID(it.topicID)
 	}
+	return image.Topic(it.topic)
+}
+
+func partitionOf(image *controller.Image, it item) *controller.Partition {
+	t, ok := topicOf(image, it)
 	if !ok || it.partition < 0 || int(it.partition) >= len(t.Partitions) {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The epochs that open and close a share session.
+// The epochs that open and close a share session or a fetch session.
 const (
 	firstEpoch int32 = 0
 	lastEpoch  int32 = -1

@@ -147,7 +147,7 @@ type Service struct {
 }
 
 // Services lists every service.
-var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport, DisklessLookup}
+var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport, DisklessLookup, GatewayStreams}
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
@@ -164,6 +164,8 @@ var (
 	DisklessReport = &Service{Name: "diskless report", Late: readOnly}
 	// DisklessLookup reports whether a broker's store has a WAL object (diskless/shared_store.go).
 	DisklessLookup = &Service{Name: "diskless lookup", Late: readOnly}
+	// GatewayStreams carries a gateway's forwarded connections for diskless topics (package multiplex).
+	GatewayStreams = &Service{Name: "gateway streams", Late: fromClient}
 )
 
 // ServiceNamed returns the service with a name, or nil.
