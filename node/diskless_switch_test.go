@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,5 +135,23 @@ func TestSwitchDoesNotEndCompactionSilently(t *testing.T) {
 		if policy := z.nodes[1].quorum.Image().Config(controller.TopicConfig, "orders")["cleanup.policy"]; policy != "delete" {
 			t.Errorf("the policy is now %q", policy)
 		}
+	})
+}
+
+// Switching back sets remote.storage.enable, which a broker without a store rejects.
+func TestSwitchingBackOnALeaderWithoutAStoreKeepsRetention(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, map[string]string{"diskless.enable": "false", "retention.ms": "-1"})
+		stopNode(t, z.nodes[2])
+		z.settings = slices.DeleteFunc(slices.Clone(z.settings), func(s string) bool { return strings.HasPrefix(s, "remote.log.storage") })
+		z.start(2)
+		z.awaitPartition("orders", "node 2 is in sync", func(p *controller.Partition) bool { return len(p.ISR) == 3 })
+		z.elect("orders", "preferred", 2)
+		z.produceBatch(time.Now().Add(-30*24*time.Hour).UnixMilli(), 0, 1, 2)
+		for _, value := range []string{"true", "false"} {
+			testwait.NoError(t, func() error { return z.alter("diskless.enable", &value) })
+			time.Sleep(time.Minute)
+		}
+		z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 3)
 	})
 }

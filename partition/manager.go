@@ -80,7 +80,7 @@ type Events struct {
 	Moved func(id kafkaproto.TopicPartition, to string)
 	// SlowDisk reports that a directory has become an outlier, or no longer is one.
 	SlowDisk func(SlowDisk)
-	// BadConfig reports that a topic's configs are invalid, so that the broker's defaults apply to it.
+	// BadConfig reports that some of a topic's configs are invalid, so that the broker's defaults replace them.
 	BadConfig func(topic string, err error)
 	// SamplingStopped reports that an invalid batch has returned a topic with sampled validation to full validation.
 	SamplingStopped func(topic string, cause error)

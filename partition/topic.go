@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"errors"
+	"maps"
 	"math"
 	"time"
 
@@ -44,18 +46,13 @@ type topicSettings struct {
 }
 
 // newTopicSettings returns a topic's settings: its own configs, with the broker's configs and flush policy as defaults.
-// If the topic's configs are invalid, it returns the broker's defaults and an error.
+// If some of the topic's configs are invalid on this broker, it returns settings without those, and an error.
 func newTopicSettings(name string, broker *config.Config, overrides map[string]string, policy log.FlushPolicy) (*topicSettings, error) {
 	delay := config.DeliveryDelay(overrides)
 	iceberg := config.IcebergOf(overrides)
 	c, err := broker.Topic(overrides)
-	if err != nil && !c.Tiering.Diskless { // the defaults would treat references as records
-		if config.IsDiskless(overrides) {
-			overrides = map[string]string{config.DisklessKey: "true"}
-		} else {
-			overrides = nil
-		}
-		c, _ = broker.Topic(overrides)
+	if err != nil {
+		c, overrides = withoutInvalid(broker, overrides)
 	}
 	_, interval := overrides["flush.ms"]
 	t := &topicSettings{name: name, config: c, log: logConfig(c, interval), delay: delay, logAppendTime: c.LogAppendTime || delay > 0, traffic: new(traffic)}
@@ -81,6 +78,25 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 		t.codec, t.keepCodec = codec, !ok // compression.type=producer is not a codec
 	}
 	return t, err
+}
+
+// withoutInvalid drops only the configs that the broker rejects. Its defaults for the others could delete records that the topic retains.
+func withoutInvalid(broker *config.Config, overrides map[string]string) (config.TopicConfig, map[string]string) {
+	valid := maps.Clone(overrides)
+	for {
+		c, err := broker.Topic(valid)
+		invalid, _ := errors.AsType[*config.Error](err)
+		if invalid != nil && !c.Tiering.Diskless { // an ordinary topic would treat references as records
+			if _, set := valid[invalid.Key]; set {
+				delete(valid, invalid.Key)
+				continue
+			}
+		}
+		if _, set := valid["cleanup.policy"]; !set && len(valid) < len(overrides) {
+			c.CleanupCompact = false // the default may be what the dropped config conflicts with
+		}
+		return c, valid
+	}
 }
 
 // named returns a copy of the settings for another topic.

@@ -100,7 +100,7 @@ func (m *Metrics) PartitionEvents() partition.Events {
 			}
 		},
 		BadConfig: func(topic string, err error) {
-			l.Error("invalid topic configuration, using the broker defaults", "topic", topic, "error", err)
+			l.Error("invalid topic configuration, using the broker defaults for the invalid configs", "topic", topic, "error", err)
 		},
 		SamplingStopped: func(topic string, cause error) {
 			l.Warn("invalid batch, suspending sampled validation", "topic", topic, "error", cause)

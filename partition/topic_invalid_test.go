@@ -1,0 +1,23 @@
+package partition
+
+import (
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/log"
+)
+
+func TestInvalidConfigLeavesTheOthersInEffect(t *testing.T) {
+	broker, _, err := config.Load(config.Sources{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key, value := range map[string]string{"remote.storage.enable": "true", "of.a.later.release": "1", "segment.bytes": "many"} {
+		overrides := map[string]string{key: value, "retention.ms": "31536000000", "min.insync.replicas": "3"}
+		got, err := newTopicSettings("orders", broker, overrides, log.FlushAlways)
+		if err == nil || got.log.RetentionTime != 365*24*time.Hour || got.rules.MinInSync != 3 || got.log.Tiered {
+			t.Errorf("%s: error %v, log %+v, rules %+v", key, err, got.log, got.rules)
+		}
+	}
+}
