@@ -14,6 +14,12 @@ import (
 // externalConfigs are set by reassignment tools, the schema registry and log.diskless.enable. They stay if the spec omits them.
 var externalConfigs = []string{"leader.replication.throttled.replicas", "follower.replication.throttled.replicas", "schema.registry.owner", "diskless.enable"}
 
+// isExternal reports whether a config stays if the spec omits it. The controller sets two when a topic stops being diskless, because its
+// records are then in tiered storage.
+func isExternal(current map[string]string, name string) bool {
+	return slices.Contains(externalConfigs, name) || current["diskless.enable"] == "false" && (name == "remote.storage.enable" || name == "cleanup.policy" && current["remote.storage.enable"] == "true")
+}
+
 // retentionConfigs are those whose removal can delete records.
 var retentionConfigs = []string{
 	"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms", "remote.storage.enable", "iceberg.mode",
@@ -64,7 +70,7 @@ func configChanges(current, wanted map[string]string) []configChange {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(current)) {
-		if _, ok := wanted[name]; !ok && !slices.Contains(externalConfigs, name) {
+		if _, ok := wanted[name]; !ok && !isExternal(current, name) {
 			changes = append(changes, configChange{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete})
 		}
 	}

@@ -304,7 +304,12 @@ func topicKilled(f *fixture) {
 }
 
 func TestDisklessConfigStaysIfSpecOmitsIt(t *testing.T) {
-	if changes := configChanges(map[string]string{"diskless.enable": "true"}, nil); len(changes) > 0 {
-		t.Errorf("the changes are %+v, which the broker would reject", changes)
+	for _, current := range []map[string]string{
+		{"diskless.enable": "true"},
+		{"diskless.enable": "false", "remote.storage.enable": "true", "cleanup.policy": "delete"}, // switched back
+	} {
+		if changes := configChanges(current, nil); len(changes) > 0 {
+			t.Errorf("the changes of %v are %+v", current, changes)
+		}
 	}
 }
