@@ -43,7 +43,10 @@ func (c *conn) beginUpload(f *frame) (heldBytes int) {
 }
 
 // isDisconnected reports whether the peer has gone, even if the reader is waiting for a response to be written, and has not noticed.
-func (c *conn) isDisconnected() bool { return c.ctx.Err() != nil || socket.PeerClosed(c.raw) }
+func (c *conn) isDisconnected() bool {
+	stream, multiplexed := c.nc.(interface{ PeerClosed() bool })
+	return c.ctx.Err() != nil || socket.PeerClosed(c.raw) || multiplexed && stream.PeerClosed()
+}
 
 // maxIdempotentRequests is how many requests an idempotent producer may have in flight on a connection.
 const maxIdempotentRequests = 5

@@ -155,6 +155,9 @@ func TestLastMessagesPrecedeTheClose(t *testing.T) {
 				defer close(served)
 				server.Serve(there, func(stream net.Conn, _ string) {
 					time.Sleep(time.Minute)
+					if !stream.(streamConn).PeerClosed() {
+						t.Error("the close is not reported before the data is read")
+					}
 					all, _ := io.ReadAll(stream)
 					got <- all
 				})

@@ -36,7 +36,20 @@ func (s *session) newStream(id uint64) net.Conn {
 	st := &stream{s: s, id: id, pipe: pipe, credit: windowBytes}
 	s.streams[id] = st
 	go st.forward()
-	return user
+	return streamConn{user, st}
+}
+
+// streamConn is the user's end of a stream.
+type streamConn struct {
+	net.Conn
+	st *stream
+}
+
+// PeerClosed reports whether the other side has closed the stream, even if unread data precedes the end.
+func (c streamConn) PeerClosed() bool {
+	c.st.s.mu.Lock()
+	defer c.st.s.mu.Unlock()
+	return c.st.finished
 }
 
 // forward sends what the user writes, until the pipe is closed.
