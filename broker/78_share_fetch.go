@@ -43,18 +43,18 @@ func handleShareFetch(server *Server, r *request) {
 	}
 	f.minBytes = min(int(req.MinBytes), f.maxBytes)
 	named, acks := f.partitionsOf(req)
-	key := shareSessionKey{*req.GroupID, *req.MemberID}
+	key, several := shareSessionKey{*req.GroupID, *req.MemberID}, r.conn.hasSeveralSessions(&req.UnknownTags)
 	switch epoch := req.ShareSessionEpoch; {
 	case epoch == firstShareEpoch && len(acks) > 0:
 		err = kafkaproto.ErrInvalidRequest
 	case epoch == firstShareEpoch:
 		var opened bool
-		if f.session, opened = s.begin(r.conn, key); !opened {
+		if f.session, opened = s.begin(r.conn, key, several, named); !opened {
 			f.rejectSessionLimit()
 			return
 		}
 	default:
-		f.session, err = s.next(r.conn, key, epoch)
+		f.session, err = s.next(r.conn, key, several, epoch)
 	}
 	if err != nil {
 		s.reject(r, err)

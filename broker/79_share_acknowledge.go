@@ -25,12 +25,15 @@ func handleShareAcknowledge(server *Server, r *request) {
 	req := r.req.(*kmsg.ShareAcknowledgeRequest)
 	err := s.checkShareMember(r, req.GroupID, req.MemberID)
 	var session *shareSession
+	last, several := req.ShareSessionEpoch == lastShareEpoch, r.conn.hasSeveralSessions(&req.UnknownTags)
 	switch {
 	case err != nil:
 	case req.ShareSessionEpoch == firstShareEpoch:
 		err = kafkaproto.ErrInvalidShareSessionEpoch
+	case several:
+		session, err = s.anySession(shareSessionKey{*req.GroupID, *req.MemberID}, last)
 	default:
-		session, err = s.next(r.conn, shareSessionKey{*req.GroupID, *req.MemberID}, req.ShareSessionEpoch)
+		session, err = s.next(r.conn, shareSessionKey{*req.GroupID, *req.MemberID}, false, req.ShareSessionEpoch)
 	}
 	if err != nil {
 		s.reject(r, err)
@@ -47,7 +50,6 @@ func handleShareAcknowledge(server *Server, r *request) {
 			acks = append(acks, a)
 		}
 	}
-	last := req.ShareSessionEpoch == lastShareEpoch
 	rules := ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck, handsBack: handsBack(r.conn, req)}
 	r.releaseFrame()
 	var missing atomic.Int32
@@ -55,7 +57,7 @@ func handleShareAcknowledge(server *Server, r *request) {
 	done := func() {
 		if missing.Add(-1) == 0 {
 			r.reply(s.acknowledged(r, session.group, acks))
-			if last {
+			if last && !several {
 				s.end(session)
 			}
 		}

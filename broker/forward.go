@@ -69,6 +69,7 @@ func forward(r *request) {
 		c.diskless.noteFetch(c.s.quorum.Image(), req)
 	}
 	tagHandBack(c, r.req)
+	tagShareSessions(c, r.req)
 	reserved := reserveForwardedFetch(r)
 	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Uploaded: uploaded, Done: func(a gateway.Response) {
 		r.responsePool().release(reserved)

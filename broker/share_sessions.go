@@ -7,14 +7,16 @@ import (
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/shares"
 	"github.com/streambus/streambus/shares/leader"
 	"github.com/streambus/streambus/shares/persister"
 )
 
 // Share sessions (KIP-932): the broker remembers which partitions a member of a share group fetches from this node. A session belongs to a
-// connection. When it ends, the member's records are released.
+// connection. When it ends, the member's records are released. A member has one session on each node, or one for each virtual broker
+// (tagSeveralSessions).
 
-// shareSessionKey identifies a share group member, which has at most one session on each node.
+// shareSessionKey identifies a share group member.
 type shareSessionKey struct{ group, member string }
 
 // shareSession is one member's session on this node.
@@ -39,7 +41,8 @@ type shareServer struct {
 	deliveries *leader.Leader
 
 	mu       sync.Mutex
-	sessions map[shareSessionKey]*shareSession
+	sessions map[shareSessionKey][]*shareSession
+	count    int // of all sessions
 	slots    fairshare.Slots
 }
 
@@ -49,51 +52,54 @@ const (
 	lastShareEpoch  int32 = -1
 )
 
-// begin opens a session, replacing any earlier one of the member. It returns false if group.share.max.share.sessions
-// has been reached and no session can be evicted.
-func (s *shareServer) begin(c *conn, key shareSessionKey) (*shareSession, bool) {
+// begin opens a session, which replaces the member's earlier ones. If several is set, those of other virtual brokers remain: they have
+// other connections and partitions. begin returns false if group.share.max.share.sessions has been reached and no session can be evicted.
+func (s *shareServer) begin(c *conn, key shareSessionKey, several bool, partitions []partitionKey) (*shareSession, bool) {
 	charge := s.memory.charge(c, clientSessions)
 	limit := s.config.Int("group.share.max.share.sessions")
-	var evicted *shareSession
-	defer func() { // after the unlock
-		if evicted != nil {
-			s.deliveries.Leave(evicted.group, evicted.member)
-		}
-	}()
+	release := func() {}
+	defer func() { release() }() // after the unlock
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.sessions[key]
-	if old == nil && len(s.sessions) >= limit {
-		if evicted = lastSessionOf(s.sessions, s.slots.Dominant(charge.Holder(), limit)); evicted == nil {
+	replaced := slices.DeleteFunc(slices.Clone(s.sessions[key]), func(old *shareSession) bool {
+		return several && old.conn != c && !slices.ContainsFunc(partitions, old.contains)
+	})
+	if len(replaced) == 0 && s.count >= limit {
+		evicted := lastSessionOf(s.sessions, s.slots.Dominant(charge.Holder(), limit))
+		if evicted == nil {
 			return nil, false
 		}
-		evicted.removeFrom(s)
+		release = s.remove(evicted)
 	}
 	next := &shareSession{shareSessionKey: key, conn: c, epoch: 1, has: map[partitionKey]struct{}{}, charge: charge}
 	next.footprint.entries = int64(len(key.group))
 	if s.sessions == nil {
-		s.sessions = map[shareSessionKey]*shareSession{}
+		s.sessions = map[shareSessionKey][]*shareSession{}
 		s.slots = fairshare.Slots{}
 	}
 	c.hasShareSession.Store(true)
-	if old == nil {
+	if len(s.sessions[key]) == 0 {
 		s.deliveries.Join(key.group)
-	} else {
+	}
+	for _, old := range replaced {
 		old.removeFrom(s)
 	}
-	s.sessions[key] = next
+	s.sessions[key] = append(s.sessions[key], next)
+	s.count++
 	s.slots.Add(charge.Holder(), 1)
 	return next, true
 }
 
 // lastSessionOf returns the principal's session with the greatest member id, or nil.
-func lastSessionOf(sessions map[shareSessionKey]*shareSession, principal *fairshare.Holder) (last *shareSession) {
+func lastSessionOf(sessions map[shareSessionKey][]*shareSession, principal *fairshare.Holder) (last *shareSession) {
 	if principal == nil {
 		return nil
 	}
-	for _, s := range sessions {
-		if s.charge.Holder() == principal && (last == nil || s.member > last.member) {
-			last = s
+	for _, ofMember := range sessions {
+		for _, s := range ofMember {
+			if s.charge.Holder() == principal && (last == nil || s.member > last.member) {
+				last = s
+			}
 		}
 	}
 	return last
@@ -101,23 +107,33 @@ func lastSessionOf(sessions map[shareSessionKey]*shareSession, principal *fairsh
 
 // removeFrom removes a registered session. The caller holds shareServer.mu.
 func (s *shareSession) removeFrom(all *shareServer) {
-	delete(all.sessions, s.shareSessionKey)
+	if others := slices.DeleteFunc(all.sessions[s.shareSessionKey], func(other *shareSession) bool { return other == s }); len(others) > 0 {
+		all.sessions[s.shareSessionKey] = others
+	} else {
+		delete(all.sessions, s.shareSessionKey)
+	}
+	all.count--
 	all.slots.Add(s.charge.Holder(), -1)
 	s.charge.Release()
 	s.ended = true
 }
 
 // next looks up a request's session, and validates and increments its epoch. Forwarded connections skip the epoch
-// check, because each node sees only some of the requests that a client sends to a gateway.
-func (s *shareServer) next(c *conn, key shareSessionKey, epoch int32) (*shareSession, error) {
+// check, because each node sees only some of the requests that a client sends to a gateway. If several is set, the
+// session must be the connection's own.
+func (s *shareServer) next(c *conn, key shareSessionKey, several bool, epoch int32) (*shareSession, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	session := s.sessions[key]
-	switch {
-	case session == nil:
+	i := slices.IndexFunc(s.sessions[key], func(session *shareSession) bool { return !several || session.conn == c })
+	if i < 0 {
 		return nil, kafkaproto.ErrShareSessionNotFound
+	}
+	session := s.sessions[key][i]
+	switch {
 	case epoch == lastShareEpoch:
 		session.closing = true
+	case several:
+		session.closing = false // see anySession
 	case c.forwarded:
 	case epoch != session.epoch:
 		return nil, kafkaproto.ErrInvalidShareSessionEpoch
@@ -127,6 +143,21 @@ func (s *shareServer) next(c *conn, key shareSessionKey, epoch int32) (*shareSes
 		session.epoch++
 	}
 	return session, nil
+}
+
+// anySession returns one of a member's several sessions, for a ShareAcknowledge. That request does not tell for which virtual broker it
+// is, so it cannot end a session. It only marks them all as closing, and the gateway closes the connections of the right ones.
+func (s *shareServer) anySession(key shareSessionKey, closes bool) (*shareSession, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sessions := s.sessions[key]
+	if len(sessions) == 0 {
+		return nil, kafkaproto.ErrShareSessionNotFound
+	}
+	for _, session := range sessions {
+		session.closing = session.closing || closes
+	}
+	return sessions[0], nil
 }
 
 // update adds and removes partitions of a session. It returns all of them in read order, and reports whether the
@@ -167,29 +198,48 @@ func (s *shareServer) moveToEnd(session *shareSession, p partitionKey) {
 	}
 }
 
-// hasEnded reports whether a session has ended or been replaced, and whether its member has closed it.
+// hasEnded reports whether a session has ended or been replaced, and whether its member has closed it and has no other.
 func (s *shareServer) hasEnded(session *shareSession) (ended, closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return session.ended, session.closing
+	return session.ended, session.closing && len(s.sessions[session.shareSessionKey]) == 0
 }
 
-// end ends a session, and releases the records that the member has acquired. They back off unless the member has
-// closed the session itself: after a lost connection, one of them may have crashed it.
+// end ends a session, and releases the records that the member has acquired.
 func (s *shareServer) end(session *shareSession) {
+	release := func() {}
 	s.mu.Lock()
-	ends, closed := s.sessions[session.shareSessionKey] == session, session.closing
-	if ends {
-		session.removeFrom(s)
+	if !session.ended {
+		release = s.remove(session)
 	}
 	s.mu.Unlock()
-	if !ends {
-		return
+	release()
+}
+
+// remove removes a session. The caller holds mu, and calls release after it has unlocked it. The released records back off unless the
+// member has closed the session itself: after a lost connection, one of them may have crashed it.
+func (s *shareServer) remove(session *shareSession) (release func()) {
+	session.removeFrom(s)
+	closed, others := session.closing, s.sessions[session.shareSessionKey]
+	if len(others) == 0 {
+		return func() {
+			if closed {
+				s.deliveries.HandBack(session.group, session.member)
+			}
+			s.deliveries.Leave(session.group, session.member)
+		}
 	}
-	if closed {
-		s.deliveries.HandBack(session.group, session.member)
+	var lost []shares.Key // a closing member's records are handed back with its last session
+	for _, p := range session.partitions {
+		if !closed && !slices.ContainsFunc(others, func(other *shareSession) bool { return other.contains(p) }) {
+			lost = append(lost, shares.Key{Group: session.group, Topic: p.id, Partition: p.partition})
+		}
 	}
-	s.deliveries.Leave(session.group, session.member)
+	return func() {
+		for _, key := range lost {
+			s.deliveries.Release(key, session.member)
+		}
+	}
 }
 
 // disconnected ends the sessions of a connection that was closed.
@@ -199,9 +249,11 @@ func (s *shareServer) disconnected(c *conn) {
 	}
 	var gone []*shareSession
 	s.mu.Lock()
-	for _, session := range s.sessions {
-		if session.conn == c {
-			gone = append(gone, session)
+	for _, ofMember := range s.sessions {
+		for _, session := range ofMember {
+			if session.conn == c {
+				gone = append(gone, session)
+			}
 		}
 	}
 	s.mu.Unlock()

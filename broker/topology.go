@@ -24,7 +24,7 @@ type topology struct {
 func (c *conn) topology(image *controller.Image) topology {
 	t := topology{image: image, listener: c.listener, byID: c.preauthenticated, gateway: c.options.Gateway}
 	if t.gateway != nil {
-		t.virtual.count = max(t.gateway.Brokers, 1)
+		t.virtual = virtualBrokersFor(c)
 	}
 	return t
 }

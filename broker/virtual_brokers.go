@@ -5,6 +5,8 @@ package broker
 
 import (
 	"encoding/binary"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,14 +22,61 @@ const disklessVirtualBrokers = 12
 // virtualBrokers is how a response divides partitions among virtual brokers.
 type virtualBrokers struct {
 	count        int32
+	supported    bool // see supportsVirtualBrokers
 	onlyDiskless bool // the others have kafkaproto.GatewayID
+}
+
+// virtualBrokersFor returns the configured virtual brokers for a client of a gateway listener.
+func virtualBrokersFor(c *conn) virtualBrokers {
+	if !supportsVirtualBrokers(c.software, c.softwareVersion) {
+		return virtualBrokers{count: 1}
+	}
+	return virtualBrokers{count: max(c.options.Gateway.Brokers, 1), supported: true}
+}
+
+// supportsVirtualBrokers reports whether a client is known to tell apart brokers that have the same address. librdkafka before 2.10 takes
+// them for one broker whose id changes, and silently consumes only that broker's partitions.
+func supportsVirtualBrokers(software, version string) bool {
+	if _, library, wraps := strings.Cut(version, "rdkafka-"); wraps {
+		version = library
+	} else if software != "librdkafka" && software != "confluent-kafka-go" && software != "confluent-kafka-dotnet" {
+		return software == "apache-kafka-java" || software == "kgo"
+	}
+	parts := strings.SplitN(strings.TrimPrefix(version, "v")+".", ".", 3)
+	major, _ := strconv.Atoi(parts[0]) // 0 for an unknown format
+	minor, _ := strconv.Atoi(parts[1])
+	return major > 2 || major == 2 && minor >= 10
+}
+
+// tagSeveralSessions is an empty field of a forwarded ShareFetch or ShareAcknowledge. The member may have a session with each virtual
+// broker, so one must not replace or close another.
+const tagSeveralSessions = 10161
+
+// tagShareSessions prepares a request for forwarding.
+func tagShareSessions(c *conn, req kmsg.Request) {
+	var tags *kmsg.Tags
+	switch req := req.(type) {
+	case *kmsg.ShareFetchRequest:
+		tags = &req.UnknownTags
+	case *kmsg.ShareAcknowledgeRequest:
+		tags = &req.UnknownTags
+	default:
+		return
+	}
+	if c.topology(c.s.quorum.Image()).withDisklessBrokers().virtual.count > 1 {
+		tags.Set(tagSeveralSessions, nil)
+	}
+}
+
+func (c *conn) hasSeveralSessions(tags *kmsg.Tags) bool {
+	return c.forwarded && kafkaproto.HasTag(tags, tagSeveralSessions)
 }
 
 // withDisklessBrokers returns the topology for a Metadata response, which alone uses the default virtual brokers.
 func (t topology) withDisklessBrokers() topology {
-	if t.gateway != nil && t.gateway.Brokers == 0 && t.image.UploadEpoch() > 0 &&
+	if t.virtual.supported && t.gateway.Brokers == 0 && t.image.UploadEpoch() > 0 &&
 		t.image.Features()[controller.StreambusVersion] >= controller.DisklessGatewayLevel {
-		t.virtual = virtualBrokers{disklessVirtualBrokers, true}
+		t.virtual.count, t.virtual.onlyDiskless = disklessVirtualBrokers, true
 	}
 	return t
 }

@@ -1,14 +1,17 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/bubble"
@@ -151,7 +154,10 @@ func TestVirtualBrokers(t *testing.T) {
 			_, err = z.admin.UpdatePartitions(t.Context(), 20, "orders")
 			z.check(err)
 			z.awaitMetadata()
-			c := z.dial(3)
+			if brokers, leaders := leadersOf(z.dialAs(3, "librdkafka", "2.8.0"), "orders"); brokers != 1 || leaders != 1 {
+				t.Errorf("a client that confuses brokers with the same address sees %d, and %d leaders", brokers, leaders)
+			}
+			c := z.dialAs(3, "apache-kafka-java", "4.4.0")
 			for i, topic := range []string{"ordinary", "orders", "ordinary"} {
 				if brokers, leaders := leadersOf(c, topic); [2]int{brokers, leaders} != want[i] {
 					t.Errorf("request %d for %s: %d brokers and %d leaders", i, topic, brokers, leaders)
@@ -161,6 +167,53 @@ func TestVirtualBrokers(t *testing.T) {
 			describe := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(last)}}}
 			if got := c.roundTrip(describe).(*kmsg.DescribeConfigsResponse).Resources[0]; len(got.Configs) == 0 {
 				t.Errorf("the configs of broker %d: %+v", last, got)
+			}
+		})
+	}
+}
+
+func (z *zones) dialAs(node int, software, version string) gatewayConn {
+	c := z.dial(node)
+	c.roundTrip(&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: version})
+	return c
+}
+
+// A member has a session with each virtual broker, and one leader holds several of them.
+func TestShareGroupThroughVirtualBrokers(t *testing.T) {
+	const partitions, records = 12, 120
+	for _, configured := range []int{0, 1, 5} {
+		bubble.Run(t, fmt.Sprint(configured), func(t *testing.T) {
+			z := startZones(t, nil, fmt.Sprint("listener.name.one.gateway.brokers=", configured))
+			_, err := z.admin.UpdatePartitions(t.Context(), partitions, "orders")
+			z.check(err)
+			z.awaitMetadata()
+			producer, consumer := z.direct(kgo.RecordPartitioner(kgo.ManualPartitioner())), z.shareConsumer(3)
+			deliveries := map[string]int{}
+			poll := func(d time.Duration) {
+				ctx, cancel := context.WithTimeout(t.Context(), d)
+				defer cancel()
+				for ctx.Err() == nil {
+					for _, r := range consumer.PollFetches(ctx).Records() {
+						deliveries[string(r.Value)]++
+						r.Ack(kgo.AckAccept)
+					}
+				}
+			}
+			for n := range records {
+				producer.Produce(t.Context(), &kgo.Record{Partition: int32(n % partitions), Value: fmt.Append(nil, n)}, nil)
+				if n%partitions == partitions-1 {
+					poll(2 * time.Second)
+				}
+				if n == records/2 { // its successor must get neither less nor more than the rest
+					consumer.Close()
+					consumer = z.shareConsumer(1)
+				}
+			}
+			poll(20 * time.Second) // less than the lock duration
+			for n := range records {
+				if got := deliveries[fmt.Sprint(n)]; got != 1 {
+					t.Errorf("record %d was delivered %d times", n, got)
+				}
 			}
 		})
 	}
