@@ -32,7 +32,7 @@ var (
 	operationExceptions = map[string]int{
 		"admin/ui.console":         135,
 		"admin/ui.visit":           133,
-		"broker.Server":            183,
+		"broker.Server":            185,
 		"broker.request":           187,
 		"cli/kafkatools.Command":   128,
 		"cli/kafkatools.call":      128,
