@@ -208,8 +208,12 @@ func TestBusyPartitionsAreTieredInsteadOfMerged(t *testing.T) {
 				_, err := l.Append(log.Append{Data: slices.Concat(n.references...)})
 				n.check(err)
 				synctest.Wait()
+				round := n.s.merger.round.Load()
+				n.s.merger.running = true // a concurrent merge may see the segment before or after the scan
 				due, err = g.Due(l, 0, l.Ends().Written)
-				n.check(err)
+				if n.check(err); n.s.merger.round.Load() != round {
+					n.s.merger.run()
+				}
 				synctest.Wait()
 			}
 			if rounds, merged := int(n.s.merger.round.Load()), len(g.pieces.list) > 0; rounds != wantRounds || merged != (wantRounds > 2) {

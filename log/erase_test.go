@@ -281,6 +281,7 @@ func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 			f := newSharedFile(t, 100_000)
 			f.delete()
 			mustRewrite(t, f.e)
+			f.passDeadline() // until the remnants are cleared, the holes may cover only the values' padding of zeros
 			corrupt(f)
 			must(t, f.w.mem.SyncDir(f.e.files.dir))
 			if _, _, err := f.w.crashed(true).tryOpen(realBlocks); !errors.Is(err, ErrCorrupt) {
