@@ -10,8 +10,8 @@ package broker
 //   - The response is delayed until records are available or max.wait.ms has passed, and until the acknowledgements are
 //     persisted.
 //   - A request that renews locks acquires no records, because waiting for them would defeat the renewal.
-//   - A member has one session per node. When the session or its connection ends, the member's acquired records are
-//     released.
+//   - A member has one session per node, or per virtual broker. When the session or its connection ends, the member's
+//     acquired records are released.
 //   - At the session limit, the member gets SHARE_SESSION_LIMIT_REACHED after max.wait.ms.
 
 import (

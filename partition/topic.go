@@ -92,8 +92,9 @@ func withoutInvalid(broker *config.Config, overrides map[string]string) (config.
 				continue
 			}
 		}
-		if _, set := valid["cleanup.policy"]; !set && len(valid) < len(overrides) {
-			c.CleanupCompact = false // the default may be what the dropped config conflicts with
+		if len(valid) < len(overrides) { // neither a dropped remote.storage.enable nor the default that it conflicts with may delete records
+			c.Tiering.DeleteOnDisable = false
+			c.CleanupCompact = c.CleanupCompact && valid["cleanup.policy"] != ""
 		}
 		return c, valid
 	}

@@ -17,7 +17,8 @@ var externalConfigs = []string{"leader.replication.throttled.replicas", "followe
 // isExternal reports whether a config stays if the spec omits it. The controller sets two when a topic stops being diskless, because its
 // records are then in tiered storage.
 func isExternal(current map[string]string, name string) bool {
-	return slices.Contains(externalConfigs, name) || current["diskless.enable"] == "false" && (name == "remote.storage.enable" || name == "cleanup.policy" && current["remote.storage.enable"] == "true")
+	switchedBack := current["diskless.enable"] == "false" && current["remote.storage.enable"] == "true"
+	return slices.Contains(externalConfigs, name) || switchedBack && (name == "remote.storage.enable" || name == "cleanup.policy")
 }
 
 // retentionConfigs are those whose removal can delete records.
