@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -67,8 +66,10 @@ type Guard struct {
 	last      atomic.Pointer[outcome]
 	stale     atomic.Bool // the result of the last comparison with an existing token
 
-	mu    sync.Mutex // serializes the steps of the protocol, and guards claim
-	claim claim
+	// stepping is a lock that serializes the steps of the protocol, and guards claim. Its holder waits for timeouts, which a wait for a
+	// mutex would block in the tests' virtual time.
+	stepping chan struct{}
+	claim    claim
 }
 
 // outcome is the result of a refresh.
@@ -81,7 +82,7 @@ type outcome struct {
 // one that a clone may share. The guard permits nothing after ctx has ended.
 func New(ctx context.Context, o Options) *Guard {
 	image := o.Image()
-	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID}
+	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID, stepping: make(chan struct{}, 1)}
 	g.claim.initial = g.token().ID
 	g.object = tokenPrefix + timeline.Root(image.ClusterID(), g.timeline)
 	if o.Warehouse {
