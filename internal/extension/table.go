@@ -165,7 +165,7 @@ var (
 	// DisklessLookup reports whether a broker's store has a WAL object (diskless/shared_store.go).
 	DisklessLookup = &Service{Name: "diskless lookup", Late: readOnly}
 	// GatewayStreams carries a gateway's forwarded connections for diskless topics (package multiplex).
-	GatewayStreams = &Service{Name: "gateway streams", Late: fromClient}
+	GatewayStreams = &Service{Name: "shared streams", Late: fromClient}
 )
 
 // ServiceNamed returns the service with a name, or nil.

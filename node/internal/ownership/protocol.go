@@ -190,7 +190,7 @@ func (g *Guard) issue(ctx context.Context, own controller.WriterToken, stored st
 // clone and begins a new one, so that two copies of a cluster never extend the same branch (controller.TokenHistory).
 // The sequence number also exceeds the store's, which a recovered cluster may not have reached.
 //
-// The caller must hold g.mu, unless stored is the zero value.
+// The caller must hold g.stepping, unless stored is the zero value.
 func (g *Guard) successor(own controller.WriterToken, stored storedToken) controller.WriterToken {
 	branch := g.randomID()
 	if stored.exists() && g.claim.owner {
