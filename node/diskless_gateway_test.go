@@ -175,6 +175,7 @@ func TestDisklessUploadsLeaveGatewayMemoryToOtherConnections(t *testing.T) {
 		_, err := z.admin.CreateTopic(t.Context(), 1, 1, nil, "ordinary")
 		z.check(err)
 		z.produce(z.direct(), 0, 1)
+		z.produce(z.direct(), 1, 2) // it ends near a multiple of the interval, so the next upload is far away
 		ordinary := oneRecordEach(1, string(make([]byte, 300_000)), 0)
 		ordinary.Topics[0].Topic = "ordinary"
 		frames := strings.Repeat(string(kmsg.NewRequestFormatter().AppendRequest(nil, ordinary, 1)), 4)
