@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -31,13 +30,13 @@ const (
 type SlowBypass struct {
 	roles Roles
 
-	mu     sync.Mutex // held during bypass.Resign and bypass.Submit
+	lock   chan struct{} // held during bypass.Resign and bypass.Submit; a mutex would block virtual time
 	bypass quorum.DiskBypass
 }
 
 // NewSlowBypass returns the partition.Options.DiskBypass of a node.
 func (d *Detector) NewSlowBypass() *SlowBypass {
-	return &SlowBypass{roles: d.roles, bypass: quorum.DiskBypass{Quorum: d.roles.Quorum}}
+	return &SlowBypass{roles: d.roles, lock: make(chan struct{}, 1), bypass: quorum.DiskBypass{Quorum: d.roles.Quorum}}
 }
 
 // Submit implements partition.Quorum for commands without a result.
@@ -55,8 +54,8 @@ func (s *SlowBypass) send(ctx context.Context, c controller.Command, slow bool) 
 }
 
 func (s *SlowBypass) submit(ctx context.Context, c controller.Command, resign bool) (err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	if resign {
 		limited, cancel := context.WithTimeout(ctx, slowPoll) // a successor with a slow disk responds late
 		err = s.bypass.Resign(limited)
