@@ -120,6 +120,9 @@ func lookupDynamic(name string) (k *Key, listener bool, ok bool) {
 			return &throttles[i], false, true
 		}
 	}
+	if strings.HasPrefix(name, clientCAUserPrefix) {
+		return clientCAUserKey, false, true
+	}
 	if _, listener = listenerBase(name); listener {
 		k, ok = ofListener(name)
 	}

@@ -134,6 +134,8 @@ var securityKeys = []Key{
 		Doc: "Enabled cipher suites, by their Java names. TLS 1.3 suites are always enabled. Empty: Go's defaults."},
 	{Name: "ssl.client.auth", Type: String, Default: "none", Valid: oneOf{"required", "requested", "none"}, Update: PerBroker, Meaning: Served,
 		Doc: "Whether clients must present a certificate (mutual TLS). SASL listeners use only listener.name.NAME.ssl.client.auth."},
+	{Name: "ssl.client.ca.certificates", Type: String, Default: "", Valid: pemCertificates{}, Update: ClusterWide, Meaning: Own,
+		Doc: "CAs that are trusted only for clients whose common name has the dynamic config ssl.client.ca.user.NAME. The Kubernetes operator sets both."},
 	{Name: "ssl.enabled.protocols", Type: List, Default: "TLSv1.2,TLSv1.3", Valid: someOf{empty: true}, Update: PerBroker, Meaning: Served,
 		Doc: "Enabled TLS versions: TLSv1.2, TLSv1.3."},
 	{Name: "ssl.endpoint.identification.algorithm", Type: String, Default: "https", Update: PerBroker, Meaning: Served,

@@ -99,7 +99,7 @@ func (e *listenerSecurity) build(n *Node, l config.Listener) (o *broker.Listener
 	}
 	if l.TLS() {
 		o.TLS, err = certs.Open(certs.Options{
-			Listener: l.Name, View: v, Env: n.o.Env, Logger: n.log, SASL: l.SASL(),
+			Listener: l.Name, View: v, Env: n.o.Env, Logger: n.log, SASL: l.SASL(), Clients: true,
 			BetweenBrokers: l.Name == n.settings.interBroker && n.settings.hasOtherNodes(),
 		})
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // Credential returns the credential of a client that has presented chain, leaf first, in a TLS handshake. It is valid until a certificate of
-// the chain expires or the listener's trust store stops trusting it.
+// the chain expires, the listener stops trusting it, or its user is removed from the clients CA.
 func (t *TLS) Credential(chain []*x509.Certificate) security.Credential {
 	return &clientChain{listener: t, chain: chain}
 }
@@ -23,25 +23,40 @@ type clientChain struct {
 	mu           sync.Mutex
 	verifiedWith *loaded
 	expires      time.Time
+	ofClientCA   bool // the trust store does not trust it
 }
 
 // Check implements security.Credential.
 func (c *clientChain) Check(now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	stores := c.listener.current.Load()
-	if stores == c.verifiedWith && !now.After(c.expires) {
-		return nil
+	if stores := c.listener.current.Load(); stores != c.verifiedWith || now.After(c.expires) {
+		if err := c.verify(stores, now); err != nil {
+			return fmt.Errorf("client certificate is not valid: %w", err)
+		}
 	}
+	if leaf := c.chain[0]; c.ofClientCA && !c.listener.o.View.ClientCAAccepts(leaf.Subject.CommonName, leaf.NotBefore) {
+		return errUnknownUser
+	}
+	return nil
+}
+
+func (c *clientChain) verify(stores *loaded, now time.Time) error {
 	intermediates := x509.NewCertPool()
 	for _, certificate := range c.chain[1:] {
 		intermediates.AddCert(certificate)
 	}
-	paths, err := c.chain[0].Verify(x509.VerifyOptions{
-		Roots: stores.server.ClientCAs, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	})
+	options := x509.VerifyOptions{
+		Roots: stores.client.RootCAs, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	paths, err := c.chain[0].Verify(options)
+	c.ofClientCA = err != nil && stores.clientCA != nil
+	if c.ofClientCA {
+		options.Roots = stores.clientCA
+		paths, err = c.chain[0].Verify(options)
+	}
 	if err != nil {
-		return fmt.Errorf("client certificate is not valid: %w", err)
+		return err
 	}
 	c.verifiedWith = stores
 	c.expires = c.chain[0].NotAfter

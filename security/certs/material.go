@@ -14,6 +14,7 @@ import (
 // material is what a listener's TLS is made of: the bytes of its stores, and how they are opened.
 type material struct {
 	keys, trust *source
+	clientCA    string
 	settings    string // all others
 }
 
@@ -40,6 +41,7 @@ func (m material) sum() [sha256.Size]byte {
 			write([]byte(s.access.key))
 		}
 	}
+	write([]byte(m.clientCA))
 	write([]byte(m.settings))
 	return [sha256.Size]byte(h.Sum(nil))
 }
@@ -52,6 +54,7 @@ func gather(v config.View, files env.FS) (m material, err error) {
 	for _, property := range []string{"ssl.client.auth", "ssl.protocol", "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.engine.factory.class"} {
 		m.settings += v.Name(property) + "=" + v.String(property) + "\n"
 	}
+	m.clientCA = clientCA(v)
 	return m, err
 }
 

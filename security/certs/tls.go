@@ -26,6 +26,8 @@ type Options struct {
 	// BetweenBrokers: the brokers use this listener among themselves, so each must trust the certificates of the others. As these are made in the
 	// same way, its own is a test.
 	BetweenBrokers bool
+	// Clients: the listener serves clients, so ssl.client.ca.certificates applies.
+	Clients bool
 }
 
 // TLS is the key, the certificates and the trust of one listener. It looks for changes of the files every ten seconds. New connections use
@@ -47,6 +49,8 @@ type loaded struct {
 	client *tls.Config // without the name of the server
 	own    []*x509.Certificate
 	told   atomic.Int32 // what tellExpiry has said
+
+	clientCA *x509.CertPool // nil if the listener has none
 }
 
 // lookInterval is how often the files are read. They are small, and their times and sizes can be the same after a change.
@@ -204,7 +208,7 @@ func (t *TLS) load(v config.View, m material) (*loaded, error) {
 	for _, note := range offered.notes {
 		t.o.Logger.Warn(note, "listener", t.o.Listener)
 	}
-	return l, nil
+	return l, t.addClientCA(l, m.clientCA)
 }
 
 func (t *TLS) clientAuth(v config.View) tls.ClientAuthType {
