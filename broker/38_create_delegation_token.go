@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 // noTokenTime is the value of the timestamps in error responses.
@@ -50,6 +51,9 @@ func handleCreateDelegationToken(s *Server, r *request) {
 func (r *request) createToken(s *Server, req *kmsg.CreateDelegationTokenRequest, owner security.Principal) (controller.DelegationToken, error) {
 	if !r.mayRequestTokens() || owner == *r.principal && r.conn.groups.Known() {
 		return controller.DelegationToken{}, kafkaproto.ErrDelegationTokenRequestNotAllowed
+	}
+	if owner.Type == nodes.PrincipalType { // the token would have a node's rights on every listener, and outlive the cluster secret
+		return controller.DelegationToken{}, kafkaproto.ErrInvalidPrincipalType
 	}
 	if owner != *r.principal {
 		if err := r.authorize(createUserTokens, owner.String()); err != nil {

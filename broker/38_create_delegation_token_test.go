@@ -56,6 +56,11 @@ func TestDelegationTokens(t *testing.T) {
 	if resp := roundTrip[*kmsg.CreateDelegationTokenResponse](root, create); resp.ErrorCode != 0 || resp.PrincipalName != "bob" || resp.TokenRequesterPrincipalName != "root" {
 		t.Errorf("root makes one for bob: %+v", resp)
 	}
+	forNode := *create
+	forNode.OwnerPrincipalType = ptr("Node")
+	if resp := roundTrip[*kmsg.CreateDelegationTokenResponse](root, &forNode); resp.ErrorCode != kafkaproto.ErrInvalidPrincipalType.Num {
+		t.Errorf("a node as owner: %+v", resp)
+	}
 	create.Renewers[0].PrincipalType = "Group"
 	if resp := roundTrip[*kmsg.CreateDelegationTokenResponse](root, create); resp.ErrorCode != kafkaproto.ErrInvalidPrincipalType.Num {
 		t.Errorf("a group as renewer: %+v", resp)

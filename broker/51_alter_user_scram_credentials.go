@@ -8,8 +8,8 @@ package broker
 //   - A request may name each user once, with one mechanism.
 //   - The client sends the salted password, the salt and an iteration count of 4,096 to 16,384. Only the verifier is
 //     forwarded to the controller and stored.
-//   - With an authorizer, only superusers may change a superuser's credentials. This differs from Kafka, where any
-//     principal with ALTER on the cluster can do so, and thereby become a superuser.
+//   - With an authorizer, only superusers and holders of the cluster secret may change a superuser's credentials. This
+//     differs from Kafka, where any principal with ALTER on the cluster can do so, and thereby become a superuser.
 
 import (
 	"maps"
@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 func handleAlterUserSCRAMCredentials(s *Server, r *request) {
@@ -79,7 +80,7 @@ func (r *request) mayAlterCredentialsOf(user string) error {
 		return err
 	}
 	a := r.conn.s.authorizer
-	if a == nil || !a.superUser(security.User(user)) || r.subject.SuperUser() {
+	if a == nil || !a.superUser(security.User(user)) || r.subject.SuperUser() || r.principal.Type == nodes.PrincipalType {
 		return nil
 	}
 	return kafkaproto.ErrClusterAuthorizationFailed.With("Only superusers may change the credentials of a superuser.")

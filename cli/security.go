@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/streambus/streambus/internal/clientconfig"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 // Mechanisms are the values of SASL.Mechanism.
@@ -124,6 +125,10 @@ func (s SASL) ReadPassword() (string, error) {
 func (s SASL) Login() (sasl.Mechanism, error) {
 	if s == (SASL{}) {
 		return nil, nil
+	}
+	if strings.EqualFold(s.Mechanism, nodes.MechanismName) {
+		secret, err := s.ReadPassword()
+		return clientconfig.ClusterSecret(func() ([]byte, error) { return []byte(secret), nil }), err
 	}
 	settings := clientconfig.SASL{Mechanism: s.Mechanism, User: s.User, Token: s.Token}
 	if err := settings.Validate(); err != nil {

@@ -3,12 +3,14 @@ package main
 import (
 	"cmp"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 // connection has the flags for addresses and credentials. A profile supplies what flags leave out.
@@ -63,7 +65,7 @@ func (a *app) credentials(c *cobra.Command) {
 	f.StringVar(&n.tls.Key, "tls-key", "", "PEM file with the client's private key")
 	f.StringVar(&n.tls.ServerName, "tls-server-name", "", "host name to verify in the broker's certificate; the broker's host if empty")
 	f.BoolVar(&n.tls.Insecure, "tls-insecure", false, "don't verify the broker's certificate")
-	choice(c, &n.sasl.Mechanism, "sasl-mechanism", "", "", "SASL mechanism", cli.Mechanisms)
+	choice(c, &n.sasl.Mechanism, "sasl-mechanism", "", "", "SASL mechanism", append(slices.Clip(cli.Mechanisms), nodes.MechanismName))
 	f.StringVar(&n.sasl.User, "sasl-user", "", "SASL user name")
 	f.BoolVar(&n.sasl.Token, "sasl-token", false, "authenticate with a delegation token: the user is its id, the password its HMAC")
 	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password or OAUTHBEARER token (or set STREAMBUS_SASL_PASSWORD)")
