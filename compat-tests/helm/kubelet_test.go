@@ -127,7 +127,9 @@ func (k *kubelet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, `{"reason":"AlreadyExists"}`, http.StatusConflict)
 			return
 		}
-		k.secrets[secret.Name] = secret.StringData
+		if !r.URL.Query().Has("dryRun") {
+			k.secrets[secret.Name] = secret.StringData
+		}
 		_, _ = io.WriteString(w, "{}")
 	default:
 		http.Error(w, `{"reason":"NotFound"}`, http.StatusNotFound)

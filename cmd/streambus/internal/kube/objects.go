@@ -25,16 +25,41 @@ func (c *Client) NodeLabel(ctx context.Context, node, label string) (string, err
 	return value, nil
 }
 
-// EnsureSecret creates a Secret with a random value under the key "secret", unless the Secret exists. It never reads a Secret.
+// EnsureSecret creates the cluster secret with a random value under the key "secret", unless the Secret exists. It never reads a Secret.
+// It fails if running nodes have a secret that was deleted, because a node with a new one could not rejoin them.
 func (c *Client) EnsureSecret(ctx context.Context, name string) error {
-	err := c.do(ctx, http.MethodPost, c.path("/api/v1", "secrets"), map[string]any{
+	secret := map[string]any{
 		"apiVersion": "v1",
 		"kind":       "Secret",
 		"metadata":   map[string]string{"name": name},
 		"stringData": map[string]string{"secret": rand.Text() + rand.Text()},
-	}, &struct{}{})
+	}
+	err := c.do(ctx, http.MethodPost, c.path("/api/v1", "secrets?dryRun=All"), secret, &struct{}{})
+	if err == nil {
+		err = c.checkSecretUnused(ctx, name)
+	}
+	if err == nil {
+		err = c.do(ctx, http.MethodPost, c.path("/api/v1", "secrets"), secret, &struct{}{})
+	}
 	if hasReason(err, "AlreadyExists") {
 		return nil
+	}
+	return err
+}
+
+func (c *Client) checkSecretUnused(ctx context.Context, name string) error {
+	pods, err := list[Pod](ctx, c, c.path("/api/v1", "pods"), nil)
+	if hasReason(err, "Forbidden") { // the hooks of charts up to 0.4.0 may read only the StatefulSet
+		if set, setErr := c.StatefulSet(ctx, strings.TrimSuffix(name, "-cluster")); set == nil {
+			return setErr
+		}
+	}
+	for _, pod := range pods {
+		if pod.runsNode() && pod.volume("cluster").Secret.SecretName == name {
+			return fmt.Errorf("the Secret %[1]s is missing, and a new one would lock restarted nodes out of the cluster: restore it from a running pod with "+
+				"`kubectl -n %[2]s exec %[3]s -- cat /etc/streambus/cluster/secret | kubectl -n %[2]s create secret generic %[1]s --from-file=secret=/dev/stdin`, "+
+				"or delete all pods to start with a new one", name, c.namespace, pod.Metadata.Name)
+		}
 	}
 	return err
 }

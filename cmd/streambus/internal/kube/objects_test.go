@@ -58,3 +58,25 @@ func TestRenameIsRejectedButOtherChartsAndReleasesAreIgnored(t *testing.T) {
 		}
 	}
 }
+
+func TestLostClusterSecretIsNotReplacedBesideRunningNodes(t *testing.T) {
+	const node = `{"metadata": {"name": "bus-1", "labels": {"statefulset.kubernetes.io/pod-name": "bus-1"}},
+		"spec": {"volumes": [{"name": "cluster", "secret": {"secretName": "bus-cluster"}}]}, "status": {"phase": "Running"}}`
+	for name, c := range map[string]struct{ old, new, rejection string }{
+		"running node":           {"", "", "exec bus-1"},
+		"waiting for the Secret": {"Running", "Pending", ""},
+		"hook":                   {"statefulset.kubernetes.io/pod-name", "job-name", ""},
+		"other release":          {"bus-cluster", "other-cluster", ""},
+		"uninstalled":            {`"labels"`, `"deletionTimestamp": "2026-01-01T00:00:00Z", "labels"`, ""},
+	} {
+		client, requests := mockAPI(t, `{"items": [`+strings.Replace(node, c.old, c.new, 1)+`]}`)
+		err := client.EnsureSecret(t.Context(), "bus-cluster")
+		created := false
+		for len(requests) > 0 {
+			created = strings.HasPrefix(<-requests, "POST /api/v1/namespaces/prod/secrets ") || created
+		}
+		if !rejects(err, c.rejection) || created != (c.rejection == "") {
+			t.Errorf("%s: created %v, error %v", name, created, err)
+		}
+	}
+}

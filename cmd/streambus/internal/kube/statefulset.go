@@ -61,7 +61,10 @@ type Pod struct {
 		}
 		Volumes []volume
 	}
-	Status struct{ Conditions []condition }
+	Status struct {
+		Phase      string
+		Conditions []condition
+	}
 }
 
 type volume struct {
@@ -130,6 +133,11 @@ func (p *Pod) logDirs() (dirs []string) {
 }
 
 func (p *Pod) inMaintenance() bool { return p.Metadata.Annotations[maintenanceAnnotation] == "true" }
+
+// runsNode reports whether the pod belongs to a StatefulSet, unlike a hook's, and has started a node that is not about to stop.
+func (p *Pod) runsNode() bool {
+	return p.Metadata.Labels["statefulset.kubernetes.io/pod-name"] != "" && p.Status.Phase == "Running" && p.Metadata.DeletionTimestamp == "" && !p.inMaintenance()
+}
 
 // serving reports whether the pod runs a node that is ready. A nil pod does not.
 func (p *Pod) serving() bool {
