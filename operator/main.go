@@ -22,6 +22,7 @@ var commands = map[string]func(context.Context, *flag.FlagSet, []string) error{
 	"run":     run,
 	"prepare": prepare,
 	"wait":    wait,
+	"status":  status,
 }
 
 func main() {
@@ -36,7 +37,7 @@ func main() {
 
 func execute(ctx context.Context, args []string) error {
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("usage: streambus-operator run|prepare|wait [FLAGS]")
+		return errors.New("usage: streambus-operator run|prepare|wait|status [FLAGS]")
 	}
 	return commands[args[0]](ctx, flag.NewFlagSet(args[0], flag.ExitOnError), args[1:])
 }

@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client/config"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/metrics"
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/streambus/streambus/operator/internal/cluster"
@@ -15,6 +17,8 @@ import (
 	"github.com/streambus/streambus/operator/internal/nodes"
 	"github.com/streambus/streambus/operator/internal/resources"
 )
+
+const probeAddress = ":8081"
 
 type runOptions struct {
 	release
@@ -43,9 +47,6 @@ func run(ctx context.Context, fs *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := mgr.Add(&nodes.Controller{Release: objects, Cluster: cluster.New(kafka)}); err != nil {
-		return err
-	}
 	// A second client, so that restart checks do not queue behind the requests for thousands of resources.
 	admin, err := o.connection.Open()
 	if err != nil {
@@ -55,7 +56,12 @@ func run(ctx context.Context, fs *flag.FlagSet, args []string) error {
 	o.resources.Namespace = o.namespace
 	o.resources.Cluster = o.name
 	o.resources.User = o.connection.User
-	if err := resources.Add(mgr, admin, o.resources); err != nil {
+	watcher, err := resources.NewWatcher(mgr, admin, o.resources)
+	if err != nil {
+		return err
+	}
+	controller := &nodes.Controller{Release: objects, Cluster: cluster.New(kafka), DeletionFailure: watcher.DeletionFailure}
+	if err := errors.Join(mgr.Add(watcher), mgr.Add(controller), metrics.Registry.Register(watcher), metrics.Registry.Register(controller)); err != nil {
 		return err
 	}
 	return mgr.Start(ctx)
@@ -73,7 +79,7 @@ func newManager(r release) (manager.Manager, error) {
 		LeaderElectionNamespace:       r.namespace,
 		LeaderElectionReleaseOnCancel: true,
 		Metrics:                       server.Options{BindAddress: ":8080"},
-		HealthProbeBindAddress:        ":8081",
+		HealthProbeBindAddress:        probeAddress,
 	})
 	if err != nil {
 		return nil, err

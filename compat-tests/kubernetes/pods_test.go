@@ -104,27 +104,30 @@ func (r *release) pod(name string) object {
 // `kubectl rollout status`, it also works if the operator replaces the pods.
 func (r *release) awaitRollout() {
 	r.t.Helper()
-	eventually(r.t, "the rollout", func() error {
-		var revisions []string
-		wanted := 0
-		for _, set := range r.list("statefulsets", nodeSelector) {
-			if set.Status.ObservedGeneration != set.Metadata.Generation {
-				return fmt.Errorf("the status of %s is out of date", set.Metadata.Name)
-			}
-			revisions = append(revisions, set.Status.UpdateRevision)
-			wanted += set.Spec.Replicas
+	eventually(r.t, "the rollout", r.checkRollout)
+}
+
+func (r *release) checkRollout() error {
+	r.t.Helper()
+	var revisions []string
+	wanted := 0
+	for _, set := range r.list("statefulsets", nodeSelector) {
+		if set.Status.ObservedGeneration != set.Metadata.Generation {
+			return fmt.Errorf("the status of %s is out of date", set.Metadata.Name)
 		}
-		pods := r.list("pods", nodeSelector)
-		if len(pods) != wanted || wanted == 0 {
-			return fmt.Errorf("there are %d of %d pods", len(pods), wanted)
+		revisions = append(revisions, set.Status.UpdateRevision)
+		wanted += set.Spec.Replicas
+	}
+	pods := r.list("pods", nodeSelector)
+	if len(pods) != wanted || wanted == 0 {
+		return fmt.Errorf("there are %d of %d pods", len(pods), wanted)
+	}
+	for _, pod := range pods {
+		if updated := slices.Contains(revisions, pod.Metadata.Labels["controller-revision-hash"]); !updated || !pod.ready() {
+			return fmt.Errorf("%s: updated %v, ready %v", pod.Metadata.Name, updated, pod.ready())
 		}
-		for _, pod := range pods {
-			if updated := slices.Contains(revisions, pod.Metadata.Labels["controller-revision-hash"]); !updated || !pod.ready() {
-				return fmt.Errorf("%s: updated %v, ready %v", pod.Metadata.Name, updated, pod.ready())
-			}
-		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // signal sends a signal to the processes of a pod's containers, which it recognizes by their /etc/hosts.

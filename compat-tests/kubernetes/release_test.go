@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"os/exec"
@@ -70,6 +71,7 @@ type release struct {
 	chart     string
 	// valueFlags has the files of all accepted values, oldest first.
 	valueFlags []string
+	tls        *tls.Config // of clients; nil: plaintext
 }
 
 var namespaces atomic.Int32
@@ -84,7 +86,7 @@ func newRelease(t *testing.T) *release {
 		if t.Failed() {
 			r.logState()
 		}
-		r.kubectl("delete", "namespace", r.namespace, "--wait=false")
+		r.kubectl("delete", "namespace", r.namespace, "--wait=false", "--ignore-not-found")
 	})
 	return r
 }
@@ -121,7 +123,7 @@ func (r *release) kubectl(args ...string) string {
 
 func (r *release) apply(manifests string) {
 	r.t.Helper()
-	r.must(execute(manifests, "kubectl", "--namespace", r.namespace, "apply", "--filename=-"))
+	r.must(execute("---\n"+manifests, "kubectl", "--namespace", r.namespace, "apply", "--filename=-"))
 }
 
 // tryCLI runs a streambus command in the first pod, as the manual does.
@@ -134,14 +136,20 @@ func (r *release) cli(args ...string) string {
 	return r.must(r.tryCLI(args...))
 }
 
-// helm installs or upgrades the release. The values, in YAML, are merged over those that Helm has accepted before.
-func (r *release) helm(command, values string) (string, error) {
+// withValues returns Helm's flags for the values, in YAML, merged over those that Helm has accepted before.
+func (r *release) withValues(values string) []string {
 	r.t.Helper()
 	file := filepath.Join(r.t.TempDir(), "values.yaml")
 	if err := os.WriteFile(file, []byte(values), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
-	flags := append(slices.Clone(r.valueFlags), "--values", file)
+	return append(slices.Clone(r.valueFlags), "--values", file)
+}
+
+// helm installs or upgrades the release.
+func (r *release) helm(command, values string, extra ...string) (string, error) {
+	r.t.Helper()
+	flags := r.withValues(values)
 	images := "image.repository=example.test/streambus"
 	if r.chart != currentChart {
 		images += ",image.tag=last-release"
@@ -149,7 +157,7 @@ func (r *release) helm(command, values string) (string, error) {
 		images += ",operator.image.repository=example.test/streambus-operator"
 	}
 	args := []string{command, "streambus", r.chart, "--namespace", r.namespace, "--timeout", waitTimeout.String(), "--set", images}
-	out, err := execute("", "helm", append(args, flags...)...)
+	out, err := execute("", "helm", slices.Concat(args, flags, extra)...)
 	if err == nil {
 		r.valueFlags = flags
 	}
@@ -183,7 +191,7 @@ func (r *release) bootstrap() string {
 // client returns a client of the bootstrap Service, which is closed when the test ends.
 func (r *release) client(options ...kgo.Opt) *kgo.Client {
 	r.t.Helper()
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.bootstrap())}, options...)...)
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.bootstrap()), kgo.DialTLSConfig(r.tls)}, options...)...)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -4,7 +4,7 @@ package kubernetes
 
 import (
 	"context"
-	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -21,7 +21,7 @@ import (
 const (
 	resourcesValues = `
 sasl: {secretName: users}
-operator: {enabled: true, topics: {delete: true}, strimzi: {cluster: my-cluster}}
+operator: {enabled: true, topics: {delete: true, gracePeriodSeconds: 1}, users: {gracePeriodSeconds: 1}, strimzi: {cluster: my-cluster}}
 `
 	// standInCRD has the names of a Strimzi CRD, and accepts any spec. It takes the kind, the plural and the version.
 	standInCRD = `
@@ -89,10 +89,15 @@ func (g resourceGroup) run(r *release, name string, args ...string) {
 	r.kubectl(append(args, "--timeout="+waitTimeout.String(), "kafkatopics."+g.name+"/"+name, "kafkausers."+g.name+"/"+name)...)
 }
 
+func (r *release) secret(name string) (data map[string][]byte) {
+	r.t.Helper()
+	r.must("", json.Unmarshal([]byte(r.kubectl("get", "secret", name, "--output=jsonpath={.data}")), &data))
+	return data
+}
+
 func (r *release) password(secret string) string {
 	r.t.Helper()
-	password, err := base64.StdEncoding.DecodeString(r.kubectl("get", "secret", secret, "--output=jsonpath={.data.password}"))
-	return r.must(string(password), err)
+	return string(r.secret(secret)["password"])
 }
 
 func scramLogin(user, password string) kgo.Opt {
@@ -124,9 +129,8 @@ func (r *release) awaitAccess(login kgo.Opt, topic string, want any) {
 // The test is not parallel, so that it installs the shared CRDs before the other tests start.
 func TestTopicAndUserResources(t *testing.T) {
 	r := newRelease(t)
-	r.kubectl("create", "secret", "generic", "users", "--from-literal=users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
+	r.setAdminPassword("admin-secret")
 	r.install(resourcesValues)
-	admin := scramLogin("admin", "admin-secret")
 	r.cli("topic", "create", "private")
 
 	for _, group := range []resourceGroup{ownResources, strimziResources} {
@@ -169,7 +173,7 @@ func TestTopicAndUserResources(t *testing.T) {
 		r.kubectl("scale", "deployment/streambus-operator", "--replicas=1")
 		group.run(r, name, "wait", "--for=delete")
 		r.awaitAccess(login, name, kerr.SaslAuthenticationFailed)
-		r.awaitAccess(admin, name, kerr.UnknownTopicOrPartition)
+		r.awaitAccess(adminLogin, name, kerr.UnknownTopicOrPartition)
 		r.kubectl("wait", "--for=delete", "secret/"+name, "--timeout="+waitTimeout.String())
 	}
 

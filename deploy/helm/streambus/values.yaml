@@ -96,7 +96,7 @@ listeners: {}
 sasl:
   # A Secret whose key "users" lists the initial users, one per line: SCRAM-SHA-512=[name=admin,password=...]
   # They are created at installation only: later edits of the list have no effect.
-  # Hooks authenticate as the first super user. If you change its password, put the new one in the key "password".
+  # cli.sh authenticates as the first super user, with the key "password" if it exists. If that fails, it uses the cluster secret, as hooks do.
   secretName: ""
   superUsers: [admin]
   # Groups from oidc or ldap whose members bypass ACLs.
@@ -242,8 +242,11 @@ operator:
     # Overrides the tag: sha256:...
     digest: ""
     pullPolicy: IfNotPresent
-  # Also restart a node that some partition cannot do without, such as the only replica of a topic. Implied by replicas: 1.
-  acceptDowntime: false
+  # Also restart a node that some partition cannot do without, such as the only replica of a topic. With false, such a partition
+  # stops the rollout, unless replicas is 1.
+  acceptDowntime: true
+  # Argo CD, Flux and kubectl report a rollout that takes longer as failed. The operator continues it.
+  rolloutDeadlineSeconds: 3600
   # Expand the volumes of the brokers, and of the dedicated controllers, to this size. storage.size cannot change.
   volumeSize: ""
   controllerVolumeSize: ""
@@ -252,9 +255,15 @@ operator:
     enabled: true
     # Delete a topic, with its records, when the resource that owns it is deleted.
     delete: false
+    # The time from the deletion of a resource to that of its topic. A resource that names the topic meanwhile keeps it.
+    gracePeriodSeconds: 60
   users:
     # The operator can then read and write all Secrets in the namespace.
     enabled: true
+    # The same for users. They can log in until it ends.
+    gracePeriodSeconds: 15
+  # Make the deletion of a resource wait for the operator. With false, it misses deletions while it is down, but never blocks that of a namespace.
+  finalizers: true
   # Also reconcile Strimzi's resources that have this value in the label strimzi.io/cluster.
   strimzi:
     enabled: true

@@ -28,7 +28,7 @@ const (
 // electionsPerRequest is below the controller's limit on the changes of one request.
 const electionsPerRequest = 1000
 
-// Client is a super user's connection to the cluster.
+// Client is a connection to the cluster with all rights.
 type Client struct {
 	kafka *kgo.Client
 	admin *kadm.Client
@@ -53,9 +53,12 @@ func (c *Client) Drain(ctx context.Context, node int32) error {
 	return c.alterLists(ctx, kadm.AppendConfig, node, drainKey)
 }
 
-// Undrain lets a broker have replicas and leaderships.
-func (c *Client) Undrain(ctx context.Context, node int32) error {
-	return c.alterLists(ctx, kadm.SubtractConfig, node, drainKey, drainLeadersKey)
+// Undrain reverses Drain. For a removed broker, it also clears a drain of leaderships.
+func (c *Client) Undrain(ctx context.Context, node int32, removed bool) error {
+	if removed {
+		return c.alterLists(ctx, kadm.SubtractConfig, node, drainKey, drainLeadersKey)
+	}
+	return c.alterLists(ctx, kadm.SubtractConfig, node, drainKey)
 }
 
 func (c *Client) alterLists(ctx context.Context, op kadm.IncrementalOp, node int32, keys ...string) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,10 +15,11 @@ import (
 	"github.com/streambus/streambus/operator/internal/plan"
 )
 
-// Observe adds to a snapshot what its decision needs from the cluster. ignore has names of restart checks.
+// Observe adds to a snapshot what its decision needs from the cluster. With acceptDowntime, a partition that no restart can keep
+// available does not fail a restart check.
 //
 // One broker responds to all requests, so that no response is older than an earlier one.
-func (c *Client) Observe(ctx context.Context, s *plan.Snapshot, ignore []string) error {
+func (c *Client) Observe(ctx context.Context, s *plan.Snapshot, acceptDowntime bool) error {
 	broker, view, err := c.describeQuorum(ctx)
 	if err != nil {
 		return err
@@ -32,7 +32,7 @@ func (c *Client) Observe(ctx context.Context, s *plan.Snapshot, ignore []string)
 	s.Cluster = view
 	s.Checks = map[int32]plan.Check{}
 	for _, node := range s.NodesToCheck() {
-		s.Checks[node] = checkRestart(ctx, broker, node, ignore)
+		s.Checks[node] = checkRestart(ctx, broker, node, acceptDowntime)
 	}
 	return nil
 }
@@ -96,25 +96,32 @@ func describeQuorumBy(ctx context.Context, broker kmsg.Requestor) (*plan.Cluster
 	return view, nil
 }
 
-func checkRestart(ctx context.Context, broker kmsg.Requestor, node int32, ignore []string) plan.Check {
+func checkRestart(ctx context.Context, broker kmsg.Requestor, node int32, acceptDowntime bool) plan.Check {
 	var result health.Restart
-	err := extension.Health.Do(ctx, broker, health.Request{Restart: &node, Ignore: ignore}, &result)
+	err := extension.Health.Do(ctx, broker, health.Request{Restart: &node}, &result)
 	switch {
 	case errors.Is(err, kerr.BrokerIDNotRegistered):
 		return plan.Check{SafeToStop: true, Findings: "it has not joined the cluster"}
 	case err != nil:
 		return plan.Check{Findings: "the restart check failed: " + err.Error()}
 	}
+	check := plan.Check{CaughtUp: result.CaughtUp, SafeToStop: true}
 	var findings []string
 	for _, f := range result.Findings {
 		text := f.Check + ": " + f.Summary
 		if len(f.Objects) > 0 {
 			text += fmt.Sprintf(" (%s)", f.Objects[0])
 		}
+		if f.Check == "no_redundancy" {
+			if acceptDowntime {
+				check.Downtime = text
+				continue
+			}
+			text += "; add replicas, or set operator.acceptDowntime"
+		}
+		check.SafeToStop = check.SafeToStop && f.Check == "not_caught_up"
 		findings = append(findings, text)
 	}
-	if slices.ContainsFunc(result.Findings, func(f health.Finding) bool { return f.Check == "no_redundancy" }) {
-		findings = append(findings, "add replicas, or set operator.acceptDowntime")
-	}
-	return plan.Check{CaughtUp: result.CaughtUp, SafeToStop: result.SafeToStop, Findings: strings.Join(findings, "; ")}
+	check.Findings = strings.Join(findings, "; ")
+	return check
 }

@@ -1,5 +1,5 @@
 // Package connection opens Kafka clients with the chart's TLS and SASL settings. It reads the mounted Secrets for each new connection, so a
-// renewed certificate or a changed password needs no restart.
+// renewed certificate or a rotated secret needs no restart.
 package connection
 
 import (
@@ -19,6 +19,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/streambus/streambus/internal/clientconfig"
 )
 
 const dialTimeout = 5 * time.Second
@@ -28,8 +30,10 @@ type Settings struct {
 	Bootstrap string // host:port, separated by commas
 	CAFile    string // empty: no TLS
 	CertFile  string // the private key and certificate chain for mutual TLS
-	User      string // empty: no SASL
-	UsersDir  string // the mounted Secret of the chart's sasl.secretName
+	// SecretFile has the cluster secret. No change of users, ACLs or super.users affects a client that authenticates with it.
+	SecretFile string
+	User       string // for the chart of 0.5.0, which provides no SecretFile
+	UsersDir   string // the mounted Secret of the chart's sasl.secretName
 }
 
 // AddFlags defines a flag for each setting.
@@ -37,6 +41,7 @@ func (s *Settings) AddFlags(flags *flag.FlagSet) {
 	flags.StringVar(&s.Bootstrap, "bootstrap", "", "bootstrap servers, separated by commas")
 	flags.StringVar(&s.CAFile, "tls-ca", "", "PEM file with the CA certificates; enables TLS")
 	flags.StringVar(&s.CertFile, "tls-cert", "", "PEM file with the private key and certificate chain for mutual TLS")
+	flags.StringVar(&s.SecretFile, "cluster-secret-file", "", "authenticate with the nodes' cluster.secret.file")
 	flags.StringVar(&s.User, "sasl-user", "", "super user for SCRAM-SHA-512; enables SASL")
 	flags.StringVar(&s.UsersDir, "sasl-dir", "", "directory with the file password, or else the file users")
 }
@@ -48,10 +53,15 @@ func (s Settings) Open(extra ...kgo.Opt) (*kgo.Client, error) {
 		return nil, errors.New("--bootstrap is required")
 	case s.CertFile != "" && s.CAFile == "":
 		return nil, errors.New("--tls-cert needs --tls-ca")
+	case s.SecretFile != "" && s.User != "":
+		return nil, errors.New("set either --cluster-secret-file or --sasl-user")
 	case (s.User == "") != (s.UsersDir == ""):
 		return nil, errors.New("set --sasl-user and --sasl-dir together")
 	}
 	opts := []kgo.Opt{kgo.SeedBrokers(strings.Split(s.Bootstrap, ",")...), kgo.ClientID("streambus-operator"), kgo.Dialer(s.dial)}
+	if s.SecretFile != "" {
+		opts = append(opts, kgo.SASL(clientconfig.ClusterSecret(func() ([]byte, error) { return os.ReadFile(s.SecretFile) })))
+	}
 	if s.User != "" {
 		opts = append(opts, kgo.SASL(scram.Sha512(func(context.Context) (scram.Auth, error) {
 			password, err := s.password()

@@ -103,6 +103,12 @@ func (f *fixture) setReplicas(replicas int32) {
 	f.must(f.Client.Update(f.t.Context(), &set))
 }
 
+func (f *fixture) setSettings(value settings) {
+	s, err := f.readService(f.t.Context())
+	f.must(err)
+	f.must(f.annotate(f.t.Context(), s.service, settingsAnnotation, &value))
+}
+
 // Only Kubernetes is simulated here, so this covers package cluster.
 func TestScalingWithRealBrokers(t *testing.T) {
 	ctx, volume := t.Context(), t.TempDir()
@@ -123,7 +129,7 @@ func TestScalingWithRealBrokers(t *testing.T) {
 		t.Helper()
 		f.eventually(func() string {
 			s := &plan.Snapshot{State: plan.State{Balance: true}}
-			if err := f.Cluster.Observe(ctx, s, nil); err != nil {
+			if err := f.Cluster.Observe(ctx, s, false); err != nil {
 				return err.Error()
 			}
 			c := s.Cluster
@@ -144,7 +150,13 @@ func TestScalingWithRealBrokers(t *testing.T) {
 
 		f.must(f.Client.Update(ctx, readyPod("sb", 1, "old")))
 		f.await(rolledOut, plan.RestartUnsafe, "operator.acceptDowntime")
-		f.must(f.Client.Update(ctx, readyPod("sb", 1, "new")))
+		f.setSettings(settings{AcceptDowntime: true})
+		f.await(rolledOut, plan.Restarting, "sb-1")
+		if events := f.events(plan.DowntimeAccepted); len(events) == 0 || !strings.Contains(events[0].Message, "orders") {
+			t.Errorf("the accepted downtime has the events %v", events)
+		}
+		f.setSettings(settings{})
+		f.must(f.Client.Create(ctx, readyPod("sb", 1, "new")))
 
 		f.must(f.setRequest(ctx, &plan.Request{ID: fmt.Sprint(len(f.events(plan.Drained))), From: 2, To: 1}))
 		f.await(scaled, plan.Drained, "")

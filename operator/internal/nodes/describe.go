@@ -41,7 +41,7 @@ func transient(pod *corev1.Pod, now time.Time) bool {
 func describePod(pod *corev1.Pod, minReady time.Duration, now time.Time) (_ plan.Phase, failure string) {
 	if deadline := pod.DeletionTimestamp; deadline != nil {
 		if now.Sub(deadline.Time) > lostAfter {
-			return plan.Lost, "it does not terminate: check its Kubernetes node " + pod.Spec.NodeName
+			return plan.Lost, "it does not terminate: repair or delete its Kubernetes node " + pod.Spec.NodeName
 		}
 		return plan.Terminating, ""
 	}

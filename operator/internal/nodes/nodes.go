@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -39,9 +40,9 @@ type Release struct {
 
 // Cluster is implemented by package cluster.
 type Cluster interface {
-	Observe(ctx context.Context, s *plan.Snapshot, ignore []string) error
+	Observe(ctx context.Context, s *plan.Snapshot, acceptDowntime bool) error
 	Drain(ctx context.Context, node int32) error
-	Undrain(ctx context.Context, node int32) error
+	Undrain(ctx context.Context, node int32, removed bool) error
 	Reassign(context.Context, []balance.Move) error
 	ElectLeaders(context.Context) error
 	Unregister(ctx context.Context, node int32, broker bool) error
@@ -51,7 +52,10 @@ type Cluster interface {
 type Controller struct {
 	Release
 	Cluster Cluster
-	queue   plan.Queue
+	// DeletionFailure says why topics or users of deleted resources remain, or returns nil.
+	DeletionFailure func() error
+	queue           plan.Queue
+	last            atomic.Pointer[outcome]
 }
 
 // Start reconciles until ctx ends. It polls, because the cluster's state has no watch.
@@ -88,7 +92,7 @@ func (c *Controller) reconcile(ctx context.Context) error {
 	if s.NeedsCluster() {
 		observe, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		if err := c.Cluster.Observe(observe, &s.Snapshot, s.ignoredChecks()); err != nil {
+		if err := c.Cluster.Observe(observe, &s.Snapshot, s.settings.AcceptDowntime); err != nil {
 			s.ClusterError = err.Error()
 		}
 	}
@@ -100,7 +104,13 @@ func (c *Controller) reconcile(ctx context.Context) error {
 		c.queue = plan.Queue{}
 	}
 	c.run(ctx, s, &d.Volumes)
-	return c.report(ctx, s.service, d)
+	cleanup := plan.Step{Reason: plan.Done, Message: "no deletion of a topic or user has failed"}
+	if err := c.DeletionFailure(); err != nil {
+		cleanup = plan.Step{Reason: plan.DeletionFailed, Message: err.Error()}
+	}
+	all := append(tasks(d), task{cleanedUp, cleanup})
+	c.last.Store(&outcome{all, s.Now})
+	return c.report(ctx, s.service, all)
 }
 
 // run runs the actions of a step up to the first that fails, and then changes the step to say why.
@@ -151,7 +161,7 @@ func (c *Controller) apply(ctx context.Context, s *snapshot, action plan.Action)
 	case plan.Drain:
 		return c.Cluster.Drain(ctx, a.Node)
 	case plan.Undrain:
-		return c.Cluster.Undrain(ctx, a.Node)
+		return c.Cluster.Undrain(ctx, a.Node, a.Removed)
 	case plan.Reassign:
 		return c.Cluster.Reassign(ctx, a.Moves)
 	case plan.ElectLeaders:

@@ -28,11 +28,11 @@ import (
 type fakeCluster struct {
 	Cluster
 	replicas, drained []int32
-	ignored           []string
+	acceptDowntime    bool
 }
 
-func (f *fakeCluster) Observe(_ context.Context, s *plan.Snapshot, ignore []string) error {
-	f.ignored = ignore
+func (f *fakeCluster) Observe(_ context.Context, s *plan.Snapshot, acceptDowntime bool) error {
+	f.acceptDowntime = acceptDowntime
 	s.Cluster = &plan.Cluster{Controller: 3, Drained: f.drained, Replicas: map[int32]int{}, MaxMoves: 1, Placement: balance.Cluster{
 		Brokers: []balance.Broker{{ID: 0}, {ID: 1}, {ID: 2}, {ID: 3}}, Partitions: []balance.Partition{{Topic: "orders", Replicas: f.replicas}}}}
 	for _, node := range f.replicas {
@@ -92,7 +92,7 @@ func newFixture(t *testing.T, settings string, objects ...client.Object) *fixtur
 	service.Annotations = map[string]string{settingsAnnotation: settings}
 	api := fake.NewClientBuilder().WithObjects(append(objects, service)...).Build()
 	cluster := &fakeCluster{replicas: []int32{1, 2, 3}}
-	return &fixture{&Controller{Release: Release{api, "prod", "sb"}, Cluster: cluster}, t, cluster}
+	return &fixture{&Controller{Release: Release{api, "prod", "sb"}, Cluster: cluster, DeletionFailure: func() error { return nil }}, t, cluster}
 }
 
 func (f *fixture) must(err error) {
@@ -141,8 +141,8 @@ func TestRolloutCoversDedicatedControllers(t *testing.T) {
 	}
 	f.expect(rolledOut, plan.Done, "5 pods")
 	f.must(f.Wait(t.Context(), io.Discard))
-	if events := f.events(plan.Restarting); len(events) != 5 || !slices.Equal(f.cluster.ignored, []string{"no_redundancy"}) {
-		t.Errorf("events %v, ignored checks %v", events, f.cluster.ignored)
+	if events := f.events(plan.Restarting); len(events) != 5 || !f.cluster.acceptDowntime {
+		t.Errorf("events %v, accepts downtime: %v", events, f.cluster.acceptDowntime)
 	}
 }
 
@@ -169,7 +169,7 @@ func unreadySince(since time.Time) corev1.PodStatus {
 
 type unavailableCluster struct{ Cluster }
 
-func (unavailableCluster) Observe(context.Context, *plan.Snapshot, []string) error {
+func (unavailableCluster) Observe(context.Context, *plan.Snapshot, bool) error {
 	return errors.New("there is no active controller")
 }
 
@@ -201,6 +201,31 @@ func TestWaitIgnoresConditionsOfThePreviousRevision(t *testing.T) {
 	if err := f.Wait(ctx, writerFunc(cancel)); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestRolloutCheckFollowsRevisionAndWarnings(t *testing.T) {
+	f := newFixture(t, "{}", statefulSet("sb", 0, 4, "new")...)
+	expect := func(checksum, want string) {
+		t.Helper()
+		if got := fmt.Sprint(f.CheckRollout(t.Context(), []string{checksum})); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	f.expect(rolledOut, plan.Done, "")
+	expect("", "<nil>")
+	expect("next", "another revision")
+
+	f.setReplicas(5)
+	f.must(f.Client.Create(t.Context(), readyPod("sb", 4, "new")))
+	f.expect(scaled, plan.Scaling, "")
+	expect("", "<nil>")
+
+	f.must(f.Client.Update(t.Context(), readyPod("sb", 0, "old")))
+	expect("", "RolledOut: waiting")
+	f.must(f.Client.Update(t.Context(), readyPod("sb", 0, "new")))
+	f.DeletionFailure = func() error { return errors.New("cannot delete alice") }
+	f.expect(cleanedUp, plan.DeletionFailed, "alice")
+	expect("", "cannot delete alice")
 }
 
 func TestRollingUpdateIsLeftToKubernetes(t *testing.T) {

@@ -20,6 +20,7 @@ const (
 	rolledOut      = "RolledOut"
 	scaled         = "Scaled"
 	volumesResized = "VolumesResized"
+	cleanedUp      = "CleanedUp"
 )
 
 const maxMessageBytes = 1024
@@ -34,12 +35,12 @@ func tasks(d plan.Decision) []task {
 }
 
 // report sets the conditions. It records an event for each restart, and whenever the reason of a condition changes.
-func (r Release) report(ctx context.Context, service *corev1.Service, d plan.Decision) error {
+func (r Release) report(ctx context.Context, service *corev1.Service, all []task) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	before := service.DeepCopy()
 	var errs []error
-	for _, t := range tasks(d) {
+	for _, t := range all {
 		c := metav1.Condition{Type: t.condition, Status: metav1.ConditionFalse, Reason: string(t.Reason)}
 		c.Message = strings.ToValidUTF8(strings.ReplaceAll(t.Message[:min(len(t.Message), maxMessageBytes)], "\n", "; "), "")
 		if t.Reason == plan.Done {
@@ -52,6 +53,12 @@ func (r Release) report(ctx context.Context, service *corev1.Service, d plan.Dec
 		}
 		if changed {
 			errs = append(errs, r.recordEvent(ctx, service, c))
+		}
+		for _, action := range t.Actions {
+			if restart, ok := action.(plan.Restart); ok && restart.Downtime != "" {
+				message := "restarting pod " + restart.Pod + " despite " + restart.Downtime
+				errs = append(errs, r.recordEvent(ctx, service, metav1.Condition{Type: c.Type, Reason: string(plan.DowntimeAccepted), Message: message}))
+			}
 		}
 		meta.SetStatusCondition(&service.Status.Conditions, c)
 	}

@@ -27,6 +27,7 @@ const (
 // Names that the chart gives to the nodes' objects.
 const (
 	maintenanceAnnotation = "streambus.io/maintenance"
+	checksumAnnotation    = "streambus.io/template-checksum"
 	containerName         = "streambus"
 	claimTemplateName     = "data"
 )
@@ -43,17 +44,11 @@ type settings struct {
 // snapshot also has the objects that actions change.
 type snapshot struct {
 	plan.Snapshot
-	settings settings
-	service  *corev1.Service
-	pods     map[string]*corev1.Pod
-	claims   map[string]*corev1.PersistentVolumeClaim
-}
-
-func (s *snapshot) ignoredChecks() []string {
-	if s.settings.AcceptDowntime {
-		return []string{"no_redundancy"}
-	}
-	return nil
+	settings  settings
+	service   *corev1.Service
+	pods      map[string]*corev1.Pod
+	claims    map[string]*corev1.PersistentVolumeClaim
+	checksums []string // of the StatefulSets' pod templates
 }
 
 func (r Release) get(ctx context.Context, name string, object client.Object) error {
@@ -113,6 +108,7 @@ func (r Release) addStatefulSet(ctx context.Context, s *snapshot, name string, v
 	if set.Status.ObservedGeneration < set.Generation {
 		return nodes, fmt.Errorf("the newest revision of StatefulSet %s is not known yet", name)
 	}
+	s.checksums = append(s.checksums, set.Spec.Template.Annotations[checksumAnnotation])
 	maintenance := set.Annotations[maintenanceAnnotation] == "true"
 	s.Maintenance = s.Maintenance || maintenance
 	if set.Spec.UpdateStrategy.Type != appsv1.OnDeleteStatefulSetStrategyType && !maintenance {

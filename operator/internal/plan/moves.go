@@ -26,7 +26,7 @@ func (s *Snapshot) drain(leaving []int32) (Step, Queue) {
 	replicas := 0
 	for _, node := range leaving {
 		if !slices.Contains(s.Cluster.Drained, node) {
-			return step(Draining, "draining nodes %v", leaving).with(Save{s.State.changing([]int32{node})}, Drain{node}), Queue{}
+			return step(Draining, "draining nodes %v", leaving).with(Save{s.State.draining(node)}, Drain{node}), Queue{}
 		}
 		replicas += s.Cluster.Replicas[node]
 	}

@@ -76,13 +76,19 @@ type (
 		Pod string
 		// Evict selects the eviction API. Its disruption budget keeps a `kubectl drain` from stopping another pod at the same time.
 		Evict bool
+		// Downtime describes what has no redundancy, and is unavailable during the restart.
+		Downtime string
 	}
 	// Save stores the State, unless the State or the Request has changed since the snapshot.
 	Save struct{ State State }
 	// Drain keeps new replicas off a broker.
 	Drain struct{ Node int32 }
 	// Undrain reverses Drain.
-	Undrain struct{ Node int32 }
+	Undrain struct {
+		Node int32
+		// Removed also clears a drain of leaderships, so that the next node with this ID does not inherit it.
+		Removed bool
+	}
 	// Reassign starts moves.
 	Reassign struct{ Moves []balance.Move }
 	// ElectLeaders elects the preferred leaders.
@@ -130,6 +136,8 @@ const (
 	Balancing             Reason = "Balancing"
 	Resizing              Reason = "Resizing"
 	ResizeFailed          Reason = "ResizeFailed"
+	DowntimeAccepted      Reason = "DowntimeAccepted"
+	DeletionFailed        Reason = "DeletionFailed"
 	ClusterUnavailable    Reason = "ClusterUnavailable"
 	ActionFailed          Reason = "ActionFailed"
 )
@@ -137,7 +145,7 @@ const (
 // Warning reports whether a person may have to act.
 func (r Reason) Warning() bool {
 	switch r {
-	case PodFailed, RestartUnsafe, DrainBlocked, DrainRejected, NodeInUse, ResizeFailed, ClusterUnavailable, ActionFailed:
+	case PodFailed, RestartUnsafe, DrainBlocked, DrainRejected, NodeInUse, ResizeFailed, DowntimeAccepted, DeletionFailed, ClusterUnavailable, ActionFailed:
 		return true
 	}
 	return false

@@ -56,6 +56,8 @@ func TestRollout(t *testing.T) {
 		{"a revision on trial spares a stopped pod", "old:down new:starting old:ready", safe, WaitingForPod, ""},
 		{"a rollback repairs a pod beside a dead one", "old:down:failed new:down:failed new:ready", nil, Restarting, "0"},
 		{"a lost machine stops ready pods", "old:lost old:ready old:ready", safe, PodFailed, ""},
+		{"a lost pod may still vote", "old:lost old:unready old:ready", safe, PodFailed, ""},
+		{"silent kubelets prove no outage", "old:lost old:unready old:unready", nil, PodFailed, ""},
 		{"a lost machine does not stop a repair", "old:lost old:down:failed old:ready", nil, Restarting, "1"},
 	} {
 		s := &Snapshot{Pods: parsePods(c.pods), Checks: map[int32]Check{}}

@@ -61,7 +61,6 @@ func TestOperatorCanBeKilledAfterAnyAction(t *testing.T) {
 		"scale up over removed nodes": func(w *world) func() {
 			w.resize(3)
 			w.settle(-1)
-			w.drained[3] = true // as a manual removal leaves it
 			w.resize(5)
 			return w.checkBalanced
 		},
@@ -99,6 +98,23 @@ func TestAbandonedScaleDownKeepsAnAdministratorsDrain(t *testing.T) {
 	w.resize(6)
 	w.run(100)
 	w.require(w.last.Scale.Reason == Done && !w.drained[4] && w.drained[5], "drained: %v", w.drained)
+}
+
+func TestScalingKeepsAnAdministratorsDrain(t *testing.T) {
+	for name, sizes := range map[string][]int32{"to zero and back": {0, 5}, "one node and back": {4, 5}, "to zero and further": {0, 7}, "up": {7}} {
+		w := newWorld(t, 0)
+		w.resize(5)
+		w.settle(-1)
+		w.drained[4] = true
+		w.drained[6] = true
+		replicas := w.replicas(4)
+		for _, w.size = range sizes {
+			w.run(200)
+		}
+		w.require(w.last.Scale.Reason == Done && w.drained[4] && w.drained[6], "%s: drained: %v", name, w.drained)
+		w.require(w.size > 5 || w.replicas(4) == replicas, "%s: replicas moved, although no node is new", name)
+		w.require(w.size == 5 || w.replicas(5) > 0, "%s: the new node is empty", name)
+	}
 }
 
 // Upgrades, crashes and kills of the operator overlap at random. No action is unsafe, and a last valid upgrade always finishes.

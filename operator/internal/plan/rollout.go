@@ -38,6 +38,7 @@ func (p Pod) replaceable() bool { return p.Outdated && p.Phase >= Down }
 type Check struct {
 	CaughtUp, SafeToStop bool
 	Findings             string
+	Downtime             string // the findings that were ignored
 }
 
 func (s *Snapshot) pods(match func(Pod) bool) (pods []Pod) {
@@ -124,7 +125,7 @@ func awaitPod(p Pod) Step {
 	switch p.Phase {
 	case Missing:
 		return step(WaitingForPod, "waiting for pod %s to be created; see `kubectl describe statefulset %s`", p.Name, p.StatefulSet)
-	case Terminating:
+	case Terminating, Lost:
 		return step(WaitingForPod, "waiting for pod %s to stop", p.Name)
 	}
 	return step(WaitingForPod, "waiting for pod %s to be ready; see `kubectl describe pod %[1]s`", p.Name)
@@ -144,13 +145,13 @@ func (s *Snapshot) explainsOutage(p Pod) bool {
 
 func (s *Snapshot) restart(p Pod) Step {
 	restart := func(why string) Step {
-		return step(Restarting, "restarting pod %s: %s", p.Name, why).with(Restart{Pod: p.Name, Evict: p.Phase == Ready})
+		return step(Restarting, "restarting pod %s: %s", p.Name, why).with(Restart{Pod: p.Name, Evict: p.Phase == Ready, Downtime: s.Checks[p.Node].Downtime})
 	}
 	if p.Phase == Down {
 		return restart("it is outdated and not running")
 	}
-	// The restart check would still count on a node that is about to stop.
-	if stopping := s.pods(func(other Pod) bool { return other.Phase == Terminating }); len(stopping) > 0 {
+	// The restart check would still count on a node that is about to stop. A lost pod's node may run too, until its kubelet returns.
+	if stopping := s.pods(func(other Pod) bool { return other.Phase == Terminating || other.Phase == Lost }); len(stopping) > 0 {
 		return awaitPod(stopping[0])
 	}
 	if len(s.Surplus) > 0 && p.Phase == Ready {

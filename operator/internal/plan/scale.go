@@ -27,11 +27,12 @@ const (
 
 // State is what the operator cannot observe. Only the operator writes it. It is stored, so fields may only be added.
 type State struct {
-	// End is the last observed Brokers.End. It is 0 before the first observation.
+	// End is the last observed Brokers.End. Before the first observation, it is 0 and Changing is empty.
 	End int32 `json:"end"`
-	// Changing has the nodes that are joining, that the operator drains, or that were scaled away. It undrains and unregisters no others, so
-	// an administrator's drain outlasts an abandoned scale-down.
+	// Changing has the nodes that the operator drains, or that were scaled away. It unregisters no others.
 	Changing []int32 `json:"changing,omitempty"`
+	// Stopped has those of Changing that the operator has not drained. If they return, an administrator's drain of them stays.
+	Stopped []int32 `json:"stopped,omitempty"`
 	// Balance is set from when a node joins until replicas have been moved to it.
 	Balance bool `json:"balance,omitempty"`
 
@@ -52,13 +53,34 @@ func (st State) responding(r *Request, outcome Outcome, rejection string) State 
 	return st
 }
 
-func (st State) changing(nodes []int32) State {
-	st.Changing = slices.Compact(slices.Sorted(slices.Values(slices.Concat(st.Changing, nodes))))
+// draining records that the operator drains a node.
+func (st State) draining(node int32) State {
+	st = st.without(node)
+	st.Changing = append(st.Changing, node)
 	return st
 }
 
 func (st State) without(node int32) State {
-	st.Changing = slices.DeleteFunc(slices.Clone(st.Changing), func(id int32) bool { return id == node })
+	isNode := func(id int32) bool { return id == node }
+	st.Changing = slices.DeleteFunc(slices.Clone(st.Changing), isNode)
+	st.Stopped = slices.DeleteFunc(slices.Clone(st.Stopped), isNode)
+	return st
+}
+
+// resized records the nodes that are new, or were scaled away.
+func (st State) resized(end int32) State {
+	observed := st.End != 0 || len(st.Changing) > 0
+	for _, node := range (Range{min(st.End, end), max(st.End, end)}).nodes() {
+		switch {
+		case !observed || slices.Contains(st.Changing, node):
+		case node < end:
+			st.Balance = true
+		default:
+			st.Changing = append(slices.Clip(st.Changing), node)
+			st.Stopped = append(slices.Clip(st.Stopped), node)
+		}
+	}
+	st.End = end
 	return st
 }
 
@@ -98,14 +120,8 @@ func (s *Snapshot) scale() (Step, Queue) {
 	for _, node := range s.State.Changing {
 		switch {
 		case slices.Contains(leaving, node):
-		case node < s.Brokers.End && slices.Contains(s.Cluster.Drained, node):
-			// Its scale-down was abandoned, or an earlier node with its ID was left drained. Balancing must see that it no longer is.
-			return step(Scaling, "undraining node %d", node).with(Undrain{node}), Queue{}
 		case node < s.Brokers.End:
-			// The responding broker may not have heard of a Drain yet.
-			st := s.State.without(node)
-			st.Balance = true
-			return step(Scaling, "adding node %d", node).with(Undrain{node}, Save{st}), Queue{}
+			return s.reinstate(node), Queue{}
 		default:
 			next := s.remove(node)
 			if len(next.Actions) > 0 {
@@ -123,14 +139,27 @@ func (s *Snapshot) scale() (Step, Queue) {
 	return s.balance()
 }
 
+// reinstate ends the change of a node whose scale-down was abandoned or reversed.
+func (s *Snapshot) reinstate(node int32) Step {
+	st := s.State.without(node)
+	switch {
+	case slices.Contains(s.State.Stopped, node):
+		_, registered := s.Cluster.broker(node)
+		st.Balance = st.Balance || !registered
+		return step(Scaling, "node %d has returned", node).with(Save{st})
+	case slices.Contains(s.Cluster.Drained, node): // balancing must see that it no longer is
+		return step(Scaling, "undraining node %d", node).with(Undrain{Node: node})
+	}
+	// The responding broker may not have heard of a Drain yet.
+	st.Balance = true
+	return step(Scaling, "adding node %d", node).with(Undrain{Node: node}, Save{st})
+}
+
 // record saves a changed number of pods, and ends the request that was made for another number.
 func (s *Snapshot) record() (_ Step, changed bool) {
 	st := s.State
 	if st.End != s.Brokers.End {
-		if st.End != 0 {
-			st = st.changing(Range{min(st.End, s.Brokers.End), max(st.End, s.Brokers.End)}.nodes())
-		}
-		st.End = s.Brokers.End
+		st = st.resized(s.Brokers.End)
 		changed = true
 	}
 	if r := s.Request; r != nil && r.From != s.Brokers.End-s.Brokers.First && (st.Request != r.ID || st.Outcome != OutcomeEnded) {
@@ -168,7 +197,7 @@ func (s *Snapshot) remove(node int32) Step {
 	case registered || slices.Contains(c.Observers, node):
 		return step(Removing, "unregistering node %d", node).with(Unregister{node, registered})
 	}
-	return step(Removing, "node %d is removed; its volume is retained", node).with(Undrain{node}, Save{s.State.without(node)})
+	return step(Removing, "node %d is removed; its volume is retained", node).with(Undrain{Node: node, Removed: true}, Save{s.State.without(node)})
 }
 
 func (c *Cluster) broker(node int32) (_ balance.Broker, registered bool) {

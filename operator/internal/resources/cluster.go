@@ -51,7 +51,7 @@ func (c *cluster) do(ctx context.Context, f func(*session) error) error {
 			return err
 		}
 		err = f(s)
-		if failure, ok := errors.AsType[*conditionError](err); !ok || failure.reason != reasonClusterUnavailable {
+		if !hasReason(err, reasonClusterUnavailable) {
 			return err
 		}
 		c.mu.Lock()
@@ -100,7 +100,7 @@ func (c *cluster) connect(ctx context.Context, previous *session) (*session, err
 	for _, b := range brokers {
 		s := &session{broker: c.client.Broker(int(b.NodeID)), timeout: c.requestTimeout, nodeID: b.NodeID, clusterID: *metadata.ClusterID}
 		limited, cancel := context.WithTimeout(ctx, c.connectTimeout)
-		s.config, err = s.describeConfigs(limited, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.NodeID)))
+		s.config, err = s.describeConfigs(limited, brokerConfigs, strconv.Itoa(int(b.NodeID)))
 		cancel()
 		if err == nil {
 			return s, nil
@@ -120,22 +120,9 @@ func (s *session) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 	return resp, nil
 }
 
-// describeConfigs returns all configs of a broker, or the overrides of a topic.
-func (s *session) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, name string) (map[string]string, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}
-	resp, err := req.RequestWith(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	result := resp.Resources[0]
-	configs := map[string]string{}
-	for _, c := range result.Configs {
-		if c.Value != nil && (kind != kmsg.ConfigResourceTypeTopic || c.Source == kmsg.ConfigSourceDynamicTopicConfig) {
-			configs[c.Name] = *c.Value
-		}
-	}
-	return configs, kafkaError("describe the configs", result.ErrorCode, result.ErrorMessage)
+func (s *session) ping(ctx context.Context) error {
+	_, err := s.clusterConfig(ctx, clientCAConfig)
+	return err
 }
 
 // enabled reports whether a broker property, or its override for any listener, lists one of the values.
@@ -154,10 +141,6 @@ func (s *session) enabled(property string, values ...string) bool {
 }
 
 func (s *session) authorizes() bool { return s.config["authorizer.class.name"] != "" }
-
-func (s *session) isSuperUser(name string) bool {
-	return slices.ContainsFunc(strings.Split(s.config["super.users"], ";"), func(p string) bool { return strings.TrimSpace(p) == "User:"+name })
-}
 
 // kafkaError converts the error of a response. It returns nil for the code 0.
 func kafkaError(action string, code int16, message *string) error {

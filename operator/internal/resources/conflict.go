@@ -6,59 +6,21 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 // others returns the other cached resources with the target of r, in order of precedence.
 func (c *reconciler) others(ctx context.Context, r *resource) ([]*resource, error) {
-	all, err := c.list(ctx, c.cache, client.MatchingFields{targetIndex: c.handler.target(r)})
-	all = slices.DeleteFunc(all, func(o *resource) bool {
-		return o.GetUID() == r.GetUID() || !c.serves(o) || o.unmanaged() || o.deleting() && !c.owns(o)
-	})
-	slices.SortFunc(all, c.precedence)
-	return all, err
+	all, err := c.contenders(ctx, c.cache, client.MatchingFields{targetIndex: c.handler.target(r)})
+	return slices.DeleteFunc(all, func(o *resource) bool { return o.GetUID() == r.GetUID() }), err
 }
 
-// successor returns a resource that stays, and has the target of r, which is being deleted. It returns nil if there is none.
-//
-// The cache can lack a resource that was just created to replace r, because each API group has its own watch. So the API server confirms that
-// there is none. One list does so for all deletions that began before it: otherwise, deleting n resources would read n lists.
-func (c *reconciler) successor(ctx context.Context, r *resource) (*resource, error) {
-	others, err := c.others(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	if others = slices.DeleteFunc(others, (*resource).deleting); len(others) > 0 {
-		return others[0], nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.last[r.GetUID()] {
-		delete(c.last, r.GetUID()) // a retry checks again
-		return nil, nil
-	}
-	before, err := c.list(ctx, c.cache)
-	if err != nil {
-		return nil, err
-	}
-	current, err := c.list(ctx, c.api)
-	if err != nil {
-		return nil, err
-	}
-	staying := map[string]*resource{}
-	for _, o := range current {
-		if c.serves(o) && !o.unmanaged() && !o.deleting() {
-			staying[c.handler.target(o)] = o
-		}
-	}
-	c.last = map[types.UID]bool{}
-	for _, o := range before {
-		if o.deleting() && o.GetUID() != r.GetUID() && staying[c.handler.target(o)] == nil {
-			c.last[o.GetUID()] = true
-		}
-	}
-	return staying[c.handler.target(r)], nil
+// contenders returns the resources that own or want a topic or user, in order of precedence.
+func (c *reconciler) contenders(ctx context.Context, reader client.Reader, options ...client.ListOption) ([]*resource, error) {
+	all, err := c.list(ctx, reader, options...)
+	all = slices.DeleteFunc(all, func(r *resource) bool { return !c.serves(r) || r.unmanaged() || r.deleting() && !c.owns(r) })
+	slices.SortFunc(all, c.precedence)
+	return all, err
 }
 
 func (c *reconciler) list(ctx context.Context, reader client.Reader, options ...client.ListOption) ([]*resource, error) {

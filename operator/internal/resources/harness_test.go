@@ -31,10 +31,14 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 	"sigs.k8s.io/yaml"
+
+	"github.com/streambus/streambus/internal/clientconfig"
 )
 
 const (
-	adminPassword = "admin-secret"
+	adminPassword   = "admin-secret"
+	clusterSecret   = "the secret of the test's nodes"
+	testGracePeriod = time.Hour
 	// testTimeout only ends a test that has failed. It is generous, because the machine may be busy.
 	testTimeout = 5 * time.Minute
 )
@@ -51,8 +55,9 @@ var (
 
 // broker is a process of $STREAMBUS_BIN.
 type broker struct {
-	address string
-	secured bool
+	address   string
+	secured   bool
+	mutualTLS string // the address that replaces $SSL in the properties
 }
 
 func startBroker(t *testing.T, secured bool, properties ...string) broker {
@@ -64,7 +69,9 @@ func startBroker(t *testing.T, secured bool, properties ...string) broker {
 	// Another process can take the port between its selection and the broker's start.
 	for attempt := 0; ; attempt++ {
 		listener := must(net.Listen("tcp", "127.0.0.1:0"))
-		b := broker{listener.Addr().String(), secured}
+		second := must(net.Listen("tcp", "127.0.0.1:0"))
+		b := broker{listener.Addr().String(), secured, second.Addr().String()}
+		second.Close()
 		listener.Close()
 		log, started := b.start(t, binary, properties)
 		if started {
@@ -79,15 +86,18 @@ func (b broker) start(t *testing.T, binary string, properties []string) (log str
 	dir := t.TempDir()
 	file, id := filepath.Join(dir, "server.properties"), formatTopicID([16]byte([]byte(rand.Text())))
 	lines := []string{"log.dirs=" + filepath.Join(dir, "data"), "admin.listener=127.0.0.1:0", "cluster.listener=127.0.0.1:0", "cluster.id=" + id}
+	check(os.WriteFile(filepath.Join(dir, "secret"), []byte(clusterSecret), 0o600))
+	lines = append(lines, "cluster.secret.file=secret")
 	args := []string{"serve", "--config", file}
 	if b.secured {
-		lines = append(lines, "listeners=SASL_PLAINTEXT://"+b.address, "sasl.enabled.mechanisms=SCRAM-SHA-512", "super.users=User:admin;User:CN=node",
+		lines = append(lines, "listeners=SASL_PLAINTEXT://"+b.address, "sasl.enabled.mechanisms=SCRAM-SHA-512", "super.users=User:admin;User:root",
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "connection.failed.authentication.delay.ms=0")
 		args = append(args, "--add-scram", "SCRAM-SHA-512=[name=admin,password="+adminPassword+"]")
 	} else {
 		lines = append(lines, "listeners=PLAINTEXT://"+b.address)
 	}
-	check(os.WriteFile(file, []byte(strings.Join(append(lines, properties...), "\n")), 0o600))
+	text := strings.NewReplacer("$ADDRESS", b.address, "$SSL", b.mutualTLS).Replace(strings.Join(append(lines, properties...), "\n"))
+	check(os.WriteFile(file, []byte(text), 0o600))
 	var output bytes.Buffer
 	cmd := exec.Command(binary, args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &output, &output
@@ -121,7 +131,7 @@ func (b broker) start(t *testing.T, binary string, properties []string) (log str
 
 func (b broker) connect(t *testing.T, user, password string, options ...kgo.Opt) *kgo.Client {
 	options = append(options, kgo.SeedBrokers(b.address), kgo.MetadataMinAge(10*time.Millisecond), kgo.RequestTimeoutOverhead(testTimeout))
-	if b.secured {
+	if b.secured && user != "" {
 		options = append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
 	}
 	c := must(kgo.NewClient(options...))
@@ -138,6 +148,7 @@ type fixture struct {
 	admin       *kadm.Client
 	reconcilers map[string]*reconciler
 	created     int64
+	clockOffset time.Duration   // of the operator
 	terminating map[string]bool // kinds whose CRD is being deleted
 	// writes counts the operator's requests that change Kubernetes or Kafka. All from number killAt on fail, unless it is 0.
 	writes, killAt atomic.Int64
@@ -148,7 +159,8 @@ func newFixture(t *testing.T, b broker) *fixture {
 	f := &fixture{T: t, broker: b, admin: kadm.NewClient(b.connect(t, "admin", adminPassword))}
 	f.admin.SetTimeoutMillis(int32(testTimeout.Milliseconds()))
 	f.terminating = map[string]bool{}
-	f.options = Options{Namespace: "kafka", Cluster: "streambus", StrimziCluster: "my-cluster", DeleteTopics: true}
+	f.options = Options{Namespace: "kafka", Cluster: "streambus", StrimziCluster: "my-cluster", DeleteTopics: true, Finalizers: true,
+		TopicGracePeriod: testGracePeriod, UserGracePeriod: testGracePeriod}
 	scheme := runtime.NewScheme()
 	check(corev1.AddToScheme(scheme))
 	builder := fake.NewClientBuilder().WithScheme(scheme)
@@ -158,8 +170,23 @@ func newFixture(t *testing.T, b broker) *fixture {
 		builder.WithIndex(newObject(kind), secretIndex, indexSecrets)
 	}
 	f.api = builder.Build()
-	f.restart()
+	f.install(time.Unix(1, 0))
 	return f
+}
+
+// install replaces the operator and its Service.
+func (f *fixture) install(at time.Time) {
+	service := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "kafka", Name: "streambus-operator", CreationTimestamp: metav1.NewTime(at)}}
+	check(client.IgnoreNotFound(f.api.Delete(f.Context(), service)))
+	check(f.api.Create(f.Context(), service))
+	f.restart()
+}
+
+// sweepAfter runs the deletions that are due after a delay.
+func (f *fixture) sweepAfter(delay time.Duration) error {
+	f.clockOffset += delay
+	defer func() { f.clockOffset -= delay }()
+	return errors.Join(f.reconcilers[topicKind].sweep(f.Context()), f.reconcilers[userKind].sweep(f.Context()))
 }
 
 func (f *fixture) write(do func() error) error {
@@ -189,12 +216,14 @@ func (f *fixture) restart() {
 			return f.write(func() error { return c.Status().Update(ctx, o, opts...) })
 		},
 	})
-	kafka := &cluster{client: f.connect(f.T, "admin", adminPassword, kgo.RequestRetries(0), kgo.Dialer(f.dial))}
+	login := kgo.SASL(clientconfig.ClusterSecret(func() ([]byte, error) { return []byte(clusterSecret), nil }))
+	kafka := &cluster{client: f.connect(f.T, "", "", login, kgo.RequestRetries(0), kgo.Dialer(f.dial))}
 	kafka.connectTimeout, kafka.requestTimeout = testTimeout, testTimeout
 	served := servedVersions{versions: map[string]bool{groupVersions[0].String(): true, groupVersions[1].String(): true}, terminating: f.terminating}
 	f.reconcilers = map[string]*reconciler{}
 	for _, name := range []string{topicKind, userKind} {
 		c := &reconciler{Options: f.options, cache: f.api, api: api, discovery: served, kafka: kafka, events: &events.FakeRecorder{}}
+		c.now = func() time.Time { return time.Now().Add(f.clockOffset) }
 		c.setKind(name, allKinds)
 		f.reconcilers[name] = c
 	}
@@ -275,7 +304,9 @@ func (f *fixture) edit(req request, change func(*unstructured.Unstructured)) {
 }
 
 func (f *fixture) annotate(req request, key, value string) {
-	f.edit(req, func(o *unstructured.Unstructured) { o.SetAnnotations(map[string]string{key: value}) })
+	f.edit(req, func(o *unstructured.Unstructured) {
+		check(unstructured.SetNestedField(o.Object, value, "metadata", "annotations", key))
+	})
 }
 
 // setStatus writes a status as Strimzi's operator would.
@@ -285,8 +316,12 @@ func (f *fixture) setStatus(req request, status map[string]any) {
 	check(f.api.Status().Update(f.Context(), object))
 }
 
+// reconcile also lets the grace period of deletions pass.
 func (f *fixture) reconcile(req request) {
 	must(f.reconcilers[req.kind.Kind].Reconcile(f.Context(), req))
+	if err := f.sweepAfter(testGracePeriod); f.killAt.Load() == 0 {
+		check(err)
+	}
 }
 
 // expect reconciles a resource, and checks the reason of its first condition, or the type if it has no reason.

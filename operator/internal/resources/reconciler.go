@@ -8,15 +8,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/tools/events"
@@ -39,14 +38,16 @@ type handler interface {
 	target(r *resource) string
 	// apply makes the cluster match the spec, and updates r.status.
 	apply(ctx context.Context, s *session, r *resource) error
-	// remove deletes the topic or user that r owns.
-	remove(ctx context.Context, s *session, r *resource) error
-	// retainReason explains why the topic or user outlives r. It is empty if remove applies.
+	// retainReason explains why the topic or user outlives r. It is empty if the deletion of r deletes it.
 	retainReason(r *resource) string
-	// retain runs if the topic or user must survive the deletion of r.
-	retain(ctx context.Context, r *resource) error
+	// detach keeps Kubernetes from deleting other objects with r.
+	detach(ctx context.Context, r *resource) error
+	// gracePeriod is the time from the deletion of a resource until remove.
+	gracePeriod() time.Duration
+	// remove deletes the topic with an ID, or the user with a principal name, or says why it is retained.
+	remove(ctx context.Context, s *session, id string, d deletion) (retained string, _ error)
 	// handOver runs instead of remove if another resource has the same target.
-	handOver(ctx context.Context, from, to *resource) error
+	handOver(ctx context.Context, id string, to *resource) error
 }
 
 // request identifies a resource of the reconciler's kind and namespace.
@@ -58,6 +59,7 @@ type request struct {
 // reconciler serves one kind in all installed API groups.
 type reconciler struct {
 	Options
+	kind      string
 	kinds     []schema.GroupVersionKind
 	cache     client.Reader
 	api       client.Client // uncached
@@ -65,26 +67,13 @@ type reconciler struct {
 	kafka     *cluster
 	events    events.EventRecorder
 	handler   handler
+	now       func() time.Time
 
-	mu   sync.Mutex
-	last map[types.UID]bool // resources in deletion for which the API server had no successor
-}
-
-// finalizer names the cluster, because releases can share a namespace, and a resource can move between them.
-func (o Options) finalizer() string { return "resources.streambus.io/" + o.Cluster }
-
-func (o Options) serves(r *resource) bool {
-	if r.group() == strimziGroup {
-		return o.StrimziCluster != "" && r.GetLabels()[strimziClusterLabel] == o.StrimziCluster
-	}
-	return r.GetLabels()[clusterLabel] == o.Cluster
-}
-
-func (o Options) claimed(r *resource) bool { return slices.Contains(r.GetFinalizers(), o.finalizer()) }
-
-// owns reports whether r owns a topic or user in this cluster.
-func (o Options) owns(r *resource) bool {
-	return o.claimed(r) && (r.status.TopicID != "" || r.status.Username != "")
+	// applying is held for reading while a spec is applied, and for writing while deletions run. It precedes scheduleMu.
+	applying   sync.RWMutex
+	scheduleMu sync.Mutex // avoids conflicts between the workers
+	gone       sync.Map   // of *resource by UID: deleted without a finalizer, and not scheduled yet
+	sweepErr   atomic.Pointer[error]
 }
 
 func newObject(kind schema.GroupVersionKind) *unstructured.Unstructured {
@@ -114,7 +103,7 @@ func (c *reconciler) Reconcile(ctx context.Context, req request) (reconcile.Resu
 func (c *reconciler) reconcile(ctx context.Context, r *resource) (time.Duration, error) {
 	switch {
 	case !c.serves(r):
-		if err := c.release(ctx, r); err != nil || r.deleting() || r.group() != ownGroup || r.GetLabels()[clusterLabel] != "" {
+		if err := c.release(ctx, r); err != nil || r.deleting() || !r.lacksCluster() {
 			return 0, err
 		}
 		// All operators of the namespace write this status, so it must not name one of them.
@@ -127,7 +116,7 @@ func (c *reconciler) reconcile(ctx context.Context, r *resource) (time.Duration,
 		}
 		return 0, c.release(ctx, r, strimziFinalizer)
 	case r.unmanaged():
-		if err := c.handler.retain(ctx, r); err != nil {
+		if err := c.handler.detach(ctx, r); err != nil {
 			return c.report(ctx, r, err)
 		}
 		if err := c.release(ctx, r); err != nil {
@@ -137,6 +126,11 @@ func (c *reconciler) reconcile(ctx context.Context, r *resource) (time.Duration,
 		r.setConditions(condition{Type: "Unmanaged", Status: "True"})
 		return 0, c.saveStatus(ctx, r)
 	case r.paused():
+		if c.claimed(r) { // the settings for finalizers may have changed
+			if err := c.mark(ctx, r, nil); err != nil {
+				return 0, err
+			}
+		}
 		r.setConditions(condition{Type: "ReconciliationPaused", Status: "True"})
 		return 0, c.saveStatus(ctx, r)
 	}
@@ -144,6 +138,8 @@ func (c *reconciler) reconcile(ctx context.Context, r *resource) (time.Duration,
 }
 
 func (c *reconciler) apply(ctx context.Context, r *resource) error {
+	c.applying.RLock()
+	defer c.applying.RUnlock()
 	others, err := c.others(ctx, r)
 	if err != nil {
 		return err
@@ -162,84 +158,6 @@ func (c *reconciler) apply(ctx context.Context, r *resource) error {
 		r.warnings = nil
 		return c.handler.apply(ctx, s, r)
 	})
-}
-
-// finalize does the work that must precede the removal of the finalizer.
-func (c *reconciler) finalize(ctx context.Context, r *resource) error {
-	if r.unmanaged() {
-		return c.handler.retain(ctx, r)
-	}
-	if !c.owns(r) {
-		return nil
-	}
-	if reason := c.handler.retainReason(r); reason != "" {
-		c.event(r, corev1.EventTypeNormal, "Retained", "%s was not deleted, because %s.", c.handler.target(r), reason)
-		return nil
-	}
-	next, err := c.successor(ctx, r)
-	if err != nil {
-		return err
-	}
-	if next != nil {
-		if err := c.handler.handOver(ctx, r, next); err != nil {
-			return err
-		}
-		c.event(r, corev1.EventTypeNormal, "Retained", "%s was not deleted, because %s also names it.", c.handler.target(r), next.describe())
-		return nil
-	}
-	if terminating, err := c.crdTerminating(r); err != nil {
-		return err
-	} else if terminating {
-		c.event(r, corev1.EventTypeWarning, "Retained", "%s was not deleted, because the resource was deleted with its CRD.", c.handler.target(r))
-		return c.handler.retain(ctx, r)
-	}
-	if r.paused() {
-		return notReady(reasonDeletionPaused, "Reconciliation is paused. Remove that annotation to delete %s, or add streambus.io/managed=false to keep it.",
-			c.handler.target(r))
-	}
-	return c.kafka.do(ctx, func(s *session) error { return c.handler.remove(ctx, s, r) })
-}
-
-// crdTerminating reports whether the CRD of r is being deleted, which deletes all its resources. Uninstalling Strimzi does that, and must not
-// remove every topic and user. Reading a CRD needs cluster-wide permissions, but API discovery shows it too, by omitting the verb create.
-func (c *reconciler) crdTerminating(r *resource) (bool, error) {
-	served, err := c.discovery.ServerResourcesForGroupVersion(r.GetAPIVersion())
-	if err != nil {
-		return false, err
-	}
-	creatable := func(a metav1.APIResource) bool { return a.Kind == r.GetKind() && slices.Contains(a.Verbs, "create") }
-	return !slices.ContainsFunc(served.APIResources, creatable), nil
-}
-
-// claim adds the finalizer. A topic ID from another operator is removed first: a migrated topic can have the same ID, and must still pass
-// the checks for adoption.
-func (c *reconciler) claim(ctx context.Context, r *resource) error {
-	if c.claimed(r) {
-		return nil
-	}
-	r.status.TopicName, r.status.TopicID = "", ""
-	if err := c.saveStatus(ctx, r); err != nil {
-		return err
-	}
-	return c.setFinalizers(ctx, r, append(r.GetFinalizers(), c.finalizer()))
-}
-
-// release removes this cluster's finalizer, and the given ones.
-func (c *reconciler) release(ctx context.Context, r *resource, finalizers ...string) error {
-	return c.setFinalizers(ctx, r, slices.DeleteFunc(r.GetFinalizers(), func(f string) bool { return f == c.finalizer() || slices.Contains(finalizers, f) }))
-}
-
-func (c *reconciler) setFinalizers(ctx context.Context, r *resource, finalizers []string) error {
-	if slices.Equal(finalizers, r.GetFinalizers()) {
-		return nil
-	}
-	next := r.DeepCopy()
-	next.SetFinalizers(finalizers)
-	if err := c.api.Patch(ctx, next, client.MergeFromWithOptions(r.Unstructured, client.MergeFromWithOptimisticLock{})); err != nil {
-		return err
-	}
-	r.Unstructured = next
-	return nil
 }
 
 // saveStatus writes r.status if it has changed. Like every write, it fails if the resource is no longer the version that was read.

@@ -2,12 +2,15 @@ package resources
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 )
@@ -28,13 +31,14 @@ const (
 	reasonNotSupported           = "NotSupported"
 	reasonNoCluster              = "NoCluster"
 	reasonResourceConflict       = "ResourceConflict"
-	reasonAdoptionRejected       = "AdoptionRejected"
+	reasonInvalidCA              = "InvalidCA"
 	reasonReservedUser           = "ReservedUser"
 	reasonSecretConflict         = "SecretConflict"
 	reasonPasswordMissing        = "PasswordMissing"
 	reasonAuthenticationDisabled = "AuthenticationDisabled"
 	reasonAuthorizationDisabled  = "AuthorizationDisabled"
 	reasonDeletionPaused         = "DeletionPaused"
+	reasonDeletionQueued         = "DeletionQueued"
 	reasonKafkaError             = "KafkaError"
 	reasonKubernetesError        = "KubernetesError"
 	reasonClusterUnavailable     = "ClusterUnavailable"
@@ -47,6 +51,11 @@ func (e *conditionError) Error() string { return e.message }
 
 func notReady(reason, format string, args ...any) error {
 	return &conditionError{reason, fmt.Sprintf(format, args...)}
+}
+
+func hasReason(err error, reason string) bool {
+	failure, ok := errors.AsType[*conditionError](err)
+	return ok && failure.reason == reason
 }
 
 // status has only fields that Strimzi's CRDs define, because the API server drops all others.
@@ -87,13 +96,23 @@ func (r *resource) group() string { return r.GroupVersionKind().Group }
 
 func (r *resource) deleting() bool { return r.GetDeletionTimestamp() != nil }
 
-func (r *resource) paused() bool { return r.annotated("pause-reconciliation", "true") }
+func (r *resource) paused() bool { return annotated(r, "pause-reconciliation", "true") }
 
-func (r *resource) unmanaged() bool { return r.annotated("managed", "false") }
+func (r *resource) unmanaged() bool { return annotated(r, "managed", "false") }
 
-func (r *resource) annotated(name, value string) bool {
-	annotations := r.GetAnnotations()
-	return strings.EqualFold(annotations["streambus.io/"+name], value) || strings.EqualFold(annotations["strimzi.io/"+name], value)
+func (r *resource) lacksCluster() bool {
+	return r.group() == ownGroup && r.GetLabels()[clusterLabel] == ""
+}
+
+// ownedID returns the topic ID or the principal name of the status.
+func (r *resource) ownedID() string { return cmp.Or(r.status.TopicID, r.status.Username) }
+
+// annotationPrefixes are equivalent in the annotations that users set.
+var annotationPrefixes = []string{"streambus.io/", "strimzi.io/"}
+
+func annotated(object metav1.Object, name, value string) bool {
+	annotations := object.GetAnnotations()
+	return slices.ContainsFunc(annotationPrefixes, func(prefix string) bool { return strings.EqualFold(annotations[prefix+name], value) })
 }
 
 // describe names the resource as kubectl does.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/base64"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,6 +16,12 @@ import (
 
 // internalTopics are created and configured by the cluster. Older Strimzi releases generated resources for them.
 var internalTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"}
+
+const (
+	deletionDisabled = "operator.topics.delete is false"
+	// maxOverdue ends a scheduled deletion that could not run. No resource shows it, so the topic may be in use again by then.
+	maxOverdue = 24 * time.Hour
+)
 
 type topicSpec struct {
 	TopicName  string         `json:"topicName"`
@@ -95,27 +103,39 @@ func (t topics) create(ctx context.Context, s *session, r *resource, spec topicS
 	if t.owns(r) {
 		t.event(r, corev1.EventTypeWarning, "Recreated", "The topic %s no longer existed, and was created again without records.", topic.Topic)
 	}
-	r.status.TopicName, r.status.TopicID = topic.Topic, formatTopicID(result.TopicID)
-	return nil
+	return t.own(ctx, r, topic.Topic, formatTopicID(result.TopicID), nil)
+}
+
+// own records a topic in r. The status gets the ID only together with the list of adopted configs.
+func (t topics) own(ctx context.Context, r *resource, name, id string, kept []string) error {
+	before := r.status
+	r.status.TopicName = name
+	r.status.TopicID = id
+	err := t.mark(ctx, r, map[string]string{adoptedConfigs: strings.Join(kept, ",")})
+	if err != nil {
+		r.status = before
+	}
+	return err
 }
 
 // update changes an existing topic. A topic that r does not own yet is changed and adopted only if the whole spec can apply: a spec that does
 // not fit may have been meant for another topic, and the deletion of the failed resource must not delete this one.
 func (t topics) update(ctx context.Context, s *session, r *resource, spec topicSpec, configs map[string]string, topic kmsg.MetadataResponseTopic) error {
 	name, id := t.target(r), formatTopicID(topic.TopicID)
-	current, err := s.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, name)
+	current, err := s.describeConfigs(ctx, topicConfigs, name)
 	if err != nil {
 		return err
 	}
-	changes := configChanges(current, configs)
 	unsupported := checkLayout(ctx, s, spec, topic)
 	adopting := r.status.TopicID != id
-	if adopting {
-		if err := cmp.Or(unsupported, checkRetention(current, changes)); err != nil {
-			return err
-		}
+	if adopting && unsupported != nil {
+		return unsupported
 	}
-	if err := alterConfigs(ctx, s, name, changes); err != nil {
+	changes, kept := keepAdopted(r, adopting, configChanges(current, configs))
+	if len(kept) > 0 {
+		r.warnings = append(r.warnings, "The topic keeps "+strings.Join(kept, ", ")+" from before its adoption. Add each to spec.config to manage it.")
+	}
+	if err := s.alterConfigs(ctx, topicConfigs, name, changes...); err != nil {
 		return err
 	}
 	if spec.Partitions != nil && int(*spec.Partitions) > len(topic.Partitions) {
@@ -126,8 +146,7 @@ func (t topics) update(ctx context.Context, s *session, r *resource, spec topicS
 	if adopting {
 		t.event(r, corev1.EventTypeNormal, "Adopted", "Adopted the existing topic %s with the ID %s.", name, id)
 	}
-	r.status.TopicName, r.status.TopicID = name, id
-	return unsupported
+	return cmp.Or(t.own(ctx, r, name, id, kept), unsupported)
 }
 
 // checkLayout rejects fewer partitions, and another replication factor.
@@ -176,42 +195,46 @@ func addPartitions(ctx context.Context, s *session, topic string, total int32) e
 func (t topics) retainReason(r *resource) string {
 	switch {
 	case !t.DeleteTopics:
-		return "operator.topics.delete is false"
+		return deletionDisabled
 	case r.status.TopicName != specTopicName(r):
 		return "the spec names another topic"
 	}
 	return ""
 }
 
+func (t topics) gracePeriod() time.Duration { return t.TopicGracePeriod }
+
 // remove deletes by ID, so it cannot delete a later topic of the same name.
-func (t topics) remove(ctx context.Context, s *session, r *resource) error {
-	id, err := base64.RawURLEncoding.DecodeString(r.status.TopicID)
-	if err != nil || len(id) != 16 {
-		t.event(r, corev1.EventTypeWarning, "Retained", "%s was not deleted, because status.topicId is invalid.", r.status.TopicName)
-		return nil
+func (t topics) remove(ctx context.Context, s *session, topicID string, d deletion) (retained string, _ error) {
+	id, err := base64.RawURLEncoding.DecodeString(topicID)
+	switch {
+	case err != nil || len(id) != 16:
+		return "status.topicId was invalid", nil
+	case !t.DeleteTopics:
+		return deletionDisabled, nil
+	case t.now().Sub(d.Due) > maxOverdue:
+		return "the deletion is more than a day overdue", nil
 	}
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: [16]byte(id)}}
 	resp, err := req.RequestWith(ctx, s)
 	if err != nil {
-		return err
+		return "", err
 	}
 	switch result := resp.Topics[0]; result.ErrorCode {
-	case 0:
-		t.event(r, corev1.EventTypeNormal, "Deleted", "Deleted the topic %s.", r.status.TopicName)
 	case kerr.UnknownTopicID.Code:
+		return "", nil
 	case kerr.TopicDeletionDisabled.Code:
-		t.event(r, corev1.EventTypeNormal, "Retained", "%s was not deleted, because delete.topic.enable is false.", r.status.TopicName)
+		return "delete.topic.enable is false", nil
 	default:
-		return kafkaError("delete the topic (annotate the resource with streambus.io/managed=false to keep it)", result.ErrorCode, result.ErrorMessage)
+		return "", kafkaError("delete the topic (apply its resource again to keep it)", result.ErrorCode, result.ErrorMessage)
 	}
-	return nil
 }
 
-func (topics) retain(context.Context, *resource) error { return nil }
+func (topics) detach(context.Context, *resource) error { return nil }
 
 // handOver transfers nothing: the next resource must adopt the topic.
-func (topics) handOver(context.Context, *resource, *resource) error { return nil }
+func (topics) handOver(context.Context, string, *resource) error { return nil }
 
 // formatTopicID uses Kafka's text form.
 func formatTopicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }

@@ -1,14 +1,11 @@
 package resources
 
 import (
-	"context"
 	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // externalConfigs are set by reassignment tools, the schema registry and log.diskless.enable. They stay if the spec omits them.
@@ -21,12 +18,9 @@ func isExternal(current map[string]string, name string) bool {
 	return slices.Contains(externalConfigs, name) || switchedBack && (name == "remote.storage.enable" || name == "cleanup.policy")
 }
 
-// retentionConfigs are those whose removal can delete records.
-var retentionConfigs = []string{
-	"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms", "remote.storage.enable", "iceberg.mode",
-}
-
-type configChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
+// adoptedConfigs is an annotation with the overrides that a topic had at its adoption, and that its spec has never named. They stay: a link
+// turns the source's broker defaults into overrides, and the defaults of this cluster could delete or reject records.
+const adoptedConfigs = "streambus.io/adopted-configs"
 
 func formatConfigs(values map[string]any) (map[string]string, error) {
 	configs := map[string]string{}
@@ -67,40 +61,26 @@ func configChanges(current, wanted map[string]string) []configChange {
 	var changes []configChange
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if value, ok := current[name]; !ok || value != wanted[name] {
-			changes = append(changes, configChange{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: new(wanted[name])})
+			changes = append(changes, configChange{Name: name, Op: setConfig, Value: new(wanted[name])})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(current)) {
 		if _, ok := wanted[name]; !ok && !isExternal(current, name) {
-			changes = append(changes, configChange{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete})
+			changes = append(changes, configChange{Name: name, Op: deleteConfig})
 		}
 	}
 	return changes
 }
 
-// checkRetention rejects an adoption that would reset the retention of a topic to the broker's default only because the spec omits it.
-func checkRetention(current map[string]string, changes []configChange) error {
-	var omitted []string
+// keepAdopted separates the removals of adopted configs from the other changes. Without the annotation, any override may be an adopted one.
+func keepAdopted(r *resource, adopting bool, changes []configChange) (rest []configChange, kept []string) {
+	recorded, known := r.GetAnnotations()[adoptedConfigs]
 	for _, c := range changes {
-		if c.Op == kmsg.IncrementalAlterConfigOpDelete && slices.Contains(retentionConfigs, c.Name) {
-			omitted = append(omitted, c.Name+"="+current[c.Name])
+		if c.Op == deleteConfig && (adopting || !known || slices.Contains(strings.Split(recorded, ","), c.Name)) {
+			kept = append(kept, c.Name)
+		} else {
+			rest = append(rest, c)
 		}
 	}
-	if len(omitted) > 0 {
-		return notReady(reasonAdoptionRejected, "The existing topic has %s, and the default could delete records. Add each to spec.config.", strings.Join(omitted, ", "))
-	}
-	return nil
-}
-
-func alterConfigs(ctx context.Context, s *session, topic string, changes []configChange) error {
-	if len(changes) == 0 {
-		return nil
-	}
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, Configs: changes}}
-	resp, err := req.RequestWith(ctx, s)
-	if err != nil {
-		return err
-	}
-	return kafkaError("change the configs", resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	return rest, kept
 }

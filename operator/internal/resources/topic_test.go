@@ -113,13 +113,21 @@ func topicAdoption(f *fixture) {
 	f.createTopic("ledger", 3, map[string]*string{"retention.ms": new("-1"), "segment.ms": new("60000")})
 	for spec, reason := range map[string]string{
 		`{partitions: 1, config: {retention.ms: 1}}`: reasonNotSupported, `{replicas: 3, config: {retention.ms: 1}}`: reasonNotSupported,
-		`{partitions: 4}`: reasonAdoptionRejected, `{config: {retention.ms: never}}`: reasonKafkaError,
+		`{config: {retention.ms: never}}`: reasonKafkaError,
 	} {
 		f.delete(f.apply(ownTopic, "ledger", spec, reason))
 		f.expectTopic("ledger", original)
 	}
 	id := formatTopicID(f.metadata("ledger").TopicID)
-	req := f.apply(ownTopic, "ledger", `{partitions: 4, config: {retention.ms: -1}}`, "Ready")
+	req := f.apply(ownTopic, "ledger", `{partitions: 4}`, "Ready")
+	equal(f, "second condition", f.get(req).status.Conditions[1].Type, "Warning")
+	f.expectNoWrites(req)
+	must(f.admin.AlterTopicConfigs(f.Context(), []kadm.AlterConfig{{Name: "flush.ms", Value: new("5")}}, "ledger"))
+	f.expect(req, "Ready")
+	f.expectTopic("ledger", "4 retention.ms=-1 segment.ms=60000")
+	f.edit(req, func(o *unstructured.Unstructured) { o.SetAnnotations(nil) }) // as kubectl replace does
+	f.apply(ownTopic, "ledger", `{partitions: 4, config: {segment.ms: 60000}}`, "Ready")
+	f.apply(ownTopic, "ledger", `{partitions: 4}`, "Ready")
 	f.expectTopic("ledger", "4 retention.ms=-1")
 	equal(f, "topicId", f.get(req).status.TopicID, id)
 	f.delete(req)
@@ -205,14 +213,13 @@ func topicStaleCache(f *fixture) {
 		return api.List(ctx, list, opts...)
 	}})
 	for _, req := range batch {
-		f.startDeletion(req)
+		f.prune(req)
 	}
+	check(f.sweepAfter(testGracePeriod))
 	for _, req := range batch[:4] {
-		f.reconcile(req)
 		f.expectTopic(req.name, "missing")
 	}
 	equal(f, "lists", lists, len(c.kinds))
-	f.reconcile(batch[4])
 	equal(f, "resource", f.get(batch[4]), nil)
 	f.expectTopic("batch-4", "2")
 }
@@ -244,6 +251,7 @@ func topicPause(f *fixture) {
 	equal(f, "topicId", f.expect(req, "Unmanaged").status.TopicID, "")
 	f.expectTopic("paused", "1")
 	f.annotate(req, "strimzi.io/managed", "true")
+	f.annotate(req, "strimzi.io/pause-reconciliation", "false")
 	f.expect(req, "Ready")
 
 	f.annotate(req, "streambus.io/pause-reconciliation", "true")
@@ -259,11 +267,11 @@ func topicPause(f *fixture) {
 func topicLeftByStrimzi(f *fixture) {
 	f.createTopic("migrated", 1, map[string]*string{"retention.ms": new("-1")})
 	for _, reconciled := range []bool{false, true} {
-		req := f.put(strimziTopic, "migrated", `{}`)
+		req := f.put(strimziTopic, "migrated", `{replicas: 3}`)
 		f.edit(req, func(o *unstructured.Unstructured) { o.SetFinalizers([]string{strimziFinalizer}) })
 		f.setStatus(req, map[string]any{"topicName": "migrated", "topicId": formatTopicID(f.metadata("migrated").TopicID)})
 		if reconciled {
-			f.expect(req, reasonAdoptionRejected)
+			f.expect(req, reasonNotSupported)
 		}
 		f.delete(req)
 		f.expectTopic("migrated", "1 retention.ms=-1")

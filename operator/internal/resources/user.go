@@ -2,7 +2,9 @@ package resources
 
 import (
 	"context"
+	"strings"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -22,7 +24,6 @@ type userSpec struct {
 				SecretKeyRef corev1.SecretKeySelector `json:"secretKeyRef"`
 			} `json:"valueFrom"`
 		} `json:"password"`
-		// These belong to the type tls, which has its own condition.
 		ValidityDays int `json:"validityDays"`
 		RenewalDays  int `json:"renewalDays"`
 	} `json:"authentication"`
@@ -49,7 +50,8 @@ type user struct {
 // users is the handler for KafkaUser.
 type users struct {
 	*reconciler
-	passwords sync.Map // of appliedPassword, by user name
+	passwords sync.Map   // of appliedPassword, by user name
+	caMu      sync.Mutex // held while the CA is read and changed
 }
 
 // target is the same for NAME and CN=NAME, because both use the Secret NAME.
@@ -65,14 +67,17 @@ func parseUser(r *resource) (*user, error) {
 	case typeTLS, typeTLSExternal:
 		u.name = "CN=" + u.name
 	default:
-		return nil, notReady(reasonNotSupported, "The authentication type %q is not supported. Use %s or %s.", u.Authentication.Type, typeSCRAM, typeTLSExternal)
+		return nil, notReady(reasonNotSupported, "The authentication type %q is not supported. Use %s, %s or %s.", u.Authentication.Type, typeSCRAM, typeTLS, typeTLSExternal)
 	}
 	if p := u.Authentication.Password; p != nil {
 		if ref := p.ValueFrom.SecretKeyRef; u.Authentication.Type != typeSCRAM || ref.Name == "" || ref.Key == "" {
 			return nil, notReady(reasonInvalidSpec, "spec.authentication.password needs the type %s, and valueFrom.secretKeyRef with a name and a key.", typeSCRAM)
 		}
 	}
-	var err error
+	err := u.parseValidity(r)
+	if err != nil {
+		return nil, err
+	}
 	if u.Authorization != nil {
 		if u.Authorization.Type != "simple" {
 			return nil, notReady(reasonNotSupported, "The authorization type %q is not supported. Use simple.", u.Authorization.Type)
@@ -85,15 +90,15 @@ func parseUser(r *resource) (*user, error) {
 	return u, err
 }
 
-// apply sets the password last, so that a new login never works without its DENY rules and quotas, and a missing password never delays a
+// apply sets the credential last, so that a new login never works without its DENY rules and quotas, and a missing password never delays a
 // revocation.
 func (h *users) apply(ctx context.Context, s *session, r *resource) error {
 	u, err := parseUser(r)
 	if err != nil {
 		return err
 	}
-	if h.reserved(s, u.name) {
-		return notReady(reasonReservedUser, "User:%s is a super user, on which the chart or the nodes may depend, and to which ACLs do not apply. Use another name.", u.name)
+	if u.name == h.User {
+		return notReady(reasonReservedUser, "The operator logs in as User:%s. Upgrade the chart, which gives it an identity of its own.", u.name)
 	}
 	if u.Authorization != nil && !s.authorizes() {
 		return notReady(reasonAuthorizationDisabled, "The cluster has no authorizer, so the user would have all rights. Enable sasl in the chart, or remove spec.authorization.")
@@ -112,20 +117,29 @@ func (h *users) apply(ctx context.Context, s *session, r *resource) error {
 	if err := setQuotas(ctx, s, u.name, u.quotas); err != nil {
 		return err
 	}
-	if u.Authentication.Type != typeSCRAM {
-		if err := h.removeSecret(ctx, r); err != nil {
-			return err
-		}
-		return checkAuthentication(s, u)
-	}
-	password, err := h.applySecret(ctx, r, u)
-	if err != nil {
-		return err
-	}
-	if err := h.setPassword(ctx, s, u.name, password); err != nil {
+	if err := h.applyCredential(ctx, s, r, u); err != nil {
 		return err
 	}
 	return checkAuthentication(s, u)
+}
+
+func (h *users) applyCredential(ctx context.Context, s *session, r *resource, u *user) error {
+	switch u.Authentication.Type {
+	case typeSCRAM:
+		password, err := h.applyPassword(ctx, r, u)
+		if err != nil {
+			return err
+		}
+		return h.setPassword(ctx, s, u.name, password)
+	case typeTLS:
+		return h.applyCertificate(ctx, s, r, u)
+	case typeTLSExternal:
+		if err := h.admitExternal(ctx, s, r.GetName()); err != nil {
+			return err
+		}
+	}
+	r.status.Secret = ""
+	return h.removeSecret(ctx, r, u.Authentication.Type == typeTLSExternal)
 }
 
 // record stores the user's name in the status. If a new authentication type has changed the name, it first revokes the previous user.
@@ -133,40 +147,60 @@ func (h *users) record(ctx context.Context, s *session, r *resource, name string
 	if r.status.Username == name {
 		return nil
 	}
-	if err := h.remove(ctx, s, r); err != nil {
+	if err := h.revoke(ctx, s, r.GetName(), r.status.Username); err != nil {
 		return err
 	}
+	return h.own(ctx, r, name)
+}
+
+func (h *users) own(ctx context.Context, r *resource, name string) error {
 	r.status.Username = name
-	return h.saveStatus(ctx, r)
+	if err := h.saveStatus(ctx, r); err != nil {
+		return err
+	}
+	return h.mark(ctx, r, nil)
 }
 
 // checkAuthentication reports a user that has been applied, but cannot log in.
 func checkAuthentication(s *session, u *user) error {
 	switch kind := u.Authentication.Type; {
-	case kind == typeTLS:
-		return notReady(reasonNotSupported, "The operator does not issue or renew certificates. The ACLs and quotas apply to User:%s. "+
-			"Issue the certificate in another way, and use the type %s.", u.name, typeTLSExternal)
-	case kind == typeTLSExternal && !s.enabled("ssl.client.auth", "required", "requested"):
-		return notReady(reasonAuthenticationDisabled, "The user is configured, but no listener accepts client certificates. Enable mutual TLS in the chart.")
+	case (kind == typeTLS || kind == typeTLSExternal) && !s.enabled("ssl.client.auth", "required", "requested"):
+		return notReady(reasonAuthenticationDisabled, "The user is configured, but no listener accepts client certificates. Add a listener with authentication: mtls to the chart.")
 	case kind == typeSCRAM && !s.enabled("sasl.enabled.mechanisms", "SCRAM-SHA-512"):
 		return notReady(reasonAuthenticationDisabled, "The user is configured, but no listener accepts SCRAM-SHA-512. Enable sasl in the chart.")
 	}
 	return nil
 }
 
-func (h *users) reserved(s *session, name string) bool { return name == h.User || s.isSuperUser(name) }
+func (h *users) retainReason(r *resource) string {
+	if r.status.Username == h.User {
+		return "the operator logs in as this user"
+	}
+	return ""
+}
 
-func (*users) retainReason(*resource) string { return "" }
+func (h *users) gracePeriod() time.Duration { return h.UserGracePeriod }
 
-// remove revokes the user in the status. The garbage collector deletes the Secret.
-func (h *users) remove(ctx context.Context, s *session, r *resource) error {
-	name := r.status.Username
-	if name != r.GetName() && name != "CN="+r.GetName() {
+// remove deletes the Secret last, so that it marks a user that may still log in.
+func (h *users) remove(ctx context.Context, s *session, name string, d deletion) (string, error) {
+	if err := h.revoke(ctx, s, d.Target, name); err != nil {
+		return "", err
+	}
+	deleted := newResource(newObject(h.kinds[0]))
+	deleted.SetName(d.Target)
+	return "", h.removeSecret(ctx, deleted, false)
+}
+
+// revoke removes the credentials, ACLs and quotas of a principal, unless it cannot be that of the resource.
+func (h *users) revoke(ctx context.Context, s *session, resourceName, name string) error {
+	commonName, hasCertificates := strings.CutPrefix(name, "CN=")
+	if commonName != resourceName || name == h.User {
 		return nil
 	}
-	if h.reserved(s, name) {
-		h.event(r, corev1.EventTypeWarning, "Retained", "User:%s was not deleted, because it is a super user.", name)
-		return nil
+	if hasCertificates {
+		if err := revokeCertificates(ctx, s, commonName); err != nil {
+			return err
+		}
 	}
 	for _, mechanism := range []int8{scramSHA512, scramSHA256} {
 		if err := h.removePassword(ctx, s, name, mechanism); err != nil {
@@ -179,15 +213,14 @@ func (h *users) remove(ctx context.Context, s *session, r *resource) error {
 	return setQuotas(ctx, s, name, nil)
 }
 
-// handOver transfers the Secret, so that the password survives, and the ownership, so that the user is revoked even if the spec of the next
-// resource never applies.
-func (h *users) handOver(ctx context.Context, from, to *resource) error {
-	if err := h.transferSecret(ctx, to); err != nil || h.owns(to) {
-		return err
+// handOver transfers the ownership, so that the user is revoked even if the spec of the next resource never applies. If that resource already has
+// the other form of the name, the user is revoked now.
+func (h *users) handOver(ctx context.Context, name string, to *resource) error {
+	switch {
+	case !h.owns(to):
+		return h.own(ctx, to, name)
+	case to.status.Username != name:
+		return h.kafka.do(ctx, func(s *session) error { return h.revoke(ctx, s, to.GetName(), name) })
 	}
-	to.status.Username = from.status.Username
-	if err := h.saveStatus(ctx, to); err != nil {
-		return err
-	}
-	return h.claim(ctx, to)
+	return nil
 }

@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -10,10 +11,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/streambus/streambus/operator/internal/clientca"
 )
 
 const (
@@ -23,6 +25,8 @@ const (
 	// kindLabel marks the Secrets that an operator wrote.
 	kindLabel        = "streambus.io/kind"
 	strimziKindLabel = "strimzi.io/kind"
+	// ownerAnnotation has the UID of the resource. With an owner reference, Kubernetes would delete the only copy of a credential that stays valid.
+	ownerAnnotation = "streambus.io/owner"
 	// These annotations list the labels and annotations that came from the resource. Those of other tools stay.
 	appliedLabels      = "streambus.io/applied-labels"
 	appliedAnnotations = "streambus.io/applied-annotations"
@@ -58,10 +62,10 @@ func (h *users) readSecret(ctx context.Context, name string) (*corev1.Secret, er
 	return secret, nil
 }
 
-// ownsSecret reports whether this operator or Strimzi's wrote the Secret for r, or for an earlier resource of that name. The labels count
-// too, because backup tools and kubectl delete --cascade=orphan remove owner references.
+// ownsSecret reports whether this operator or Strimzi's wrote the Secret for r, or for an earlier resource of that name.
 func (h *users) ownsSecret(r *resource, secret *corev1.Secret) bool {
-	if slices.ContainsFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == r.GetUID() }) {
+	if uid := r.GetUID(); uid != "" && (secret.Annotations[ownerAnnotation] == string(uid) ||
+		slices.ContainsFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == uid })) {
 		return true
 	}
 	if slices.ContainsFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind != userKind || o.Name != r.GetName() }) {
@@ -74,8 +78,27 @@ func (h *users) ownsSecret(r *resource, secret *corev1.Secret) bool {
 	return labels[strimziKindLabel] == userKind && h.StrimziCluster != "" && labels[strimziClusterLabel] == h.StrimziCluster
 }
 
-// applySecret returns the user's password, after storing it in the Secret that has the name of the resource.
-func (h *users) applySecret(ctx context.Context, r *resource, u *user) (string, error) {
+// editSecret returns a copy of a Secret, or a new one for nil. None of its maps is nil.
+func (h *users) editSecret(current *corev1.Secret, name string) *corev1.Secret {
+	next := cmp.Or(current.DeepCopy(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: h.Namespace, Name: name}})
+	next.Labels = maps.Collect(maps.All(next.Labels))
+	next.Annotations = maps.Collect(maps.All(next.Annotations))
+	next.Data = maps.Collect(maps.All(next.Data))
+	return next
+}
+
+func (h *users) writeSecret(ctx context.Context, current, next *corev1.Secret) error {
+	switch {
+	case current == nil:
+		return h.api.Create(ctx, next)
+	case equality.Semantic.DeepEqual(current, next):
+		return nil
+	}
+	return h.api.Update(ctx, next)
+}
+
+// applyPassword returns the user's password, after storing it in the Secret that has the name of the resource.
+func (h *users) applyPassword(ctx context.Context, r *resource, u *user) (string, error) {
 	r.status.Secret = ""
 	password, err := h.requestedPassword(ctx, u)
 	if err != nil {
@@ -85,11 +108,9 @@ func (h *users) applySecret(ctx context.Context, r *resource, u *user) (string, 
 	if err != nil {
 		return "", err
 	}
-	next := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: h.Namespace, Name: r.GetName()}}
+	next := h.editSecret(current, r.GetName())
 	switch {
-	case current == nil:
-	case h.ownsSecret(r, current):
-		next = current.DeepCopy()
+	case current == nil || h.ownsSecret(r, current):
 	case password != "" && u.Authentication.Password.ValueFrom.SecretKeyRef.Name == current.Name:
 		r.status.Secret = current.Name
 		r.warnings = append(r.warnings, fmt.Sprintf("The Secret %s provides the password, so the operator adds neither %s nor spec.template to it.", current.Name, jaasKey))
@@ -98,23 +119,11 @@ func (h *users) applySecret(ctx context.Context, r *resource, u *user) (string, 
 		return "", notReady(reasonSecretConflict, "The Secret %s exists, and does not belong to this user. Delete it, or name it in spec.authentication.password.valueFrom.",
 			current.Name)
 	}
-	if password == "" {
-		password = string(next.Data[passwordKey])
-	}
-	if password == "" {
-		password = rand.Text()
-	}
-	h.fillSecret(next, r, u, password)
-	if current == nil {
-		err = h.api.Create(ctx, next)
-	} else if !equality.Semantic.DeepEqual(current, next) {
-		err = h.api.Update(ctx, next)
-	}
-	if err != nil {
-		return "", err
-	}
-	r.status.Secret = next.Name
-	return password, nil
+	password = cmp.Or(password, string(next.Data[passwordKey]), rand.Text())
+	next.Data[passwordKey] = []byte(password)
+	next.Data[jaasKey] = fmt.Appendf(nil, `org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`,
+		u.name, jaasEscaper.Replace(password))
+	return password, h.storeCredential(ctx, r, u, current, next)
 }
 
 // requestedPassword returns the password of valueFrom, or "" if the spec has none. As in Strimzi, it is required even if marked optional.
@@ -133,15 +142,31 @@ func (h *users) requestedPassword(ctx context.Context, u *user) (string, error) 
 	return string(source.Data[ref.Key]), nil
 }
 
-func (h *users) fillSecret(secret *corev1.Secret, r *resource, u *user, password string) {
-	if secret.Data == nil {
-		secret.Data = map[string][]byte{}
+// storeCredential writes the user's Secret. It removes the revoked credential of another type, so that changing the type back cannot revive it.
+func (h *users) storeCredential(ctx context.Context, r *resource, u *user, current, next *corev1.Secret) error {
+	obsolete := []string{passwordKey, jaasKey}
+	if u.Authentication.Type == typeSCRAM {
+		obsolete = nil
+		if next.Data[clientca.UserCertificate] != nil { // otherwise another tool may have added ca.crt
+			obsolete = []string{clientca.CACertificate, clientca.UserCertificate, clientca.UserKey, clientca.UserStore, clientca.UserPassword}
+		}
 	}
-	secret.Data[passwordKey] = []byte(password)
-	secret.Data[jaasKey] = fmt.Appendf(nil, `org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`,
-		u.name, jaasEscaper.Replace(password))
-	setOwner(secret, r)
+	for _, key := range obsolete {
+		delete(next.Data, key)
+	}
+	h.applyTemplate(next, r, u)
+	for _, prefix := range annotationPrefixes {
+		delete(next.Annotations, prefix+forceRenew)
+	}
+	setOwner(next, r)
+	if err := h.writeSecret(ctx, current, next); err != nil {
+		return err
+	}
+	r.status.Secret = next.Name
+	return nil
+}
 
+func (h *users) applyTemplate(secret *corev1.Secret, r *resource, u *user) {
 	template := u.Template.Secret.Metadata
 	labels := r.GetLabels() // a copy, with at least the cluster's label
 	maps.DeleteFunc(labels, func(key, _ string) bool {
@@ -150,12 +175,6 @@ func (h *users) fillSecret(secret *corev1.Secret, r *resource, u *user, password
 	maps.Copy(labels, template.Labels)
 	labels[kindLabel] = userKind
 	labels[clusterLabel] = h.Cluster
-	if secret.Labels == nil {
-		secret.Labels = map[string]string{}
-	}
-	if secret.Annotations == nil {
-		secret.Annotations = map[string]string{}
-	}
 	replace := func(entries, wanted map[string]string, record string) {
 		for key := range strings.SplitSeq(secret.Annotations[record], ",") {
 			delete(entries, key)
@@ -167,44 +186,31 @@ func (h *users) fillSecret(secret *corev1.Secret, r *resource, u *user, password
 	replace(secret.Annotations, template.Annotations, appliedAnnotations)
 }
 
-// setOwner makes r the only KafkaUser that owns the Secret.
+// setOwner replaces the owner reference that Strimzi and release 0.5.0 set. The Secret of an unmanaged resource has no owner.
 func setOwner(secret *corev1.Secret, r *resource) {
-	others := slices.DeleteFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == userKind })
-	secret.OwnerReferences = append(others, metav1.OwnerReference{APIVersion: r.GetAPIVersion(), Kind: userKind, Name: r.GetName(), UID: r.GetUID()})
+	secret.OwnerReferences = slices.DeleteFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == userKind })
+	if !r.unmanaged() {
+		secret.Annotations[ownerAnnotation] = string(r.GetUID())
+	} else if secret.Annotations[ownerAnnotation] == string(r.GetUID()) {
+		delete(secret.Annotations, ownerAnnotation)
+	}
 }
 
-func (h *users) transferSecret(ctx context.Context, to *resource) error {
-	secret, err := h.readSecret(ctx, to.GetName())
-	if secret == nil || !h.ownsSecret(to, secret) {
+func (h *users) detach(ctx context.Context, r *resource) error {
+	current, err := h.readSecret(ctx, r.GetName())
+	if current == nil || !h.ownsSecret(r, current) {
 		return err
 	}
-	setOwner(secret, to)
-	return h.api.Update(ctx, secret)
+	next := h.editSecret(current, r.GetName())
+	setOwner(next, r)
+	return h.writeSecret(ctx, current, next)
 }
 
-// retain detaches the Secret from r. Otherwise the garbage collector would delete the only copy of a password that stays valid.
-func (h *users) retain(ctx context.Context, r *resource) error {
+// removeSecret deletes the Secret of a user that needs none. With keepCertificate, one with a certificate stays, because clients still use it.
+func (h *users) removeSecret(ctx context.Context, r *resource, keepCertificate bool) error {
 	secret, err := h.readSecret(ctx, r.GetName())
-	if secret == nil {
+	if secret == nil || !h.ownsSecret(r, secret) || keepCertificate && secret.Data[clientca.UserCertificate] != nil {
 		return err
 	}
-	owners := len(secret.OwnerReferences)
-	secret.OwnerReferences = slices.DeleteFunc(secret.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == r.GetUID() })
-	if len(secret.OwnerReferences) == owners {
-		return nil
-	}
-	return h.api.Update(ctx, secret)
-}
-
-// removeSecret deletes the Secret of a user that no longer has a password. A certificate from Strimzi stays, because clients still use it.
-func (h *users) removeSecret(ctx context.Context, r *resource) error {
-	r.status.Secret = ""
-	secret, err := h.readSecret(ctx, r.GetName())
-	if secret == nil || !h.ownsSecret(r, secret) || secret.Data[passwordKey] == nil || secret.Data["user.crt"] != nil {
-		return err
-	}
-	if err := h.api.Delete(ctx, secret, client.Preconditions{ResourceVersion: &secret.ResourceVersion}); !apierrors.IsNotFound(err) {
-		return err
-	}
-	return nil
+	return client.IgnoreNotFound(h.api.Delete(ctx, secret, client.Preconditions{ResourceVersion: &secret.ResourceVersion}))
 }

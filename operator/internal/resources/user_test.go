@@ -94,7 +94,7 @@ func TestUsers(t *testing.T) {
 	for name, test := range map[string]func(*fixture){
 		"life cycle": userLifeCycle, "drift": userDrift, "restart": userRestart, "password from a Secret": userPasswordFrom,
 		"foreign Secret": userForeignSecret, "template": userTemplate, "left by Strimzi": userLeftByStrimzi, "types": userTypes,
-		"reserved": userReserved, "invalid": userInvalid, "handover": userHandover, "killed": userKilled, "retained": userRetained,
+		"super user": userSuperUser, "reserved": userReserved, "invalid": userInvalid, "handover": userHandover, "killed": userKilled, "retained": userRetained,
 	} {
 		t.Run(name, func(t *testing.T) { test(newFixture(t, b)) })
 	}
@@ -122,7 +122,7 @@ quotas: {producerByteRate: 1048576, consumerByteRate: 2097152, requestPercentage
 		"ALLOW READ TOPIC PREFIXED logs- *; ALLOW WRITE TOPIC LITERAL my-topic *; ALLOW WRITE TRANSACTIONAL_ID PREFIXED tx- *; "+
 		"DENY ALL TOPIC LITERAL logs-audit *; consumer_byte_rate=2097152; controller_mutation_rate=10.5; producer_byte_rate=1048576; request_percentage=55")
 	equal(f, "status", f.get(req).status.Username+" "+f.get(req).status.Secret, "my-user my-user")
-	equal(f, "owner", f.secret("my-user").OwnerReferences[0].UID, f.get(req).GetUID())
+	equal(f, "owner", f.secret("my-user").Annotations[ownerAnnotation], string(f.get(req).GetUID()))
 	f.expectNoWrites(req)
 
 	password := f.password("my-user")
@@ -147,6 +147,7 @@ quotas: {producerByteRate: 1048576, consumerByteRate: 2097152, requestPercentage
 	f.delete(req)
 	equal(f, "state", f.state("my-user"), "")
 	equal(f, "login after the deletion", f.logsIn("my-user", password), false)
+	equal(f, "Secret after the deletion", f.secret("my-user"), nil)
 }
 
 func userDrift(f *fixture) {
@@ -241,14 +242,15 @@ func userTemplate(f *fixture) {
 
 func userLeftByStrimzi(f *fixture) {
 	labels := map[string]string{strimziKindLabel: userKind, strimziClusterLabel: "my-cluster"}
-	f.createSecret(metav1.ObjectMeta{Name: "migrated", Labels: labels}, "password", "from-strimzi")
+	owners := []metav1.OwnerReference{{APIVersion: "kafka.strimzi.io/v1beta2", Kind: userKind, Name: "migrated", UID: "x"}}
+	f.createSecret(metav1.ObjectMeta{Name: "migrated", Labels: labels, OwnerReferences: owners}, "password", "from-strimzi")
 	f.apply(strimziUser, "migrated", scramOnly, "Ready")
+	equal(f, "owner references", len(f.secret("migrated").OwnerReferences), 0)
 	equal(f, "login", f.logsIn("migrated", "from-strimzi"), true)
 
 	f.createSecret(metav1.ObjectMeta{Name: "issued", Labels: labels}, "user.crt", "certificate")
-	f.apply(strimziUser, "issued", userWith("type: tls, validityDays: 30, renewalDays: 7", readOrders), reasonNotSupported)
-	equal(f, "state", f.state("CN=issued"), readerState)
 	f.apply(strimziUser, "issued", userWith("type: tls-external", readOrders), reasonAuthenticationDisabled)
+	equal(f, "state", f.state("CN=issued"), readerState)
 	equal(f, "certificate", string(f.secret("issued").Data["user.crt"]), "certificate")
 }
 
@@ -268,17 +270,28 @@ func userTypes(f *fixture) {
 	equal(f, "login", f.logsIn("types", password), false)
 }
 
+func userSuperUser(f *fixture) {
+	req := f.apply(ownUser, "root", scramOnly, "Ready")
+	first := f.password("root")
+	equal(f, "login", f.logsIn("root", first), true)
+	check(f.api.Delete(f.Context(), f.secret("root")))
+	f.expect(req, "Ready")
+	second := f.password("root")
+	equal(f, "logins after a rotation", fmt.Sprint(f.logsIn("root", first), f.logsIn("root", second)), "false true")
+	f.delete(req)
+	equal(f, "login after the deletion", f.logsIn("root", second), false)
+}
+
+// With the chart of 0.5.0, the operator depends on a user.
 func userReserved(f *fixture) {
-	f.options.User = "operator"
+	f.options.User = "admin"
 	f.restart()
-	for name, kind := range map[string]string{"admin": "scram-sha-512", "operator": "scram-sha-512", "node": "tls-external"} {
-		req := f.put(strimziUser, name, userWith("type: "+kind, readOrders))
-		f.setStatus(req, map[string]any{"username": name})
-		f.expect(req, reasonReservedUser)
-		equal(f, "states", f.state(name)+f.state("CN="+name), "")
-		equal(f, "Secret", f.secret(name), nil)
-		f.delete(req)
-	}
+	req := f.put(strimziUser, "admin", userWith("type: scram-sha-512", readOrders))
+	f.setStatus(req, map[string]any{"username": "admin"})
+	f.expect(req, reasonReservedUser)
+	equal(f, "state", f.state("admin"), "")
+	equal(f, "Secret", f.secret("admin"), nil)
+	f.delete(req)
 	equal(f, "login", f.logsIn("admin", adminPassword), true)
 }
 
@@ -289,6 +302,8 @@ func userInvalid(f *fixture) {
 	}
 	for spec, reason := range map[string]string{
 		`{authentication: {type: oauth}}`:                                                reasonNotSupported,
+		`{authentication: {type: tls, validityDays: 30}}`:                                reasonInvalidSpec,
+		`{authentication: {type: scram-sha-512, renewalDays: 3}}`:                        reasonInvalidSpec,
 		`{authorization: {type: opa}}`:                                                   reasonNotSupported,
 		`{quotas: {producerByteRate: 0}}`:                                                reasonInvalidSpec,
 		`{authentication: {type: scram-sha-512, password: {valueFrom: {}}}}`:             reasonInvalidSpec,
@@ -351,7 +366,7 @@ func userHandover(f *fixture) {
 		f.reconcile(next)
 		f.reconcile(old)
 		equal(f, "old resource", f.get(old), nil)
-		equal(f, "owners", fmt.Sprint(len(f.secret(name).OwnerReferences), " ", f.secret(name).OwnerReferences[0].UID), fmt.Sprint("1 ", f.get(next).GetUID()))
+		equal(f, "owners", len(f.secret(name).OwnerReferences), 0)
 		f.apply(ownUser, name, `{unknown: true}`, reasonNotSupported)
 		equal(f, "login", f.logsIn(name, password), true)
 		f.delete(next)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"flag"
 	"log/slog"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/event"
 	enqueue "sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
@@ -46,9 +49,13 @@ type Options struct {
 	Namespace      string
 	Cluster        string // the value of the label streambus.io/cluster
 	StrimziCluster string // the value of the label strimzi.io/cluster; empty: Strimzi's resources are not served
-	User           string // the operator's own user, which no resource may change
+	User           string // the operator's SCRAM user, if any, which no resource may change
+	TrustStore     string // the file with the nodes' CAs, if they use TLS
 	Topics, Users  bool
 	DeleteTopics   bool
+	Finalizers     bool
+
+	TopicGracePeriod, UserGracePeriod time.Duration
 }
 
 // AddFlags defines flags for the options that only this package needs.
@@ -56,44 +63,62 @@ func (o *Options) AddFlags(flags *flag.FlagSet) {
 	flags.BoolVar(&o.Topics, "topics", false, "reconcile KafkaTopic resources")
 	flags.BoolVar(&o.DeleteTopics, "delete-topics", false, "delete a topic with the resource that owns it")
 	flags.BoolVar(&o.Users, "users", false, "reconcile KafkaUser resources")
+	flags.BoolVar(&o.Finalizers, "finalizers", true, "make the deletion of a resource wait for the operator")
+	flags.DurationVar(&o.TopicGracePeriod, "topic-grace-period", time.Minute, "time in which another resource can claim the topic of a deleted one")
+	flags.DurationVar(&o.UserGracePeriod, "user-grace-period", 15*time.Second, "time in which another resource can claim the user of a deleted one")
+	flags.StringVar(&o.TrustStore, "truststore", "", "PEM file with the CAs that the nodes trust")
 	flags.StringVar(&o.StrimziCluster, "strimzi-cluster", "", "also reconcile Strimzi's resources with this value of the label strimzi.io/cluster")
 }
 
-// watcher runs the controllers for the installed CRDs, and restarts them when CRDs or their versions come and go. It has its own cache,
+// Watcher runs the controllers for the installed CRDs, and restarts them when CRDs or their versions come and go. It has its own cache,
 // because the manager's must synchronize at startup: a missing CRD or permission would stop the rest of the operator.
-type watcher struct {
+type Watcher struct {
 	Options
 	mgr       manager.Manager
 	discovery discovery.ServerResourcesInterface
 	kafka     *cluster
+
+	mu          sync.Mutex
+	reconcilers []*reconciler // while they run
+	err         error         // why they do not run
 }
 
-// Add runs the controllers while mgr is the leader. The client must be a super user.
-func Add(mgr manager.Manager, kafka *kgo.Client, o Options) error {
-	if !o.Topics && !o.Users {
-		return nil
-	}
+// NewWatcher returns a Watcher for mgr to run while it is the leader. The client must have all rights.
+func NewWatcher(mgr manager.Manager, kafka *kgo.Client, o Options) (*Watcher, error) {
 	d, err := discovery.NewDiscoveryClientForConfig(mgr.GetConfig())
-	if err != nil {
-		return err
-	}
-	return mgr.Add(&watcher{o, mgr, d, &cluster{client: kafka, connectTimeout: 10 * time.Second, requestTimeout: 30 * time.Second, backoff: 5 * time.Second}})
+	sessions := &cluster{client: kafka, connectTimeout: 10 * time.Second, requestTimeout: 30 * time.Second, backoff: 5 * time.Second}
+	return &Watcher{Options: o, mgr: mgr, discovery: d, kafka: sessions}, err
+}
+
+func (w *Watcher) setState(reconcilers []*reconciler, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reconcilers = reconcilers
+	w.err = err
+}
+
+func (w *Watcher) state() ([]*reconciler, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.reconcilers, w.err
 }
 
 // Start implements manager.Runnable.
-func (w *watcher) Start(ctx context.Context) error {
-	for {
+func (w *Watcher) Start(ctx context.Context) error {
+	for w.Topics || w.Users {
 		err := w.run(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if !errors.Is(err, errKindsChanged) {
 			slog.Error("watching resources failed, retrying", "error", err)
+			w.setState(nil, err)
 			if !sleep(ctx, discoveryInterval) {
 				return nil
 			}
 		}
 	}
+	return nil
 }
 
 func sleep(ctx context.Context, d time.Duration) bool {
@@ -106,7 +131,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 }
 
 // installed returns the kinds that are enabled and served.
-func (w *watcher) installed() ([]schema.GroupVersionKind, error) {
+func (w *Watcher) installed() ([]schema.GroupVersionKind, error) {
 	var kinds []schema.GroupVersionKind
 	for _, version := range groupVersions {
 		if version.Group == strimziGroup && w.StrimziCluster == "" {
@@ -130,7 +155,7 @@ func (w *watcher) installed() ([]schema.GroupVersionKind, error) {
 	return kinds, nil
 }
 
-func (w *watcher) run(ctx context.Context) error {
+func (w *Watcher) run(ctx context.Context) error {
 	kinds, err := w.installed()
 	if err != nil {
 		return err
@@ -148,8 +173,9 @@ func (w *watcher) run(ctx context.Context) error {
 		return err
 	}
 	runnables := []manager.Runnable{objects, manager.RunnableFunc(func(ctx context.Context) error { return w.awaitChange(ctx, kinds) })}
+	var reconcilers []*reconciler
 	for _, name := range []string{topicKind, userKind} {
-		c := &reconciler{Options: w.Options, cache: objects, api: api, discovery: w.discovery, kafka: w.kafka}
+		c := &reconciler{Options: w.Options, cache: objects, api: api, discovery: w.discovery, kafka: w.kafka, now: time.Now}
 		c.events = w.mgr.GetEventRecorder("streambus-operator")
 		c.setKind(name, kinds)
 		if len(c.kinds) == 0 {
@@ -159,8 +185,15 @@ func (w *watcher) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		runnables = append(runnables, next)
+		runnables = append(runnables, next, manager.RunnableFunc(c.runSweeps))
+		reconcilers = append(reconcilers, c)
 	}
+	runnables = append(runnables, manager.RunnableFunc(func(ctx context.Context) error {
+		if objects.WaitForCacheSync(ctx) {
+			w.setState(reconcilers, nil)
+		}
+		return nil
+	}))
 	group, ctx := errgroup.WithContext(ctx)
 	for _, r := range runnables {
 		group.Go(func() error { return r.Start(ctx) })
@@ -168,7 +201,7 @@ func (w *watcher) run(ctx context.Context) error {
 	return group.Wait()
 }
 
-func (w *watcher) awaitChange(ctx context.Context, kinds []schema.GroupVersionKind) error {
+func (w *Watcher) awaitChange(ctx context.Context, kinds []schema.GroupVersionKind) error {
 	for sleep(ctx, discoveryInterval) {
 		if now, err := w.installed(); err != nil {
 			slog.Warn("API discovery failed, retrying", "error", err)
@@ -181,6 +214,7 @@ func (w *watcher) awaitChange(ctx context.Context, kinds []schema.GroupVersionKi
 
 // setKind selects the handler, and its kinds among the installed ones.
 func (c *reconciler) setKind(name string, installed []schema.GroupVersionKind) {
+	c.kind = name
 	c.kinds = slices.DeleteFunc(slices.Clone(installed), func(k schema.GroupVersionKind) bool { return k.Kind != name })
 	c.handler = topics{c}
 	if name == userKind {
@@ -209,7 +243,21 @@ func (c *reconciler) requests(ctx context.Context, index, value string) []reques
 	return requests
 }
 
-func (w *watcher) newController(ctx context.Context, c *reconciler, objects cache.Cache) (manager.Runnable, error) {
+// edited ignores the operator's own writes. A deletion increments the generation too.
+func (c *reconciler) edited(e event.UpdateEvent) bool {
+	annotations := func(o client.Object) map[string]string {
+		all := o.GetAnnotations() // a copy
+		delete(all, c.claimKey())
+		delete(all, adoptedConfigs)
+		return all
+	}
+	before, after := e.ObjectOld, e.ObjectNew
+	released := before.GetAnnotations()[c.claimKey()] != "" && after.GetAnnotations()[c.claimKey()] == "" // as by kubectl replace
+	return released || before.GetGeneration() != after.GetGeneration() || !maps.Equal(before.GetLabels(), after.GetLabels()) ||
+		!maps.Equal(annotations(before), annotations(after))
+}
+
+func (w *Watcher) newController(ctx context.Context, c *reconciler, objects cache.Cache) (manager.Runnable, error) {
 	name := c.kinds[0].Kind
 	next, err := controller.NewTypedUnmanaged(name, controller.TypedOptions[request]{
 		Reconciler: c, MaxConcurrentReconciles: workers, SkipNameValidation: new(true), Logger: w.mgr.GetLogger(),
@@ -217,8 +265,12 @@ func (w *watcher) newController(ctx context.Context, c *reconciler, objects cach
 	if err != nil {
 		return nil, err
 	}
-	// A deletion increments the generation too. The operator's own writes change none of these.
-	edited := predicate.Or[client.Object](predicate.GenerationChangedPredicate{}, predicate.LabelChangedPredicate{}, predicate.AnnotationChangedPredicate{})
+	edited := predicate.Funcs{UpdateFunc: c.edited, DeleteFunc: func(e event.DeleteEvent) bool {
+		if !e.DeleteStateUnknown { // otherwise the resource may have been released first
+			c.noteGone(newResource(e.Object.(*unstructured.Unstructured).DeepCopy()))
+		}
+		return true
+	}}
 	var errs []error
 	for _, kind := range c.kinds {
 		// A change can resolve a conflict, so it concerns all resources with the same target.

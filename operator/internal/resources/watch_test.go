@@ -35,7 +35,7 @@ func (s servedVersions) ServerResourcesForGroupVersion(version string) (*metav1.
 
 func TestOneVersionOfEachInstalledKindIsWatched(t *testing.T) {
 	versions := map[string]bool{}
-	w := &watcher{Options: Options{Users: true, StrimziCluster: "my-cluster"}, discovery: servedVersions{versions: versions}}
+	w := &Watcher{Options: Options{Users: true, StrimziCluster: "my-cluster"}, discovery: servedVersions{versions: versions}}
 	installed := func() string { return fmt.Sprint(must(w.installed())) }
 	equal(t, "no CRDs", installed(), "[]")
 	versions["kafka.strimzi.io/v1"] = true

@@ -104,5 +104,10 @@ exec "$@"
 {{/* cli.sh is for administrators: kubectl exec POD -- sh /etc/streambus/cli.sh cluster health */}}
 {{- define "streambus.cliScript" -}}
 {{ include "streambus.cli" . }}
+{{- if include "streambus.clientSASL" . }}
+if [ -z "$STREAMBUS_SASL_PASSWORD" ] || cli topic list --timeout 5s 2>&1 >/dev/null </dev/null | grep -q SASL_AUTHENTICATION_FAILED; then
+  use_cluster_secret && echo "warning: the Secret has no valid password for the first super user, so the cluster secret is used" >&2
+fi
+{{- end }}
 cli "$@"
 {{- end }}

@@ -49,7 +49,8 @@ Each has its own label `job`, because all of them have the series `up` and `proc
 {{- if .Values.prometheusRule.selector }}
 {{- .Values.prometheusRule.selector }}
 {{- else if .Values.serviceMonitor.enabled }}
-{{- printf "namespace=%q, service=~\"%s-(nodes|controllers)\"" .Release.Namespace (include "streambus.name" .) }}
+{{- $services := ternary "nodes|controllers" "nodes|controllers|operator" (empty (.Values.operator).enabled) }}
+{{- printf "namespace=%q, service=~\"%s-(%s)\"" .Release.Namespace (include "streambus.name" .) $services }}
 {{- end }}
 {{- end }}
 
@@ -62,12 +63,14 @@ Each has its own label `job`, because all of them have the series `up` and `proc
 {{- end }}
 {{- end }}
 
-{{/* The rules of files/alerts.yaml with the overrides, labels and selector of prometheusRule, as a YAML list. */}}
+{{/* The rules of files/*alerts.yaml with the overrides, labels and selector of prometheusRule, as a YAML list. */}}
 {{- define "streambus.alertRules" -}}
 {{- $selector := include "streambus.alertSelector" . }}
 {{- $unused := deepCopy (.Values.prometheusRule.overrides | default dict) }}
 {{- $rules := list }}
-{{- range $rule := (first (.Files.Get "files/alerts.yaml" | fromYaml).groups).rules }}
+{{- $all := (first (.Files.Get "files/alerts.yaml" | fromYaml).groups).rules }}
+{{- if (.Values.operator).enabled }}{{ $all = concat $all (first (.Files.Get "files/operator-alerts.yaml" | fromYaml).groups).rules }}{{ end }}
+{{- range $rule := $all }}
 {{- $override := get $unused $rule.alert | default dict }}
 {{- $_ := unset $unused $rule.alert }}
 {{- if $selector }}{{ $_ = set $rule.labels "release" $.Release.Name }}{{ end }}

@@ -1,6 +1,6 @@
 {{/* The Secrets that a node mounts, by their directory in /etc/streambus. */}}
 {{- define "streambus.nodeSecrets" -}}
-{{- $secrets := include "streambus.clientSecrets" . | fromYaml | merge (dict "cluster" (include "streambus.clusterSecret" .)) }}
+{{- $secrets := include "streambus.clientSecrets" . | fromYaml }}
 {{- with .Values.backup.keySecretName }}{{ $_ := set $secrets "backup" . }}{{ end }}
 {{- range $dir := list "oidc" "ldap" }}{{ with get $.Values $dir }}
 {{- with .secretName }}{{ $_ := set $secrets $dir . }}{{ end }}

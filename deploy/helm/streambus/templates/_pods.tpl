@@ -32,6 +32,7 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 
 {{/* The Secrets that a client needs, by their directory in /etc/streambus. */}}
 {{- define "streambus.clientSecrets" -}}
+cluster: {{ include "streambus.clusterSecret" . | quote }}
 {{- with include "streambus.tlsSecret" . }}
 tls: {{ quote . }}
 {{- end }}
@@ -51,14 +52,30 @@ set -eu
 {{- if include "streambus.clientSASL" . }}
 user={{ first .Values.sasl.superUsers | default "" | include "streambus.shellQuote" }}
 {{ .Files.Get "files/password.sh" | trim }}
+mechanism=SCRAM-SHA-512
+# Images up to 0.5.0 lack this mechanism.
+use_cluster_secret() {
+  [ -s /etc/streambus/cluster/secret ] && streambus topic list --help | grep -q STREAMBUS-NODE || return
+  mechanism=STREAMBUS-NODE
+  user=node
+  STREAMBUS_SASL_PASSWORD=$(cat /etc/streambus/cluster/secret)
+}
 {{- end }}
 cli() {
   streambus "$@" -b {{ include "streambus.bootstrap" . }}
   {{- if include "streambus.clientTLS" . }} --tls-ca /etc/streambus/tls/{{ .Values.tls.truststore }}
   {{- if include "streambus.mutualTLS" . }} --tls-cert /etc/streambus/tls/{{ .Values.tls.keystore }} --tls-key /etc/streambus/tls/{{ .Values.tls.keystore }}{{ end }}
   {{- end }}
-  {{- if include "streambus.clientSASL" . }} --sasl-mechanism SCRAM-SHA-512 --sasl-user "$user"{{ end }}
+  {{- if include "streambus.clientSASL" . }} --sasl-mechanism "$mechanism" --sasl-user "$user"{{ end }}
 }
+{{- end }}
+
+{{/* Hooks use the cluster secret, so that no change of users or super users can block an upgrade. */}}
+{{- define "streambus.hookCLI" -}}
+{{ include "streambus.cli" . }}
+{{- if include "streambus.clientSASL" . }}
+use_cluster_secret || true
+{{- end }}
 {{- end }}
 
 {{/* Hook pods must not match streambus.selector, or Services and the disruption budget would count them as nodes. */}}
@@ -108,7 +125,7 @@ spec:
           command:
             - /bin/sh
             - -c
-            - | {{- printf "%s\n%s" (include "streambus.cli" .root) (trim .script) | replace "$" "$$" | nindent 14 }}
+            - | {{- printf "%s\n%s" (include "streambus.hookCLI" .root) (trim .script) | replace "$" "$$" | nindent 14 }}
           volumeMounts:
             {{- range $dir, $_ := $secrets }}
             - {name: {{ $dir }}, mountPath: /etc/streambus/{{ $dir }}, readOnly: true}

@@ -40,6 +40,31 @@ spec:
       {{- end }}
     {{- end }}
 {{- end }}
+{{- if and .Values.serviceMonitor.enabled (.Values.operator).enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "streambus.name" . }}-operator
+  labels:
+    {{- include "streambus.labels" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "streambus.selector" . | nindent 6 }}
+      app.kubernetes.io/component: operator
+  endpoints:
+    - port: metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: streambus-operator}
+        - {action: replace, targetLabel: cluster, replacement: {{ include "streambus.metricsCluster" . | quote }}}
+        {{- with .Values.serviceMonitor.relabelings }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- with .Values.serviceMonitor.metricRelabelings }}
+      metricRelabelings: {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}
 {{- if .Values.prometheusRule.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1

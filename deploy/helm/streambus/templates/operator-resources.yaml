@@ -14,7 +14,7 @@
 {{- $account := printf "%s-operator" (include "streambus.name" .) }}
 {{- $groups := list "streambus.io" }}
 {{- if $operator.strimzi.enabled }}{{ $groups = append $groups "kafka.strimzi.io" }}{{ end }}
-# The operator patches a resource only to add or remove finalizers. It can neither create nor delete one.
+# The operator patches a resource only to change its annotations and finalizers. It can neither create nor delete one.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

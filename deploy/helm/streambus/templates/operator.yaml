@@ -1,9 +1,9 @@
 {{- $operator := .Values.operator | default dict }}
-{{- if and (or $operator.volumeSize $operator.controllerVolumeSize $operator.acceptDowntime) (not $operator.enabled) }}
-{{- fail "operator.volumeSize, operator.controllerVolumeSize and operator.acceptDowntime need operator.enabled=true" }}
+{{- if and (or $operator.volumeSize $operator.controllerVolumeSize) (not $operator.enabled) }}
+{{- fail "operator.volumeSize and operator.controllerVolumeSize need operator.enabled=true" }}
 {{- end }}
 {{- if $operator.enabled }}
-{{- if not $operator.image }}{{ fail "the operator's default values are missing: replace --reuse-values with --reset-then-reuse-values" }}{{ end }}
+{{- if not (hasKey $operator "finalizers") }}{{ fail "the operator's default values are missing: replace --reuse-values with --reset-then-reuse-values" }}{{ end }}
 {{- $cluster := include "streambus.name" . }}
 {{- $name := printf "%s-operator" $cluster }}
 {{- $controllers := include "streambus.operatorControllers" . }}
@@ -13,7 +13,7 @@
 {{- if $controllers }}
 {{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $controllers (add (include "streambus.firstController" $) .)) }}{{ end }}
 {{- end }}
-{{- $secrets := include "streambus.clientSecrets" . | fromYaml }}
+{{- $secrets := omit (include "streambus.clientSecrets" . | fromYaml) "users" }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -51,12 +51,14 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}
 ---
-# The operator also keeps its state in an annotation of this Service, and its conditions in the status.
+# The operator also keeps its state in annotations of this Service, and its conditions in the status.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {{- include "streambus.labels" . | nindent 4 }}
+  labels:
+    {{- include "streambus.labels" . | nindent 4 }}
+    app.kubernetes.io/component: operator
   annotations:
     {{- /* With one voter, every restart is downtime. */}}
     streambus.io/settings: {{ dict "controllers" $controllers "voters" (int .Values.replicas) "acceptDowntime" (or $operator.acceptDowntime (eq (int .Values.replicas) 1))
@@ -96,13 +98,16 @@ spec:
             - --tls-cert=/etc/streambus/tls/{{ .Values.tls.keystore }}
             {{- end }}
             {{- end }}
-            {{- if include "streambus.clientSASL" . }}
-            - {{ first .Values.sasl.superUsers | required "the operator needs a user in sasl.superUsers" | replace "$" "$$" | print "--sasl-user=" | quote }}
-            - --sasl-dir=/etc/streambus/users
+            {{- if $secrets.tls }}
+            - --truststore=/etc/streambus/tls/{{ .Values.tls.truststore }}
             {{- end }}
+            - --cluster-secret-file=/etc/streambus/cluster/secret
             - --topics={{ $operator.topics.enabled }}
             - --delete-topics={{ $operator.topics.delete }}
+            - --topic-grace-period={{ int $operator.topics.gracePeriodSeconds }}s
             - --users={{ $operator.users.enabled }}
+            - --user-grace-period={{ int $operator.users.gracePeriodSeconds }}s
+            - --finalizers={{ $operator.finalizers }}
             {{- if $operator.strimzi.enabled }}
             - --strimzi-cluster={{ $operator.strimzi.cluster | default $cluster }}
             {{- end }}

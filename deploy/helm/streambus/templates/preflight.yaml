@@ -14,7 +14,7 @@ metadata:
 {{- with .root }}
 {{- $name := include "streambus.name" . }}
 {{- $skip := .Values.preflight.skipChecks | default list }}
-{{- include "streambus.cli" . }}
+{{- include "streambus.hookCLI" . }}
 if streambus kubernetes --help | grep -q check-upgrade; then
   {{- if not (has "config" $skip) }}
   {{- /* One node of each role. */}}

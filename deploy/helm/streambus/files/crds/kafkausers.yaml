@@ -34,9 +34,11 @@ spec:
                   required: [type]
                   properties:
                     type:
-                      description: With tls-external or tls, the user is CN=NAME. The operator issues no certificates.
+                      description: With tls-external or tls, the user is CN=NAME. With tls, the operator issues its certificate.
                       type: string
                       enum: [scram-sha-512, tls-external, tls]
+                    validityDays: {type: integer, minimum: 2, description: The validity of a certificate for the type tls. The default is 365.}
+                    renewalDays: {type: integer, minimum: 1, description: How long before its expiry the certificate is renewed. The default is 30.}
                     password:
                       description: The default is a generated password.
                       type: object
@@ -109,7 +111,7 @@ spec:
               type: object
               properties:
                 username: {type: string, description: The user that this resource owns.}
-                secret: {type: string, description: The Secret with the password.}
+                secret: {type: string, description: The Secret with the password or certificate.}
                 observedGeneration: {type: integer, format: int64}
                 conditions:
                   type: array

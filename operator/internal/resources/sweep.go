@@ -1,0 +1,126 @@
+package resources
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+const (
+	sweepInterval = 2 * time.Second
+	sweepTimeout  = 2 * time.Minute
+)
+
+// runSweeps sweeps until ctx ends.
+func (c *reconciler) runSweeps(ctx context.Context) error {
+	for interval := sweepInterval; sleep(ctx, interval); {
+		err := c.sweep(ctx)
+		if ctx.Err() != nil || apierrors.IsConflict(err) {
+			continue
+		}
+		c.sweepErr.Store(&err)
+		interval = sweepInterval
+		if err != nil {
+			slog.Warn("deletion failed, retrying", "kind", c.kind, "error", err)
+			interval = unavailableInterval
+		}
+	}
+	return nil
+}
+
+// sweep cancels the scheduled deletions that have a successor, and runs those that are due. One that fails does not hold up the others.
+func (c *reconciler) sweep(ctx context.Context) (failure error) {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	for uid, r := range c.gone.Range {
+		if err := c.finalize(ctx, r.(*resource)); hasReason(err, reasonDeletionQueued) {
+			break
+		} else if err != nil {
+			failure = err
+			continue
+		}
+		c.gone.Delete(uid)
+	}
+	service, pending, err := c.readSchedule(ctx)
+	if err != nil || len(pending) == 0 {
+		return cmp.Or(err, failure)
+	}
+	// The cache can lack a resource that was just created, so the API server confirms that a deletion has no successor. One that is created
+	// after the list is applied only when the deletion is complete.
+	reader, now := c.cache, c.now()
+	if slices.ContainsFunc(slices.Collect(maps.Values(pending)), func(d deletion) bool { return !now.Before(d.Due) }) {
+		c.applying.Lock()
+		defer c.applying.Unlock()
+		reader = c.api
+	}
+	successors, err := c.firstByTarget(ctx, reader)
+	if err != nil {
+		return err
+	}
+	settled := schedule{}
+	for _, id := range slices.Sorted(maps.Keys(pending)) {
+		d := pending[id]
+		next := successors[d.Target]
+		if next == nil && now.Before(d.Due) || next != nil && next.deleting() && next.ownedID() == id {
+			continue // in the second case, finalize has yet to decide
+		}
+		if err := c.settle(ctx, service, id, d, next); err != nil {
+			failure = cmp.Or(failure, fmt.Errorf("%s %s: %w", c.kind, d.Target, err))
+			continue
+		}
+		settled[id] = d
+	}
+	if len(settled) == 0 {
+		return failure
+	}
+	return cmp.Or(failure, c.updateSchedule(ctx, func(pending schedule) error {
+		maps.DeleteFunc(pending, func(id string, d deletion) bool { return d.Due.Equal(settled[id].Due) }) // unless it was scheduled again
+		return nil
+	}))
+}
+
+// firstByTarget returns the resource that has precedence for each topic or user.
+func (c *reconciler) firstByTarget(ctx context.Context, reader client.Reader) (map[string]*resource, error) {
+	all, err := c.contenders(ctx, reader)
+	first := map[string]*resource{}
+	for _, r := range slices.Backward(all) {
+		first[c.handler.target(r)] = r
+	}
+	return first, err
+}
+
+// settle hands a topic or user over to the next resource if there is one, and otherwise deletes it.
+func (c *reconciler) settle(ctx context.Context, service *corev1.Service, id string, d deletion, next *resource) error {
+	var retained string
+	var err error
+	if next != nil {
+		retained = next.describe() + " names it"
+		err = c.handler.handOver(ctx, id, next)
+	} else if retained, err = c.unintended(service, d); err == nil && retained == "" {
+		err = c.kafka.do(ctx, func(s *session) (err error) {
+			retained, err = c.handler.remove(ctx, s, id, d)
+			return err
+		})
+	}
+	if err != nil {
+		return err
+	}
+	reason, message := "Deleted", d.Target+" was deleted."
+	if retained != "" {
+		reason = "Retained"
+		message = fmt.Sprintf("%s was not deleted, because %s.", d.Target, retained)
+	}
+	slog.Info("scheduled deletion ended", "kind", c.kind, "outcome", message)
+	// Without the related object, the recorder would merge the events of different targets.
+	related := &corev1.ObjectReference{APIVersion: d.APIVersion, Kind: c.kind, Namespace: c.Namespace, Name: d.Target}
+	c.events.Eventf(service, related, corev1.EventTypeNormal, reason, "Delete", "%s: %s", c.kind, message)
+	return nil
+}

@@ -1,0 +1,83 @@
+package resources
+
+import (
+	"context"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/streambus/streambus/operator/internal/clientca"
+)
+
+const (
+	clientCAConfig = "ssl.client.ca.certificates"
+	// caLabelValue is the value of kindLabel on a CA's Secret that the operator created.
+	caLabelValue = "UsersCA"
+)
+
+// caSecretName differs from Strimzi's, because both clusters may have the same name.
+func (o Options) caSecretName() string { return o.Cluster + "-users-ca" }
+
+// applyCA returns the clients CA, after storing it in its Secret and making the brokers trust it. If neither this operator nor Strimzi has a
+// CA, it generates one if required, and otherwise returns nil.
+//
+// Strimzi's CA is copied, because its Secrets are deleted with the Kafka resource.
+func (h *users) applyCA(ctx context.Context, s *session, required bool) (*clientca.CA, error) {
+	h.caMu.Lock()
+	defer h.caMu.Unlock()
+	current, err := h.readSecret(ctx, h.caSecretName())
+	if err != nil {
+		return nil, err
+	}
+	strimzi, err := h.readStrimziCA(ctx)
+	if err != nil || current == nil && len(strimzi) == 0 && !required {
+		return nil, err
+	}
+	published, err := s.clusterConfig(ctx, clientCAConfig)
+	if err != nil {
+		return nil, err
+	}
+	next := h.editSecret(current, h.caSecretName())
+	if current == nil {
+		if err := h.initializeCA(next, strimzi); err != nil {
+			return nil, err
+		}
+		clientca.Trust(next.Data, []byte(published)) // the Secret was lost, and clients still have the certificates of its CA
+	}
+	clientca.Trust(next.Data, clientca.Certificates(strimzi))
+	ca, err := clientca.Open(next.Data, h.now())
+	if err != nil {
+		return nil, notReady(reasonInvalidCA, "The Secret %s needs a CA's certificate in ca.crt, and its unencrypted key in ca.key: %v.", next.Name, err)
+	}
+	if err := h.writeSecret(ctx, current, next); err != nil {
+		return nil, err
+	}
+	return ca, s.changeClusterConfig(ctx, clientCAConfig, published, strings.TrimSpace(string(clientca.Certificates(next.Data))))
+}
+
+func (h *users) initializeCA(secret *corev1.Secret, strimzi clientca.Data) error {
+	secret.Labels[kindLabel] = caLabelValue
+	secret.Labels[clusterLabel] = h.Cluster
+	secret.Data[clientca.CACertificate] = strimzi[clientca.CACertificate]
+	secret.Data[clientca.CAKey] = strimzi[clientca.CAKey]
+	if _, err := clientca.Open(secret.Data, h.now()); err == nil {
+		return nil
+	}
+	// Strimzi has no CA, or only a placeholder for its key, as is usual for external certificates.
+	return clientca.Generate(secret.Data, h.caSecretName(), h.now())
+}
+
+func (h *users) readStrimziCA(ctx context.Context) (clientca.Data, error) {
+	if h.StrimziCluster == "" {
+		return nil, nil
+	}
+	certificates, err := h.readSecret(ctx, h.StrimziCluster+"-clients-ca-cert")
+	if certificates == nil || len(certificates.Data) == 0 {
+		return nil, err
+	}
+	key, err := h.readSecret(ctx, h.StrimziCluster+"-clients-ca")
+	if key != nil {
+		certificates.Data[clientca.CAKey] = key.Data[clientca.CAKey]
+	}
+	return certificates.Data, err
+}
