@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // CertOptions say which certificate is made.
@@ -151,7 +153,7 @@ func readAuthority(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	var der [2][]byte
 	for i, name := range []string{authorityFile + ".pem", authorityFile + ".key"} {
 		path := filepath.Join(dir, name)
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(os.ReadFile, path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, nil, fmt.Errorf("%s does not exist: create a CA first with streambus cert create-ca", path)
 		}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // maxResetLine bounds a line of an offsets file. The longest valid one has a group of 32 KiB.
@@ -25,7 +27,7 @@ const maxResetLine = 1 << 20
 // ends, separated by semicolons, tabs or blanks, with quotes, and with a header, which may also give the columns
 // another order.
 func readResetFile(r io.Reader, group string) (map[string]map[topicPartition]int64, error) {
-	in := scanLines(newTextReader(r, true), maxResetLine)
+	in := scanLines(textfile.NewReader(r, true), maxResetLine)
 	f := &resetFile{group: group, plan: map[string]map[topicPartition]int64{}}
 	number := 0
 	for in.Scan() {

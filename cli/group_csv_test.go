@@ -8,6 +8,8 @@ import (
 )
 
 // utf16Text encodes s as editors and shells of Windows do.
+const byteOrderMark = "\ufeff"
+
 func utf16Text(s string, bigEndian, mark bool) string {
 	if mark {
 		s = byteOrderMark + s

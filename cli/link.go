@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/link/wire"
 )
 
@@ -44,7 +46,7 @@ func (t Target) LinkAccess() (*LinkAccess, error) {
 	}
 	for to, file := range map[*[]byte]string{&a.CA: t.TLS.CA, &a.Cert: t.TLS.Cert, &a.Key: t.TLS.Key} {
 		if err == nil && file != "" {
-			*to, err = ReadTextFile(file)
+			*to, err = textfile.Read(os.ReadFile, file)
 		}
 	}
 	return a, err

@@ -9,6 +9,8 @@ import (
 	"io"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // InputFormat is how produce reads records.
@@ -38,7 +40,7 @@ func newRecordReader(in io.Reader, o ProduceOptions) (*recordReader, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := newTextReader(in, o.Input == InputJSON)
+	text := textfile.NewReader(in, o.Input == InputJSON)
 	r := &recordReader{o: o, in: bufio.NewReaderSize(text, 64<<10)}
 	for _, p := range pairs {
 		r.headers = append(r.headers, kgo.RecordHeader{Key: p[0], Value: []byte(p[1])})

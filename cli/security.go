@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/streambus/streambus/internal/clientconfig"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/security/nodes"
 )
 
@@ -54,7 +56,7 @@ func (t TLS) Config() (*tls.Config, error) {
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: t.ServerName, InsecureSkipVerify: t.Insecure}
 	if t.CA != "" {
-		pem, err := ReadTextFile(t.CA)
+		pem, err := textfile.Read(os.ReadFile, t.CA)
 		if err != nil {
 			return nil, fmt.Errorf("tls ca: %w", err)
 		}
@@ -67,26 +69,13 @@ func (t TLS) Config() (*tls.Config, error) {
 		return nil, usagef("the client certificate and key must be given together")
 	}
 	if t.Cert != "" {
-		pair, err := readKeyPair(t.Cert, t.Key)
+		pair, err := textfile.ReadKeyPair(os.ReadFile, t.Cert, t.Key)
 		if err != nil {
 			return nil, fmt.Errorf("tls certificate: %w", err)
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
 	return c, nil
-}
-
-// readKeyPair is tls.LoadX509KeyPair for files of any editor: crypto/tls skips a certificate behind a byte order mark.
-func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := ReadTextFile(certFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := ReadTextFile(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(cert, key)
 }
 
 // SASL has the credentials of a client. The zero value means that it does not log in.

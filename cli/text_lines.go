@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"io"
+
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // NewLineScanner reads lines that end in LF, CRLF or CR from text that is decoded as by ReadText. A line of more than limit bytes
 // fails with bufio.ErrTooLong.
 func NewLineScanner(in io.Reader, limit int) *bufio.Scanner {
-	return scanLines(newTextReader(in, false), limit)
+	return scanLines(textfile.NewReader(in, false), limit)
 }
 
 // scanLines returns a line at its CR, without waiting for the LF that may follow.

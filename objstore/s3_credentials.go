@@ -19,6 +19,7 @@ import (
 	"gopkg.in/ini.v1"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // awsChain loads AWS credentials from the first source that is configured: the environment, the shared profile, or the role of the pod, container
@@ -120,7 +121,7 @@ func (a awsChain) roleProvider(ctx context.Context, p map[string]string, referre
 		return nil, errors.New("mfa_serial is not supported")
 	case p["web_identity_token_file"] != "":
 		return &credentials.STSWebIdentity{STSEndpoint: a.stsEndpoint(), RoleARN: p["role_arn"], GetWebIDTokenExpiry: func() (*credentials.WebIdentityToken, error) {
-			token, err := os.ReadFile(p["web_identity_token_file"])
+			token, err := textfile.Read(os.ReadFile, p["web_identity_token_file"])
 			return &credentials.WebIdentityToken{Token: string(token), Expiry: seconds}, err
 		}}, nil
 	case p["source_profile"] != "":
@@ -153,7 +154,7 @@ func readProfile(name string) (map[string]string, error) {
 	for _, f := range []struct{ variable, base string }{{"AWS_CONFIG_FILE", "config"}, {"AWS_SHARED_CREDENTIALS_FILE", "credentials"}} {
 		explicit := os.Getenv(f.variable)
 		path := cmp.Or(explicit, filepath.Join("/", home, ".aws", f.base))
-		data, err := os.ReadFile(path)
+		data, err := textfile.Read(os.ReadFile, path)
 		if err != nil {
 			if explicit == "" || errors.Is(err, fs.ErrNotExist) { // a service's home directory is often inaccessible
 				continue

@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/security"
 )
 
@@ -124,7 +125,7 @@ func differingConfigs(ctx context.Context, admin *kadm.Client, want declaredTopi
 }
 
 func missingUsers(ctx context.Context, admin *kadm.Client, file string) (warnings []string, _ error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(os.ReadFile, file)
 	if err != nil {
 		return nil, err
 	}

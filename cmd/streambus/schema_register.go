@@ -17,6 +17,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/registry/client"
 )
 
@@ -78,7 +79,7 @@ func (s *schemaFile) read(stdin io.Reader, c *cobra.Command, file string) (schem
 	case strings.TrimSpace(string(text)) == "": // a registry may take this to mean the previous version's text
 		return nil, fmt.Errorf("%s is empty", file)
 	}
-	schema.Text = string(text)
+	schema.Text = textfile.ConvertCR(string(text))
 	return schema, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // sourceFlags has the flags of serve, which config print has, too. Each one sets a property of package config, but only if it is
@@ -113,7 +114,7 @@ func (s *sourceFlags) firstUsers() (string, error) {
 	var lines []string
 	for _, u := range s.users {
 		if name, ok := strings.CutPrefix(u, "@"); ok {
-			text, err := os.ReadFile(name)
+			text, err := textfile.Read(os.ReadFile, name)
 			if err != nil {
 				return "", fmt.Errorf("--add-scram: %w", err)
 			}

@@ -7,6 +7,8 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // Which password is wrong, or missing.
@@ -65,6 +67,9 @@ func readStore(data []byte, a access) (s *store, err error) {
 		return readPKCS12(data, a)
 	case bytes.Contains(data, []byte("-BEGIN ")):
 		return readPEM(data, a)
+	}
+	if text, err := textfile.Decode(data); err == nil && bytes.Contains(text, []byte("-BEGIN ")) {
+		return readPEM(text, a)
 	}
 	return nil, errors.New("it is neither JKS nor PKCS12 nor PEM")
 }

@@ -177,3 +177,13 @@ func TestRC2DecryptsTheExamplesOfItsRFC(t *testing.T) {
 		}
 	}
 }
+
+func TestPEMStoreInUTF16(t *testing.T) {
+	data := []byte{0xff, 0xfe}
+	for _, b := range file(t, "ca.pem") {
+		data = append(data, b, 0)
+	}
+	if s, err := readStore(data, access{certificates: true}); err != nil || len(s.trusted) != 1 {
+		t.Errorf("%v, %v", s, err)
+	}
+}

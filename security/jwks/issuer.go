@@ -19,6 +19,7 @@ import (
 
 	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/security"
 )
 
@@ -249,7 +250,7 @@ func (i *Issuer) read() ([]jose.JSONWebKey, error) {
 	var data []byte
 	var err error
 	if i.url.Scheme == "file" {
-		data, err = i.o.Env.FS.ReadFile(i.url.Path)
+		data, err = textfile.Read(i.o.Env.FS.ReadFile, i.url.Path)
 	} else {
 		data, err = i.download()
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 const (
@@ -48,13 +49,13 @@ func (c *Config) read(files env.FS, path string) error {
 	if c.files++; c.files > maxConfigFiles {
 		return fmt.Errorf("%s: more than %d included files; check for an include cycle", path, maxConfigFiles)
 	}
-	text, err := files.ReadFile(path)
+	text, err := textfile.Read(files.ReadFile, path)
 	if err != nil {
 		return err
 	}
 	section := ""
 	depth := 0 // of braces in [libdefaults], which enclose the values for one realm
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' || line[0] == ';' {
 			continue

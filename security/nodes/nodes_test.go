@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -156,5 +157,21 @@ func TestANodeLogsInToABroker(t *testing.T) {
 	m = NewMechanism(its, 2)
 	if _, _, err := m.Step(time.Time{}, []byte("short")); err == nil {
 		t.Error("a malformed message is accepted")
+	}
+}
+
+func TestSecretFilesKeepTheKeysOfEarlierReleases(t *testing.T) {
+	const text = "0123456789abcdef"
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+	for file, want := range map[string]string{
+		"\ufeff" + text + "\r": text,
+		text + "\xe9\n":        text + "\xe9",
+		"\xff\xfe" + text:      "\xff\xfe" + text, // random bytes may start like UTF-16
+		utf16:                  utf16,
+		utf16 + "\r\x00\n\x00": text, // rejected by earlier releases
+	} {
+		if s, err := ParseSecret([]byte(file)); err != nil || len(s.keys) != 1 || [sha256.Size]byte(s.keys[0]) != sha256.Sum256([]byte(want)) {
+			t.Errorf("%q does not yield the key of %q: %v", file, want, err)
+		}
 	}
 }

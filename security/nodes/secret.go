@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // Secret is what all nodes of a cluster share. While it is being exchanged a node knows two: it accepts both.
@@ -22,7 +24,19 @@ const (
 
 // ParseSecret reads the content of a secret's file: a line with the secret, and during an exchange a second line with the other one.
 // Empty lines and lines that begin with # are left out. Errors never show the content.
+//
+// UTF-16 is decoded only if the file's bytes are not a valid secret. Releases up to 0.5.0 never decode it, and must derive the same key.
 func ParseSecret(file []byte) (*Secret, error) {
+	s, err := parseSecret(file)
+	if err != nil {
+		if text, decodeErr := textfile.Decode(file); decodeErr == nil {
+			return parseSecret(text)
+		}
+	}
+	return s, err
+}
+
+func parseSecret(file []byte) (*Secret, error) {
 	s := &Secret{}
 	file = bytes.TrimPrefix(file, []byte("\ufeff"))
 	for _, line := range bytes.FieldsFunc(file, func(r rune) bool { return r == '\n' || r == '\r' }) {

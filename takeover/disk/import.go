@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/takeover"
 )
@@ -167,7 +168,7 @@ func (im *importer) readDescribed() (*takeover.Metadata, error) {
 	if im.o.Topics == "" {
 		return nil, fmt.Errorf("%s belongs to a Kafka with ZooKeeper: migrate it to KRaft with Kafka 3.9, or give --topics with the output of kafka-topics --describe", im.dirs[0])
 	}
-	text, err := im.fs.ReadFile(im.o.Topics)
+	text, err := textfile.Read(im.fs.ReadFile, im.o.Topics)
 	if err != nil {
 		return nil, err
 	}

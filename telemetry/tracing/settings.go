@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 // Signal is a kind of data, by its name in OpenTelemetry's variables.
@@ -108,7 +110,7 @@ func pairs(text string) (map[string]string, error) {
 func readTLS(trusted, certificate, key string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if trusted != "" {
-		pem, err := os.ReadFile(trusted)
+		pem, err := textfile.Read(os.ReadFile, trusted)
 		if err != nil {
 			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %w", err)
 		}
@@ -117,7 +119,7 @@ func readTLS(trusted, certificate, key string) (*tls.Config, error) {
 		}
 	}
 	if certificate != "" {
-		pair, err := tls.LoadX509KeyPair(certificate, key)
+		pair, err := textfile.ReadKeyPair(os.ReadFile, certificate, key)
 		if err != nil {
 			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE: %w", err)
 		}

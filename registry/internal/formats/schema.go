@@ -15,6 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/registry/internal/formats/avro"
 	"github.com/streambus/streambus/registry/internal/formats/jsonschema"
 	"github.com/streambus/streambus/registry/internal/formats/limit"
@@ -128,6 +129,9 @@ func Parse(ctx context.Context, src Source, resolve Resolver, o Options) (*Schem
 	}
 	limits := o.limits()
 	text := trimBOM(src.Text)
+	if !o.Stored {
+		text = textfile.ConvertCR(text) // otherwise a line comment would hide the rest of the schema
+	}
 	switch {
 	case len(text) > limits.Bytes && !o.LongText:
 		return nil, limit.Errorf("%d bytes, more than %d", len(text), limits.Bytes)

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 const (
@@ -78,7 +79,7 @@ func New(e env.Env, config Config) (*Client, error) {
 		DisableKeepAlives:   true, // a commit on a connection that the server is closing would have an unknown outcome
 	}
 	if config.CAFile != "" {
-		pem, err := e.FS.ReadFile(config.CAFile)
+		pem, err := textfile.Read(e.FS.ReadFile, config.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("iceberg.catalog.ca.file: %w", err)
 		}

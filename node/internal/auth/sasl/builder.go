@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
@@ -52,7 +53,7 @@ func New(o Options) (*Builder, error) {
 	b := &Builder{o: o, providers: map[providerKey]*oidc.Provider{}, directories: map[string]*ldap.Directory{}}
 	const property = "sasl.jaas.file"
 	if path := o.Config.String(property); path != "" {
-		text, err := o.Env.FS.ReadFile(path)
+		text, err := textfile.Read(o.Env.FS.ReadFile, path)
 		if err == nil {
 			b.file, err = security.ParseJAASFile(string(text))
 		}

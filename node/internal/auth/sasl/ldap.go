@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
 )
 
@@ -107,7 +108,7 @@ func (b *Builder) readCAFile(v config.View, property string) (*x509.CertPool, er
 	if v.String(property) == "" {
 		return nil, nil
 	}
-	text, err := b.o.Env.FS.ReadFile(v.String(property))
+	text, err := textfile.Read(b.o.Env.FS.ReadFile, v.String(property))
 	if err != nil {
 		return nil, v.Error(property, err.Error())
 	}
