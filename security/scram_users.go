@@ -60,6 +60,9 @@ func parseScramUser(line string, salt func() []byte) (u ScramUser, err error) {
 			err = fmt.Errorf("user %s: unknown setting %q", u.Name, key)
 		}
 	}
+	if err != nil && strings.Contains(u.Name+given["iterations"], "password=") { // the error would quote the password
+		err = fmt.Errorf("the settings in %s=[...] must be separated by commas", name)
+	}
 	if u.Name == "" {
 		err = fmt.Errorf("%s=[...] lacks name=", name)
 	}

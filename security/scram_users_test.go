@@ -27,3 +27,10 @@ func TestFirstUsersAreReadAsKafkaStorageTakesThem(t *testing.T) {
 		}
 	}
 }
+
+func TestWrongSeparatorDoesNotRevealThePassword(t *testing.T) {
+	_, err := ParseScramUsers("SCRAM-SHA-512=[name=alice;password=s3cret]", func() []byte { return []byte("salt") })
+	if err == nil || strings.Contains(err.Error(), "s3cret") {
+		t.Errorf("got %v", err)
+	}
+}
