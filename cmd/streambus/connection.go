@@ -68,7 +68,7 @@ func (a *app) credentials(c *cobra.Command) {
 	choice(c, &n.sasl.Mechanism, "sasl-mechanism", "", "", "SASL mechanism", append(slices.Clip(cli.Mechanisms), nodes.MechanismName))
 	f.StringVar(&n.sasl.User, "sasl-user", "", "SASL user name")
 	f.BoolVar(&n.sasl.Token, "sasl-token", false, "authenticate with a delegation token: the user is its id, the password its HMAC")
-	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password or OAUTHBEARER token (or set STREAMBUS_SASL_PASSWORD)")
+	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password or OAUTHBEARER token, or - for standard input (or set STREAMBUS_SASL_PASSWORD)")
 	f.StringVar(&n.sasl.Kerberos.Keytab, "sasl-keytab", "", "keytab of --sasl-user for GSSAPI; the ticket cache of kinit if empty")
 	f.StringVar(&n.sasl.Kerberos.Service, "sasl-service", "", "Kerberos service name of the brokers; kafka if empty")
 }
@@ -162,7 +162,7 @@ func (n *connection) override(c *cobra.Command, t *cli.Target) {
 // ignored if nobody logs in.
 func (n *connection) password(c *cobra.Command, t *cli.Target) {
 	if c.Flags().Changed("sasl-password-file") {
-		t.SASL.Password = ""
+		t.SASL.Password = n.sasl.Password // empty unless it came from standard input
 		return
 	}
 	if p := os.Getenv("STREAMBUS_SASL_PASSWORD"); p != "" && (t.SASL.User != "" || strings.EqualFold(t.SASL.Mechanism, "OAUTHBEARER")) {

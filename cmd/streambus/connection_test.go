@@ -166,3 +166,25 @@ func TestBrokersAreComparedFromTheCommandLine(t *testing.T) {
 		t.Errorf("told of progress with -o json: %q", stderr)
 	}
 }
+
+func TestSASLPasswordFromStandardInput(t *testing.T) {
+	inHome(t)
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.Superuser("PLAIN", "alice", "secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	login := func(args ...string) []string {
+		return append(args, "-b", c.ListenAddrs()[0], "--sasl-user", "alice", "--sasl-password-file", "-")
+	}
+	must(t, "\ufeffsecret\r\n", login("topic", "list")...)
+	must(t, "secret", login("produce", "orders", "--file", writeTempFile(t, "tea\n"))...)
+	for _, args := range [][]string{{"produce", "orders"}, {"user", "add", "bob"}} {
+		if code, _, stderr := call(t, "secret\n", login(args...)...); code != exitUsage || !strings.Contains(stderr, "this command reads standard input") {
+			t.Errorf("%v: %d %s", args, code, stderr)
+		}
+	}
+	if code, _, stderr := call(t, "", login("topic", "list")...); code != exitUsage || !strings.Contains(stderr, "no password on standard input") {
+		t.Errorf("%d %s", code, stderr)
+	}
+}

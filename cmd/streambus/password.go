@@ -23,20 +23,47 @@ func (a *app) passwordSource(c *cobra.Command) func(ctx context.Context) (string
 	return func(ctx context.Context) (string, error) { return a.readPassword(ctx, file) }
 }
 
+// readStdinPassword resolves --sasl-password-file -. A terminal asks once, and remains available to the command. Other input is consumed.
+func (n *connection) readStdinPassword(c *cobra.Command, streams *stdio) (err error) {
+	if n.sasl.PasswordFile != "-" || c.CommandPath() == "streambus profile add" { // which asks twice, because it stores the password
+		return nil
+	}
+	if in, _ := streams.in.(*os.File); in != nil && cli.IsTerminal(in) {
+		ctx, stop := interruptible()
+		defer stop()
+		n.sasl.Password, err = streams.readHidden(ctx, in, "SASL password: ")
+	} else {
+		n.sasl.Password, err = streams.readPassword(c.Context(), "-")
+		streams.in = consumedInput{}
+	}
+	n.sasl.PasswordFile = ""
+	if err == nil && n.sasl.Password == "" {
+		err = usage(c, errors.New("no password on standard input"))
+	}
+	return err
+}
+
+// consumedInput replaces standard input after the password, so that a command that needs it fails instead of seeing empty input.
+type consumedInput struct{}
+
+var errInputConsumed = &cli.UsageError{Err: errors.New("this command reads standard input, so --sasl-password-file cannot be -: name a file, or set STREAMBUS_SASL_PASSWORD")}
+
+func (consumedInput) Read([]byte) (int, error) { return 0, errInputConsumed }
+
 // maxPasswordBytes bounds a password on standard input.
 const maxPasswordBytes = 64 << 10
 
 // readPassword reads a file or, for "" and "-", standard input. A terminal never echoes the password.
-func (a *app) readPassword(ctx context.Context, file string) (string, error) {
+func (s stdio) readPassword(ctx context.Context, file string) (string, error) {
 	var text []byte
 	var err error
-	switch in, _ := a.in.(*os.File); {
+	switch in, _ := s.in.(*os.File); {
 	case file != "" && file != "-":
 		text, err = cli.ReadTextFile(file)
 	case in != nil && cli.IsTerminal(in):
-		return a.askPassword(ctx, in)
+		return s.askPassword(ctx, in)
 	default:
-		limited := &io.LimitedReader{R: a.in, N: maxPasswordBytes + 1}
+		limited := &io.LimitedReader{R: s.in, N: maxPasswordBytes + 1}
 		if text, err = cli.ReadText(limited); limited.N == 0 {
 			err = fmt.Errorf("standard input exceeds %s", cli.FormatBytes(maxPasswordBytes))
 		}
@@ -47,12 +74,12 @@ func (a *app) readPassword(ctx context.Context, file string) (string, error) {
 	return strings.TrimRight(string(text), "\r\n"), nil
 }
 
-func (a *app) askPassword(ctx context.Context, terminal *os.File) (string, error) {
-	first, err := a.readHidden(ctx, terminal, "Password: ")
+func (s stdio) askPassword(ctx context.Context, terminal *os.File) (string, error) {
+	first, err := s.readHidden(ctx, terminal, "Password: ")
 	if err != nil {
 		return "", err
 	}
-	second, err := a.readHidden(ctx, terminal, "Again: ")
+	second, err := s.readHidden(ctx, terminal, "Again: ")
 	if err == nil && first != second {
 		err = errors.New("the passwords do not match")
 	}
@@ -60,7 +87,7 @@ func (a *app) askPassword(ctx context.Context, terminal *os.File) (string, error
 }
 
 // readHidden reads a line that the terminal does not show. The terminal shows what is typed again afterwards, also after an interrupt.
-func (a *app) readHidden(ctx context.Context, terminal *os.File, prompt string) (string, error) {
+func (s stdio) readHidden(ctx context.Context, terminal *os.File, prompt string) (string, error) {
 	fd := int(terminal.Fd())
 	before, err := term.GetState(fd)
 	if err != nil {
@@ -81,8 +108,8 @@ func (a *app) readHidden(ctx context.Context, terminal *os.File, prompt string) 
 		}
 		time.Sleep(time.Millisecond)
 	}
-	fmt.Fprint(a.err, prompt)
-	defer fmt.Fprintln(a.err)
+	fmt.Fprint(s.err, prompt)
+	defer fmt.Fprintln(s.err)
 	select {
 	case <-ctx.Done():
 		return "", errors.Join(ctx.Err(), term.Restore(fd, before))

@@ -128,6 +128,9 @@ func (a *app) produce(o cli.ProduceOptions, file string, f cli.Format) error {
 
 func openInput(stdin io.Reader, file string) (io.Reader, func(), error) {
 	if file == "-" {
+		if _, consumed := stdin.(consumedInput); consumed { // fail before connecting: the password may be the records
+			return nil, nil, errInputConsumed
+		}
 		return stdin, func() {}, nil
 	}
 	f, err := os.Open(file)

@@ -108,9 +108,14 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
   streambus topic create orders --partitions 12
   echo 'hello' | streambus produce orders
   streambus consume orders --offset earliest --until-end`,
-		SilenceErrors:     true,
-		SilenceUsage:      true,
-		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return a.resolve(c) },
+		SilenceErrors: true,
+		SilenceUsage:  true,
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
+			if err := a.connection.readStdinPassword(c, &a.stdio); err != nil {
+				return err
+			}
+			return a.resolve(c)
+		},
 	}
 	root.SetIn(a.in)
 	root.SetOut(a.out)
