@@ -201,6 +201,9 @@ func (d *decision) decide(c Command) (any, error) {
 	case AdvanceUploadEpoch:
 		c.decide(d)
 		return nil, nil
+	case AddCatalogKey:
+		c.decide(d)
+		return nil, nil
 	case BindWarehouse:
 		c.decide(d)
 		return nil, nil

@@ -31,6 +31,7 @@ const (
 	timelineConfig      ConfigKind = 120
 	slowReplicasConfig  ConfigKind = 123
 	disklessConfig      ConfigKind = 124
+	catalogKeysConfig   ConfigKind = 125
 )
 
 // privateKind is an entry of privateKinds. All fields are required.
@@ -117,6 +118,12 @@ var privateKinds = []privateKind{
 		onRestore:       keepOnRestore, // nothing is deleted without new reports from the replicas
 		onTopicDeletion: dropTopicResource,
 	},
+	{
+		kind:            catalogKeysConfig,
+		fields:          []anyField{catalogKeyField, catalogKeyExpiresField},
+		onRestore:       dropOnRestore, // the image may have credentials that were revoked later
+		onTopicDeletion: keepOnDeletion,
+	},
 }
 
 // The private fields. The last argument of newField is the value to use if the stored text does not parse, which only a
@@ -192,6 +199,10 @@ var (
 	deletableField      = newField(disklessConfig, "deletable", uintCodec(10), 0)
 	// The resource is a topic ID. With the highest epoch, the topic's logs are treated as having references for ever.
 	disabledInField = newField(disklessConfig, "disabled.in", uintCodec(10), math.MaxUint32)
+
+	// The resource is the key's ID. With time 0, the key has expired and verifies no token.
+	catalogKeyField        = textField(catalogKeysConfig, "key")
+	catalogKeyExpiresField = newField(catalogKeysConfig, "expires", timestampCodec, 0)
 )
 
 // brokerResource is the name of the resource that has the records of a broker's replicas.

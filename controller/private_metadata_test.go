@@ -144,6 +144,8 @@ func TestPrivateFieldsKeepTheirStoredText(t *testing.T) {
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markSlow, 26}, "123 k=slow 26")
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markResigned, 26}, "123 k=resigned 26")
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markReturning, 26}, "123 k=returning 26")
+	pin(t, catalogKeyField, "00ff", "125 key=00ff")
+	pin(t, catalogKeyExpiresField, 1700000000000, "125 expires=1700000000000")
 }
 
 // privateRecords are stored values by "KIND/RESOURCE/KEY". T stands for the id of the test's topic.
@@ -183,6 +185,7 @@ func everyPrivateKind() privateRecords {
 		"119//id": "00ff",
 		"120//id": "ab", "120//store": "bound", "120/T/generation": "0", "120/T/iceberg": "table",
 		"123/1/T-0": "slow 9",
+		"125/a/key": "00ff", "125/a/expires": "100",
 	}
 }
 
@@ -211,7 +214,7 @@ func TestMetadataRestoreKeepsTheRecordsOfReplicas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkChanges(t, img, privateRecords{"111/2/T-0": "65541 true false a", "117//recovered": "true"}, "113//4", "114/0/id", "114//next")
+	checkChanges(t, img, privateRecords{"111/2/T-0": "65541 true false a", "117//recovered": "true"}, "125/a/key", "125/a/expires", "113//4", "114/0/id", "114//next")
 }
 
 func TestFullRestoreDropsTheRecordsOfReplicas(t *testing.T) {
@@ -221,7 +224,7 @@ func TestFullRestoreDropsTheRecordsOfReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkChanges(t, img, privateRecords{"120//id": "pending", "120//ancestors": "ab", "120//forked": "200"},
-		"113//4", "114/0/id", "114//next", "111/2/T-0", "111/2/other-0", "115/1/T-0", "115/1/other-0", "123/1/T-0")
+		"125/a/key", "125/a/expires", "113//4", "114/0/id", "114//next", "111/2/T-0", "111/2/other-0", "115/1/T-0", "115/1/other-0", "123/1/T-0")
 }
 
 func TestTopicDeletionDropsItsPrivateMetadata(t *testing.T) {
@@ -256,5 +259,16 @@ func TestInvalidPrivateValuesAreReadSafely(t *testing.T) {
 		if !holds {
 			t.Errorf("not true: %s", claim)
 		}
+	}
+}
+
+func TestAddCatalogKeyRemovesExpiredKeys(t *testing.T) {
+	t.Parallel()
+	for now, removed := range map[int64][]string{99: nil, 100: {"125/a/key", "125/a/expires"}} {
+		m := NewMachine(imageWith(t, everyPrivateKind()), Defaults{})
+		if err := m.Replay(m.Step(time.UnixMilli(now), Input{Command: AddCatalogKey{ID: "b", Key: "ab", Expires: 200}}).Records); err != nil {
+			t.Fatal(err)
+		}
+		checkChanges(t, m.Image(), privateRecords{"125/b/key": "ab", "125/b/expires": "200"}, removed...)
 	}
 }

@@ -107,6 +107,7 @@ var commandCodecs = []commandCodec{
 	codecOf[ReportSlowReplicas, none](func(c *coder, v *ReportSlowReplicas) { v.code(c) }, nil),
 	codecOf[SwapIcebergState, none](func(c *coder, v *SwapIcebergState) { v.code(c) }, nil),
 	codecOf[AdvanceUploadEpoch, none](func(c *coder, v *AdvanceUploadEpoch) { v.code(c) }, nil),
+	codecOf[AddCatalogKey, none](func(c *coder, v *AddCatalogKey) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -188,6 +189,8 @@ func commandKind(c Command) uint64 {
 		return 37
 	case AdvanceUploadEpoch:
 		return 38
+	case AddCatalogKey:
+		return 39
 	}
 	return 0
 }
@@ -198,7 +201,7 @@ func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasCorrupted, BindStore, SwapWriterToken,
 		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas, SwapIcebergState,
-		AdvanceUploadEpoch:
+		AdvanceUploadEpoch, AddCatalogKey:
 		return true
 	}
 	return false

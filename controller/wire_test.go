@@ -78,6 +78,7 @@ var exchanges = []struct {
 	{SwapWriterToken{Old: WriterToken{1, "a", "b", 2, true}, New: WriterToken{3, "c", "a", 4, false}, Fork: 5}, nil},
 	{SwapWarehouseToken{Old: WriterToken{1, "a", "b", 2, true}, New: WriterToken{3, "c", "a", 4, false}, Fork: 5}, nil},
 	{BindIcebergTable{Topic: kafkaproto.TopicID{1}, Mode: "schema", Table: "a"}, nil},
+	{AddCatalogKey{ID: "a", Key: "00ff", Expires: 1234}, nil},
 	{BindWarehouse{Marker: "a"}, nil},
 	{SwapIcebergState{Topic: kafkaproto.TopicID{1}, Mode: "schema", Old: IcebergState{Replay: 1}, New: IcebergState{Own: IcebergTable{Serial: 2}}, Table: "a"}, nil},
 	{SetPendingRole{ID: 3, Role: VoterRole}, nil},

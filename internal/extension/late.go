@@ -116,6 +116,7 @@ var CommandRules = []Rule[string]{
 	{[]string{"MirrorTopics"}, "Needs a following link."},
 	{[]string{"SwapWriterToken", "SwapWarehouseToken", "SwapIcebergState", "AdvanceUploadEpoch"}, "Needs the value that it replaces."},
 	{[]string{"BindStore", "BindWarehouse"}, "Sets a flag that is already set."},
+	{[]string{"AddCatalogKey"}, "Adds the same key again, with the same expiry."},
 	{[]string{"PreviewUncleanElections"}, readOnly},
 	{[]string{"CreateCluster", "TakeOver", "SetPendingRole"}, "Never leaves the active controller."},
 }
