@@ -26,8 +26,9 @@ import (
 type Options struct {
 	Listener string // as in listener.name.NAME.*
 	Sources  Sources
-	Sessions *Sessions    // nil: cookies are ignored
-	Console  *oidc.Client // nil: no single sign-on
+	Sessions *Sessions      // nil: cookies are ignored
+	Console  *oidc.Client   // nil: no single sign-on
+	Signer   *CatalogSigner // required for catalog tokens
 	Logger   *slog.Logger
 	// Required reports whether requests without a credential are rejected.
 	Required func() bool

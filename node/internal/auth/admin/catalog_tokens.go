@@ -15,6 +15,9 @@ import (
 
 // A token of the Iceberg catalog is a session like the console's, so it ends with its password and works on every node. Its session ID has
 // a prefix that no cookie's has, so neither can stand in for the other.
+//
+// A session ends with its node, and Trino and DuckDB keep a rejected token. So a token is also signed, if possible (catalog_signer.go). The
+// session still serves the nodes that cannot verify the signature: those of earlier releases, and those that lack the key or the user.
 
 const (
 	catalogSessionPrefix = "catalog-"
@@ -34,7 +37,8 @@ func (a *Authenticator) CatalogTokenIssuer(lifetime time.Duration) func(r *http.
 		if err := a.report(r, verified.login, err); err != nil {
 			return "", 0, err
 		}
-		secret := rand.Text()
+		now := a.o.Now()
+		secret := a.o.Signer.sign(rand.Text(), verified, now, now.Add(lifetime))
 		a.o.Sessions.add(catalogSessionPrefix+idOf(secret), verified, lifetime, maxCatalogTokens)
 		return fmt.Sprintf("%d_%s", a.o.Sessions.o.NodeID, secret), lifetime, nil
 	}
@@ -44,6 +48,9 @@ func (a *Authenticator) CatalogTokenIssuer(lifetime time.Duration) func(r *http.
 func (a *Authenticator) CatalogUser(r *http.Request, token string) (rpc.User, error) {
 	return a.authenticateBy(r, func(r *http.Request) (*security.Login, error) {
 		prefix, secret, _ := strings.Cut(token, "_")
+		if login := a.o.Signer.verify(secret, &a.o.Sources, a.o.Now()); login != nil {
+			return login, nil
+		}
 		node, err := strconv.ParseUint(prefix, 10, 31)
 		var found verifiedLogin
 		if err == nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
@@ -69,6 +70,23 @@ func (p *plainLogin) Check(time.Time) error {
 	return nil
 }
 
+// Fingerprint returns a value that changes with the password.
+func (p *plainLogin) Fingerprint() config.Secret { return p.password }
+
+// CurrentCredential returns the credential that a PLAIN or SCRAM user would have after authenticating now, or nil for any other user.
+func (b *Builder) CurrentCredential(m broker.LoginMechanism, user string) security.Credential {
+	if scram, ok := security.ScramMechanismNamed(m.Name); ok {
+		account, _ := b.accounts(scram).Find(user, false)
+		return account.Validity
+	}
+	if plain, ok := m.Begin().(*plainLogin); ok {
+		if password, ok := plain.users.password(user); ok {
+			return &plainLogin{users: plain.users, user: user, password: password}
+		}
+	}
+	return nil
+}
+
 // Scram returns the function that begins an authentication by SCRAM. Its users and delegation tokens belong to the cluster, not to a listener.
 func (b *Builder) Scram(m security.ScramMechanism) func() security.Mechanism {
 	return func() security.Mechanism {
@@ -93,6 +111,9 @@ func (u *scramUser) Check(time.Time) error {
 	}
 	return nil
 }
+
+// Fingerprint returns a value that changes with the password and its salt.
+func (u *scramUser) Fingerprint() config.Secret { return u.storedKey }
 
 // delegationToken follows the token's expiry in the metadata, which ExpireDelegationToken may bring forward.
 type delegationToken struct {
