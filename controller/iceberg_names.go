@@ -15,22 +15,30 @@ func icebergNameOf(topic string, configs map[string]string) (icebergconfig.Name,
 
 // claimIcebergName rejects configs that would give a topic's table the name of another topic's table. It must be the last check of a
 // change, because it reserves the name for the rest of the request. The error hides the other topic, which ACLs may protect.
+//
+// Trino cannot distinguish names that differ only in case. Earlier releases accepted them, so a disabled table may resume under one.
 func (d *decision) claimIcebergName(topic string, current, next map[string]string) error {
 	name, wanted := icebergNameOf(topic, next)
-	if before, had := icebergNameOf(topic, current); !wanted || had && before == name {
+	before, had := icebergNameOf(topic, current)
+	if !wanted || had && before == name {
 		return nil
 	}
 	if d.icebergNames == nil {
-		d.icebergNames = map[icebergconfig.Name]bool{}
+		d.icebergNames = map[icebergconfig.Name][]icebergconfig.Name{}
 		for t := range d.img.Topics() {
 			if name, ok := icebergNameOf(t.Name, d.img.Config(TopicConfig, t.Name)); ok {
-				d.icebergNames[name] = true
+				d.icebergNames[name.Lower()] = append(d.icebergNames[name.Lower()], name)
 			}
 		}
 	}
-	if d.icebergNames[name] {
-		return kafkaproto.ErrInvalidConfig.With("Another topic's Iceberg table is named %s. Choose another iceberg.table.name or iceberg.table.namespace.", name)
+	t, exists := d.img.Topic(topic)
+	resumes := exists && !had && d.img.IcebergState(t.ID).Own.Mode == config.IcebergModeOf(next)
+	for _, other := range d.icebergNames[name.Lower()] {
+		own := had && other == before
+		if other == name || !own && !resumes {
+			return kafkaproto.ErrInvalidConfig.With("Another topic's Iceberg table is named %s, ignoring case. Choose another iceberg.table.name or iceberg.table.namespace.", name)
+		}
 	}
-	d.icebergNames[name] = true
+	d.icebergNames[name.Lower()] = append(d.icebergNames[name.Lower()], name)
 	return nil
 }

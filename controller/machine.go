@@ -107,7 +107,7 @@ type decision struct {
 	level       int16 // the level of streambus.version after the events
 	unsupported error // set if an event is above the level, which cancels the whole Step
 
-	icebergNames map[icebergconfig.Name]bool // see claimIcebergName
+	icebergNames map[icebergconfig.Name][]icebergconfig.Name // by their lower-case form; see claimIcebergName
 }
 
 // emit adds events to the decision. An event that the cluster's feature level does not allow fails the whole command

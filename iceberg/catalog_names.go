@@ -64,11 +64,27 @@ func (c *Catalog) Resolve(ctx context.Context, namespace, name string) (string, 
 		return topic + name[len(base):], nil
 	}
 	identifiers, err := c.Identifiers(ctx)
-	found, ok := identifiers[[2]string{namespace, name}]
-	if err == nil && !ok {
-		err = fs.ErrNotExist
+	if err != nil {
+		return "", err
 	}
-	return found, err
+	return findIdentifier(identifiers, icebergconfig.Name{Namespace: namespace, Table: name})
+}
+
+// findIdentifier prefers the exact identifier. Otherwise it ignores case, as Trino and DuckDB do, unless several tables then match.
+func findIdentifier(identifiers map[[2]string]string, wanted icebergconfig.Name) (string, error) {
+	if name, ok := identifiers[[2]string{wanted.Namespace, wanted.Table}]; ok {
+		return name, nil
+	}
+	var matches []string
+	for id, name := range identifiers {
+		if (icebergconfig.Name{Namespace: id[0], Table: id[1]}).Lower() == wanted.Lower() {
+			matches = append(matches, name)
+		}
+	}
+	if len(matches) != 1 {
+		return "", fs.ErrNotExist
+	}
+	return matches[0], nil
 }
 
 // configuredNames returns the topics with an iceberg.mode by their tables' names. The controller keeps those unique, but one of an earlier

@@ -69,6 +69,16 @@ func TestIcebergNamesFollowTheirTopicsACLs(t *testing.T) {
 
 	admin.must("POST /v1/topics", `{"topic":"db.public.items","configs":{"iceberg.mode":"text"}}`)
 	admin.awaitText("GET "+catalogTables+"/db_public_items", `"streambus.topic":"db.public.items"`)
+
+	// Trino sends every name in lower case, and DuckDB reuses the first spelling of a namespace.
+	admin.must("POST /v1/topics", `{"topic":"Staff","configs":{"iceberg.mode":"text","iceberg.table.namespace":"Sales.EU"}}`)
+	admin.awaitText("GET "+namespaces+"/Sales.EU/tables/Staff", `"streambus.topic":"Staff"`)
+	admin.awaitText("GET "+namespaces+"/sales.eu/tables/staff", `"streambus.topic":"Staff"`)
+	admin.expect("GET "+namespaces+"/sales.eu/tables/Staff", "", 200, `"streambus.topic":"Staff"`)
+	admin.expect("GET "+namespaces+"/sales.eu/tables", "", 200, `"name":"Staff"`)
+	admin.expect("GET "+namespaces+"?parent=sales", "", 200, `[["Sales","EU"]]`)
+	bob.expect("GET "+namespaces+"/sales.eu", "", 404, "NoSuchNamespaceException")
+	bob.expect("GET "+namespaces+"/sales.eu/tables/staff", "", 404, "NoSuchTableException")
 }
 
 func TestCatalogTokenWorksOnAllNodesAndNowhereElse(t *testing.T) {

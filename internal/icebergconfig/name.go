@@ -34,6 +34,9 @@ func (n Name) In(defaultNamespace string) Name {
 	return Name{cmp.Or(n.Namespace, defaultNamespace), n.Table}
 }
 
+// Lower returns the name in lower case, which is how Trino requests every table.
+func (n Name) Lower() Name { return Name{strings.ToLower(n.Namespace), strings.ToLower(n.Table)} }
+
 // String returns namespace.table.
 func (n Name) String() string { return n.Namespace + "." + n.Table }
 

@@ -75,7 +75,7 @@ func (c *call) listNamespaces() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	parent := parseNamespace(c.request.URL.Query().Get("parent"))
+	parent := findNamespace(namespaces, parseNamespace(c.request.URL.Query().Get("parent")))
 	if _, ok := namespaces[parent]; !ok && parent != "" {
 		return nil, noSuchNamespace(parent)
 	}

@@ -81,10 +81,24 @@ func parentOf(namespace string) string {
 	return namespace[:max(strings.LastIndexByte(namespace, '.'), 0)]
 }
 
+// findNamespace returns the only namespace that equals given if case is ignored. With none or several, it returns given.
+func findNamespace(namespaces map[string][]string, given string) string {
+	var matches []string
+	for name := range namespaces {
+		if strings.EqualFold(name, given) {
+			matches = append(matches, name)
+		}
+	}
+	if len(matches) != 1 {
+		return given
+	}
+	return matches[0]
+}
+
 // tablesIn returns the visible tables of a namespace, or an error if it does not exist for the client.
 func (c *call) tablesIn(namespace string) ([]string, error) {
 	namespaces, err := c.visibleTables()
-	names, ok := namespaces[namespace]
+	names, ok := namespaces[findNamespace(namespaces, namespace)]
 	if err == nil && !ok {
 		err = noSuchNamespace(namespace)
 	}
