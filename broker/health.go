@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -16,6 +17,12 @@ type healthMonitor interface {
 	Report(context.Context, health.Options) (*health.Report, error)
 	CheckRestart(ctx context.Context, node int32, o health.Options) (*health.Restart, error)
 	LocalStatus(context.Context) health.NodeStatus
+}
+
+// productionMonitor is an optional part of a healthMonitor, whose methods are fixed by the exported Options.
+type productionMonitor interface {
+	CheckProduction(context.Context, health.Options) (*production.Report, error)
+	LocalProduction() *production.Node
 }
 
 // serveHealth is the callHandler of extension.Health.
@@ -31,6 +38,11 @@ func serveHealth(s *Server, r *request, body []byte, authorize func(kmsg.ACLOper
 	if err := authorize(need); err != nil {
 		return nil, err
 	}
+	if req.Production {
+		if err := authorize(kmsg.ACLOperationDescribeConfigs); err != nil {
+			return nil, err
+		}
+	}
 	result, err := s.runHealthRequest(r, req)
 	if err != nil {
 		return nil, err
@@ -45,12 +57,23 @@ func (s *Server) runHealthRequest(r *request, req health.Request) (any, error) {
 		}
 		return r.may(describeTopic, name)
 	}}
+	checklist, hasChecklist := s.node.health.(productionMonitor)
 	switch {
 	case req.Local && req.Clock:
-		now := s.env.Clock.Now()
-		return health.ClockReading{ReceivedAt: now, SentAt: now}, nil
+		var trailer struct { // as in node/internal/monitor/remote.go
+			health.ClockReading
+			Production *production.Node `json:"production,omitempty"`
+		}
+		trailer.ReceivedAt = s.env.Clock.Now()
+		if hasChecklist {
+			trailer.Production = checklist.LocalProduction()
+		}
+		trailer.SentAt = s.env.Clock.Now()
+		return trailer, nil
 	case req.Local:
 		return s.node.health.LocalStatus(s.ctx), nil
+	case req.Production && hasChecklist:
+		return checklist.CheckProduction(s.ctx, o)
 	case req.Restart != nil:
 		return s.node.health.CheckRestart(s.ctx, *req.Restart, o)
 	}

@@ -16,6 +16,8 @@ type Request struct {
 	Local bool `json:"local,omitempty"`
 	// Clock, together with Local, selects the broker's ClockReading. Release 0.4.0 ignores it.
 	Clock bool `json:"clock,omitempty"`
+	// Production selects the report of docs/production.md. Older releases ignore it.
+	Production bool `json:"production,omitempty"`
 }
 
 // Healthy is the Status of a report whose findings, if any, are all Info.

@@ -26,6 +26,7 @@ type httpListeners struct {
 	admin, restProxy net.Listener
 	registry         registryParts
 	server           *admin.Server                      // nil until the admin listener is served
+	access           *httpAccess                        // nil until the admin listener is served
 	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
 	starting         *startup.Listener                  // the same as admin, if openAdminEarly succeeded
 }
@@ -138,6 +139,7 @@ func (n *Node) serveHTTPListeners() error {
 		config: n.o.Config, settings: &n.settings, quorum: n.quorum, listeners: n.listenerSecurity.options, audit: n.listenerSecurity.audit,
 		ownUsers: slices.ContainsFunc(config.HTTPListeners(n.o.Config), config.Listener.SASL),
 	}
+	h.access = access
 	sessions := adminauth.NewSessions(adminauth.SessionOptions{
 		NodeID: n.settings.nodeID, ClusterID: n.quorum.Image().ClusterID(), Now: n.o.Env.Clock.Now, DialNode: n.dialAdminAPI,
 	})

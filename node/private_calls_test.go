@@ -35,8 +35,9 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 		kmsg.ACLOperationClusterAction: cli.LinkRequest{Op: "report", Name: "missing"},
 	},
 	extension.Health: {
-		kmsg.ACLOperationDescribe:      health.Request{},
-		kmsg.ACLOperationClusterAction: health.Request{Local: true},
+		kmsg.ACLOperationDescribe:        health.Request{},
+		kmsg.ACLOperationDescribeConfigs: health.Request{Production: true},
+		kmsg.ACLOperationClusterAction:   health.Request{Local: true},
 	},
 	extension.ImportBack: {kmsg.ACLOperationAlterConfigs: extension.Raw(cli.AskPlan)},
 	extension.Verify: {
@@ -58,8 +59,9 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 var clusterGrants = map[string][]kmsg.ACLOperation{
 	"nobody":     nil,
 	"viewer":     {kmsg.ACLOperationDescribe},
+	"auditor":    {kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs},
 	"operator":   {kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter},
-	"configurer": {kmsg.ACLOperationDescribe, kmsg.ACLOperationAlterConfigs}, // DescribeLogDirs itself needs DESCRIBE
+	"configurer": {kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationAlterConfigs}, // DescribeLogDirs itself needs DESCRIBE
 	"node":       {kmsg.ACLOperationClusterAction},
 }
 

@@ -7,7 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/production"
 )
 
 // broker starts a node on a free port that advertises what is asked for, or what it is bound to if that is empty. settings are key=value.
@@ -72,5 +75,31 @@ func TestTheDoctorsFlagsAreCompleted(t *testing.T) {
 	}
 	if out := must(t, "", "__complete", "doc"); !strings.HasPrefix(out, "doctor\t") {
 		t.Errorf("name: %q", out)
+	}
+}
+
+func TestDoctorProductionExitStatus(t *testing.T) {
+	at := broker(t, "")
+	kafka, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer kafka.Close()
+	ignoreAll := " --ignore " + strings.Join(production.Names(), ",")
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{at + " --production", exitFailed, "fix: Set `backup.enable=true`"},
+		{at + " --production -o json", exitFailed, `"ready": false`},
+		{at + " --production" + ignoreAll, 0, "\nready for production"},
+		{kafka.ListenAddrs()[0] + " --production" + ignoreAll, exitFailed, "readiness unknown"},
+		{at + " --production --ignore rack", exitUsage, "racks"},
+		{at + " --ignore racks", exitUsage, "requires --production"},
+	} {
+		if code, out, stderr := call(t, "", strings.Fields("doctor -b "+c.args)...); code != c.code || !strings.Contains(out+stderr, c.want) {
+			t.Errorf("%s: exit status %d, want %d and %q in\n%s%s", c.args, code, c.code, c.want, out, stderr)
+		}
 	}
 }

@@ -51,10 +51,11 @@ var (
 		ErrUnsupported: errors.New("this cluster does not support links: it is Apache Kafka, or an older release of StreamBus"),
 		Late:           "See [link operations](#link-operations).",
 	}
-	// Health carries a health.Request. A node's own status is not filtered by ACLs, so it needs CLUSTER_ACTION.
+	// Health carries a health.Request. A node's own status is not filtered by ACLs, so it needs CLUSTER_ACTION. The production
+	// checklist reveals broker configs, so it needs DESCRIBE_CONFIGS besides DESCRIBE.
 	Health = &Call{
 		Name: "health", API: kmsg.DescribeCluster, Tag: 10060, MaxRequestBytes: 4096,
-		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationClusterAction},
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("the broker reports no health status: it is Apache Kafka or an older release"),
 		Late:           readOnly,
 	}

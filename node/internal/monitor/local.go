@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -43,6 +44,8 @@ type Sources struct {
 	TimelineConflict func() string
 	// IdentityProviders returns the state of the LDAP directories and token issuers. It may be nil.
 	IdentityProviders func() []health.IdentityProvider
+	// Production runs the production checks of this node's configuration. It never blocks, and may be nil.
+	Production func() *production.Node
 	// Diskless is nil on a dedicated controller.
 	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.

@@ -4,7 +4,7 @@
 //
 // monitor.go assembles the snapshot, remote.go exchanges statuses, local.go collects this node's status, progress.go
 // detects offsets that do not advance, unserved.go finds leaders that cannot serve, and probes.go has the checks of the
-// unauthenticated HTTP endpoints.
+// unauthenticated HTTP endpoints. production.go evaluates the production checklist on the same snapshot.
 package monitor
 
 import (
@@ -23,6 +23,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/partition"
@@ -62,6 +63,8 @@ type Monitor struct {
 	collections coalesce.Group
 	last        atomic.Pointer[health.Cluster]
 	caughtUp    atomic.Bool // CaughtUp has succeeded since startup
+
+	lastProduction atomic.Pointer[productionInput]
 }
 
 // New returns a Monitor that works until ctx ends. Only its Local may be used before Connect.
@@ -162,11 +165,13 @@ func (m *Monitor) collect() {
 	if quorumErr == nil {
 		c.Controller = state.LeaderID
 	}
+	checklist := &productionInput{cluster: c, nodes: map[int32]*production.Node{}, configs: image.Config}
 	c.ClockOffsets = map[int32]health.ClockOffset{}
 	for _, id := range slices.Sorted(maps.Keys(statuses)) {
 		if offset := statuses[id].clock; offset != nil {
 			c.ClockOffsets[id] = *offset
 		}
+		checklist.nodes[id] = statuses[id].production
 		s := &statuses[id].status
 		s.ID = id
 		s.Voter = members[id]
@@ -174,6 +179,7 @@ func (m *Monitor) collect() {
 		addRegistration(&s.Node, image)
 		c.Nodes = append(c.Nodes, *s)
 	}
+	m.lastProduction.Store(checklist)
 	m.last.Store(c)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/peer"
 )
 
@@ -21,7 +22,13 @@ const maxStatusBytes = 32 << 20
 // statusRoundTrips is the cost of a status request: five for an authenticated connection, and one for the response.
 const statusRoundTrips = 6
 
-// ServeStatus serves extension.NodeStatus. The response is two JSON values: the status, and a health.ClockReading, which release 0.4.0
+// trailer follows a node's status. Older releases send only the clock reading.
+type trailer struct {
+	health.ClockReading
+	Production *production.Node `json:"production,omitempty"`
+}
+
+// ServeStatus serves extension.NodeStatus. The response is two JSON values: the status, and a trailer, which release 0.4.0
 // neither sends nor reads.
 func (l *Local) ServeStatus(c net.Conn, clock env.Clock) {
 	defer c.Close()
@@ -30,22 +37,23 @@ func (l *Local) ServeStatus(c net.Conn, clock env.Clock) {
 	_ = c.SetWriteDeadline(time.Now().Add(statusTimeout))
 	out := json.NewEncoder(c)
 	if out.Encode(status) == nil { // the requesting node reports a failure
-		_ = out.Encode(health.ClockReading{ReceivedAt: received, SentAt: clock.Now()})
+		_ = out.Encode(trailer{Production: l.production(), ClockReading: health.ClockReading{ReceivedAt: received, SentAt: clock.Now()}})
 	}
 }
 
 // response is the outcome of a status request.
 type response struct {
-	status health.NodeStatus
-	clock  *health.ClockOffset // nil if the node reported no time
+	status     health.NodeStatus
+	clock      *health.ClockOffset // nil if the node reported no time
+	production *production.Node    // nil if the node reported no result
 }
 
-// withClockOffset adds the clock offset to a status that has just arrived. requested is the time of its request.
-func (m *Monitor) withClockOffset(s health.NodeStatus, reading health.ClockReading, requested time.Time) response {
+// withTrailer adds the trailer to a status that has just arrived. requested is the time of its request.
+func (m *Monitor) withTrailer(s health.NodeStatus, reading trailer, requested time.Time) response {
 	if offset, ok := reading.Offset(requested, m.o.Clock.Now()); ok {
-		return response{s, &offset}
+		return response{s, &offset, reading.Production}
 	}
-	return response{status: s}
+	return response{s, nil, reading.Production}
 }
 
 func withoutStatus(state health.NodeState, reason string) health.NodeStatus {
@@ -58,7 +66,7 @@ func (m *Monitor) status(id int32) response {
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
 	if id == m.o.NodeID {
-		return response{m.LocalStatus(ctx), &health.ClockOffset{}}
+		return response{m.LocalStatus(ctx), &health.ClockOffset{}, m.LocalProduction()}
 	}
 	result := make(chan response, 1)
 	go func() { result <- m.requestStatus(ctx, id) }() // CallBroker's timeout applies to each step of the handshake
@@ -78,7 +86,7 @@ func (m *Monitor) requestStatus(ctx context.Context, id int32) response {
 	requested := m.o.Clock.Now()
 	c, err := m.o.Quorum.CallBroker(id, extension.NodeStatus.Name, statusTimeout)
 	if quorum.IsRejection(err) {
-		return m.addBrokerClock(ctx, id, m.requestFromBroker(ctx, id, err))
+		return m.addBrokerTrailer(ctx, id, m.requestFromBroker(ctx, id, err))
 	}
 	if err != nil {
 		return response{status: withoutStatus(health.NodeUnreachable, err.Error())}
@@ -86,12 +94,12 @@ func (m *Monitor) requestStatus(ctx context.Context, id int32) response {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	status, reading := readStatus(c)
-	return m.withClockOffset(status, reading, requested)
+	return m.withTrailer(status, reading, requested)
 }
 
 const olderRelease = "it runs an older release"
 
-func readStatus(r io.Reader) (s health.NodeStatus, reading health.ClockReading) {
+func readStatus(r io.Reader) (s health.NodeStatus, reading trailer) {
 	in := json.NewDecoder(io.LimitReader(r, maxStatusBytes))
 	switch err := in.Decode(&s); {
 	case errors.Is(err, io.EOF):
@@ -100,7 +108,7 @@ func readStatus(r io.Reader) (s health.NodeStatus, reading health.ClockReading) 
 		return withoutStatus(health.NodeUnreachable, "reading its status: "+err.Error()), reading
 	}
 	if in.Decode(&reading) != nil {
-		return s, health.ClockReading{}
+		return s, trailer{}
 	}
 	return s, reading
 }
@@ -121,8 +129,8 @@ func (m *Monitor) requestFromBroker(ctx context.Context, id int32, rejection err
 	return s
 }
 
-// addBrokerClock reads the clock of a broker whose status came from requestFromBroker. It gives up in time to return that status.
-func (m *Monitor) addBrokerClock(ctx context.Context, id int32, s health.NodeStatus) response {
+// addBrokerTrailer reads the trailer of a broker whose status came from requestFromBroker. It gives up in time to return that status.
+func (m *Monitor) addBrokerTrailer(ctx context.Context, id int32, s health.NodeStatus) response {
 	if s.State == health.NodeUnknown {
 		return response{status: s}
 	}
@@ -130,9 +138,9 @@ func (m *Monitor) addBrokerClock(ctx context.Context, id int32, s health.NodeSta
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
 	requested := m.o.Clock.Now()
-	var reading health.ClockReading
+	var reading trailer
 	if extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true, Clock: true}, &reading) != nil {
 		return response{status: s}
 	}
-	return m.withClockOffset(s, reading, requested)
+	return m.withTrailer(s, reading, requested)
 }

@@ -29,13 +29,13 @@ func TestStatusCarriesClockOffset(t *testing.T) {
 	defer client.Close()
 	go newLocal(t.Context(), "v", now).ServeStatus(server, env.NewFakeClock(now.Add(time.Minute)))
 	status, reading := readStatus(client)
-	got := m.withClockOffset(status, reading, now.Add(-time.Second))
+	got := m.withTrailer(status, reading, now.Add(-time.Second))
 	if want := (health.ClockOffset{Min: time.Minute, Max: time.Minute + time.Second}); got.clock == nil || *got.clock != want || status.Version != "v" {
 		t.Errorf("got %+v and %+v, want offset %+v", status, got.clock, want)
 	}
 
 	status, reading = readStatus(strings.NewReader(`{"state":"up"}` + "\n")) // release 0.4.0
-	if got := m.withClockOffset(status, reading, now); got.clock != nil || status.State != health.NodeUp {
+	if got := m.withTrailer(status, reading, now); got.clock != nil || status.State != health.NodeUp {
 		t.Errorf("a node without a time is %s, with offset %+v", status.State, got.clock)
 	}
 }

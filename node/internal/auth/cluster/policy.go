@@ -171,6 +171,17 @@ func (p *Policy) CheckCluster(otherVoters bool) error {
 	return nil
 }
 
+// CheckCredentialRequired returns an error unless other nodes need a secret or a certificate to connect to this one.
+func (p *Policy) CheckCredentialRequired() error {
+	switch {
+	case p.optional:
+		return errors.New("cluster.secret.optional=true admits nodes without a credential")
+	case !p.requiresSecret() && p.clientAuth(p.listener) != "required":
+		return errors.New("the cluster listener requires no secret or certificate")
+	}
+	return nil
+}
+
 // Transports implements nodes.Policy.
 func (p *Policy) Transports(forward bool) (transports []nodes.Transport) {
 	if p.o.Secret != NoSecret {

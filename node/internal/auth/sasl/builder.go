@@ -227,6 +227,13 @@ const (
 	oauthPackage        = "org.apache.kafka.common.security.oauthbearer"
 )
 
+// AcceptsUnsignedTokens reports whether a listener uses the validator that is for tests only.
+func AcceptsUnsignedTokens(c *config.Config, l config.Listener) bool {
+	v := c.Listener(l.Name)
+	return l.SASL() && slices.Contains(v.List("sasl.enabled.mechanisms"), security.OAuthMechanism) &&
+		strings.HasSuffix(v.Mechanism(security.OAuthMechanism).String("sasl.server.callback.handler.class"), unsignedValidator)
+}
+
 // tokenChecker returns the validator of OAUTHBEARER tokens. Kafka accepts unsigned tokens by default; StreamBus does so
 // only if that validator is configured explicitly.
 func (b *Builder) tokenChecker(v config.View, listener string) (security.TokenChecker, error) {

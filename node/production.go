@@ -1,0 +1,107 @@
+package node
+
+import (
+	"cmp"
+	"net"
+	"runtime"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/production"
+	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
+	"github.com/streambus/streambus/node/internal/auth/sasl"
+)
+
+// productionChecker runs production.NodeChecks on this node's configuration. It does no I/O, because every status response includes its result.
+type productionChecker struct {
+	config   *config.Config
+	settings *settings
+	image    func() *controller.Image
+	policy   *clusterauth.Policy
+	access   *httpAccess // nil without HTTP listeners
+}
+
+func (p productionChecker) run() *production.Node {
+	result := production.NewNode(p.config.String("broker.rack"))
+	p.checkTopicDefaults(result)
+	p.checkKafkaListeners(result)
+	p.checkHTTPListeners(result)
+	if err := p.policy.CheckCredentialRequired(); err != nil {
+		result.Fail(production.ClusterSecret, "%v", err)
+	}
+	p.settings.budget.checkProduction(result)
+	if runtime.GOOS == "darwin" {
+		result.Fail(production.Preview, "runs on macOS")
+	}
+	return result
+}
+
+func (p productionChecker) checkTopicDefaults(result *production.Node) {
+	require := func(check, key string, minimum int) {
+		if value := p.config.Int(key); value < minimum {
+			result.Fail(check, "%s=%d", key, value)
+		}
+	}
+	if p.settings.controller { // the active controller applies it
+		require(production.Replication, "default.replication.factor", production.MinCopies)
+	}
+	if p.image().Config(controller.BrokerConfig, "")["min.insync.replicas"] == "" { // the monitor checks a cluster-wide value
+		require(production.MinISR, "min.insync.replicas", 2)
+	}
+	for _, topic := range []string{"offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
+		require(production.Replication, topic+".replication.factor", production.MinCopies)
+	}
+	require(production.MinISR, "transaction.state.log.min.isr", 2)
+	require(production.MinISR, "share.coordinator.state.topic.min.isr", 2)
+}
+
+func (p productionChecker) checkKafkaListeners(result *production.Node) {
+	var listeners []config.Listener
+	if p.settings.broker {
+		listeners = append(listeners, p.settings.listeners...)
+	}
+	// The nodes' credential protects their own traffic on the controller listener, but not that of tools that log in there.
+	if l, err := config.ControllerListener(p.config); err == nil && p.settings.controller && l.SASL() {
+		listeners = append(listeners, l)
+	}
+	for _, l := range listeners {
+		p.checkListener(result, l, p.policy.Authenticates(l), l.TLS())
+	}
+}
+
+func (p productionChecker) checkHTTPListeners(result *production.Node) {
+	addresses := map[string]string{config.AdminHTTP: p.settings.admin, config.RESTHTTP: p.settings.restProxy, config.RegistryHTTP: p.settings.schemaRegistry}
+	for _, l := range config.HTTPListeners(p.config) {
+		if l.Name == config.RegistryHTTP && !p.settings.broker { // not opened
+			continue
+		}
+		l.Host, _, _ = net.SplitHostPort(addresses[l.Name])
+		p.checkListener(result, l, p.access.requiresAuthentication(), l.TLS() || l.Loopback())
+	}
+}
+
+func (p productionChecker) checkListener(result *production.Node, l config.Listener, authenticates, confidential bool) {
+	if !authenticates {
+		result.Fail(production.Authentication, "listener %s accepts clients without a credential", l.Name)
+	}
+	if sasl.AcceptsUnsignedTokens(p.config, l) {
+		result.Fail(production.Authentication, "listener %s accepts unsigned tokens", l.Name)
+	}
+	if !confidential {
+		result.Fail(production.TLS, "listener %s does not use TLS", l.Name)
+	}
+}
+
+func (b *budget) checkProduction(result *production.Node) {
+	switch available := cmp.Or(b.system.Cgroup, b.system.Machine); {
+	case b.memory < production.MinMemoryBytes:
+		result.Fail(production.Memory, "the budget is %d MiB (source: %s)", b.memory>>20, b.source)
+	case available == 0:
+		result.Fail(production.Memory, "the system does not report its memory, so the budget of %d MiB may not fit", b.memory>>20)
+	case int64(b.memory) > available:
+		result.Fail(production.Memory, "the budget is %d MiB (source: %s), but only %d MiB are available", b.memory>>20, b.source, available>>20)
+	}
+	if b.descriptors.Limit < production.MinOpenFiles {
+		result.Fail(production.OpenFiles, "the limit is %d", b.descriptors.Limit)
+	}
+}
