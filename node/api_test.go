@@ -126,6 +126,7 @@ func TestEveryAPICallEnforcesKafkaACLs(t *testing.T) {
 			{v1.ClusterServiceUpdateFeaturesProcedure, "PATCH /v1/features", `{"levels":["metadata.version"],"dryRun":true}`, cluster, "unchanged"},
 			{v1.HealthServiceGetHealthProcedure, "GET /v1/health", "", cluster, `"state":"up"`},
 			{v1.HealthServiceCheckRestartProcedure, "GET /v1/nodes/1/restart-check", "", cluster, `"no_redundancy"`},
+			{v1.ProductionServiceCheckProductionProcedure, "GET /v1/production-readiness", "", cluster, `"name":"min_isr"`},
 			{v1.HealthServiceListLinksProcedure, "GET /v1/links", "", cluster, `"links":[]`},
 			{v1.BrokerServiceDrainBrokerProcedure, "POST /v1/nodes/1/drain", `{"forRestart":true}`, cluster, `"forRestart":true`},
 			{v1.BrokerServiceUndrainBrokerProcedure, "DELETE /v1/nodes/1/drain", "", cluster, `"node":1`},

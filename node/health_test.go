@@ -251,6 +251,12 @@ func TestHealthRespectsACLs(t *testing.T) {
 		if err := extension.Health.Do(t.Context(), bobClient, health.Request{Local: true}, &health.NodeStatus{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			t.Errorf("the unfiltered status without CLUSTER_ACTION: %v", err)
 		}
+		bob.expect("GET /diagnostics/production", "", 403, "DESCRIBE_CONFIGS")
+		admin.must("POST /v1/acls", `{"cluster":true,"allowPrincipals":["bob"],"operations":["describe_configs"]}`)
+		admin.expectNotReady(": replication factor 1")
+		if table := bob.expectNotReady(" not listed"); strings.Contains(table, "- topic ") {
+			t.Errorf("the production report names hidden topics: %s", table)
+		}
 		admin.must("POST /v1/acls", `{"groups":["billing"],"allowPrincipals":["bob"],"operations":["describe"]}`)
 		bob.finds("group_inactive billing")
 	})

@@ -31,6 +31,7 @@ var routes = []route{
 
 	{"GET", "/v1/health", "Health.GetHealth", noBody, ""},
 	{"GET", "/v1/nodes/{node}/restart-check", "Health.CheckRestart", noBody, ""},
+	{"GET", "/v1/production-readiness", "Production.CheckProduction", noBody, ""},
 	{"GET", "/v1/links", "Health.ListLinks", noBody, ""},
 	{"POST", "/v1/nodes/{node}/drain", "Broker.DrainBroker", jsonBody, ""},
 	{"DELETE", "/v1/nodes/{node}/drain", "Broker.UndrainBroker", noBody, ""},

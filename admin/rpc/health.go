@@ -8,6 +8,8 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
 
@@ -15,6 +17,11 @@ import (
 type healthMonitor interface {
 	Report(context.Context, health.Options) (*health.Report, error)
 	CheckRestart(ctx context.Context, node int32, o health.Options) (*health.Restart, error)
+}
+
+// productionMonitor is an optional part of a healthMonitor, whose methods are fixed by the exported Options.
+type productionMonitor interface {
+	CheckProduction(context.Context, health.Options) (*production.Report, error)
 }
 
 type healthService struct{ s *Server }
@@ -43,6 +50,26 @@ func (h healthService) CheckRestart(ctx context.Context, req *v1.CheckRestartReq
 		return nil, err
 	}
 	return answer(&v1.CheckRestartResponse{}, result)
+}
+
+// CheckProduction implements v1.ProductionServiceHandler.
+func (h healthService) CheckProduction(ctx context.Context, _ *v1.CheckProductionRequest) (*v1.CheckProductionResponse, error) {
+	o, err := h.authorize(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := mayOnCluster(ctx, "DESCRIBE_CONFIGS", "production checks"); err != nil {
+		return nil, err
+	}
+	monitor, ok := h.s.o.Health.(productionMonitor)
+	if !ok {
+		return nil, kafkaproto.ErrUnsupportedVersion.With("this server has no production checks")
+	}
+	report, err := monitor.CheckProduction(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.CheckProductionResponse{}, report)
 }
 
 // authorize requires DESCRIBE on the cluster, and returns options that hide the topics and groups that the user may not describe.

@@ -92,6 +92,7 @@ func New(o Options) *Server {
 	s.Server = connect.NewServer(s.around)
 	v1.RegisterClusterServiceHandler(s.Server, clusterService{s})
 	v1.RegisterHealthServiceHandler(s.Server, healthService{s})
+	v1.RegisterProductionServiceHandler(s.Server, healthService{s})
 	v1.RegisterBrokerServiceHandler(s.Server, brokerService{})
 	v1.RegisterTopicServiceHandler(s.Server, topicService{s})
 	v1.RegisterIcebergServiceHandler(s.Server, icebergService{})

@@ -20,7 +20,7 @@ func (v *visit) diagnostics(title string) allowed {
 	v.Tabs = []link{{"Slow requests", "/diagnostics"}, {"Metrics", "/diagnostics/metrics"}, {"Listeners", "/diagnostics/listeners"}}
 	may := v.allowed()
 	if may.withCluster("DESCRIBE_CONFIGS") {
-		v.Tabs = append(v.Tabs, link{"Log levels", "/diagnostics/log"})
+		v.Tabs = append(v.Tabs, link{"Production readiness", "/diagnostics/production"}, link{"Log levels", "/diagnostics/log"})
 	}
 	if may.withCluster("ALTER") {
 		v.Tabs = append(v.Tabs, link{"Support bundle", "/diagnostics/bundle"})

@@ -25,6 +25,7 @@ type finding struct {
 	NextStep                 prose
 	Count                    int
 	Consequences             []finding
+	Requirement, Why         prose // of a production check
 }
 
 // visibleObjects is the number of objects that a finding shows until it is expanded.

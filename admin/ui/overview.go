@@ -9,14 +9,19 @@ import (
 func overview(v *visit) error {
 	v.Title = "Overview"
 	v.Command, v.Curl = command("cluster", "health"), v.shell.curl("/v1/health")
+	var may allowed
 	var charts, changes *part
 	var calls callGroup
 	calls.start(func() {
 		charts = chartsOf(v, &v1.ReadHistoryRequest{Metrics: []string{"bytes.in", "bytes.out", "produce.seconds", "lag.records"}}, nil)
 	})
 	calls.start(func() { changes = recentChanges(v) })
+	calls.start(func() { may = v.allowed() })
 	c := loadCluster(v)
 	calls.wait()
+	if may.withCluster("DESCRIBE_CONFIGS") {
+		v.Action = link{"Check production readiness", "/diagnostics/production"}
+	}
 
 	v.include(&part{Banner: healthBanner(c.health, c.healthErr), Findings: findingsOf(c.health.GetFindings())}, &part{Stats: c.totals()})
 	if c.complete() && c.description.GetTotals().GetTopics() == 0 {

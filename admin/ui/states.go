@@ -16,7 +16,7 @@ const (
 // toneOf returns the color for a severity, or for the state of a node, disk, group, transaction or Iceberg table.
 func toneOf(state string) tone {
 	switch strings.ToLower(state) {
-	case "healthy", "up", "running", "stable", "completecommit":
+	case "healthy", "passed", "up", "running", "stable", "completecommit":
 		return good
 	case "warning", "starting", "stopping", "fenced", "filling", "preparingrebalance", "completingrebalance", "assigning", "reconciling", "notready":
 		return warn

@@ -39,6 +39,7 @@ var reads = []struct {
 	{v1.ClusterServiceDescribeClusterProcedure, `{"partitions":true,"details":true}`, "cluster?partitions=true&details=true", "", "cluster describe --partitions", `"id": 3`},
 	{v1.HealthServiceGetHealthProcedure, `{"ignore":["disk_filling"]}`, "health?ignore=disk_filling", "", "cluster health --ignore disk_filling", `"state": "up"`},
 	{v1.HealthServiceCheckRestartProcedure, `{"node":2,"ignore":["no_redundancy"]}`, "nodes/2/restart-check?ignore=no_redundancy", "", "cluster restart-check 2 --ignore no_redundancy", `"ready": true`},
+	{v1.ProductionServiceCheckProductionProcedure, `{}`, "production-readiness", "summary", "", "failed"},
 	{v1.HealthServiceListLinksProcedure, `{}`, "links", "", "", ""},
 	{v1.IcebergServiceGetIcebergStatusProcedure, `{}`, "iceberg", "topics", "iceberg status", ""},
 	{v1.ClusterServiceDescribeFeaturesProcedure, `{}`, "features", "", "feature describe", "metadata.version"},

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/resources"
+)
+
+// expectNotReady looks for texts in the production report of the command and of the console, and returns the former.
+func (o onCall) expectNotReady(texts ...string) string {
+	o.t.Helper()
+	report, ready, err := cli.CheckProduction(o.t.Context(), o.target, nil)
+	o.check(err)
+	var table strings.Builder
+	o.check(report.WriteTable(&table))
+	page := o.must("GET /diagnostics/production", "")
+	for _, text := range texts {
+		if ready || !strings.Contains(table.String(), text) || !strings.Contains(page, text) {
+			o.t.Errorf("want %q in\n%s\nand in %s", text, &table, page)
+		}
+	}
+	return table.String()
+}
+
+func TestProductionChecksCoverEveryNode(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c, o := startHealthCluster(t, "offsets.topic.replication.factor=2")
+		table := o.expectNotReady("node 3: default.replication.factor=1", "node 3: offsets.topic.replication.factor=2", "node 2: broker.rack is not set",
+			"node 3: listener PLAINTEXT does not use TLS", "node 2: listener admin accepts clients without", "node 3: the cluster listener requires no")
+		if strings.Contains(table, "not checked") || strings.Contains(table, "admin does not use TLS") {
+			t.Error(table)
+		}
+		stopNode(t, c.nodes[3])
+		if table := o.expectNotReady("node 3 reports no status"); strings.Contains(table, "passed") {
+			t.Error(table)
+		}
+	})
+}
+
+func TestProductionChecksEachListener(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		n, _ := startOnCall(t, env.NewMem(), "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=OAUTHBEARER",
+			"cluster.secret.optional=true", "listener.name.sasl_plaintext.oauthbearer.sasl.server.callback.handler.class="+
+				"org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler")
+		for check, want := range map[string]string{
+			production.Authentication: "[listener PLAINTEXT accepts clients without a credential listener SASL_PLAINTEXT accepts unsigned tokens]",
+			production.TLS:            "[listener PLAINTEXT does not use TLS listener SASL_PLAINTEXT does not use TLS]",
+			production.ClusterSecret:  "[cluster.secret.optional=true admits nodes without a credential]",
+		} {
+			if got := fmt.Sprint(n.monitor.LocalProduction().Findings[check]); got != want {
+				t.Errorf("%s: got %s, want %s", check, got, want)
+			}
+		}
+	})
+}
+
+func TestProductionChecksBudget(t *testing.T) {
+	for _, c := range []struct {
+		memory      resources.Memory
+		files, want int
+	}{{512 << 20, 16384, 0}, {511 << 20, 16383, 1}, {2 << 30, 1024, 1}} {
+		b := budget{memory: c.memory, system: resources.Limits{Cgroup: 1 << 30, Machine: 8 << 30}, descriptors: resources.Descriptors{Limit: c.files}}
+		result := production.NewNode("")
+		b.checkProduction(result)
+		if len(result.Findings[production.Memory]) != c.want || len(result.Findings[production.OpenFiles]) != c.want {
+			t.Errorf("%+v: %v", c, result.Findings)
+		}
+	}
+}
