@@ -106,6 +106,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 	}}
 	ask.Help = &help{"Search syntax", []prose{
 		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
+		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
 		"From and To accept an offset, a timestamp such as `2026-01-31T12:00:00Z`, or an age such as `15m`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
 		"On a delayed topic, times refer to when records became due.",
@@ -113,7 +114,10 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 }
 
 func nothingFound(query url.Values, t *v1.TopicDescription, may allowed) string {
-	if query.Get("filter")+query.Get("from")+query.Get("to")+query.Get("at") != "" {
+	if query.Get("filter") != "" {
+		return "No matching records. The filter is case-sensitive, and so is the operator OR."
+	}
+	if query.Get("from")+query.Get("to")+query.Get("at") != "" {
 		return "No matching records."
 	}
 	if slices.ContainsFunc(t.Partitions, func(p *v1.Partition) bool { return p.Waiting.GetRecords() > 0 }) {

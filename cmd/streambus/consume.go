@@ -39,7 +39,8 @@ keyEncoding or valueEncoding; "produce --format json" reads this format. Tables 
 
 --filter prints the records that match all of its terms: text, -text, key:text, value:text, header.NAME:text and
 value.FIELD>10 (also : = < <= >=). It decodes keys and values that have a schema id. If it cannot decode a record, it
-searches the stored bytes, continues, and exits with 1.
+searches the stored bytes, continues, and exits with 1. OR between two terms separates alternatives: "a b OR c"
+matches both a and b, or else c.
 
 Placeholders for --format:
   %s value      %S its length (-1: null)   %R its length as 4 bytes

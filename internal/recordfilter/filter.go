@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Filter is a list of conditions that must all hold.
-type Filter []condition
+// Filter is a list of alternatives, each a list of conditions that must all hold. An empty Filter matches every record.
+type Filter [][]condition
 
 type condition struct {
 	not bool
@@ -23,26 +23,42 @@ type condition struct {
 const maxConditions = 32
 
 // Parse reads words such as: paid key:42 header.trace:ab1 value.total>100 -test "two words".
+// Between two terms, an unquoted OR separates alternatives, and an unquoted AND has no effect. Elsewhere they are search terms.
 func Parse(text string) (Filter, error) {
 	words, err := splitWords(text)
 	if err != nil {
 		return nil, err
 	}
-	if len(words) > maxConditions {
-		return nil, fmt.Errorf("filter: more than %d conditions", maxConditions)
-	}
 	var f Filter
-	for _, w := range words {
-		c, err := parseCondition(w)
+	operator := "OR" // before the next term; the first term begins an alternative
+	conditions := 0
+	parenthesis := false
+	for i, w := range words {
+		if (w == "OR" || w == "AND") && operator == "" && i < len(words)-1 {
+			operator = w
+			continue
+		}
+		if conditions++; conditions > maxConditions {
+			return nil, fmt.Errorf("filter: more than %d conditions", maxConditions)
+		}
+		c, err := parseCondition(strings.ReplaceAll(w, `"`, ""))
 		if err != nil {
 			return nil, err
 		}
-		f = append(f, c)
+		if operator == "OR" {
+			f = append(f, nil)
+		}
+		f[len(f)-1] = append(f[len(f)-1], c)
+		operator = ""
+		parenthesis = parenthesis || strings.HasPrefix(strings.TrimPrefix(w, "-"), "(")
+	}
+	if parenthesis && conditions < len(words) {
+		return nil, errors.New("filter: parentheses are not supported: write a c OR b c for (a OR b) c, or quote a term that begins with a parenthesis")
 	}
 	return f, nil
 }
 
-// splitWords splits at blanks outside of quotes.
+// splitWords splits at blanks outside of quotes. The words keep their quotes.
 func splitWords(text string) (words []string, err error) {
 	var word []byte
 	quoted, begun := false, false
@@ -50,6 +66,7 @@ func splitWords(text string) (words []string, err error) {
 		switch c := text[i]; {
 		case c == '"':
 			quoted, begun = !quoted, true
+			word = append(word, c)
 		case c == ' ' && !quoted:
 			if begun {
 				words = append(words, string(word))

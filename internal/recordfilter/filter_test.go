@@ -18,6 +18,8 @@ func TestFilters(t *testing.T) {
 		"header.trace:ab1": true, "header.trace:x": false, "header.other:ab": false, "ab12": true, "value.total>100": true, "value.total<100": false, "value.total>=120.5": true,
 		"value.total=120.50": true, "value.state=paid": true, "value.state:ai": true, "value.items.0.id=a": true, "value.items.1.id=a": false, "value.nope=": false, "-value.nope:x": true,
 		`"state":`: false, `"120.5,"`: true, "value.total<=9 paid": false, `key:"42" -value.state=open`: true,
+		"value.state=open OR value.state=paid": true, "paid OR open": true, "open OR void": false, "paid OR open 43": true, "paid 43 OR open": false,
+		"paid AND 42": true, "paid AND 43": false, `paid "OR" open`: false, "OR": false, "paid OR": false, `"(x" OR paid`: true, "(x": false,
 	} {
 		f, err := Parse(text)
 		if err != nil {
@@ -35,7 +37,7 @@ func TestFilters(t *testing.T) {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}
-	for _, bad := range []string{`"a`, "key:", "header.x", "value.", "value.=x", "value.a!=x", "-", strings.Repeat("x ", 40)} {
+	for _, bad := range []string{`"a`, "key:", "(a OR b) c", "header.x", "value.", "value.=x", "value.a!=x", "-", strings.Repeat("x ", 40)} {
 		if f, err := Parse(bad); err == nil {
 			t.Errorf("%q is taken as %+v", bad, f)
 		}
@@ -99,6 +101,15 @@ func TestEscapesNullsAndLongNumbers(t *testing.T) {
 			if got, err := Match[header](f, nil, []byte(value+strings.Repeat(" ", padding)), nil, nil); got != want || err != nil {
 				t.Errorf("%s, padded by %d: %v, %v", text, padding, got, err)
 			}
+		}
+	}
+}
+
+func TestAlternativesReportUndecodedValueOnlyIfItMatters(t *testing.T) {
+	for text, want := range map[string]bool{"value.a=1 OR key:k": true, "value.a=1 OR key:x": false} {
+		f, _ := Parse(text)
+		if got, err := Match(f, []byte("k"), []byte{0xff}, []header{}, nil); got != want || (err == nil) != want {
+			t.Errorf("%s: %v, %v", text, got, err)
 		}
 	}
 }

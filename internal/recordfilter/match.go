@@ -35,10 +35,24 @@ var ErrNumberedFields = errors.New("the value has no schema id, so its fields ha
 func Match[H ~header](f Filter, storedKey, storedValue []byte, headers []H, decode Decoder) (bool, error) {
 	key := part{decoder: decode, stored: storedKey, isKey: true}
 	value := part{decoder: decode, stored: storedValue}
+	matched := len(f) == 0
+	var undecoded error
+	for _, alternative := range f {
+		holds, err := matchAll(alternative, headers, &key, &value)
+		if holds && err == nil {
+			return true, nil
+		}
+		matched = matched || holds
+		undecoded = cmp.Or(undecoded, err)
+	}
+	return matched, undecoded
+}
+
+func matchAll[H ~header](conditions []condition, headers []H, key, value *part) (bool, error) {
 	matched := true
 	var undecoded error
-	for _, c := range f {
-		holds, err := evaluate(c, headers, &key, &value)
+	for _, c := range conditions {
+		holds, err := evaluate(c, headers, key, value)
 		if holds == c.not {
 			if err == nil {
 				return false, nil

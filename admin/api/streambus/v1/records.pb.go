@@ -204,6 +204,7 @@ type ReadRequest struct {
 	// Omit records of transactions that are open or were aborted.
 	ReadCommitted bool `protobuf:"varint,6,opt,name=read_committed,json=readCommitted,proto3" json:"read_committed,omitempty"`
 	// Conditions that must all match: text, -text, key:text, value:text, header.NAME:text, value.FIELD:text, value.FIELD>10 (also <, >=, <=, =).
+	// OR between two conditions separates alternatives.
 	// Keys and values with a schema id are decoded for the comparison, and returned as stored.
 	Filter string `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The last records to read: an offset, a time, or a duration ago such as 15m. Empty: the current end offsets. Cannot be combined with follow.
