@@ -178,3 +178,19 @@ func TestConsoleShowsNodeStatus(t *testing.T) {
 		u.expect("GET /audit?event=login", "", 200, "<h1>Audit log</h1>")
 	})
 }
+
+func TestConsoleExportsAllMatches(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/records?topic=orders", strings.Repeat(`{"value":"R&D"}`+"\n"+`{"value":"other"}`+"\n", 150))
+		page := u.must("GET /topics/orders?from=20&filter="+url.QueryEscape("R&D OR #1"), "")
+		link := regexp.MustCompile(`href="([^"]*)" download="orders.jsonl"`).FindStringSubmatch(page)
+		if link == nil {
+			t.Fatalf("no export link in %s", page)
+		}
+		if file := u.must("GET "+html.UnescapeString(link[1]), ""); strings.Count(file, "\n") != 140 || strings.Contains(file, "other") {
+			t.Errorf("want 140 matches, got %s", file)
+		}
+	})
+}

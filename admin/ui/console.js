@@ -125,7 +125,7 @@ function search(box) {
   };
   going.addEventListener("click", () => (source ? stop() : start(false)));
   following.addEventListener("click", () => (source ? stop() : start(true)));
-  box.querySelector("a")?.remove();
+  box.querySelector("a:not([download])")?.remove();
   following.hidden = false;
   stop();
   if (box.dataset.runs !== undefined) {

@@ -25,6 +25,9 @@ type searched struct {
 	Runs   bool   // the script goes on by itself
 	On     string // address of a page that goes on, for those without scripts
 
+	Export     link // downloads the matching records from the API
+	ExportFile string
+
 	counts
 	Warning string // about records that could not be decoded
 }
@@ -134,6 +137,11 @@ func (v *visit) searched(s *search, t *v1.TopicDescription, request *v1.ReadRequ
 	end := &searched{Text: s.summary(0, 0), Share: s.share(0), At: joined(s.left), Next: string(next)}
 	end.counts = s.total(counts{})
 	end.Warning = s.warning(0)
+	end.Export = link{"Export all matches", address("/v1/topics"+segment(t.Name)+"/records", readQuery(request)...)}
+	if len(request.Ranges) > 0 {
+		end.Export.Text = "Export from this page on"
+	}
+	end.ExportFile = t.Name + ".jsonl"
 	back := ""
 	if s.back {
 		back = "true"
@@ -155,11 +163,16 @@ func (v *visit) recordCommands(request *v1.ReadRequest, decodeValues bool) {
 	}
 	selection := flags(from, request.From, "--until", request.Until, "--partition", ids(request.Partitions), "--range", strings.Join(request.Ranges, ","))
 	v.Command = command(slices.Concat([]string{"consume", given(request.Topic), "--until-end"}, selection, v.shell.decodeFlags(request.Filter, decodeValues))...)
+	v.Curl = v.shell.curl("/v1/topics"+segment(request.Topic)+"/records", readQuery(request)...)
+}
+
+// readQuery returns the query parameters of a request, as names and values.
+func readQuery(request *v1.ReadRequest) []string {
 	query := []string{"from", request.From, "until", request.Until, "partitions", ids(request.Partitions), "filter", request.Filter}
 	for _, r := range request.Ranges {
 		query = append(query, "ranges", r)
 	}
-	v.Curl = v.shell.curl("/v1/topics"+segment(request.Topic)+"/records", query...)
+	return query
 }
 
 func recordPage(topic string, partition int32, offset int64) string {
