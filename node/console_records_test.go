@@ -194,3 +194,20 @@ func TestConsoleExportsAllMatches(t *testing.T) {
 		}
 	})
 }
+
+func TestConsoleShowsFieldsAsColumns(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/records?topic=orders", strings.Repeat(`{"value":"/w==","valueEncoding":"base64"}`+"\n", 150))
+		u.must("POST /v1/topics/orders/records", `{"pad":"`+strings.Repeat("x", 5000)+`","id":9007199254740993,"a":{"<b>":"<i>","list":[1,null]},"none":null}`)
+		query := "columns=" + url.QueryEscape("id, value.a.<b>,a.list,none,missing")
+		for _, path := range []string{"?", "?from=149&", "/stream?at=0:149-151&"} {
+			status, page := u.call("GET /topics/orders"+path+query, "")
+			u.expectPage(status, page, 200, ">9007199254740993<", ">&lt;i&gt;<", ">[1,null]<", ">–<", ">not decoded<")
+		}
+		status, page := u.call("GET /topics/orders?"+query, "")
+		u.expectPage(status, page, 200, ">a.&lt;b&gt;</th>", `value">null<`, "stream?back=true&amp;columns=id", "0-51&amp;back=true&amp;columns=id")
+		u.expect("GET /topics/orders?columns=1,2,3,4,5,6,7,8,9", "", 400, "at most 8 fields")
+	})
+}

@@ -59,7 +59,8 @@ func records(v *visit) error {
 	}
 	found := v.add("")
 	found.Search = v.searched(s, t, request)
-	found.Table = &table{Class: "records", Head: head("", "Timestamp", "Partition:offset", "Key", "Value"), Keep: true, Empty: nothingFound(v.r.Form, t, may)}
+	found.Table = &table{Class: "records", Head: head("", "Timestamp (UTC)", "Partition:offset", "Key"), Keep: true, Empty: nothingFound(v.r.Form, t, may)}
+	found.Table.Head = append(found.Table.Head, s.columns.headings()...)
 	var problem error
 	if found.Table.Rows, problem = s.rows(v.r.Context()); problem != nil {
 		found.say("faint", link{remark(problem), ""})
@@ -77,7 +78,7 @@ func records(v *visit) error {
 	older, newer := s.neighbours(t)
 	found.Table.Older, found.Table.Newer = v.at(older, true), v.at(newer, false)
 	if s.back && v.get("at") != "" {
-		found.Table.Newest = address(topicPage(name, ""), "filter", request.Filter)
+		found.Table.Newest = address(topicPage(name, ""), "filter", request.Filter, "columns", v.get("columns"))
 	}
 	return nil
 }
@@ -106,12 +107,14 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short"},
 		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short"},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
+		{Name: "columns", Label: "Columns", Class: "grow", Value: v.get("columns"), Hint: "e.g. status, customer.name"},
 	}}
 	ask.Help = &help{"Search syntax", []prose{
 		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
 		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
 		"From and To accept an offset, a timestamp such as `2026-01-31T12:00:00Z`, or an age such as `15m`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
+		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`.",
 		"On a delayed topic, times refer to when records became due.",
 	}}
 }
@@ -146,7 +149,7 @@ func (v *visit) searched(s *search, t *v1.TopicDescription, request *v1.ReadRequ
 	if s.back {
 		back = "true"
 	}
-	end.Stream = address(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back)
+	end.Stream = address(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"))
 	if s.dropped > 0 {
 		end.Text += fmt.Sprintf("; showing the newest %d", s.most)
 	}
@@ -207,6 +210,9 @@ func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
 		}
 		if r.Value == nil {
 			cells[4].Class = "code null"
+		}
+		if len(r.fields) > 0 {
+			cells = append(cells[:4], r.fields...)
 		}
 		rows = append(rows, cells)
 	}

@@ -52,6 +52,7 @@ type search struct {
 	flooded  bool // the last interval of following had such records
 	onUpdate func() error
 	registry *schemas.Registry // may be nil
+	columns  fieldColumns
 
 	undecoded   int64
 	decodeError string
@@ -85,7 +86,8 @@ func (s *search) warning(before int64) string {
 // row is a record without the bytes that the page doesn't show.
 type row struct {
 	*v1.Record
-	size int // of the value
+	size   int    // of the value
+	fields []cell // of the search's columns
 }
 
 var errFull = errors.New("the page is full")
@@ -104,10 +106,11 @@ func (s *search) Send(msg any) error {
 	}
 	s.found++
 	s.left[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: s.left[record.GetPartition()].End}
+	fields := s.columns.cells(record)
 	// The message shares its bytes with the batch that it came in, so only a copy lets go of that.
 	size := len(record.Value)
 	record.Value, record.Key, record.Headers = start(record.Value, s.longest), start(record.Key, s.longest), schemaHeaders(record.Headers)
-	s.records = append(s.records, row{proto.Clone(record).(*v1.Record), size})
+	s.records = append(s.records, row{proto.Clone(record).(*v1.Record), size, fields})
 	if len(s.records) >= 2*s.most {
 		s.cut()
 	}
@@ -151,6 +154,11 @@ func (v *visit) searchFor(t *v1.TopicDescription) (*search, *v1.ReadRequest, err
 	request := &v1.ReadRequest{Topic: t.Name, From: v.get("from"), Until: v.get("to"), Filter: v.get("filter"), Announce: true}
 	s := &search{longest: longValue, most: pageSize, left: ranges{}, registry: v.Schemas}
 	s.request, s.asked = request, request
+	paths, err := parseColumns(v.get("columns"))
+	if err != nil {
+		return s, request, err
+	}
+	s.columns = fieldColumns{paths, WithSchemalessFormats(v.Schemas.NewDecoder(v.r.Context()))}
 	if at := v.get("at"); at != "" {
 		request.Ranges, request.From, request.Until = strings.Split(at, ","), "", ""
 		s.back = v.get("back") != ""
@@ -288,7 +296,7 @@ func (v *visit) at(of ranges, back bool) string {
 	if back {
 		newest = "true"
 	}
-	return address(topicPage(v.r.PathValue("topic"), ""), "at", list, "back", newest, "filter", v.get("filter"))
+	return address(topicPage(v.r.PathValue("topic"), ""), "at", list, "back", newest, "filter", v.get("filter"), "columns", v.get("columns"))
 }
 
 // joined writes ranges for an address. It is empty if they are too long for one.

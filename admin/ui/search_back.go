@@ -30,7 +30,7 @@ func (v *visit) runBack(ctx context.Context, s *search, t *v1.TopicDescription) 
 		for p, its := range s.left {
 			window[p] = cli.OffsetRange{Start: max(its.Start, its.End-step), End: its.End}
 		}
-		part := &search{longest: s.longest, most: max(maxFound, len(s.left)), left: ranges{}}
+		part := &search{longest: s.longest, most: max(maxFound, len(s.left)), left: ranges{}, columns: s.columns}
 		part.request = &v1.ReadRequest{Topic: request.Topic, Filter: request.Filter, Ranges: cli.FormatRanges(window), Announce: true}
 		began := time.Now()
 		err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, part)

@@ -72,6 +72,31 @@ func (d *document) field(path string) any {
 	return fieldOf(d.tree, path)
 }
 
+// Fields returns fields of a value, which it finds as a condition value.PATH does: a string as its text, anything else as JSON, and nil if the
+// field is missing. decode may be nil. The error says why the value could not be decoded.
+func Fields(paths []string, storedValue []byte, decode Decoder) (texts []*string, undecoded error) {
+	value := part{decoder: decode, stored: storedValue}
+	texts = make([]*string, len(paths))
+	for i, path := range paths {
+		field, err := value.field(path)
+		undecoded = cmp.Or(undecoded, err)
+		switch field := field.(type) {
+		case nil:
+		case jsonNull:
+			texts[i] = new("null")
+		case string:
+			texts[i] = &field
+		default:
+			var text strings.Builder
+			out := json.NewEncoder(&text)
+			out.SetEscapeHTML(false)
+			_ = out.Encode(field) // it was decoded from JSON
+			texts[i] = new(strings.TrimSpace(text.String()))
+		}
+	}
+	return texts, undecoded
+}
+
 // fieldOf finds a field such as customer.address.0; nil if it is not there.
 func fieldOf(v any, path string) any {
 	for name := range strings.SplitSeq(path, ".") {
