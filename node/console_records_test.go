@@ -211,3 +211,29 @@ func TestConsoleShowsFieldsAsColumns(t *testing.T) {
 		u.expect("GET /topics/orders?columns=1,2,3,4,5,6,7,8,9", "", 400, "at most 8 fields")
 	})
 }
+
+func TestConsoleDeletesOnlyPreviewedRecords(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		fill(u)
+		const path = "/topics/orders/delete"
+		u.expect("GET /topics/orders", "", 200, path)
+		u.expect("GET "+path+"?sure=yes&offset=0:1", "", 200, `action="/topics:delete"`)
+		for _, c := range [][3]string{
+			{"1", "1", "--offset=1:1"}, {"2100-01-01T00:00:00Z", "1", "--offset=1:1"}, {"24h", "all", "No records to delete"},
+			{"-1", "all", "enter an offset"}, {"end", "", "not a partition"}, {"9", "0", "past the end offset"},
+		} {
+			if _, page := u.post(path, "before", c[0], "partition", c[1]); !strings.Contains(page, c[2]) {
+				t.Errorf("%q: %s", c, page)
+			}
+		}
+		status, preview := u.post(path, "before", "end", "partition", "all")
+		u.expectPage(status, preview, 200, "Delete 2 records")
+		u.must("POST /v1/topics/orders/records?partition=0", "later")
+		u.post(path, fieldsOf(preview)...)
+		if left := u.must("GET /v1/topics/orders/records", ""); strings.Count(left, "\n") != 1 || !strings.Contains(left, "later") {
+			t.Errorf("remaining records: %s", left)
+		}
+	})
+}

@@ -179,7 +179,17 @@ func TestConsoleRequiresPermission(t *testing.T) {
 		status, response := bob.post("/topics:delete", "topic", "orders", "sure", "yes")
 		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
 
+		admin.must("POST /v1/acls", `{"topics":["orders"],"allowPrincipals":["bob"],"operations":["read"]}`)
+		if page := bob.must("GET /topics/orders", ""); strings.Contains(page, "/delete") {
+			t.Errorf("a reader is offered deletion: %s", page)
+		}
+		bob.expect("GET /topics/orders/delete", "", 403, "requires DELETE")
+		status, response = bob.post("/topics/orders/delete", "offset", "0:1", "sure", "yes")
+		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
+
 		admin.header = http.Header{"Origin": {"https://evil.example"}}
+		status, response = admin.post("/topics/orders/delete", "offset", "0:1", "sure", "yes")
+		admin.expectPage(status, response, 403, "cross-origin")
 		status, response = admin.post("/topics:delete", "topic", "orders", "sure", "yes")
 		admin.expectPage(status, response, 403, "cross-origin")
 		admin.header = http.Header{"Host": {"evil.example"}}

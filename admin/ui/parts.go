@@ -19,6 +19,7 @@ type page struct {
 	Outage  *line  // names the brokers that are not serving
 	Parent  link   // the breadcrumb
 	Action  link   // the primary action
+	Delete  link   // leads to the forms that delete data
 	Summary []stat // above the tabs
 	Tabs    []link
 	Parts   []*part

@@ -42,6 +42,9 @@ func records(v *visit) error {
 	s, request, err := v.searchFor(t)
 	partitions := partitionChoices(t)
 	may := v.allowed(name)
+	if may.with(name, "DELETE") {
+		v.Delete = link{"Delete records or topic…", topicPage(name, "/delete")}
+	}
 	if may.with(name, "WRITE") {
 		v.include(&part{Heading: "Produce record", Folded: true, Form: produceForm(v.r, partitions, nil)})
 	}

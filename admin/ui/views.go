@@ -23,6 +23,8 @@ var views = map[string]view{
 	"GET /topics/{topic}/stream":                       streamRecords,
 	"GET /topics/{topic}/replay":                       planReplay,
 	"POST /topics/{topic}/replay":                      runReplay,
+	"GET /topics/{topic}/delete":                       deletionPages{}.forms,
+	"POST /topics/{topic}/delete":                      deletionPages{}.deleteRecords,
 	"GET /topics/{topic}/partitions":                   partitions,
 	"POST /topics/{topic}/partitions":                  addPartitions,
 	"GET /topics/{topic}/producers":                    topicProducers,
