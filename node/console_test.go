@@ -64,6 +64,8 @@ func TestConsoleShowsAndChangesTopics(t *testing.T) {
 		u.expect("GET /v1/topics/new", "", 404, "")
 		status, response = u.post("/topics", "topic", "new", "partitions", "3", "sure", "yes")
 		u.expectPage(status, response, 200, "<h1>new</h1>")
+		status, response = u.call("GET /topics/new/configs", "")
+		u.expectPage(status, response, 200, "No overrides.", "Inherited from the broker", "min.insync.replicas")
 		status, response = u.post("/topics", "topic", "a/b", "sure", "yes")
 		u.expectPage(status, response, 400, "INVALID_TOPIC_EXCEPTION", `value="a/b"`)
 

@@ -34,7 +34,9 @@ func (v *visit) configs(kind, name string) error {
 		v.include(&part{Heading: "Edit config", Folded: true, Form: configForm(kind, name, "", "")})
 	}
 	for _, r := range found.Resources {
-		set, others := v.add("Overrides"), v.add("Defaults")
+		set := v.add("Overrides")
+		inherited := &table{Head: head("Name", "Value", "Default", "Source")}
+		others := &part{Heading: "Defaults"}
 		set.Table = &table{Head: head("Name", "Value", "Default", "Source"), Empty: "No overrides."}
 		if name == "" {
 			set.Heading = "Cluster-wide overrides"
@@ -50,10 +52,17 @@ func (v *visit) configs(kind, name string) error {
 				asDefault = append(asDefault, []cell{label, configCell(c.Name, configValue(c))})
 				continue
 			}
-			set.Table.Rows = append(set.Table.Rows, []cell{label, configCell(c.Name, configValue(c)), configCell(c.Name, c.GetDefault()), orDash(sourceName(c.Source))})
+			list := set.Table
+			if kind == "topic" && c.Source != "DYNAMIC_TOPIC_CONFIG" {
+				list = inherited
+			}
+			list.Rows = append(list.Rows, []cell{label, configCell(c.Name, configValue(c)), configCell(c.Name, c.GetDefault()), orDash(sourceName(c.Source))})
 		}
-		if others.Table.Rows = cut(v, others.Table, asDefault); len(asDefault) == 0 {
-			v.Parts = v.Parts[:len(v.Parts)-1]
+		if len(inherited.Rows) > 0 {
+			v.add("Inherited from the broker").Table = inherited
+		}
+		if others.Table.Rows = cut(v, others.Table, asDefault); len(asDefault) > 0 {
+			v.include(others)
 		}
 	}
 	return nil
