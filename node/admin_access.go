@@ -98,6 +98,26 @@ func (a *httpAccess) healthRights(client security.Client) rpc.Rights {
 	return broker.Rights(a.config, a.quorum, client)
 }
 
+// browserURL returns the console's URL, given the address that the admin listener is bound to. It prefers a host name that the listener accepts,
+// because a certificate rarely has the IP address.
+func (a *httpAccess) browserURL(bound string, https bool) string {
+	if a.consoleURL != nil {
+		return a.consoleURL.String()
+	}
+	host, port, _ := net.SplitHostPort(bound)
+	name, _, _ := net.SplitHostPort(a.settings.admin)
+	if net.ParseIP(host).IsUnspecified() {
+		host = "localhost"
+	} else if name == "localhost" || name != host && a.knownHost(name) {
+		host = name
+	}
+	u := url.URL{Scheme: "http", Host: net.JoinHostPort(host, port)}
+	if https {
+		u.Scheme = "https"
+	}
+	return u.String()
+}
+
 // knownHost implements admin.Options.KnownHost. It reports whether a Host header names the console, an entry of
 // admin.hosts or a broker.
 func (a *httpAccess) knownHost(name string) bool {

@@ -180,6 +180,7 @@ func (n *Node) serveHTTPListeners() error {
 	h.server = admin.New(o)
 	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.listenerSecurity.tls[config.AdminHTTP])) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())
+	n.log.Info("web console", "url", access.browserURL(h.admin.Addr().String(), n.listenerSecurity.tls[config.AdminHTTP] != nil))
 	if h.restProxy != nil {
 		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.listenerSecurity.tls[config.RESTHTTP])) })
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
