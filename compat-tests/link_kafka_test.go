@@ -64,12 +64,12 @@ func fillSource(t *testing.T, kafka *broker, groups int) (partitions map[string]
 	return map[string]int32{"orders": 3, "payments": 1, "latest": 1}
 }
 
-// The commands of "Migrate" in docs/link-migration.md are run as they stand there.
+// The commands of "Migrate" in docs/link.md are run as they stand there.
 func TestMovingFromApacheKafka(t *testing.T) {
 	kafka, secured := startSourceKafka(t), startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512")
 	b := secured.nodes[0]
 	(&securedNodes{cluster: &cluster{t: t, admin: kadm.NewClient(openClient(t, kafka))}}).addUser("alice")
-	page, err := os.ReadFile("../docs/link-migration.md")
+	page, err := os.ReadFile("../docs/link.md")
 	if err != nil {
 		t.Fatal(err)
 	}
