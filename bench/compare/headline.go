@@ -1,6 +1,6 @@
 package main
 
-// The headline: the README's table, the chart and the first tables of docs/benchmarks.md, generated from saved results.
+// The headline: the README's table, the chart and the first tables of docs/benchmarks.md and bench/results.md, generated from saved results.
 
 import (
 	"fmt"
@@ -16,7 +16,8 @@ const (
 	headlineBegin = "<!-- begin: make bench-headline -->\n"
 	headlineEnd   = "<!-- end: make bench-headline -->\n"
 	readmePath    = "README.md"
-	detailsPath   = "docs/benchmarks.md"
+	manualPath    = "docs/benchmarks.md"
+	detailsPath   = "bench/results.md"
 	chartPath     = "docs/benchmarks.svg"
 
 	minHeadlineRounds = 5
@@ -68,20 +69,20 @@ func (h *headline) checkSteadyState() error {
 	return nil
 }
 
-// publishHeadline rewrites the chart and the generated parts of two pages in a checkout. Incomplete results change nothing.
+// publishHeadline rewrites the chart and the generated parts of three pages in a checkout. Incomplete results change nothing.
 func publishHeadline(checkout, results string) (err error) {
 	h := &headline{}
 	if h.outcomes, h.conditions, err = loadResults(results, sustainedRows()); err != nil {
 		return err
 	}
-	files := map[string]string{readmePath: h.summary(), detailsPath: h.details(), chartPath: h.chart()}
+	files := map[string]string{readmePath: h.summary(), manualPath: h.medians(), detailsPath: h.details(), chartPath: h.chart()}
 	if len(h.missing) > 0 {
 		return fmt.Errorf("the headline needs rows that were not measured beside Kafka for at least %d rounds: %s", minHeadlineRounds, strings.Join(h.missing, ", "))
 	}
 	if err := h.checkSteadyState(); err != nil {
 		return err
 	}
-	for _, page := range []string{readmePath, detailsPath} {
+	for _, page := range []string{readmePath, manualPath, detailsPath} {
 		text, err := os.ReadFile(filepath.Join(checkout, page))
 		if err != nil {
 			return err
@@ -152,7 +153,32 @@ func (h *headline) summary() string {
 	return b.String() + h.method()
 }
 
-// details is the part of docs/benchmarks.md.
+// medians is the part of docs/benchmarks.md.
+func (h *headline) medians() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "StreamBus runs against Apache Kafka %s, with JSON records of 500 bytes and 12 partitions.\n%s\n", kafkaVersion, h.method())
+	b.WriteString("| Load | Records/s | Kafka | CPU per record, µs | Kafka | CPU ratio |\n|---|--:|--:|--:|--:|---|\n")
+	writeRow := func(load, row, rateName, cpuName string, format func(float64) string) {
+		rate := h.figure(row, rateName, ours).value
+		cpu := h.figure(row, cpuName, ours).value
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", load, thousands(rate[ours].Median), thousands(rate[theirs].Median),
+			format(cpu[ours].Median), format(cpu[theirs].Median), h.ratio(row, cpuName, ours))
+	}
+	for _, codec := range stockCodecs {
+		writeRow("Produce, "+codec.name, codec.name, recordsSec, cpuRecord, unit("%.2f"))
+	}
+	writeRow("Produce, lz4, three nodes and replicas", "x3-lz4", recordsSec, cpuRecord, unit("%.2f"))
+	writeRow("Saturation, lz4", "replay", recordsSec, cpuRecord, unit("%.2f"))
+	for _, codec := range stockCodecs {
+		writeRow("Consume, "+codec.name, codec.name, consumedSec, cpuConsumed, unit("%.3f"))
+	}
+	b.WriteString("\n| Fixed load | Produce latency, median / p99 | CPU ratio |\n|---|---|---|\n")
+	fmt.Fprintf(&b, "| 10,000 records/s | %s | %s |\n", h.latencies("latency", 0), h.ratio("latency", cpuRecord, ours))
+	fmt.Fprintf(&b, "| %s | %s | %s |\n", fleetTitle, h.latencies("fleet", 1), h.ratio("fleet", cpuRequest, ours))
+	return b.String()
+}
+
+// details is the part of bench/results.md.
 func (h *headline) details() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `## Steady state
@@ -166,7 +192,7 @@ StreamBus runs against Apache Kafka %s, with JSON records of 500 bytes and 12 pa
 
 `, kafkaVersion, h.method(), smallWALFileBytes>>20)
 	h.writeTable(&b, ours)
-	b.WriteString("\n### With sampled validation\nA second StreamBus with [`log.message.validation=sampled`](validation.md) takes turns with the other two brokers, " +
+	b.WriteString("\n### With sampled validation\nA second StreamBus with [`log.message.validation=sampled`](../docs/validation.md) takes turns with the other two brokers, " +
 		"so Kafka's figures are those above.\nUncompressed batches are still validated fully.\n\n")
 	h.writeTable(&b, sampledColumn)
 	return b.String()

@@ -21,8 +21,8 @@ const unpublished = "before\n" + headlineBegin + "outdated\n" + headlineEnd + "a
 
 func newHeadlineFixture(t *testing.T) headlineFixture {
 	f := headlineFixture{checkout: t.TempDir(), results: t.TempDir()}
-	err := os.Mkdir(filepath.Join(f.checkout, "docs"), 0o700)
-	for _, page := range []string{readmePath, detailsPath} {
+	err := errors.Join(os.Mkdir(filepath.Join(f.checkout, "docs"), 0o700), os.Mkdir(filepath.Join(f.checkout, "bench"), 0o700))
+	for _, page := range []string{readmePath, manualPath, detailsPath} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(f.checkout, page), []byte(unpublished), 0o600))
 	}
 	for i, r := range sustainedRows() {
@@ -58,6 +58,10 @@ func TestHeadlineIsPublishedFromSavedResults(t *testing.T) {
 			"before\n" + headlineBegin + "|", "0.10x to 0.50x", "checks less than Kafka | 0.05x to 0.25x | 0.05x to 0.25x |",
 			"three replicas | 0.90x (0.90 to 0.90) | 0.90x (0.90 to 0.90)", "6 / 6 ms (Kafka: 10 / 10)",
 			"4 KB | Fixed rate | 0.70x (0.70 to 0.70) | 7.0 / 7.0 ms (Kafka: 10.0 / 10.0)", "of 5 rounds;", "conditions\n" + headlineEnd + "after\n",
+		},
+		manualPath: {
+			"| Produce, lz4 | 2 | 10 | 2.00 | 10.00 | 0.20x (0.20 to 0.20) |", "| Consume, gzip | 5 | 10 | 5.000 | 10.000 | 0.50x (0.50 to 0.50) |",
+			"| 10,000 records/s | 6 / 6 ms (Kafka: 10 / 10) | 0.60x (0.60 to 0.60) |", "conditions\n\n| Load", headlineEnd + "after\n",
 		},
 		detailsPath: {
 			"| Java clients, compression lz4 | records/s | 2 (2 to 2) | 10 (10 to 10) | 0.20 (0.20 to 0.20) |",
@@ -108,7 +112,7 @@ func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
 		if err := publishHeadline(f.checkout, f.results); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
-		if f.read(readmePath) != unpublished || f.read(detailsPath) != unpublished || f.read(chartPath) != "" {
+		if f.read(readmePath) != unpublished || f.read(manualPath) != unpublished || f.read(detailsPath) != unpublished || f.read(chartPath) != "" {
 			t.Errorf("%s: the results were published", want)
 		}
 	}
