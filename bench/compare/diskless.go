@@ -1,6 +1,6 @@
 package main
 
-// The benchmark of diskless topics (`make bench-diskless`). docs/benchmarks.md has its method and targets.
+// The benchmark of diskless topics (`make bench-diskless`). bench/README.md has its method and targets.
 
 import (
 	"cmp"

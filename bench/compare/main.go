@@ -84,7 +84,7 @@ func main() {
 	flag.StringVar(&s.device, "device", "", "a description of the device of -dir, for the report")
 	flag.StringVar(&s.out, "out", "-", "file for the table; -: standard output")
 	flag.StringVar(&s.results, "results", "", "-targets: a directory in which each row's result is saved")
-	checkout := flag.String("headline", "", "rewrite the README's figures, docs/benchmarks.md and its chart in this checkout from -results, and measure nothing")
+	checkout := flag.String("headline", "", "rewrite the README's figures and chart, docs/benchmarks.md and bench/results.md in this checkout from -results, and measure nothing")
 	flag.StringVar(&s.perfDir, "perf", "", "-targets: an existing directory for perf's profiles of StreamBus in each row's last round")
 	s.overrides.addFlags("", "StreamBus")
 	s.beforeOverrides.addFlags("before-", "the baseline, which without -before is the same binary")
