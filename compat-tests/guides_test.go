@@ -62,7 +62,7 @@ func TestGettingStartedGuide(t *testing.T) {
 func TestDeploymentGuide(t *testing.T) {
 	needTool(t, "openssl")
 	r := newRunbook(t)
-	steps := r.steps("deployment.md", "Bootstrap a cluster on three machines", 4)
+	steps := r.steps("deployment.md", "A trial cluster without TLS", 4)
 	pairs := []string{"/etc/streambus", t.TempDir(), "chown streambus", fmt.Sprint("chown ", os.Getuid())}
 	hosts := []string{"a.example.com", "b.example.com", "c.example.com"}
 	for i, b := range r.nodes {

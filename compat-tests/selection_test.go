@@ -111,6 +111,7 @@ var gateTests = []string{
 	// The CLI, server.properties, the systemd unit
 	"TestGettingStartedGuide",
 	"TestDeploymentGuide",
+	"TestSecuredDeploymentGuide",
 	"TestSystemdTakesTheUnit",
 }
 
