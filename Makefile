@@ -81,6 +81,16 @@ release-snapshot: bin/completion.bash ## Build the archives, packages and checks
 release: bin/completion.bash ## Build the tagged commit and upload it as a draft release (needs GITHUB_TOKEN)
 	$(GORELEASER) release --clean
 
+.PHONY: site
+site: bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 20; SITE_BASE=/path)
+	@rm -rf bin/site-tools/.vitepress && cp -R tools/site bin/site-tools/.vitepress
+	@SITE_BASE='$(SITE_BASE)' node bin/site-tools/.vitepress/build.js
+
+bin/site-tools/node_modules/.package-lock.json: tools/site/package.json tools/site/package-lock.json tools/site/.npmrc
+	@command -v npm >/dev/null || { echo 'make site needs Node.js 20 or later, with npm' >&2; exit 1; }
+	@mkdir -p bin/site-tools && cp $^ bin/site-tools
+	cd bin/site-tools && npm ci
+
 .PHONY: workflow-check
 workflow-check: ## Check the GitHub workflow with actionlint
 	$(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml

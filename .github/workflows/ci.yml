@@ -45,6 +45,39 @@ jobs:
       - *setup-go
       - run: make vulncheck
 
+  site:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - *checkout
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: make site
+        env:
+          SITE_BASE: ${{ vars.SITE_BASE }}
+      - uses: actions/upload-pages-artifact@v4
+        with:
+          path: bin/site
+
+  # docs/HACKING.md says how to enable this.
+  publish-site:
+    if: github.ref == 'refs/heads/main' && vars.SITE_BASE != ''
+    needs: site
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    concurrency: pages
+    permissions:
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - id: deploy
+        uses: actions/deploy-pages@v4
+
   test-all:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
     runs-on: ubuntu-latest
