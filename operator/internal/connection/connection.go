@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/streambus/streambus/internal/clientconfig"
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 const dialTimeout = 5 * time.Second
@@ -76,7 +77,7 @@ func (s Settings) dial(ctx context.Context, network, address string) (net.Conn, 
 	if s.CAFile == "" {
 		return dialer.DialContext(ctx, network, address)
 	}
-	authorities, err := os.ReadFile(s.CAFile)
+	authorities, err := textfile.Read(os.ReadFile, s.CAFile)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func (s Settings) dial(ctx context.Context, network, address string) (net.Conn, 
 		return nil, fmt.Errorf("%s contains no PEM certificate", s.CAFile)
 	}
 	if s.CertFile != "" {
-		certificate, err := tls.LoadX509KeyPair(s.CertFile, s.CertFile)
+		certificate, err := textfile.ReadKeyPair(os.ReadFile, s.CertFile, s.CertFile)
 		if err != nil {
 			return nil, fmt.Errorf("load %s: %w", s.CertFile, err)
 		}
@@ -98,11 +99,11 @@ var initialUser = regexp.MustCompile(`(?m)SCRAM-SHA-512=\[(.*)\]\s*$`)
 
 // password follows the chart's files/password.sh: the key "password" takes precedence over the list of initial users.
 func (s Settings) password() (string, error) {
-	text, err := os.ReadFile(filepath.Join(s.UsersDir, "password"))
+	text, err := textfile.Read(os.ReadFile, filepath.Join(s.UsersDir, "password"))
 	if !errors.Is(err, fs.ErrNotExist) {
 		return strings.NewReplacer("\r", "", "\n", "").Replace(string(text)), err
 	}
-	if text, err = os.ReadFile(filepath.Join(s.UsersDir, "users")); err != nil {
+	if text, err = textfile.Read(os.ReadFile, filepath.Join(s.UsersDir, "users")); err != nil {
 		return "", err
 	}
 	for _, match := range initialUser.FindAllStringSubmatch(string(text), -1) {

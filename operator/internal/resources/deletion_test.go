@@ -105,8 +105,8 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 				f.startDeletion(req)
 				equal(f, "resource", f.get(req), nil)
 				f.reconcilers[req.kind.Kind].noteGone(last)
+				check(f.sweepAfter(0))
 			}
-			check(f.sweepAfter(0))
 			return false
 		},
 		"claimed-by-last-release": func(f *fixture, topic, user request) bool {

@@ -14,6 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/operator/internal/clientca"
 )
 
@@ -113,7 +114,7 @@ func admit(ctx context.Context, s *session, secret *corev1.Secret, certificate *
 // checkIssuer reports a CA that keeps the operator from renewing or revoking the certificate.
 func (h *users) checkIssuer(r *resource, ca *clientca.CA, certificate *x509.Certificate) error {
 	if h.TrustStore != "" {
-		store, err := os.ReadFile(h.TrustStore)
+		store, err := textfile.Read(os.ReadFile, h.TrustStore)
 		if err != nil {
 			return err
 		}
