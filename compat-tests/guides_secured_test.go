@@ -13,7 +13,7 @@ func TestSecuredDeploymentGuide(t *testing.T) {
 	needTool(t, "openssl")
 	needTool(t, "curl")
 	r := newRunbook(t)
-	steps := r.steps("deployment.md", "Bootstrap a cluster on three machines", 7)
+	steps := r.steps("deployment.md", "Bootstrap a cluster on three machines", 8)
 	workstation := t.TempDir()
 	pairs := []string{
 		"$node.example.com", "127.0.0.1", "-o streambus", fmt.Sprint("-o ", os.Getuid()), "s3://bucket/prefix?region=eu-west-1", "file://" + t.TempDir(),
@@ -49,6 +49,7 @@ func TestSecuredDeploymentGuide(t *testing.T) {
 	run(retry(steps[5][1])) // the nodes learn of the topic asynchronously
 	run(retry(steps[5][2]), "hello\n")
 	run(retry(steps[6][0]), "restorable up to")
+	run(retry(steps[7][0]+" --ignore disk_headroom,open_files,memory,preview_features"), "ready for production") // these depend on the machine
 
 	run(r.steps("monitoring.md", "Set up Prometheus", 4)[0])
 	for _, b := range r.nodes {
