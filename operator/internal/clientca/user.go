@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"time"
 
 	"software.sslmate.com/src/go-pkcs12"
@@ -31,17 +32,29 @@ func (ca *CA) Issue(data Data, name string, notBefore, notAfter time.Time) error
 	if err != nil {
 		return err
 	}
-	certificate, err := x509.ParseCertificate(der)
-	if err != nil {
-		return err
+	data[CACertificate] = encode(ca.certificate.Raw)
+	data[UserCertificate] = encode(der)
+	data[UserKey] = keyText
+	delete(data, UserStore)
+	return ca.Complete(data)
+}
+
+// Complete adds the keys that derive from the user's key and certificate, if they are missing or the password has changed.
+func (ca *CA) Complete(data Data) error {
+	if len(data[CACertificate]) == 0 {
+		data[CACertificate] = encode(ca.certificate.Raw)
 	}
 	if len(data[UserPassword]) == 0 {
 		data[UserPassword] = []byte(rand.Text())
 	}
-	data[CACertificate] = encode(ca.certificate.Raw)
-	data[UserCertificate] = encode(der)
-	data[UserKey] = keyText
-	data[UserStore], err = pkcs12.Modern2023.Encode(key, certificate, nil, string(data[UserPassword]))
+	password := string(data[UserPassword])
+	if _, _, _, err := pkcs12.DecodeChain(data[UserStore], password); len(data[UserStore]) > 0 && !errors.Is(err, pkcs12.ErrIncorrectPassword) {
+		return nil
+	}
+	pair, err := tls.X509KeyPair(data[UserCertificate], data[UserKey])
+	if err == nil {
+		data[UserStore], err = pkcs12.Modern2023.Encode(pair.PrivateKey, pair.Leaf, nil, password)
+	}
 	return err
 }
 

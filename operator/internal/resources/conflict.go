@@ -11,16 +11,15 @@ import (
 
 // others returns the other cached resources with the target of r, in order of precedence.
 func (c *reconciler) others(ctx context.Context, r *resource) ([]*resource, error) {
-	all, err := c.contenders(ctx, c.cache, client.MatchingFields{targetIndex: c.handler.target(r)})
-	return slices.DeleteFunc(all, func(o *resource) bool { return o.GetUID() == r.GetUID() }), err
-}
-
-// contenders returns the resources that own or want a topic or user, in order of precedence.
-func (c *reconciler) contenders(ctx context.Context, reader client.Reader, options ...client.ListOption) ([]*resource, error) {
-	all, err := c.list(ctx, reader, options...)
-	all = slices.DeleteFunc(all, func(r *resource) bool { return !c.serves(r) || r.unmanaged() || r.deleting() && !c.owns(r) })
+	all, err := c.list(ctx, c.cache, client.MatchingFields{targetIndex: c.handler.target(r)})
+	all = slices.DeleteFunc(all, func(o *resource) bool { return o.GetUID() == r.GetUID() || !c.contends(o) })
 	slices.SortFunc(all, c.precedence)
 	return all, err
+}
+
+// contends reports whether r owns or wants a topic or user.
+func (o Options) contends(r *resource) bool {
+	return o.serves(r) && !r.unmanaged() && (!r.deleting() || o.owns(r))
 }
 
 func (c *reconciler) list(ctx context.Context, reader client.Reader, options ...client.ListOption) ([]*resource, error) {

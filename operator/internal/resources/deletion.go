@@ -41,10 +41,16 @@ func (c *reconciler) scheduleKey() string {
 	return "streambus.io/deleted-" + strings.ToLower(c.kind) + "s"
 }
 
+// readSchedule falls back on its memory if the annotation is missing, because `kubectl replace` of the Service must not cancel a revocation.
 func (c *reconciler) readSchedule(ctx context.Context) (*corev1.Service, schedule, error) {
 	service, pending := &corev1.Service{}, schedule{}
 	err := c.api.Get(ctx, client.ObjectKey{Namespace: c.Namespace, Name: c.Cluster + "-operator"}, service)
-	if text := service.Annotations[c.scheduleKey()]; text != "" {
+	text := service.Annotations[c.scheduleKey()]
+	if last := c.lastSchedule.Load(); text == "" && last != nil {
+		text = *last
+	}
+	if text != "" && err == nil {
+		c.lastSchedule.CompareAndSwap(nil, &text)
 		err = json.Unmarshal([]byte(text), &pending)
 	}
 	if err != nil {
@@ -70,7 +76,11 @@ func (c *reconciler) updateSchedule(ctx context.Context, change func(schedule) e
 		}
 		patch := client.MergeFromWithOptions(service.DeepCopy(), client.MergeFromWithOptimisticLock{})
 		metav1.SetMetaDataAnnotation(&service.ObjectMeta, c.scheduleKey(), string(text))
-		return c.api.Patch(ctx, service, patch)
+		if err := c.api.Patch(ctx, service, patch); err != nil {
+			return err
+		}
+		c.lastSchedule.Store(new(string(text)))
+		return nil
 	})
 }
 
@@ -83,7 +93,8 @@ func (c *reconciler) finalize(ctx context.Context, r *resource) error {
 		return err
 	}
 	d := deletion{Target: c.handler.target(r), APIVersion: r.GetAPIVersion(), Began: r.GetDeletionTimestamp().Time}
-	d.Due = c.now().Add(c.handler.gracePeriod())
+	grace := c.handler.gracePeriod(r)
+	d.Due = c.now().Add(grace)
 	reason := c.handler.retainReason(r)
 	if reason == "" {
 		service, _, err := c.readSchedule(ctx)
@@ -114,7 +125,7 @@ func (c *reconciler) finalize(ctx context.Context, r *resource) error {
 		return nil
 	})
 	if err == nil {
-		c.event(r, corev1.EventTypeNormal, "DeletionScheduled", "%s will be deleted in %v, unless a resource names it by then.", d.Target, c.handler.gracePeriod())
+		c.event(r, corev1.EventTypeNormal, "DeletionScheduled", "%s will be deleted in %v, unless a resource names it by then.", d.Target, grace)
 	}
 	return err
 }

@@ -49,6 +49,15 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 			f.restart()
 			return false
 		},
+		"service-replaced": func(f *fixture, topic, user request) bool {
+			f.prune(topic)
+			f.prune(user)
+			service, _, err := f.reconcilers[userKind].readSchedule(f.Context())
+			check(err)
+			service.Annotations = nil
+			check(f.api.Update(f.Context(), service))
+			return false
+		},
 		"renamed": func(f *fixture, topic, user request) bool {
 			f.prune(topic)
 			f.prune(user)
@@ -66,6 +75,21 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 				f.prune(req)
 			}
 			return true
+		},
+		"restored-unserved": func(f *fixture, topic, user request) bool {
+			f.prune(topic)
+			f.prune(user)
+			f.created = time.Now().Unix()
+			f.edit(f.put(topic.kind, topic.name, "{}"), func(o *unstructured.Unstructured) { o.SetLabels(nil) })
+			f.annotate(f.put(user.kind, user.name, scramOnly), "streambus.io/managed", "false")
+			return true
+		},
+		"unrelated-copies": func(f *fixture, topic, user request) bool {
+			f.edit(f.put(ownTopic, topic.name, "{}"), func(o *unstructured.Unstructured) { o.SetLabels(map[string]string{clusterLabel: "other"}) })
+			f.annotate(f.put(ownUser, user.name, scramOnly), "streambus.io/managed", "false")
+			f.prune(topic)
+			f.prune(user)
+			return false
 		},
 		"reinstalled": func(f *fixture, topic, user request) bool {
 			f.startDeletion(topic)
@@ -152,8 +176,16 @@ func TestTopicHasAFinalizerOnlyIfItsDeletionDeletesIt(t *testing.T) {
 	f.apply(strimziTopic, "orders", "{}", "Ready")
 	equal(f, "only this operator's finalizer", slices.Equal(f.get(req).GetFinalizers(), []string{f.options.claimKey()}), true)
 
-	f.prune(f.apply(ownTopic, "overdue", "{}", "Ready"))
-	check(f.sweepAfter(testGracePeriod + 2*maxOverdue))
+	f.clockOffset = 10 * time.Minute
+	f.delete(f.apply(ownTopic, "delayed", "{}", "Ready"))
+	f.expectTopic("delayed", "1")
+	check(f.sweepAfter(2 * testGracePeriod))
+	f.expectTopic("delayed", "missing")
+
+	f.clockOffset = 2 * maxOverdue // the operator sees the deletion that much later
+	f.delete(f.apply(ownTopic, "overdue", "{}", "Ready"))
+	check(f.sweepAfter(2 * testGracePeriod))
+	f.clockOffset = 0
 	f.prune(f.apply(ownTopic, "scheduled", "{}", "Ready"))
 	f.options.DeleteTopics = false
 	f.restart()

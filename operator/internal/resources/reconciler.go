@@ -42,8 +42,8 @@ type handler interface {
 	retainReason(r *resource) string
 	// detach keeps Kubernetes from deleting other objects with r.
 	detach(ctx context.Context, r *resource) error
-	// gracePeriod is the time from the deletion of a resource until remove.
-	gracePeriod() time.Duration
+	// gracePeriod is the time from the disappearance of r until remove.
+	gracePeriod(r *resource) time.Duration
 	// remove deletes the topic with an ID, or the user with a principal name, or says why it is retained.
 	remove(ctx context.Context, s *session, id string, d deletion) (retained string, _ error)
 	// handOver runs instead of remove if another resource has the same target.
@@ -70,10 +70,11 @@ type reconciler struct {
 	now       func() time.Time
 
 	// applying is held for reading while a spec is applied, and for writing while deletions run. It precedes scheduleMu.
-	applying   sync.RWMutex
-	scheduleMu sync.Mutex // avoids conflicts between the workers
-	gone       sync.Map   // of *resource by UID: deleted without a finalizer, and not scheduled yet
-	sweepErr   atomic.Pointer[error]
+	applying     sync.RWMutex
+	scheduleMu   sync.Mutex             // avoids conflicts between the workers
+	lastSchedule atomic.Pointer[string] // as last written, or as first read
+	gone         sync.Map               // of *resource by UID: deleted without a finalizer, and not scheduled yet
+	sweepErr     atomic.Pointer[error]
 }
 
 func newObject(kind schema.GroupVersionKind) *unstructured.Unstructured {

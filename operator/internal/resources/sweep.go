@@ -61,14 +61,14 @@ func (c *reconciler) sweep(ctx context.Context) (failure error) {
 		defer c.applying.Unlock()
 		reader = c.api
 	}
-	successors, err := c.firstByTarget(ctx, reader)
+	candidates, err := c.byTarget(ctx, reader)
 	if err != nil {
 		return err
 	}
 	settled := schedule{}
 	for _, id := range slices.Sorted(maps.Keys(pending)) {
 		d := pending[id]
-		next := successors[d.Target]
+		next := c.successor(d, candidates[d.Target])
 		if next == nil && now.Before(d.Due) || next != nil && next.deleting() && next.ownedID() == id {
 			continue // in the second case, finalize has yet to decide
 		}
@@ -87,14 +87,32 @@ func (c *reconciler) sweep(ctx context.Context) (failure error) {
 	}))
 }
 
-// firstByTarget returns the resource that has precedence for each topic or user.
-func (c *reconciler) firstByTarget(ctx context.Context, reader client.Reader) (map[string]*resource, error) {
-	all, err := c.contenders(ctx, reader)
-	first := map[string]*resource{}
-	for _, r := range slices.Backward(all) {
-		first[c.handler.target(r)] = r
+// byTarget returns the resources that name each topic or user, in order of precedence.
+func (c *reconciler) byTarget(ctx context.Context, reader client.Reader) (map[string][]*resource, error) {
+	all, err := c.list(ctx, reader)
+	slices.SortFunc(all, c.precedence)
+	groups := map[string][]*resource{}
+	for _, r := range all {
+		target := c.handler.target(r)
+		groups[target] = append(groups[target], r)
 	}
-	return first, err
+	return groups, err
+}
+
+// successor returns the resource that cancels a deletion, or nil. One that is unmanaged or lacks its label does so too, except that a
+// forgotten copy from before the deletion must not keep a user's access.
+func (c *reconciler) successor(d deletion, candidates []*resource) *resource {
+	if i := slices.IndexFunc(candidates, c.contends); i >= 0 {
+		return candidates[i]
+	}
+	for _, r := range candidates {
+		forgotten := c.kind == userKind && r.GetCreationTimestamp().Unix() < d.Began.Unix()
+		unlabelled := r.GetLabels()[clusterLabel] == "" && r.GetLabels()[strimziClusterLabel] == ""
+		if (c.serves(r) || unlabelled) && !r.deleting() && !forgotten {
+			return r
+		}
+	}
+	return nil
 }
 
 // settle hands a topic or user over to the next resource if there is one, and otherwise deletes it.
@@ -103,7 +121,9 @@ func (c *reconciler) settle(ctx context.Context, service *corev1.Service, id str
 	var err error
 	if next != nil {
 		retained = next.describe() + " names it"
-		err = c.handler.handOver(ctx, id, next)
+		if c.contends(next) {
+			err = c.handler.handOver(ctx, id, next)
+		}
 	} else if retained, err = c.unintended(service, d); err == nil && retained == "" {
 		err = c.kafka.do(ctx, func(s *session) (err error) {
 			retained, err = c.handler.remove(ctx, s, id, d)

@@ -19,7 +19,7 @@ var internalTopics = []string{"__consumer_offsets", "__transaction_state", "__sh
 
 const (
 	deletionDisabled = "operator.topics.delete is false"
-	// maxOverdue ends a scheduled deletion that could not run. No resource shows it, so the topic may be in use again by then.
+	// maxOverdue ends a deletion that could not run, because the topic may be in use again by then.
 	maxOverdue = 24 * time.Hour
 )
 
@@ -107,11 +107,11 @@ func (t topics) create(ctx context.Context, s *session, r *resource, spec topicS
 }
 
 // own records a topic in r. The status gets the ID only together with the list of adopted configs.
-func (t topics) own(ctx context.Context, r *resource, name, id string, kept []string) error {
+func (t topics) own(ctx context.Context, r *resource, name, id string, adopted []string) error {
 	before := r.status
 	r.status.TopicName = name
 	r.status.TopicID = id
-	err := t.mark(ctx, r, map[string]string{adoptedConfigs: strings.Join(kept, ",")})
+	err := t.mark(ctx, r, map[string]string{adoptedConfigs: strings.Join(adopted, ",")})
 	if err != nil {
 		r.status = before
 	}
@@ -131,8 +131,10 @@ func (t topics) update(ctx context.Context, s *session, r *resource, spec topicS
 	if adopting && unsupported != nil {
 		return unsupported
 	}
-	changes, kept := keepAdopted(r, adopting, configChanges(current, configs))
-	if len(kept) > 0 {
+	changes := configChanges(current, configs)
+	adopted := adoptedNames(r, adopting, current, changes)
+	changes = slices.DeleteFunc(changes, func(c configChange) bool { return c.Op == deleteConfig && slices.Contains(adopted, c.Name) })
+	if kept := slices.DeleteFunc(slices.Clone(adopted), func(key string) bool { return spec.Config[key] != nil }); len(kept) > 0 {
 		r.warnings = append(r.warnings, "The topic keeps "+strings.Join(kept, ", ")+" from before its adoption. Add each to spec.config to manage it.")
 	}
 	if err := s.alterConfigs(ctx, topicConfigs, name, changes...); err != nil {
@@ -146,7 +148,7 @@ func (t topics) update(ctx context.Context, s *session, r *resource, spec topicS
 	if adopting {
 		t.event(r, corev1.EventTypeNormal, "Adopted", "Adopted the existing topic %s with the ID %s.", name, id)
 	}
-	return cmp.Or(t.own(ctx, r, name, id, kept), unsupported)
+	return cmp.Or(t.own(ctx, r, name, id, adopted), unsupported)
 }
 
 // checkLayout rejects fewer partitions, and another replication factor.
@@ -202,7 +204,13 @@ func (t topics) retainReason(r *resource) string {
 	return ""
 }
 
-func (t topics) gracePeriod() time.Duration { return t.TopicGracePeriod }
+// gracePeriod grows by the time for which an outage kept r terminating. A revert had no effect then, and a GitOps tool needs time to repeat it.
+func (t topics) gracePeriod(r *resource) time.Duration {
+	if r.state() == reasonDeletionQueued {
+		return t.TopicGracePeriod
+	}
+	return t.TopicGracePeriod + min(max(t.now().Sub(r.GetDeletionTimestamp().Time).Truncate(time.Minute), 0), time.Hour)
+}
 
 // remove deletes by ID, so it cannot delete a later topic of the same name.
 func (t topics) remove(ctx context.Context, s *session, topicID string, d deletion) (retained string, _ error) {
@@ -212,7 +220,7 @@ func (t topics) remove(ctx context.Context, s *session, topicID string, d deleti
 		return "status.topicId was invalid", nil
 	case !t.DeleteTopics:
 		return deletionDisabled, nil
-	case t.now().Sub(d.Due) > maxOverdue:
+	case t.now().Sub(d.Began) > t.TopicGracePeriod+maxOverdue:
 		return "the deletion is more than a day overdue", nil
 	}
 	req := kmsg.NewPtrDeleteTopicsRequest()

@@ -18,7 +18,7 @@ func isExternal(current map[string]string, name string) bool {
 	return slices.Contains(externalConfigs, name) || switchedBack && (name == "remote.storage.enable" || name == "cleanup.policy")
 }
 
-// adoptedConfigs is an annotation with the overrides that a topic had at its adoption, and that its spec has never named. They stay: a link
+// adoptedConfigs is an annotation with the overrides that the spec omitted when it adopted the topic. They are never removed: a link
 // turns the source's broker defaults into overrides, and the defaults of this cluster could delete or reject records.
 const adoptedConfigs = "streambus.io/adopted-configs"
 
@@ -72,15 +72,18 @@ func configChanges(current, wanted map[string]string) []configChange {
 	return changes
 }
 
-// keepAdopted separates the removals of adopted configs from the other changes. Without the annotation, any override may be an adopted one.
-func keepAdopted(r *resource, adopting bool, changes []configChange) (rest []configChange, kept []string) {
-	recorded, known := r.GetAnnotations()[adoptedConfigs]
+// adoptedNames returns the adopted configs that the topic still has. Without the annotation, any override that the spec omits may be one.
+func adoptedNames(r *resource, adopting bool, current map[string]string, changes []configChange) (names []string) {
+	if recorded, known := r.GetAnnotations()[adoptedConfigs]; known && !adopting {
+		return slices.DeleteFunc(strings.Split(recorded, ","), func(name string) bool {
+			_, isSet := current[name]
+			return !isSet
+		})
+	}
 	for _, c := range changes {
-		if c.Op == deleteConfig && (adopting || !known || slices.Contains(strings.Split(recorded, ","), c.Name)) {
-			kept = append(kept, c.Name)
-		} else {
-			rest = append(rest, c)
+		if c.Op == deleteConfig {
+			names = append(names, c.Name)
 		}
 	}
-	return rest, kept
+	return names
 }

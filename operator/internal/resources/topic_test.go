@@ -127,6 +127,8 @@ func topicAdoption(f *fixture) {
 	f.expectTopic("ledger", "4 retention.ms=-1 segment.ms=60000")
 	f.edit(req, func(o *unstructured.Unstructured) { o.SetAnnotations(nil) }) // as kubectl replace does
 	f.apply(ownTopic, "ledger", `{partitions: 4, config: {segment.ms: 60000}}`, "Ready")
+	f.apply(ownTopic, "ledger", `{partitions: 4, config: {retention.ms: -1}}`, "Ready")
+	equal(f, "conditions", len(f.get(req).status.Conditions), 1)
 	f.apply(ownTopic, "ledger", `{partitions: 4}`, "Ready")
 	f.expectTopic("ledger", "4 retention.ms=-1")
 	equal(f, "topicId", f.get(req).status.TopicID, id)

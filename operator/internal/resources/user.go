@@ -179,7 +179,7 @@ func (h *users) retainReason(r *resource) string {
 	return ""
 }
 
-func (h *users) gracePeriod() time.Duration { return h.UserGracePeriod }
+func (h *users) gracePeriod(*resource) time.Duration { return h.UserGracePeriod }
 
 // remove deletes the Secret last, so that it marks a user that may still log in.
 func (h *users) remove(ctx context.Context, s *session, name string, d deletion) (string, error) {

@@ -13,6 +13,8 @@ const (
 	clientCAConfig = "ssl.client.ca.certificates"
 	// caLabelValue is the value of kindLabel on a CA's Secret that the operator created.
 	caLabelValue = "UsersCA"
+	// adoptedCA is an annotation of the CA's Secret, which names the Strimzi cluster whose CA was copied.
+	adoptedCA = "streambus.io/adopted-ca"
 )
 
 // caSecretName differs from Strimzi's, because both clusters may have the same name.
@@ -21,7 +23,7 @@ func (o Options) caSecretName() string { return o.Cluster + "-users-ca" }
 // applyCA returns the clients CA, after storing it in its Secret and making the brokers trust it. If neither this operator nor Strimzi has a
 // CA, it generates one if required, and otherwise returns nil.
 //
-// Strimzi's CA is copied, because its Secrets are deleted with the Kafka resource.
+// Strimzi's CA is copied, because its Secrets are deleted with the Kafka resource. That happens once, so that it can be retired.
 func (h *users) applyCA(ctx context.Context, s *session, required bool) (*clientca.CA, error) {
 	h.caMu.Lock()
 	defer h.caMu.Unlock()
@@ -38,6 +40,13 @@ func (h *users) applyCA(ctx context.Context, s *session, required bool) (*client
 		return nil, err
 	}
 	next := h.editSecret(current, h.caSecretName())
+	adopted := next.Annotations[adoptedCA] != "" || current == nil && published != ""
+	if len(strimzi) > 0 {
+		next.Annotations[adoptedCA] = h.StrimziCluster
+	}
+	if adopted {
+		strimzi = nil
+	}
 	if current == nil {
 		if err := h.initializeCA(next, strimzi); err != nil {
 			return nil, err

@@ -68,21 +68,24 @@ func (h *users) applyCertificate(ctx context.Context, s *session, r *resource, u
 		r.status.Secret = ""
 		return notReady(reasonSecretConflict, "The Secret %s exists, and does not belong to this user. Delete it, or use the type %s.", name, typeTLSExternal)
 	}
-	ca, err := h.applyCA(ctx, s, true)
-	if err != nil {
-		return err
-	}
 	next := h.editSecret(current, name)
 	certificate := clientca.Current(next.Data, name)
 	since, err := admit(ctx, s, next, certificate, now)
 	if err != nil {
 		return err
 	}
+	ca, err := h.applyCA(ctx, s, true) // after admit, so that an invalid CA delays no revocation
+	if err != nil {
+		return err
+	}
 	if certificate == nil || certificate.NotBefore.Unix() < since || annotated(next, forceRenew, "true") ||
 		ca.NeedsRenewal(certificate, now.AddDate(0, 0, u.Authentication.RenewalDays)) {
-		if err := ca.Issue(next.Data, name, time.Unix(max(since, now.Unix()), 0), now.AddDate(0, 0, u.Authentication.ValidityDays)); err != nil {
-			return err
-		}
+		err = ca.Issue(next.Data, name, time.Unix(max(since, now.Unix()), 0), now.AddDate(0, 0, u.Authentication.ValidityDays))
+	} else {
+		err = ca.Complete(next.Data)
+	}
+	if err != nil {
+		return err
 	}
 	if err := h.storeCredential(ctx, r, u, current, next); err != nil {
 		return err

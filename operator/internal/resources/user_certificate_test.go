@@ -76,6 +76,13 @@ func TestCertificateIsIssuedRenewedAndRevoked(t *testing.T) {
 	f.awaitLogin("the renewed certificate", renewed, true)
 	f.awaitLogin("the first certificate after the renewal", first, true)
 
+	edited := f.secret("app")
+	edited.Data["user.password"] = []byte("edited")
+	check(f.api.Update(f.Context(), edited))
+	f.expect(req, "Ready")
+	_, repacked, err := pkcs12.Decode(f.secret("app").Data["user.p12"], "edited")
+	equal(f, "key store with an edited password", err == nil && repacked.Equal(stored), true)
+
 	f.clockOffset = -time.Hour
 	check(f.api.Delete(f.Context(), f.secret("app")))
 	f.expect(req, "Ready")
@@ -137,6 +144,16 @@ func TestStrimzisCAIsAdoptedAndRenewed(t *testing.T) {
 	check(os.WriteFile(f.options.TrustStore, strimzi["ca.crt"], 0o600))
 	f.restart()
 	equal(f, "conditions if the trust store has the CA", len(f.expect(req, "Ready").status.Conditions), 2)
+
+	f.createSecret(metav1.ObjectMeta{Name: "my-cluster-clients-ca-cert"}, "ca.crt", string(strimzi["ca.crt"]))
+	ca := f.secret("streambus-users-ca")
+	check(clientca.Generate(ca.Data, "replacement", time.Now()))
+	check(f.api.Update(f.Context(), ca))
+	f.expect(req, "Ready")
+	f.awaitLogin("the rejection of the retired CA", moved, false)
+	check(f.api.Delete(f.Context(), ca))
+	f.expect(req, "Ready")
+	equal(f, "the retired CA returns after a loss", clientca.TrustedBy(clientca.Current(moved, "app"), clientca.Certificates(f.secret(ca.Name).Data)), false)
 }
 
 func TestLostOrInvalidCALocksNoClientOut(t *testing.T) {
