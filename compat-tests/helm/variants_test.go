@@ -41,6 +41,8 @@ brokers: {replicas: 1}
 tls: {secretName: certs}
 sasl: {secretName: users}
 networkPolicy: {enabled: true}
+rack: {enabled: true}
+serviceAccount: {create: true}
 listeners:
   plain: {port: 9096, tls: false, authentication: none}
   apps: {port: 9097, authentication: mtls, networkPolicyPeers: [{podSelector: {matchLabels: {app: shop}}}]}

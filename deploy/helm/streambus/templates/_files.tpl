@@ -71,6 +71,10 @@ backup.key.file=/etc/streambus/backup/key
 {{/* start.sh adds the settings that depend on the pod's ordinal or machine, and runs its arguments. */}}
 {{- define "streambus.startScript" -}}
 set -eu
+{{- if .Values.rack.enabled }}
+KAFKA_BROKER_RACK=$(cat /etc/streambus/rack/name)
+export KAFKA_BROKER_RACK
+{{- end }}
 {{- $firstBrokerOnly := .Values.replicas }}
 {{- if include "streambus.dedicated" . }}
 {{- $firstBrokerOnly = 0 }}
@@ -94,10 +98,6 @@ case "$host" in *:*) host="[$host]" ;; esac
 port={{ if eq .type "NodePort" }}$(({{ .port }} + KAFKA_NODE_ID)){{ else }}{{ .port }}{{ end }}
 export KAFKA_ADVERTISED_LISTENERS="$KAFKA_ADVERTISED_LISTENERS,EXTERNAL://$host:$port"
 {{- end }}{{ end }}
-{{- if .Values.rack.enabled }}
-KAFKA_BROKER_RACK=$(cat /etc/streambus/rack/name)
-export KAFKA_BROKER_RACK
-{{- end }}
 exec "$@"
 {{- end }}
 

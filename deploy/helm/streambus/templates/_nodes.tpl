@@ -85,7 +85,7 @@ env:
 {{- with .root }}
 {{- $secrets := include "streambus.nodeSecrets" . | fromYaml }}
 {{- $resources := $own.resources | default .Values.resources }}
-{{- $rack := and .Values.rack.enabled $broker }}
+{{- $rack := .Values.rack.enabled }}
 {{- $pod := include "streambus.pod" . | fromYaml }}
 {{- range $key, $value := pick $own "nodeSelector" "tolerations" }}{{ if $value }}{{ $_ := set $pod $key $value }}{{ end }}{{ end }}
 {{- toYaml $pod }}
