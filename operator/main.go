@@ -1,7 +1,7 @@
 // Command streambus-operator manages one release of the Helm chart: it restarts pods safely, moves replicas when the cluster is scaled, and
 // grows volumes. The chart renders all objects, and the cluster serves without the operator.
 //
-// It is a module of its own, so that the broker does not depend on Kubernetes' libraries. docs/operator.md is the manual.
+// It is a module of its own, so that the broker does not depend on Kubernetes' libraries. docs/kubernetes-operations.md is the manual.
 package main
 
 import (

@@ -232,7 +232,7 @@ backup:
 topics: []
 acls: []
 
-# Restarts pods only when it is safe, moves replicas when brokers.replicas changes, and grows volumes. See docs/operator.md.
+# Restarts pods only when it is safe, moves replicas when brokers.replicas changes, and grows volumes. See docs/kubernetes-operations.md.
 operator:
   enabled: false
   image:

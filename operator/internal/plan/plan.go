@@ -117,7 +117,7 @@ func (Expand) action()       {}
 // Reason is the reason of a condition and of its event.
 type Reason string
 
-// Reasons. docs/operator.md explains each.
+// Reasons. docs/kubernetes-operations.md explains each.
 const (
 	Done                  Reason = "Done"
 	Maintenance           Reason = "Maintenance"
