@@ -117,7 +117,7 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 	}
 	if strings.EqualFold(s.Mechanism, nodes.MechanismName) {
 		secret, err := s.ReadPassword()
-		return clientconfig.ClusterSecret(func() ([]byte, error) { return []byte(secret), nil }), err
+		return nodes.ClientMechanism(func() ([]byte, error) { return []byte(secret), nil }), err
 	}
 	settings := clientconfig.SASL{Mechanism: s.Mechanism, User: s.User, Token: s.Token}
 	if err := settings.Validate(); err != nil {

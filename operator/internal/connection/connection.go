@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/streambus/streambus/internal/clientconfig"
 	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 const dialTimeout = 5 * time.Second
@@ -61,7 +61,7 @@ func (s Settings) Open(extra ...kgo.Opt) (*kgo.Client, error) {
 	}
 	opts := []kgo.Opt{kgo.SeedBrokers(strings.Split(s.Bootstrap, ",")...), kgo.ClientID("streambus-operator"), kgo.Dialer(s.dial)}
 	if s.SecretFile != "" {
-		opts = append(opts, kgo.SASL(clientconfig.ClusterSecret(func() ([]byte, error) { return os.ReadFile(s.SecretFile) })))
+		opts = append(opts, kgo.SASL(nodes.ClientMechanism(func() ([]byte, error) { return os.ReadFile(s.SecretFile) })))
 	}
 	if s.User != "" {
 		opts = append(opts, kgo.SASL(scram.Sha512(func(context.Context) (scram.Auth, error) {

@@ -32,7 +32,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 	"sigs.k8s.io/yaml"
 
-	"github.com/streambus/streambus/internal/clientconfig"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 const (
@@ -216,7 +216,7 @@ func (f *fixture) restart() {
 			return f.write(func() error { return c.Status().Update(ctx, o, opts...) })
 		},
 	})
-	login := kgo.SASL(clientconfig.ClusterSecret(func() ([]byte, error) { return []byte(clusterSecret), nil }))
+	login := kgo.SASL(nodes.ClientMechanism(func() ([]byte, error) { return []byte(clusterSecret), nil }))
 	kafka := &cluster{client: f.connect(f.T, "", "", login, kgo.RequestRetries(0), kgo.Dialer(f.dial))}
 	kafka.connectTimeout, kafka.requestTimeout = testTimeout, testTimeout
 	served := servedVersions{versions: map[string]bool{groupVersions[0].String(): true, groupVersions[1].String(): true}, terminating: f.terminating}

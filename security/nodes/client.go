@@ -1,43 +1,38 @@
-package clientconfig
+package nodes
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/sasl"
-
-	"github.com/streambus/streambus/security/nodes"
 )
 
 // noNode is the node ID of a client that has the cluster secret. Its principal is Node:-1.
 const noNode = -1
 
-// ClusterSecret authenticates with the content of cluster.secret.file, which the function returns for each connection. Only the inter-broker
+// ClientMechanism logs in with the content of cluster.secret.file, which the function returns for each connection. Only the inter-broker
 // listener accepts it. The client has all rights, and depends on no user or ACL.
-type ClusterSecret func() ([]byte, error)
+type ClientMechanism func() ([]byte, error)
 
 // Name implements sasl.Mechanism.
-func (ClusterSecret) Name() string { return nodes.MechanismName }
+func (ClientMechanism) Name() string { return MechanismName }
 
 // Authenticate implements sasl.Mechanism.
-func (read ClusterSecret) Authenticate(context.Context, string) (sasl.Session, []byte, error) {
+func (read ClientMechanism) Authenticate(context.Context, string) (sasl.Session, []byte, error) {
 	text, err := read()
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster secret: %w", err)
 	}
-	secret, err := nodes.ParseSecret(text)
+	secret, err := ParseSecret(text)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cluster secret: %w", err)
 	}
-	var nonce [32]byte
-	rand.Read(nonce[:])
-	caller := nodes.NewCaller(secret, noNode, nonce, nil)
+	caller := NewCaller(secret, noNode, nonce(), nil)
 	return &secretSession{caller: caller}, caller.First(), nil
 }
 
 type secretSession struct {
-	caller *nodes.Caller
+	caller *Caller
 	proved bool
 }
 
