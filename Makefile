@@ -218,7 +218,7 @@ test-all: test test-rest kubernetes-test ## Run all tests: full-size Go tests, f
 kubernetes-test: build operator-build ## Test the Helm chart and the operator on a real Kubernetes in private namespaces (Debian, root, micromamba; RUN=regexp)
 	@compat-tests/kubernetes/setup.sh $(API_RELEASE)
 	cd compat-tests/kubernetes && STREAMBUS_BIN='$(BIN)' OPERATOR_BIN='$(BIN)-operator' LAST_RELEASE=$(API_RELEASE) \
-	  go test -tags=kubernetes -exec="'$$PWD/cluster.sh'" -v -count=1 -parallel=8 -timeout=60m -run='$(RUN)'
+	  go test -tags=kubernetes -exec="'$$PWD/cluster.sh'" -v -count=1 -parallel=6 -timeout=60m -run='$(RUN)'
 
 # Some tests build the product themselves. CGO_ENABLED=1 is set only for the compilation of the test, so they share the usual build.
 .PHONY: stress
