@@ -154,7 +154,7 @@ CONCURRENT = ./admin/... ./backup ./broker/... ./controller/... ./diskless/... .
 CONCURRENT_ICEBERG = ./iceberg ./iceberg/internal/table/...
 
 # $(call using,NAME,PACKAGES) prints the arguments of `go test` that select the tests which use NAME.
-using = go run ./internal/cmd/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")
+using = go run ./internal/testing/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")
 
 # WITH_RACE=1 leaves the concurrent packages to `make race`, so that continuous integration runs each test once. Their tests that measure
 # costs skip under the race detector, so those stay here.
@@ -223,7 +223,7 @@ kubernetes-test: build operator-build ## Test the Helm chart and the operator on
 # Some tests build the product themselves. CGO_ENABLED=1 is set only for the compilation of the test, so they share the usual build.
 .PHONY: stress
 stress: build bin/gotestsum ## Run the tests changed since BASE=HEAD under the race detector, TIMES=50 times each with 1, 2 and 16 processors
-	@changed="$$(go run ./internal/cmd/selecttests changed '$(or $(BASE),HEAD)')"; status=0; \
+	@changed="$$(go run ./internal/testing/selecttests changed '$(or $(BASE),HEAD)')"; status=0; \
 	while read -r dir tests; do \
 	  (cd "$$dir" && CGO_ENABLED=1 $(call gotest,stress) -exec='env -u GOGC CGO_ENABLED=0' -race $(RACEFLAGS) \
 	    -count=$(or $(TIMES),50) -cpu=1,2,16 -timeout=0 -failfast -run="$$tests" . </dev/null) || status=1; \

@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/streams"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/resources"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // exhaust takes all memory of a pool, and returns the function that releases it.

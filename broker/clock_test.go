@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // advance moves the clock while the broker is idle, and waits for the timers that fire. The broker records times and re-arms timers after

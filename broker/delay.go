@@ -7,7 +7,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/backoffpage"
+	"github.com/streambus/streambus/internal/extension/backoffpage"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/shares"

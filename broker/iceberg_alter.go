@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/audit"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/aclexplain"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/aclexplain"
 )
 
 // ExplainACLOptions describe one operation on one resource, with the names of ACL.

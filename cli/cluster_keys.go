@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/keyrefresh"
+	"github.com/streambus/streambus/internal/extension/keyrefresh"
 )
 
 // RefreshKeys makes every node fetch the signing keys of its token issuers. Unless all have succeeded, it returns an error with the result.

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/consistency"
 )
 
 // VerifyReplicasOptions are the options of VerifyReplicas.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/backoffpage"
+	"github.com/streambus/streambus/internal/extension/backoffpage"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // NewIcebergTableOptions say where a topic's new table begins. Every partition needs an offset from one of the two fields.

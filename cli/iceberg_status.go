@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // IcebergStatusOptions select the tables of IcebergStatus.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 func TestIcebergStatusPrintsNoFiguresForUnknownTables(t *testing.T) {

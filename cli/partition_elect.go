@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/internal/electionpreview"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/electionpreview"
 )
 
 // ElectionTypes are the ways to choose a leader: the first replica, if it is in sync; or, for a partition without a leader, the most

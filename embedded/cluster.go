@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pernode"
+	"github.com/streambus/streambus/internal/testing/pernode"
 )
 
 // ErrClosed is returned by operations on a closed cluster.

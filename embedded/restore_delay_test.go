@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestTopicRestoreKeepsDueTimes(t *testing.T) {

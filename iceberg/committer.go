@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/table"
 	"github.com/streambus/streambus/iceberg/internal/translate"
 	"github.com/streambus/streambus/internal/backoff"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/objstore"
 )
 

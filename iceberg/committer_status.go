@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // overdueTime is how late a round may end before the table counts as behind. A round that hangs, or waits for its turn, reports no lag.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"

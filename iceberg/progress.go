@@ -6,7 +6,7 @@ import (
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/registry/client"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // A replay translates the rows of the dead-letter table again, because the topic may no longer have their records. The request is in the

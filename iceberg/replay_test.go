@@ -18,7 +18,7 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/table"
 	"github.com/streambus/streambus/iceberg/internal/translate"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/table"
 	"github.com/streambus/streambus/iceberg/internal/translate"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // followerTimeout limits how long a round waits for a broker that leads none of the topic's partitions.

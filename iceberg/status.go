@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 const statusTimeout = 5 * time.Second

@@ -11,7 +11,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/iceberg/internal/table"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier/timeline"
 )

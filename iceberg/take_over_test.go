@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
 	"github.com/streambus/streambus/iceberg/internal/translate"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // A connection carries one request and its response, as JSON. Closing it cancels the request.

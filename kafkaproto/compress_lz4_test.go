@@ -10,7 +10,7 @@ import (
 
 	"github.com/pierrec/lz4/v4"
 
-	"github.com/streambus/streambus/internal/clickstream"
+	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 // agreesWithLZ4Reader compares lz4BlockReader with the library's frame reader. It returns whether the former applies to the frame, and

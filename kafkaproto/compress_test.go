@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/internal/clickstream"
+	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 func TestGzipWithSeveralMembers(t *testing.T) {

@@ -8,7 +8,7 @@ const (
 	// TagWaiting is a field of a partition in ListOffsets. In the request it is empty, to query the records that delivery.delay.ms holds
 	// back, or names a share group, to query those in redelivery backoff. The response has a Waiting, unless the feature is off.
 	TagWaiting = 10124
-	// TagBackoffs is a field of a partition in ListOffsets. It lists a share group's records in redelivery backoff (internal/backoffpage).
+	// TagBackoffs is a field of a partition in ListOffsets. It lists a share group's records in redelivery backoff (internal/extension/backoffpage).
 	TagBackoffs = 10152
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/internal/badbatch"
+	"github.com/streambus/streambus/internal/testing/badbatch"
 )
 
 func TestUnreadableBatchesYieldOnlyCorrectOffsetsAndAnError(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

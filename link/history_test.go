@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/embedded"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // failOver pairs east with a new cluster, and promotes that cluster after it has copied a log. Before east stops, it

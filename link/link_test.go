@@ -11,7 +11,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/badbatch"
+	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/security"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // promotionPrints returns an error unless the promotion prints each text, ignoring column widths.

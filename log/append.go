@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

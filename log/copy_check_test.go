@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // planStep plans the step that is due, as the rewriter would.

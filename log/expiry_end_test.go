@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // idleTimeOnDisk is timeOnDisk without restarts, which seal the active file.

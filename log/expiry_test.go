@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // expiryCase is a secret record in a file that stays mostly live, so that only the deletion deadline removes it from the disk.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // The syncer waits a moment for more appends, but not while a seal waits for the sync: the appends may depend on that seal.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/pebbledb"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // garbageCase changes an index directly, with large values, because the records for megabytes of entries would take minutes.

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 const testCopyJobs = 3

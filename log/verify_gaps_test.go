@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // fillForSorting appends 20 batches of one record to each of two logs, in two files that are due for sorting. With a step of 2 they

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // syncer makes the WAL durable. A sync covers everything that was published before it began, so one sync serves all

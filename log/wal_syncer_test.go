@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // inSyncListener returns an engine and two logs. The listener of the first is reporting a sync, and returns when resume is closed.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/security/audit"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 const scramOperator = "cluster.scram.users=SCRAM-SHA-512=[name=operator,password=secret]"

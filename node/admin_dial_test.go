@@ -15,8 +15,8 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/rawconn"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/security"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestProfilesRequireAlterOnCluster(t *testing.T) {

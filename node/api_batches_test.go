@@ -12,7 +12,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestAPIBatchesAreAtAcknowledgedOffsets(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // startJobs starts a node whose topic jobs has some records of 100 bytes in each partition.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestRejectedRecordsFailAlone(t *testing.T) {

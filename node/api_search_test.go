@@ -12,7 +12,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // A search skips through long ranges before a client reads the rest. Wherever the first match is, the search must find

@@ -17,7 +17,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestGRPCStreams(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // startGroupFixture allows everything only to the group "staff", and denies it to "interns". So an access path that

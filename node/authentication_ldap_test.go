@@ -14,9 +14,9 @@ import (
 	"github.com/go-ldap/ldap/v3"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // testDirectory is an LDAP server for equality filters and their alternatives. The DN of a user or a group is its name. Binds hang if the user or the

@@ -17,8 +17,8 @@ import (
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/bubble"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	adminauth "github.com/streambus/streambus/node/internal/auth/admin"
 )

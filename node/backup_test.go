@@ -10,8 +10,8 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )

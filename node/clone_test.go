@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/partition"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/security"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestConsoleShowsAndSetsLogLevels(t *testing.T) {

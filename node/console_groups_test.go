@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/internal/bubble"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // Users of other consoles see a lag that never ends once the last record of a partition was written in a transaction (kafbat/kafka-ui#1039): what

@@ -3,7 +3,7 @@ package node
 import (
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestConsoleRecordPageShowsConsumeCommand(t *testing.T) {

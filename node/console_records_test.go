@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 var hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]*)" value="([^"]*)">`)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // post sends a form of the console, as a browser does, and follows where it leads.

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // stallUploads fills the upload queue of a node until the test ends. WAL objects complete in order, so a callback that

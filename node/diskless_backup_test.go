@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/tier/timeline"

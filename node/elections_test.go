@@ -8,8 +8,8 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestCrashDuringRegistrationIsNotMistakenForSnapshot(t *testing.T) {

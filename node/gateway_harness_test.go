@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )

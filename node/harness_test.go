@@ -15,8 +15,8 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // minuteAhead is a clock that is set wrong.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // healthSettings enable the API, and keep the internal topics small.

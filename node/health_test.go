@@ -26,10 +26,10 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func (c *healthCluster) reassign(topic string, replicas ...int32) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 const catalogTables = "/iceberg/v1/namespaces/default/tables"

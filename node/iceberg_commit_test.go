@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 func (w *icebergTest) metadataDir(table string) string {

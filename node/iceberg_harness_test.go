@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // icebergTest has a warehouse in a directory, and one topic named orders.

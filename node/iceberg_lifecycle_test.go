@@ -7,8 +7,8 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 var withRegistry = []string{"schema.registry.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0"}

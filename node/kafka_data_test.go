@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/log"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/rawconn"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/security/nodes"
 )
 

@@ -19,10 +19,10 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/keyrefresh"
+	"github.com/streambus/streambus/internal/extension/consistency"
+	"github.com/streambus/streambus/internal/extension/keyrefresh"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )

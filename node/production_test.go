@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // expectNotReady looks for texts in the production report of the command and of the console, and returns the former.

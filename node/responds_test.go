@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // heldClock blocks every read of the time while it is held, so that a request hangs inside the broker.

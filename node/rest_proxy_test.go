@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 const jsonRecords = "application/vnd.kafka.json.v2+json"

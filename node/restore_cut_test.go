@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // roundClock makes the backup writer's next round have a given time.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestUnreachableQuorumMemberCountsRetries(t *testing.T) {

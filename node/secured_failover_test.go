@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestSecuredClientsKeepTheirRightsAfterALeaderFails(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // withoutQuorum returns the environment and the settings of a node that cannot reach its cluster.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log"
 )
 

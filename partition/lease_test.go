@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )

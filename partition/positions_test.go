@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"

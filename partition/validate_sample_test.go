@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/badbatch"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // Combines writers, readers, transactions, timers, lost messages, panics, an intermittently full disk and leader

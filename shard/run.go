@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // maxSeedsPerBug is within how many seeds each planted bug is to be found.

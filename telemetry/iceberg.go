@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // Indexes of icebergFamilies. The counters precede icebergLag.

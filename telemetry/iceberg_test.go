@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 func TestIcebergSeriesFollowTheCommittedTopics(t *testing.T) {

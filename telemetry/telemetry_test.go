@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"

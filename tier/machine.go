@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

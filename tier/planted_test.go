@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // The model must detect known bugs; otherwise a passing TestModel proves nothing.

@@ -2,7 +2,7 @@ package txns
 
 import (
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

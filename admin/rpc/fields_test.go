@@ -11,7 +11,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // Answers are made of what the functions of package cli return, field by field. One that a message lacks would be left out without a word.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/internal/clickstream"
+	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/internal/clickstream"
+	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/internal/clickstream"
+	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 //go:embed StockLoad.java

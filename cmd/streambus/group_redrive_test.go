@@ -18,7 +18,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // redriveCluster is a node with the topic jobs, the share group workers, and its dead-letter topic dlq.jobs.

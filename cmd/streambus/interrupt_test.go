@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // Not parallel: the signal reaches every command that runs in this process.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/streambus/streambus/cli/kafkatools"
 	"github.com/streambus/streambus/cmd/streambus/internal/running"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // TestMain runs main if the test binary is called through a link with the name of a Kafka tool.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/cli/kafkatools"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestRemovingACLsIgnoresAHostWithoutItsPrincipal(t *testing.T) {

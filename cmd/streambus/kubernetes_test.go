@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/node"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // limitCommitIndex keeps a request from committing entries beyond those that it proves to match the leader's log.

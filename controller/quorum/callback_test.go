@@ -3,7 +3,7 @@ package quorum
 import (
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestCallbackConfirmsOnlyReceivedChallenges(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/requester"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // sharedLog collects the log lines of several nodes.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // awaitImage waits until a node's image satisfies a condition, and returns that image. Quorum.Image is then at least as new.

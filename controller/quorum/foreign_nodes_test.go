@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestAbandonedFutureEndsAtClose(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestImportBootstrapsFromNewestKafkaMetadata(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/internal/requester"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // Late and duplicate commands

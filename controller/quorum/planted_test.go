@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/streambus/streambus/internal/bubble"
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // TestSeededFaults means something only if it fails without the guards of append_guard.go.

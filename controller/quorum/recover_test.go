@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // stoppedQuorum grows a quorum from node 1 to size voters and stops it. It returns the nodes and their addresses.

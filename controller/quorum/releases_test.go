@@ -18,9 +18,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // During a rolling upgrade, the members run two releases, and an upgrade may be rolled back. So the messages between

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/internal/requester"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

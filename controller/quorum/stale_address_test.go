@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // staleDNS is a network on which dials of one address time out, as when a cached DNS answer names a deleted pod.

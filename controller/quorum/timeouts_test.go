@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 var syncDelay = flag.Duration("sync-delay", 250*time.Millisecond, "latency of the slow disks in TestElectionWithSlowDisks")

@@ -6,7 +6,7 @@ import (
 
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/epochs"
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

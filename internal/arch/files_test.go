@@ -13,12 +13,12 @@ import (
 
 // directFileAccess lists the folders and files that may call the operating system, with the reason.
 var directFileAccess = map[string]string{
-	"internal/env":       "it implements env.FS",
-	"cli":                "client commands read and write the user's files",
-	"cmd":                "the process reads its configuration before it has an Env",
-	"bench":              "not part of the server",
-	"internal/cmd":       "not part of the server",
-	"admin/api/generate": "not part of the server",
+	"internal/env":                 "it implements env.FS",
+	"cli":                          "client commands read and write the user's files",
+	"cmd":                          "the process reads its configuration before it has an Env",
+	"bench":                        "not part of the server",
+	"internal/testing/selecttests": "not part of the server",
+	"admin/api/generate":           "not part of the server",
 
 	"embedded/manifest.go":          "the host's directory of an embedded cluster, outside the log directories",
 	"embedded/options.go":           "it only reads the host's files that the configuration refers to",

@@ -74,10 +74,12 @@ var outside = map[string]string{
 
 	"admin/internal/amplification": "it is tests only",
 
-	"internal/testwait":        "it is for tests only",
-	"internal/bubble":          "it is for tests only",
-	"node/internal/quorumtest": "it is for tests only",
-	"internal/cmd/selecttests": "the Makefile runs it",
+	"internal/testing/testwait":     "it is for tests only",
+	"internal/testing/badbatch":     "it is for tests only",
+	"internal/testing/kerberostest": "it is for tests only",
+	"internal/testing/bubble":       "it is for tests only",
+	"node/internal/quorumtest":      "it is for tests only",
+	"internal/testing/selecttests":  "the Makefile runs it",
 }
 
 // forbidden are edges that the lines would allow, with the reason why they are broken rules all the same.

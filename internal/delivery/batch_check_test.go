@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/badbatch"
+	"github.com/streambus/streambus/internal/testing/badbatch"
 )
 
 func TestConsumerStopsAtAnUnreadableBatchWithAnError(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestPeerClosed(t *testing.T) {

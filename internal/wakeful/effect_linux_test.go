@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // startIdle starts a process that blocks on its input, and returns a function that counts how often its threads have gone to sleep.

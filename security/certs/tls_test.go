@@ -27,7 +27,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // side is a listener under test, with its log and its clock.

@@ -16,7 +16,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/kerberostest"
+	"github.com/streambus/streambus/internal/testing/kerberostest"
 )
 
 type ticket = kerberostest.Ticket

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/badbatch"
-	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/badbatch"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"

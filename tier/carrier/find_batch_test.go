@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/streambus/streambus/internal/badbatch"
+	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )

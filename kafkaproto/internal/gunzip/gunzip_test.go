@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/internal/clickstream"
+	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 func compress(data []byte, level int) []byte {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/badbatch"
+	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

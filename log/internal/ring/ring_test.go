@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // disk is a file that enforces the rules of direct writes.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // icebergTables omits the tables without any problem and shortens the errors, which keeps the status of a node with many topics small.

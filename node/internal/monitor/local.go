@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/partition"

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension/consistency"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/consistency"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/replicacheck/compare"

@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // write produces lines of the form "KEY VALUE" to _schemas, as another registry would.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // livenessSample selects a seed by its liveness phase, so that the samples still cover each kind of fault after the plans have changed.

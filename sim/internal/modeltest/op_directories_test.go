@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pernode"
+	"github.com/streambus/streambus/internal/testing/pernode"
 )
 
 // directoryTopic is the topic of failDirectory. It has two replicas, so that the quorum survives a stop of the follower.

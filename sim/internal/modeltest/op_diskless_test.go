@@ -11,7 +11,7 @@ import (
 
 	"github.com/johannesboyne/gofakes3"
 
-	"github.com/streambus/streambus/internal/pernode"
+	"github.com/streambus/streambus/internal/testing/pernode"
 	"github.com/streambus/streambus/tier/timeline"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pernode"
+	"github.com/streambus/streambus/internal/testing/pernode"
 )
 
 // overrides has the settings of each node that differ from the cluster's, by node ID.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 // table is the model of a topic's Iceberg table on one cluster.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // TestPlantedBugsAreFound runs seeds that pass in TestLivenessSeeds, each with the fix of an availability bug reverted, and the plans

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/invariants"
-	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 var (
@@ -31,7 +31,7 @@ var (
 	onlyIceberg  = flag.Bool("iceberg", false, "run only the seeds with Iceberg topics")
 	onlyDiskless = flag.Bool("diskless", false, "run only the seeds with diskless topics")
 	onlyLiveness = flag.Bool("liveness", false, "run only the seeds with a liveness phase")
-	plantedBug   = flag.Int("planted", 0, "number of the bug in internal/planted that TestPlan injects; needs -tags=plantedbugs")
+	plantedBug   = flag.Int("planted", 0, "number of the bug in internal/testing/planted that TestPlan injects; needs -tags=plantedbugs")
 	planFile     = flag.String("plan", "", "file with the operations for TestPlan")
 	waitTimeout  = flag.Duration("wait", 2*time.Minute, "how long the cluster may take to reach an expected state")
 	minimiseTime = flag.Duration("minimise", 2*time.Minute, "time limit for minimising a failing plan")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pernode"
+	"github.com/streambus/streambus/internal/testing/pernode"
 )
 
 // site is one cluster. A run has several during a restore drill or with a link.

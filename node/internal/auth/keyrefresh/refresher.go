@@ -19,7 +19,7 @@ import (
 
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/keyrefresh"
+	"github.com/streambus/streambus/internal/extension/keyrefresh"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/security/jwks"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/streambus/streambus/internal/consistency"
+	"github.com/streambus/streambus/internal/extension/consistency"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/streambus/streambus/internal/consistency"
+	"github.com/streambus/streambus/internal/extension/consistency"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // drainTime is how long goroutines may outlive a test's cleanup, for example in a backoff or a read with a deadline. One that is left
