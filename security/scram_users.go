@@ -19,7 +19,7 @@ type ScramUser struct {
 // ParseScramUsers reads a user from each line: MECHANISM=[name=NAME,password=PASSWORD], with iterations=N and salt=BASE64 if that is wanted,
 // and saltedpassword=BASE64 in place of the password. Each call of salt returns new randomness. Errors never show a password.
 func ParseScramUsers(text string, salt func() []byte) (users []ScramUser, err error) {
-	for line := range strings.Lines(text) {
+	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
@@ -48,6 +48,9 @@ func parseScramUser(line string, salt func() []byte) (u ScramUser, err error) {
 		}
 		if len(value) >= 2 && strings.HasPrefix(value, `"`) && strings.HasSuffix(value, `"`) {
 			value = value[1 : len(value)-1]
+		}
+		if _, repeated := given[key]; repeated { // of two users on one line, the first would get the password of the second
+			return u, fmt.Errorf("%s=[...] repeats a setting: write each user on a line of its own", name)
 		}
 		given[key] = value
 	}

@@ -34,3 +34,22 @@ func TestWrongSeparatorDoesNotRevealThePassword(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestInitialUserNeverGetsTheNextUsersPassword(t *testing.T) {
+	salt := func() []byte { return []byte("salt") }
+	parse := func(separator string) ([]ScramUser, error) {
+		return ParseScramUsers("SCRAM-SHA-512=[name=admin,password=first]"+separator+"SCRAM-SHA-512=[name=bob,password=second]\n", salt)
+	}
+	want, _ := NewScramCredential(ScramSHA512, config.NewSecret("first"), salt(), MinScramIterations)
+	for _, separator := range []string{"\n", "\r\n", "\r"} {
+		users, err := parse(separator)
+		if err != nil || len(users) != 2 || users[0].Credential.StoredKey.Reveal() != want.StoredKey.Reveal() {
+			t.Errorf("separator %q: %d users, %v", separator, len(users), err)
+		}
+	}
+	for _, separator := range []string{" ", ";", ",", ""} {
+		if _, err := parse(separator); err == nil || !strings.Contains(err.Error(), "a line of its own") {
+			t.Errorf("separator %q: %v", separator, err)
+		}
+	}
+}
