@@ -56,6 +56,8 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 			check(err)
 			service.Annotations = nil
 			check(f.api.Update(f.Context(), service))
+			check(f.sweepAfter(0))
+			f.restart()
 			return false
 		},
 		"renamed": func(f *fixture, topic, user request) bool {

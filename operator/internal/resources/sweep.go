@@ -53,6 +53,9 @@ func (c *reconciler) sweep(ctx context.Context) (failure error) {
 	if err != nil || len(pending) == 0 {
 		return cmp.Or(err, failure)
 	}
+	if service.Annotations[c.scheduleKey()] == "" { // the Service was replaced, so a restart would lose the schedule
+		failure = cmp.Or(failure, c.updateSchedule(ctx, func(schedule) error { return nil }))
+	}
 	// The cache can lack a resource that was just created, so the API server confirms that a deletion has no successor. One that is created
 	// after the list is applied only when the deletion is complete.
 	reader, now := c.cache, c.now()
