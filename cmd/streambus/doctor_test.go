@@ -47,7 +47,8 @@ func TestTheDoctorFindsNoProblemWithABrokerAsItStarts(t *testing.T) {
 }
 
 func TestTheDoctorPrintsTheAdvertisedAddressBesideTheBootstrapAddress(t *testing.T) {
-	at := broker(t, "kafka-1.invalid:9092")
+	const advertised = "kafka-1..invalid:9092" // the empty label fails the lookup without a DNS query
+	at := broker(t, advertised)
 	code, out, stderr := call(t, "", "doctor", "-b", at, "-o", "json")
 	var report struct {
 		Problems int
@@ -57,7 +58,7 @@ func TestTheDoctorPrintsTheAdvertisedAddressBesideTheBootstrapAddress(t *testing
 	if err := json.Unmarshal([]byte(out), &report); err != nil || code != exitFailed || stderr != "" || report.Problems != 1 {
 		t.Fatalf("%d %v %s%s", code, err, out, stderr)
 	}
-	if b := report.Brokers[0]; b.Bootstrap != at || b.Advertised != "kafka-1.invalid:9092" || !strings.HasPrefix(b.Answers, "name ") {
+	if b := report.Brokers[0]; b.Bootstrap != at || b.Advertised != advertised || !strings.HasPrefix(b.Answers, "name ") {
 		t.Errorf("%+v", b)
 	}
 	last := report.Findings[len(report.Findings)-1]
