@@ -179,7 +179,7 @@ all checksums. The cluster may be running.`,
 		if err != nil {
 			return err
 		}
-		return a.verifyStore(c.Context(), args[0], key, *deep, f)
+		return a.verifyStore(c.Context(), args[0], key, *deep, true, f)
 	}
 	return c
 }

@@ -46,7 +46,7 @@ size. --deep also reads and verifies their contents. The cluster can keep runnin
 			if err != nil {
 				return err
 			}
-			return a.verifyStore(cmd.Context(), args[0], key, *deep, f)
+			return a.verifyStore(cmd.Context(), args[0], key, *deep, false, f)
 		}
 		if _, err := os.Stat(args[0]); err != nil {
 			return err

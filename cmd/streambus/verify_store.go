@@ -17,8 +17,8 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// verifyStore checks what an object store has of tiered and diskless topics, and backups.
-func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep bool, f cli.Format) error {
+// verifyStore verifies the tiered topics, diskless topics and backups in an object store.
+func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep, expectBackup bool, f cli.Format) error {
 	s, err := objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4})
 	if err != nil {
 		return err
@@ -52,6 +52,14 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	if v.BackupChunks == 0 && len(v.Problems) == 0 && v.Logs == 0 {
 		if err := checkInUse(ctx, s); err != nil {
 			v.Problems = append(v.Problems, err.Error())
+		}
+	}
+	if expectBackup && v.BackupChunks == 0 && len(v.Problems) == 0 {
+		const noBackup = "the store has no backup: set backup.enable=true, or wait for the first round"
+		if v.Logs == 0 && len(found.WALObjects) == 0 {
+			v.Problems = append(v.Problems, noBackup)
+		} else { // the command also serves clusters that only tier their topics
+			v.Warnings = append(v.Warnings, noBackup)
 		}
 	}
 	if err := cli.Print(a.out, f, &v); err != nil {
@@ -113,7 +121,7 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 	if v.WALObjects > 0 {
 		found += fmt.Sprintf(" in %d WAL objects,", v.WALObjects)
 	}
-	_, err := fmt.Fprintf(w, "%s: %s in %d objects (%s) of %d partitions, and in %d (%s) of backups; %d more are unreferenced and will be deleted\n",
+	_, err := fmt.Fprintf(w, "%s: %s in %d objects (%s) of %d partitions in tiered storage, and in %d (%s) of backups; %d more are unreferenced and will be deleted\n",
 		v.Store, found, v.Objects, cli.FormatBytes(v.Bytes), v.Logs, v.BackupChunks, cli.FormatBytes(v.BackupBytes), v.Unnamed)
 	return err
 }

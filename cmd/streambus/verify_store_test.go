@@ -3,10 +3,24 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestVerifyFailsOnEmptyStore(t *testing.T) {
 	if code, out, _ := call(t, "", "backup", "verify", "file://"+t.TempDir()); code != exitFailed || !strings.Contains(out, "check the URL") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
+func TestBackupVerifyFailsWithoutABackup(t *testing.T) {
+	store := "file://" + t.TempDir()
+	broker(t, "", "remote.log.storage.system.enable=true", "remote.log.storage.url="+store)
+	testwait.Until(t, "the cluster's timeline in the store", func() bool {
+		code, _, _ := call(t, "", "verify", store)
+		return code == 0
+	})
+	if code, out, _ := call(t, "", "backup", "verify", store); code != exitFailed || !strings.Contains(out, "backup.enable=true") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 }
