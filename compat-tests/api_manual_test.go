@@ -40,8 +40,8 @@ func curlLines(t *testing.T, page string) (lines []string) {
 	return lines
 }
 
-// Every line with curl in the manual is run as it stands there, in the order of the pages.
-func TestTheCurlLinesOfTheManualWork(t *testing.T) {
+// TestDocumentedCurlCommands runs every curl command in the manual verbatim, in page order.
+func TestDocumentedCurlCommands(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	needTool(t, "curl")
@@ -68,7 +68,7 @@ func TestTheCurlLinesOfTheManualWork(t *testing.T) {
 	}
 }
 
-func TestTheCursorScriptOfTheManualWorks(t *testing.T) {
+func TestDocumentedCursorScript(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	needTool(t, "curl")

@@ -14,8 +14,8 @@ var (
 	tasksOf       = flag.String("tasks", "", "file of streams groups, which gets the answers of Kafka's assignor")
 )
 
-// TestKafkasAssignorsStillAnswerTheSame holds the answers with which the product's own tests compare it against Kafka's classes.
-func TestKafkasAssignorsStillAnswerTheSame(t *testing.T) {
+// TestKafkasAssignorsMatchFixtures checks the expected assignments of the unit tests against Kafka's assignor classes.
+func TestKafkasAssignorsMatchFixtures(t *testing.T) {
 	parallel(t)
 	needJava(t)
 	needTool(t, "javac") // a JDK compiles the program as it starts it

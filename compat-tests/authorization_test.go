@@ -165,7 +165,7 @@ func rightsOfUsers() (all []string) {
 	return append(append(all, rightsInPairs...), "admin")
 }
 
-func TestEveryRequestNeedsKafkasRights(t *testing.T) {
+func TestRequestAuthorizationMatchesKafka(t *testing.T) {
 	parallel(t)
 	users := rightsOfUsers()
 	for line := range strings.Lines(authorizationRequests[1:]) {

@@ -48,7 +48,7 @@ func releaseEvery(n int64) func(*kgo.Record) kgo.AckStatus {
 }
 
 // franz-go releases the polled and the buffered records that have no acknowledgement. The backoff outlasts the test.
-func TestClosingWorkerHandsRecordsBack(t *testing.T) {
+func TestClosingShareConsumerReleasesRecords(t *testing.T) {
 	t.Parallel()
 	notKafka(t)
 	for _, name := range []string{"direct", "gateway"} {

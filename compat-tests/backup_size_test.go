@@ -16,8 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestALargeClusterIsSoonBack loses three disks with 10 GB in 10,000 partitions and 1,000 groups, and measures until each partition has answered a fetch.
-func TestALargeClusterIsSoonBack(t *testing.T) {
+// TestLargeClusterRestoreTime loses three disks with 10 GB in 10,000 partitions and 1,000 groups, and measures the time until every
+// partition has served a fetch.
+func TestLargeClusterRestoreTime(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	topics, partitions, bytes, groups := 4, 50, int64(20<<20), 10

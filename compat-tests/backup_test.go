@@ -25,9 +25,10 @@ const (
 	backupOutputs = 6
 )
 
-// TestABackupBringsAClusterBack removes all disks of a cluster at once, while members of a group read orders, and write two records for each in one
-// transaction. After the restore the group has read just those orders that have their pairs, and what was acknowledged 15 s before is there.
-func TestABackupBringsAClusterBack(t *testing.T) {
+// TestBackupRestoresCluster removes all disks of a cluster at once, while group members consume orders and produce two records for each in
+// one transaction. After the restore, the group has consumed exactly the orders that have both records, and all records acknowledged 15 s
+// before the loss are present.
+func TestBackupRestoresCluster(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	store := "file://" + t.TempDir()

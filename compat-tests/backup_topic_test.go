@@ -24,8 +24,9 @@ func (b *broker) mustRun(args ...string) string {
 	return string(out)
 }
 
-// TestABackupRestoresOneTopic brings back what a tiered topic and another one had at a time, into the running cluster, from a copy of the store.
-func TestABackupRestoresOneTopic(t *testing.T) {
+// TestBackupRestoresOneTopic restores a tiered and a non-tiered topic to a point in time, into the running cluster, from a copy of the
+// store.
+func TestBackupRestoresOneTopic(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	dir, other, key := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "key")

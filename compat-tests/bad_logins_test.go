@@ -25,9 +25,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestBadLoginsGetWhatKafkaGives tries to log in in wrong ways, and compares the answers with testdata/bad_logins.txt, which is recorded from Apache
-// Kafka (-record-transcripts).
-func TestBadLoginsGetWhatKafkaGives(t *testing.T) {
+// TestAuthenticationErrorsMatchKafka compares the responses to invalid authentication attempts with testdata/bad_logins.txt, which is
+// recorded from Apache Kafka (-record-transcripts).
+func TestAuthenticationErrorsMatchKafka(t *testing.T) {
 	s := startSecured(t, "connection.failed.authentication.delay.ms=10", "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=2000")
 	p := &loginProbe{t: t, s: s, sasl: s.way(t, "PLAIN").addr, ssl: s.way(t, "certificate, TLS").addr}
 	if done, err := kadm.NewClient(openClient(t, s)).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "bob", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "b"}}); err != nil || done.Error() != nil {

@@ -18,9 +18,9 @@ import (
 // memoryBound is what the process may hold resident while it is fed rubbish in small frames.
 const memoryBound = 400 << 20
 
-// TestMutatedFramesHarmNobody sends mutated frames of every served API over eight connections. The process stays up, its
+// TestBrokerSurvivesMutatedFrames sends mutated frames of every served API over eight connections. The process stays up, its
 // memory is bounded, and another client is served all the while. COMPAT_FUZZ=60s is the time to do so.
-func TestMutatedFramesHarmNobody(t *testing.T) {
+func TestBrokerSurvivesMutatedFrames(t *testing.T) {
 	long := 10 * time.Second
 	if full {
 		long = 60 * time.Second
@@ -107,9 +107,9 @@ func witness(t *testing.T, b *broker, round int) time.Duration {
 	return time.Since(began)
 }
 
-// TestImpossibleFrames sends what no client means: each gets Kafka's error or a closed connection, allocates nothing that
+// TestInvalidFrames sends what no client means: each gets Kafka's error or a closed connection, allocates nothing that
 // it merely claims, and is followed by another client being served.
-func TestImpossibleFrames(t *testing.T) {
+func TestInvalidFrames(t *testing.T) {
 	b := startBroker(t)
 	createTopic(t, b, "witness", 1)
 	createTopic(t, b, "target", 1)
@@ -260,8 +260,8 @@ func TestBrokenBatches(t *testing.T) {
 	}
 }
 
-// TestSlowReaderHoldsNobodyUp: a client that asks for much and reads nothing does not keep others from being served.
-func TestSlowReaderHoldsNobodyUp(t *testing.T) {
+// TestSlowReaderDoesNotBlockOthers serves other clients while one requests large responses and never reads them.
+func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "witness", 1)
@@ -290,8 +290,8 @@ func TestSlowReaderHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// TestConnectionThatSaysNothing: half a frame and silence hold nobody up either.
-func TestConnectionThatSaysNothing(t *testing.T) {
+// TestPartialFrameDoesNotBlockOthers serves other clients while a connection stalls in the middle of a frame.
+func TestPartialFrameDoesNotBlockOthers(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "witness", 1)

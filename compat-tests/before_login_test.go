@@ -29,9 +29,9 @@ const (
 	hangUpWithin          = 30 * time.Second // of a node, after a client has
 )
 
-// TestWhatComesBeforeALoginHarmsNobody sends what valid clients send until they have logged in, changed by lot: TLS, ApiVersions, SaslHandshake and
-// SaslAuthenticate for each mechanism. SEED repeats what was drawn; DURATION is how long it goes on.
-func TestWhatComesBeforeALoginHarmsNobody(t *testing.T) {
+// TestBrokerSurvivesMutatedHandshakes randomly mutates the traffic that precedes authentication: TLS, ApiVersions, SaslHandshake and
+// SaslAuthenticate for each mechanism. SEED reproduces a run; DURATION sets its length.
+func TestBrokerSurvivesMutatedHandshakes(t *testing.T) {
 	lasts, fixed := 5*time.Second, uint64(1)
 	if full {
 		lasts, fixed = 10*time.Minute, rand.Uint64()

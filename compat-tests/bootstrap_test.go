@@ -10,7 +10,7 @@ import (
 )
 
 // A server.properties of Kafka 4 names the controllers' addresses and no ids.
-func TestNewNodesFoundAClusterFromTheirAddresses(t *testing.T) {
+func TestClusterBootstrapsFromAddresses(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	c := &cluster{t: t}
@@ -56,7 +56,7 @@ func (b *broker) awaitLog(text string) {
 	eventually(b.t, fmt.Sprintf("node %d logs %q", b.id, text), func() bool { return strings.Contains(b.logText(), text) })
 }
 
-func TestADirectoryOfKafkaIsRefusedUnchanged(t *testing.T) {
+func TestKafkaLogDirIsRejectedUnchanged(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	b := newBroker(t)

@@ -16,8 +16,8 @@ import (
 	"testing"
 )
 
-// TestTheBundleHasNoSecrets starts a node with secrets wherever they may stand, and looks for them in what it gives away for support.
-func TestTheBundleHasNoSecrets(t *testing.T) {
+// TestSupportBundleHasNoSecrets starts a node with secrets in every possible place, and searches its support bundle for them.
+func TestSupportBundleHasNoSecrets(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	dir := t.TempDir()

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// TestChaosWhileTheClusterChanges has the clients and checks of TestChaos, on a cluster that the release before has founded. Each change is made
-// once, with a node killed in the middle of it. With DURATION the changes then come among all other faults.
-func TestChaosWhileTheClusterChanges(t *testing.T) {
+// TestChaosDuringClusterChanges runs the clients and checks of TestChaos on a cluster bootstrapped by the previous release. Each change is
+// made once, with a node killed in the middle of it. With DURATION the changes are then mixed with all other faults.
+func TestChaosDuringClusterChanges(t *testing.T) {
 	notKafka(t)
 	long := os.Getenv("DURATION") != ""
 	if !long {

@@ -77,7 +77,7 @@ type churn struct {
 	events []churnEvent
 }
 
-func TestAGroupWhoseMembersComeAndGo(t *testing.T) {
+func TestGroupMembershipChurn(t *testing.T) {
 	parallel(t)
 	notKafka(t) // which is not killed here
 	for name, opts := range map[string][]kgo.Opt{

@@ -114,8 +114,8 @@ func startWithRights(t *testing.T, rights map[string][]string) *broker {
 	return b
 }
 
-// Who may read one topic finds nothing of others by any link of the console.
-func TestTheConsoleShowsOnlyWhatAUserMaySee(t *testing.T) {
+// No console link reveals other topics to a user who may read only one.
+func TestConsoleHidesUnauthorizedResources(t *testing.T) {
 	parallel(t)
 	b := startWithRights(t, map[string][]string{"alice": {"topic:orders read"}})
 	pages := walkConsole(t, b, "alice")
@@ -139,8 +139,8 @@ func TestTheConsoleShowsOnlyWhatAUserMaySee(t *testing.T) {
 	}
 }
 
-// Nobody finds a form that the brokers would refuse.
-func TestTheConsoleOffersOnlyWhatAUserMayDo(t *testing.T) {
+// The console shows no form whose request the brokers would reject.
+func TestConsoleHidesUnauthorizedActions(t *testing.T) {
 	parallel(t)
 	looks := []string{"topic:* read", "topic:* describe_configs", "group:* describe", "group:* describe_configs", "transactional_id:* describe", "cluster:kafka-cluster describe", "cluster:kafka-cluster describe_configs"}
 	b := startWithRights(t, map[string][]string{

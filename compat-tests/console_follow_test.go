@@ -97,9 +97,10 @@ func buttonSays(text string) chromedp.Action {
 	})
 }
 
-// Who follows a topic that gets 5,000 records a second can still use the page: for ten minutes with COMPAT_FULL, else for some seconds. The browser itself
-// tells how long it took from each click to the next picture. The page counts every record once, also those that come while it has stopped.
-func TestTheConsoleFollowsABusyTopic(t *testing.T) {
+// The page stays responsive while it tails 5,000 records per second: for ten minutes with COMPAT_FULL, otherwise for a few seconds. The
+// browser reports the latency from each click to the next paint. The page counts every record once, including those that arrive while it is
+// paused.
+func TestConsoleTailsBusyTopic(t *testing.T) {
 	b, browser := startConsole(t)
 	length, pause := 5*time.Second, 50*time.Millisecond
 	if full {

@@ -36,7 +36,7 @@ func firstRowHas(text string) chromedp.Action {
 	return pageSatisfies(fmt.Sprintf(`document.querySelector("tbody tr").innerText.includes(%q)`, text))
 }
 
-func TestTheConsoleDuringMaintenanceAndOutage(t *testing.T) {
+func TestConsoleDuringMaintenanceAndOutage(t *testing.T) {
 	notKafka(t)
 	needTool(t, "chromium")
 	script := axe(t)
@@ -69,7 +69,7 @@ func TestTheConsoleDuringMaintenanceAndOutage(t *testing.T) {
 	browse(t, browser, shows("Refresh failed"))
 }
 
-func TestTheConsoleSortsListsAndDrawsCharts(t *testing.T) {
+func TestConsoleSortsListsAndDrawsCharts(t *testing.T) {
 	b, browser := startConsole(t)
 	b.call("POST", "/v1/groups/idle/offsets:reset", `{"topics":["orders"],"to":"latest"}`)
 	browse(t, browser, b.consolePage("/topics"), activate(".title .primary"), shows("Replication factor"), chromedp.WaitVisible("[data-jump]"),

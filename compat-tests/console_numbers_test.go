@@ -50,8 +50,8 @@ func described[T any](b *broker, command ...string) (one T) {
 	return list[0]
 }
 
-// The offsets of a topic with transactions also count their markers, which nobody reads: the console and the command line must do the same with them.
-func TestTheConsoleHasTheNumbersOfTheCommandLine(t *testing.T) {
+// Transaction markers occupy offsets but are never consumed. The console and the CLI must count them the same way.
+func TestConsoleNumbersMatchCLI(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	b := startBroker(t)

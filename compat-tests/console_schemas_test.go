@@ -12,7 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-func TestTheConsoleWithSchemas(t *testing.T) {
+func TestConsoleWithSchemas(t *testing.T) {
 	notKafka(t)
 	needTool(t, "chromium")
 	script := axe(t)

@@ -38,7 +38,7 @@ var pagesOfALargeCluster = []string{
 // Every page of a cluster of three nodes weighs less than 150 KB, and 20 users who have seen them all leave less than 40 MB in a node's heap. With
 // COMPAT_FULL there are 10,000 topics with three partitions and 1,000 groups. Of
 // other consoles, users report that a page of a large cluster fails after a fixed time (redpanda-data/console#2410).
-func TestTheConsoleOfALargeCluster(t *testing.T) {
+func TestConsoleOnLargeCluster(t *testing.T) {
 	notKafka(t)
 	needTool(t, "chromium")
 	_, _, visits, _ := consoleSizes()
@@ -170,7 +170,7 @@ func paintOf(t *testing.T, browser context.Context, address string) time.Duratio
 var nextPage = regexp.MustCompile(`<a href="([^"]*)" rel="next">`)
 
 // Another console shows neither the topics nor this topic once 15,000 groups read it (tchiotludo/akhq#2452).
-func TestTheConsoleShowsATopicThatThousandsOfGroupsRead(t *testing.T) {
+func TestConsoleShowsTopicWithManyGroups(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	groups := 1100 // more than the console looks at for one page
@@ -216,8 +216,8 @@ func TestTheConsoleShowsATopicThatThousandsOfGroupsRead(t *testing.T) {
 	}
 }
 
-// A text that no record has is known to be absent when all were looked at: with COMPAT_FULL a million records of 1 KB.
-func TestTheConsoleKnowsThatATextIsAbsent(t *testing.T) {
+// A search without matches scans every record: with COMPAT_FULL, a million records of 1 KB.
+func TestConsoleSearchWithoutMatches(t *testing.T) {
 	notKafka(t)
 	_, _, _, records := consoleSizes()
 	b := startBroker(t)

@@ -143,7 +143,7 @@ func auditPage(t *testing.T, browser context.Context, script, path string) {
 }
 
 // Every page is accessible, and shows no error on a broker without security.
-func TestTheConsoleIsForEverybody(t *testing.T) {
+func TestConsoleAccessibility(t *testing.T) {
 	script := axe(t)
 	b, browser := startConsole(t)
 	for _, path := range []string{
@@ -185,7 +185,7 @@ func pageSatisfies(expression string) chromedp.Action {
 	})
 }
 
-func TestTheConsoleWorksByKeyboardAlone(t *testing.T) {
+func TestConsoleKeyboardNavigation(t *testing.T) {
 	b, browser := startConsole(t)
 	b.call("POST", "/v1/topics/payments/records?key=k1&partition=0", `{"paid":"in full"}`)
 	b.call("POST", "/v1/groups/billing/offsets:reset", `{"topics":["payments"],"to":"latest"}`)
@@ -216,8 +216,8 @@ func TestTheConsoleWorksByKeyboardAlone(t *testing.T) {
 	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("Total lag\n1\n"))
 }
 
-// Who follows a topic sees what is written, and after a stop what was written meanwhile.
-func TestTheConsoleFollowsATopic(t *testing.T) {
+// Tailing a topic shows new records and, after a pause, those produced in the meantime.
+func TestConsoleTailsTopic(t *testing.T) {
 	b, browser := startConsole(t)
 	ctx, cancel := context.WithTimeout(browser, time.Minute)
 	defer cancel()
@@ -243,8 +243,8 @@ func TestTheConsoleFollowsATopic(t *testing.T) {
 		chromedp.WaitNotPresent(`a[href="/topics/orders"]`), shows("payments"))
 }
 
-// Who looks at a group sees its lag as it changes (kafbat/kafka-ui#233, #1374).
-func TestTheConsoleShowsTheLagAsItIs(t *testing.T) {
+// A group's page updates as its lag changes (kafbat/kafka-ui#233, #1374).
+func TestConsoleShowsLiveLag(t *testing.T) {
 	b, browser := startConsole(t)
 	ctx, cancel := context.WithTimeout(browser, time.Minute)
 	defer cancel()
@@ -266,7 +266,7 @@ func TestTheConsoleShowsTheLagAsItIs(t *testing.T) {
 	}
 }
 
-func TestTheConsoleWorksWithoutScripts(t *testing.T) {
+func TestConsoleWorksWithoutScripts(t *testing.T) {
 	b, browser := startConsole(t)
 	ctx, cancel := context.WithTimeout(browser, time.Minute)
 	defer cancel()

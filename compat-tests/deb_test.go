@@ -43,7 +43,7 @@ dpkg --no-triggers --root="$root" --purge streambus
 [ ! -e "$data" ]
 `
 
-func TestTheDebianPackage(t *testing.T) {
+func TestDebianPackage(t *testing.T) {
 	parallel(t)
 	needLinux(t)
 	for _, tool := range []string{"dpkg", "unshare", "systemd-analyze"} {

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// TestDeletedRecordsAreNotBackAfterAFailover: when DeleteRecords is answered, no replica that can lead next has them any more.
-func TestDeletedRecordsAreNotBackAfterAFailover(t *testing.T) {
+// TestDeleteRecordsSurvivesFailover: once DeleteRecords returns, no replica eligible for leadership has the records.
+func TestDeleteRecordsSurvivesFailover(t *testing.T) {
 	parallel(t)
 	c := startCluster(t, nil)
 	c.createTopic("deleted", 1)

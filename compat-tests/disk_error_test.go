@@ -286,9 +286,9 @@ func (p *pump) check(w *wire, dir int) {
 	}
 }
 
-// TestADiskInAClusterFails lets one of a broker's two directories answer EIO where others have the same replicas: those lead, and
-// after a start the broker has caught up.
-func TestADiskInAClusterFails(t *testing.T) {
+// TestDiskFailureInCluster makes one of a broker's two log directories return EIO. Leadership moves to other replicas, and the broker
+// catches up after a restart.
+func TestDiskFailureInCluster(t *testing.T) {
 	notKafka(t)
 	needLinux(t)
 	needTool(t, "strace")

@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestDiskWithoutAByteLeft has producers fill a disk until they are refused, and somebody else the reserve as well, to the last byte
-// and for a while. The process lives on: it answers reads, metadata and what groups have committed all the time. With room again it
-// takes records by itself, and nothing acknowledged is lost, nor by a kill -9 while there is no byte left.
-func TestDiskWithoutAByteLeft(t *testing.T) {
+// TestDiskReserveExhausted fills a disk until produce requests are rejected, and then exhausts the reserve from outside the broker. The
+// broker keeps serving fetches, metadata and committed offsets, and resumes accepting records once space is freed. No acknowledged record
+// is lost, even after kill -9 on the full disk.
+func TestDiskReserveExhausted(t *testing.T) {
 	notKafka(t)
 	parallel(t) // with others that bear a busy machine
 	for _, kind := range []string{"tmpfs", "ext4"} {

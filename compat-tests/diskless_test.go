@@ -99,7 +99,7 @@ func disklessScenario(t *testing.T, c *cluster) {
 	c.verify()
 }
 
-func TestDisklessShareGroupsOutliveNodes(t *testing.T) {
+func TestDisklessShareGroupFailover(t *testing.T) {
 	c := startThree(t, disklessFlags(t, shortUploads, queueFlags)...)
 	workOffQueue(t, c)
 	mustBeDiskless(t, c, c.nodes...)

@@ -19,9 +19,9 @@ func streambus(t testing.TB, sys system, args ...string) (string, error) {
 	return string(out), err
 }
 
-// TestANodeIsDrainedUnderLoad empties a node while two clients produce, consume and commit. With three nodes that is refused, because all
-// topics have three replicas; with a fourth one it is done. No client may see an error, and nothing may be lost, doubled or out of order.
-func TestANodeIsDrainedUnderLoad(t *testing.T) {
+// TestNodeDrainUnderLoad drains a node while two clients produce, consume and commit. The drain is rejected with three nodes, because all
+// topics have three replicas, and succeeds with four. No client may see an error, and no record may be lost, duplicated or reordered.
+func TestNodeDrainUnderLoad(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	c := startThree(t, scenarioFlags...)

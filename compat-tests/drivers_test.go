@@ -64,7 +64,7 @@ func (c client) inEveryMatrix() bool {
 }
 
 // matrixClients returns the clients of the crosswise, gateway and three-node tests. That is all of them at full size (make nightly)
-// and with -update, and three in the gate tier. TestEveryClientDoesItsEverydayWork always runs all of them.
+// and with -update, and three in the gate tier. TestEveryClientWorksOnOneNode always runs all of them.
 func matrixClients(t testing.TB) []client {
 	t.Helper()
 	if inGate() {

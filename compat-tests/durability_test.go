@@ -16,9 +16,9 @@ const (
 	syncAllowance  = 5
 )
 
-// TestEveryAcknowledgementHasItsSync counts the kernel's fdatasync calls under strace: acknowledged requests one after the
-// other cannot share a sync, so there are as many more of them than without.
-func TestEveryAcknowledgementHasItsSync(t *testing.T) {
+// TestEveryAcknowledgedWriteIsSynced counts fdatasync calls under strace. Sequential acknowledged requests cannot share a sync, so each
+// must add one call.
+func TestEveryAcknowledgedWriteIsSynced(t *testing.T) {
 	notKafka(t)
 	needLinux(t)
 	needTool(t, "strace")

@@ -119,8 +119,8 @@ func (f *fourUnderLoad) p99(loads []*load, from, to time.Time) time.Duration {
 	return all[len(all)*99/100]
 }
 
-// TestANodeIsReplacedUnderLoad drains a voter, starts it with an empty disk, and gives it its share again.
-func TestANodeIsReplacedUnderLoad(t *testing.T) {
+// TestNodeReplacementUnderLoad drains a voter, restarts it with an empty disk, and rebalances replicas onto it.
+func TestNodeReplacementUnderLoad(t *testing.T) {
 	f := startFourUnderLoad(t)
 	var calm time.Time
 	if full {
@@ -158,8 +158,8 @@ func TestANodeIsReplacedUnderLoad(t *testing.T) {
 	f.verify()
 }
 
-// TestALostNodesReplicasAreMadeAnew kills the active controller for good, and gives no command.
-func TestALostNodesReplicasAreMadeAnew(t *testing.T) {
+// TestLostNodeIsRereplicated kills the active controller permanently, and expects recovery without an admin command.
+func TestLostNodeIsRereplicated(t *testing.T) {
 	dead := "balancer.dead.broker.ms=2000"
 	if full {
 		dead = "balancer.dead.broker.ms=30000"
@@ -173,8 +173,8 @@ func TestALostNodesReplicasAreMadeAnew(t *testing.T) {
 
 var balancersMove = regexp.MustCompile(`balancer is reassigning a partition.* topic=(\S+) partition=(\d+) from="(.*?)" to="(.*?)"`)
 
-// TestAFourthNodeGetsItsShareByItself has topics with large, small and empty partitions.
-func TestAFourthNodeGetsItsShareByItself(t *testing.T) {
+// TestAutoBalancingOntoNewNode has topics with large, small and empty partitions.
+func TestAutoBalancingOntoNewNode(t *testing.T) {
 	notKafka(t)
 	stored := int64(10e9) // on all disks together
 	if !full {

@@ -265,10 +265,10 @@ func failoverOfDeadNodes(t *testing.T) {
 	f.eachRole(failoverMedian, failoverMost, f.kill)
 }
 
-// TestControlledRestartsGoUnnoticed has a partition led by each node, as any cluster has: the clients then use their
+// TestControlledRestartsAreTransparent has a partition led by each node, as any cluster has: the clients then use their
 // connections to all of them. With one partition alone, franz-go would find its connection to the next leader broken by that
 // node's own restart before, and pause for 250 ms.
-func TestControlledRestartsGoUnnoticed(t *testing.T) {
+func TestControlledRestartsAreTransparent(t *testing.T) {
 	parallel(t)
 	f := startFailover(t, nil, 0, 1, 2, 3)
 	f.single = true

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A producer whose successor has begun is told so at once when it commits offsets, whatever the successor is doing meanwhile.
-func TestFencedProducersAreToldWhenTheyCommitOffsets(t *testing.T) {
+// A fenced producer's offset commit fails immediately with a fencing error, regardless of its successor's state.
+func TestFencedProducerCannotCommitOffsets(t *testing.T) {
 	parallel(t)
 	for _, version := range []int{2, 1} {
 		b := startBroker(t, scenarioFlags...)

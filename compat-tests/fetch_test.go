@@ -61,8 +61,8 @@ func TestFirstBatchOverTheLimit(t *testing.T) {
 	}
 }
 
-// TestFetchAnswersByMaxWait: with nothing to read, and with less than minBytes; and at once when there is enough.
-func TestFetchAnswersByMaxWait(t *testing.T) {
+// TestFetchHonorsMaxWait: a fetch with no data or less than minBytes returns after maxWait; one with enough data returns immediately.
+func TestFetchHonorsMaxWait(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "wait", 1)
@@ -304,8 +304,8 @@ func bytesOf(resp *kmsg.FetchResponse) int {
 	return n
 }
 
-// TestFetchMaxBytesOfTheBroker: no answer is larger than fetch.max.bytes (55 MiB), whatever the client asks.
-func TestFetchMaxBytesOfTheBroker(t *testing.T) {
+// TestBrokerFetchMaxBytes: no response exceeds fetch.max.bytes (55 MiB), regardless of the limit in the request.
+func TestBrokerFetchMaxBytes(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "huge", 2)

@@ -80,9 +80,9 @@ func TestIdleMemory(t *testing.T) {
 	}
 }
 
-// TestManyPartitionsAreOneEngine writes to 10,000 partitions: fewer than 100 open files, and fewer than 30 goroutines more
+// TestManyPartitionsFootprint writes to 10,000 partitions: fewer than 100 open files, and fewer than 30 goroutines more
 // than while idle.
-func TestManyPartitionsAreOneEngine(t *testing.T) {
+func TestManyPartitionsFootprint(t *testing.T) {
 	notKafka(t)
 	const topics, partitions = 10, 1000
 	b := startBroker(t)

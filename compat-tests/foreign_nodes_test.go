@@ -42,9 +42,9 @@ func refusedStart(t *testing.T, flags ...string) string {
 	return out.String()
 }
 
-// TestNodesThatDoNotBelongAreRefused starts processes with the wrong directory for the cluster or for the node: each ends with exit
-// code 1 and the reason, and the cluster goes on.
-func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
+// TestForeignNodesAreRejected starts nodes with the directory of another cluster or node. Each exits with code 1 and the reason, and the
+// cluster stays available.
+func TestForeignNodesAreRejected(t *testing.T) {
 	parallel(t)
 	if againstKafka {
 		t.Skip("Kafka is told of its cluster by other means")
@@ -70,8 +70,8 @@ func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
 	openWire(t, member.addr).mustProduce(t, "unharmed", 0, plainBatch([]byte("still there")).bytes())
 }
 
-// TestAKafkaClientOnTheClusterListenerIsNamed: a client with the wrong port tries for ever; the log says so once in a while.
-func TestAKafkaClientOnTheClusterListenerIsNamed(t *testing.T) {
+// TestClientOnClusterListenerIsLogged: a Kafka client on the wrong port retries indefinitely, so the log message is rate-limited.
+func TestClientOnClusterListenerIsLogged(t *testing.T) {
 	parallel(t)
 	if againstKafka {
 		t.Skip("this is about StreamBus's cluster listener")

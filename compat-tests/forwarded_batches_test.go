@@ -23,9 +23,9 @@ func marked(attributes uint16) []byte {
 	return raw
 }
 
-// TestUnusualBatchesAreTaken that Kafka takes: those that a program sends on as it has fetched them, and those of clients that leave out
-// what the broker does not need. What comes out of a fetch is a batch that every client can read.
-func TestUnusualBatchesAreTaken(t *testing.T) {
+// TestUnusualBatchesAreAccepted covers batches that Kafka accepts: those forwarded exactly as fetched, and those that omit fields the
+// broker does not need. A fetch returns them in a form that every client can read.
+func TestUnusualBatchesAreAccepted(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
@@ -80,8 +80,8 @@ func TestUnusualBatchesAreTaken(t *testing.T) {
 	}
 }
 
-// TestUnusualBatchesAreRefused that no consumer could make sense of, with Kafka's codes.
-func TestUnusualBatchesAreRefused(t *testing.T) {
+// TestUnusualBatchesAreRejected expects Kafka's error codes for batches that no consumer could decode.
+func TestUnusualBatchesAreRejected(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "refused", 1)
@@ -110,8 +110,9 @@ func TestUnusualBatchesAreRefused(t *testing.T) {
 	}
 }
 
-// TestEachCompressedRecordHasALimit of max.decompressed.message.bytes, whatever the whole batch has; others do not.
-func TestEachCompressedRecordHasALimit(t *testing.T) {
+// TestDecompressedRecordSizeLimit: max.decompressed.message.bytes limits each record of a compressed batch, regardless of the batch's total
+// size. It does not apply to uncompressed records.
+func TestDecompressedRecordSizeLimit(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "decompressed", 1, "max.decompressed.message.bytes", "1000")

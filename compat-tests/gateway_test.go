@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// TestEveryClientPassesThroughOnePortWhileANodeDies has matrixClients produce, consume and commit where nothing but the gateway
-// listener can be reached. No client may see an error, and nothing may be lost, doubled or out of order. As in TestRollingKillNine, the
-// node dies under three of the clients in every run, and under all of them in full.
-func TestEveryClientPassesThroughOnePortWhileANodeDies(t *testing.T) {
+// TestEveryClientFailsOverBehindGateway has matrixClients produce, consume and commit where only the gateway listener is reachable. No
+// client may see an error, and no record may be lost, duplicated or reordered. As in TestRollingKillNine, a node is killed under three of
+// the clients by default, and under all of them with COMPAT_FULL.
+func TestEveryClientFailsOverBehindGateway(t *testing.T) {
 	c := startBehindGateway(t, newNetwork(t), scenarioFlags...)
 	c.net.closeAllPortsBut(gatewayPort)
 	defer c.net.heal()
@@ -73,18 +73,18 @@ func TestEveryClientWorksThroughAGateway(t *testing.T) {
 	everydayWork(t, startBehindGateway(t, nil, scenarioFlags...), allClients(t), steps.of)
 }
 
-func TestShareGroupsOutliveNodesBehindAGateway(t *testing.T) {
+func TestShareGroupFailoverBehindGateway(t *testing.T) {
 	onlyInFull(t)
 	workOffQueue(t, startBehindGateway(t, nil, queueFlags...))
 }
 
-func TestJavasShareConsumerThroughAGateway(t *testing.T) {
+func TestJavaShareConsumerThroughGateway(t *testing.T) {
 	onlyInFull(t)
 	needJava(t)
 	shareWithJava(t, startBehindGateway(t, nil))
 }
 
-func TestAStreamsGroupCountsWordsThroughAGateway(t *testing.T) {
+func TestStreamsGroupThroughGateway(t *testing.T) {
 	onlyInFull(t)
 	needJava(t)
 	c, lines := startBehindGateway(t, nil), realInput(t).lines[:800]
@@ -99,8 +99,8 @@ func TestAStreamsGroupCountsWordsThroughAGateway(t *testing.T) {
 	mustBeOfType(t, c.admin, "word-count", "streams")
 }
 
-// TestProducersBehindAGatewayOutliveEachFault: a node is killed, one is restarted, and one stands still, which breaks no connection.
-func TestProducersBehindAGatewayOutliveEachFault(t *testing.T) {
+// TestProducersSurviveFaultsBehindGateway kills a node, restarts one, and pauses one, which breaks no connection.
+func TestProducersSurviveFaultsBehindGateway(t *testing.T) {
 	onlyInFull(t)
 	f := failoverOn(t, startBehindGateway(t, nil), failoverTimeout, spread...)
 	for id := int32(1); id <= clusterNodes; id++ {
@@ -142,9 +142,9 @@ func tryCommandAs[T any](bootstrap, command string) (result T, _ error) {
 	return result, err
 }
 
-// TestWhatAGatewayCosts runs `streambus bench` directly and through one node's gateway listener by turns. There is no load balancer, whose cost
-// is not that of the nodes.
-func TestWhatAGatewayCosts(t *testing.T) {
+// TestGatewayOverhead runs `streambus bench` alternately against the brokers and through one node's gateway listener. It uses no load
+// balancer, so that only the nodes' overhead is measured.
+func TestGatewayOverhead(t *testing.T) {
 	onlyInFull(t)
 	notKafka(t)
 	c, addrs := newCluster(t, nil, twoInSync...), freePorts(t, 1)

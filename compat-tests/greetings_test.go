@@ -24,8 +24,8 @@ func greetingsFolder(t *testing.T, language string) string {
 	return folder
 }
 
-// The examples write and read by gRPC, with what each language's own tools make of the .proto files.
-func TestTheExamplesOfGRPCWork(t *testing.T) {
+// The examples produce and consume over gRPC, with stubs that each language's own tools generate from the .proto files.
+func TestGRPCExamples(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	b := startBroker(t)

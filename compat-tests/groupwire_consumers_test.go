@@ -16,7 +16,7 @@ var consumerScenarios = []wireScenario{
 	{"consumers-kinds", consumersAndOtherKinds},
 }
 
-func TestGroupsOfNewerKindsAnswerAsKafkaDoes(t *testing.T) {
+func TestNewGroupProtocolResponsesMatchKafka(t *testing.T) {
 	b := startBroker(t, "--set", "group.consumer.assignment.interval.ms=0", "--set", "group.consumer.assignor.offload.enable=false",
 		"--set", "group.streams.assignment.interval.ms=0", "--set", "group.streams.assignor.offload.enable=false", "--set", "group.streams.initial.rebalance.delay.ms=0",
 		"--set", "group.initial.rebalance.delay.ms=10", "--set", "offsets.topic.num.partitions=5", "--set", "group.consumer.max.size=3", "--set", "group.streams.max.size=3")

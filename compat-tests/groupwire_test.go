@@ -9,13 +9,13 @@ import (
 // The requests of consumer groups, byte for byte what Apache Kafka answers: transcripts of groupwire_scenarios_test.go in
 // testdata/groupwire.
 
-func TestGroupsAnswerAsKafkaDoesBeforeTheirTopicExists(t *testing.T) {
+func TestGroupResponsesMatchKafkaWithoutOffsetsTopic(t *testing.T) {
 	b := startBroker(t)
 	createTopic(t, b, "t", 2)
 	runScenario(t, b, topicIDs(t, b, "t"), "groupwire", "no-coordinator", requestsWithoutCoordinator)
 }
 
-func TestGroupsAnswerAsKafkaDoes(t *testing.T) {
+func TestGroupResponsesMatchKafka(t *testing.T) {
 	b := startBroker(t, "--set", "group.initial.rebalance.delay.ms=10", "--set", "group.min.session.timeout.ms=100",
 		"--set", "group.max.session.timeout.ms=100000", "--set", "offset.metadata.max.bytes=100",
 		"--set", "offsets.topic.num.partitions=5", "--set", "group.max.size=3")

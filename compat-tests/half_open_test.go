@@ -17,9 +17,9 @@ const (
 	loginTime      = 10 * time.Second // after which it is closed
 )
 
-// TestHalfOpenConnectionsAreCheapAndEnd opens connections that never log in: some say nothing, some begin TLS, some a request, and some a login.
-// Clients that do log in must not notice.
-func TestHalfOpenConnectionsAreCheapAndEnd(t *testing.T) {
+// TestHalfOpenConnectionsAreCheapAndExpire opens connections that never authenticate: some send nothing, others stall in the TLS handshake,
+// a request or SASL. Clients that do authenticate must be unaffected.
+func TestHalfOpenConnectionsAreCheapAndExpire(t *testing.T) {
 	count := 2_000
 	if full {
 		count = 10_000

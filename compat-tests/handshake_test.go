@@ -53,9 +53,9 @@ func TestUnknownApiVersionsVersion(t *testing.T) {
 	}
 }
 
-// TestEveryServedVersionHasItsForm asks every version of every key that is served; each answer parses, to its end, with
-// the headers of its version.
-func TestEveryServedVersionHasItsForm(t *testing.T) {
+// TestResponseEncodingInEveryVersion requests every supported version of every API. Each response must parse completely, with the header of
+// its version.
+func TestResponseEncodingInEveryVersion(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "form", 2)
@@ -203,9 +203,9 @@ func TestAdvertisedRanges(t *testing.T) {
 	})
 }
 
-// TestUnservedRequestGetsAnAnswer: a key or version that isn't served gets UNSUPPORTED_VERSION in a form the client can
-// read, and the connection goes on.
-func TestUnservedRequestGetsAnAnswer(t *testing.T) {
+// TestUnsupportedRequestGetsResponse: an unsupported API key or version gets UNSUPPORTED_VERSION in an encoding that the client can read,
+// and the connection stays open.
+func TestUnsupportedRequestGetsResponse(t *testing.T) {
 	parallel(t)
 	notKafka(t) // it closes the connection
 	b := startBroker(t)
@@ -300,8 +300,8 @@ func TestFeatures(t *testing.T) {
 	}
 }
 
-// TestAnswersComeInTheOrderOfRequests, also behind a Fetch that waits.
-func TestAnswersComeInTheOrderOfRequests(t *testing.T) {
+// TestResponsesKeepRequestOrder includes responses queued behind a delayed Fetch.
+func TestResponsesKeepRequestOrder(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "order", 1)

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// TestThreeNodesAreImportedAndGoBack: node 1 is killed early, so it lacks records and a whole topic when Kafka stops. Java and librdkafka
+// TestThreeNodeImportAndRollback: node 1 is killed early, so it lacks records and a whole topic when Kafka stops. Java and librdkafka
 // produce and consume all the while.
-func TestThreeNodesAreImportedAndGoBack(t *testing.T) {
+func TestThreeNodeImportAndRollback(t *testing.T) {
 	if !full {
 		t.Skip("make compat-full does it; package node has three nodes on directories that its test writes")
 	}

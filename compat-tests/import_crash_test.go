@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestAKilledKafkaIsImportedAsItRecovers kills Kafka under load, and damages its files as a power cut would. Then StreamBus imports a copy
-// while Kafka starts on the original, and both must have the same.
-func TestAKilledKafkaIsImportedAsItRecovers(t *testing.T) {
+// TestImportMatchesKafkaCrashRecovery kills Kafka under load, and corrupts its files as a power failure would. StreamBus then imports a
+// copy while Kafka recovers the original, and both must have the same data.
+func TestImportMatchesKafkaCrashRecovery(t *testing.T) {
 	parallel(t)
 	t.Run(kafka3, func(t *testing.T) { killAndCompare(t, kafka3, 1) })
 	if full {

@@ -52,7 +52,7 @@ func (s *site) awaitFirstCheck() {
 	eventually(s.t, "all imported segments pass their check", func() bool { return metric(s.t, s.bus, "streambus_log_unchecked_bytes") == 0 })
 }
 
-func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
+func TestImportHoldsDiskSpaceUntilFinished(t *testing.T) {
 	parallel(t)
 	const batches, size = 100, 900_000
 	disk := smallDisk(t, "tmpfs", 512<<20)
@@ -100,9 +100,9 @@ func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
 	s.bus.verify()
 }
 
-// TestDamageInImportedSegmentsIsNamedAndReplaced: a second broker copies the imported segments, and bits flip in them before their first
-// check. Nobody reads until they are replaced.
-func TestDamageInImportedSegmentsIsNamedAndReplaced(t *testing.T) {
+// TestCorruptImportedSegmentsAreRepaired: a second broker replicates the imported segments, and bits flip in them before their first
+// verification. The corruption must be reported, and no client reads until the segments are replaced.
+func TestCorruptImportedSegmentsAreRepaired(t *testing.T) {
 	parallel(t)
 	const batches, damaged = 30, 5
 	flips := map[string]int{"record": 5000, "base-offset": 7} // by topic, the byte of the batch

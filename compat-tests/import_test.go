@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-func TestKafkaIsImportedAndGetsItsDataBack(t *testing.T) { importAndGoBack(t, kafka4) }
+func TestKafkaImportAndRollback(t *testing.T) { importAndGoBack(t, kafka4) }
 
-func TestKafka3IsImportedAndGetsItsDataBack(t *testing.T) {
+func TestKafka3ImportAndRollback(t *testing.T) {
 	if !full {
 		t.Skip("make compat-full does it; every run imports a Kafka 3.9 that was killed")
 	}

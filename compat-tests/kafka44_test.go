@@ -16,8 +16,8 @@ const (
 	rebootstrapRequired = 129
 )
 
-// TestClientsOfAnotherClusterOrNodeBootstrapAgain: KIP-1242.
-func TestClientsOfAnotherClusterOrNodeBootstrapAgain(t *testing.T) {
+// TestMisroutedClientsRebootstrap: KIP-1242.
+func TestMisroutedClientsRebootstrap(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)

@@ -28,14 +28,14 @@ type kgoEvent struct {
 	Action, Test, Output string
 }
 
-// TestFranzGosOwnIntegrationTests runs the tests that franz-go's author runs against brokers. Those that fail for a known
+// TestFranzGoIntegrationSuite runs the tests that franz-go's author runs against brokers. Those that fail for a known
 // reason are in kgo_known.txt; any other failure is one here, and so is a listed one that passes.
-func TestFranzGosOwnIntegrationTests(t *testing.T) {
+func TestFranzGoIntegrationSuite(t *testing.T) {
 	kgoSuite(t, func(t *testing.T) system { return startBroker(t, kgoFlags...) })
 }
 
-// TestFranzGosOwnIntegrationTestsOnThreeNodes has three replicas of each topic, two of which must be in sync.
-func TestFranzGosOwnIntegrationTestsOnThreeNodes(t *testing.T) {
+// TestFranzGoIntegrationSuiteOnThreeNodes has three replicas of each topic, two of which must be in sync.
+func TestFranzGoIntegrationSuiteOnThreeNodes(t *testing.T) {
 	kgoSuite(t, func(t *testing.T) system { return startThree(t, kgoFlags...) })
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func TestAConsumerThatStopsForAMinuteIsAMinuteBehind(t *testing.T) {
+func TestTimeLagOfStoppedConsumer(t *testing.T) {
 	notKafka(t)
 	if !full {
 		t.Skip("COMPAT_FULL=1 runs it")

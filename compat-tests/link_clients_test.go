@@ -47,7 +47,7 @@ func requestsAt(b *broker, api string) (n int) {
 }
 
 // The coordinator has the same id in both clusters, and the member commits nothing.
-func TestAnIdleMemberOfLibrdkafkaFollowsASwitch(t *testing.T) {
+func TestIdleLibrdkafkaMemberFollowsSwitch(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	a, b := startBroker(t, switchFlags...), startBroker(t, switchFlags...)
@@ -60,8 +60,8 @@ func TestAnIdleMemberOfLibrdkafkaFollowsASwitch(t *testing.T) {
 	eventually(t, "the member sends a heartbeat to the other cluster", func() bool { return requestsAt(b, "Heartbeat") > 0 })
 }
 
-// librdkafka goes to a coordinator with another id as soon as it hears of it.
-func TestCoordinatorsHaveOtherIDsAfterASwitch(t *testing.T) {
+// librdkafka reconnects as soon as it discovers a coordinator with a different ID.
+func TestCoordinatorIDsChangeAfterSwitch(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	const topic = "__consumer_offsets"
@@ -107,8 +107,8 @@ func TestCoordinatorsHaveOtherIDsAfterASwitch(t *testing.T) {
 	awaitCommit(t, openClient(t, b), "billing", "orders", 0)
 }
 
-// One of the two members has no partition, so no fetch is refused after which it would ask for the new addresses.
-func TestAnIdleMemberOfKafkajsFollowsASwitch(t *testing.T) {
+// One of the two members has no partition, so no rejected fetch triggers its metadata refresh.
+func TestIdleKafkajsMemberFollowsSwitch(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	a, b := startBroker(t, switchFlags...), startBroker(t, switchFlags...)
@@ -127,8 +127,8 @@ func TestAnIdleMemberOfKafkajsFollowsASwitch(t *testing.T) {
 	})
 }
 
-// The partitions that one broker has led are at three afterwards. The client would send a refused fetch again as it is, to one of them.
-func TestAStreamOfPlatformaticGoesOnThroughASwitch(t *testing.T) {
+// The switch spreads one broker's partitions over three leaders. The client would retry a rejected fetch unchanged against one of them.
+func TestPlatformaticStreamSurvivesSwitch(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	const partitions = 6

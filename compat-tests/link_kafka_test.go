@@ -64,8 +64,8 @@ func fillSource(t *testing.T, kafka *broker, groups int) (partitions map[string]
 	return map[string]int32{"orders": 3, "payments": 1, "latest": 1}
 }
 
-// The commands of "Migrate" in docs/link.md are run as they stand there.
-func TestMovingFromApacheKafka(t *testing.T) {
+// TestMigrationFromApacheKafka runs the commands under "Migrate" in docs/link.md verbatim.
+func TestMigrationFromApacheKafka(t *testing.T) {
 	kafka, secured := startSourceKafka(t), startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512")
 	b := secured.nodes[0]
 	(&securedNodes{cluster: &cluster{t: t, admin: kadm.NewClient(openClient(t, kafka))}}).addUser("alice")
@@ -154,8 +154,8 @@ func writeAtRate(t *testing.T, sys system, topic string, rate float64) (stop fun
 	}
 }
 
-// TestALinkKeepsUpWithApacheKafka copies 5 GB (LINK_MB) and 1,000 groups under 10 MB/s, and then watches the lag for ten minutes (DURATION).
-func TestALinkKeepsUpWithApacheKafka(t *testing.T) {
+// TestLinkKeepsUpWithApacheKafka copies 5 GB (LINK_MB) and 1,000 groups under 10 MB/s, and then watches the lag for ten minutes (DURATION).
+func TestLinkKeepsUpWithApacheKafka(t *testing.T) {
 	if !full {
 		t.Skip("make compat-full measures the link")
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A client that is still connected to the cluster which has handed over has its records, its commit and its leaving passed on, if it has the rights.
-func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
+// After a switch, the standby proxies the produce, offset commit and leave requests of authorized clients that are still connected to it.
+func TestStandbyProxiesNonRetriableRequests(t *testing.T) {
 	t.Parallel()
 	settings := []string{"sasl.enabled.mechanisms=SCRAM-SHA-512", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1"}
 	a, b := startSecuredNodes(t, 1, settings...), startSecuredNodes(t, 1, settings...)
@@ -108,8 +108,8 @@ func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
 	awaitSame(t, b, a, "", "orders", 1)
 }
 
-// The client has all rights, so it must not hear that one is missing.
-func TestWhatTheLinksUserMayNotPassOnIsRefused(t *testing.T) {
+// The client itself is authorized, so it must not receive an authorization error.
+func TestStandbyRejectsWhenLinkUserLacksACLs(t *testing.T) {
 	t.Parallel()
 	settings := []string{"sasl.enabled.mechanisms=SCRAM-SHA-512", "offsets.topic.num.partitions=1"}
 	a, b := startSecuredNodes(t, 1, settings...), startSecuredNodes(t, 1, settings...)
@@ -152,9 +152,9 @@ func TestWhatTheLinksUserMayNotPassOnIsRefused(t *testing.T) {
 	}
 }
 
-// Writers stay connected to one side each. Some of their writes are past the look at the link when a hold begins, and find a partition that takes no
-// more. Others are being passed on when the writes come back.
-func TestNoWriteIsRefusedInSwitchesThereAndBack(t *testing.T) {
+// Each producer stays connected to one cluster. Some writes have passed the link state check when a hold begins, and reach a partition that
+// no longer accepts writes. Others are being proxied when the pair switches back.
+func TestRepeatedSwitchesRejectNoWrite(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	sides := []*broker{startBroker(t, fewCoordinators...), startBroker(t, fewCoordinators...)}

@@ -41,9 +41,10 @@ func linkRounds() int {
 	return rounds
 }
 
-// Clients know the first cluster alone. None may see an error (but see failsSends), each record is in the log once, and no member reads one again. In full, a
-// switch stops a producer for less than a second and a member for less than five. LINK_CLIENTS chooses clients, by their names with commas.
-func TestClientsGoOnThroughSwitches(t *testing.T) {
+// Clients bootstrap from the first cluster only. None may see an error (but see failsSends), and each record is written and consumed once.
+// With COMPAT_FULL, a switch stalls a producer for less than a second and a member for less than five. LINK_CLIENTS is a comma-separated
+// list of the clients to run.
+func TestClientsSurviveSwitches(t *testing.T) {
 	notKafka(t)
 	a, b := startThree(t, scenarioFlags...), startThree(t, scenarioFlags...)
 	clients := allClients(t)
@@ -149,8 +150,8 @@ func watchPartitions(ctx context.Context, t *testing.T, w *wire, topic string) {
 	}
 }
 
-// Nodes of both clusters die under a load, and then the cluster that drives a switch.
-func TestALinkOutlivesFailovers(t *testing.T) {
+// Nodes of both clusters are killed under load, and then the cluster that drives a switch.
+func TestLinkSurvivesFailovers(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	a, b := startThree(t, fewCoordinators...), startThree(t, fewCoordinators...)
@@ -187,7 +188,7 @@ func TestALinkOutlivesFailovers(t *testing.T) {
 	awaitSame(t, b, a, "", "orders", 6)
 }
 
-func TestASourceThatComesBackGivesWay(t *testing.T) {
+func TestRecoveredSourceBecomesStandby(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	a, b := startThree(t, fewCoordinators...), startThree(t, fewCoordinators...)

@@ -242,7 +242,7 @@ func startAll(t testing.TB, nodes ...*broker) {
 	}
 }
 
-func TestALinkRefusesWhatItCannotCopy(t *testing.T) {
+func TestLinkRejectsInvalidCommands(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	a, b := startBroker(t), startBroker(t)
@@ -297,8 +297,8 @@ func TestALinkRefusesWhatItCannotCopy(t *testing.T) {
 	awaitSaid(t, b, "topic list", "a.orders", false)
 }
 
-// The source changes while the cluster that copies it is away.
-func TestALinkFollowsItsSourceOrSaysWhyNot(t *testing.T) {
+// The source changes while the target cluster is down.
+func TestLinkSyncsOrReportsSourceChanges(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	a, b := startBroker(t, "--set", "log.retention.ms=-1"), startThree(t)
@@ -363,7 +363,7 @@ func TestALinkFollowsItsSourceOrSaysWhyNot(t *testing.T) {
 	awaitSame(t, a, b, "", "anew", 1)
 }
 
-func TestALinkLogsInAndNamesWhatItMayNotDo(t *testing.T) {
+func TestLinkAuthenticatesAndReportsMissingACLs(t *testing.T) {
 	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.log")
 	a := startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512")

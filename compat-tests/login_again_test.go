@@ -22,9 +22,9 @@ func (c *connectionCounter) OnBrokerConnect(kgo.BrokerMetadata, time.Duration, n
 }
 func (c *connectionCounter) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { c.lost.Add(1) }
 
-// TestClientsGoOnWhileTheyLogInAgain has clients send without a pause to a listener whose logins last a few seconds (KIP-368). They log in again on the
-// same connections, between requests that are under way, and lose nothing.
-func TestClientsGoOnWhileTheyLogInAgain(t *testing.T) {
+// TestReauthenticationUnderLoad has clients produce continuously to a listener whose SASL sessions last a few seconds (KIP-368). They
+// re-authenticate on the same connections, between in-flight requests, and lose no record.
+func TestReauthenticationUnderLoad(t *testing.T) {
 	b, sasl := startWithUsers(t, []string{"alice"}, "super.users=User:ANONYMOUS;User:alice", "connections.max.reauth.ms=4000") // franz-go does so 2.5 s before the end
 	createTopic(t, b, "orders", 4)
 	const lasts = 7 * time.Second

@@ -71,8 +71,8 @@ func awaitCoordinators(t testing.TB, b *broker) {
 	eventually(t, "there are coordinators", func() bool { return admin.FindGroupCoordinators(t.Context(), "crowd").Error() == nil })
 }
 
-// TestAThousandMembersJoinOneAfterTheOther: heartbeats of other groups with the same coordinator don't wait for the assignments that this makes.
-func TestAThousandMembersJoinOneAfterTheOther(t *testing.T) {
+// TestThousandMembersJoinSequentially: computing their assignments does not delay the heartbeats of other groups on the same coordinator.
+func TestThousandMembersJoinSequentially(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	members, partitions, bound := 50, 500, time.Duration(0)
@@ -133,8 +133,8 @@ func TestAThousandMembersJoinOneAfterTheOther(t *testing.T) {
 	}
 }
 
-// TestTenThousandMembersCostLittle: they send a heartbeat every 5 s.
-func TestTenThousandMembersCostLittle(t *testing.T) {
+// TestTenThousandMembersOverhead has each member send a heartbeat every 5 s.
+func TestTenThousandMembersOverhead(t *testing.T) {
 	notKafka(t)
 	needLinux(t)
 	if !full {

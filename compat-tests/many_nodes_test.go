@@ -23,8 +23,8 @@ func commandSays(t testing.TB, sys system, command string, lines ...string) {
 	})
 }
 
-// One node votes, four are members without a vote, and nodes 6 and 7 only follow the events.
-func TestBrokersThatAreNoMembersOfTheQuorum(t *testing.T) {
+// One node is a voter, four are non-voting members, and nodes 6 and 7 only follow the metadata events.
+func TestBrokersOutsideQuorum(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	first := startBroker(t)

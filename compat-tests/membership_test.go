@@ -135,7 +135,7 @@ func (r *runbook) assertOffline(topic string) {
 	r.awaitTopic(topic+" offline", topic, func(s sight) bool { return s.leader[0] == -1 })
 }
 
-func TestManualRecoversTheQuorum(t *testing.T) {
+func TestQuorumRecoveryRunbook(t *testing.T) {
 	r := newRunbook(t)
 	steps := r.steps("recovery.md", "Lost quorum", 5)
 	noError(t, os.WriteFile(r.config, []byte("node.id=1\nlog.dirs="+r.node(1).dir+"\n"), 0o600))
@@ -194,7 +194,7 @@ func TestManualRecoversTheQuorum(t *testing.T) {
 	r.awaitOutput("consume orders -e", `(?m)^one\ntwo\nthree$`)
 }
 
-func TestManualGrowsOneNodeToThree(t *testing.T) {
+func TestOneToThreeNodesRunbook(t *testing.T) {
 	r := newRunbook(t)
 	steps := r.steps("operations.md", "From one node to three", 4)
 	for _, b := range r.nodes {

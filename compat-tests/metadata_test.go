@@ -103,8 +103,8 @@ func TestAdvertisedAddress(t *testing.T) {
 	}
 }
 
-// TestNothingIsZeroThatMeansNone: what is absent is -1, not Go's zero.
-func TestNothingIsZeroThatMeansNone(t *testing.T) {
+// TestAbsentValuesAreMinusOne: an absent value is encoded as -1, not as Go's zero value.
+func TestAbsentValuesAreMinusOne(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "none", 1)

@@ -41,7 +41,7 @@ type migrant struct {
 	working chan struct{} // closed when it has committed something
 }
 
-func TestAGroupChangesItsProtocolUnderLoad(t *testing.T) {
+func TestGroupProtocolMigrationUnderLoad(t *testing.T) {
 	t.Parallel()
 	notKafka(t) // which takes the heartbeats' interval for each step
 	members := 2

@@ -92,7 +92,7 @@ func (p prometheus) await(t *testing.T, want map[string]string) {
 }
 
 // The selectors are those that the dashboards of each project use.
-func TestManualsScrapeJobsFollowAnIncident(t *testing.T) {
+func TestDocumentedScrapeJobsTrackIncident(t *testing.T) {
 	const (
 		exporter    = `{instance="orders",namespace="prod",strimzi_io_cluster="orders"}`
 		single      = `{instance="orders",topic="single"}`

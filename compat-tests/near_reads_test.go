@@ -114,8 +114,8 @@ func arrivals(t *testing.T, c *cluster, topic, rack string) func() time.Time {
 	}
 }
 
-// Each record is written when the one before has arrived, so no later record brings the follower the high watermark.
-func TestRecordsArriveSoonAtAFollower(t *testing.T) {
+// Each record is produced after the previous one is consumed, so no later record propagates the high watermark to the follower.
+func TestFetchFromFollowerLatency(t *testing.T) {
 	parallel(t)
 	c := startRacks(t)
 	const topic = "soon"

@@ -97,7 +97,7 @@ func TestPendingLoginsDoNotBlockOtherClients(t *testing.T) {
 }
 
 // One client is throttled for hours. Another one writes to the same partition meanwhile, and is not throttled.
-func TestAThrottledClientLeavesOthersAlone(t *testing.T) {
+func TestThrottlingDoesNotAffectOtherClients(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	createTopic(t, b, "shared", 1)

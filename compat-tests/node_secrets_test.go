@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// TestMakeClusterKeepsStrangersOut starts what `make cluster` does, and a fourth node that lacks the secret or has another one.
-func TestMakeClusterKeepsStrangersOut(t *testing.T) {
+// TestMakeClusterRequiresClusterSecret starts the nodes of `make cluster`, and a fourth node with a missing or wrong secret.
+func TestMakeClusterRequiresClusterSecret(t *testing.T) {
 	notKafka(t)
 	m := startMakeCluster(t)
 	wrong := filepath.Join(t.TempDir(), "wrong")
@@ -110,9 +110,9 @@ func portsInARow(t *testing.T, n int) int {
 	return 0
 }
 
-// TestTheSecretIsExchangedUnderLoad does what docs/security.md says, while stock clients write: first all nodes get the new secret below the old one,
-// then the old one goes.
-func TestTheSecretIsExchangedUnderLoad(t *testing.T) {
+// TestClusterSecretRotationUnderLoad follows docs/security.md while stock clients produce: it adds the new secret below the old one on all
+// nodes, and then removes the old one.
+func TestClusterSecretRotationUnderLoad(t *testing.T) {
 	notKafka(t)
 	exchanges, rate := 1, 100
 	if full {

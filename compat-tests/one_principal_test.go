@@ -157,8 +157,8 @@ func expectEverywhere(t *testing.T, who string, responses map[string]string, top
 	}
 }
 
-// TestOnePrincipal is the authentication matrix of single sign-on for the built binary.
-func TestOnePrincipal(t *testing.T) {
+// TestSSOAuthenticationMatrix runs the authentication matrix of single sign-on against the built binary.
+func TestSSOAuthenticationMatrix(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
 	c := startSSOCluster(t)

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// Whoever starts a broker can have the kernel end it together with its parent. The broker executes itself again at its start, and that must not
-// undo it. Whether it does can be a matter of chance, so there are several brokers.
-func TestABrokerEndsWithItsParent(t *testing.T) {
+// The parent-death signal must survive the broker's re-exec at startup. Losing it is nondeterministic, so the test starts several brokers.
+func TestBrokerExitsWithParent(t *testing.T) {
 	notKafka(t)
 	needTool(t, "setpriv")
 	t.Parallel()

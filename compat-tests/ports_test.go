@@ -34,7 +34,7 @@ func freePorts(t testing.TB, n int) []string {
 	return nil
 }
 
-func TestPortsAreNoOnesByChance(t *testing.T) {
+func TestFreePortsDoNotCollide(t *testing.T) {
 	given := map[string]bool{}
 	for range 100 {
 		for _, addr := range freePorts(t, 3) {

@@ -78,9 +78,10 @@ func subjectOf(t *testing.T, text string) []byte {
 	return raw
 }
 
-// TestPrincipalsOfCertificates compares who clients with certificates are with testdata/principals.txt, which Apache Kafka has written
-// (-record-transcripts): on a listener as it is, and on one with rules. A delegation token tells its owner.
-func TestPrincipalsOfCertificates(t *testing.T) {
+// TestCertificatePrincipalsMatchKafka compares the principals of client certificates, with and without mapping rules, with
+// testdata/principals.txt, which is recorded from Apache Kafka (-record-transcripts). The owner of a delegation token reveals the
+// principal.
+func TestCertificatePrincipalsMatchKafka(t *testing.T) {
 	parallel(t)
 	s := makeStores(t)
 	b := prepareBroker(t, 1)

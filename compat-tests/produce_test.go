@@ -103,9 +103,9 @@ func TestSequences(t *testing.T) {
 	}
 }
 
-// TestRetryWithoutAnswerIsWrittenOnce: the producer's connection breaks before it has its answer; the batch it sends
-// again is the one that was written.
-func TestRetryWithoutAnswerIsWrittenOnce(t *testing.T) {
+// TestRetryAfterLostResponseIsIdempotent: the producer's connection breaks before the response arrives, and the retried batch is
+// deduplicated.
+func TestRetryAfterLostResponseIsIdempotent(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "retry", 1)
@@ -246,8 +246,8 @@ func checkWindowText(t *testing.T, timestamp int64, p kmsg.ProduceResponseTopicP
 	}
 }
 
-// TestAcksZeroHasNoAnswer: the next answer on the connection is the next request's.
-func TestAcksZeroHasNoAnswer(t *testing.T) {
+// TestAcksZeroHasNoResponse: the next response on the connection belongs to the next request.
+func TestAcksZeroHasNoResponse(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "silent", 1)
@@ -301,8 +301,8 @@ func TestZstd(t *testing.T) {
 	}
 }
 
-// TestEveryPartitionHasItsOwnAnswer in one request, errors among them, in every flexible version.
-func TestEveryPartitionHasItsOwnAnswer(t *testing.T) {
+// TestProduceResultsPerPartition mixes successes and errors in one request, in every flexible version.
+func TestProduceResultsPerPartition(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "own", 2)
@@ -344,8 +344,8 @@ func TestEveryPartitionHasItsOwnAnswer(t *testing.T) {
 	}
 }
 
-// TestRetentionGoesByTheLogsTime: old timestamps of the client's expire a topic of CreateTime, not one of LogAppendTime.
-func TestRetentionGoesByTheLogsTime(t *testing.T) {
+// TestRetentionHonorsTimestampType: old producer timestamps expire records under CreateTime, but not under LogAppendTime.
+func TestRetentionHonorsTimestampType(t *testing.T) {
 	parallel(t)
 	notKafka(t) // it first looks after 30 s
 	b := startBroker(t, "--set", "log.retention.check.interval.ms=100")

@@ -29,9 +29,9 @@ var quotaLevels = []struct {
 	{[]string{"client-id=app 200000", "client-id=* 100000"}, map[string]float64{"carol/app": 200000, "carol/other": 100000}},
 }
 
-// TestClientsAreHeldWithinTheirQuotas runs kafka-producer-perf-test and kafka-consumer-perf-test under quotas of each level. None may exceed its quota by more
-// than a tenth, which a slow machine cannot cause. TestThrottleTimeFollowsTheMostSpecificQuota shows that no lower quota applies.
-func TestClientsAreHeldWithinTheirQuotas(t *testing.T) {
+// TestClientQuotasAreEnforced runs kafka-producer-perf-test and kafka-consumer-perf-test under quotas of each level. None may exceed its quota by more
+// than a tenth, which a slow machine cannot cause. TestQuotaPrecedence shows that no lower quota applies.
+func TestClientQuotasAreEnforced(t *testing.T) {
 	parallel(t)
 	// A client may use up the quota of ten windows of a second at once, and up to that of one more before the first window is forgotten, eleven
 	// seconds after its last request. Then it goes on with as much again. So the twelfth second's share is let through after twelve seconds; eleven would be
@@ -67,8 +67,8 @@ func TestClientsAreHeldWithinTheirQuotas(t *testing.T) {
 	}
 }
 
-// The throttle time of a client's first request is a function of its size and the quota, so it tells which quota applies.
-func TestThrottleTimeFollowsTheMostSpecificQuota(t *testing.T) {
+// The throttle time of a client's first request is a function of its size and the quota, so it shows which quota applies.
+func TestQuotaPrecedence(t *testing.T) {
 	parallel(t)
 	const window, excess = 10, 20 // seconds' worth of the quota
 	for _, level := range quotaLevels {

@@ -18,10 +18,10 @@ const (
 	randomACLTopics = 100
 )
 
-// TestRandomACLsAllowWhatKafkaAllows gives each of a hundred users a random set of ACLs, and some to everybody, ten times anew. What each may do with
-// each of a hundred topics is compared with testdata/random_acls.txt, which Apache Kafka has written (-record-transcripts): how many topics the user
-// sees, and a checksum of the operations.
-func TestRandomACLsAllowWhatKafkaAllows(t *testing.T) {
+// TestRandomACLsMatchKafka creates random ACLs for each of 100 users and for the wildcard principal, in ten rounds. It compares each user's
+// access to 100 topics (the number of visible topics and a checksum of the authorized operations) with testdata/random_acls.txt, which is
+// recorded from Apache Kafka (-record-transcripts).
+func TestRandomACLsMatchKafka(t *testing.T) {
 	parallel(t)
 	r := rand.New(rand.NewPCG(17, 4))
 	var users []string

@@ -18,9 +18,9 @@ const (
 	takenWithin  = time.Second      // after an ACL was taken away
 )
 
-// TestNothingIsLostWhileLoginsAndCertificatesAreRenewed has stock clients write and read over SASL_SSL, while they must log in again and again, and the
-// nodes get new certificates. DURATION is how long it goes on.
-func TestNothingIsLostWhileLoginsAndCertificatesAreRenewed(t *testing.T) {
+// TestSessionAndCertificateRenewalUnderLoad has stock clients produce and consume over SASL_SSL while they re-authenticate repeatedly and
+// the nodes' certificates are rotated. No record may be lost. DURATION sets the length of the run.
+func TestSessionAndCertificateRenewalUnderLoad(t *testing.T) {
 	session, every, renewals, rate := 2*time.Second, 10*time.Second, 2, 100
 	if full {
 		session, every, renewals, rate = 10*time.Second, time.Minute, 5, 1667

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestControllersAndBrokersOfTheirOwn starts what a Kafka user has who keeps controllers apart: three server.properties with
-// process.roles=controller and three with process.roles=broker. Then a fourth broker comes.
-func TestControllersAndBrokersOfTheirOwn(t *testing.T) {
+// TestDedicatedControllersAndBrokers starts three server.properties with process.roles=controller and three with process.roles=broker, and
+// then adds a fourth broker.
+func TestDedicatedControllersAndBrokers(t *testing.T) {
 	parallel(t)
 	needJava(t)
 	controllers := &cluster{t: t}

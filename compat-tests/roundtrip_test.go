@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestRealInputComesBackTheSame sends real input by every writer into topics of one and of twelve partitions and reads it
+// TestRealInputRoundTrip sends real input by every writer into topics of one and of twelve partitions and reads it
 // back by every reader: the same lines, in the same order within each partition.
-func TestRealInputComesBackTheSame(t *testing.T) {
+func TestRealInputRoundTrip(t *testing.T) {
 	c := realInput(t)
 	t.Logf("%d lines", len(c.lines))
 	b := startBroker(t)

@@ -25,10 +25,10 @@ func runProgram(t *testing.T, args ...string) []byte {
 	return out
 }
 
-// TestFiveThousandPartitionsComeAndGo creates and deletes 5,000 partitions with one request each. When the deletion is answered,
-// neither the metadata nor the data directory knows of them any more, also not after a crash. With COMPAT_FULL each takes less than
-// two seconds, the best of three times, on a node that has 5,000 others.
-func TestFiveThousandPartitionsComeAndGo(t *testing.T) {
+// TestCreateAndDelete5000Partitions uses one request for each operation. Once the deletion returns, the partitions are gone from the
+// metadata and the data directory, even after a crash. With COMPAT_FULL each operation takes less than two seconds (best of three) on a
+// node with 5,000 other partitions.
+func TestCreateAndDelete5000Partitions(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	const partitions, bound = 5000, 2 * time.Second
@@ -73,11 +73,10 @@ func TestFiveThousandPartitionsComeAndGo(t *testing.T) {
 	b.verify()
 }
 
-// TestEveryPartitionIsReadySoonAfterKillNine loads many partitions, looks at what the node costs then, and kills it again and
-// again. With COMPAT_FULL these are 10,000 partitions with 10 GB, the node rests for 30 s before it is looked at, and within a
-// second of its start, the best of five times, every partition has told its end and given its last batch, and has acknowledged a
-// record with acks=all.
-func TestEveryPartitionIsReadySoonAfterKillNine(t *testing.T) {
+// TestManyPartitionsCrashRecoveryTime loads many partitions, measures the node's resource usage, and kills it repeatedly. With COMPAT_FULL
+// there are 10,000 partitions with 10 GB, and the node idles for 30 s before the measurement. Within a second of startup (best of five),
+// every partition must then return its end offset and last batch, and acknowledge a record with acks=all.
+func TestManyPartitionsCrashRecoveryTime(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	partitions, size, rounds, bound := 2000, int64(8_000_000), 2, 30*time.Second

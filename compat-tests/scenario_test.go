@@ -18,8 +18,8 @@ var scenarioFlags = []string{"--set", "group.min.session.timeout.ms=1000", "--se
 	"--set", "group.consumer.min.session.timeout.ms=1000", "--set", "group.consumer.session.timeout.ms=6000",
 	"--set", "group.consumer.min.heartbeat.interval.ms=500", "--set", "group.consumer.heartbeat.interval.ms=1000"}
 
-// TestEveryClientDoesItsEverydayWork runs the same scenario with every client of the table.
-func TestEveryClientDoesItsEverydayWork(t *testing.T) {
+// TestEveryClientWorksOnOneNode runs the same scenario with every client of the table.
+func TestEveryClientWorksOnOneNode(t *testing.T) {
 	everydayWork(t, startBroker(t, scenarioFlags...), allClients(t), results.of)
 	results.keep(t)
 }

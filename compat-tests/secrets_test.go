@@ -22,9 +22,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// TestSecretsAreFoundNowhere gives a broker secrets of every kind, each with a mark, and does what could show them: good and bad logins, tokens,
-// settings that are changed, refused and described. Then it looks for them in all that the broker has written and answered.
-func TestSecretsAreFoundNowhere(t *testing.T) {
+// TestSecretsDoNotLeak gives a broker marked secrets of every kind, and runs operations that could expose them: successful and failed
+// authentication, token requests, and altered, rejected and described configs. It then searches all the broker's output and responses.
+func TestSecretsDoNotLeak(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	s, i := makeStores(t), startIssuer(t)

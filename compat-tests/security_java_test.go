@@ -11,9 +11,9 @@ import (
 // answersFor is a file of questions that security/java_test.go wrote. It gets Java's answers.
 var answersFor = flag.String("answers", "", "file of questions about security, which gets Java's answers")
 
-// TestJavaStillAnswersTheSame holds the answers with which the product's own tests compare it against this machine's Java and Kafka's
-// classes: names of certificates, rules for them, JAAS configurations, ACLs.
-func TestJavaStillAnswersTheSame(t *testing.T) {
+// TestJavaStillMatchesFixtures checks the expected results of the unit tests against the local Java and Kafka's classes: certificate names,
+// principal mapping rules, JAAS configurations and ACLs.
+func TestJavaStillMatchesFixtures(t *testing.T) {
 	parallel(t)
 	needJava(t)
 	needTool(t, "javac") // a JDK compiles the program as it starts it

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// The first commands of docs/security.md are run as they stand there, in an empty folder.
-func TestTheCommandsOfTheSecurityPageWork(t *testing.T) {
+// TestDocumentedSecurityCommands runs the first commands of docs/security.md verbatim in an empty directory.
+func TestDocumentedSecurityCommands(t *testing.T) {
 	parallel(t)
 	page, err := os.ReadFile("../docs/security.md")
 	if err != nil {

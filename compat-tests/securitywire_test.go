@@ -12,7 +12,7 @@ import (
 
 // The requests that administer ACLs, quotas and SCRAM users: transcripts in testdata/securitywire.
 
-func TestSecurityIsAdministeredAsInKafka(t *testing.T) {
+func TestSecurityAdminAPIsMatchKafka(t *testing.T) {
 	b := startBroker(t, "--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "--set", "super.users=User:ANONYMOUS")
 	runScenarios(t, b, nil, "securitywire", []wireScenario{{"acls", administeredACLs}, {"quotas", administeredQuotas}, {"scram", administeredScramUsers}})
 }

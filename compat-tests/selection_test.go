@@ -42,42 +42,42 @@ var gateTests = []string{
 	// Produce, consume, groups, transactions, compaction
 	"TestEveryClientWorksOnThreeNodes",
 	"TestRealInputGoesThroughThreeNodes",
-	"TestGroupsOfNewerKindsAnswerAsKafkaDoes",
+	"TestNewGroupProtocolResponsesMatchKafka",
 	"TestHangingTransactionsAreFoundAndAborted",
 	"TestCompactionKeepsTheLastValueOfEachKey",
 
 	// Share groups, delayed delivery, Kafka Streams, Kafka Connect
-	"TestShareGroupsOutliveNodes",
+	"TestShareGroupFailover",
 	"TestDelaysWithUnchangedClients",
-	"TestStreamsCountsEachWordOnceWithTasksOfTheBroker",
+	"TestStreamsGroupCountsEachWordOnce",
 	"TestConnectWritesEachLineOnce",
 
 	// Storage: syncs, direct writes, a full disk, a failed disk
-	"TestEveryAcknowledgementHasItsSync",
+	"TestEveryAcknowledgedWriteIsSynced",
 	"TestPowerCutKeepsAcknowledgedRecords/ext4/direct",
 	"TestFullDisk",
-	"TestADiskInAClusterFails",
+	"TestDiskFailureInCluster",
 
 	// Cluster: quorum membership, roles, reassignment and balancing, fetch from follower, gateway listener
-	"TestOurCommandsForNodes",
-	"TestControllersAndBrokersOfTheirOwn",
-	"TestAFourthNodeGetsItsShareByItself",
+	"TestClusterMembershipCommands",
+	"TestDedicatedControllersAndBrokers",
+	"TestAutoBalancingOntoNewNode",
 	"TestConsumersReadFromTheirOwnRack",
-	"TestEveryClientPassesThroughOnePortWhileANodeDies",
+	"TestEveryClientFailsOverBehindGateway",
 
 	// Rolling upgrade and rollback, stored data of the last release
-	"TestUpgradeAndBackUnderLoad",
+	"TestUpgradeAndRollbackUnderLoad",
 	"TestDataDirectoriesOpenInBothReleases",
 	"TestIcebergTablesOfEarlierReleasesContinue",
 
 	// Import and links
-	"TestKafkaIsImportedAndGetsItsDataBack",
-	"TestMovingFromApacheKafka",
-	"TestClientsGoOnThroughSwitches",
+	"TestKafkaImportAndRollback",
+	"TestMigrationFromApacheKafka",
+	"TestClientsSurviveSwitches",
 
 	// Tiered storage, backup, disaster recovery
-	"TestConsumersCannotTellWhatOnlyTheStoreHas",
-	"TestABackupBringsAClusterBack",
+	"TestConsumersReadTieredRecords",
+	"TestBackupRestoresCluster",
 	"TestRehearse/raft",
 
 	// Diskless topics
@@ -89,9 +89,9 @@ var gateTests = []string{
 
 	// TLS, PLAIN, SCRAM, OAUTHBEARER, delegation tokens, ACLs, quotas, audit log, Kerberos, LDAP
 	"TestClientsLogIn",
-	"TestEveryRequestNeedsKafkasRights",
-	"TestThrottleTimeFollowsTheMostSpecificQuota",
-	"TestTheCommandsOfTheSecurityPageWork",
+	"TestRequestAuthorizationMatchesKafka",
+	"TestQuotaPrecedence",
+	"TestDocumentedSecurityCommands",
 	"TestKerberos/franz-go",
 	"TestKerberos/kcat",
 	"TestCompanyLogins/franz-go",
@@ -102,8 +102,8 @@ var gateTests = []string{
 	// REST, gRPC, metrics, Kafka's tools and the built-in ones
 	"TestDeliveryContract",
 	"TestDeliveryCheckerFindsEachViolation",
-	"TestTheCurlLinesOfTheManualWork",
-	"TestTheExamplesOfGRPCWork/Go",
+	"TestDocumentedCurlCommands",
+	"TestGRPCExamples/Go",
 	"TestClientsPushTheirMetrics",
 	"TestKafkaToolsOnThreeNodes",
 	"TestBuiltInToolsMatchKafkas/three_nodes",
@@ -112,7 +112,7 @@ var gateTests = []string{
 	"TestGettingStartedGuide",
 	"TestDeploymentGuide",
 	"TestSecuredDeploymentGuide",
-	"TestSystemdTakesTheUnit",
+	"TestSystemdUnitIsValid",
 }
 
 // gateClients represent Go, Java and librdkafka in the client matrices of the gate tier.

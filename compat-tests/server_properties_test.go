@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// TestServerPropertiesOfKafkaUsersWork starts brokers from the files in testdata/serverproperties, which hold the security settings that people
-// have, and sends records there and back with the client.properties beside each.
-func TestServerPropertiesOfKafkaUsersWork(t *testing.T) {
+// TestKafkaServerProperties starts brokers from the files in testdata/serverproperties, which hold common security settings, and produces
+// and consumes with the matching client.properties.
+func TestKafkaServerProperties(t *testing.T) {
 	parallel(t)
 	s := makeStores(t)
 	x := startTools(t, nil)

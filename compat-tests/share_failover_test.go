@@ -149,8 +149,8 @@ func (q *queue) note(n int, delivery int32, answered bool) {
 	}
 }
 
-// TestShareGroupsOutliveNodes: each record is accepted once, or has a dead letter, whoever dies meanwhile.
-func TestShareGroupsOutliveNodes(t *testing.T) {
+// TestShareGroupFailover: each record is accepted once or dead-lettered, regardless of which process is killed.
+func TestShareGroupFailover(t *testing.T) {
 	notKafka(t) // which needs minutes to give up a member
 	workOffQueue(t, startThree(t, queueFlags...))
 }

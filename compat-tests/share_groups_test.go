@@ -37,8 +37,8 @@ func setGroup(t testing.TB, sys system, group string, configs ...string) {
 	}
 }
 
-// TestJavasShareConsumer: each record is delivered as its answers ask for, in both ways to acknowledge and to take records.
-func TestJavasShareConsumer(t *testing.T) {
+// TestJavaShareConsumer: each record is delivered according to its acknowledgements, in both acknowledgement modes and both acquire modes.
+func TestJavaShareConsumer(t *testing.T) {
 	t.Parallel()
 	needJava(t)
 	shareWithJava(t, startBroker(t))
@@ -115,8 +115,8 @@ func toolsOfShareGroups(t *testing.T, x *toolbox) {
 	}
 }
 
-// TestCommandsForShareGroups: streambus consume, and what streambus group says and does.
-func TestCommandsForShareGroups(t *testing.T) {
+// TestShareGroupCommands covers streambus consume and streambus group.
+func TestShareGroupCommands(t *testing.T) {
 	if againstKafka {
 		t.Skip("Kafka tells where a group stood before its last answers")
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestShareGroupsAnswerAsKafkaDoes holds the requests of share groups, wrong ones above all, against transcripts of Apache Kafka in testdata/sharewire.
-func TestShareGroupsAnswerAsKafkaDoes(t *testing.T) {
+// TestShareGroupResponsesMatchKafka compares the responses to share group requests, mainly invalid ones, with transcripts of Apache Kafka
+// in testdata/sharewire.
+func TestShareGroupResponsesMatchKafka(t *testing.T) {
 	b := startBroker(t, "--set", "offsets.topic.num.partitions=1", "--set", "share.coordinator.state.topic.num.partitions=1")
 	createTopic(t, b, "s", 1)
 	createTopic(t, b, "u", 1)

@@ -17,8 +17,8 @@ func TestStreamsCountsEachWordOnce(t *testing.T) {
 	countWithStreams(t, "classic").verify()
 }
 
-// TestStreamsCountsEachWordOnceWithTasksOfTheBroker is the same with the protocol of KIP-1071.
-func TestStreamsCountsEachWordOnceWithTasksOfTheBroker(t *testing.T) {
+// TestStreamsGroupCountsEachWordOnce is the same with the protocol of KIP-1071.
+func TestStreamsGroupCountsEachWordOnce(t *testing.T) {
 	t.Parallel()
 	countWithStreams(t, "streams", soonGivenUp...).verify()
 }

@@ -13,7 +13,7 @@ import (
 // unitFile is the service as the packages have it.
 const unitFile = "../deploy/systemd/streambus.service"
 
-func TestSystemdTakesTheUnit(t *testing.T) {
+func TestSystemdUnitIsValid(t *testing.T) {
 	parallel(t)
 	needTool(t, "systemd-analyze")
 	unit, err := os.ReadFile(unitFile)
@@ -33,8 +33,8 @@ func TestSystemdTakesTheUnit(t *testing.T) {
 	}
 }
 
-// The unit refuses system calls that a broker has no use for. This lists those that it makes, from the start to the end.
-func TestTheUnitAllowsTheSystemCallsOfABroker(t *testing.T) {
+// The unit blocks system calls that a broker does not need. The test traces those that it makes from startup to shutdown.
+func TestSystemdUnitAllowsBrokerSyscalls(t *testing.T) {
 	parallel(t)
 	needTool(t, "strace")
 	allowed := allowedCalls(t, "@system-service")

@@ -39,9 +39,9 @@ func (l letters) value(partition int, offset int64) []byte {
 	return l[(offset*largePartitions+int64(partition))%(1<<20):][:largeRecordBytes]
 }
 
-// TestALargeTopicLeavesTheDisk writes 20 GB (TIERS_GB), of which 64 MiB a partition are to stay on the disk. The cache for what is read back
-// has 512 MiB instead of a twentieth of the disk.
-func TestALargeTopicLeavesTheDisk(t *testing.T) {
+// TestLargeTopicIsOffloaded writes 20 GB (TIERS_GB) with a local retention of 64 MiB per partition. The remote read cache has 512 MiB
+// instead of a twentieth of the disk.
+func TestLargeTopicIsOffloaded(t *testing.T) {
 	onlyInFull(t)
 	notKafka(t)
 	gigabytes := 20.0

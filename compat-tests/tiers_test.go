@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestConsumersCannotTellWhatOnlyTheStoreHas has each of matrixClients read a topic of which the brokers' disks have but the end.
-func TestConsumersCannotTellWhatOnlyTheStoreHas(t *testing.T) {
+// TestConsumersReadTieredRecords has each of matrixClients read a topic whose tail alone is on the brokers' disks.
+func TestConsumersReadTieredRecords(t *testing.T) {
 	notKafka(t)
 	sys := startThree(t, append([]string{
 		"--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://" + t.TempDir(), "--set", "log.retention.check.interval.ms=500",
@@ -59,8 +59,8 @@ func TestConsumersCannotTellWhatOnlyTheStoreHas(t *testing.T) {
 	}
 }
 
-// TestAbortedRecordsStayHiddenInTheStore reads committed records only, from a store that has aborted ones too.
-func TestAbortedRecordsStayHiddenInTheStore(t *testing.T) {
+// TestTieredReadsHideAbortedRecords reads committed records only, from a store that has aborted ones too.
+func TestTieredReadsHideAbortedRecords(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	b := startBroker(t, append([]string{
@@ -169,9 +169,9 @@ func offsetAt(t testing.TB, sys system, topic string, partition int32, at int64)
 	return resp.Topics[0].Partitions[0].Offset
 }
 
-// TestTiersSurviveKillsAndAStoreThatIsAway kills the broker while it uploads, and takes the store away for a while. Nothing is lost, nothing is there
-// twice, no producer sees an error, and in the end all but the last segments are in the store.
-func TestTiersSurviveKillsAndAStoreThatIsAway(t *testing.T) {
+// TestTieringSurvivesKillsAndStoreOutage kills the broker during uploads, and makes the object store temporarily unavailable. No record is
+// lost or duplicated, no producer sees an error, and all but the last segments are eventually uploaded.
+func TestTieringSurvivesKillsAndStoreOutage(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	do := func(err error) {

@@ -37,8 +37,8 @@ func tieredFlags(t testing.TB) []string {
 	return flags
 }
 
-// TestToolsSayOfTiersWhatTheySayOnKafka has Kafka's tools make, change and measure tiered topics.
-func TestToolsSayOfTiersWhatTheySayOnKafka(t *testing.T) {
+// TestTieredStorageToolOutputMatchesKafka has Kafka's tools create, alter and measure tiered topics.
+func TestTieredStorageToolOutputMatchesKafka(t *testing.T) {
 	parallel(t)
 	b := startBroker(t, tieredFlags(t)...)
 	x := startTools(t, b)

@@ -219,7 +219,7 @@ func (s stores) goTLS(t testing.TB) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{own}, RootCAs: trusted, ServerName: "localhost"}
 }
 
-func TestJavaReadsTheStoresOfStreamBus(t *testing.T) {
+func TestJavaReadsGeneratedKeystores(t *testing.T) {
 	parallel(t)
 	needTool(t, "keytool")
 	dir := t.TempDir()

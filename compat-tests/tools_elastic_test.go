@@ -97,7 +97,7 @@ ClusterTool unregister $controller --id 3
 ? ClusterTool list-endpoints $server --include-fenced-brokers
 `
 
-func TestClusterToolsPrintWhatTheyPrintWithKafka(t *testing.T) {
+func TestClusterToolOutputMatchesKafka(t *testing.T) {
 	needJava(t)
 	const file = "testdata/elastictools.txt"
 	recorded, _ := os.ReadFile(file) // compareRecorded misses it

@@ -71,8 +71,8 @@ func toolsOfFeatures(t *testing.T, x *toolbox) {
 	}
 }
 
-// TestOurCommandForFeatures shows and sets levels as kafka-features does.
-func TestOurCommandForFeatures(t *testing.T) {
+// TestFeatureCommand shows and sets levels as kafka-features does.
+func TestFeatureCommand(t *testing.T) {
 	parallel(t)
 	c := newCommands(t, startBroker(t))
 	for _, step := range []struct{ command, want, refusal string }{
@@ -92,8 +92,8 @@ func TestOurCommandForFeatures(t *testing.T) {
 	}
 }
 
-// TestTransactionsGoOnWhileTheirVersionChanges has one producer that stays, and a new one at each level.
-func TestTransactionsGoOnWhileTheirVersionChanges(t *testing.T) {
+// TestTransactionsSurviveVersionChanges has one long-lived producer, and a new one at each feature level.
+func TestTransactionsSurviveVersionChanges(t *testing.T) {
 	parallel(t)
 	if againstKafka {
 		t.Skip("at level 0 Apache Kafka can't write the state of a producer that has used level 2")

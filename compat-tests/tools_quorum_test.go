@@ -199,8 +199,8 @@ func toolsOfADeadBroker(t *testing.T, x *toolbox, c *cluster) {
 	x.soon(t, tool("ClusterTool list-endpoints"), fmt.Sprintf("%d %s %s null unfenced broker", b.id, host, port))
 }
 
-// TestOurCommandsForNodes has streambus cluster change voters and remove a node.
-func TestOurCommandsForNodes(t *testing.T) {
+// TestClusterMembershipCommands has streambus cluster change voters and remove a node.
+func TestClusterMembershipCommands(t *testing.T) {
 	parallel(t)
 	if againstKafka {
 		t.Skip("it is about nodes of StreamBus")

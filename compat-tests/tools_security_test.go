@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestKafkaToolsOfSecurity runs kafka-acls, and kafka-configs for users, client ids and addresses.
-func TestKafkaToolsOfSecurity(t *testing.T) {
+// TestKafkaSecurityTools runs kafka-acls, and kafka-configs for users, client ids and addresses.
+func TestKafkaSecurityTools(t *testing.T) {
 	parallel(t)
 	needJava(t)
 	b := startBroker(t, "--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "--set", "super.users=User:ANONYMOUS")

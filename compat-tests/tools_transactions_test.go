@@ -8,9 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestKafkasToolForTransactions runs kafka-transactions on one transaction that its producer goes on with, one whose producer is dead, and one
-// that hangs.
-func TestKafkasToolForTransactions(t *testing.T) {
+// TestKafkaTransactionsTool runs kafka-transactions on an active transaction, one whose producer is dead, and a hanging one.
+func TestKafkaTransactionsTool(t *testing.T) {
 	parallel(t)
 	needJava(t)
 	b := startBroker(t, "--set", "transaction.partition.verification.enable=false")

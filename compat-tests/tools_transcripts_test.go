@@ -155,7 +155,7 @@ const tokenCommands = `
 --renew --renew-time-period -1
 `
 
-func TestSecurityToolsPrintWhatTheyPrintWithKafka(t *testing.T) {
+func TestSecurityToolOutputMatchesKafka(t *testing.T) {
 	parallel(t)
 	b := startSecured(t)
 	s := b.stores
@@ -234,8 +234,8 @@ func plainOutput(said toolSaid, folders ...string) string {
 	return fmt.Sprintf("exit code %d\n%s\n", said.code, strings.Join(lines, "\n"))
 }
 
-// A console consumer draws the number of its group from 0 to 99,999.
-func TestADrawnGroupNameIsLeftOutOfOutput(t *testing.T) {
+// A console consumer's group name has a random number from 0 to 99,999.
+func TestRandomGroupNameIsMasked(t *testing.T) {
 	parallel(t)
 	for _, name := range []string{"console-consumer-0", "console-consumer-1986", "console-consumer-99999"} {
 		if got, want := plainOutput(toolSaid{out: name}), "exit code 0\n\tID\n"; got != want {

@@ -33,8 +33,8 @@ var answersToNames = map[string][2]int16{
 	"DescribeTopicPartitions":    {unknownTopic, invalidTopic},
 }
 
-// TestTopicNamesAreJudgedAsKafkaDoes asks every API that takes a topic's name for topics that do not exist.
-func TestTopicNamesAreJudgedAsKafkaDoes(t *testing.T) {
+// TestTopicNameValidationMatchesKafka sends nonexistent topics to every API that takes a topic name.
+func TestTopicNameValidationMatchesKafka(t *testing.T) {
 	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)

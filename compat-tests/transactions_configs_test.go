@@ -13,7 +13,7 @@ import (
 
 // The broker's properties for transactions do what they do in Kafka.
 
-func TestTheTopicOfTransactionsIsAsItsPropertiesSay(t *testing.T) {
+func TestTransactionStateTopicConfigs(t *testing.T) {
 	parallel(t)
 	b := startBroker(t, "--set", "transaction.state.log.num.partitions=7", "--set", "transaction.state.log.segment.bytes=1048576",
 		"--set", "transaction.state.log.replication.factor=1", "--set", "transaction.state.log.min.isr=1")
@@ -46,8 +46,8 @@ func TestTheTopicOfTransactionsIsAsItsPropertiesSay(t *testing.T) {
 	}
 }
 
-// TestTransactionsNeedTheReplicasOfTheirTopic: transaction.state.log.min.isr holds, whatever the topics of the records need.
-func TestTransactionsNeedTheReplicasOfTheirTopic(t *testing.T) {
+// TestTransactionStateTopicMinISR: transaction.state.log.min.isr applies regardless of the settings of the data topics.
+func TestTransactionStateTopicMinISR(t *testing.T) {
 	parallel(t)
 	c := startThree(t, "--set", "transaction.state.log.min.isr=3", "--set", "transaction.state.log.num.partitions=1")
 	find := kmsg.NewPtrFindCoordinatorRequest()
@@ -85,8 +85,8 @@ func initProducerAs(t *testing.T, c *cluster, txn string) int16 {
 	return code
 }
 
-// TestVerificationOfPartitionsCanBeTurnedOff for clients that add partitions themselves, also while the broker runs.
-func TestVerificationOfPartitionsCanBeTurnedOff(t *testing.T) {
+// TestPartitionVerificationCanBeDisabled for clients that add partitions themselves, also while the broker runs.
+func TestPartitionVerificationCanBeDisabled(t *testing.T) {
 	parallel(t)
 	b, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
@@ -110,8 +110,8 @@ func TestVerificationOfPartitionsCanBeTurnedOff(t *testing.T) {
 	}
 }
 
-// TestProduceWaitsForTheTransactionBefore as long as add.partitions.to.txn.retry.backoff.max.ms says.
-func TestProduceWaitsForTheTransactionBefore(t *testing.T) {
+// TestProduceWaitsForPreviousTransaction for up to add.partitions.to.txn.retry.backoff.max.ms.
+func TestProduceWaitsForPreviousTransaction(t *testing.T) {
 	parallel(t)
 	const long = 3 * time.Second
 	for name, waitTimeout := range map[string]time.Duration{"not at all": 0, "for 3 s": long} {

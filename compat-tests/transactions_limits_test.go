@@ -86,8 +86,8 @@ func endOffset(t *testing.T, b *broker, row string) int64 {
 	return openWire(t, b.addr).must(t, req).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset
 }
 
-// TestTransactionalIDsThatAreNeverUsedAgainAreForgotten: some clients take a new id for every run.
-func TestTransactionalIDsThatAreNeverUsedAgainAreForgotten(t *testing.T) {
+// TestUnusedTransactionalIDsExpire: some clients use a new ID for every run.
+func TestUnusedTransactionalIDsExpire(t *testing.T) {
 	parallel(t)
 	notKafka(t) // it takes minutes to give out the ids
 	const ids, clients = 100_000, 100
@@ -134,8 +134,8 @@ func TestTransactionalIDsThatAreNeverUsedAgainAreForgotten(t *testing.T) {
 	g.mustSay(fmt.Sprintf("ErrorCode:%d", kerr.InvalidProducerIDMapping.Code))
 }
 
-// TestADiskThatIsFullWithinATransaction has no room from the first record of one transaction on, and at the end of another.
-func TestADiskThatIsFullWithinATransaction(t *testing.T) {
+// TestDiskFullDuringTransaction runs out of space at the first record of one transaction, and at the end of another.
+func TestDiskFullDuringTransaction(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	const size = 256 << 20
@@ -202,9 +202,9 @@ func codeIn(line string) int16 {
 	return code
 }
 
-// TestMarkersForPartitionsThatANodeDoesNotLead are refused: that of a follower by NOT_LEADER_OR_FOLLOWER, that of no replica by
+// TestNonLeaderRejectsTransactionMarkers: a follower returns NOT_LEADER_OR_FOLLOWER, and a broker without a replica
 // UNKNOWN_TOPIC_OR_PARTITION.
-func TestMarkersForPartitionsThatANodeDoesNotLead(t *testing.T) {
+func TestNonLeaderRejectsTransactionMarkers(t *testing.T) {
 	c := startThree(t)
 	c.createTopic("everywhere", 1)
 	createTopic(t, c.node(1), "alone", 1) // with one replica, somewhere

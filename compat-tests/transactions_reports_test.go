@@ -75,8 +75,8 @@ func (g *transcript) mustRead(row string, want ...string) {
 	}
 }
 
-// TestALateEndTxnLeavesTheNextTransactionAlone: an EndTxn that was sent twice, or comes late, belongs to the epoch that it has ended (T1).
-func TestALateEndTxnLeavesTheNextTransactionAlone(t *testing.T) {
+// TestLateEndTxnDoesNotEndNextTransaction: an EndTxn that was sent twice, or comes late, belongs to the epoch that it has ended (T1).
+func TestLateEndTxnDoesNotEndNextTransaction(t *testing.T) {
 	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
@@ -99,8 +99,8 @@ func TestALateEndTxnLeavesTheNextTransactionAlone(t *testing.T) {
 	g.mustRead(row, "first", "second")
 }
 
-// TestTwoEndsAtOnceAreOne: two clients with the same producer end a transaction, in the same way and in both.
-func TestTwoEndsAtOnceAreOne(t *testing.T) {
+// TestConcurrentEndTxn: two clients with the same producer ID end a transaction, with matching and with conflicting outcomes.
+func TestConcurrentEndTxn(t *testing.T) {
 	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
@@ -124,8 +124,8 @@ func TestTwoEndsAtOnceAreOne(t *testing.T) {
 	g.mustRead(row, want...)
 }
 
-// TestATransactionWithoutRecordsCommits, whether its partitions were only added, or offsets were to be committed and were not (T2).
-func TestATransactionWithoutRecordsCommits(t *testing.T) {
+// TestEmptyTransactionCommits, whether its partitions were only added, or offsets were to be committed and were not (T2).
+func TestEmptyTransactionCommits(t *testing.T) {
 	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 2) + ":01"
@@ -142,9 +142,9 @@ func TestATransactionWithoutRecordsCommits(t *testing.T) {
 	}
 }
 
-// TestRequestsBeforeATransactionIsCompleteAreToBeRepeated: whatever a client asks while markers are missing is CONCURRENT_TRANSACTIONS,
-// and never a success without effect (T3).
-func TestRequestsBeforeATransactionIsCompleteAreToBeRepeated(t *testing.T) {
+// TestPendingMarkersCauseRetriableErrors: while markers are pending, every request gets CONCURRENT_TRANSACTIONS, and never succeeds without
+// effect (T3).
+func TestPendingMarkersCauseRetriableErrors(t *testing.T) {
 	parallel(t)
 	_, g := startTransactions(t)
 	blocked, free := g.topic("blocked", 1)+":0", g.topic("free", 1)+":0"
@@ -166,8 +166,8 @@ func TestRequestsBeforeATransactionIsCompleteAreToBeRepeated(t *testing.T) {
 	g.mustRead(free)
 }
 
-// TestTransactionTimeoutsAboveTheMaximumAreRefused by the default of 15 minutes (T4).
-func TestTransactionTimeoutsAboveTheMaximumAreRefused(t *testing.T) {
+// TestTransactionTimeoutAboveMaxIsRejected uses the default maximum of 15 minutes (T4).
+func TestTransactionTimeoutAboveMaxIsRejected(t *testing.T) {
 	parallel(t)
 	_, g := startTransactions(t)
 	for timeout, code := range map[int32]int16{900_000: 0, 900_001: invalidTransactionTimeout, 0: invalidTransactionTimeout} {
@@ -203,8 +203,8 @@ func TestAbortsWorkInEveryAdvertisedVersion(t *testing.T) {
 	t.Error("EndTxn is not advertised")
 }
 
-// TestCoordinatorsThatComeBackNeverSayUnknownServerError: some clients take a commit that is answered so for done (T6).
-func TestCoordinatorsThatComeBackNeverSayUnknownServerError(t *testing.T) {
+// TestNoUnknownServerErrorOnCoordinatorRestart: some clients treat a commit that returns this error as successful (T6).
+func TestNoUnknownServerErrorOnCoordinatorRestart(t *testing.T) {
 	parallel(t)
 	b, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
@@ -245,9 +245,9 @@ func TestCoordinatorsThatComeBackNeverSayUnknownServerError(t *testing.T) {
 	g.mustRead(row, want...)
 }
 
-// TestAnotherClientEndsATransactionByItsProducerIDAndEpoch, as Flink does after a failure: it has them from a checkpoint, and never asks
-// InitProducerId (T7). What happens when the epochs of an id are used up is a transcript: testdata/txnwire/last-epoch.txt.
-func TestAnotherClientEndsATransactionByItsProducerIDAndEpoch(t *testing.T) {
+// TestEndTxnFromAnotherClient ends a transaction as Flink does after a failure: with a producer ID and epoch from a checkpoint, and without
+// InitProducerId (T7). The transcript testdata/txnwire/last-epoch.txt covers epoch exhaustion.
+func TestEndTxnFromAnotherClient(t *testing.T) {
 	parallel(t)
 	b, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
@@ -268,9 +268,9 @@ func TestAnotherClientEndsATransactionByItsProducerIDAndEpoch(t *testing.T) {
 	g.mustRead(row, "4", "5")
 }
 
-// TestFencedProducersAreToldSoByEachPathInItsWay: partitions say INVALID_PRODUCER_EPOCH, coordinators PRODUCER_FENCED where the version of
-// the request knows it (T8).
-func TestFencedProducersAreToldSoByEachPathInItsWay(t *testing.T) {
+// TestFencedProducerErrorCodes: partitions return INVALID_PRODUCER_EPOCH, and coordinators PRODUCER_FENCED if the request version supports
+// it (T8).
+func TestFencedProducerErrorCodes(t *testing.T) {
 	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"

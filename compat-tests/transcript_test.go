@@ -17,7 +17,7 @@ import (
 )
 
 // Transcripts: a scenario writes down what it asked a broker and what it was answered, which must be what Apache Kafka answers.
-// The files in testdata are recorded from Apache Kafka itself: COMPAT_BROKER=kafka go test -run AnswerAsKafkaDoes -record-transcripts.
+// The files in testdata are recorded from Apache Kafka itself: COMPAT_BROKER=kafka go test -run ResponsesMatchKafka -record-transcripts.
 
 var recordTranscripts = flag.Bool("record-transcripts", false, "write the transcripts in testdata from the broker under test")
 

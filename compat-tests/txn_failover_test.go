@@ -36,7 +36,7 @@ type txnFailover struct {
 	sentinels int
 }
 
-func TestProducersGoOnAfterADeathWithAThousandOpenTransactions(t *testing.T) {
+func TestThousandOpenTransactionsFailover(t *testing.T) {
 	notKafka(t)
 	rounds := 2
 	if full {

@@ -12,12 +12,12 @@ import (
 
 // The requests of transactions, as Apache Kafka answers them: transcripts of txnwire_*_test.go in testdata/txnwire.
 
-func TestTransactionsAnswerAsKafkaDoesBeforeTheirTopicExists(t *testing.T) {
+func TestTxnResponsesMatchKafkaWithoutStateTopic(t *testing.T) {
 	b := startBroker(t)
 	runScenario(t, b, map[[16]byte]string{{}: "none"}, "txnwire", "no-coordinator", transactionsWithoutCoordinator)
 }
 
-func TestTransactionsAnswerAsKafkaDoes(t *testing.T) {
+func TestTxnResponsesMatchKafka(t *testing.T) {
 	b := startBroker(t, "--set", "transaction.state.log.num.partitions=5", "--set", "offsets.topic.num.partitions=5",
 		"--set", "transaction.abort.timed.out.transaction.cleanup.interval.ms=100", "--set", "transaction.max.timeout.ms=600000")
 	settleGroups(t, b)
@@ -25,8 +25,8 @@ func TestTransactionsAnswerAsKafkaDoes(t *testing.T) {
 	runScenarios(t, b, map[[16]byte]string{{}: "none"}, "txnwire", txnScenarios)
 }
 
-// TestTransactionsAnswerAsKafkaDoesWhenEpochsAreUsedUp has a broker of its own, which does not wait for the disk: it takes 100,000 requests.
-func TestTransactionsAnswerAsKafkaDoesWhenEpochsAreUsedUp(t *testing.T) {
+// TestTxnResponsesMatchKafkaOnEpochExhaustion takes 100,000 requests, so it uses a dedicated broker that does not sync.
+func TestTxnResponsesMatchKafkaOnEpochExhaustion(t *testing.T) {
 	b := startBroker(t, "--set", "log.flush.policy=never")
 	settleTransactions(t, b)
 	runScenario(t, b, map[[16]byte]string{{}: "none"}, "txnwire", "last-epoch", lastEpochsOfProducerIDs)

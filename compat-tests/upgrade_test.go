@@ -140,9 +140,9 @@ func feature(t testing.TB, sys system, args ...string) (string, error) {
 	return string(out), err
 }
 
-// TestUpgradeAndBackUnderLoad takes a cluster of an earlier release to this one, back, and up again, node by node, under a producer
+// TestUpgradeAndRollbackUnderLoad takes a cluster of an earlier release to this one, back, and up again, node by node, under a producer
 // and a group. Then it raises the level of the cluster. No client sees an error, and no record is lost, doubled or out of order.
-func TestUpgradeAndBackUnderLoad(t *testing.T) { withEachRelease(t, upgradeAndBackUnderLoad) }
+func TestUpgradeAndRollbackUnderLoad(t *testing.T) { withEachRelease(t, upgradeAndBackUnderLoad) }
 
 func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 	before := programOf(t, r.name)

@@ -198,7 +198,7 @@ func TestSecretsAreFiles(t *testing.T) {
 	}
 }
 
-func TestTheOperatorGetsTheAlerts(t *testing.T) {
+func TestServiceMonitorAndPrometheusRule(t *testing.T) {
 	objects := render(t, "{serviceMonitor: {enabled: true}, prometheusRule: {enabled: true, labels: {release: prometheus}}}")
 	if got := get[string](t, objects["ServiceMonitor/streambus"], "spec", "endpoints", 0, "path"); got != "/metrics" {
 		t.Errorf("scraped at %s", got)
@@ -215,7 +215,7 @@ func TestTheOperatorGetsTheAlerts(t *testing.T) {
 	}
 }
 
-func TestTheSchemaRefusesMistakes(t *testing.T) {
+func TestSchemaRejectsInvalidValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"replicas: 2":                     "replicas",
 		"storage: {size: much}":           "size",

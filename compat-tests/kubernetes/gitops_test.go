@@ -18,7 +18,7 @@ const (
 	tlsUser   = "{authentication: {type: tls}}"
 )
 
-func TestDestructionNeedsAPresentIntent(t *testing.T) {
+func TestPruneAndReinstallKeepTopicsAndUsers(t *testing.T) {
 	r := newSecuredRelease(t)
 	r.install("{replicas: 1, operator: {topics: {delete: true}, users: {gracePeriodSeconds: 60}}}")
 	r.cli("topic", "create", "orders", "--config", "max.message.bytes=10485760")
