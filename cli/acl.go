@@ -9,13 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ACL allows or denies a principal an operation on resources. All names are Kafka's, in capitals. Where it selects ACLs, an empty field
-// matches any value.
+// ACL allows or denies a principal an operation on resources. All names are Kafka's, in upper case. In a filter, an empty field matches any
+// value.
 type ACL struct {
 	ResourceType string `json:"resourceType"` // TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID, DELEGATION_TOKEN or USER
 	ResourceName string `json:"resourceName"`
-	PatternType  string `json:"patternType"` // LITERAL or PREFIXED; to select also ANY and MATCH
-	Principal    string `json:"principal"`   // User:alice, or User:* for everybody
+	PatternType  string `json:"patternType"` // LITERAL or PREFIXED; in a filter also ANY and MATCH
+	Principal    string `json:"principal"`   // User:alice, or User:* for all users
 	Host         string `json:"host"`        // an address, a range such as 10.0.0.0/8 (Kafka 4.4), or *
 	Operation    string `json:"operation"`
 	Permission   string `json:"permission"` // ALLOW or DENY
@@ -66,12 +66,12 @@ func operationCode(name string) kmsg.ACLOperation {
 	return o
 }
 
-// resource returns the fields of an ACL that say what it is for.
+// resource returns the fields of an ACL that identify its resource.
 func (a ACL) resource() ACL {
 	return ACL{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType}
 }
 
-// selects reports whether b has the principal, host, operation and permission of a, as far as a has them.
+// selects reports whether b has the principal, host, operation and permission of a, ignoring the fields that are empty in a.
 func (a ACL) selects(b ACL) bool {
 	for _, f := range [][2]string{{a.Principal, b.Principal}, {a.Host, b.Host}, {a.Operation, b.Operation}, {a.Permission, b.Permission}} {
 		if f[0] != "" && f[0] != f[1] {
@@ -104,7 +104,7 @@ func (l ACLList) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// ACLChange is an ACL and what became of it: added, existed, removed, or selected (a dry run found it).
+// ACLChange is an ACL and its outcome: added, existed, removed, or selected (a dry run found it).
 type ACLChange struct {
 	ACL
 	Change string `json:"change"`

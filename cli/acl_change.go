@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxACLs is how many ACLs one request changes. Kafka takes no more than 10,000.
+// maxACLs is how many ACLs one request changes. Kafka accepts up to 10,000.
 const maxACLs = 1000
 
 // AddACLs adds the ACLs of a selection that do not exist yet (CreateAcls, key 30). If some fail, it returns the others and an error that
@@ -41,8 +41,8 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 		}
 	}
 	var errs []error
-	for some := range slices.Chunk(missing, maxACLs) {
-		added, err := createACLs(ctx, t.requestor(client), some)
+	for chunk := range slices.Chunk(missing, maxACLs) {
+		added, err := createACLs(ctx, t.requestor(client), chunk)
 		changes, errs = append(changes, added...), append(errs, err)
 	}
 	slices.SortFunc(changes, func(a, b ACLChange) int { return compareACLs(a.ACL, b.ACL) })
@@ -82,7 +82,7 @@ func createACLs(ctx context.Context, client requestor, list []ACL) (ACLChanges, 
 type RemoveACLsOptions struct {
 	Selection ACLSelection
 	DryRun    bool                // find them and remove nothing
-	Confirm   func(ACLList) error // is shown what was found; an error stops. nil: not asked
+	Confirm   func(ACLList) error // receives the matching ACLs; an error aborts the removal. nil: no confirmation
 }
 
 // RemoveACLs removes the ACLs that a selection matches (DeleteAcls, key 31). It removes those that it has shown to Confirm, even if the
@@ -126,8 +126,8 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	var errs []error
-	for some := range slices.Chunk(found, maxACLs) {
-		removed, err := deleteACLs(ctx, t.requestor(client), some)
+	for chunk := range slices.Chunk(found, maxACLs) {
+		removed, err := deleteACLs(ctx, t.requestor(client), chunk)
 		changes, errs = append(changes, removed...), append(errs, err)
 	}
 	return changes, errors.Join(errs...)
@@ -155,7 +155,7 @@ func deleteACLs(ctx context.Context, client requestor, list []ACL) (ACLChanges, 
 	for i, a := range list {
 		r := &resp.Results[i]
 		err := kafkaError(r.ErrorCode, r.ErrorMessage)
-		for _, m := range r.MatchingACLs { // none: somebody else has removed it meanwhile
+		for _, m := range r.MatchingACLs { // empty if another client has removed it concurrently
 			err = errors.Join(err, kafkaError(m.ErrorCode, m.ErrorMessage))
 		}
 		if err != nil {

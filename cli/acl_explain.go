@@ -33,7 +33,7 @@ type ACLExplanation struct {
 	ACL       *ACL     `json:"acl,omitempty"` // nil if no ACL decides
 }
 
-// ExplainACL asks a StreamBus broker which rule decides an access. It needs DESCRIBE on the cluster.
+// ExplainACL queries a StreamBus broker for the rule that decides an access. It needs DESCRIBE on the cluster.
 func ExplainACL(ctx context.Context, t Target, o ExplainACLOptions) (*ACLExplanation, error) {
 	req, err := o.request()
 	if err != nil {

@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// ACLSelection has what the flags of the acl commands say. AddACLs adds an ACL for each combination. ListACLs and RemoveACLs select by the
-// same words, and what is left out matches any.
+// ACLSelection holds the flags of the acl commands. AddACLs adds an ACL for each combination. ListACLs and RemoveACLs use it as a filter,
+// in which an omitted field matches any value.
 type ACLSelection struct {
 	Topics, Groups, TransactionalIDs, DelegationTokens, Users []string
 	Cluster                                                   bool
 	Pattern                                                   string // one of ACLPatterns; empty: literal
 	ExactUsers                                                bool   // Users are resource names as they are; otherwise NAME stands for User:NAME
 
-	Principals                      []string // to select only: allowed or denied. User:NAME, or NAME
+	Principals                      []string // filters only: allowed or denied. User:NAME, or NAME
 	AllowPrincipals, DenyPrincipals []string
 	AllowHosts, DenyHosts           []string // empty: all
 	Operations                      []string // ACLOperations, in any case; empty: all
 	Producer, Consumer, Idempotent  bool     // the operations that such a client needs, in place of Operations
 }
 
-// checkHosts rejects an empty host, which a change would take for every host.
+// checkHosts rejects an empty host, which a change would take forevery host.
 func (s *ACLSelection) checkHosts() error {
 	for _, host := range slices.Concat(s.AllowHosts, s.DenyHosts) {
 		if strings.TrimSpace(host) == "" {
@@ -101,7 +101,7 @@ func (s *ACLSelection) resources() ([]ACL, error) {
 	return list, s.checkRoles()
 }
 
-// checkRoles finds what a shortcut lacks.
+// checkRoles validates the Producer, Consumer and Idempotent shortcuts.
 func (s *ACLSelection) checkRoles() error {
 	switch {
 	case s.Idempotent && !s.Producer:
@@ -153,7 +153,7 @@ func orAny(list []string) []string {
 	return list
 }
 
-// operations returns those on a type of resource.
+// operations returns the selected operations for a type of resource.
 func (s *ACLSelection) operations(resourceType string) ([]string, error) {
 	if !s.Producer && !s.Consumer {
 		normal := make([]string, len(s.Operations))
@@ -184,7 +184,7 @@ func (s *ACLSelection) operations(resourceType string) ([]string, error) {
 	return list, nil
 }
 
-// Complete returns the ACLs that AddACLs adds, unless they exist. Each says all.
+// Complete returns the ACLs that AddACLs adds, unless they exist. All their fields are set.
 func (s *ACLSelection) Complete() ([]ACL, error) {
 	switch {
 	case len(s.Principals) > 0 || len(s.AllowPrincipals)+len(s.DenyPrincipals) == 0:

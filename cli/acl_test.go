@@ -50,17 +50,17 @@ func TestACLsAreAddedListedAndRemoved(t *testing.T) {
 		t.Errorf("dry run: %+v, %v", some, err)
 	}
 	o.DryRun = false
-	refused := errors.New("no")
+	declined := errors.New("no")
 	o.Confirm = func(l ACLList) error {
 		if len(l) != 3 {
 			t.Errorf("asked for %+v", l)
 		}
-		return refused
+		return declined
 	}
-	if _, err := RemoveACLs(t.Context(), target, o); !errors.Is(err, refused) {
+	if _, err := RemoveACLs(t.Context(), target, o); !errors.Is(err, declined) {
 		t.Errorf("not confirmed: %v", err)
 	}
-	o.Confirm = func(ACLList) error { // what comes meanwhile was not shown, and stays
+	o.Confirm = func(ACLList) error { // an ACL added now was not confirmed, so it must remain
 		mustAddACLs(t, target, ACLSelection{Cluster: true, AllowPrincipals: []string{"alice"}})
 		return nil
 	}
@@ -79,9 +79,9 @@ func TestTheBrokerDecidesWhichPatternsMatchAName(t *testing.T) {
 	}
 	t.Cleanup(c.Close)
 	c.ControlKey(int16(kmsg.DescribeACLs), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		asked, resp := req.(*kmsg.DescribeACLsRequest), req.ResponseKind().(*kmsg.DescribeACLsResponse)
+		request, resp := req.(*kmsg.DescribeACLsRequest), req.ResponseKind().(*kmsg.DescribeACLsResponse)
 		r, a := kmsg.NewDescribeACLsResponseResource(), kmsg.NewDescribeACLsResponseResourceACL()
-		r.ResourceType, r.ResourceName, r.ResourcePatternType = asked.ResourceType, *asked.ResourceName+" by "+asked.ResourcePatternType.String(), 4
+		r.ResourceType, r.ResourceName, r.ResourcePatternType = request.ResourceType, *request.ResourceName+" by "+request.ResourcePatternType.String(), 4
 		a.Principal, a.Operation, a.PermissionType = "User:a", twoPhaseCommit, kmsg.ACLPermissionTypeDeny
 		r.ACLs = append(r.ACLs, a)
 		resp.Resources = append(resp.Resources, r)
@@ -93,7 +93,7 @@ func TestTheBrokerDecidesWhichPatternsMatchAName(t *testing.T) {
 	}
 }
 
-func TestProducersAndConsumersGetWhatTheyNeed(t *testing.T) {
+func TestProducerAndConsumerShortcutsExpandToACLs(t *testing.T) {
 	for want, s := range map[string]ACLSelection{
 		"TOPIC CREATE, TOPIC DESCRIBE, TOPIC WRITE, TRANSACTIONAL_ID DESCRIBE, TRANSACTIONAL_ID WRITE": {Producer: true, TransactionalIDs: []string{"x"}},
 		"CLUSTER IDEMPOTENT_WRITE, TOPIC CREATE, TOPIC DESCRIBE, TOPIC WRITE":                          {Producer: true, Idempotent: true},
@@ -112,7 +112,7 @@ func TestProducersAndConsumersGetWhatTheyNeed(t *testing.T) {
 	}
 }
 
-func TestACLsThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidACLsAreRejected(t *testing.T) {
 	a, topic := []string{"a"}, []string{"t"}
 	for want, s := range map[string]ACLSelection{
 		"specify a principal":                        {Topics: topic},
@@ -145,7 +145,7 @@ func TestACLsThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotChangeACLsIsTold(t *testing.T) {
+func TestUnauthorizedACLChangeIsReported(t *testing.T) {
 	target := fake(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "x"), kfake.User("PLAIN", "alice", "x"))
 	target.SASL = SASL{User: "alice", Password: "x"}
 	if _, err := ListACLs(t.Context(), target, ACLSelection{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {

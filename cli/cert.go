@@ -23,18 +23,18 @@ import (
 	"github.com/streambus/streambus/internal/textfile"
 )
 
-// CertOptions say which certificate is made.
+// CertOptions describe the certificate to create.
 type CertOptions struct {
-	Dir      string // where the files of the authority are, and those of all certificates
-	Name     string // its common name; the files are called so, too
+	Dir      string // directory of the CA's files and of all certificates
+	Name     string // the common name, and the base name of the files
 	Hosts    []string
 	Days     int
 	Password string // of the PKCS12 file
-	Replace  bool   // a certificate of that name may exist
+	Replace  bool   // overwrite an existing certificate of that name
 	Now      time.Time
 }
 
-// Cert is what was made.
+// Cert describes a created certificate.
 type Cert struct {
 	Subject  string     `json:"subject"`
 	Hosts    []string   `json:"hosts,omitempty"`
@@ -50,13 +50,13 @@ type CertFile struct {
 	data    []byte
 }
 
-// The files of an authority. Its key is never overwritten: the certificates that it has signed would be worth nothing.
+// The files of a CA. Its key is never overwritten, because that would invalidate the certificates that it has signed.
 const (
 	authorityFile  = "ca"
-	clockTolerance = time.Hour // certificates count from an hour ago on, because clocks differ
+	clockTolerance = time.Hour // certificates are backdated to allow for clock skew
 )
 
-// CreateAuthority makes a certificate authority: ca.key signs certificates, ca.pem and ca.p12 make others trust them.
+// CreateAuthority creates a certificate authority (CA): ca.key signs certificates, and ca.pem and ca.p12 are trust stores.
 func CreateAuthority(o CertOptions) (*Cert, error) {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, err
@@ -77,15 +77,15 @@ func CreateAuthority(o CertOptions) (*Cert, error) {
 		return nil, err
 	}
 	o.Name, o.Replace = authorityFile, false
-	made := &Cert{Subject: c.Subject.String(), Expires: c.NotAfter}
-	return made, made.write(o, []CertFile{
+	created := &Cert{Subject: c.Subject.String(), Expires: c.NotAfter}
+	return created, created.write(o, []CertFile{
 		{"key of the authority, keep it secret", ".key", keyText},
 		{"trust store", ".pem", certificatePEM(c)},
 		{"trust store for Java, password " + o.Password, ".p12", java},
 	})
 }
 
-// CreateCertificate makes a key with a certificate that the authority in the same folder signs. It is good for a broker and for a client.
+// CreateCertificate creates a key and a certificate signed by the CA in the same directory. It is valid for both brokers and clients.
 func CreateCertificate(o CertOptions) (*Cert, error) {
 	if o.Name == authorityFile || o.Name != filepath.Base(o.Name) {
 		return nil, &UsageError{Err: fmt.Errorf("invalid certificate name %q", o.Name)}
@@ -117,18 +117,19 @@ func CreateCertificate(o CertOptions) (*Cert, error) {
 	if err != nil {
 		return nil, err
 	}
-	made := &Cert{Subject: c.Subject.String(), Hosts: o.Hosts, Expires: c.NotAfter}
+	created := &Cert{Subject: c.Subject.String(), Hosts: o.Hosts, Expires: c.NotAfter}
 	text := append(append(keyText, certificatePEM(c)...), certificatePEM(authority)...)
-	if err := made.write(o, []CertFile{{"key store", ".pem", text}, {"key store for Java, password " + o.Password, ".p12", java}}); err != nil {
+	if err := created.write(o, []CertFile{{"key store", ".pem", text}, {"key store for Java, password " + o.Password, ".p12", java}}); err != nil {
 		return nil, err
 	}
-	made.Settings = []string{
-		"ssl.keystore.location=" + made.Files[0].Path, "ssl.truststore.location=" + filepath.Join(filepath.Dir(made.Files[0].Path), authorityFile+".pem"),
+	created.Settings = []string{
+		"ssl.keystore.location=" + created.Files[0].Path,
+		"ssl.truststore.location=" + filepath.Join(filepath.Dir(created.Files[0].Path), authorityFile+".pem"),
 	}
-	return made, nil
+	return created, nil
 }
 
-// sign makes a key and its certificate. Without an authority it is signed by itself.
+// sign generates a key and its certificate, which is self-signed if authority is nil.
 func sign(template, authority *x509.Certificate, authorityKey *ecdsa.PrivateKey, o CertOptions) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -190,7 +191,7 @@ func keyPEM(key *ecdsa.PrivateKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 }
 
-// write writes all files, or none if one is there and must not be replaced. Their paths are only endings so far.
+// write writes all files, or none if one exists and must not be replaced. On entry, each Path is only an extension.
 func (c *Cert) write(o CertOptions, files []CertFile) error {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
@@ -206,10 +207,10 @@ func (c *Cert) write(o CertOptions, files []CertFile) error {
 		}
 	}
 	for _, f := range files {
-		// A broker may read the file at any moment, so it must be there as a whole.
+		// A broker may read the file at any moment, so it must be replaced atomically.
 		mode := os.FileMode(0o600)
 		if o.Name == authorityFile && !strings.HasSuffix(f.Path, ".key") {
-			mode = 0o644 // everybody may know whom to trust
+			mode = 0o644 // the CA certificate is public
 		}
 		if err := os.WriteFile(f.Path+".new", f.data, mode); err != nil {
 			return err
@@ -222,7 +223,7 @@ func (c *Cert) write(o CertOptions, files []CertFile) error {
 	return nil
 }
 
-// WriteTable prints what was made, and the settings for a broker.
+// WriteTable prints the certificate's details, and the settings for a broker.
 func (c *Cert) WriteTable(w io.Writer) error {
 	t := NewTableWriter(w)
 	t.Row("subject", c.Subject)

@@ -69,7 +69,7 @@ func mustParse(t *testing.T, der []byte) *x509.Certificate {
 	return c
 }
 
-func TestKeysAreNotReplacedUnasked(t *testing.T) {
+func TestKeysAreNotOverwrittenByDefault(t *testing.T) {
 	o := CertOptions{Dir: t.TempDir(), Name: "CA", Days: 10, Password: "pw", Now: time.Now()}
 	if _, err := CreateAuthority(o); err != nil {
 		t.Fatal(err)

@@ -122,7 +122,7 @@ func TestDryRunCreatesNothing(t *testing.T) {
 	}
 }
 
-func TestAssignmentsArePartitionsOfBrokers(t *testing.T) {
+func TestReplicaAssignmentsAreParsed(t *testing.T) {
 	list, err := parseAssignment("1:2,3")
 	if err != nil || len(list) != 2 || list[1].Partition != 1 || list[0].Replicas[1] != 2 || list[1].Replicas[0] != 3 {
 		t.Errorf("got %+v, %v", list, err)
@@ -142,7 +142,7 @@ func TestAssignmentsArePartitionsOfBrokers(t *testing.T) {
 	}
 }
 
-func TestNobodyAtTheAddressIsOneClearErrorAtOnce(t *testing.T) {
+func TestUnreachableBrokerFailsFastWithClearError(t *testing.T) {
 	_, err := ListTopics(t.Context(), Target{Bootstrap: []string{"127.0.0.1:1"}, Timeout: 5 * time.Second}, ListTopicsOptions{})
 	if err == nil || !strings.Contains(Explain(err), "cannot connect to a broker at 127.0.0.1:1") {
 		t.Errorf("got %v", err)
@@ -169,7 +169,7 @@ func TestErrorsAreOneLine(t *testing.T) {
 	}
 }
 
-func TestReadingCommittedEndsBehindAnAbortedTransaction(t *testing.T) {
+func TestReadCommittedEndsAfterAbortedTransaction(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	client, err := kgo.NewClient(kgo.SeedBrokers(target.Bootstrap...), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("a"))
 	if err != nil {

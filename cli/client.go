@@ -32,15 +32,15 @@ type Target struct {
 
 	// Options are applied last to every client, so they override a command's defaults.
 	Options []kgo.Opt
-	// Controllers says that Bootstrap has controller listeners (KIP-919). They serve no Metadata requests, so only the functions for
+	// Controllers indicates that Bootstrap has controller listeners (KIP-919). They serve no Metadata requests, so only the functions for
 	// ACLs and for the configs of named resources work. Other requests must be sent to the SeedBrokers of the client from Connect.
 	Controllers bool
 
-	// Client, if it is not nil, sends all requests, and stays open. Of the other fields only Timeout has an effect then. What produces or
-	// consumes makes clients of its own, with the options of this one and Options.
+	// Client, if it is not nil, sends all requests, and stays open. Of the other fields only Timeout has an effect then. Functions that
+	// need a dedicated client, such as consumers, create one, with the options of this one and Options.
 	Client *kgo.Client
 	// Topics, if it is not nil, returns all topics without a request, or nil if it doesn't know them. A cluster may have so many that their
-	// metadata would take most of the time of a call.
+	// metadata would dominate the duration of a call.
 	Topics func(context.Context) Topics
 }
 
@@ -56,13 +56,13 @@ func (t Target) timeout() time.Duration {
 	return t.Timeout
 }
 
-// How long kgo waits for an answer, in addition to the timeout that the request itself has. At most kgo's default.
+// Bounds of the time that kgo waits for a response, in addition to the request's own timeout. The maximum is kgo's default.
 const (
 	minOverhead = 100 * time.Millisecond
 	maxOverhead = 10 * time.Second
 )
 
-// connect makes a client and checks that one broker answers. Without this check kgo would retry a wrong address for a long time.
+// connect makes a client and checks that one broker responds. Without this check kgo would retry a wrong address for a long time.
 func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	if t.Client != nil {
 		return kgo.NewClient(slices.Concat(t.Client.Opts(), opts, t.Options)...)
@@ -79,7 +79,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		kgo.SeedBrokers(seeds...),
 		kgo.ClientID(id),
 		kgo.DialTimeout(clientconfig.DialTimeout),
-		// The limit for a broker that accepts the connection and never answers: kgo does not use the context for that.
+		// The limit for a broker that accepts the connection and never responds: kgo does not use the context for that.
 		kgo.RequestTimeoutOverhead(max(minOverhead, min(maxOverhead, t.timeout()))),
 	}
 	secure, err := t.securityOptions()
@@ -115,7 +115,7 @@ func (t Target) ping(ctx context.Context, client *kgo.Client) (err error) {
 	return err
 }
 
-// open returns a client for requests, and what is to be called when they are answered.
+// open returns a client for requests, and a function that releases it.
 func (t Target) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, func(), error) {
 	if t.Client != nil {
 		return t.Client, func() {}, nil
@@ -127,7 +127,7 @@ func (t Target) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, func(),
 	return client, client.Close, nil
 }
 
-// admin is open for kadm's requests.
+// admin is like open, but returns a kadm client.
 func (t Target) admin(ctx context.Context) (*kadm.Client, func(), error) {
 	admin, _, done, err := t.adminClient(ctx)
 	return admin, done, err
@@ -159,9 +159,9 @@ func (t Target) Addresses() ([]string, error) {
 	return seeds, nil
 }
 
-// SharedOptions are what the Client of a Target needs beside a way to find brokers. It serves many requests at a time.
+// SharedOptions returns the options that Target.Client needs besides its connection settings. That client serves many concurrent requests.
 func SharedOptions(timeout time.Duration) []kgo.Opt {
-	// The defaults of producers are valid. Topics are created for producers alone, and not when a request names them.
+	// The default producer options cannot fail. Topics are auto-created only for producers, not whenever a request names them.
 	producing, _ := producerOptions(NewProduceOptions(""))
 	return append(producing,
 		// No compression, as an empty list: derived clients share the list, and kgo.NewClient writes to its elements.
@@ -172,13 +172,13 @@ func SharedOptions(timeout time.Duration) []kgo.Opt {
 	)
 }
 
-// Fresh returns a context in which a shared client asks for topics and leaders anew, and doesn't answer with what it knows already. Another
-// client may have changed them a moment ago.
+// Fresh returns a context in which a shared client bypasses its metadata cache, because another client may have just changed topics or
+// leaders.
 func Fresh(ctx context.Context) context.Context {
-	return kadm.WithAuthorizedOps(ctx) // kadm then goes past its cache, for another reason
+	return kadm.WithAuthorizedOps(ctx) // as a side effect, kadm bypasses its cache
 }
 
-// Bytes that a shared client keeps of records that are not acknowledged, and that it fetches from a broker at a time.
+// Limits of a shared client, in bytes: buffered unacknowledged records, and the size of one fetch.
 const (
 	sharedBuffer = 8 << 20
 	sharedFetch  = 1 << 20

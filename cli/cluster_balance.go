@@ -12,9 +12,8 @@ import (
 	"github.com/streambus/streambus/balance"
 )
 
-// Balance moves replicas so that each broker has its share, no two replicas of a partition are on a rack where that can be, and nothing is on
-// drained brokers. It makes one plan and carries it out, then elects the preferred leaders.
-// The error names the replicas that should go and can't.
+// Balance reassigns replicas so that they are spread evenly, a partition's replicas are on different racks where possible, and drained
+// brokers are empty. It executes one plan, then elects the preferred leaders. The error names the replicas that should move but cannot.
 func Balance(ctx context.Context, t Target, o MoveOptions) (MoveList, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {
@@ -34,7 +33,7 @@ func Balance(ctx context.Context, t Target, o MoveOptions) (MoveList, error) {
 	}
 	list := moveList(plan)
 	if !o.DryRun {
-		run := mover{o: o, admin: admin, client: client, timeout: t.timeout(), list: list}
+		run := reassigner{o: o, admin: admin, client: client, timeout: t.timeout(), list: list}
 		errs = append(errs, run.run(ctx))
 	}
 	if ctx.Err() != nil {

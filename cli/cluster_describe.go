@@ -26,12 +26,12 @@ type ClusterDescription struct {
 	Quorum          *QuorumDescription  `json:"quorum"`          // nil: not reported, as by old versions of Kafka
 	Nodes           []NodeDescription   `json:"nodes"`
 	Totals          ClusterTotals       `json:"totals"`
-	Troubled        []TroubledPartition `json:"troubledPartitions,omitempty"` // if they were asked for
+	Troubled        []TroubledPartition `json:"troubledPartitions,omitempty"` // only if requested
 	Moves           []WaitingMove       `json:"moves,omitempty"`
 
-	whatToShow DescribeClusterOptions
-	topics     Topics // nil: unknown
-	target     Target
+	options DescribeClusterOptions
+	topics  Topics // nil: unknown
+	target  Target
 }
 
 // NodeDescription is one node, sorted by id.
@@ -44,16 +44,16 @@ type NodeDescription struct {
 	Leaders  int      `json:"leaders"`
 	Replicas int      `json:"replicas"`
 	Bytes    *int64   `json:"bytes"`           // of its replicas
-	Error    string   `json:"error,omitempty"` // why the node did not answer
+	Error    string   `json:"error,omitempty"` // why the node did not respond
 
 	// Set by ClusterDescription.AddDetails, where known.
 	Version   string `json:"version,omitempty"`
-	FreeBytes *int64 `json:"freeBytes,omitempty"` // of the log directory that has the least
+	FreeBytes *int64 `json:"freeBytes,omitempty"` // the minimum over its log directories
 	Disk      string `json:"disk,omitempty"`      // the worst state of its log directories
 }
 
-// NodeStates are the states of a node. A silent node is a broker that is registered and active, but did not answer. A missing node
-// has replicas, but is not registered. Old clusters do not report fenced brokers, so there a fenced broker is missing, too.
+// NodeStates are the states of a node. A silent node is a broker that is registered and active, but did not respond. A missing node has
+// replicas, but is not registered. Old clusters do not report fenced brokers, so there a fenced broker is missing, too.
 var NodeStates = []string{nodeUp, nodeFenced, nodeSilent, nodeMissing, nodeUnknown}
 
 const (
@@ -73,7 +73,7 @@ type ClusterTotals struct {
 	UnderMinISR     int   `json:"underMinIsr"`
 	Leaderless      int   `json:"withoutLeader"`
 	NotPreferred    int   `json:"notLedByPreferred"` // of those that have a leader
-	Bytes           int64 `json:"bytes"`             // of the nodes that answered
+	Bytes           int64 `json:"bytes"`             // of the nodes that responded
 }
 
 // TroubledPartition is a partition that needs attention.
@@ -83,7 +83,7 @@ type TroubledPartition struct {
 	Leader    int32    `json:"leader"` // -1: none
 	Replicas  []int32  `json:"replicas"`
 	ISR       []int32  `json:"isr"`
-	MinISR    int      `json:"minIsr,omitempty"` // min.insync.replicas; 0: not asked for, because all replicas are in sync
+	MinISR    int      `json:"minIsr,omitempty"` // min.insync.replicas; 0: not fetched, because all replicas are in sync
 	Troubles  []string `json:"troubles"`         // of Troubles
 }
 
@@ -99,24 +99,26 @@ const (
 
 // DescribeClusterOptions selects what is shown in addition to the totals.
 type DescribeClusterOptions struct {
-	Partitions bool // also list the partitions in trouble
+	Partitions bool // also list the unhealthy partitions
 }
 
-// DescribeCluster describes the whole cluster. It sends Metadata and DescribeLogDirs, and then, to brokers that have answered,
-// DescribeCluster, DescribeQuorum and, if replicas are not in sync, DescribeConfigs and ListPartitionReassignments. Each step has its own part of the timeout. The
-// result has all that was answered even if the error is not nil. The error joins those of all requests that failed.
+// DescribeCluster describes the whole cluster. It sends Metadata and DescribeLogDirs, and then, to brokers that have responded,
+// DescribeCluster, DescribeQuorum and, if replicas are not in sync, DescribeConfigs and ListPartitionReassignments. Each step has its own
+// part of the timeout. The result has the data of all successful requests even if the error is not nil. The error joins those of all
+// requests that failed.
 func DescribeCluster(ctx context.Context, t Target, o DescribeClusterOptions) (*ClusterDescription, error) {
-	c := &ClusterDescription{Controller: -1, ControllerEpoch: -1, whatToShow: o, target: t}
+	c := &ClusterDescription{Controller: -1, ControllerEpoch: -1, options: o, target: t}
 	client, done, err := t.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	steps := []func(context.Context, *kgo.Client) error{c.askMetadata, c.askBrokers, c.askFenced, c.askQuorum, c.askPartitions, c.askMoves}
+	steps := []func(context.Context, *kgo.Client) error{c.fetchMetadata, c.fetchBrokerSizes, c.fetchFencedBrokers,
+		c.fetchQuorum, c.checkPartitions, c.fetchReassignments}
 	var errs []error
-	for _, ask := range steps {
+	for _, fetch := range steps {
 		step, cancel := context.WithTimeout(ctx, t.timeout()/time.Duration(len(steps)))
-		err := ask(step, client)
+		err := fetch(step, client)
 		cancel()
 		if c.topics == nil {
 			return nil, err
@@ -129,8 +131,8 @@ func DescribeCluster(ctx context.Context, t Target, o DescribeClusterOptions) (*
 	return c, errors.Join(errs...)
 }
 
-// askMetadata finds out the brokers and the topics.
-func (c *ClusterDescription) askMetadata(ctx context.Context, client *kgo.Client) error {
+// fetchMetadata fetches the brokers and the topics.
+func (c *ClusterDescription) fetchMetadata(ctx context.Context, client *kgo.Client) error {
 	meta, topics, err := c.target.metadata(ctx, client)
 	if err != nil {
 		return prefixed("describe cluster", err)
@@ -153,8 +155,8 @@ func (c *ClusterDescription) addBroker(id int32, host string, port int32, rack *
 	}
 }
 
-// answering returns the brokers that have answered.
-func (c *ClusterDescription) answering() []int32 {
+// liveBrokers returns the IDs of the brokers whose state is up.
+func (c *ClusterDescription) liveBrokers() []int32 {
 	var ids []int32
 	for _, n := range c.Nodes {
 		if n.State == nodeUp {
@@ -164,19 +166,19 @@ func (c *ClusterDescription) answering() []int32 {
 	return ids
 }
 
-// askFenced adds the brokers that Metadata leaves out (KIP-1073, from version 2 on). Old clusters do not report them.
-func (c *ClusterDescription) askFenced(ctx context.Context, client *kgo.Client) error {
-	ids := c.answering()
+// fetchFencedBrokers adds the brokers that Metadata leaves out (KIP-1073, from version 2 on). Old clusters do not report them.
+func (c *ClusterDescription) fetchFencedBrokers(ctx context.Context, client *kgo.Client) error {
+	ids := c.liveBrokers()
 	if len(ids) == 0 {
 		return nil
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	answer, err := client.Broker(int(ids[0])).Request(ctx, req)
+	response, err := client.Broker(int(ids[0])).Request(ctx, req)
 	if err != nil {
 		return nil
 	}
-	for _, b := range answer.(*kmsg.DescribeClusterResponse).Brokers {
+	for _, b := range response.(*kmsg.DescribeClusterResponse).Brokers {
 		state := nodeUp
 		if b.IsFenced {
 			state = nodeFenced
@@ -186,10 +188,10 @@ func (c *ClusterDescription) askFenced(ctx context.Context, client *kgo.Client) 
 	return nil
 }
 
-// askQuorum adds the quorum and its members.
-func (c *ClusterDescription) askQuorum(ctx context.Context, client *kgo.Client) error {
-	ids := c.answering()
-	if len(ids) == 0 || !servesOn(ctx, client, ids[0], describeQuorumKey) {
+// fetchQuorum adds the quorum and its members.
+func (c *ClusterDescription) fetchQuorum(ctx context.Context, client *kgo.Client) error {
+	ids := c.liveBrokers()
+	if len(ids) == 0 || !brokerSupportsAPI(ctx, client, ids[0], describeQuorumKey) {
 		return nil
 	}
 	c.Controller = -1 // Metadata names any broker as the controller; only the quorum knows the active one
@@ -202,8 +204,8 @@ func (c *ClusterDescription) askQuorum(ctx context.Context, client *kgo.Client) 
 	return nil
 }
 
-// askPartitions counts the partitions. It reads min.insync.replicas of topics that have replicas out of sync.
-func (c *ClusterDescription) askPartitions(ctx context.Context, client *kgo.Client) error {
+// checkPartitions counts the partitions. It reads min.insync.replicas of topics that have replicas out of sync.
+func (c *ClusterDescription) checkPartitions(ctx context.Context, client *kgo.Client) error {
 	for t := range c.topics {
 		for i := range t.Partitions {
 			c.count(value(t.Topic), &t.Partitions[i])
@@ -211,15 +213,15 @@ func (c *ClusterDescription) askPartitions(ctx context.Context, client *kgo.Clie
 		c.Totals.Topics++
 	}
 	minISR, err := c.minISRs(ctx, client)
-	c.judge(minISR)
+	c.classifyUnhealthy(minISR)
 	if err != nil {
 		return fmt.Errorf("describe cluster: %s: %w", minISRKey, err)
 	}
 	return nil
 }
 
-// judge says what is wrong with the partitions in trouble, and counts that.
-func (c *ClusterDescription) judge(minISR map[string]int) {
+// classifyUnhealthy sets the problems of each unhealthy partition, and adds them to the totals.
+func (c *ClusterDescription) classifyUnhealthy(minISR map[string]int) {
 	for i := range c.Troubled {
 		p := &c.Troubled[i]
 		p.MinISR = minISR[p.Topic]
@@ -245,7 +247,7 @@ func (c *ClusterDescription) addControllers() {
 
 // node returns the index of a node, or -1.
 func (c *ClusterDescription) node(id int32) int {
-	if i := int(id) - 1; i >= 0 && i < len(c.Nodes) && c.Nodes[i].ID == id { // most clusters count from 1
+	if i := int(id) - 1; i >= 0 && i < len(c.Nodes) && c.Nodes[i].ID == id { // node IDs usually start at 1
 		return i
 	}
 	i, ok := sort.Find(len(c.Nodes), func(i int) int { return cmp.Compare(id, c.Nodes[i].ID) })
@@ -260,7 +262,7 @@ func (c *ClusterDescription) insert(n NodeDescription) {
 	c.Nodes = slices.Insert(c.Nodes, i, n)
 }
 
-// count adds a partition to the totals, and to those in trouble.
+// count adds a partition to the totals and, if it is unhealthy, to Troubled.
 func (c *ClusterDescription) count(topic string, p *kmsg.MetadataResponseTopicPartition) {
 	for _, id := range p.Replicas {
 		i := c.node(id)
@@ -323,16 +325,16 @@ func (c *ClusterDescription) minISRs(ctx context.Context, client *kgo.Client) (m
 			req.Resources = append(req.Resources, r)
 		}
 	}
-	ids := c.answering()
-	if len(req.Resources) == 0 || len(ids) == 0 || !servesOn(ctx, client, ids[0], describeConfigsKey) {
+	ids := c.liveBrokers()
+	if len(req.Resources) == 0 || len(ids) == 0 || !brokerSupportsAPI(ctx, client, ids[0], describeConfigsKey) {
 		return nil, nil
 	}
-	answer, err := client.Broker(int(ids[0])).Request(ctx, req)
+	response, err := client.Broker(int(ids[0])).Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	list := map[string]int{}
-	for _, r := range answer.(*kmsg.DescribeConfigsResponse).Resources {
+	for _, r := range response.(*kmsg.DescribeConfigsResponse).Resources {
 		if failed := kafkaError(r.ErrorCode, r.ErrorMessage); failed != nil && err == nil {
 			err = failed
 		}
@@ -345,24 +347,24 @@ func (c *ClusterDescription) minISRs(ctx context.Context, client *kgo.Client) (m
 	return list, err
 }
 
-// askBrokers asks each broker for the sizes of its replicas. This also shows which brokers answer: a broker that refuses the request
-// because of missing rights counts as alive.
-func (c *ClusterDescription) askBrokers(ctx context.Context, client *kgo.Client) error {
-	bytes, silent := askEach(c.answering(), func(id int32) (int64, error) { return bytesOf(ctx, client, id) })
+// fetchBrokerSizes queries each broker for the total size of its replicas. This doubles as a liveness check: a broker that rejects the
+// request, for example as unauthorized, counts as alive.
+func (c *ClusterDescription) fetchBrokerSizes(ctx context.Context, client *kgo.Client) error {
+	bytes, failures := queryEachBroker(c.liveBrokers(), func(id int32) (int64, error) { return fetchBrokerSize(ctx, client, id) })
 	var errs []error
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
-		err := silent[n.ID]
+		err := failures[n.ID]
 		if err == nil {
-			if size, asked := bytes[n.ID]; asked {
+			if size, queried := bytes[n.ID]; queried {
 				n.Bytes = &size
 				c.Totals.Bytes += size
 			}
 			continue
 		}
 		n.Error = oneLine(err.Error())
-		var refused *kerr.Error
-		if !errors.As(err, &refused) {
+		var rejected *kerr.Error
+		if !errors.As(err, &rejected) {
 			n.State = nodeSilent
 		}
 		errs = append(errs, fmt.Errorf("describe cluster: node %d at %s: %w", n.ID, n.Address, err))

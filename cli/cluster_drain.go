@@ -18,21 +18,21 @@ import (
 	"github.com/streambus/streambus/balance"
 )
 
-// DrainOptions say how to drain a broker.
+// DrainOptions specify how to drain a broker.
 type DrainOptions struct {
 	MoveOptions
 	Node       int32
-	ForRestart bool // only leaderships go; replicas stay
+	ForRestart bool // move only leadership, not replicas
 	NoWait     bool // submit all moves at once and return; Concurrent and Rate do not apply
 }
 
-// Drained is what draining a broker has moved, or would.
+// Drained is the result of a drain, or its plan in a dry run.
 type Drained struct {
 	Node       int32    `json:"node"`
 	DryRun     bool     `json:"dryRun,omitempty"`
 	ForRestart bool     `json:"forRestart,omitempty"`
 	Moves      MoveList `json:"moves"`
-	Leads      []string `json:"leads"` // partitions that it goes on to lead, because nobody else can
+	Leads      []string `json:"leads"` // partitions that it still leads, because no other broker can
 }
 
 // WriteTable prints the moves and a sentence.
@@ -52,23 +52,23 @@ func (d *Drained) WriteTable(w io.Writer) error {
 		text = fmt.Sprintf("node %d can be restarted. Afterwards, run: streambus cluster undrain %d", d.Node, d.Node)
 	}
 	if len(d.Leads) > 0 {
-		text += "\nno other broker can lead " + some(d.Leads)
+		text += "\nno other broker can lead " + summarizeNames(d.Leads)
 	}
 	_, err := fmt.Fprintln(w, text)
 	return err
 }
 
-// some names the first of many things.
-func some(names []string) string {
+// summarizeNames joins up to maxNamed names, and counts the rest.
+func summarizeNames(names []string) string {
 	if len(names) <= maxNamed {
 		return strings.Join(names, ", ")
 	}
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
 }
 
-// Drain moves all replicas, or only the leaderships, away from a broker, and waits for that. The broker stays drained until Undrain: the cluster
-// remembers it. If one of its partitions would find no other broker, nothing changes, and the error names them. Given again, it goes on where
-// it was interrupted.
+// Drain moves all replicas, or only leadership, off a broker, and waits for completion. The cluster keeps the broker marked as drained
+// until Undrain. If some partitions have no eligible broker, nothing changes, and the error names them. Calling Drain again resumes an
+// interrupted drain.
 func Drain(ctx context.Context, t Target, o DrainOptions) (*Drained, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {
@@ -113,7 +113,7 @@ type drainer struct {
 	timeout time.Duration
 }
 
-// plan returns what has to move, or an error with the partitions that can't.
+// plan returns the required reassignments, or an error that names the partitions that cannot move.
 func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
 	defer cancel()
@@ -135,7 +135,7 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	}
 	c.Brokers[i].Drained = true
 	plan, stuck := balance.Plan(c, balance.Drained)
-	// What other drained brokers still have is for the commands that drain them.
+	// Replicas on other drained brokers are left to the commands that drain those brokers.
 	plan = slices.DeleteFunc(plan, func(m balance.Move) bool { return !slices.Contains(m.From, d.Node) || slices.Contains(m.To, d.Node) })
 	var names, topics []string
 	for _, s := range stuck {
@@ -146,7 +146,8 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	}
 	if len(names) > 0 {
 		slices.Sort(topics)
-		return nil, fmt.Errorf("nothing was moved: no eligible broker for replicas of topics %s: %s", some(slices.Compact(topics)), some(names))
+		return nil, fmt.Errorf("nothing was moved: no eligible broker for replicas of topics %s: %s",
+			summarizeNames(slices.Compact(topics)), summarizeNames(names))
 	}
 	return plan, nil
 }
@@ -170,13 +171,13 @@ func (d *drainer) checkTopicAccess(ctx context.Context, c balance.Cluster, resp 
 		return nil
 	}
 	names := slices.Sorted(maps.Keys(unlisted))
-	if _, err := d.admin.Metadata(ctx, names...); err != nil { // a topic that was just created or deleted is no error
-		return fmt.Errorf("cannot describe topics %s, which have replicas on the node: %w", some(names), err)
+	if _, err := d.admin.Metadata(ctx, names...); err != nil { // a topic that was just created or deleted is not an error
+		return fmt.Errorf("cannot describe topics %s, which have replicas on the node: %w", summarizeNames(names), err)
 	}
 	return nil
 }
 
-// mark adds the broker to a list of drained ones, or takes it off.
+// mark adds the broker to a list of drained brokers, or removes it.
 func (d *drainer) mark(ctx context.Context, op kadm.IncrementalOp, keys ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
@@ -191,10 +192,10 @@ func (d *drainer) mark(ctx context.Context, op kadm.IncrementalOp, keys ...strin
 	return nil
 }
 
-// alterCluster changes properties of all brokers.
+// alterCluster changes cluster-wide broker configs.
 func alterCluster(ctx context.Context, admin *kadm.Client, changes ...kadm.AlterConfig) error {
-	answers, err := admin.AlterBrokerConfigs(ctx, changes)
-	for _, a := range answers {
+	responses, err := admin.AlterBrokerConfigs(ctx, changes)
+	for _, a := range responses {
 		if err = errors.Join(err, a.Err); a.Err != nil && a.ErrMessage != "" {
 			err = fmt.Errorf("%w: %s", err, a.ErrMessage)
 		}
@@ -224,7 +225,7 @@ func (d *drainer) submitMoves(ctx context.Context) error {
 	return nil
 }
 
-// move carries out plans until the broker has no replica: partitions that were moving before, or are new, come with the next plan.
+// move executes plans until the broker has no replicas. The next plan covers partitions that are new or were already being reassigned.
 func (d *drainer) move(ctx context.Context, plan []balance.Move) error {
 	d.Moves = nil
 	idle := time.Now()
@@ -232,19 +233,19 @@ func (d *drainer) move(ctx context.Context, plan []balance.Move) error {
 		if len(plan) > 0 {
 			idle = time.Now()
 		}
-		run := mover{o: d.o.MoveOptions, admin: d.admin, client: d.client, timeout: d.timeout, list: moveList(plan)}
+		run := reassigner{o: d.o.MoveOptions, admin: d.admin, client: d.client, timeout: d.timeout, list: moveList(plan)}
 		err := run.run(ctx)
 		d.Moves = append(d.Moves, run.list...)
 		if err != nil {
 			return err
 		}
-		left, err := d.holds(ctx)
+		left, err := d.hostedPartitions(ctx)
 		if err != nil || len(left) == 0 {
 			return err
 		}
-		if len(plan) == 0 && time.Since(idle) > moveHangs && d.o.Say != nil {
+		if len(plan) == 0 && time.Since(idle) > moveStallTimeout && d.o.Say != nil {
 			idle = time.Now()
-			d.o.Say("waiting for other reassignments to finish: " + some(left))
+			d.o.Say("waiting for other reassignments to finish: " + summarizeNames(left))
 		}
 		select {
 		case <-ctx.Done():
@@ -257,8 +258,8 @@ func (d *drainer) move(ctx context.Context, plan []balance.Move) error {
 	}
 }
 
-// holds returns the partitions that the broker has a replica of.
-func (d *drainer) holds(ctx context.Context) ([]string, error) {
+// hostedPartitions returns the partitions that the broker has a replica of.
+func (d *drainer) hostedPartitions(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
 	defer cancel()
 	topics, err := d.admin.ListTopicsWithInternal(ctx)
@@ -278,19 +279,20 @@ func (d *drainer) holds(ctx context.Context) ([]string, error) {
 // awaitLeaders waits until the broker leads nothing that another one could lead.
 func (d *drainer) awaitLeaders(ctx context.Context) error {
 	for {
-		if waits, err := d.leads(ctx); err != nil || !waits {
+		if waits, err := d.checkLeadership(ctx); err != nil || !waits {
 			return err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("interrupted while the node still leads %s", some(d.Leads))
+			return fmt.Errorf("interrupted while the node still leads %s", summarizeNames(d.Leads))
 		case <-time.After(movePoll):
 		}
 	}
 }
 
-// leads notes what the broker leads. It returns true if one of these partitions has a replica in sync on a broker that is not drained.
-func (d *drainer) leads(ctx context.Context) (waits bool, _ error) {
+// checkLeadership stores the broker's leader partitions in Leads. It returns true if one has an in-sync replica on a broker that is not
+// drained.
+func (d *drainer) checkLeadership(ctx context.Context) (waits bool, _ error) {
 	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
 	defer cancel()
 	topics, err := d.admin.ListTopicsWithInternal(ctx)
@@ -316,7 +318,7 @@ func (d *drainer) leads(ctx context.Context) (waits bool, _ error) {
 	return waits, nil
 }
 
-// Undrained says that a broker is not drained any more.
+// Undrained is the result of Undrain.
 type Undrained struct {
 	Node int32 `json:"node"`
 }
@@ -327,7 +329,7 @@ func (u *Undrained) WriteTable(w io.Writer) error {
 	return err
 }
 
-// Undrain lets a broker have replicas and leaderships again. What it should lead it leads at once.
+// Undrain makes a broker eligible for replicas and leadership again. It immediately regains the partitions that it should lead.
 func Undrain(ctx context.Context, t Target, node int32) (*Undrained, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // HealthReport is the result of all health checks; see docs/health.md.
 type HealthReport health.Report
 
-// RestartCheck says whether a node has caught up and can stop.
+// RestartCheck reports whether a node has caught up and can stop.
 type RestartCheck health.Restart
 
 // CheckHealth runs all health checks but those in ignore. With Apache Kafka or an older release it checks what the metadata shows, and reports
@@ -49,8 +49,8 @@ func CheckRestart(ctx context.Context, t Target, node int32, ignore []string) (*
 	return (*RestartCheck)(result), nil
 }
 
-// requestHealth asks all bootstrap addresses at once and returns the first result, so that a frozen broker costs no time. If no broker
-// supports the request, evaluate gets a snapshot made with Kafka's requests; without evaluate that is an error.
+// requestHealth queries all bootstrap addresses concurrently and returns the first result, so that a frozen broker costs no time. If no
+// broker supports the request, evaluate gets a snapshot made with Kafka's requests; without evaluate that is an error.
 func requestHealth[T any](ctx context.Context, t Target, req health.Request, evaluate func(*health.Cluster) (*T, error)) (*T, error) {
 	targets, err := t.perAddress()
 	if err != nil {
@@ -94,7 +94,7 @@ func requestHealth[T any](ctx context.Context, t Target, req health.Request, eva
 }
 
 // healthRequestError summarizes the errors of all bootstrap addresses. The result does not depend on which failed first, because --watch
-// prints every change. A broker's error says more than a failed connection.
+// prints every change. A broker's error is more informative than a failed connection.
 func healthRequestError(errs []error) error {
 	for _, err := range errs {
 		if code, _ := BrokerError(err); code == kerr.ClusterAuthorizationFailed {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// WaitingMove is a reassignment that has not ended.
+// WaitingMove is a reassignment in progress.
 type WaitingMove struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
@@ -21,10 +21,10 @@ type WaitingMove struct {
 	WaitsFor  string  `json:"waitsFor"`
 }
 
-// askMoves adds the reassignments that go on. Each has a replica that is not in sync, so a healthy cluster is not asked.
-func (c *ClusterDescription) askMoves(ctx context.Context, client *kgo.Client) error {
-	ids := c.answering()
-	if c.Totals.UnderReplicated == 0 || len(ids) == 0 || !servesOn(ctx, client, ids[0], int16(kmsg.ListPartitionReassignments)) {
+// fetchReassignments adds the reassignments in progress. Each has an out-of-sync replica, so the request is skipped for a healthy cluster.
+func (c *ClusterDescription) fetchReassignments(ctx context.Context, client *kgo.Client) error {
+	ids := c.liveBrokers()
+	if c.Totals.UnderReplicated == 0 || len(ids) == 0 || !brokerSupportsAPI(ctx, client, ids[0], int16(kmsg.ListPartitionReassignments)) {
 		return nil
 	}
 	moving, err := reassignments(ctx, client.Broker(int(ids[0])))
@@ -41,7 +41,7 @@ func (c *ClusterDescription) askMoves(ctx context.Context, client *kgo.Client) e
 	return nil
 }
 
-// waitsFor says what has to happen until a partition has these replicas.
+// waitsFor describes the conditions that a reassignment to these replicas is waiting for.
 func (c *ClusterDescription) waitsFor(p *TroubledPartition, to []int32) string {
 	if p.Leader < 0 {
 		return "a leader to copy from"
@@ -59,7 +59,7 @@ func (c *ClusterDescription) waitsFor(p *TroubledPartition, to []int32) string {
 	return strings.Join(reasons, "; ")
 }
 
-// writeMoves lists the first moves, or all if partitions were asked for.
+// writeMoves lists the first moves, or all if partitions were requested.
 func (c *ClusterDescription) writeMoves(w io.Writer) error {
 	if len(c.Moves) == 0 {
 		return nil
@@ -67,7 +67,7 @@ func (c *ClusterDescription) writeMoves(w io.Writer) error {
 	fmt.Fprintln(w)
 	t := NewTableWriter(w, "MOVING", "TO", "WAITS-FOR")
 	for i, m := range c.Moves {
-		if i == maxNamed && !c.whatToShow.Partitions {
+		if i == maxNamed && !c.options.Partitions {
 			t.Row(fmt.Sprintf("%d more", len(c.Moves)-i), "-", "--partitions lists all")
 			break
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ClusterOperations returns what the user may do with the cluster, of ACLOperations (DescribeCluster, key 60, with KIP-430). Who may not
-// describe it may do nothing.
+// ClusterOperations returns the caller's authorized ACLOperations on the cluster (DescribeCluster, key 60, with KIP-430). The list is empty
+// without DESCRIBE permission.
 func ClusterOperations(ctx context.Context, t Target) ([]string, error) {
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
@@ -30,7 +30,7 @@ func ClusterOperations(ctx context.Context, t Target) ([]string, error) {
 	return operationNames(resp.ClusterAuthorizedOperations), nil
 }
 
-// operationNames reads the bits by which Kafka says what a user may do. It says so by a negative number if it was not asked.
+// operationNames decodes Kafka's bit field of authorized operations. It is negative if they were not requested.
 func operationNames(bits int32) []string {
 	operations := []string{}
 	for o := kmsg.ACLOperationRead; o <= twoPhaseCommit; o++ {
@@ -52,7 +52,8 @@ func OperationsOn(resource kmsg.ACLResourceType, allowed func(kmsg.ACLOperation)
 	return operations
 }
 
-// TopicOperations returns what the user may do with topics, in their order (Metadata, key 3, with KIP-430): nothing with one that is not there.
+// TopicOperations returns the caller's authorized operations on each topic, in order (Metadata, key 3, with KIP-430). A topic that does not
+// exist has none.
 func TopicOperations(ctx context.Context, t Target, topics []string) ([][]string, error) {
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {

@@ -43,32 +43,33 @@ type QuorumMember struct {
 
 const describeQuorumKey = 55
 
-// maxQuorumAsked limits how many brokers are asked for the quorum. Each one forwards the request to the leader, or waits if there is none.
-const maxQuorumAsked = 3
+// maxQuorumQueries limits how many brokers are queried for the quorum. Each one forwards the request to the leader, or waits if there is
+// none.
+const maxQuorumQueries = 3
 
-// describeQuorum asks a few brokers at once and returns the first good answer (DescribeQuorum, key 55). If all fail, it prefers
-// an error that a broker answered to a timeout.
+// describeQuorum queries a few brokers concurrently and returns the first successful response (DescribeQuorum, key 55). If all fail, it
+// prefers a broker's error code to a timeout.
 func describeQuorum(ctx context.Context, client *kgo.Client, brokers []int32) (*QuorumDescription, error) {
-	type told struct {
+	type result struct {
 		q   *QuorumDescription
 		err error
 	}
-	brokers = brokers[:min(len(brokers), maxQuorumAsked)]
-	answers := make(chan told, len(brokers))
+	brokers = brokers[:min(len(brokers), maxQuorumQueries)]
+	results := make(chan result, len(brokers))
 	for _, id := range brokers {
 		go func() {
 			q, err := describeQuorumBy(ctx, client, id)
-			answers <- told{q, err}
+			results <- result{q, err}
 		}()
 	}
 	var failure error
 	for range brokers {
-		a := <-answers
+		a := <-results
 		if a.err == nil {
 			return a.q, nil
 		}
-		var refused *kerr.Error
-		if failure == nil || errors.As(a.err, &refused) {
+		var rejected *kerr.Error
+		if failure == nil || errors.As(a.err, &rejected) {
 			failure = a.err
 		}
 	}
@@ -81,26 +82,26 @@ func describeQuorumBy(ctx context.Context, client *kgo.Client, broker int32) (*Q
 	t.Topic = kafkaproto.MetadataTopic
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	answer, err := client.Broker(int(broker)).Request(ctx, req)
+	response, err := client.Broker(int(broker)).Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	resp := answer.(*kmsg.DescribeQuorumResponse)
+	resp := response.(*kmsg.DescribeQuorumResponse)
 	if err := kafkaError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, orMissing(nil)
 	}
-	told := &resp.Topics[0].Partitions[0]
-	if err := kafkaError(told.ErrorCode, told.ErrorMessage); err != nil {
+	partition := &resp.Topics[0].Partitions[0]
+	if err := kafkaError(partition.ErrorCode, partition.ErrorMessage); err != nil {
 		return nil, err
 	}
-	return quorumOf(told, resp.Nodes), nil
+	return quorumOf(partition, resp.Nodes), nil
 }
 
-func quorumOf(told *kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.DescribeQuorumResponseNode) *QuorumDescription {
-	q := &QuorumDescription{Leader: told.LeaderID, LeaderEpoch: told.LeaderEpoch, HighWatermark: told.HighWatermark}
+func quorumOf(partition *kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.DescribeQuorumResponseNode) *QuorumDescription {
+	q := &QuorumDescription{Leader: partition.LeaderID, LeaderEpoch: partition.LeaderEpoch, HighWatermark: partition.HighWatermark}
 	addresses := map[int32]string{}
 	for _, n := range nodes {
 		if len(n.Listeners) > 0 {
@@ -113,7 +114,7 @@ func quorumOf(told *kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.Desc
 	add := func(list []kmsg.DescribeQuorumResponseTopicPartitionReplicaState, voter bool) {
 		for _, r := range list {
 			m := QuorumMember{
-				Node: r.ReplicaID, Address: addresses[r.ReplicaID], Voter: voter, Leader: voter && r.ReplicaID == told.LeaderID, End: r.LogEndOffset,
+				Node: r.ReplicaID, Address: addresses[r.ReplicaID], Voter: voter, Leader: voter && r.ReplicaID == partition.LeaderID, End: r.LogEndOffset,
 				LastFetch: optionalTime(r.LastFetchTimestamp), LastCaughtUp: optionalTime(r.LastCaughtUpTimestamp), directory: r.ReplicaDirectoryID,
 			}
 			if r.ReplicaDirectoryID != [16]byte{} {
@@ -125,8 +126,8 @@ func quorumOf(told *kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.Desc
 			q.Members = append(q.Members, m)
 		}
 	}
-	add(told.CurrentVoters, true)
-	add(told.Observers, false)
+	add(partition.CurrentVoters, true)
+	add(partition.Observers, false)
 	for i := range q.Members {
 		if m := &q.Members[i]; m.End >= 0 && end >= 0 {
 			lag := max(0, end-m.End)
@@ -145,7 +146,7 @@ func quorumOf(told *kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.Desc
 	return q
 }
 
-// optionalTime returns nil for a negative time, which means none in Kafka's answers.
+// optionalTime returns nil for a negative time, which means none in Kafka's responses.
 func optionalTime(ms int64) *time.Time {
 	if ms < 0 {
 		return nil

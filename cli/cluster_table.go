@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// WriteTable prints the totals, the quorum, the nodes and, if they were asked for, the partitions in trouble.
+// WriteTable prints the totals, the quorum, the nodes and, if requested, the unhealthy partitions.
 func (c *ClusterDescription) WriteTable(w io.Writer) error {
 	t := NewTableWriter(w)
 	t.Row("cluster", orDash(c.ID))
@@ -83,7 +83,7 @@ func (c *ClusterDescription) writeNodes(w io.Writer) error {
 }
 
 func (c *ClusterDescription) writeUnhealthy(w io.Writer) error {
-	if !c.whatToShow.Partitions {
+	if !c.options.Partitions {
 		return nil
 	}
 	fmt.Fprintln(w)

@@ -46,7 +46,7 @@ func TestANodeIsNotRemovedWithoutTheQuorum(t *testing.T) {
 	}
 }
 
-func TestABrokerThatDoesNotTellIsNamed(t *testing.T) {
+func TestDescribeClusterNamesFailedBrokers(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(2, "a"))
 	if err != nil {
 		t.Fatal(err)
@@ -70,18 +70,18 @@ func TestABrokerThatDoesNotTellIsNamed(t *testing.T) {
 	}
 }
 
-func TestPartitionsInTroubleAreCounted(t *testing.T) {
-	d := &ClusterDescription{whatToShow: DescribeClusterOptions{Partitions: true}, Nodes: []NodeDescription{{ID: 1, State: nodeUp}, {ID: 2, State: nodeUp}}}
+func TestUnhealthyPartitionsAreCounted(t *testing.T) {
+	d := &ClusterDescription{options: DescribeClusterOptions{Partitions: true}, Nodes: []NodeDescription{{ID: 1, State: nodeUp}, {ID: 2, State: nodeUp}}}
 	for i, p := range []kmsg.MetadataResponseTopicPartition{
 		{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{3, 2, 1}},
 		{Leader: 2, Replicas: []int32{1, 2, 3}, ISR: []int32{2}},
 		{Leader: -1, Replicas: []int32{1, 2, 3}},
-		{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}, // min ISR 2 asks for no more than there are
+		{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}, // min ISR 2 is capped at the replica count
 	} {
 		p.Partition = int32(i)
 		d.count("t", &p)
 	}
-	d.judge(map[string]int{"t": 2})
+	d.classifyUnhealthy(map[string]int{"t": 2})
 	want := ClusterTotals{Partitions: 4, Replicas: 10, UnderReplicated: 2, UnderMinISR: 2, Leaderless: 1, NotPreferred: 1}
 	if d.Totals != want {
 		t.Errorf("got %+v, want %+v", d.Totals, want)
@@ -100,8 +100,8 @@ func TestPartitionsInTroubleAreCounted(t *testing.T) {
 	`)
 }
 
-// quorumTold is how a leader describes a quorum in which one voter was never heard.
-func quorumTold() *kmsg.DescribeQuorumResponse {
+// quorumResponse describes a quorum in which one voter has never contacted the leader.
+func quorumResponse() *kmsg.DescribeQuorumResponse {
 	member := func(id int32, end, heard int64) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
 		m := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 		m.ReplicaID, m.LogEndOffset, m.LastFetchTimestamp, m.LastCaughtUpTimestamp = id, end, heard, heard
@@ -121,9 +121,9 @@ func quorumTold() *kmsg.DescribeQuorumResponse {
 	return resp
 }
 
-func TestTheQuorumIsShownWithWhatItsMembersLack(t *testing.T) {
-	told := quorumTold()
-	d := &ClusterDescription{Controller: 1, ControllerEpoch: 7, Quorum: quorumOf(&told.Topics[0].Partitions[0], told.Nodes), Nodes: []NodeDescription{{ID: 1, Roles: []string{"broker"}}}}
+func TestQuorumIsShownWithMemberLag(t *testing.T) {
+	quorum := quorumResponse()
+	d := &ClusterDescription{Controller: 1, ControllerEpoch: 7, Quorum: quorumOf(&quorum.Topics[0].Partitions[0], quorum.Nodes), Nodes: []NodeDescription{{ID: 1, Roles: []string{"broker"}}}}
 	d.addControllers()
 	var nodes []string
 	for _, n := range d.Nodes {
@@ -148,8 +148,8 @@ func TestTheQuorumIsShownWithWhatItsMembersLack(t *testing.T) {
 	}
 }
 
-// serveQuorum makes c a cluster that describes its quorum, by answer.
-func serveQuorum(c *kfake.Cluster, answer func(*kmsg.DescribeQuorumResponse)) {
+// serveQuorum makes c serve DescribeQuorum. respond fills in each response.
+func serveQuorum(c *kfake.Cluster, respond func(*kmsg.DescribeQuorumResponse)) {
 	c.ControlKey(int16(kmsg.ApiVersions), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
@@ -161,7 +161,7 @@ func serveQuorum(c *kfake.Cluster, answer func(*kmsg.DescribeQuorumResponse)) {
 	c.ControlKey(int16(kmsg.DescribeQuorum), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
-		answer(resp)
+		respond(resp)
 		return resp, nil, true
 	})
 }
@@ -174,8 +174,8 @@ func TestTheControllerIsTheQuorumsLeader(t *testing.T) {
 	t.Cleanup(c.Close)
 	lost := false
 	serveQuorum(c, func(resp *kmsg.DescribeQuorumResponse) {
-		told := quorumTold()
-		resp.Topics, resp.Nodes = told.Topics, told.Nodes
+		quorum := quorumResponse()
+		resp.Topics, resp.Nodes = quorum.Topics, quorum.Nodes
 		if lost {
 			resp.Topics[0].Partitions[0].ErrorCode = kerr.NotLeaderForPartition.Code
 		}

@@ -30,7 +30,7 @@ func ForkTimeline(ctx context.Context, t Target, o ForkTimelineOptions) (*Forked
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	var forked ForkedTimeline
-	// A clone's metadata can still have the addresses of the original's brokers, so only the given one is asked.
+	// A clone's metadata can still have the addresses of the original's brokers, so only the given one is contacted.
 	if err := extension.ForkTimeline.Do(ctx, client.SeedBrokers()[0], o, &forked); err != nil {
 		return nil, fmt.Errorf("fork timeline: %w", err)
 	}

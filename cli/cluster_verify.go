@@ -30,7 +30,7 @@ type VerifyReplicasOptions struct {
 // ReplicaReport is the result of VerifyReplicas.
 type ReplicaReport struct {
 	Partitions []consistency.Result `json:"partitions"`
-	// Problems say what else was not checked.
+	// Problems list anything else that was not checked.
 	Problems []string `json:"problems,omitempty"`
 }
 

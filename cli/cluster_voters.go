@@ -14,20 +14,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// NodeChange is what became of a node.
+// NodeChange is the result of a change to a node's membership.
 type NodeChange struct {
 	Node      int32  `json:"node"`
-	Directory string `json:"directoryId,omitempty"` // with which it is, or was, in the metadata quorum
+	Directory string `json:"directoryId,omitempty"` // its current or former ID in the metadata quorum
 	Result    string `json:"result"`                // one of NodeResults
 }
 
 // NodeResults are the results of changes of nodes.
-var NodeResults = []string{nodeVotes, nodeFollows, nodeRemoved}
+var NodeResults = []string{nodeVoter, nodeObserver, nodeRemoved}
 
 const (
-	nodeVotes   = "voter"
-	nodeFollows = "observer"
-	nodeRemoved = "removed"
+	nodeVoter    = "voter"
+	nodeObserver = "observer"
+	nodeRemoved  = "removed"
 )
 
 // WriteTable prints the node on a line.
@@ -37,7 +37,7 @@ func (c *NodeChange) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// AddVoter gives a node a vote in the metadata quorum (AddRaftVoter, key 80).
+// AddVoter promotes a node to a voter of the metadata quorum (AddRaftVoter, key 80).
 func AddVoter(ctx context.Context, t Target, node int32) (*NodeChange, error) {
 	return t.changeNode(ctx, "add voter", func(ctx context.Context, client *kgo.Client, q *QuorumDescription) (*NodeChange, error) {
 		m := q.member(node)
@@ -53,18 +53,18 @@ func AddVoter(ctx context.Context, t Target, node int32) (*NodeChange, error) {
 		if err == nil {
 			err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
 		}
-		return &NodeChange{node, m.Directory, nodeVotes}, err
+		return &NodeChange{node, m.Directory, nodeVoter}, err
 	})
 }
 
-// RemoveVoter takes a node's vote in the metadata quorum (RemoveRaftVoter, key 81).
+// RemoveVoter demotes a voter of the metadata quorum to an observer (RemoveRaftVoter, key 81).
 func RemoveVoter(ctx context.Context, t Target, node int32) (*NodeChange, error) {
 	return t.changeNode(ctx, "remove voter", func(ctx context.Context, client *kgo.Client, q *QuorumDescription) (*NodeChange, error) {
 		m := q.member(node)
 		if m == nil {
 			return nil, &brokerError{kerr.VoterNotFound, fmt.Sprintf("node %d is not in the cluster", node)}
 		}
-		return &NodeChange{node, m.Directory, nodeFollows}, removeVoter(ctx, client, m)
+		return &NodeChange{node, m.Directory, nodeObserver}, removeVoter(ctx, client, m)
 	})
 }
 
@@ -115,8 +115,8 @@ func currentQuorum(ctx context.Context, client *kgo.Client) (*QuorumDescription,
 	return q, err
 }
 
-// RemoveNode removes a node that has ended and has no replicas: its vote, its registration as a broker, and what the quorum knows of it.
-// If only its vote was removed, it returns that change together with the error.
+// RemoveNode removes a stopped node that has no replicas: its voter status, its broker registration, and its quorum membership. If it was
+// only demoted to an observer, RemoveNode returns that change together with the error.
 func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) {
 	d, err := describeAfterStop(ctx, t, node)
 	if err == nil && d.Quorum == nil {
@@ -132,7 +132,7 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 	switch n := d.Nodes[i]; {
 	case n.State == nodeSilent:
 		return nil, fmt.Errorf("remove node: node %d does not respond, but is not fenced yet: if it has stopped, repeat the command after broker.session.timeout.ms", node)
-	case n.State == nodeUp || d.Quorum.hears(node):
+	case n.State == nodeUp || d.Quorum.isAlive(node):
 		return nil, fmt.Errorf("remove node: node %d is alive: stop it first", node)
 	case n.Replicas > 0:
 		return nil, fmt.Errorf("remove node: node %d still has replicas (%d): move them to other nodes first", node, n.Replicas)
@@ -147,7 +147,7 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 				if err := removeVoter(ctx, client, m); err != nil {
 					return nil, err
 				}
-				demoted = &NodeChange{node, m.Directory, nodeFollows}
+				demoted = &NodeChange{node, m.Directory, nodeObserver}
 			}
 		}
 		if err := unregister(ctx, client, node, broker); err != nil || !broker {
@@ -161,15 +161,15 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 	return removed, nil
 }
 
-// describeAfterStop describes the cluster. A node that has just stopped still counts as alive, so in that case it waits
-// for aliveFor and describes the cluster again.
+// describeAfterStop describes the cluster. A node that has just stopped still counts as alive, so in that case it waits for livenessTimeout
+// and describes the cluster again.
 func describeAfterStop(ctx context.Context, t Target, node int32) (*ClusterDescription, error) {
 	d, err := DescribeCluster(ctx, t, DescribeClusterOptions{})
-	if d == nil || d.Quorum == nil || !d.Quorum.hears(node) {
+	if d == nil || d.Quorum == nil || !d.Quorum.isAlive(node) {
 		return d, err
 	}
 	select {
-	case <-time.After(aliveFor):
+	case <-time.After(livenessTimeout):
 		return DescribeCluster(ctx, t, DescribeClusterOptions{})
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -212,7 +212,7 @@ func canUnregisterControllers(versions *kmsg.ApiVersionsResponse) bool {
 	return slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key })
 }
 
-// unregister has the cluster forget a broker (UnregisterBroker, key 64) or a node that was only a controller (UnregisterController, key 94).
+// unregister removes the registration of a broker (UnregisterBroker, key 64) or a dedicated controller (UnregisterController, key 94).
 func unregister(ctx context.Context, client *kgo.Client, node int32, broker bool) error {
 	if broker {
 		req := kmsg.NewPtrUnregisterBrokerRequest()
@@ -232,13 +232,14 @@ func unregister(ctx context.Context, client *kgo.Client, node int32, broker bool
 	return kafkaError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// aliveFor is how long a member counts as alive after it last answered the leader.
-const aliveFor = 3 * time.Second
+// livenessTimeout is how long a member counts as alive after its last response to the leader.
+const livenessTimeout = 3 * time.Second
 
-// hears returns true if a member has just answered the leader. Both times are the leader's.
-func (q *QuorumDescription) hears(node int32) bool {
+// isAlive reports whether a member has responded to the leader within livenessTimeout. Both timestamps are from the leader's clock.
+func (q *QuorumDescription) isAlive(node int32) bool {
 	m, leader := q.member(node), q.member(q.Leader)
-	return m != nil && leader != nil && m.LastFetch != nil && leader.LastFetch != nil && leader.LastFetch.Sub(*m.LastFetch) < aliveFor
+	return m != nil && leader != nil && m.LastFetch != nil && leader.LastFetch != nil &&
+		leader.LastFetch.Sub(*m.LastFetch) < livenessTimeout
 }
 
 // member finds a member of the quorum, nil if there is none.

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// BrokerConfigKeys lists the properties of brokers, sorted, for the shell (DescribeConfigs, key 32).
+// BrokerConfigKeys lists the properties of brokers, sorted, for shell completion (DescribeConfigs, key 32).
 func BrokerConfigKeys(ctx context.Context, t Target) ([]string, error) {
 	return configKeys(ctx, t, func(admin *kadm.Client) (kadm.ResourceConfigs, error) {
 		brokers, err := admin.ListBrokers(ctx)
@@ -18,7 +18,7 @@ func BrokerConfigKeys(ctx context.Context, t Target) ([]string, error) {
 	})
 }
 
-// TopicConfigKeys lists the properties of topics, sorted, for the shell. A cluster describes only topics that exist, so the names
+// TopicConfigKeys lists the properties of topics, sorted, for shell completion. A cluster describes only topics that exist, so the names
 // are read from topic, or from any topic if it is empty.
 func TopicConfigKeys(ctx context.Context, t Target, topic string) ([]string, error) {
 	return configKeys(ctx, t, func(admin *kadm.Client) (kadm.ResourceConfigs, error) {
@@ -33,13 +33,13 @@ func TopicConfigKeys(ctx context.Context, t Target, topic string) ([]string, err
 	})
 }
 
-func configKeys(ctx context.Context, t Target, ask func(*kadm.Client) (kadm.ResourceConfigs, error)) ([]string, error) {
+func configKeys(ctx context.Context, t Target, describe func(*kadm.Client) (kadm.ResourceConfigs, error)) ([]string, error) {
 	admin, done, err := t.admin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	all, err := ask(admin)
+	all, err := describe(admin)
 	if err != nil {
 		return nil, err
 	}

@@ -62,15 +62,15 @@ func ParseConfigChanges(op ConfigOp, args []string) ([]ConfigChange, error) {
 	return list, nil
 }
 
-// AlterConfigsOptions says which properties of which resource to change.
+// AlterConfigsOptions specifies which properties of which resource to change.
 type AlterConfigsOptions struct {
 	Resource ConfigResource
 	Changes  []ConfigChange
 	DryRun   bool // the broker checks everything and changes nothing
-	Blind    bool // don't find out which values are replaced, so that unsetting a property that isn't there is no error
+	Blind    bool // skip reading the previous values, so that unsetting an unknown property is not an error
 }
 
-// AlteredConfigs is what was changed, or could be.
+// AlteredConfigs lists the changes that were applied, or validated in a dry run.
 type AlteredConfigs struct {
 	Kind    string         `json:"kind"`
 	Name    string         `json:"name"`
@@ -92,8 +92,8 @@ func (a *AlteredConfigs) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// AlterConfigs changes some properties and leaves the others as they are (IncrementalAlterConfigs, key 44). Either all changes are made
-// or none. Unsetting a property that is not set is no error.
+// AlterConfigs changes some properties and leaves the others as they are (IncrementalAlterConfigs, key 44). Either all changes are made or
+// none. Unsetting a property that is not set is not an error.
 func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*AlteredConfigs, error) {
 	if len(o.Changes) == 0 {
 		return nil, usagef("nothing to change")
@@ -107,7 +107,7 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 	defer cancel()
 	a := &AlteredConfigs{Kind: o.Resource.Kind, Name: o.Resource.Name, DryRun: o.DryRun, Changes: withoutSensitiveValues(o)}
 	if !o.Blind {
-		if err := noteBefore(ctx, t.requestor(client), AlterConfigsOptions{Resource: o.Resource, Changes: a.Changes}); err != nil {
+		if err := addPreviousValues(ctx, t.requestor(client), AlterConfigsOptions{Resource: o.Resource, Changes: a.Changes}); err != nil {
 			return nil, err
 		}
 	}
@@ -131,8 +131,8 @@ func withoutSensitiveValues(o AlterConfigsOptions) []ConfigChange {
 	return changes
 }
 
-// noteBefore adds the values that the changes replace.
-func noteBefore(ctx context.Context, client requestor, o AlterConfigsOptions) error {
+// addPreviousValues adds the values that the changes replace.
+func addPreviousValues(ctx context.Context, client requestor, o AlterConfigsOptions) error {
 	found, err := fetchConfigs(ctx, client, []ConfigResource{o.Resource}, false)
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func noteBefore(ctx context.Context, client requestor, o AlterConfigsOptions) er
 		if e != nil {
 			c.Before = e.Value
 		}
-		// The defaults of all brokers are described only as far as they are set.
+		// The defaults of all brokers are described only if they are set.
 		if e == nil && c.Op == ConfigUnset && o.Resource.Name != "" {
 			return fmt.Errorf("unset config of %v: unknown property %q", o.Resource, c.Name)
 		}
@@ -167,19 +167,19 @@ func alterConfigs(ctx context.Context, client requestor, r ConfigResource, chang
 		resource.Configs = append(resource.Configs, config)
 	}
 	req.Resources = append(req.Resources, resource)
-	answered := false
+	responded := false
 	for _, shard := range client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			return shard.Err
 		}
-		for _, answer := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := kafkaError(answer.ErrorCode, answer.ErrorMessage); err != nil {
+		for _, result := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+			if err := kafkaError(result.ErrorCode, result.ErrorMessage); err != nil {
 				return err
 			}
-			answered = true
+			responded = true
 		}
 	}
-	if !answered {
+	if !responded {
 		return errors.New("empty response from the broker")
 	}
 	return nil

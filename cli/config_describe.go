@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeConfigsOptions says whose configuration to show and how much of it.
+// DescribeConfigsOptions selects the resources to describe, and the level of detail.
 type DescribeConfigsOptions struct {
 	Kind    string   // one of ConfigKinds
 	Names   []string // empty: all of the kind
@@ -50,7 +50,7 @@ type ConfigValueSynonym struct {
 	Source string  `json:"source"`
 }
 
-// ConfigDescriptions are in the order asked for, or by name.
+// ConfigDescriptions are in request order, or sorted by name.
 type ConfigDescriptions []ConfigDescription
 
 // WriteTable prints a table for each resource.
@@ -126,7 +126,7 @@ func DescribeConfigs(ctx context.Context, t Target, o DescribeConfigsOptions) (C
 	defer cancel()
 	if len(resources) == 0 {
 		kind, _ := parseConfigKind(o.Kind) // named has checked it
-		if resources, err = everyResource(ctx, kadm.NewClient(client), kind); err != nil {
+		if resources, err = listResources(ctx, kadm.NewClient(client), kind); err != nil {
 			return nil, err
 		}
 	}
@@ -140,7 +140,7 @@ func DescribeConfigs(ctx context.Context, t Target, o DescribeConfigsOptions) (C
 	return list, err
 }
 
-// named returns the resources that were asked for by name.
+// named returns the resources that were requested by name.
 func (o *DescribeConfigsOptions) named() ([]ConfigResource, error) {
 	kind, err := parseConfigKind(o.Kind)
 	if err != nil {

@@ -77,7 +77,7 @@ func diffDefaults(r ConfigResource, entries []configEntry) *ConfigDiff {
 		e := &entries[i]
 		def := defaultOf(e)
 		if e.IsSensitive {
-			// The broker says that a sensitive value is set, but never the value.
+			// The broker reports that a sensitive value is set, but never the value.
 			if e.Source != kmsg.ConfigSourceDefaultConfig {
 				d.Differences = append(d.Differences, ConfigDifference{e.Name, nil, def, true})
 			}

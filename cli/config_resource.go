@@ -70,9 +70,8 @@ func parseConfigKind(kind string) (string, error) {
 
 func (r ConfigResource) kmsgType() kmsg.ConfigResourceType { return configTypes[r.Kind] }
 
-// everyResource lists all resources of a kind: topics and brokers from the metadata, the others by ListConfigResources
-// (key 74).
-func everyResource(ctx context.Context, admin *kadm.Client, kind string) ([]ConfigResource, error) {
+// listResources lists all resources of a kind: topics and brokers from the metadata, the others by ListConfigResources (key 74).
+func listResources(ctx context.Context, admin *kadm.Client, kind string) ([]ConfigResource, error) {
 	var list []ConfigResource
 	switch kind {
 	case "topic":
@@ -131,14 +130,14 @@ func fetchConfigs(ctx context.Context, client requestor, resources []ConfigResou
 			}
 			continue
 		}
-		for _, answer := range shard.Resp.(*kmsg.DescribeConfigsResponse).Resources {
-			r := ConfigResource{kinds[answer.ResourceType], answer.ResourceName}
-			if err := kafkaError(answer.ErrorCode, answer.ErrorMessage); err != nil {
+		for _, result := range shard.Resp.(*kmsg.DescribeConfigsResponse).Resources {
+			r := ConfigResource{kinds[result.ResourceType], result.ResourceName}
+			if err := kafkaError(result.ErrorCode, result.ErrorMessage); err != nil {
 				errs = append(errs, fmt.Errorf("describe configs of %v: %w", r, err))
 				continue
 			}
-			slices.SortFunc(answer.Configs, func(a, b configEntry) int { return strings.Compare(a.Name, b.Name) })
-			found[r] = answer.Configs
+			slices.SortFunc(result.Configs, func(a, b configEntry) int { return strings.Compare(a.Name, b.Name) })
+			found[r] = result.Configs
 		}
 	}
 	if len(errs) == 0 && len(found) == 0 {
@@ -160,7 +159,7 @@ func defaultOf(e *configEntry) *string {
 	return nil
 }
 
-// ConfigNames lists the names of all resources of a kind, for the shell.
+// ConfigNames lists the names of all resources of a kind, for shell completion.
 func ConfigNames(ctx context.Context, t Target, kind string) ([]string, error) {
 	kind, err := parseConfigKind(kind)
 	if err != nil {
@@ -171,7 +170,7 @@ func ConfigNames(ctx context.Context, t Target, kind string) ([]string, error) {
 		return nil, err
 	}
 	defer done()
-	resources, err := everyResource(ctx, admin, kind)
+	resources, err := listResources(ctx, admin, kind)
 	names := make([]string, len(resources))
 	for i, r := range resources {
 		names[i] = r.Name

@@ -26,7 +26,7 @@ func mustAlter(t *testing.T, target Target, r ConfigResource, op ConfigOp, args 
 	}
 }
 
-// overrides is what describe shows of a topic unasked, as key=value.
+// overrides returns the topic configs that describe shows by default, as key=value.
 func overrides(t *testing.T, target Target, topic string) string {
 	t.Helper()
 	list, err := DescribeConfigs(t.Context(), target, DescribeConfigsOptions{Kind: "topic", Names: []string{topic}})
@@ -92,7 +92,7 @@ func TestADryRunChangesNoProperty(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatDiffersFromTheDefaultsIsDescribed(t *testing.T) {
+func TestOnlyNonDefaultConfigsAreDescribed(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "b", "a"))
 	mustAlter(t, target, ConfigResource{"topic", "a"}, ConfigSet, "retention.ms=1000")
 	list, err := DescribeConfigs(t.Context(), target, DescribeConfigsOptions{Kind: "topics"})
@@ -194,7 +194,7 @@ func TestResourcesHaveKindsAndNames(t *testing.T) {
 	}
 }
 
-func TestABrokerThatIsNotThereIsNamed(t *testing.T) {
+func TestConfigErrorNamesUnknownBroker(t *testing.T) {
 	target := fake(t)
 	list, err := DescribeConfigs(t.Context(), target, DescribeConfigsOptions{Kind: "broker", Names: []string{"0", "77"}})
 	if len(list) != 1 || err == nil || !strings.Contains(err.Error(), "describe configs of broker 77: ") {

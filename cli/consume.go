@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/delivery"
 )
 
-// ConsumeOptions say what to read and how to print it.
+// ConsumeOptions specify which records to read and how to print them.
 type ConsumeOptions struct {
 	Topic         string
 	Partitions    []int32 // empty: all
@@ -23,8 +23,8 @@ type ConsumeOptions struct {
 	Count         int64 // stop after so many records; 0: no such limit
 	ReadCommitted bool
 	End           End                   // the last records to read, with UntilEnd
-	Ranges        map[int32]OffsetRange // if there are any, exactly these offsets, whatever the fields above say
-	// Began is called once, with what will be read of each partition. It may raise the starts. nil: not called.
+	Ranges        map[int32]OffsetRange // if not empty, exactly these offsets; overrides the fields above
+	// Began is called once, with the range to read in each partition. It may raise the starts. nil: not called.
 	Began func(map[int32]OffsetRange)
 
 	Output        Format // Text (by Template), Table, JSON or YAML
@@ -63,7 +63,7 @@ type ConsumeSummary struct {
 type RecordSink interface {
 	// Record is called for each record in turn. An error ends the reading.
 	Record(r *kgo.Record) error
-	// Flush is called when no more records are there for the moment, and at the end.
+	// Flush is called when no more records are available for now, and at the end.
 	Flush() error
 }
 
@@ -76,7 +76,7 @@ func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (Co
 	return ReadRecords(ctx, t, o, printer)
 }
 
-// ReadRecords gives records to a sink until the end that o asks for, or until ctx ends. That is an error only with Count or UntilEnd,
+// ReadRecords passes records to a sink until the end that o specifies, or until ctx ends. That is an error only with Count or UntilEnd,
 // because a consumer without an end can only be stopped that way.
 func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)

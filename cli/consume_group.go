@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/internal/delivery"
 )
 
-// ConsumeGroupOptions say how to read as a member of a group. Topic and Partitions of ConsumeOptions are not used, and Start is
-// for partitions without a committed offset: earliest, latest or a time.
+// ConsumeGroupOptions specify how to read as a member of a group. Topic and Partitions of ConsumeOptions are not used, and Start is for
+// partitions without a committed offset: earliest, latest or a time.
 type ConsumeGroupOptions struct {
 	ConsumeOptions
 	Topics     []string
@@ -37,9 +37,9 @@ func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 	return ReadAsMember(ctx, t, o, printer)
 }
 
-// ReadAsMember gives records to a sink as a member of a group until the end that o asks for, or until ctx ends, which is an error only
-// if there is such an end. It commits every few seconds, before partitions go to another member, and at the end, and only records that
-// the sink has taken. With UntilEnd it stops at the ends that its partitions had when the command started.
+// ReadAsMember passes records to a sink as a member of a group until the end that o specifies, or until ctx ends, which is an error only if
+// there is such an end. It commits every few seconds, before partitions go to another member, and at the end, and only records that the
+// sink has accepted. With UntilEnd it stops at the ends that its partitions had when the command started.
 func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
@@ -91,7 +91,7 @@ func memberConsumerOptions(t Target, o ConsumeGroupOptions, to RecordSink) (opti
 	return options, err
 }
 
-// checkTopics rejects a wrong name. A member would wait for that topic for ever.
+// checkTopics rejects a wrong name. A member would wait for that topic forever.
 func checkTopics(ctx context.Context, t Target, o ConsumeGroupOptions) error {
 	if o.Regex {
 		return nil

@@ -125,7 +125,7 @@ func TestAMemberReadsSeveralTopics(t *testing.T) {
 	}
 }
 
-func TestAMemberBeginsAtTheEndIfItIsTold(t *testing.T) {
+func TestMemberCanStartAtLatestOffset(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 5)
 	latest, err := ParseStart("latest")
@@ -158,7 +158,7 @@ func TestAnInterruptCommitsAndLeaves(t *testing.T) {
 	}
 }
 
-func TestMembershipsThatCanNotBeAreRefused(t *testing.T) {
+func TestInvalidMemberOptionsAreRejected(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	offset, err := ParseStart("7")
 	if err != nil {
@@ -180,7 +180,7 @@ func TestMembershipsThatCanNotBeAreRefused(t *testing.T) {
 	}
 }
 
-func TestAnotherAssignorThanTheGroupsIsAnError(t *testing.T) {
+func TestMismatchedAssignorIsAnError(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 1)
 	ctx, stop := context.WithCancel(t.Context())

@@ -17,7 +17,7 @@ import (
 // OffsetRange is a part of a partition: from Start up to, not including, End.
 type OffsetRange struct{ Start, End int64 }
 
-// NoEnd is the End of a range that goes on to where the partition ends.
+// NoEnd is the End of a range that extends to the end of the partition.
 const NoEnd = math.MaxInt64
 
 // ParseRanges reads ranges such as 0:100-150, or 0:100- for one without an end. The error is a UsageError.
@@ -60,7 +60,7 @@ func FormatRanges(ranges map[int32]OffsetRange) []string {
 	return list
 }
 
-// spansOfRanges returns what is there of the ranges that o has.
+// spansOfRanges clamps o.Ranges to the offsets that exist.
 func spansOfRanges(o ConsumeOptions, starts, ends kadm.ListedOffsets) (map[int32]span, error) {
 	all := make(map[int32]span, len(o.Ranges))
 	for p, r := range o.Ranges {
@@ -84,7 +84,7 @@ type End struct {
 	time time.Time // of the last records
 }
 
-// ParseEnd reads an offset, a time, or 15m for so long ago. The error is a UsageError.
+// ParseEnd reads an offset, a time, or a duration before now, such as 15m. The error is a UsageError.
 func ParseEnd(s string, now time.Time) (End, error) {
 	if last, err := strconv.ParseInt(s, 10, 64); err == nil && last >= 0 {
 		return End{last: &last}, nil
@@ -96,7 +96,7 @@ func ParseEnd(s string, now time.Time) (End, error) {
 	return End{time: t}, nil
 }
 
-// limit returns the offsets where partitions end, or where e says so if that is before.
+// limit returns the end offsets of the partitions, lowered to e where that is earlier.
 func (e End) limit(ctx context.Context, admin *kadm.Client, o ConsumeOptions, ends kadm.ListedOffsets) (kadm.ListedOffsets, error) {
 	var later kadm.ListedOffsets
 	if !e.time.IsZero() {

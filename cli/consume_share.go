@@ -22,13 +22,13 @@ func ConsumeShare(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 	return ReadAsSharer(ctx, t, o, printer)
 }
 
-// ReadAsSharer gives records to a sink as a member of a share group (KIP-932) until Count is reached, or until ctx ends, which is an
-// error only with Count. It accepts the records that the sink has taken. Where a new group begins is a property of the group.
+// ReadAsSharer passes records to a sink as a member of a share group (KIP-932) until Count is reached, or until ctx ends, which is an error
+// only with Count. It accepts the records that the sink has taken. A group config sets the start offset of a new group.
 func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
 	o.UntilEnd = false
-	s := &sharer{o: o, to: to}
+	s := &shareConsumer{o: o, to: to}
 	if err := checkTopics(ctx, t, o); err != nil {
 		return s.summary, err
 	}
@@ -43,15 +43,15 @@ func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 	return s.summary, nil
 }
 
-// join is a member until all is read, or until it would be given more records than are still wanted. Those would go back to the group, which gives a record up
-// after some deliveries, whether anybody has looked at it or not.
-func (s *sharer) join(ctx context.Context, t Target) error {
+// join consumes as a member until Count is reached, or until a fetch could acquire more records than are still needed. Releasing the
+// surplus would count toward the group's delivery limit, although those records were never processed.
+func (s *shareConsumer) join(ctx context.Context, t Target) error {
 	opts := []kgo.Opt{kgo.ShareGroup(s.o.Group), kgo.ConsumeTopics(s.o.Topics...), kgo.FetchMaxWait(500 * time.Millisecond), kgo.ShareAckCallback(s.acknowledged)}
 	s.decompressor = &shareDecompressor{Decompressor: kgo.DefaultDecompressor()}
 	opts = append(opts, kgo.WithDecompressor(s.decompressor))
-	if s.most = maxShared; s.o.Count > 0 {
-		s.most = min(s.most, s.o.Count-s.summary.Records)
-		opts = append(opts, kgo.ShareMaxRecords(int32(s.most)), kgo.ShareMaxRecordsStrict())
+	if s.maxRecords = maxShareRecords; s.o.Count > 0 {
+		s.maxRecords = min(s.maxRecords, s.o.Count-s.summary.Records)
+		opts = append(opts, kgo.ShareMaxRecords(int32(s.maxRecords)), kgo.ShareMaxRecordsStrict())
 	}
 	client, err := t.connect(ctx, opts...)
 	if err != nil {
@@ -66,18 +66,18 @@ func (s *sharer) join(ctx context.Context, t Target) error {
 	defer cancel()
 	err = errors.Join(err, s.client.FlushAcks(end))
 	client.Close()
-	return errors.Join(err, s.refused)
+	return errors.Join(err, s.ackErr)
 }
 
-func (s *sharer) finished() bool { return s.o.Count > 0 && s.summary.Records >= s.o.Count }
+func (s *shareConsumer) finished() bool { return s.o.Count > 0 && s.summary.Records >= s.o.Count }
 
-type sharer struct {
-	o       ConsumeGroupOptions
-	client  *kgo.Client
-	to      RecordSink
-	summary ConsumeSummary
-	most    int64 // records that the broker gives at once
-	refused error // why the broker has not taken an acknowledgement; kgo sets it until FlushAcks has returned
+type shareConsumer struct {
+	o          ConsumeGroupOptions
+	client     *kgo.Client
+	to         RecordSink
+	summary    ConsumeSummary
+	maxRecords int64 // per fetch
+	ackErr     error // the first failed acknowledgement; kgo's callback may set it until FlushAcks returns
 
 	decompressor *shareDecompressor
 }
@@ -98,27 +98,27 @@ func (d *shareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecTyp
 	return records, nil
 }
 
-func (s *sharer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults) {
+func (s *shareConsumer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults) {
 	for _, r := range results {
-		if r.Err != nil && s.refused == nil {
-			s.refused = fmt.Errorf("acknowledge records of %s, partition %d, which may be redelivered: %w", r.Topic, r.Partition, r.Err)
+		if r.Err != nil && s.ackErr == nil {
+			s.ackErr = fmt.Errorf("acknowledge records of %s, partition %d, which may be redelivered: %w", r.Topic, r.Partition, r.Err)
 		}
 	}
 }
 
-// maxShared is how many records are printed before they are acknowledged.
-const maxShared int64 = 500
+// maxShareRecords is how many records are printed before they are acknowledged.
+const maxShareRecords int64 = 500
 
-func (s *sharer) run(ctx context.Context) error {
-	for s.o.Count == 0 || s.o.Count-s.summary.Records >= s.most && !s.finished() {
-		fetches := s.client.PollRecords(ctx, int(s.most))
+func (s *shareConsumer) run(ctx context.Context) error {
+	for s.o.Count == 0 || s.o.Count-s.summary.Records >= s.maxRecords && !s.finished() {
+		fetches := s.client.PollRecords(ctx, int(s.maxRecords))
 		if ctx.Err() != nil {
 			s.client.MarkAcks(kgo.AckRelease)
 			return ctx.Err()
 		}
 		err := restoreTimestamps(ctx, s.client, fetches)
 		if err == nil {
-			err = s.take(fetches)
+			err = s.deliver(fetches)
 		}
 		if err != nil {
 			s.client.MarkAcks(kgo.AckRelease)
@@ -145,18 +145,18 @@ func fatalInGroup(e kgo.FetchError) error {
 	if !errors.As(e.Err, &session) {
 		return fmt.Errorf("%s, partition %d: %w", e.Topic, e.Partition, e.Err)
 	}
-	var answer *kerr.Error
-	if !errors.As(session.Err, &answer) || answer.Retriable {
+	var code *kerr.Error
+	if !errors.As(session.Err, &code) || code.Retriable {
 		return nil
 	}
-	switch answer {
+	switch code {
 	case kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress:
 		return nil
 	}
 	return session.Err
 }
 
-func (s *sharer) take(fetches kgo.Fetches) error {
+func (s *shareConsumer) deliver(fetches kgo.Fetches) error {
 	for it := fetches.RecordIter(); !it.Done(); {
 		r := it.Next()
 		if err := s.to.Record(r); err != nil {

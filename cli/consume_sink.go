@@ -30,7 +30,7 @@ type consumption struct {
 	skipped   error // the first
 }
 
-// flushCheck is the longest time between flushes. A sink may hold back what came soon after its last one.
+// flushCheck is the longest time between flushes. A sink may buffer records that arrived soon after its last flush.
 const flushCheck = 300 * time.Millisecond
 
 // run returns an error if reading ends before Count or UntilEnd is reached, or if UntilEnd has missed records.

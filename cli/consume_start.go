@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// startKind says what the number of a Start means.
+// startKind determines how a Start is interpreted.
 type startKind int
 
 const (
@@ -91,10 +91,10 @@ func ParsePartitions(lists []string) ([]int32, error) {
 	return slices.Compact(all), nil
 }
 
-// span is what consume reads of one partition: from start up to, not including, end.
+// span is the offset range that consume reads in one partition: from start up to, not including, end.
 type span struct{ start, end int64 }
 
-// resolve asks the leaders where each partition starts and ends and turns o's start into offsets.
+// resolve fetches the start and end offset of each partition, and converts o.Start to offsets.
 func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int32]span, error) {
 	admin := kadm.NewClient(client)
 	starts, err := listOffsets(ctx, o, admin.ListStartOffsets)
@@ -125,7 +125,7 @@ func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int
 	return spans(o, starts, ends, times)
 }
 
-// listOffsets asks for offsets of a topic. Partitions that are not wanted may be without a leader.
+// listOffsets lists the offsets of a topic. It ignores errors, such as a missing leader, in partitions that are not selected.
 func listOffsets(ctx context.Context, o ConsumeOptions, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
 	listed, err := list(ctx, o.Topic)
 	if err == nil {
@@ -169,7 +169,7 @@ func spans(o ConsumeOptions, starts, ends, times kadm.ListedOffsets) (map[int32]
 	return all, nil
 }
 
-// in returns the part of a partition that s selects. whole is what the partition has, at the result of the search by time.
+// in returns the part of a partition that s selects. whole is the partition's full range, and at is the result of the timestamp lookup.
 func (s Start) in(whole span, at int64) (span, error) {
 	from := whole.start
 	switch s.kind {
@@ -180,7 +180,7 @@ func (s Start) in(whole span, at int64) (span, error) {
 	case fromTime:
 		from = at
 	case fromOffset:
-		// A consumer would continue at one of the ends, but the user has asked for this offset.
+		// A consumer would reset to the start or end, but the user has requested this offset.
 		if s.offset < whole.start || s.offset > whole.end {
 			return span{}, fmt.Errorf("offset %d is out of range (log start %d, end %d)", s.offset, whole.start, whole.end)
 		}

@@ -33,7 +33,7 @@ func numbered(t *testing.T, target Target, topic string, partition, n int) {
 	produce(t, target, o, in.String())
 }
 
-func TestConsumeBeginsWhereItIsTold(t *testing.T) {
+func TestConsumeStartsAtRequestedPosition(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 10)
 	for start, want := range map[string]string{
@@ -61,7 +61,7 @@ func TestConsumeBeginsWhereItIsTold(t *testing.T) {
 	}
 }
 
-func TestConsumeReadsThePartitionsAskedFor(t *testing.T) {
+func TestConsumeReadsSelectedPartitions(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(4, "a"))
 	for p := range 4 {
 		numbered(t, target, "a", p, 2)
@@ -128,7 +128,7 @@ func TestConsumeWaitsForMoreUntilItIsInterrupted(t *testing.T) {
 	}
 }
 
-func TestConsumeNamesWhatIsWrong(t *testing.T) {
+func TestConsumeErrorsNameTheCause(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 3)
 	_, err := Consume(t.Context(), target, NewConsumeOptions("nope"), &bytes.Buffer{})
@@ -152,7 +152,7 @@ func TestConsumeNamesWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestOffsetsPartitionsAndTimesOutOfShapeAreUsageErrors(t *testing.T) {
+func TestMalformedOffsetsPartitionsAndTimesAreUsageErrors(t *testing.T) {
 	for _, s := range []string{"", "first", "1.5", "--3", "99999999999999999999"} {
 		if _, err := ParseStart(s); !isUsage(err) {
 			t.Errorf("offset %q: got %v", s, err)
@@ -186,7 +186,7 @@ func TestTimesAreReadInEveryNotation(t *testing.T) {
 	}
 }
 
-func TestFormatsPrintWhatTheySay(t *testing.T) {
+func TestRecordFormatExpandsTokens(t *testing.T) {
 	r := &kgo.Record{
 		Topic: "t", Partition: 3, Offset: 42, LeaderEpoch: 7, Timestamp: time.UnixMilli(1234), Key: []byte("k"), Value: []byte("va\xff"),
 		Headers: []kgo.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "b"}},
@@ -262,13 +262,13 @@ func TestStreamsPrintInEveryFormat(t *testing.T) {
 	}
 }
 
-// holdingSink holds back what comes soon after a flush, and is content when it was flushed again.
+// holdingSink stands for a sink that buffers records arriving soon after a flush. Its second flush after a record returns errFlushedAgain.
 type holdingSink struct {
 	came    time.Time // the last record
 	flushes int       // since then
 }
 
-var errContent = errors.New("flushed again")
+var errFlushedAgain = errors.New("flushed again")
 
 func (s *holdingSink) Record(*kgo.Record) error {
 	s.came, s.flushes = time.Now(), 0
@@ -277,7 +277,7 @@ func (s *holdingSink) Record(*kgo.Record) error {
 
 func (s *holdingSink) Flush() error {
 	if s.flushes++; s.flushes == 2 && !s.came.IsZero() {
-		return errContent
+		return errFlushedAgain
 	}
 	return nil
 }
@@ -286,7 +286,7 @@ func TestASinkIsFlushedAgainSoonAfterTheLastRecord(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 3)
 	o, s := NewConsumeOptions("a"), &holdingSink{}
-	if _, err := ReadRecords(t.Context(), target, o, s); !errors.Is(err, errContent) {
+	if _, err := ReadRecords(t.Context(), target, o, s); !errors.Is(err, errFlushedAgain) {
 		t.Fatal(err)
 	}
 }

@@ -71,7 +71,7 @@ func refetchTimestamps(ctx context.Context, client *kgo.Client, topic [16]byte, 
 	return nil
 }
 
-// fetchBatches returns the batches from that of a record on.
+// fetchBatches returns the batches starting with the one that contains a record.
 func fetchBatches(ctx context.Context, client *kgo.Client, topic [16]byte, from *kgo.Record) ([]byte, error) {
 	leader, _, err := client.PartitionLeader(from.Topic, from.Partition)
 	if err != nil || leader < 0 {

@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
-// CopiedRecord is a record that is written again as it was: to its partition, with its time.
+// CopiedRecord is a record that is produced again with its original partition and timestamp.
 type CopiedRecord struct {
 	Partition  int32
 	Timestamp  time.Time
@@ -107,7 +107,7 @@ func CreateAndFillReplicated(ctx context.Context, t Target, topic string, partit
 // largeRecord is the size from which a record is sent in a batch of its own. Other batches stay small enough for any consumer.
 const largeRecord = 500_000
 
-// Write writes a record. It waits while too many are on their way. The error may be that of an earlier record.
+// Write writes a record. It blocks while too many are in flight. The error may be that of an earlier record.
 func (f *Filler) Write(ctx context.Context, r CopiedRecord) error {
 	if err := f.splitByDueTime(ctx, r.Timestamp); err != nil {
 		return err

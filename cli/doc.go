@@ -13,7 +13,7 @@
 //     line names.
 //   - waiting.go counts the records that a delay or a backoff holds back, and waiting_page.go lists them. record_scan.go reads chosen offsets.
 //   - output.go writes tables, JSON and YAML, escape.go keeps control characters out of them. format.go is the language of
-//     consume's --format. progress.go shows how far long work is.
+//     consume's --format. progress.go reports the progress of long tasks.
 //   - text_input.go reads text files of any editor. security.go does TLS and SASL. profile.go stores addresses and credentials.
 //
 // Package cli/kafkatools has the command lines of Kafka's tools, cli/doctor diagnoses connection problems, and cli/debug sends any request.

@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/internal/extension"
 )
 
-// UsageError is a mistake in the command line, such as a flag out of range or two flags that exclude each other. The process
-// exits with 2 for it, and with 1 for every other error.
+// UsageError is a mistake in the command line, such as a flag out of range or two flags that exclude each other. The process exits with 2
+// for it, and with 1 forevery other error.
 type UsageError struct{ Err error }
 
 func (e *UsageError) Error() string { return e.Err.Error() }
@@ -56,7 +56,7 @@ type brokerError struct {
 func (e *brokerError) Error() string { return e.kind.Message + ": " + e.message }
 func (e *brokerError) Unwrap() error { return e.kind }
 
-// BrokerError finds the error that a broker has answered with, and its text: the broker's own, or else the general one of the error code.
+// BrokerError finds the error that a broker has returned, and its text: the broker's own, or else the general one of the error code.
 // Without such an error, kind is nil.
 func BrokerError(err error) (kind *kerr.Error, text string) {
 	var own *brokerError

@@ -8,9 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// EscapeControl makes text of others safe to print on a terminal and in a table: control characters, which would move the
-// cursor, change colours or break columns, and bytes that are not UTF-8 become escapes (\n, \t, \x1b, \xe9). All other
-// text stays as it is, backslashes too: what must be read back goes out as JSON.
+// EscapeControl makes untrusted text safe to print on a terminal and in a table: control characters, which would move the cursor, change
+// colours or break columns, and bytes that are not UTF-8 become escapes (\n, \t, \x1b, \xe9). All other text stays as it is, backslashes
+// too: output that must round-trip uses JSON.
 func EscapeControl(s string) string {
 	if clean := strings.IndexFunc(s, isControl); clean < 0 && utf8.ValidString(s) {
 		return s
@@ -18,7 +18,7 @@ func EscapeControl(s string) string {
 	return string(appendEscaped(nil, s))
 }
 
-// isControl holds for C0, DEL and C1, and for what changes the direction of the text behind it.
+// isControl reports whether r is a C0 or C1 control, DEL, or a bidirectional formatting character.
 func isControl(r rune) bool {
 	return r < ' ' || r >= 0x7f && r < 0xa0 || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069
 }

@@ -19,7 +19,7 @@ type Features struct {
 	Features []Feature `json:"features"`
 }
 
-// Feature is something that all nodes must agree on. Its level is what they agreed on.
+// Feature is a cluster-wide feature flag. Level is its finalized level, which applies to all nodes.
 type Feature struct {
 	Name  string `json:"name"`
 	Level int16  `json:"level"` // 0: off
@@ -27,7 +27,7 @@ type Feature struct {
 	Max   int16  `json:"max"`   // the highest
 }
 
-// WriteTable prints a feature a line.
+// WriteTable prints one line for each feature.
 func (f *Features) WriteTable(w io.Writer) error {
 	t := NewTableWriter(w, "FEATURE", "LEVEL", "SUPPORTED")
 	for _, x := range f.Features {
@@ -77,8 +77,8 @@ func parseLevel(feature, text string) (int16, error) {
 	return int16(level), err
 }
 
-// DescribeFeatures asks all brokers what they support (ApiVersions, key 18). The result is returned even if the error, which joins
-// those of brokers that did not answer, is not nil.
+// DescribeFeatures queries all brokers for their supported features (ApiVersions, key 18). The result is returned even if the error, which
+// joins those of brokers that did not respond, is not nil.
 func DescribeFeatures(ctx context.Context, t Target) (*Features, error) {
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
@@ -91,7 +91,7 @@ func DescribeFeatures(ctx context.Context, t Target) (*Features, error) {
 }
 
 func describeFeatures(ctx context.Context, client *kgo.Client) (*Features, error) {
-	var answers []*kmsg.ApiVersionsResponse
+	var responses []*kmsg.ApiVersionsResponse
 	var errs []error
 	for _, shard := range client.RequestSharded(ctx, kmsg.NewPtrApiVersionsRequest()) {
 		resp, ok := shard.Resp.(*kmsg.ApiVersionsResponse)
@@ -99,23 +99,23 @@ func describeFeatures(ctx context.Context, client *kgo.Client) (*Features, error
 		case shard.Err != nil:
 			errs = append(errs, fmt.Errorf("describe features: broker %d: %w", shard.Meta.NodeID, shard.Err))
 		case ok:
-			answers = append(answers, resp)
+			responses = append(responses, resp)
 		}
 	}
-	if len(answers) == 0 {
+	if len(responses) == 0 {
 		return nil, errors.Join(errs...)
 	}
-	return commonFeatures(answers), errors.Join(errs...)
+	return commonFeatures(responses), errors.Join(errs...)
 }
 
-// commonFeatures takes the levels of the newest answer, and of what is supported only that which all brokers support.
-func commonFeatures(answers []*kmsg.ApiVersionsResponse) *Features {
-	newest := slices.MaxFunc(answers, func(a, b *kmsg.ApiVersionsResponse) int {
+// commonFeatures takes the finalized levels from the response with the highest epoch, and intersects the supported ranges of all brokers.
+func commonFeatures(responses []*kmsg.ApiVersionsResponse) *Features {
+	newest := slices.MaxFunc(responses, func(a, b *kmsg.ApiVersionsResponse) int {
 		return int(a.FinalizedFeaturesEpoch - b.FinalizedFeaturesEpoch)
 	})
 	list := &Features{Epoch: newest.FinalizedFeaturesEpoch, Features: []Feature{}}
 	names := map[string]bool{}
-	for _, resp := range answers {
+	for _, resp := range responses {
 		for _, s := range resp.SupportedFeatures {
 			names[s.Name] = true
 		}
@@ -125,7 +125,7 @@ func commonFeatures(answers []*kmsg.ApiVersionsResponse) *Features {
 	}
 	for name := range names {
 		f := Feature{Name: name, Max: -1}
-		for _, resp := range answers {
+		for _, resp := range responses {
 			s := kmsg.ApiVersionsResponseSupportedFeature{Name: name} // at level 0 if the broker does not know it
 			if i := slices.IndexFunc(resp.SupportedFeatures, func(s kmsg.ApiVersionsResponseSupportedFeature) bool { return s.Name == name }); i >= 0 {
 				s = resp.SupportedFeatures[i]
@@ -144,7 +144,7 @@ func commonFeatures(answers []*kmsg.ApiVersionsResponse) *Features {
 	return list
 }
 
-// UpdateFeaturesOptions says which levels to set.
+// UpdateFeaturesOptions specifies which levels to set.
 type UpdateFeaturesOptions struct {
 	Levels    []string // NAME=LEVEL, or for an upgrade NAME alone: the highest level that all brokers support
 	Downgrade bool
@@ -163,7 +163,7 @@ type FeatureChange struct {
 	Result string `json:"result"` // changed, unchanged, or (only with DryRun) would change
 }
 
-// WriteTable prints a feature a line.
+// WriteTable prints one line for each feature.
 func (l FeatureChanges) WriteTable(w io.Writer) error {
 	t := NewTableWriter(w, "FEATURE", "BEFORE", "LEVEL", "RESULT")
 	for _, c := range l {
@@ -219,7 +219,7 @@ func UpdateFeatures(ctx context.Context, t Target, o UpdateFeaturesOptions) (Fea
 	return changes, nil
 }
 
-// plan reads the levels that are asked for.
+// plan parses the requested levels.
 func (o *UpdateFeaturesOptions) plan(now *Features) (FeatureChanges, error) {
 	var changes FeatureChanges
 	for _, text := range o.Levels {

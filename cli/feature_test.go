@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func featuresAnswer(epoch int64, level int16, supported map[string][2]int16) *kmsg.ApiVersionsResponse {
+func featuresResponse(epoch int64, level int16, supported map[string][2]int16) *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.FinalizedFeaturesEpoch = epoch
 	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "a", MaxVersionLevel: level, MinVersionLevel: level}}
@@ -20,10 +20,10 @@ func featuresAnswer(epoch int64, level int16, supported map[string][2]int16) *km
 	return resp
 }
 
-func TestAFeatureIsSupportedAsFarAsEveryBrokerDoes(t *testing.T) {
+func TestSupportedFeatureRangesAreIntersected(t *testing.T) {
 	got := commonFeatures([]*kmsg.ApiVersionsResponse{
-		featuresAnswer(5, 3, map[string][2]int16{"a": {1, 9}, "b": {0, 1}}),
-		featuresAnswer(4, 2, map[string][2]int16{"a": {2, 7}}),
+		featuresResponse(5, 3, map[string][2]int16{"a": {1, 9}, "b": {0, 1}}),
+		featuresResponse(4, 2, map[string][2]int16{"a": {2, 7}}),
 	})
 	if want := "{5 [{a 3 2 7} {b 0 0 0}]}"; fmt.Sprint(*got) != want {
 		t.Errorf("got %v, want %s", *got, want)
@@ -33,7 +33,7 @@ func TestAFeatureIsSupportedAsFarAsEveryBrokerDoes(t *testing.T) {
 	}
 }
 
-func TestLevelsThatCanNotBeMeantAreUsageErrors(t *testing.T) {
+func TestInvalidFeatureLevelsAreUsageErrors(t *testing.T) {
 	now := &Features{Features: []Feature{{"a", 3, 2, 7}}}
 	for _, bad := range []string{"", "=1", "a=", "a=x", "a=-1", "a=40000"} {
 		o := UpdateFeaturesOptions{Levels: []string{bad}}
@@ -73,16 +73,16 @@ func TestLevelsAreSetByOneRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	var asked []string
-	refusal := int16(0)
+	var requested []string
+	errorCode := int16(0)
 	c.ControlKey(int16(kmsg.UpdateFeatures), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		r := req.(*kmsg.UpdateFeaturesRequest)
 		for _, u := range r.FeatureUpdates {
-			asked = append(asked, fmt.Sprint(u.Feature, " ", u.MaxVersionLevel, " ", u.UpgradeType, " ", r.ValidateOnly))
+			requested = append(requested, fmt.Sprint(u.Feature, " ", u.MaxVersionLevel, " ", u.UpgradeType, " ", r.ValidateOnly))
 		}
 		resp := r.ResponseKind().(*kmsg.UpdateFeaturesResponse)
-		resp.ErrorCode = refusal
+		resp.ErrorCode = errorCode
 		return resp, nil, true
 	})
 	target := Target{Bootstrap: c.ListenAddrs()}
@@ -95,10 +95,10 @@ func TestLevelsAreSetByOneRequest(t *testing.T) {
 			t.Errorf("%v: %v", o, err)
 		}
 	}
-	if want := "[x 1 1 false y 2 1 false x 1 2 true x 1 3 false]"; fmt.Sprint(asked) != want {
-		t.Errorf("asked %v", asked)
+	if want := "[x 1 1 false y 2 1 false x 1 2 true x 1 3 false]"; fmt.Sprint(requested) != want {
+		t.Errorf("asked %v", requested)
 	}
-	refusal = kerr.InvalidUpdateVersion.Code
+	errorCode = kerr.InvalidUpdateVersion.Code
 	if changes, err := UpdateFeatures(t.Context(), target, UpdateFeaturesOptions{Levels: []string{"x=1"}}); changes != nil || !errors.Is(err, kerr.InvalidUpdateVersion) {
 		t.Errorf("refused: %v, %v", changes, err)
 	}

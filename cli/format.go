@@ -23,7 +23,7 @@ type RecordFormat struct {
 
 type formatPart func(f *RecordFormat, dst []byte, r *kgo.Record) []byte
 
-// ParseRecordFormat compiles s; key and value say how %k and %s are written. The error is a UsageError.
+// ParseRecordFormat compiles s; key and value specify how %k and %s are written. The error is a UsageError.
 func ParseRecordFormat(s string, key, value Encoding) (*RecordFormat, error) {
 	f := &RecordFormat{key: key, data: value}
 	var text []byte
@@ -62,7 +62,7 @@ func ParseRecordFormat(s string, key, value Encoding) (*RecordFormat, error) {
 	return f, nil
 }
 
-// escape reads the escape that s starts with and says how long it is.
+// escape parses the escape sequence at the start of s, and returns its byte and its length.
 func escape(s string) (b byte, n int, err error) {
 	if len(s) < 2 {
 		return 0, 0, usagef(`format: ends with a single \`)
@@ -78,7 +78,7 @@ func escape(s string) (b byte, n int, err error) {
 	return 0, 0, usagef(`format: unknown escape %q (allowed: \n \r \t \0 \\ \xNN)`, s[:2])
 }
 
-// Append writes r as the format says.
+// Append appends the formatted record to dst.
 func (f *RecordFormat) Append(dst []byte, r *kgo.Record) []byte {
 	for _, part := range f.parts {
 		dst = part(f, dst, r)
@@ -101,7 +101,7 @@ func number(get func(*kgo.Record) int64) formatPart {
 	return func(_ *RecordFormat, dst []byte, r *kgo.Record) []byte { return strconv.AppendInt(dst, get(r), 10) }
 }
 
-// length is -1 for null, so that a null can be told from an empty value.
+// length is -1 for null, so that a null can be distinguished from an empty value.
 func length(b []byte) int64 {
 	if b == nil {
 		return -1

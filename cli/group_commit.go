@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// CommitOffsets commits offsets of a group as nobody who is in it (OffsetCommit, key 8), by topic and partition: those of the next records. The
-// broker refuses it while the group has members.
+// CommitOffsets commits a group's offsets without joining it (OffsetCommit, key 8). offsets has the next offset to read, by topic and
+// partition. The broker rejects the commit while the group has members.
 func CommitOffsets(ctx context.Context, t Target, group string, offsets map[string]map[int32]int64) error {
 	admin, done, err := t.admin(ctx)
 	if err != nil {
@@ -24,12 +24,12 @@ func CommitOffsets(ctx context.Context, t Target, group string, offsets map[stri
 			commit.Add(kadm.Offset{Topic: topic, Partition: partition, At: offset, LeaderEpoch: -1})
 		}
 	}
-	answers, err := admin.CommitOffsets(ctx, group, commit)
+	responses, err := admin.CommitOffsets(ctx, group, commit)
 	if err != nil {
 		return fmt.Errorf("commit offsets of group %s: %w", group, err)
 	}
 	var errs []error
-	answers.Each(func(a kadm.OffsetResponse) {
+	responses.Each(func(a kadm.OffsetResponse) {
 		if a.Err != nil {
 			errs = append(errs, fmt.Errorf("commit offset of group %s, %s:%d: %w", group, a.Topic, a.Partition, a.Err))
 		}

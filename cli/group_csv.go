@@ -48,7 +48,7 @@ func readResetFile(r io.Reader, group string) (map[string]map[topicPartition]int
 	return f.plan, nil
 }
 
-// isBlank also holds for a byte order mark, which stands inside a file that was joined from several.
+// isBlank also matches a byte order mark, which occurs in the middle of concatenated files.
 func isBlank(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' }
 
 // isEmptyRow reports whether a line has only empty cells, as a spreadsheet saves an empty row.
@@ -58,14 +58,14 @@ func isEmptyRow(line string) bool {
 
 // excerpt quotes a line in an error.
 func excerpt(line string) string {
-	const most = 100
-	if len(line) > most {
-		return strconv.Quote(line[:most]) + "..."
+	const maxBytes = 100
+	if len(line) > maxBytes {
+		return strconv.Quote(line[:maxBytes]) + "..."
 	}
 	return strconv.Quote(line)
 }
 
-// resetFile is what has been read of an offsets file.
+// resetFile is the parser state for an offsets file.
 type resetFile struct {
 	group     string
 	separator rune     // of the whole file; 0 until the first line
@@ -102,7 +102,7 @@ func (f *resetFile) read(line string) error {
 		}
 		return f.add(f.columns, fields)
 	}
-	switch fields = withoutEmptyEnd(fields); len(fields) {
+	switch fields = trimEmptyColumns(fields); len(fields) {
 	case 3:
 		return f.add([]string{columnTopic, columnPartition, columnOffset}, fields)
 	case 4:
@@ -111,8 +111,8 @@ func (f *resetFile) read(line string) error {
 	return errors.New("is neither TOPIC,PARTITION,OFFSET nor GROUP,TOPIC,PARTITION,OFFSET")
 }
 
-// withoutEmptyEnd drops the empty columns that a spreadsheet adds.
-func withoutEmptyEnd(fields []string) []string {
+// trimEmptyColumns drops the empty columns that a spreadsheet adds.
+func trimEmptyColumns(fields []string) []string {
 	for len(fields) > 3 && fields[len(fields)-1] == "" {
 		fields = fields[:len(fields)-1]
 	}
@@ -170,8 +170,8 @@ func header(fields []string) []string {
 	return columns
 }
 
-// separatorOf finds what separates the fields of a file by its first line: the character that makes it a header or lets it
-// end in two numbers. A blank stands for any number of them.
+// separatorOf detects the field separator from a file's first line: the character that makes it a header or makes it end in two numbers. A
+// space stands for any run of white space.
 func separatorOf(line string) rune {
 	isNumber := func(s string) bool { _, err := strconv.ParseInt(s, 10, 64); return err == nil }
 	for _, separator := range ",;\t " {
@@ -179,7 +179,7 @@ func separatorOf(line string) rune {
 		if err != nil || len(fields) < 3 {
 			continue
 		}
-		data := withoutEmptyEnd(fields)
+		data := trimEmptyColumns(fields)
 		if header(fields) != nil || isNumber(data[len(data)-1]) && isNumber(data[len(data)-2]) {
 			return separator
 		}
@@ -187,7 +187,7 @@ func separatorOf(line string) rune {
 	return ','
 }
 
-// splitFields splits a line of CSV. Blanks around a field don't count; in quotes they do, and "" is a quote there.
+// splitFields splits a line of CSV. White space around a field is trimmed. Inside quotes it is kept, and "" is an escaped quote.
 func splitFields(line string, separator rune) ([]string, error) {
 	var fields []string
 	isEnd := func(r rune) bool { return r == separator || separator == ' ' && isBlank(r) }
@@ -223,7 +223,7 @@ func splitFields(line string, separator rune) ([]string, error) {
 	}
 }
 
-// cutQuoted returns what stands before the closing quote, and the rest behind it.
+// cutQuoted returns the text before and after the closing quote.
 func cutQuoted(s string) (field, rest string, ok bool) {
 	var b strings.Builder
 	for {

@@ -12,7 +12,7 @@ import (
 // DeleteGroupsOptions names what to delete.
 type DeleteGroupsOptions struct {
 	Groups   []string
-	IfExists bool // a group that does not exist is no error
+	IfExists bool // a group that does not exist is not an error
 }
 
 // DeletedGroups are the names of the deleted groups, in the order of the request.
@@ -47,13 +47,13 @@ func DeleteGroups(ctx context.Context, t Target, o DeleteGroupsOptions) (*Delete
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	names := distinct(o.Groups)
-	answers, err := admin.DeleteGroups(ctx, distinct(names)...)
+	responses, err := admin.DeleteGroups(ctx, distinct(names)...)
 	d := &DeletedGroups{Deleted: []string{}}
 	var errs []error
 	for _, name := range names {
-		a, answered := answers[name]
+		a, found := responses[name]
 		switch {
-		case !answered:
+		case !found:
 			errs = append(errs, fmt.Errorf("delete group %s: %w", name, orMissing(shardError(err))))
 		case a.Err == nil:
 			d.Deleted = append(d.Deleted, name)
@@ -72,7 +72,7 @@ type DeletedOffsets struct {
 	Offsets []DeletedOffset `json:"offsets"`
 }
 
-// DeletedOffset is one partition; Error is empty if nothing is committed of it now.
+// DeletedOffset is one partition; Error is empty if it no longer has a committed offset.
 type DeletedOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -92,8 +92,9 @@ func (d *DeletedOffsets) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// DeleteGroupOffsets deletes committed offsets of a group (OffsetDelete, key 47). The broker refuses topics that members of the group
-// are subscribed to. A share group forgets whole topics (DeleteShareGroupOffsets, key 92). If some partitions fail, it returns the others and an error that joins the reasons.
+// DeleteGroupOffsets deletes committed offsets of a group (OffsetDelete, key 47). The broker rejects topics that members of the group are
+// subscribed to. Share group offsets are deleted only for whole topics (DeleteShareGroupOffsets, key 92). If some partitions fail, it
+// returns the others and an error that joins the reasons.
 func DeleteGroupOffsets(ctx context.Context, t Target, group string, selections []PartitionSelection) (*DeletedOffsets, error) {
 	admin, done, err := t.admin(ctx)
 	if err != nil {
@@ -106,23 +107,23 @@ func DeleteGroupOffsets(ctx context.Context, t Target, group string, selections 
 	if len(partitions) == 0 {
 		return nil, missing
 	}
-	answers, err := admin.DeleteOffsets(ctx, group, topicsSet(partitions))
-	if groupMissing(err) && servesKey(ctx, admin, shareGroupDescribeKey) {
+	responses, err := admin.DeleteOffsets(ctx, group, topicsSet(partitions))
+	if groupMissing(err) && clusterSupportsAPI(ctx, admin, shareGroupDescribeKey) {
 		return deleteShareOffsets(ctx, admin, group, selections)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("delete offsets of group %s: %w", group, err)
 	}
-	return deletedOffsets(group, partitions, answers, missing)
+	return deletedOffsets(group, partitions, responses, missing)
 }
 
-func deletedOffsets(group string, partitions []topicPartition, answers kadm.DeleteOffsetsResponses, missing error) (*DeletedOffsets, error) {
+func deletedOffsets(group string, partitions []topicPartition, responses kadm.DeleteOffsetsResponses, missing error) (*DeletedOffsets, error) {
 	d := &DeletedOffsets{Group: group, Offsets: []DeletedOffset{}}
 	errs := []error{missing}
 	for _, p := range partitions {
 		row := DeletedOffset{Topic: p.topic, Partition: p.partition}
-		err, answered := answers.Lookup(p.topic, p.partition)
-		if !answered {
+		err, found := responses.Lookup(p.topic, p.partition)
+		if !found {
 			err = orMissing(nil)
 		}
 		if err != nil {

@@ -28,8 +28,8 @@ type DescribeGroupsOptions struct {
 	All    bool // every group; excludes Groups
 	View   GroupView
 	Topic  string // with the view of offsets: only the groups that read this topic, and only its partitions
-	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Markers of transactions count then, and
-	// only partitions with a committed offset or a member are listed.
+	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Transaction markers count then, and only partitions
+	// with a committed offset or a member are listed.
 	CountOffsets bool
 }
 
@@ -92,7 +92,7 @@ type GroupPartition struct {
 	Partition int32  `json:"partition"`
 	Committed *int64 `json:"committed"` // null: no offset is committed
 	Metadata  string `json:"metadata,omitempty"`
-	LogEnd    *int64 `json:"logEnd"` // the high watermark; null: the leader did not answer
+	LogEnd    *int64 `json:"logEnd"` // the high watermark; null: the leader did not respond
 	Lag       *int64 `json:"lag"`
 	MemberID  string `json:"memberId,omitempty"`
 	Host      string `json:"host,omitempty"`
@@ -145,7 +145,7 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 	if o.View == GroupOffsets {
 		err = errors.Join(err, addLag(ctx, admin, list, o))
 		if o.Topic != "" {
-			list = list.thatRead(o.Topic)
+			list = list.filterByTopic(o.Topic)
 		}
 		if !o.CountOffsets {
 			countUnread(ctx, client, list)
@@ -159,8 +159,8 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 	return list, err
 }
 
-// describeGroups asks for all groups as classic ones first, and then asks again for those of another kind. kafka-clients does the
-// same in the other order.
+// describeGroups describes all groups as classic groups first, and then tries the other group types for those not found. kafka-clients does
+// the same in the other order.
 func describeGroups(ctx context.Context, client *kgo.Client, names []string) (GroupDescriptions, error) {
 	admin := kadm.NewClient(client)
 	names = distinct(names)
@@ -189,7 +189,7 @@ func describeGroups(ctx context.Context, client *kgo.Client, names []string) (Gr
 		{streamsGroupDescribeKey, func() { describeStreamsGroups(ctx, client, others, found, errs) }},
 		{shareGroupDescribeKey, func() { describeShareGroups(ctx, admin, others, found, errs) }},
 	} {
-		if len(others) == 0 || !servesKey(ctx, admin, groupType.key) {
+		if len(others) == 0 || !clusterSupportsAPI(ctx, admin, groupType.key) {
 			continue
 		}
 		groupType.describe()
@@ -214,7 +214,7 @@ func describeGroups(ctx context.Context, client *kgo.Client, names []string) (Gr
 
 const consumerGroupDescribeKey = 69
 
-// orMissing replaces a nil error where an answer lacks what was asked for.
+// orMissing returns err or, if it is nil, an error for an item that is missing from a response.
 func orMissing(err error) error {
 	if err == nil {
 		return errors.New("missing from the broker's response")

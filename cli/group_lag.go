@@ -61,11 +61,11 @@ func (d *GroupDescription) addUncommitted(ends kadm.ListedOffsets) {
 	})
 }
 
-// thatRead keeps the groups that have partitions of a topic, with these alone.
-func (l GroupDescriptions) thatRead(topic string) GroupDescriptions {
+// filterByTopic keeps the groups that have partitions of a topic, and only those partitions.
+func (l GroupDescriptions) filterByTopic(topic string) GroupDescriptions {
 	for i := range l {
 		l[i].Partitions = slices.DeleteFunc(l[i].Partitions, func(p GroupPartition) bool { return p.Topic != topic })
-		l[i].addUp()
+		l[i].sumLag()
 	}
 	return slices.DeleteFunc(l, func(g GroupDescription) bool { return len(g.Partitions) == 0 })
 }
@@ -104,7 +104,7 @@ func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescript
 	return ends, errors.Join(errs...)
 }
 
-// endOffsets returns nothing for an empty list of topics, for which kadm would ask for all topics. A partition whose leader does not respond
+// endOffsets returns nothing for an empty list of topics, for which kadm would list all topics. A partition whose leader does not respond
 // has an entry with the error, which kadm leaves out.
 func endOffsets(ctx context.Context, admin *kadm.Client, topics []string) (kadm.ListedOffsets, error) {
 	if len(topics) == 0 {
@@ -168,11 +168,11 @@ func (d *GroupDescription) addPartitions(owned map[topicPartition]*GroupMember, 
 		}
 		d.Partitions = append(d.Partitions, row)
 	}
-	d.addUp()
+	d.sumLag()
 }
 
-// addUp sets the total lag.
-func (d *GroupDescription) addUp() {
+// sumLag sets the total lag.
+func (d *GroupDescription) sumLag() {
 	var total int64
 	for i := range d.Partitions {
 		if lag := d.Partitions[i].Lag; lag != nil {

@@ -65,7 +65,7 @@ func orDash(s string) string {
 	return s
 }
 
-// ListGroups asks every broker for its groups (ListGroups, key 16). If some brokers fail, it returns the groups of the others and an
+// ListGroups queries every broker for its groups (ListGroups, key 16). If some brokers fail, it returns the groups of the others and an
 // error that joins the reasons.
 func ListGroups(ctx context.Context, t Target, o ListGroupsOptions) (GroupList, error) {
 	req := kmsg.NewPtrListGroupsRequest()
@@ -124,7 +124,7 @@ func (l GroupList) Names() []string {
 	return names
 }
 
-// knownNames replaces each name by the known name that differs at most in upper and lower case.
+// knownNames replaces each name by the known name that matches it case-insensitively.
 func knownNames(what string, names, known []string) ([]string, error) {
 	var list []string
 	for _, name := range names {

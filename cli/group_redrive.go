@@ -113,7 +113,7 @@ type redriver struct {
 	o      RedriveOptions
 
 	sources map[topicPartition]kadm.ShareOffset // the partitions that the group reads
-	bounds  map[topicPartition]limits           // of the dead-letter topic
+	bounds  map[topicPartition]offsetBounds     // of the dead-letter topic
 	resumed bool                                // an earlier redrive has left its progress
 	result  Redrive
 }
@@ -203,7 +203,7 @@ func (r *redriver) locate(ctx context.Context) (err error) {
 	}
 	partitions, err := partitionsOf(ctx, r.admin, []PartitionSelection{{Topic: r.o.From}})
 	if err == nil {
-		r.bounds, err = askLimits(ctx, r.admin, partitions, &resetScenario{kind: resetToEarliest})
+		r.bounds, err = fetchOffsetBounds(ctx, r.admin, partitions, &resetScenario{kind: resetToEarliest})
 	}
 	return err
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ResetOffsetsOptions says which offsets of which groups to change, and how.
+// ResetOffsetsOptions specifies which offsets of which groups to change, and how.
 type ResetOffsetsOptions struct {
 	Groups    []string
 	AllGroups bool     // every group of one of Types that consumes, so not those of Kafka Connect's workers; excludes Groups
@@ -172,7 +172,7 @@ func (o *ResetOffsetsOptions) check(now time.Time) (resetScenario, error) {
 	return s, nil
 }
 
-// resetPlan has what the resets of all groups need.
+// resetPlan is the state shared by the resets of all groups.
 type resetPlan struct {
 	client   *kgo.Client
 	admin    *kadm.Client
@@ -250,7 +250,7 @@ func (p *resetPlan) resetInactive(ctx context.Context, group, kind string) ([]Re
 	return commitReset(ctx, p.admin, group, kind, rows)
 }
 
-// committed returns where a group stands.
+// committed returns a group's committed offsets, or a share group's start offsets.
 func (p *resetPlan) committed(ctx context.Context, group, kind string) (kadm.OffsetResponses, error) {
 	if kind == shareGroupType {
 		return shareOffsets(ctx, p.admin, group)

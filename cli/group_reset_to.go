@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ResetTo says where to move offsets. Exactly one field is set, as on the command line.
+// ResetTo specifies where to move offsets. Exactly one field is set, as on the command line.
 type ResetTo struct {
 	Earliest, Latest, Current bool
 	Offset, ShiftBy           string // numbers
@@ -168,11 +168,11 @@ func (s *resetScenario) offsets(
 	if len(wanted) == 0 {
 		return nil, nil
 	}
-	limits, err := askLimits(ctx, kadm.NewClient(client), wanted, s)
+	bounds, err := fetchOffsetBounds(ctx, kadm.NewClient(client), wanted, s)
 	if err != nil {
 		return nil, err
 	}
-	includeWaiting(ctx, client, limits, func(p topicPartition) int64 {
+	includeWaiting(ctx, client, bounds, func(p topicPartition) int64 {
 		offset, _ := s.explicit(group, p, committed[p].At)
 		return offset
 	})
@@ -183,12 +183,12 @@ func (s *resetScenario) offsets(
 		if r, ok := committed[p]; ok {
 			c = &r.At
 		}
-		o, err := s.offset(group, p, limits[p], c)
+		o, err := s.offset(group, p, bounds[p], c)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%v: %w", p, err))
 			continue
 		}
-		offsets[p] = limits[p].warnOfWaiting(o)
+		offsets[p] = bounds[p].warnOfWaiting(o)
 	}
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
@@ -209,7 +209,7 @@ func (s *resetScenario) explicit(group string, p topicPartition, current int64) 
 	return 0, false
 }
 
-func (s *resetScenario) offset(group string, p topicPartition, l limits, committed *int64) (newOffset, error) {
+func (s *resetScenario) offset(group string, p topicPartition, l offsetBounds, committed *int64) (newOffset, error) {
 	switch s.kind {
 	case resetToEarliest:
 		return newOffset{offset: l.start}, nil
@@ -236,14 +236,14 @@ func (s *resetScenario) offset(group string, p topicPartition, l limits, committ
 	return l.clamp(s.number), nil
 }
 
-// limits are the start and end of a partition, and the result of the search by time.
-type limits struct {
+// offsetBounds are the start and end offsets of a partition, and the result of the timestamp lookup.
+type offsetBounds struct {
 	start, end, time int64
 	timeFound        bool
 	waiting          int64 // offsets before end that are not due yet; see includeWaiting
 }
 
-func (l limits) clamp(offset int64) newOffset {
+func (l offsetBounds) clamp(offset int64) newOffset {
 	switch {
 	case offset > l.end:
 		return newOffset{l.end, fmt.Sprintf("offset %d is past the end offset, using %d", offset, l.end)}
@@ -254,7 +254,7 @@ func (l limits) clamp(offset int64) newOffset {
 }
 
 // warnOfWaiting adds a warning if a new offset is past the due offset of a delayed partition.
-func (l limits) warnOfWaiting(o newOffset) newOffset {
+func (l offsetBounds) warnOfWaiting(o newOffset) newOffset {
 	due := l.end - l.waiting
 	if l.waiting == 0 || o.offset <= due {
 		return o
@@ -266,7 +266,8 @@ func (l limits) warnOfWaiting(o newOffset) newOffset {
 	return o
 }
 
-func askLimits(ctx context.Context, admin *kadm.Client, wanted []topicPartition, s *resetScenario) (map[topicPartition]limits, error) {
+func fetchOffsetBounds(ctx context.Context, admin *kadm.Client, wanted []topicPartition,
+	s *resetScenario) (map[topicPartition]offsetBounds, error) {
 	topics := topicsOf(wanted)
 	starts, startErr := admin.ListStartOffsets(ctx, topics...)
 	ends, endErr := admin.ListEndOffsets(ctx, topics...)
@@ -275,7 +276,7 @@ func askLimits(ctx context.Context, admin *kadm.Client, wanted []topicPartition,
 	if s.kind == resetToTime {
 		times, timeErr = admin.ListOffsetsAfterMilli(ctx, max(s.time.UnixMilli(), 0), topics...)
 	}
-	all := map[topicPartition]limits{}
+	all := map[topicPartition]offsetBounds{}
 	errs := []error{}
 	for _, p := range wanted {
 		start, err1 := listedOffset(starts, p)
@@ -289,7 +290,7 @@ func askLimits(ctx context.Context, admin *kadm.Client, wanted []topicPartition,
 			errs = append(errs, fmt.Errorf("%v: %w", p, firstOf(err1, err2, err3)))
 			continue
 		}
-		l := limits{start: *start, end: *end}
+		l := offsetBounds{start: *start, end: *end}
 		if at != nil {
 			// If there is no such record, kadm returns the end and no timestamp.
 			o, _ := times.Lookup(p.topic, p.partition)

@@ -15,7 +15,7 @@ const shareGroupDescribeKey = 77
 
 const shareGroupType = "share"
 
-// describeShareGroups asks for share groups (ShareGroupDescribe, key 77). Several members may read the same partition.
+// describeShareGroups describes share groups (ShareGroupDescribe, key 77). Several members may read the same partition.
 func describeShareGroups(ctx context.Context, admin *kadm.Client, names []string, found map[string]GroupDescription, errs map[string]error) {
 	groups, err := admin.DescribeShareGroups(ctx, names...)
 	for _, name := range names {
@@ -48,9 +48,9 @@ func shareGroup(g *kadm.DescribedShareGroup) GroupDescription {
 	return d
 }
 
-// addShareOffsets adds the partitions of share groups (DescribeShareGroupOffsets, key 90). What takes the place of a committed offset is where a
-// partition's first record is that nobody has processed. Members are not named beside partitions, as each may have many.
-// It returns the end offsets of the groups' topics.
+// addShareOffsets adds the partitions of share groups (DescribeShareGroupOffsets, key 90). The share-partition start offset, that of the
+// first unprocessed record, serves as the committed offset. Members are not named beside partitions, as each may have many. It returns the
+// end offsets of the groups' topics.
 func addShareOffsets(ctx context.Context, admin *kadm.Client, list []*GroupDescription) (kadm.ListedOffsets, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -120,7 +120,7 @@ func (d *GroupDescription) addShares(offsets kadm.ShareOffsets, ends kadm.Listed
 	}
 }
 
-// shareOffsets returns where a share group stands, as if it had committed that.
+// shareOffsets returns a share group's start offsets in the form of committed offsets.
 func shareOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.OffsetResponses, error) {
 	all, err := admin.DescribeShareGroupOffsets(ctx, group)
 	if err == nil {
@@ -136,7 +136,7 @@ func shareOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.O
 	return committed, nil
 }
 
-// deleteShareOffsets has a share group forget whole topics.
+// deleteShareOffsets deletes a share group's offsets for whole topics.
 func deleteShareOffsets(ctx context.Context, admin *kadm.Client, group string, selections []PartitionSelection) (*DeletedOffsets, error) {
 	var topics []string
 	for _, s := range selections {
@@ -149,15 +149,15 @@ func deleteShareOffsets(ctx context.Context, admin *kadm.Client, group string, s
 	if err != nil {
 		return nil, fmt.Errorf("delete offsets of group %s: %w", group, err)
 	}
-	answers, err := admin.DeleteShareGroupOffsets(ctx, group, topics...)
+	responses, err := admin.DeleteShareGroupOffsets(ctx, group, topics...)
 	if err != nil {
 		return nil, fmt.Errorf("delete offsets of group %s: %w", group, err)
 	}
 	d := &DeletedOffsets{Group: group, Offsets: []DeletedOffset{}}
 	var errs []error
 	for _, topic := range distinct(topics) {
-		err, answered := answers.Lookup(topic)
-		if !answered {
+		err, found := responses.Lookup(topic)
+		if !found {
 			err = orMissing(nil)
 		}
 		if err != nil {
@@ -171,14 +171,14 @@ func deleteShareOffsets(ctx context.Context, admin *kadm.Client, group string, s
 	return d, errors.Join(errs...)
 }
 
-// alterShareOffsets has a share group go on elsewhere. It returns an answer for each partition.
+// alterShareOffsets sets a share group's start offsets. It returns a result for each partition.
 func alterShareOffsets(ctx context.Context, admin *kadm.Client, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
-	answers, err := admin.AlterShareGroupOffsets(ctx, group, offsets)
+	responses, err := admin.AlterShareGroupOffsets(ctx, group, offsets)
 	if errors.Is(err, kerr.NonEmptyGroup) {
 		return nil, errors.New("members joined the group during the reset")
 	}
 	out := kadm.OffsetResponses{}
-	for topic, partitions := range answers {
+	for topic, partitions := range responses {
 		for p, err := range partitions {
 			out.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic, Partition: p}, Err: err})
 		}

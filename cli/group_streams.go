@@ -15,10 +15,10 @@ const streamsGroupDescribeKey = 89
 // GroupTasks are the tasks of a Kafka Streams application that a member runs, as SUBTOPOLOGY_PARTITION.
 type GroupTasks struct {
 	Active  []string `json:"active"`
-	Standby []string `json:"standby,omitempty"` // copies of the state of others' tasks
+	Standby []string `json:"standby,omitempty"` // replicate the state of other members' tasks
 }
 
-// describeStreamsGroups asks the coordinator of each group for it (StreamsGroupDescribe, key 89).
+// describeStreamsGroups queries each group's coordinator (StreamsGroupDescribe, key 89).
 func describeStreamsGroups(ctx context.Context, client *kgo.Client, names []string, found map[string]GroupDescription, errs map[string]error) {
 	coordinators := kadm.NewClient(client).FindGroupCoordinators(ctx, names...)
 	for _, name := range names {

@@ -83,7 +83,7 @@ func (d *GroupDescription) writeMembers(w io.Writer) error {
 		return err
 	}
 	if d.Members[0].Tasks != nil {
-		return d.writeWorkers(w)
+		return d.writeStreamsMembers(w)
 	}
 	t := NewTableWriter(w, "MEMBER", "INSTANCE", "HOST", "CLIENT-ID", "PARTITIONS", "ASSIGNMENT")
 	for _, m := range d.Members {
@@ -99,8 +99,8 @@ func (d *GroupDescription) writeMembers(w io.Writer) error {
 	return t.Flush()
 }
 
-// writeWorkers prints the members of a streams group.
-func (d *GroupDescription) writeWorkers(w io.Writer) error {
+// writeStreamsMembers prints the members of a streams group.
+func (d *GroupDescription) writeStreamsMembers(w io.Writer) error {
 	t := NewTableWriter(w, "MEMBER", "INSTANCE", "HOST", "CLIENT-ID", "TASKS", "ACTIVE", "STANDBY")
 	for _, m := range d.Members {
 		t.Row(m.MemberID, orDash(m.InstanceID), m.Host, orDash(m.ClientID), len(m.Tasks.Active), orDash(strings.Join(m.Tasks.Active, " ")), orDash(strings.Join(m.Tasks.Standby, " ")))

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// table is what Print writes for people.
+// table returns the output of Print in table format.
 func table(t *testing.T, v Printable) string {
 	t.Helper()
 	var out bytes.Buffer
@@ -25,7 +25,7 @@ func table(t *testing.T, v Printable) string {
 	return out.String()
 }
 
-// golden compares text, of which indentation in the test doesn't count.
+// golden compares text, ignoring its indentation in the test.
 func golden(t *testing.T, got, want string) {
 	t.Helper()
 	want = strings.ReplaceAll(strings.TrimPrefix(want, "\n"), "\t", "")
@@ -48,7 +48,7 @@ func reset(t *testing.T, target Target, group string, to ResetTo, topics ...stri
 	return r
 }
 
-func TestLagIsWhatLiesBetweenCommittedAndLogEnd(t *testing.T) {
+func TestLagIsLogEndMinusCommittedOffset(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(2, "orders"), kfake.SeedTopics(1, "pay"))
 	numbered(t, target, "orders", 0, 10)
 	numbered(t, target, "orders", 1, 7)
@@ -107,7 +107,7 @@ func TestLagNamesPartitionsWithoutACommittedOffset(t *testing.T) {
 	}
 }
 
-func TestAGroupThatIsNotThereIsAnErrorBesideTheOthers(t *testing.T) {
+func TestMissingGroupReturnsErrorWithPartialResult(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	reset(t, target, "g", ResetTo{Earliest: true}, "a")
 	list, err := DescribeGroups(t.Context(), target, DescribeGroupsOptions{Groups: []string{"nope", "g", "g"}, View: GroupOffsets})
@@ -169,7 +169,7 @@ func TestOffsetsAreResetAsKafkaDoes(t *testing.T) {
 	}{
 		{ResetTo{Earliest: true}, [2]int64{2, 0}, 0},
 		{ResetTo{Latest: true}, [2]int64{10, 4}, 0},
-		{ResetTo{Current: true}, [2]int64{5, 4}, 0}, // nothing is committed of partition 1
+		{ResetTo{Current: true}, [2]int64{5, 4}, 0}, // partition 1 has no committed offset
 		{ResetTo{Offset: "3"}, [2]int64{3, 3}, 0},
 		{ResetTo{Offset: "7"}, [2]int64{7, 4}, 1},
 		{ResetTo{Offset: "-1"}, [2]int64{2, 0}, 2},
@@ -192,7 +192,7 @@ func TestOffsetsAreResetAsKafkaDoes(t *testing.T) {
 	}
 }
 
-func TestShiftsNeedSomethingCommitted(t *testing.T) {
+func TestShiftRequiresCommittedOffset(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(2, "a"))
 	numbered(t, target, "a", 0, 10)
 	reset(t, target, "g", ResetTo{Offset: "5"}, "a:0")
@@ -258,7 +258,7 @@ func TestAnExportIsReadBack(t *testing.T) {
 	}
 }
 
-func TestResetsThatMeanNothingAreUsageErrors(t *testing.T) {
+func TestInvalidResetsAreUsageErrors(t *testing.T) {
 	one := []PartitionSelection{{Topic: "a"}}
 	for name, o := range map[string]ResetOffsetsOptions{
 		"no group":       {Topics: one, To: ResetTo{Latest: true}},

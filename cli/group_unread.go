@@ -9,19 +9,19 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxUnread is for how many groups a broker says what they have not read of one partition.
-const maxUnread = 10_000
+// maxUnreadGroups limits the groups for which a broker counts the unread records of one partition.
+const maxUnreadGroups = 10_000
 
-// countUnread corrects the lag of groups. A difference of offsets counts markers of transactions too, which no consumer reads: it would never
-// reach 0 behind a transaction. The leaders of StreamBus know better (kafkaproto.TagUnreadFrom). Apache Kafka ignores the question, and where
-// there is no answer the difference stays.
+// countUnread corrects the lag of groups. An offset difference includes transaction markers, which no consumer reads, so it would never
+// reach 0 after a transaction. StreamBus leaders report the number of unread records (kafkaproto.TagUnreadFrom). Apache Kafka ignores the
+// tag. Without a count in the response, the offset difference remains.
 func countUnread(ctx context.Context, client *kgo.Client, groups GroupDescriptions) {
 	behind := map[topicPartition][]*GroupPartition{}
 	for i := range groups {
 		for j := range groups[i].Partitions {
 			p := &groups[i].Partitions[j]
 			key := topicPartition{p.Topic, p.Partition}
-			if groups[i].Type != shareGroupType && p.Lag != nil && *p.Lag > 0 && len(behind[key]) < maxUnread {
+			if groups[i].Type != shareGroupType && p.Lag != nil && *p.Lag > 0 && len(behind[key]) < maxUnreadGroups {
 				behind[key] = append(behind[key], p)
 			}
 		}
@@ -29,15 +29,15 @@ func countUnread(ctx context.Context, client *kgo.Client, groups GroupDescriptio
 	if len(behind) == 0 {
 		return
 	}
-	askLeaders(ctx, client, behind, askUnread, takeUnread)
+	queryLeaders(ctx, client, behind, requestUnread, applyUnread)
 	for i := range groups {
 		if groups[i].Type != shareGroupType {
-			groups[i].addUp()
+			groups[i].sumLag()
 		}
 	}
 }
 
-func askUnread(rows []*GroupPartition, p *kmsg.ListOffsetsRequestTopicPartition) {
+func requestUnread(rows []*GroupPartition, p *kmsg.ListOffsetsRequestTopicPartition) {
 	var field []byte
 	for _, row := range rows {
 		field = kafkaproto.AppendInt64s(field, *row.Committed, -1)
@@ -46,15 +46,15 @@ func askUnread(rows []*GroupPartition, p *kmsg.ListOffsetsRequestTopicPartition)
 	p.UnknownTags.Set(kafkaproto.TagUnreadFrom, field)
 }
 
-// takeUnread stores what the leader of a partition has answered for each group.
-func takeUnread(rows []*GroupPartition, p *kmsg.ListOffsetsResponseTopicPartition) {
+// applyUnread stores the unread count that the partition leader returned for each group.
+func applyUnread(rows []*GroupPartition, p *kmsg.ListOffsetsResponseTopicPartition) {
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
-		told := kafkaproto.Int64s(value)
-		if tag != kafkaproto.TagUnread || len(told) != 2*len(rows) {
+		counts := kafkaproto.Int64s(value)
+		if tag != kafkaproto.TagUnread || len(counts) != 2*len(rows) {
 			return
 		}
 		for i, row := range rows {
-			if records := told[2*i]; records >= 0 {
+			if records := counts[2*i]; records >= 0 {
 				row.LogEnd, row.Lag = &p.Offset, &records
 			}
 		}

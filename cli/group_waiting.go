@@ -85,7 +85,7 @@ func queryBackoffs(ctx context.Context, client *kgo.Client, requests map[topicPa
 		keys[p] = p
 	}
 	bodies := map[topicPartition][]byte{}
-	failed := askLeaders(ctx, client, keys, func(p topicPartition, req *kmsg.ListOffsetsRequestTopicPartition) {
+	failed := queryLeaders(ctx, client, keys, func(p topicPartition, req *kmsg.ListOffsetsRequestTopicPartition) {
 		body, _ := json.Marshal(requests[p]) // a string and numbers always encode
 		req.Timestamp = -1
 		req.UnknownTags.Set(kafkaproto.TagBackoffs, body)

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
-// NewIcebergTableOptions say where a topic's new table begins. Every partition needs an offset from one of the two fields.
+// NewIcebergTableOptions specify where a topic's new table begins. Every partition needs an offset from one of the two fields.
 type NewIcebergTableOptions struct {
 	Topic   string
 	From    string          // "earliest", "now" or an offset, for the partitions without one in Offsets
@@ -44,7 +44,7 @@ func NewIcebergTable(ctx context.Context, t Target, o NewIcebergTableOptions) (*
 	if err != nil {
 		return nil, err
 	}
-	bounds, err := askLimits(ctx, admin, partitions, &resetScenario{kind: resetToEarliest})
+	bounds, err := fetchOffsetBounds(ctx, admin, partitions, &resetScenario{kind: resetToEarliest})
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (o *NewIcebergTableOptions) check() error {
 }
 
 // start returns a partition's first offset. Now is the last stable offset, so that the table gets open transactions whole.
-func (o *NewIcebergTableOptions) start(p topicPartition, l limits, stable kadm.ListedOffsets) (offset int64, err error) {
+func (o *NewIcebergTableOptions) start(p topicPartition, l offsetBounds, stable kadm.ListedOffsets) (offset int64, err error) {
 	offset, named := o.Offsets[p.partition]
 	switch {
 	case named && offset == -1, !named && o.From == "now":

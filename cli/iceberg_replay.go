@@ -55,7 +55,7 @@ func ReplayIcebergDeadLetters(ctx context.Context, t Target, topic string, maxWa
 	return result, nil
 }
 
-// await outlasts failures of brokers, and returns the last one if ctx ends.
+// await keeps polling through broker failures, and returns the last one if ctx ends.
 func (r *IcebergReplay) await(ctx context.Context, client *kgo.Client) error {
 	var problem error
 	for {

@@ -22,8 +22,8 @@ type IcebergStatusOptions struct {
 // IcebergTopics is the status of the Iceberg tables of topics, sorted by topic.
 type IcebergTopics []icebergstatus.Topic
 
-// IcebergStatus asks a StreamBus broker for the status of Iceberg tables. It needs DESCRIBE on the topics, and fails if a named topic has no
-// table. Use IcebergTopics.Err to check the tables themselves.
+// IcebergStatus queries a StreamBus broker for the status of Iceberg tables. It needs DESCRIBE on the topics, and fails if a named topic
+// has no table. Use IcebergTopics.Err to check the tables themselves.
 func IcebergStatus(ctx context.Context, t Target, o IcebergStatusOptions) (IcebergTopics, error) {
 	if slices.Contains(o.Topics, "") {
 		return nil, usagef("a topic name is empty")
@@ -67,11 +67,11 @@ func (list IcebergTopics) WriteTable(w io.Writer) error {
 	replays := [][]any{replayColumns}
 	notes := [][]any{{"TOPIC", "NOTE"}}
 	for _, t := range list {
-		figures := []any{"-", "-", "-", "-", "-"}
+		metrics := []any{"-", "-", "-", "-", "-"}
 		if t.State != icebergstatus.Unknown && t.Table != "" {
-			figures = []any{t.Records, t.DeadLetters, sizeCell(w, &t.Bytes), t.Lag, icebergTime(t.LastCommit)}
+			metrics = []any{t.Records, t.DeadLetters, sizeCell(w, &t.Bytes), t.Lag, icebergTime(t.LastCommit)}
 		}
-		tables = append(tables, append([]any{t.Topic, t.Mode, t.State, cmp.Or(t.Table, "-")}, figures...))
+		tables = append(tables, append([]any{t.Topic, t.Mode, t.State, cmp.Or(t.Table, "-")}, metrics...))
 		if t.Location != "" {
 			locations = append(locations, []any{t.Topic, t.Location})
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
-func TestIcebergStatusPrintsNoFiguresForUnknownTables(t *testing.T) {
+func TestIcebergStatusPrintsNoMetricsForUnknownTables(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	list := IcebergTopics{
 		{Topic: "a", Mode: "schema", State: icebergstatus.Running, Table: "default.a", Records: 7, DeadLetters: 1, Bytes: 90, Lag: 2, LastCommit: at,

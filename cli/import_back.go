@@ -15,28 +15,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ImportBackOptions say how to go back to Kafka.
+// ImportBackOptions configure a rollback to Kafka.
 type ImportBackOptions struct {
 	DryRun bool
-	Cancel bool // only let a cluster take writes again, after a command that was killed
-	// LeaveNewPartitions goes back although partitions that Kafka does not know have records.
+	Cancel bool // only re-enable writes, after a rollback command was killed
+	// LeaveNewPartitions rolls back even if partitions unknown to Kafka have records.
 	LeaveNewPartitions bool
-	// Confirm is asked before anything changes; its error ends the command.
+	// Confirm is called before anything changes; its error ends the command.
 	Confirm  func() error
 	Progress *Progress
 }
 
-// GivenBack is what went back to Kafka, or would.
+// GivenBack is the result of a rollback to Kafka, or its plan in a dry run.
 type GivenBack struct {
 	DryRun        bool     `json:"dryRun,omitempty"`
 	Cancelled     bool     `json:"cancelled,omitempty"`
 	Brokers       []int32  `json:"brokers"`
 	Bytes         int64    `json:"bytes"`
-	NewPartitions []string `json:"newPartitions"` // whose records stay behind
+	NewPartitions []string `json:"newPartitions"` // their records are not written back
 	Commands      []string `json:"commands"`
 }
 
-// WriteTable prints a sentence, and what is left to do.
+// WriteTable prints a summary and the remaining manual steps.
 func (b *GivenBack) WriteTable(w io.Writer) error {
 	text := fmt.Sprintf("Wrote %s back to Kafka on brokers %s, and StreamBus has stopped. Start Kafka on all nodes, then the clients", FormatBytes(b.Bytes), joinInts(b.Brokers))
 	switch {
@@ -47,7 +47,7 @@ func (b *GivenBack) WriteTable(w io.Writer) error {
 	}
 	lines := []string{text}
 	if len(b.NewPartitions) > 0 {
-		lines = append(lines, "Kafka does not receive the records of "+some(b.NewPartitions))
+		lines = append(lines, "Kafka does not receive the records of "+summarizeNames(b.NewPartitions))
 	}
 	if len(b.Commands) > 0 {
 		lines = append(lines, "Run these commands to apply the changes made since the import to Kafka:")
@@ -60,12 +60,12 @@ func (b *GivenBack) WriteTable(w io.Writer) error {
 }
 
 const (
-	backPoll = 200 * time.Millisecond
-	// rollbackTimeout is how long replicas may differ without any of them moving.
+	rollbackPollInterval = 200 * time.Millisecond
+	// rollbackTimeout is how long replicas may differ without making progress.
 	rollbackTimeout = time.Minute
 )
 
-type goingBack struct {
+type rollback struct {
 	GivenBack
 	o       ImportBackOptions
 	admin   *kadm.Client
@@ -74,18 +74,19 @@ type goingBack struct {
 	placed  bool // Kafka's directories may have been changed
 }
 
-// ImportBack has a cluster that was imported from Kafka write its new records into Kafka's directories, and stop.
+// ImportBack makes a cluster that was imported from Kafka write its new records into Kafka's directories, and stop.
 //
-// It leads all brokers through the steps from BackHold on. The step is a property of the cluster, so a node that restarts takes no writes either.
-// The next step begins when every broker has done this one and all replicas of each partition end alike, for Kafka may elect any of its old ISR.
-// After an error before BackPlace the cluster takes writes again. In any case ImportBack can be repeated.
+// It drives all brokers through the steps, starting with BackHold. The step is a cluster config, so a node that restarts also rejects
+// writes. The next step begins when every broker has completed the current one and all replicas of each partition have the same log end,
+// because Kafka may elect any member of its old ISR. After an error before BackPlace, the cluster accepts writes again. ImportBack is
+// always safe to repeat.
 func ImportBack(ctx context.Context, t Target, o ImportBackOptions) (*GivenBack, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	g := &goingBack{GivenBack: GivenBack{DryRun: o.DryRun, Cancelled: o.Cancel}, o: o, admin: admin, client: client, timeout: t.timeout()}
+	g := &rollback{GivenBack: GivenBack{DryRun: o.DryRun, Cancelled: o.Cancel}, o: o, admin: admin, client: client, timeout: t.timeout()}
 	if o.Cancel {
 		return &g.GivenBack, g.setStep(ctx, "")
 	}
@@ -97,7 +98,7 @@ func ImportBack(ctx context.Context, t Target, o ImportBackOptions) (*GivenBack,
 	}
 	switch err := g.run(ctx); {
 	case err == nil:
-		return &g.GivenBack, g.awaitEnd(ctx)
+		return &g.GivenBack, g.awaitShutdown(ctx)
 	case !g.placed && g.setStep(context.WithoutCancel(ctx), "") == nil:
 		return nil, fmt.Errorf("%w. Nothing was written to Kafka, and the cluster accepts writes again", err)
 	default:
@@ -105,8 +106,8 @@ func ImportBack(ctx context.Context, t Target, o ImportBackOptions) (*GivenBack,
 	}
 }
 
-// plan asks the brokers what they would do, and refuses what would lose records.
-func (g *goingBack) plan(ctx context.Context) error {
+// plan collects the brokers' rollback plans, and rejects a rollback that would lose records.
+func (g *rollback) plan(ctx context.Context) error {
 	listing, cancel := context.WithTimeout(Fresh(ctx), g.timeout)
 	defer cancel()
 	brokers, err := g.admin.ListBrokers(listing)
@@ -127,16 +128,17 @@ func (g *goingBack) plan(ctx context.Context) error {
 	}
 	slices.Sort(g.NewPartitions)
 	if g.NewPartitions = slices.Compact(g.NewPartitions); len(g.NewPartitions) > 0 && !g.o.LeaveNewPartitions {
-		return fmt.Errorf("partitions created after the import have records that cannot be written back to Kafka (%s): save them, then pass --leave-new-partitions", some(g.NewPartitions))
+		return fmt.Errorf("partitions created after the import have records that cannot be written back to Kafka (%s): save them, then pass --leave-new-partitions",
+			summarizeNames(g.NewPartitions))
 	}
 	return nil
 }
 
-func (g *goingBack) run(ctx context.Context) error {
+func (g *rollback) run(ctx context.Context) error {
 	if err := g.doStep(ctx, BackHold); err != nil {
 		return err
 	}
-	if err := g.plan(ctx); err != nil { // with what was written meanwhile
+	if err := g.plan(ctx); err != nil { // includes the records written since the first plan
 		return err
 	}
 	if err := g.doStep(ctx, BackStage); err != nil {
@@ -149,7 +151,7 @@ func (g *goingBack) run(ctx context.Context) error {
 	return g.setStep(ctx, BackStop)
 }
 
-func (g *goingBack) setStep(ctx context.Context, step string) error {
+func (g *rollback) setStep(ctx context.Context, step string) error {
 	change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: "import.back.step"}
 	if step != "" {
 		change.Op, change.Value = kadm.SetConfig, &step
@@ -159,12 +161,12 @@ func (g *goingBack) setStep(ctx context.Context, step string) error {
 	return alterCluster(ctx, g.admin, change)
 }
 
-func (g *goingBack) doStep(ctx context.Context, step string) error {
+func (g *rollback) doStep(ctx context.Context, step string) error {
 	if err := g.setStep(ctx, step); err != nil {
 		return err
 	}
-	for last, since := "", time.Now(); ; time.Sleep(backPoll) {
-		states, err := queryBrokers[BackState](ctx, g, askState)
+	for last, since := "", time.Now(); ; time.Sleep(rollbackPollInterval) {
+		states, err := queryBrokers[BackState](ctx, g, queryState)
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
 		} else if err != nil {
@@ -198,7 +200,7 @@ func (g *goingBack) doStep(ctx context.Context, step string) error {
 	}
 }
 
-// differingReplicas describes the first partition whose replicas don't end alike, and all of them in one number; "" if there is none.
+// differingReplicas describes the first partition whose replicas have different log ends, and the total difference; "" if there is none.
 func differingReplicas(states map[int32]BackState) string {
 	first, example, missing := map[string]int32{}, "", int64(0)
 	for _, id := range slices.Sorted(maps.Keys(states)) {
@@ -221,12 +223,12 @@ func differingReplicas(states map[int32]BackState) string {
 	return fmt.Sprintf("replicas differ by %d records and are not catching up: %s", missing, example)
 }
 
-// awaitEnd waits until no broker answers: their locks and ports are free for Kafka then.
-func (g *goingBack) awaitEnd(ctx context.Context) error {
+// awaitShutdown waits until no broker responds: their locks and ports are free for Kafka then.
+func (g *rollback) awaitShutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, rollbackTimeout)
 	defer cancel()
-	_, running := askEach(g.Brokers, func(id int32) (any, error) {
-		for ; ; time.Sleep(backPoll) {
+	_, running := queryEachBroker(g.Brokers, func(id int32) (any, error) {
+		for ; ; time.Sleep(rollbackPollInterval) {
 			if _, err := g.client.Broker(int(id)).Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
 				return nil, ctx.Err()
 			}

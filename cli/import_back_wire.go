@@ -13,28 +13,28 @@ import (
 
 // Values of the cluster's property import.back.step, in the order in which ImportBack sets them.
 const (
-	BackHold  = "hold"  // partitions take no writes, and followers catch up
+	BackHold  = "hold"  // partitions reject writes, and followers catch up
 	BackStage = "stage" // brokers write Kafka's new files into their own directories
-	BackPlace = "place" // they move them into Kafka's
-	BackStop  = "stop"  // all nodes end
+	BackPlace = "place" // brokers move those files into Kafka's directories
+	BackStop  = "stop"  // all nodes stop
 )
 
 // The requests of extension.ImportBack.
 const (
-	AskPlan  = "plan"
-	askState = "state"
+	AskPlan    = "plan"
+	queryState = "state"
 )
 
 // BackPlan is what a broker would do in a rollback to Kafka.
 type BackPlan struct {
-	Step          string   `json:"step"`          // that the cluster is in
+	Step          string   `json:"step"`          // the cluster's current step
 	Brokers       []int32  `json:"brokers"`       // that have replicas, here or in Kafka
-	Bytes         int64    `json:"bytes"`         // that this broker writes, about
+	Bytes         int64    `json:"bytes"`         // estimate of the bytes that this broker writes
 	NewPartitions []string `json:"newPartitions"` // on this broker, with records, and unknown to Kafka
-	Commands      []string `json:"commands"`      // that repeat changes of the metadata in Kafka
+	Commands      []string `json:"commands"`      // that replay metadata changes in Kafka
 }
 
-// BackState is how far a broker is with a step.
+// BackState is a broker's progress in a step.
 type BackState struct {
 	Step    string            `json:"step"`
 	Written int64             `json:"written"`
@@ -43,17 +43,18 @@ type BackState struct {
 	Ends    map[string]LogEnd `json:"ends,omitempty"` // of its replicas, when it is done
 }
 
-// LogEnd is where a replica ends, and the leader epoch of its last record, -1 if it has none. Replicas with the same have the same records.
+// LogEnd is a replica's log end offset and the leader epoch of its last record, or -1 if it has none. Replicas with equal LogEnds have the
+// same records.
 type LogEnd struct {
 	Offset kafkaproto.Offset      `json:"offset"`
 	Epoch  kafkaproto.LeaderEpoch `json:"epoch"`
 }
 
 // queryBrokers sends a query to all brokers. The error names the first one that fails.
-func queryBrokers[T any](ctx context.Context, g *goingBack, query string) (map[int32]T, error) {
+func queryBrokers[T any](ctx context.Context, g *rollback, query string) (map[int32]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	results, failed := askEach(g.Brokers, func(id int32) (result T, err error) {
+	results, failed := queryEachBroker(g.Brokers, func(id int32) (result T, err error) {
 		req, err := extension.ImportBack.Encode(extension.Raw(query))
 		if err != nil {
 			return result, err

@@ -11,10 +11,10 @@ import (
 
 var errNoLeaderResponse = errors.New("no response from the partition leader")
 
-// askLeaders asks the leaders of partitions for offsets (ListOffsets, key 2). ask completes the question about each, and found takes the answer.
-// It returns the errors of the other partitions.
-func askLeaders[T any](ctx context.Context, client *kgo.Client, of map[topicPartition]T,
-	ask func(T, *kmsg.ListOffsetsRequestTopicPartition), found func(T, *kmsg.ListOffsetsResponseTopicPartition),
+// queryLeaders sends ListOffsets (key 2) to the leaders of partitions. prepare fills in the request for each partition, and found receives
+// each successful response. It returns the errors of the other partitions.
+func queryLeaders[T any](ctx context.Context, client *kgo.Client, of map[topicPartition]T,
+	prepare func(T, *kmsg.ListOffsetsRequestTopicPartition), found func(T, *kmsg.ListOffsetsResponseTopicPartition),
 ) (failed map[topicPartition]error) {
 	failed = map[topicPartition]error{}
 	if len(of) == 0 {
@@ -31,7 +31,7 @@ func askLeaders[T any](ctx context.Context, client *kgo.Client, of map[topicPart
 		failed[key] = errNoLeaderResponse
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition = key.partition
-		ask(of[key], &p)
+		prepare(of[key], &p)
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
@@ -49,9 +49,9 @@ func askLeaders[T any](ctx context.Context, client *kgo.Client, of map[topicPart
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
 				key := topicPartition{t.Topic, p.Partition}
-				if asked, ok := of[key]; ok && p.ErrorCode == 0 {
+				if item, ok := of[key]; ok && p.ErrorCode == 0 {
 					delete(failed, key)
-					found(asked, p)
+					found(item, p)
 				} else if ok {
 					failed[key] = kerr.ErrorForCode(p.ErrorCode)
 				}

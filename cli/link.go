@@ -22,7 +22,7 @@ type (
 	LinkKerberos = wire.LinkKerberos
 )
 
-// LinkParts are what a link copies beside topics.
+// LinkParts are the resources that a link copies besides topics.
 var LinkParts = wire.LinkParts
 
 // LinkAccess reads the files that the target names. It rejects TLSForHost, because the brokers need the certificates themselves, and
@@ -60,23 +60,23 @@ func CallLink(ctx context.Context, to kmsg.Requestor, request, result any) error
 	return extension.Link.Do(ctx, to, request, result)
 }
 
-// AskLink sends a request to the first bootstrap address that answers, once. It uses no broker that the metadata names: those of a standby may
-// belong to the other cluster.
+// AskLink sends a request to the first bootstrap address that responds, once. It uses no broker that the metadata names: those of a standby
+// may belong to the other cluster.
 func AskLink(ctx context.Context, t Target, r LinkRequest) (*LinkAnswer, error) {
 	client, err := t.connect(ctx, kgo.RequestTimeoutOverhead(max(t.timeout(), minOverhead)))
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	answer := &LinkAnswer{}
+	response := &LinkAnswer{}
 	for _, seed := range client.SeedBrokers() {
 		if _, err = kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, seed); err == nil {
-			err = CallLink(ctx, seed, r, answer)
+			err = CallLink(ctx, seed, r, response)
 			break
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("link %s: %w", r.Op, err)
 	}
-	return answer, nil
+	return response, nil
 }

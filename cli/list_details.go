@@ -61,7 +61,7 @@ func (l TopicList) addSizes(ctx context.Context, client *kgo.Client, brokers []i
 			partitions = append(partitions, topicPartition{topic.Name, p})
 		}
 	}
-	replicas, failed := heldBy(ctx, client, brokers, partitions)
+	replicas, failed := fetchReplicas(ctx, client, brokers, partitions)
 	sizes := map[topicPartition]int64{}
 	for _, r := range replicas {
 		sizes[r.topicPartition] = max(sizes[r.topicPartition], r.size)

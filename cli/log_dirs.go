@@ -14,9 +14,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// heldReplica is a replica as its broker reports it. Written is the end of its log, Flushed the end of the part that survives a power
-// cut. Both are nil on Apache Kafka, which does not report them.
-type heldReplica struct {
+// replicaReport is a replica as its broker reports it. written is the end of its log, flushed the end of the part that survives a power
+// failure. Both are nil on Apache Kafka, which does not report them.
+type replicaReport struct {
 	topicPartition
 	broker           int32
 	dir              string
@@ -25,39 +25,41 @@ type heldReplica struct {
 	written, flushed *int64
 }
 
-// heldBy asks all given brokers at once for their replicas, of all topics if partitions is nil (DescribeLogDirs, key 35). It does not
-// retry, so that a dead broker costs no time. silent has the reason for each broker that did not answer.
-func heldBy(ctx context.Context, client *kgo.Client, brokers []int32, partitions []topicPartition) (held []heldReplica, silent map[int32]error) {
-	answers, silent := askEach(brokers, func(id int32) ([]heldReplica, error) { return heldByOne(ctx, client, id, partitions) })
-	for _, list := range answers {
-		held = append(held, list...)
+// fetchReplicas queries brokers concurrently for their replicas, of all topics if partitions is nil (DescribeLogDirs, key 35). It does not
+// retry, so that a dead broker causes no delay. failures has the error of each broker whose request failed.
+func fetchReplicas(ctx context.Context, client *kgo.Client, brokers []int32,
+	partitions []topicPartition) (reports []replicaReport, failures map[int32]error) {
+	results, failures := queryEachBroker(brokers,
+		func(id int32) ([]replicaReport, error) { return fetchBrokerReplicas(ctx, client, id, partitions) })
+	for _, list := range results {
+		reports = append(reports, list...)
 	}
-	slices.SortFunc(held, func(a, b heldReplica) int {
+	slices.SortFunc(reports, func(a, b replicaReport) int {
 		return cmp.Or(comparePartitions(a.topicPartition, b.topicPartition), cmp.Compare(a.broker, b.broker), cmp.Compare(a.dir, b.dir))
 	})
-	return held, silent
+	return reports, failures
 }
 
-// askEach asks brokers side by side. silent has the reason for each that did not answer, or not all of it.
-func askEach[T any](brokers []int32, ask func(id int32) (T, error)) (answers map[int32]T, silent map[int32]error) {
-	answers, silent = map[int32]T{}, map[int32]error{}
+// queryEachBroker calls query for each broker concurrently. failures has the error of each broker that failed, fully or in part.
+func queryEachBroker[T any](brokers []int32, query func(id int32) (T, error)) (results map[int32]T, failures map[int32]error) {
+	results, failures = map[int32]T{}, map[int32]error{}
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, id := range brokers {
-		asked.Go(func() {
-			answer, err := ask(id)
+		wg.Go(func() {
+			result, err := query(id)
 			mu.Lock()
 			defer mu.Unlock()
-			if answers[id] = answer; err != nil {
-				silent[id] = err
+			if results[id] = result; err != nil {
+				failures[id] = err
 			}
 		})
 	}
-	asked.Wait()
-	return answers, silent
+	wg.Wait()
+	return results, failures
 }
 
-func heldByOne(ctx context.Context, client *kgo.Client, broker int32, partitions []topicPartition) ([]heldReplica, error) {
+func fetchBrokerReplicas(ctx context.Context, client *kgo.Client, broker int32, partitions []topicPartition) ([]replicaReport, error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	for _, p := range partitions {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic {
@@ -68,20 +70,20 @@ func heldByOne(ctx context.Context, client *kgo.Client, broker int32, partitions
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p.partition)
 	}
-	answer, err := client.Broker(int(broker)).Request(ctx, req)
+	response, err := client.Broker(int(broker)).Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	resp := answer.(*kmsg.DescribeLogDirsResponse)
+	resp := response.(*kmsg.DescribeLogDirsResponse)
 	err = kafkaError(resp.ErrorCode, nil)
-	var list []heldReplica
+	var list []replicaReport
 	for _, d := range resp.Dirs {
 		if failed := kafkaError(d.ErrorCode, nil); failed != nil && err == nil {
 			err = fmt.Errorf("%s: %w", d.Dir, failed)
 		}
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
-				r := heldReplica{
+				r := replicaReport{
 					topicPartition: topicPartition{t.Topic, p.Partition}, broker: broker, dir: d.Dir,
 					size: p.Size, lag: p.OffsetLag, future: p.IsFuture,
 				}
@@ -93,16 +95,17 @@ func heldByOne(ctx context.Context, client *kgo.Client, broker int32, partitions
 	return list, err
 }
 
-// bytesOf asks a broker how many bytes its replicas have. Apache Kafka does not know that question, so there the replicas are summed up.
-func bytesOf(ctx context.Context, client *kgo.Client, broker int32) (sum int64, err error) {
+// fetchBrokerSize returns the total size of a broker's replicas. Apache Kafka does not support TagDirSize, so there it sums the replica
+// sizes.
+func fetchBrokerSize(ctx context.Context, client *kgo.Client, broker int32) (sum int64, err error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
 	req.UnknownTags.Set(kafkaproto.TagDirSize, nil)
-	answer, err := client.Broker(int(broker)).Request(ctx, req)
+	response, err := client.Broker(int(broker)).Request(ctx, req)
 	if err != nil {
 		return 0, err
 	}
-	resp := answer.(*kmsg.DescribeLogDirsResponse)
+	resp := response.(*kmsg.DescribeLogDirsResponse)
 	if err = kafkaError(resp.ErrorCode, nil); err != nil {
 		return 0, err
 	}
@@ -119,15 +122,15 @@ func bytesOf(ctx context.Context, client *kgo.Client, broker int32) (sum int64, 
 	if known {
 		return sum, err
 	}
-	held, err := heldByOne(ctx, client, broker, nil)
+	reports, err := fetchBrokerReplicas(ctx, client, broker, nil)
 	sum = 0
-	for _, r := range held {
+	for _, r := range reports {
 		sum += r.size
 	}
 	return sum, err
 }
 
-func (r *heldReplica) addEnds(tags kmsg.Tags) {
+func (r *replicaReport) addEnds(tags kmsg.Tags) {
 	tags.Each(func(tag uint32, value []byte) {
 		if len(value) != 8 {
 			return
@@ -142,12 +145,12 @@ func (r *heldReplica) addEnds(tags kmsg.Tags) {
 	})
 }
 
-// servesOn asks one broker whether it serves an API. servesKey asks all brokers and waits for all answers.
-func servesOn(ctx context.Context, client *kgo.Client, broker int32, key int16) bool {
+// brokerSupportsAPI reports whether one broker supports an API. clusterSupportsAPI queries all brokers and waits forevery response.
+func brokerSupportsAPI(ctx context.Context, client *kgo.Client, broker int32, key int16) bool {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "streambus", "cli" // an empty one is invalid
-	answer, err := client.Broker(int(broker)).Request(ctx, req)
-	return err == nil && slices.ContainsFunc(answer.(*kmsg.ApiVersionsResponse).ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+	response, err := client.Broker(int(broker)).Request(ctx, req)
+	return err == nil && slices.ContainsFunc(response.(*kmsg.ApiVersionsResponse).ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
 		return k.ApiKey == key
 	})
 }

@@ -77,7 +77,7 @@ func (o OIDC) with(token *oauth2.Token) OIDC {
 	return o
 }
 
-// LogIn runs the device flow (RFC 8628) with PKCE, and returns o with tokens. prompt tells the user where to confirm which code.
+// LogIn runs the device flow (RFC 8628) with PKCE, and returns o with tokens. prompt shows the user where to confirm which code.
 func (o OIDC) LogIn(ctx context.Context, prompt func(address, code string)) (OIDC, error) {
 	client, endpoints, err := o.discover(ctx)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // rejectionGrace is how long a broker may reject a running command's credential, because a new one takes a moment to reach all brokers.
 const rejectionGrace = 2 * time.Second
 
-// loginWatch ends a running command whose credential is no longer valid. kgo would reconnect for ever without reporting an error.
+// loginWatch ends a running command whose credential is no longer valid. kgo would reconnect forever without reporting an error.
 type loginWatch struct {
 	sasl   SASL
 	cancel context.CancelFunc

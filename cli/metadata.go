@@ -11,17 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Topics are all topics that a user may describe, sorted by name, with their partitions, sorted by number. What it yields is valid until it yields
-// the next topic, but for names, replicas and in-sync replicas, which last. Nothing of it may be changed.
+// Topics are all topics that a user may describe, sorted by name, with their partitions, sorted by number. A yielded topic is valid only
+// until the next one, except for its name, replicas and in-sync replicas, which may be retained. The caller must not modify any of it.
 type Topics = iter.Seq[*kmsg.MetadataResponseTopic]
 
-// allTopics returns the topics that the target knows, or asks for them (Metadata, key 3).
+// allTopics returns the topics that the target knows, or fetches them (Metadata, key 3).
 func (t Target) allTopics(ctx context.Context, client *kgo.Client) (Topics, error) {
 	if known := t.known(ctx); known != nil {
 		return known, nil
 	}
 	meta, err := firstMetadata(ctx, client, kmsg.NewPtrMetadataRequest())
-	if err != nil { // perhaps brokers are about to start: this one tries again
+	if err != nil { // the brokers may still be starting; this request retries
 		meta, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
 	}
 	if err != nil {
@@ -30,7 +30,7 @@ func (t Target) allTopics(ctx context.Context, client *kgo.Client) (Topics, erro
 	return sortedTopics(meta.Topics), nil
 }
 
-// metadata asks for the brokers, and for all topics if the target doesn't know them.
+// metadata fetches the brokers, and all topics if the target doesn't know them.
 func (t Target) metadata(ctx context.Context, client *kgo.Client) (*kmsg.MetadataResponse, Topics, error) {
 	req, known := kmsg.NewPtrMetadataRequest(), t.known(ctx)
 	if known != nil {
@@ -64,27 +64,27 @@ func sortedTopics(list []kmsg.MetadataResponseTopic) Topics {
 	}
 }
 
-// firstMetadata asks all bootstrap addresses at once and returns the first answer. A kgo client would choose one address and wait for it, even if that
-// broker is dead.
+// firstMetadata queries all bootstrap addresses concurrently and returns the first successful response. A kgo client would choose one
+// address and wait for it, even if that broker is dead.
 func firstMetadata(ctx context.Context, client *kgo.Client, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
-	type told struct {
-		answer kmsg.Response
-		err    error
+	type result struct {
+		response kmsg.Response
+		err      error
 	}
 	seeds := client.SeedBrokers()
-	answers := make(chan told, len(seeds))
+	results := make(chan result, len(seeds))
 	for _, seed := range seeds {
 		own := *req // a client sets the version
 		go func() {
-			answer, err := seed.Request(ctx, &own)
-			answers <- told{answer, err}
+			response, err := seed.Request(ctx, &own)
+			results <- result{response, err}
 		}()
 	}
 	var errs []error
 	for range seeds {
-		a := <-answers
+		a := <-results
 		if a.err == nil {
-			return a.answer.(*kmsg.MetadataResponse), nil
+			return a.response.(*kmsg.MetadataResponse), nil
 		}
 		errs = append(errs, a.err)
 	}

@@ -15,46 +15,46 @@ import (
 	"github.com/streambus/streambus/balance"
 )
 
-// MoveOptions say how moves are carried out.
+// MoveOptions control how reassignments are executed.
 type MoveOptions struct {
 	DryRun     bool // only show the plan
 	Concurrent int  // partitions that are copied at a time; 0: DefaultMoves
-	// Rate is how many bytes a second are copied on average; 0: no limit. It decides when the next partition begins, so one large partition
-	// is copied as fast as it goes.
+	// Rate is the average copy rate in bytes per second; 0: no limit. It only delays the start of the next partition, so a single large
+	// partition is copied unthrottled.
 	Rate     int64
 	Progress func(unit string, total int64) *Progress // nil: none is shown
-	Say      func(text string)                        // gets what holds a move up; nil: nobody hears it
+	Say      func(text string)                        // receives notices, such as why a move has stalled; may be nil
 }
 
 // DefaultMoves is how many partitions are copied at a time.
 const DefaultMoves = 5
 
-// How often the moves under way are looked at, and after how long without progress a move is said to hang.
+// The poll interval for moves in progress, and the time without progress after which a move is reported as stalled.
 const (
-	movePoll    = 500 * time.Millisecond
-	moveHangs   = time.Minute
-	maxNamed    = 10 // partitions in one message
-	moveStarted = "moving"
-	moveWaits   = "not begun"
-	moveDone    = "done"
-	movePlanned = "planned"
+	movePoll         = 500 * time.Millisecond
+	moveStallTimeout = time.Minute
+	maxNamed         = 10 // partitions in one message
+	moveStarted      = "moving"
+	movePending      = "not begun"
+	moveDone         = "done"
+	movePlanned      = "planned"
 )
 
-// moveSteps is in how many steps copies begin between two looks. A short copy goes as fast as processors and disks allow, so several
-// that begin together hold up producers for the sum of their times.
+// moveSteps is the number of steps per poll interval over which the starts of copies are staggered. A short copy runs as fast as CPUs and
+// disks allow, so several that start together delay producers for the sum of their durations.
 const moveSteps = 5
 
-// MoveList are partitions that get other replicas.
+// MoveList is a list of partition reassignments.
 type MoveList []PartitionMove
 
-// PartitionMove is one of them.
+// PartitionMove is the reassignment of one partition.
 type PartitionMove struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
 	From      []int32 `json:"from"`
 	To        []int32 `json:"to"`
 	Bytes     int64   `json:"bytes"`  // that are copied
-	Reason    string  `json:"reason"` // empty where the user has said where it goes
+	Reason    string  `json:"reason"` // empty if the user chose the target replicas
 	Result    string  `json:"result"` // planned, not begun, moving, done, or an error
 }
 
@@ -83,8 +83,8 @@ func moveList(plan []balance.Move) MoveList {
 	return list
 }
 
-// mover carries out moves, some at a time.
-type mover struct {
+// reassigner executes reassignments with limited concurrency.
+type reassigner struct {
 	o        MoveOptions
 	admin    *kadm.Client
 	client   *kgo.Client
@@ -92,18 +92,18 @@ type mover struct {
 	list     MoveList
 	progress *Progress
 	total    int64
-	changed  time.Time // when a move last began, ended or got on
+	changed  time.Time // when a move last began, ended or made progress
 	copied   int64     // at that time
 	pace     balance.Pace
 	unlisted map[topicPartition]int
 
-	saidNoElection bool
+	electionErrorReported bool
 }
 
-// run returns when all moves have ended. When ctx ends, the moves that have begun go on without it.
-func (m *mover) run(ctx context.Context) error {
+// run returns when all moves have ended. When ctx ends, the moves that have started continue in the cluster.
+func (m *reassigner) run(ctx context.Context) error {
 	for i := range m.list {
-		m.list[i].Result = moveWaits
+		m.list[i].Result = movePending
 		m.total += m.list[i].cost()
 	}
 	if m.o.Progress != nil && len(m.list) > 0 {
@@ -115,7 +115,7 @@ func (m *mover) run(ctx context.Context) error {
 		if err := m.start(ctx); err != nil {
 			return m.interrupted(ctx, err)
 		}
-		if !slices.ContainsFunc(m.list, func(p PartitionMove) bool { return p.Result == moveStarted || p.Result == moveWaits }) {
+		if !slices.ContainsFunc(m.list, func(p PartitionMove) bool { return p.Result == moveStarted || p.Result == movePending }) {
 			return m.failures()
 		}
 		select {
@@ -126,13 +126,13 @@ func (m *mover) run(ctx context.Context) error {
 		if step%moveSteps != 0 {
 			continue
 		}
-		if err := m.look(ctx); err != nil {
+		if err := m.poll(ctx); err != nil {
 			return m.interrupted(ctx, err)
 		}
 	}
 }
 
-// cost is what progress counts: a partition without records takes time, too.
+// cost is the move's weight in the progress report. An empty partition takes time too.
 func (p *PartitionMove) cost() int64 { return p.Bytes + 1 }
 
 // copies returns true if the partition gets a new replica.
@@ -140,30 +140,30 @@ func (p *PartitionMove) copies() bool {
 	return slices.ContainsFunc(p.To, func(id int32) bool { return !slices.Contains(p.From, id) })
 }
 
-// start begins the moves of one step, as far as more may be under way.
-func (m *mover) start(ctx context.Context) error {
-	room := m.o.Concurrent
-	if room <= 0 {
-		room = DefaultMoves
+// start submits the moves of one step, within the concurrency and rate limits.
+func (m *reassigner) start(ctx context.Context) error {
+	slots := m.o.Concurrent
+	if slots <= 0 {
+		slots = DefaultMoves
 	}
-	inOneStep := (room-1)/moveSteps + 1
+	inOneStep := (slots-1)/moveSteps + 1
 	for _, p := range m.list {
 		if p.Result == moveStarted && p.copies() {
-			room--
+			slots--
 		}
 	}
-	room = min(room, inOneStep)
+	slots = min(slots, inOneStep)
 	var req kadm.AlterPartitionAssignmentsReq
 	for i := range m.list {
 		p := &m.list[i]
-		if p.Result != moveWaits {
+		if p.Result != movePending {
 			continue
 		}
 		if p.copies() {
-			if room <= 0 || !m.pace.Allows(time.Now(), p.Bytes, m.o.Rate) {
+			if slots <= 0 || !m.pace.Allows(time.Now(), p.Bytes, m.o.Rate) {
 				continue
 			}
-			room--
+			slots--
 		}
 		req.Assign(p.Topic, p.Partition, p.To)
 		p.Result = moveStarted
@@ -174,21 +174,21 @@ func (m *mover) start(ctx context.Context) error {
 	m.changed = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
-	answers, err := m.admin.AlterPartitionAssignments(ctx, req)
+	responses, err := m.admin.AlterPartitionAssignments(ctx, req)
 	if err != nil {
 		return fmt.Errorf("move partitions: %w", err)
 	}
 	for i := range m.list {
 		p := &m.list[i]
-		if a, asked := answers[p.Topic][p.Partition]; asked && a.Err != nil {
+		if a, requested := responses[p.Topic][p.Partition]; requested && a.Err != nil {
 			p.Result = oneLine(a.Err.Error() + ": " + a.ErrMessage)
 		}
 	}
 	return nil
 }
 
-// look finds out which moves have ended, and how far the others are. Where a move has ended, it elects the first replica.
-func (m *mover) look(ctx context.Context) error {
+// poll updates the results and the progress of the moves. It elects the preferred leader of each partition whose move has completed.
+func (m *reassigner) poll(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
 	moving, err := reassignments(ctx, m.client)
@@ -200,16 +200,16 @@ func (m *mover) look(ctx context.Context) error {
 		return fmt.Errorf("list topics: %w", err)
 	}
 	var copied int64
-	var going []*PartitionMove
+	var inProgress []*PartitionMove
 	ledByOthers := kadm.TopicsSet{}
 	for i := range m.list {
 		p := &m.list[i]
 		if p.Result == moveStarted {
 			_, listed := moving[topicPartition{p.Topic, p.Partition}]
 			now := topics[p.Topic].Partitions[p.Partition]
-			switch m.settle(p, listed, now.Replicas); {
+			switch m.updateResult(p, listed, now.Replicas); {
 			case p.Result == moveStarted:
-				going = append(going, p)
+				inProgress = append(inProgress, p)
 			case p.Result == moveDone && now.Leader != p.To[0]:
 				ledByOthers.Add(p.Topic, p.Partition)
 			}
@@ -219,36 +219,36 @@ func (m *mover) look(ctx context.Context) error {
 		}
 	}
 	m.elect(ctx, ledByOthers)
-	copied += m.copiedOf(ctx, going)
+	copied += m.copiedBytes(ctx, inProgress)
 	if copied > m.copied {
 		m.changed = time.Now()
 	}
 	m.copied = copied
 	m.progress.Set(min(copied, m.total), m.total)
-	if len(going) > 0 && time.Since(m.changed) > moveHangs {
+	if len(inProgress) > 0 && time.Since(m.changed) > moveStallTimeout {
 		m.changed = time.Now()
-		m.sayWhatHangs(topics, going)
+		m.reportStalled(topics, inProgress)
 	}
 	return nil
 }
 
-// movingTopics asks for the topics of the moves that have begun. Those of all topics would be much, twice a second.
-func (m *mover) movingTopics(ctx context.Context) (kadm.TopicDetails, error) {
+// movingTopics fetches metadata only for topics with moves in progress. Fetching all topics twice a second would be too expensive.
+func (m *reassigner) movingTopics(ctx context.Context) (kadm.TopicDetails, error) {
 	var names []string
 	for i := range m.list {
 		if m.list[i].Result == moveStarted {
 			names = append(names, m.list[i].Topic)
 		}
 	}
-	if len(names) == 0 { // without names, all topics would be the answer
+	if len(names) == 0 { // a request without names would return all topics
 		return nil, nil
 	}
 	return m.admin.ListTopicsWithInternal(Fresh(ctx), distinct(names)...)
 }
 
-// settle notes the end of a move: the partition has its replicas. If it has others and does not move, somebody has cancelled the move, or the
-// broker that was asked has not heard of it yet. So that counts only after a while.
-func (m *mover) settle(p *PartitionMove, listed bool, replicas []int32) {
+// updateResult marks a move as done when the partition has its target replicas. If it has other replicas and no reassignment, either
+// another client has cancelled the move, or the responding broker's metadata is stale. So the move fails only after 20 such polls.
+func (m *reassigner) updateResult(p *PartitionMove, listed bool, replicas []int32) {
 	id := topicPartition{p.Topic, p.Partition}
 	switch {
 	case listed:
@@ -268,12 +268,12 @@ func (m *mover) settle(p *PartitionMove, listed bool, replicas []int32) {
 	m.changed = time.Now()
 }
 
-// copiedOf returns how much the new replicas of these partitions have.
-func (m *mover) copiedOf(ctx context.Context, going []*PartitionMove) (sum int64) {
+// copiedBytes returns the total size of the new replicas of these partitions.
+func (m *reassigner) copiedBytes(ctx context.Context, inProgress []*PartitionMove) (sum int64) {
 	var brokers []int32
 	var ids []topicPartition
 	added := map[topicPartition][]int32{}
-	for _, p := range going {
+	for _, p := range inProgress {
 		id := topicPartition{p.Topic, p.Partition}
 		ids = append(ids, id)
 		for _, b := range p.To {
@@ -288,8 +288,8 @@ func (m *mover) copiedOf(ctx context.Context, going []*PartitionMove) (sum int64
 	}
 	slices.Sort(brokers)
 	slices.SortFunc(ids, comparePartitions)
-	held, _ := heldBy(ctx, m.client, slices.Compact(brokers), ids)
-	for _, r := range held {
+	reports, _ := fetchReplicas(ctx, m.client, slices.Compact(brokers), ids)
+	for _, r := range reports {
 		if slices.Contains(added[r.topicPartition], r.broker) {
 			sum += r.size
 		}
@@ -297,12 +297,12 @@ func (m *mover) copiedOf(ctx context.Context, going []*PartitionMove) (sum int64
 	return sum
 }
 
-// sayWhatHangs tells of the partitions that don't get on, and why, as far as the metadata shows it.
-func (m *mover) sayWhatHangs(topics kadm.TopicDetails, going []*PartitionMove) {
+// reportStalled reports the moves that make no progress, with the cause if the metadata shows it.
+func (m *reassigner) reportStalled(topics kadm.TopicDetails, inProgress []*PartitionMove) {
 	if m.o.Say == nil {
 		return
 	}
-	for _, p := range going[:min(len(going), maxNamed)] {
+	for _, p := range inProgress[:min(len(inProgress), maxNamed)] {
 		d := topics[p.Topic].Partitions[p.Partition]
 		why := "its new replicas are not in sync yet"
 		if d.Leader < 0 {
@@ -310,22 +310,22 @@ func (m *mover) sayWhatHangs(topics kadm.TopicDetails, going []*PartitionMove) {
 		} else if i := slices.IndexFunc(p.To, func(id int32) bool { return slices.Contains(d.OfflineReplicas, id) }); i >= 0 {
 			why = fmt.Sprintf("broker %d is offline", p.To[i])
 		}
-		m.o.Say(fmt.Sprintf("reassignment of %s:%d has stalled for %v: %s", p.Topic, p.Partition, moveHangs, why))
+		m.o.Say(fmt.Sprintf("reassignment of %s:%d has stalled for %v: %s", p.Topic, p.Partition, moveStallTimeout, why))
 	}
 }
 
-// elect gives the leaderships to the first replicas at once. Where that fails, the controller does it within some minutes.
-func (m *mover) elect(ctx context.Context, set kadm.TopicsSet) {
+// elect runs preferred leader elections immediately. If that fails, the controller runs them within a few minutes.
+func (m *reassigner) elect(ctx context.Context, set kadm.TopicsSet) {
 	if len(set) == 0 {
 		return
 	}
-	if _, err := m.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil && m.o.Say != nil && !m.saidNoElection {
-		m.saidNoElection = true
+	if _, err := m.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil && m.o.Say != nil && !m.electionErrorReported {
+		m.electionErrorReported = true
 		m.o.Say("preferred leader election is incomplete: " + Explain(err))
 	}
 }
 
-func (m *mover) failures() error {
+func (m *reassigner) failures() error {
 	var errs []error
 	for _, p := range m.list {
 		if p.Result != moveDone {
@@ -335,8 +335,8 @@ func (m *mover) failures() error {
 	return errors.Join(errs...)
 }
 
-// interrupted says what is left when the command ends before the moves.
-func (m *mover) interrupted(ctx context.Context, err error) error {
+// interrupted returns an error that counts the completed and remaining moves when the command ends early.
+func (m *reassigner) interrupted(ctx context.Context, err error) error {
 	count := map[string]int{}
 	for _, p := range m.list {
 		count[p.Result]++
@@ -344,5 +344,5 @@ func (m *mover) interrupted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
-	return fmt.Errorf("%w: %d partitions moved, %d still in progress, %d not started", err, count[moveDone], count[moveStarted], count[moveWaits])
+	return fmt.Errorf("%w: %d partitions moved, %d still in progress, %d not started", err, count[moveDone], count[moveStarted], count[movePending])
 }

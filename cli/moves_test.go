@@ -14,32 +14,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestOnlyTopicsThatMoveAreLookedAt(t *testing.T) {
+func TestOnlyTopicsBeingReassignedArePolled(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "moves", "waits", "stays"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
 	var mu sync.Mutex
-	var asked []string
+	var requested []string
 	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		mu.Lock()
 		defer mu.Unlock()
 		topics := req.(*kmsg.MetadataRequest).Topics
 		if topics == nil {
-			asked = append(asked, "all")
+			requested = append(requested, "all")
 		}
 		for _, topic := range topics {
-			asked = append(asked, value(topic.Topic))
+			requested = append(requested, value(topic.Topic))
 		}
 		return nil, nil, false
 	})
-	since := func() []string { // what was asked for since the last call
+	since := func() []string { // the topics requested since the last call
 		mu.Lock()
 		defer mu.Unlock()
-		was := asked
-		asked = nil
+		was := requested
+		requested = nil
 		return was
 	}
 	target := Target{Bootstrap: c.ListenAddrs()}
@@ -53,19 +53,19 @@ func TestOnlyTopicsThatMoveAreLookedAt(t *testing.T) {
 		t.Fatal(err)
 	}
 	to := topics["moves"].Partitions[0].Replicas
-	m := mover{admin: admin, client: client, timeout: target.timeout(), list: MoveList{{Topic: "moves", To: to, Result: moveStarted}, {Topic: "waits", To: to, Result: moveWaits}}}
+	m := reassigner{admin: admin, client: client, timeout: target.timeout(), list: MoveList{{Topic: "moves", To: to, Result: moveStarted}, {Topic: "waits", To: to, Result: movePending}}}
 	for _, want := range [][]string{{"moves"}, nil} {
 		since()
-		if err := m.look(t.Context()); err != nil {
+		if err := m.poll(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got := since(); !slices.Equal(got, want) || m.list[0].Result != moveDone || m.list[1].Result != moveWaits {
+		if got := since(); !slices.Equal(got, want) || m.list[0].Result != moveDone || m.list[1].Result != movePending {
 			t.Errorf("asked for %v, not %v: %+v", got, want, m.list)
 		}
 	}
 }
 
-func TestCopiesBeginOneByOneAndLeadAsTheyEnd(t *testing.T) {
+func TestReassignmentsAreStaggeredAndElectLeadersOnCompletion(t *testing.T) {
 	const partitions = 7
 	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(partitions, "moves"))
 	if err != nil {
@@ -73,11 +73,11 @@ func TestCopiesBeginOneByOneAndLeadAsTheyEnd(t *testing.T) {
 	}
 	t.Cleanup(c.Close)
 	var mu sync.Mutex
-	var asked []string
+	var requests []string
 	note := func(what string, n int) {
 		mu.Lock()
 		defer mu.Unlock()
-		asked = append(asked, fmt.Sprint(what, n))
+		requests = append(requests, fmt.Sprint(what, n))
 	}
 	c.ControlKey(int16(kmsg.AlterPartitionAssignments), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -107,7 +107,7 @@ func TestCopiesBeginOneByOneAndLeadAsTheyEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer done()
-	m := mover{admin: admin, client: client, timeout: target.timeout()}
+	m := reassigner{admin: admin, client: client, timeout: target.timeout()}
 	for p := range int32(partitions) {
 		m.list = append(m.list, PartitionMove{Topic: "moves", Partition: p, From: []int32{1}, To: []int32{0, 1}})
 	}
@@ -116,7 +116,7 @@ func TestCopiesBeginOneByOneAndLeadAsTheyEnd(t *testing.T) {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if got, want := strings.Join(asked, " "), "move1 move1 move1 move1 move1 elect5 move1 move1 elect2"; got != want {
+	if got, want := strings.Join(requests, " "), "move1 move1 move1 move1 move1 elect5 move1 move1 elect2"; got != want {
 		t.Errorf("asked for %s, not %s", got, want)
 	}
 }

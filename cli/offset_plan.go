@@ -53,7 +53,7 @@ func PlanOffsets(ctx context.Context, t Target, o PlanOffsetsOptions) ([]Planned
 	if err != nil || len(partitions) == 0 {
 		return nil, err
 	}
-	ranges, err := askLimits(ctx, admin, partitions, &scenario)
+	ranges, err := fetchOffsetBounds(ctx, admin, partitions, &scenario)
 	if err != nil {
 		return nil, err
 	}

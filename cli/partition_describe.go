@@ -35,8 +35,8 @@ type PartitionInfo struct {
 	Error     string         `json:"error,omitempty"`
 }
 
-// ReplicaState is the state of a replica. A replica that is moving to another directory is listed twice. Size, Written and Flushed are
-// nil if its broker did not answer; Apache Kafka does not report the last two.
+// ReplicaState is the state of a replica. A replica that is moving to another directory is listed twice. Size, Written and Flushed are nil
+// if its broker did not respond; Apache Kafka does not report the last two.
 type ReplicaState struct {
 	Broker   int32  `json:"broker"`
 	Leader   bool   `json:"leader"`
@@ -49,7 +49,7 @@ type ReplicaState struct {
 	// the high watermark that the replica knows.
 	Lag     *int64 `json:"lag"`
 	Written *int64 `json:"written"` // end of its log
-	Flushed *int64 `json:"flushed"` // end of the part that survives a power cut
+	Flushed *int64 `json:"flushed"` // end of the part that survives a power failure
 	Future  bool   `json:"future,omitempty"`
 }
 
@@ -163,7 +163,7 @@ func DescribePartitions(ctx context.Context, t Target, selections []PartitionSel
 		list = append(list, partitionInfo(p, details[p.topic].Partitions[p.partition]))
 	}
 	list.addOffsets(ctx, admin, partitions)
-	if servesKey(ctx, admin, describeTopicPartitionsKey) {
+	if clusterSupportsAPI(ctx, admin, describeTopicPartitionsKey) {
 		list.addELR(ctx, client, topicsOf(partitions))
 	}
 	list.addTiers(ctx, client)
@@ -197,7 +197,7 @@ func (l PartitionList) addOffsets(ctx context.Context, admin *kadm.Client, parti
 		return
 	}
 	topics := topicsOf(partitions)
-	for _, ask := range []struct {
+	for _, query := range []struct {
 		list func(context.Context, ...string) (kadm.ListedOffsets, error)
 		to   func(*PartitionInfo) **int64
 	}{
@@ -205,16 +205,17 @@ func (l PartitionList) addOffsets(ctx context.Context, admin *kadm.Client, parti
 		{admin.ListCommittedOffsets, func(p *PartitionInfo) **int64 { return &p.Stable }},
 		{admin.ListEndOffsets, func(p *PartitionInfo) **int64 { return &p.End }},
 	} {
-		listed, _ := ask.list(ctx, topics...) // ignored: listedOffset returns an error for each partition that is missing
+		listed, _ := query.list(ctx, topics...) // ignored: listedOffset returns an error for each partition that is missing
 		for i, p := range partitions {
 			offset, err := listedOffset(listed, p)
-			*ask.to(&l[i]) = offset
+			*query.to(&l[i]) = offset
 			l[i].note(err)
 		}
 	}
 }
 
-// addStates asks the brokers that have replicas for sizes and ends. These stay nil if a broker does not answer or refuses the request.
+// addStates queries the replicas' brokers for sizes and log end offsets. These stay nil if a broker does not respond or rejects the
+// request.
 func (l PartitionList) addStates(ctx context.Context, client *kgo.Client, partitions []topicPartition) {
 	var brokers []int32
 	for i := range l {
@@ -224,9 +225,9 @@ func (l PartitionList) addStates(ctx context.Context, client *kgo.Client, partit
 			}
 		}
 	}
-	held, _ := heldBy(ctx, client, brokers, partitions)
-	of := map[topicPartition][]heldReplica{}
-	for _, r := range held {
+	reports, _ := fetchReplicas(ctx, client, brokers, partitions)
+	of := map[topicPartition][]replicaReport{}
+	for _, r := range reports {
 		of[r.topicPartition] = append(of[r.topicPartition], r)
 	}
 	for i, p := range partitions {
@@ -235,11 +236,11 @@ func (l PartitionList) addStates(ctx context.Context, client *kgo.Client, partit
 }
 
 // addReplicas combines the metadata with the reports of the replicas' brokers.
-func (p *PartitionInfo) addReplicas(held []heldReplica) {
+func (p *PartitionInfo) addReplicas(reports []replicaReport) {
 	var end *int64
-	for i := range held {
-		if held[i].broker == p.Leader && !held[i].future {
-			p.Size, end = &held[i].size, held[i].written
+	for i := range reports {
+		if reports[i].broker == p.Leader && !reports[i].future {
+			p.Size, end = &reports[i].size, reports[i].written
 		}
 	}
 	for _, id := range p.Replicas {
@@ -248,7 +249,7 @@ func (p *PartitionInfo) addReplicas(held []heldReplica) {
 			Eligible: slices.Contains(p.ELR, id), Offline: slices.Contains(p.Offline, id),
 		}
 		known := len(p.States)
-		for _, r := range held {
+		for _, r := range reports {
 			if r.broker != id {
 				continue
 			}

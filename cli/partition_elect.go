@@ -53,13 +53,13 @@ type Election struct {
 
 // Results of elections besides errors. Those that begin with "needed" or "would fail" are of a dry run.
 const (
-	elected     = "elected"
-	notNeeded   = "not needed"
-	needed      = "needed"
-	lossy       = "needed, may lose records: no replica that is in sync lives"
-	notInSync   = "would fail: the preferred replica is not in sync"
-	notAlive    = "would fail: the preferred replica does not live"
-	nobodyLives = "would fail: no replica that may lead lives"
+	elected       = "elected"
+	notNeeded     = "not needed"
+	needed        = "needed"
+	lossy         = "needed, may lose records: no replica that is in sync lives"
+	notInSync     = "would fail: the preferred replica is not in sync"
+	notAlive      = "would fail: the preferred replica does not live"
+	noLiveReplica = "would fail: no replica that may lead lives"
 )
 
 // WriteTable prints one line for each partition.
@@ -71,8 +71,8 @@ func (l Elections) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// ElectLeaders starts elections (ElectLeaders, key 43). If some partitions fail, it returns the others and an error that joins the
-// reasons. An election that is not needed is no error.
+// ElectLeaders starts elections (ElectLeaders, key 43). If some partitions fail, it returns the others and an error that joins the reasons.
+// An election that is not needed is not an error.
 func ElectLeaders(ctx context.Context, t Target, o ElectLeadersOptions) (Elections, error) {
 	if o.All == (len(o.Partitions) > 0) {
 		return nil, &UsageError{fmt.Errorf("%w, or --all", errNoPartitions)}
@@ -114,13 +114,13 @@ func ElectLeaders(ctx context.Context, t Target, o ElectLeadersOptions) (Electio
 	}
 	list, err = o.elect(ctx, admin, partitions, list)
 	if o.Type == uncleanElection {
-		err = errors.Join(err, list.noteLeaders(ctx, admin))
+		err = errors.Join(err, list.awaitElectedLeaders(ctx, admin))
 	}
 	return list, err
 }
 
 // preview replaces the predictions for partitions without a leader with the choice of the controller, which compares the replicas' logs.
-// They stay if it cannot be asked: Apache Kafka and older releases elect in assignment order.
+// They remain if the request is unsupported: Apache Kafka and older releases elect in assignment order.
 func (l Elections) preview(ctx context.Context, t Target) error {
 	var leaderless []*Election
 	for i := range l {
@@ -153,15 +153,16 @@ func (l Elections) preview(ctx context.Context, t Target) error {
 		for i, e := range chunk {
 			e.Next, e.Result = resp.Leaders[i], lossy
 			if e.Next < 0 {
-				e.Result = nobodyLives
+				e.Result = noLiveReplica
 			}
 		}
 	}
 	return nil
 }
 
-// noteLeaders replaces the predicted leaders with the elected ones. It waits for them, because the broker that responds may lag behind.
-func (l Elections) noteLeaders(ctx context.Context, admin *kadm.Client) error {
+// awaitElectedLeaders replaces the predicted leaders with the elected ones. It waits for them, because the broker that responds may lag
+// behind.
+func (l Elections) awaitElectedLeaders(ctx context.Context, admin *kadm.Client) error {
 	for i := range l {
 		if l[i].Result == elected {
 			l[i].Next = -1
@@ -210,7 +211,7 @@ func (o *ElectLeadersOptions) plan(p topicPartition, d kadm.PartitionDetail) Ele
 	case len(alive) > 0 && o.Type == uncleanElection:
 		e.Next, e.Result = alive[0], lossy
 	default:
-		e.Result = nobodyLives
+		e.Result = noLiveReplica
 	}
 	return e
 }
@@ -220,13 +221,13 @@ func (o *ElectLeadersOptions) elect(ctx context.Context, admin *kadm.Client, par
 	if o.Type == uncleanElection {
 		how = kadm.ElectLiveReplica
 	}
-	answers, err := admin.ElectLeaders(ctx, how, topicsSet(partitions))
+	responses, err := admin.ElectLeaders(ctx, how, topicsSet(partitions))
 	if err != nil {
 		return nil, fmt.Errorf("elect leaders: %w", err)
 	}
 	var errs []error
 	for i, p := range partitions {
-		a, ok := answers[p.topic][p.partition]
+		a, ok := responses[p.topic][p.partition]
 		switch {
 		case !ok && o.All, errors.Is(a.Err, kerr.ElectionNotNeeded):
 			list[i].Next, list[i].Result = list[i].Leader, notNeeded

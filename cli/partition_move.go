@@ -11,16 +11,16 @@ import (
 	"github.com/streambus/streambus/balance"
 )
 
-// MovePartitionsOptions say which partitions go where.
+// MovePartitionsOptions select the partitions to reassign, and their target brokers.
 type MovePartitionsOptions struct {
 	MoveOptions
 	Partitions []PartitionSelection
-	// To are the brokers that are to have the replicas. The first leads the first of the partitions, the second the next one, and so on.
+	// To lists the target brokers. The first leads the first of the partitions, the second the next one, and so on.
 	To     []int32
-	Cancel bool // stop the moves that go on; excludes To
+	Cancel bool // cancel the moves in progress; excludes To
 }
 
-// MovePartitions gives partitions other replicas and waits until they are in sync (AlterPartitionReassignments, key 45).
+// MovePartitions reassigns partitions and waits until the new replicas are in sync (AlterPartitionReassignments, key 45).
 func MovePartitions(ctx context.Context, t Target, o MovePartitionsOptions) (MoveList, error) {
 	if o.Cancel == (len(o.To) > 0) {
 		return nil, usagef("specify the target brokers with --to, or --cancel")
@@ -71,24 +71,24 @@ func MovePartitions(ctx context.Context, t Target, o MovePartitionsOptions) (Mov
 	case o.Cancel:
 		return cancelMoves(short, admin, list)
 	}
-	run := mover{o: o.MoveOptions, admin: admin, client: client, timeout: t.timeout(), list: list}
+	run := reassigner{o: o.MoveOptions, admin: admin, client: client, timeout: t.timeout(), list: list}
 	return list, run.run(ctx)
 }
 
-// cancelMoves takes away the replicas that moves were adding.
+// cancelMoves cancels reassignments, which removes the replicas that they were adding.
 func cancelMoves(ctx context.Context, admin *kadm.Client, list MoveList) (MoveList, error) {
 	var req kadm.AlterPartitionAssignmentsReq
 	for _, m := range list {
 		req.CancelAssign(m.Topic, m.Partition)
 	}
-	answers, err := admin.AlterPartitionAssignments(ctx, req)
+	responses, err := admin.AlterPartitionAssignments(ctx, req)
 	if err != nil {
 		return nil, fmt.Errorf("cancel moves: %w", err)
 	}
 	var errs []error
 	for i := range list {
 		list[i].Result = "cancelled"
-		a, ok := answers[list[i].Topic][list[i].Partition]
+		a, ok := responses[list[i].Topic][list[i].Partition]
 		if !ok {
 			a.Err = orMissing(nil)
 		}

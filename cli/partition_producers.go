@@ -35,7 +35,7 @@ func (l PartitionProducers) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// ListProducers asks the leaders of partitions for their producers (DescribeProducers, key 61). If some partitions fail, it returns the
+// ListProducers queries the leaders of partitions for their producers (DescribeProducers, key 61). If some partitions fail, it returns the
 // others and an error that joins the reasons.
 func ListProducers(ctx context.Context, t Target, selections []PartitionSelection) (PartitionProducers, error) {
 	if len(selections) == 0 {
@@ -58,12 +58,12 @@ func ListProducers(ctx context.Context, t Target, selections []PartitionSelectio
 
 // describeProducers is ListProducers for partitions that are known.
 func describeProducers(ctx context.Context, admin *kadm.Client, partitions []topicPartition) (PartitionProducers, error) {
-	answers, err := admin.DescribeProducers(ctx, topicsSet(partitions))
+	responses, err := admin.DescribeProducers(ctx, topicsSet(partitions))
 	err = shardError(err)
 	list := PartitionProducers{}
 	var errs []error
 	for _, p := range partitions {
-		a, ok := answers[p.topic].Partitions[p.partition]
+		a, ok := responses[p.topic].Partitions[p.partition]
 		if !ok {
 			a.Err = orMissing(err)
 		}

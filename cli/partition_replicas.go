@@ -6,7 +6,7 @@ import (
 )
 
 // DescribeReplicas returns the partitions of topics with their leaders and replicas (Metadata, DescribeTopicPartitions). Unlike
-// DescribePartitions it asks no leader, so it is quick even where there is none.
+// DescribePartitions it contacts no leader, so it is quick even where there is none.
 func DescribeReplicas(ctx context.Context, t Target, topics []string) (PartitionList, error) {
 	if len(topics) == 0 {
 		return nil, nil
@@ -31,7 +31,7 @@ func DescribeReplicas(ctx context.Context, t Target, topics []string) (Partition
 	for _, p := range partitions {
 		list = append(list, partitionInfo(p, details[p.topic].Partitions[p.partition]))
 	}
-	if servesKey(ctx, admin, describeTopicPartitionsKey) {
+	if clusterSupportsAPI(ctx, admin, describeTopicPartitionsKey) {
 		list.addELR(ctx, client, topicsOf(partitions))
 	}
 	return list, missing

@@ -130,7 +130,7 @@ func topicsSet(partitions []topicPartition) kadm.TopicsSet {
 	return set
 }
 
-// listedOffset finds the offset of a partition in the answer to ListOffsets; nil if there is none.
+// listedOffset finds the offset of a partition in a ListOffsets response; nil if there is none.
 func listedOffset(listed kadm.ListedOffsets, p topicPartition) (*int64, error) {
 	o, ok := listed.Lookup(p.topic, p.partition)
 	switch {

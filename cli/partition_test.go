@@ -91,7 +91,7 @@ func TestAnElectionThatIsNotNeededIsNoError(t *testing.T) {
 	}
 }
 
-func TestElectionsAreNeededWhereAnotherLeads(t *testing.T) {
+func TestElectionIsNeededForNonPreferredLeader(t *testing.T) {
 	replicas := []int32{2, 1, 3}
 	for _, c := range []struct {
 		kind         string
@@ -106,11 +106,11 @@ func TestElectionsAreNeededWhereAnotherLeads(t *testing.T) {
 		{"preferred", 1, []int32{1, 3}, []int32{2}, 1, notAlive},
 		{"preferred", -1, []int32{2}, nil, 2, needed},
 		{"preferred", -1, []int32{1}, []int32{2}, 1, needed},
-		{"preferred", -1, []int32{2}, []int32{2}, -1, nobodyLives},
+		{"preferred", -1, []int32{2}, []int32{2}, -1, noLiveReplica},
 		{"unclean", 1, []int32{1}, nil, 1, notNeeded},
 		{"unclean", -1, []int32{2}, []int32{2}, 1, lossy},
 		{"unclean", -1, []int32{3}, []int32{2}, 3, needed},
-		{"unclean", -1, []int32{2}, replicas, -1, nobodyLives},
+		{"unclean", -1, []int32{2}, replicas, -1, noLiveReplica},
 	} {
 		o := ElectLeadersOptions{Type: c.kind}
 		e := o.plan(topicPartition{"a", 0}, kadm.PartitionDetail{Leader: c.leader, Replicas: replicas, ISR: c.isr, OfflineReplicas: c.offline})
@@ -210,7 +210,7 @@ func TestTopicsAreAltered(t *testing.T) {
 	}
 }
 
-func TestARefusedPropertyKeepsPartitionsFromBeingAdded(t *testing.T) {
+func TestRejectedConfigPreventsAddingPartitions(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "a"))
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ const (
 	latestTiered  = -5
 )
 
-// addTiers says of tiered partitions what lies where. Brokers that do not know the question leave it out.
+// addTiers sets DiskStart and TieredEnd of tiered partitions. They stay nil if the broker does not support these lookups.
 func (l PartitionList) addTiers(ctx context.Context, client *kgo.Client) {
 	index := map[topicPartition]*PartitionInfo{}
 	for i := range l {
@@ -23,11 +23,11 @@ func (l PartitionList) addTiers(ctx context.Context, client *kgo.Client) {
 	at := func(timestamp int64) func(*PartitionInfo, *kmsg.ListOffsetsRequestTopicPartition) {
 		return func(_ *PartitionInfo, p *kmsg.ListOffsetsRequestTopicPartition) { p.Timestamp = timestamp }
 	}
-	askLeaders(ctx, client, index, at(latestTiered), func(info *PartitionInfo, p *kmsg.ListOffsetsResponseTopicPartition) {
+	queryLeaders(ctx, client, index, at(latestTiered), func(info *PartitionInfo, p *kmsg.ListOffsetsResponseTopicPartition) {
 		if p.Offset >= 0 {
 			next := p.Offset + 1
 			info.TieredEnd, tiered[topicPartition{info.Topic, info.Partition}] = &next, info
 		}
 	})
-	askLeaders(ctx, client, tiered, at(earliestLocal), func(info *PartitionInfo, p *kmsg.ListOffsetsResponseTopicPartition) { info.DiskStart = &p.Offset })
+	queryLeaders(ctx, client, tiered, at(earliestLocal), func(info *PartitionInfo, p *kmsg.ListOffsetsResponseTopicPartition) { info.DiskStart = &p.Offset })
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Properties of the cluster with the brokers that are drained. Apache Kafka does not have them.
+// Cluster configs that list the drained brokers. Apache Kafka does not have them.
 const (
 	drainKey        = "broker.drain"
 	drainLeadersKey = "broker.drain.leaders"
@@ -24,8 +24,8 @@ const (
 
 var errGateway = errors.New("this address is a gateway listener, which shows all nodes as one: use another listener")
 
-// Placement returns which replicas are on which brokers, with sizes: what a plan is made of (Metadata, DescribeCluster, DescribeLogDirs,
-// ListPartitionReassignments, DescribeConfigs). A broker that does not live is Down, and never Dead: nobody tells for how long.
+// Placement returns the replica assignment and sizes, which are the input of a plan (Metadata, DescribeCluster, DescribeLogDirs,
+// ListPartitionReassignments, DescribeConfigs). A fenced broker is Down, never Dead, because no API reports how long it has been down.
 func Placement(ctx context.Context, t Target) (balance.Cluster, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {
@@ -116,7 +116,7 @@ func placementBrokers(ctx context.Context, admin *kadm.Client, client *kgo.Clien
 	return list, nil
 }
 
-// drainedBrokers returns the brokers that are to lose their replicas, and those that are to lose only their leaderships.
+// drainedBrokers returns the brokers that are drained of replicas, and those that are drained only of leadership.
 func drainedBrokers(ctx context.Context, admin *kadm.Client) (replicas, leaders []int32, err error) {
 	configs, err := admin.DescribeBrokerConfigs(ctx)
 	if err != nil {
@@ -147,7 +147,7 @@ func brokerList(text string) (ids []int32) {
 	return ids
 }
 
-// logDirs asks the brokers that live what is on their disks. What is on brokers that don't answer is not known, which a plan can live with.
+// logDirs describes the log directories of the live brokers. The entry of a broker that does not respond is nil, which planning tolerates.
 func logDirs(ctx context.Context, client *kgo.Client, brokers []balance.Broker) map[int32]*kmsg.DescribeLogDirsResponse {
 	var ids []int32
 	for _, b := range brokers {
@@ -155,14 +155,14 @@ func logDirs(ctx context.Context, client *kgo.Client, brokers []balance.Broker) 
 			ids = append(ids, b.ID)
 		}
 	}
-	answers, _ := askEach(ids, func(id int32) (*kmsg.DescribeLogDirsResponse, error) {
-		answer, err := client.Broker(int(id)).Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
+	responses, _ := queryEachBroker(ids, func(id int32) (*kmsg.DescribeLogDirsResponse, error) {
+		response, err := client.Broker(int(id)).Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
 		if err != nil {
 			return &kmsg.DescribeLogDirsResponse{}, err
 		}
-		return answer.(*kmsg.DescribeLogDirsResponse), nil
+		return response.(*kmsg.DescribeLogDirsResponse), nil
 	})
-	return answers
+	return responses
 }
 
 // AddSizes is balance.AddSizes.

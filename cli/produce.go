@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/delivery"
 )
 
-// ProduceOptions say what to read and how to send it. Start from NewProduceOptions, which has the defaults.
+// ProduceOptions specify the input and how to send it. Start from NewProduceOptions, which has the defaults.
 type ProduceOptions struct {
 	Topic string // empty: each record of the JSON input names its topic
 
@@ -56,7 +56,7 @@ func NewProduceOptions(topic string) ProduceOptions {
 	}
 }
 
-// ProducedRecord says where a record was written, or why it was not.
+// ProducedRecord reports where a record was written, or why it was not.
 type ProducedRecord struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -67,7 +67,7 @@ type ProducedRecord struct {
 	MayBeStored bool `json:"mayBeStored,omitempty"`
 
 	Number int64 `json:"-"` // of the record in the input; the first is 0
-	Err    error `json:"-"` // what Error says
+	Err    error `json:"-"` // the error that Error describes
 }
 
 // ProduceSummary counts the records that were written and those that failed.
@@ -78,7 +78,7 @@ type ProduceSummary struct {
 	Failed     int64               `json:"failed"`
 	Seconds    float64             `json:"seconds"`
 	Partitions []ProducedPartition `json:"partitions"`
-	Errors     []string            `json:"errors,omitempty"` // the first of each kind, ten at most
+	Errors     []string            `json:"errors,omitempty"` // the first of each kind, up to ten
 }
 
 // ProducedPartition is the range of offsets written to one partition. Records of other producers may be in between.
@@ -265,7 +265,7 @@ func (p *production) summary(took time.Duration) *ProduceSummary {
 	return s
 }
 
-// FormatBytes writes a size for people, in powers of 1000.
+// FormatBytes formats a human-readable size, in powers of 1000.
 func FormatBytes(n int64) string {
 	switch {
 	case n >= 1e9:

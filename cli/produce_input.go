@@ -98,7 +98,7 @@ func (r *recordReader) nextLine() (*kgo.Record, error) {
 	return rec, nil
 }
 
-// missingKeyError says that a line has no key, in the words of Kafka's console producer, which scripts may look for.
+// missingKeyError reports that a line has no key, in the words of Kafka's console producer, which scripts may look for.
 type missingKeyError struct {
 	number int
 	line   []byte

@@ -71,7 +71,7 @@ func partitioner(name string) (kgo.Partitioner, error) {
 		return kgo.StickyKeyPartitioner(nil), nil
 	case "round-robin":
 		return kgo.RoundRobinPartitioner(), nil
-	case "crc32": // librdkafka's own: what kcat would choose for a key
+	case "crc32": // librdkafka's default, so keys map as in kcat
 		return kgo.StickyKeyPartitioner(func(key []byte, n int) int {
 			return int(crc32.ChecksumIEEE(key) % uint32(n))
 		}), nil
@@ -95,7 +95,7 @@ func unknownName(what, name string, known []string) error {
 	return usagef("unknown %s %q (allowed: %s)", what, name, strings.Join(known, ", "))
 }
 
-// pinned sends a record that names a partition to that partition. For the others, which have partition -1, it asks the inner
+// pinned sends a record that names a partition to that partition. For the others, which have partition -1, it delegates to the inner
 // partitioner.
 type pinned struct{ inner kgo.Partitioner }
 
@@ -143,7 +143,7 @@ func (t *pinnedBackupTopic) PartitionByBackup(r *kgo.Record, n int, backup kgo.T
 	return t.backup.PartitionByBackup(r, n, backup)
 }
 
-// Complete returns the names of list that start with prefix, for the shell.
+// Complete returns the names of list that start with prefix, for shell completion.
 func Complete(list []string, prefix string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return !strings.HasPrefix(s, prefix) })
 }

@@ -126,7 +126,7 @@ func TestJSONIsReadAsRecords(t *testing.T) {
 	}
 }
 
-func TestOptionsThatCannotBeMeantAreUsageErrors(t *testing.T) {
+func TestInvalidProduceOptionsAreUsageErrors(t *testing.T) {
 	for name, change := range map[string]func(*ProduceOptions){
 		"compression": func(o *ProduceOptions) { o.Compression = "brotli" },
 		"partitioner": func(o *ProduceOptions) { o.Partitioner = "best" },
@@ -144,7 +144,7 @@ func TestOptionsThatCannotBeMeantAreUsageErrors(t *testing.T) {
 	}
 }
 
-func TestRecordsComeBackAsTheyWere(t *testing.T) {
+func TestRecordsRoundTrip(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(3, "a", "b"))
 	in := NewProduceOptions("a")
 	in.Input = InputJSON
@@ -234,14 +234,14 @@ func TestAnInterruptDeliversWhatWasRead(t *testing.T) {
 	o := NewProduceOptions("a")
 	o.Linger = 0
 	o.PerRecord = func(ProducedRecord) { cancel() }
-	go func() { _, _ = out.Write([]byte("x\n")) }() // and then nothing, for ever
+	go func() { _, _ = out.Write([]byte("x\n")) }() // the input then blocks forever
 	s, err := Produce(ctx, target, o, in)
 	if !errors.Is(err, context.Canceled) || s.Records != 1 {
 		t.Errorf("got %+v, %v", s, err)
 	}
 }
 
-func TestBadInputLateInTheFileKeepsWhatCameBefore(t *testing.T) {
+func TestRecordsBeforeInvalidInputAreDelivered(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	o := NewProduceOptions("a")
 	o.Input = InputJSON

@@ -19,7 +19,7 @@ func profiles(t *testing.T, path string) *Profiles {
 	return p
 }
 
-func TestProfilesAreKeptForTheirOwnerAlone(t *testing.T) {
+func TestProfileFileIsReadableOnlyByOwner(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "config.yaml")
 	p := profiles(t, path)
 	secret := Profile{Bootstrap: []string{"a:1", "b:2"}, TLS: TLS{CA: "ca.pem"}, SASL: SASL{Mechanism: "scram-sha-512", User: "me", Password: "hush"}}
@@ -92,7 +92,7 @@ func TestSecretsAreNeverShown(t *testing.T) {
 	}
 }
 
-func TestProfilesThatCantBeAreUsageErrors(t *testing.T) {
+func TestInvalidProfilesAreUsageErrors(t *testing.T) {
 	p := profiles(t, filepath.Join(t.TempDir(), "x"))
 	ok := Profile{Bootstrap: []string{"a:1"}}
 	if err := p.Put("a", ok, false); err != nil {
@@ -119,7 +119,7 @@ func TestProfilesThatCantBeAreUsageErrors(t *testing.T) {
 	}
 }
 
-func TestAFileOfProfilesWithAnUnknownKeyIsRefused(t *testing.T) {
+func TestProfileFileWithUnknownKeyIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(path, []byte("profiles:\n  a:\n    bootstarp: [x]\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ func TestAFileOfProfilesWithAnUnknownKeyIsRefused(t *testing.T) {
 	}
 }
 
-func TestTheFileOfProfilesIsFoundWhereItShouldBe(t *testing.T) {
+func TestProfileFilePathPrecedence(t *testing.T) {
 	for _, c := range []struct {
 		named string
 		env   map[string]string

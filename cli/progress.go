@@ -109,7 +109,7 @@ func (p *Progress) draw(now time.Time) {
 	fmt.Fprintf(p.w, "\r%s%s", line, strings.Repeat(" ", pad))
 }
 
-// barWidth is the width of the bar. With the text behind it the line fits into 80 columns.
+// barWidth is the width of the bar. With the text after it the line fits into 80 columns.
 const barWidth = 20
 
 // Bar draws a bar for a part between 0 and 1.

@@ -20,7 +20,7 @@ func ticking(w io.Writer, unit string, total int64, terminal bool) (*Progress, *
 	return p, &now
 }
 
-func TestABarIsDrawnOverItselfAndGoesAway(t *testing.T) {
+func TestProgressBarIsRedrawnAndCleared(t *testing.T) {
 	var out bytes.Buffer
 	p, now := ticking(&out, "records", 200, true)
 	p.Add(1)
@@ -40,7 +40,7 @@ func TestABarIsDrawnOverItselfAndGoesAway(t *testing.T) {
 	}
 }
 
-func TestWithoutATerminalThereIsALineNowAndThen(t *testing.T) {
+func TestProgressPrintsPeriodicLinesWithoutTerminal(t *testing.T) {
 	var out bytes.Buffer
 	p, now := ticking(&out, "B", 0, false)
 	for range 12 {
@@ -53,7 +53,7 @@ func TestWithoutATerminalThereIsALineNowAndThen(t *testing.T) {
 	}
 }
 
-func TestNoProgressTellsNothing(t *testing.T) {
+func TestNilProgressIsNoOp(t *testing.T) {
 	var p *Progress
 	p.Add(1)
 	p.Set(1, 2)
@@ -63,7 +63,7 @@ func TestNoProgressTellsNothing(t *testing.T) {
 	}
 }
 
-func TestNobodyLooksAtANullDevice(t *testing.T) {
+func TestNullDeviceIsNotATerminal(t *testing.T) {
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func TestNobodyLooksAtANullDevice(t *testing.T) {
 	}
 }
 
-func TestWhatIsReadIsCounted(t *testing.T) {
+func TestProgressReaderCountsBytes(t *testing.T) {
 	p, _ := ticking(io.Discard, "B", 5, false)
 	if b, err := io.ReadAll(p.Reader(strings.NewReader("hello"))); err != nil || string(b) != "hello" || p.done != 5 {
 		t.Errorf("%q, %d, %v", b, p.done, err)

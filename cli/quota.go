@@ -17,8 +17,8 @@ import (
 // QuotaNames are the quotas that Kafka has. Only the first one is for addresses.
 var QuotaNames = []string{"connection_creation_rate", "consumer_byte_rate", "controller_mutation_rate", "producer_byte_rate", "request_percentage"}
 
-// QuotaEntity is whom a quota is for: a user, a client id, both, or an address. The default of a kind is for all who have no quota of their
-// own.
+// QuotaEntity is the subject of a quota: a user, a client id, both, or an address. The default of a type applies to all entities without a
+// quota of their own.
 type QuotaEntity struct {
 	User, ClientID, IP                      string
 	DefaultUser, DefaultClientID, DefaultIP bool
@@ -93,8 +93,8 @@ func (l QuotaList) WriteTable(w io.Writer) error {
 
 func formatQuota(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
-// ListQuotas returns all quotas, or those of which the entity has some parts (DescribeClientQuotas, key 48): for a user also those of his
-// clients.
+// ListQuotas returns all quotas, or those of the entities that include the given parts (DescribeClientQuotas, key 48): a user also matches
+// that user's per-client quotas.
 func ListQuotas(ctx context.Context, t Target, e QuotaEntity) (QuotaList, error) {
 	parts, err := e.parts()
 	if err != nil {
@@ -142,7 +142,7 @@ func describeQuotas(ctx context.Context, admin *kadm.Client, parts QuotaParts, s
 	return list, nil
 }
 
-// AlterQuotasOptions says which quotas of whom to change.
+// AlterQuotasOptions specifies the entity and the quotas to change.
 type AlterQuotasOptions struct {
 	Entity QuotaEntity
 	Set    []string // name=value
@@ -151,14 +151,14 @@ type AlterQuotasOptions struct {
 	DryRun bool     // the broker checks everything and changes nothing
 }
 
-// QuotaChange is a change of one quota. A value that there is not is null.
+// QuotaChange is a change of one quota. An unset value is null.
 type QuotaChange struct {
 	Name   string   `json:"name"`
 	Value  *float64 `json:"value"`
 	Before *float64 `json:"before"`
 }
 
-// AlteredQuotas is what was changed, or could be.
+// AlteredQuotas lists the changes that were applied, or validated in a dry run.
 type AlteredQuotas struct {
 	Entity  QuotaParts    `json:"entity"`
 	DryRun  bool          `json:"dryRun,omitempty"`
@@ -247,7 +247,7 @@ func (o *AlterQuotasOptions) changes() ([]QuotaChange, error) {
 	return changes, nil
 }
 
-// compare notes the values that the changes replace. With all, it adds the removal of each.
+// compare records the values that the changes replace. With all, it adds the removal of each.
 func (a *AlteredQuotas) compare(existing QuotaList, all bool) error {
 	now := map[string]float64{}
 	if len(existing) > 0 {
@@ -285,12 +285,12 @@ func alterQuotas(ctx context.Context, admin *kadm.Client, a *AlteredQuotas) erro
 	if a.DryRun {
 		alter = admin.ValidateAlterClientQuotas
 	}
-	answers, err := alter(ctx, []kadm.AlterClientQuotaEntry{entry})
-	if err == nil && len(answers) == 0 {
+	responses, err := alter(ctx, []kadm.AlterClientQuotaEntry{entry})
+	if err == nil && len(responses) == 0 {
 		err = errors.New("empty response from the broker")
 	}
 	if err == nil {
-		err = withMessage(answers[0].Err, answers[0].ErrMessage)
+		err = withMessage(responses[0].Err, responses[0].ErrMessage)
 	}
 	if err != nil {
 		return fmt.Errorf("alter quotas of %v: %w", a.Entity, err)

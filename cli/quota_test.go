@@ -73,7 +73,7 @@ func TestQuotasAreSetListedAndRemoved(t *testing.T) {
 	}
 }
 
-func TestQuotasThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidQuotasAreRejected(t *testing.T) {
 	for want, o := range map[string]AlterQuotasOptions{
 		"specify the quota entity": {Set: []string{"producer_byte_rate=1"}},
 		"or the default, not both": {Entity: QuotaEntity{User: "a", DefaultUser: true}},
@@ -90,7 +90,7 @@ func TestQuotasThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 }
 
-func TestTheBrokersReasonIsTold(t *testing.T) {
+func TestQuotaErrorIncludesBrokerMessage(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)

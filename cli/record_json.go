@@ -72,7 +72,7 @@ func (t *jsonText) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// unescaped is what stands for the character behind a backslash.
+// unescaped maps the character after a backslash to the byte that it represents.
 var unescaped = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
 
 // escapedUnit reads the \uXXXX that b begins with; 0 if it begins with something else.

@@ -197,7 +197,7 @@ func (s *recordScanner) topic(ctx context.Context, name string) (kadm.TopicDetai
 }
 
 func (s *recordScanner) logStart(ctx context.Context, p topicPartition) (start int64, err error) {
-	failed := askLeaders(ctx, s.client, map[topicPartition]bool{p: true},
+	failed := queryLeaders(ctx, s.client, map[topicPartition]bool{p: true},
 		func(_ bool, req *kmsg.ListOffsetsRequestTopicPartition) { req.Timestamp = -2 },
 		func(_ bool, resp *kmsg.ListOffsetsResponseTopicPartition) { start = resp.Offset })
 	return start, failed[p]

@@ -78,7 +78,7 @@ func (t TLS) Config() (*tls.Config, error) {
 	return c, nil
 }
 
-// SASL has the credentials of a client. The zero value means that it does not log in.
+// SASL has the credentials of a client. The zero value means that it does not authenticate.
 type SASL struct {
 	Mechanism    string `yaml:"mechanism,omitempty"`     // one of Mechanisms; PLAIN if there is a user and no mechanism
 	User         string `yaml:"user,omitempty"`          // not with OAUTHBEARER: there the password is a token that names the user
@@ -110,7 +110,7 @@ func (s SASL) ReadPassword() (string, error) {
 	return password, nil
 }
 
-// Login returns the mechanism, or nil, nil if the client does not log in.
+// Login returns the mechanism, or nil, nil if the client does not authenticate.
 func (s SASL) Login() (sasl.Mechanism, error) {
 	if s == (SASL{}) {
 		return nil, nil

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// certificate is a pair for 127.0.0.1 that httptest brings along, and the file of its authority.
+// certificate returns httptest's key pair for 127.0.0.1, and its CA file.
 func certificate(t *testing.T) (*tls.Config, string) {
 	t.Helper()
 	s := httptest.NewUnstartedServer(nil)
@@ -57,7 +57,7 @@ func TestCommandsGoThroughTLSAndSASL(t *testing.T) {
 	}
 }
 
-func TestCredentialsThatCantBeAreUsageErrors(t *testing.T) {
+func TestInvalidCredentialsAreUsageErrors(t *testing.T) {
 	for name, s := range map[string]SASL{
 		"no user":     {Password: "x"},
 		"no password": {User: "u"},
@@ -76,7 +76,7 @@ func TestCredentialsThatCantBeAreUsageErrors(t *testing.T) {
 	}
 }
 
-func TestTokensAreSentAsTheirMechanismsWant(t *testing.T) {
+func TestTokensAreEncodedPerMechanism(t *testing.T) {
 	for want, s := range map[string]SASL{
 		",tokenauth=true":          {User: "id", Password: "hmac", Token: true, Mechanism: "SCRAM-SHA-256"},
 		"auth=Bearer e30.e30.\x01": {Password: "e30.e30.", Mechanism: "oauthbearer"},

@@ -12,13 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// DelegationToken is a user name and a password that stand for their owner for a while (KIP-48).
+// DelegationToken is a user name and a password that authenticate as their owner for a limited time (KIP-48).
 type DelegationToken struct {
 	ID        string    `json:"id"`             // the user name
-	HMAC      string    `json:"hmac,omitempty"` // the password, in base64; empty unless it is asked for
+	HMAC      string    `json:"hmac,omitempty"` // the password, in base64; empty unless requested
 	Owner     string    `json:"owner"`
-	Requester string    `json:"requester"` // who has created it
-	Renewers  []string  `json:"renewers"`  // who may renew it and end it, beside the owner
+	Requester string    `json:"requester"` // the principal that created it
+	Renewers  []string  `json:"renewers"`  // principals that may renew or expire it, besides the owner
 	Issued    time.Time `json:"issued"`
 	Expires   time.Time `json:"expires"`
 	Latest    time.Time `json:"latest"` // it can be renewed until then
@@ -78,27 +78,27 @@ func principalsOf(list []string) ([]kadm.Principal, error) {
 	return all, nil
 }
 
-// brokersChoice is the time that stands for what the brokers have configured. kadm sends it as -1.
-const brokersChoice = -time.Millisecond
+// brokerDefault is the duration that selects the brokers' configured default. kadm sends it as -1.
+const brokerDefault = -time.Millisecond
 
-func orBrokersChoice(d time.Duration) time.Duration {
+func orBrokerDefault(d time.Duration) time.Duration {
 	if d <= 0 {
-		return brokersChoice
+		return brokerDefault
 	}
 	return d
 }
 
-// CreateTokenOptions says whom a token stands for.
+// CreateTokenOptions describes the token to create.
 type CreateTokenOptions struct {
-	Owner       string        // User:NAME, or NAME; empty: who is logged in
-	Renewers    []string      // who else may renew it
+	Owner       string        // User:NAME, or NAME; empty: the authenticated principal
+	Renewers    []string      // other principals that may renew it
 	MaxLifetime time.Duration // 0: delegation.token.max.lifetime.ms of the brokers
 }
 
-// CreateToken creates a delegation token and returns it with its HMAC (CreateDelegationToken, key 38). That needs a login by other means
-// than a token, or TLS with a client certificate.
+// CreateToken creates a delegation token and returns it with its HMAC (CreateDelegationToken, key 38). That needs authentication by other
+// means than a token, or TLS with a client certificate.
 func CreateToken(ctx context.Context, t Target, o CreateTokenOptions) (DelegationTokens, error) {
-	req := kadm.CreateDelegationToken{MaxLifetime: orBrokersChoice(o.MaxLifetime)}
+	req := kadm.CreateDelegationToken{MaxLifetime: orBrokerDefault(o.MaxLifetime)}
 	var err error
 	if req.Renewers, err = principalsOf(o.Renewers); err != nil {
 		return nil, err
@@ -155,23 +155,23 @@ func ListTokens(ctx context.Context, t Target, o ListTokensOptions) (DelegationT
 	return list, nil
 }
 
-// RenewToken lets a token expire later: after a period from now on, or that of delegation.token.expiry.time.ms if it is 0, but not after the
-// token's latest time (RenewDelegationToken, key 39).
+// RenewToken sets a token to expire after period, or after delegation.token.expiry.time.ms if period is 0, but not beyond its maximum
+// lifetime (RenewDelegationToken, key 39).
 func RenewToken(ctx context.Context, t Target, id string, period time.Duration) (DelegationTokens, error) {
 	return changeToken(ctx, t, id, func(ctx context.Context, admin *kadm.Client, hmac []byte) (time.Time, error) {
-		return admin.RenewDelegationToken(ctx, hmac, orBrokersChoice(period))
+		return admin.RenewDelegationToken(ctx, hmac, orBrokerDefault(period))
 	})
 }
 
-// ExpireToken lets a token expire after a period from now on, or at once if it is 0 (ExpireDelegationToken, key 40).
+// ExpireToken expires a token after period, or immediately if it is 0 (ExpireDelegationToken, key 40).
 func ExpireToken(ctx context.Context, t Target, id string, period time.Duration) (DelegationTokens, error) {
 	return changeToken(ctx, t, id, func(ctx context.Context, admin *kadm.Client, hmac []byte) (time.Time, error) {
-		return admin.ExpireDelegationToken(ctx, hmac, orBrokersChoice(period))
+		return admin.ExpireDelegationToken(ctx, hmac, orBrokerDefault(period))
 	})
 }
 
-// changeToken finds the HMAC that Kafka wants in place of the id. Who may change a token may also describe it, so nobody has to put the
-// secret on a command line.
+// changeToken looks up the HMAC, which Kafka requires in place of the id. A principal that may change a token may also describe it, so the
+// secret never has to appear on a command line.
 func changeToken(ctx context.Context, t Target, id string, change func(context.Context, *kadm.Client, []byte) (time.Time, error)) (DelegationTokens, error) {
 	admin, done, err := t.admin(ctx)
 	if err != nil {

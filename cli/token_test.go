@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// tokenServer answers requests for delegation tokens, which kfake does not, as Kafka does for the user alice.
+// tokenServer handles delegation token requests, which kfake does not, as Kafka does for the user alice.
 type tokenServer struct {
 	now    int64
 	tokens []kmsg.DescribeDelegationTokenResponseTokenDetail
@@ -36,7 +36,7 @@ func fakeTokens(t *testing.T) (Target, *tokenServer) {
 	s := &tokenServer{now: 1_700_000_000_000}
 	c.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		resp := s.answer(req)
+		resp := s.respond(req)
 		return resp, nil, resp != nil
 	})
 	return Target{Bootstrap: c.ListenAddrs(), Timeout: 10 * time.Second}, s
@@ -44,7 +44,7 @@ func fakeTokens(t *testing.T) (Target, *tokenServer) {
 
 const dayMs = 86_400_000
 
-func (s *tokenServer) answer(req kmsg.Request) kmsg.Response {
+func (s *tokenServer) respond(req kmsg.Request) kmsg.Response {
 	switch req := req.(type) {
 	case *kmsg.CreateDelegationTokenRequest:
 		resp := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterTopicOptions says what to change of a topic.
+// AlterTopicOptions specifies the changes to a topic.
 type AlterTopicOptions struct {
 	Name          string
-	Partitions    int32    // the new number of partitions; 0: as it is
+	Partitions    int32    // the new number of partitions; 0: unchanged
 	Assignment    string   // "1:2,2:3": brokers of each partition that is added; empty: the cluster chooses them
 	Configs       []string // key=value
 	DeleteConfigs []string // keys to reset to their default
@@ -30,16 +30,16 @@ func (o *AlterTopicOptions) empty() bool {
 // AlterTopicAndReplicasOptions add a change of the replication factor.
 type AlterTopicAndReplicasOptions struct {
 	AlterTopicOptions
-	// ReplicationFactor is the new number of replicas of each partition; 0: as it is. Moves says how they are copied.
+	// ReplicationFactor is the new number of replicas of each partition; 0: unchanged. Moves specifies how they are copied.
 	ReplicationFactor int
 	Moves             MoveOptions
 }
 
-// AlteredTopic is what was changed, or could be.
+// AlteredTopic lists the changes that were applied, or validated in a dry run.
 type AlteredTopic struct {
 	Name       string         `json:"name"`
 	DryRun     bool           `json:"dryRun,omitempty"`
-	Partitions int32          `json:"partitions,omitempty"` // 0: as it was
+	Partitions int32          `json:"partitions,omitempty"` // 0: unchanged
 	Before     int            `json:"partitionsBefore"`
 	Configs    []ConfigChange `json:"configs,omitempty"`
 }
@@ -47,7 +47,7 @@ type AlteredTopic struct {
 // AlteredTopicAndReplicas adds the change of the replication factor.
 type AlteredTopicAndReplicas struct {
 	AlteredTopic
-	ReplicationFactor       int      `json:"replicationFactor,omitempty"` // 0: as it was
+	ReplicationFactor       int      `json:"replicationFactor,omitempty"` // 0: unchanged
 	ReplicationFactorBefore int      `json:"replicationFactorBefore,omitempty"`
 	Moves                   MoveList `json:"moves,omitempty"`
 }
@@ -120,7 +120,7 @@ func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplica
 	a := &AlteredTopicAndReplicas{}
 	a.AlteredTopic = AlteredTopic{Name: o.Name, DryRun: o.DryRun, Partitions: o.Partitions, Before: len(details[o.Name].Partitions), Configs: changes}
 	if len(changes) > 0 {
-		if err := noteBefore(short, client, AlterConfigsOptions{Resource: r, Changes: changes}); err != nil {
+		if err := addPreviousValues(short, client, AlterConfigsOptions{Resource: r, Changes: changes}); err != nil {
 			return nil, err
 		}
 	}
@@ -152,7 +152,7 @@ func (o *AlterTopicAndReplicasOptions) execute(ctx context.Context, client *kgo.
 		}
 		return nil, fmt.Errorf("alter topic %s: %w", o.Name, err)
 	}
-	run := mover{o: o.Moves, admin: kadm.NewClient(client), client: client, timeout: t.timeout(), list: done.Moves}
+	run := reassigner{o: o.Moves, admin: kadm.NewClient(client), client: client, timeout: t.timeout(), list: done.Moves}
 	if err := run.run(ctx); err != nil {
 		return failed(err)
 	}

@@ -19,16 +19,16 @@ type CreateTopicOptions struct {
 	ReplicationFactor int16    // -1: the broker's default.replication.factor
 	Assignment        string   // "1:2,2:3": brokers of partition 0, then of partition 1; excludes the two above
 	Configs           []string // key=value
-	IfNotExists       bool     // a topic that exists is no error
+	IfNotExists       bool     // a topic that exists is not an error
 	DryRun            bool     // the broker checks everything and creates nothing
 }
 
-// CreatedTopic is the broker's answer.
+// CreatedTopic is the result of CreateTopic.
 type CreatedTopic struct {
 	Name              string `json:"name"`
 	ID                string `json:"id,omitempty"`
-	Partitions        int32  `json:"partitions,omitempty"`        // 0 if the broker doesn't say
-	ReplicationFactor int16  `json:"replicationFactor,omitempty"` // 0 if the broker doesn't say
+	Partitions        int32  `json:"partitions,omitempty"`        // 0 if the broker does not report it
+	ReplicationFactor int16  `json:"replicationFactor,omitempty"` // 0 if the broker does not report it
 	Existed           bool   `json:"existed,omitempty"`
 	DryRun            bool   `json:"dryRun,omitempty"`
 }

@@ -13,7 +13,7 @@ import (
 // DeleteTopicsOptions names what to delete.
 type DeleteTopicsOptions struct {
 	Names    []string
-	IfExists bool // a topic that does not exist is no error
+	IfExists bool // a topic that does not exist is not an error
 }
 
 // DeletedTopics are the names of the deleted topics, in the order of the request.
@@ -64,18 +64,18 @@ func DeleteTopics(ctx context.Context, t Target, o DeleteTopicsOptions) (*Delete
 
 func deletedTopics(o DeleteTopicsOptions, resp *kmsg.DeleteTopicsResponse) (*DeletedTopics, error) {
 	d := &DeletedTopics{Deleted: []string{}}
-	answers := map[string]error{}
+	results := map[string]error{}
 	for i := range resp.Topics {
 		r := &resp.Topics[i]
 		if r.Topic != nil {
-			answers[*r.Topic] = kafkaError(r.ErrorCode, r.ErrorMessage)
+			results[*r.Topic] = kafkaError(r.ErrorCode, r.ErrorMessage)
 		}
 	}
 	var errs []error
 	for _, name := range o.Names {
-		err, answered := answers[name]
+		err, found := results[name]
 		switch {
-		case !answered:
+		case !found:
 			errs = append(errs, fmt.Errorf("delete topic %s: missing from the broker's response", name))
 		case err == nil:
 			d.Deleted = append(d.Deleted, name)

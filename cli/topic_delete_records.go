@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// DeleteRecordsOptions says which records of a topic to delete.
+// DeleteRecordsOptions specifies which records of a topic to delete.
 type DeleteRecordsOptions struct {
 	Topic   string
 	Offsets map[int32]int64 // by partition, the first offset to keep; -1: delete all records
@@ -55,7 +55,7 @@ func ParseBefore(s string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-// DeletedRecords says how much was deleted in each partition, or would be.
+// DeletedRecords reports how much was deleted in each partition, or would be.
 type DeletedRecords struct {
 	Topic      string             `json:"topic"`
 	DryRun     bool               `json:"dryRun,omitempty"`
@@ -109,7 +109,7 @@ func DeleteRecords(ctx context.Context, t Target, o DeleteRecordsOptions) (*Dele
 	if err != nil {
 		return nil, prefixed("delete records", err)
 	}
-	ends, err := askLimits(ctx, admin, partitions, &resetScenario{kind: resetToEarliest})
+	ends, err := fetchOffsetBounds(ctx, admin, partitions, &resetScenario{kind: resetToEarliest})
 	if err == nil && !o.Before.IsZero() {
 		err = findByTimestamp(ctx, client, ends, o.Before)
 	}
@@ -134,12 +134,12 @@ func DeleteRecords(ctx context.Context, t Target, o DeleteRecordsOptions) (*Dele
 
 // findByTimestamp adds to ends the first record at or after a time, up to the end offset. On a delayed topic too, it compares the records'
 // timestamps, and not their due times.
-func findByTimestamp(ctx context.Context, client *kgo.Client, ends map[topicPartition]limits, at time.Time) error {
+func findByTimestamp(ctx context.Context, client *kgo.Client, ends map[topicPartition]offsetBounds, at time.Time) error {
 	keys := map[topicPartition]topicPartition{}
 	for p := range ends {
 		keys[p] = p
 	}
-	failed := askLeaders(ctx, client, keys, func(_ topicPartition, req *kmsg.ListOffsetsRequestTopicPartition) {
+	failed := queryLeaders(ctx, client, keys, func(_ topicPartition, req *kmsg.ListOffsetsRequestTopicPartition) {
 		req.Timestamp = max(at.UnixMilli(), 0)
 		req.UnknownTags.Set(kafkaproto.TagUndelayed, nil)
 	}, func(p topicPartition, resp *kmsg.ListOffsetsResponseTopicPartition) {
@@ -165,8 +165,8 @@ func (d *DeletedRecords) countWaiting(ctx context.Context, client *kgo.Client) {
 	})
 }
 
-// row plans one partition. It refuses an offset behind the end, as the broker would, but before anything is deleted.
-func (o *DeleteRecordsOptions) row(p topicPartition, l limits) (DeletedPartition, error) {
+// row plans one partition. It rejects an offset past the end, as the broker would, but before anything is deleted.
+func (o *DeleteRecordsOptions) row(p topicPartition, l offsetBounds) (DeletedPartition, error) {
 	to := o.Offsets[p.partition]
 	switch {
 	case !o.Before.IsZero() && l.timeFound:
@@ -187,7 +187,7 @@ func (d *DeletedRecords) execute(ctx context.Context, admin *kadm.Client) error 
 			offsets.Add(kadm.Offset{Topic: d.Topic, Partition: p.Partition, At: p.Start, LeaderEpoch: -1})
 		}
 	}
-	answers, err := admin.DeleteRecords(ctx, offsets)
+	responses, err := admin.DeleteRecords(ctx, offsets)
 	err = shardError(err)
 	var errs []error
 	for i := range d.Partitions {
@@ -195,7 +195,7 @@ func (d *DeletedRecords) execute(ctx context.Context, admin *kadm.Client) error 
 		if p.Deleted == 0 {
 			continue
 		}
-		a, ok := answers[d.Topic][p.Partition]
+		a, ok := responses[d.Topic][p.Partition]
 		failed := a.Err
 		if !ok {
 			failed = orMissing(err)

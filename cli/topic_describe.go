@@ -23,8 +23,8 @@ type TopicDescription struct {
 	Configs           map[string]string      `json:"configs,omitempty"` // set on the topic itself; nil if the broker doesn't serve DescribeConfigs
 }
 
-// PartitionDescription is one partition. Start and End are its log start offset and its high watermark, or nil if its leader does
-// not answer.
+// PartitionDescription is one partition. Start and End are its log start offset and its high watermark, or nil if its leader does not
+// respond.
 type PartitionDescription struct {
 	Partition   int32   `json:"partition"`
 	Leader      int32   `json:"leader"` // -1: none
@@ -114,7 +114,7 @@ func DescribeTopics(ctx context.Context, t Target, names []string) (TopicDescrip
 	return describeTopics(ctx, t, names, addOffsets, addConfigs)
 }
 
-// DescribeTopicsWithoutConfigs is DescribeTopics, but faster: a broker can't be asked for the configs that are set, only for all.
+// DescribeTopicsWithoutConfigs is DescribeTopics, but faster: DescribeConfigs cannot be limited to the overridden configs.
 func DescribeTopicsWithoutConfigs(ctx context.Context, t Target, names []string) (TopicDescriptions, error) {
 	return describeTopics(ctx, t, names, addOffsets)
 }
@@ -167,7 +167,7 @@ func describeTopic(d kadm.TopicDetail) TopicDescription {
 	return t
 }
 
-// addOffsets asks the leaders for offsets. If a leader does not answer, its partitions have an error instead.
+// addOffsets queries the leaders for offsets. If a leader does not respond, its partitions have an error instead.
 func addOffsets(ctx context.Context, admin *kadm.Client, list TopicDescriptions) {
 	if len(list) == 0 {
 		return
@@ -204,7 +204,7 @@ func (p *PartitionDescription) offset(listed kadm.ListedOffsets, topic string, e
 // addConfigs adds the properties that are set on the topics. It ignores errors, because the rest of the description is useful
 // without them.
 func addConfigs(ctx context.Context, admin *kadm.Client, list TopicDescriptions) {
-	if len(list) == 0 || !servesKey(ctx, admin, describeConfigsKey) {
+	if len(list) == 0 || !clusterSupportsAPI(ctx, admin, describeConfigsKey) {
 		return
 	}
 	names := make([]string, len(list))
@@ -229,7 +229,7 @@ func addConfigs(ctx context.Context, admin *kadm.Client, list TopicDescriptions)
 	}
 }
 
-func servesKey(ctx context.Context, admin *kadm.Client, key int16) bool {
+func clusterSupportsAPI(ctx context.Context, admin *kadm.Client, key int16) bool {
 	versions, err := admin.ApiVersions(ctx)
 	if err != nil {
 		return false

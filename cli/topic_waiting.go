@@ -51,7 +51,7 @@ func ListWaitingRecords(ctx context.Context, t Target, o WaitingOptions) (*Waiti
 	for _, p := range partitions {
 		delayed[p] = &delayedPartition{topicPartition: p, delay: delay}
 	}
-	failed := askLeaders(listCtx, client, delayed, func(_ *delayedPartition, req *kmsg.ListOffsetsRequestTopicPartition) {
+	failed := queryLeaders(listCtx, client, delayed, func(_ *delayedPartition, req *kmsg.ListOffsetsRequestTopicPartition) {
 		req.Timestamp = -1
 		req.UnknownTags.Set(kafkaproto.TagWaiting, nil)
 	}, func(d *delayedPartition, resp *kmsg.ListOffsetsResponseTopicPartition) {

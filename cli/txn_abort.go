@@ -18,7 +18,7 @@ type AbortTransactionOptions struct {
 	CoordinatorEpoch int32              // -1: the producer has not ended a transaction yet
 }
 
-// AbortedTransaction is what was aborted in one partition.
+// AbortedTransaction is a transaction that was aborted in one partition.
 type AbortedTransaction struct {
 	Topic         string `json:"topic"`
 	Partition     int32  `json:"partition"`
@@ -60,13 +60,13 @@ func AbortTransaction(ctx context.Context, t Target, o AbortTransactionOptions) 
 		// A hanging first transaction of a producer has no coordinator epoch. 0 is not above that of any coordinator.
 		CoordinatorEpoch: max(0, o.CoordinatorEpoch),
 	}
-	answers, err := admin.WriteTxnMarkers(ctx, marker)
-	answer, ok := answers[o.ProducerID].Topics[p.topic].Partitions[p.partition]
+	responses, err := admin.WriteTxnMarkers(ctx, marker)
+	result, ok := responses[o.ProducerID].Topics[p.topic].Partitions[p.partition]
 	if !ok {
-		answer.Err = orMissing(shardError(err))
+		result.Err = orMissing(shardError(err))
 	}
-	if answer.Err != nil {
-		return nil, fmt.Errorf("abort the transaction of producer %d in %v: %w", o.ProducerID, p, answer.Err)
+	if result.Err != nil {
+		return nil, fmt.Errorf("abort the transaction of producer %d in %v: %w", o.ProducerID, p, result.Err)
 	}
 	return &AbortedTransaction{p.topic, p.partition, o.ProducerID, o.ProducerEpoch}, nil
 }

@@ -58,8 +58,8 @@ func (l TransactionDescriptions) WriteTable(w io.Writer) error {
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// DescribeTransactions asks the coordinators of transactional ids for their state (DescribeTransactions, key 65). If some fail, it returns
-// the others and an error that joins the reasons.
+// DescribeTransactions queries the coordinators of transactional ids for their state (DescribeTransactions, key 65). If some fail, it
+// returns the others and an error that joins the reasons.
 func DescribeTransactions(ctx context.Context, t Target, ids []string) (TransactionDescriptions, error) {
 	if len(ids) == 0 {
 		return nil, usagef("specify the transactional ids to describe")

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// FindHangingOptions say where to look for hanging transactions, and from when on a transaction can be one.
+// FindHangingOptions specify where to look for hanging transactions, and their minimum age.
 type FindHangingOptions struct {
 	Partitions []PartitionSelection // empty: all partitions
 	Broker     int32                // only partitions that have a replica on this broker; -1: all
@@ -41,8 +41,8 @@ func (l HangingTransactions) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// FindHangingTransactions finds transactions that keep consumers of committed records waiting for good. It compares what is open in the
-// partitions (DescribeProducers, key 61) with what the coordinators know (ListTransactions, key 66, and DescribeTransactions, key 65). If
+// FindHangingTransactions finds transactions that block read_committed consumers indefinitely. It compares the partitions' open
+// transactions (DescribeProducers, key 61) with the coordinators' state (ListTransactions, key 66, and DescribeTransactions, key 65). If
 // some partitions can't be searched, it returns what it found in the others and an error that joins the reasons.
 func FindHangingTransactions(ctx context.Context, t Target, o FindHangingOptions) (HangingTransactions, error) {
 	if o.MaxTimeout < 0 {
@@ -86,15 +86,15 @@ func (o FindHangingOptions) partitions(ctx context.Context, admin *kadm.Client) 
 	}), err
 }
 
-// maxDescribed is for how many partitions one request asks, so that no broker has to answer for all of them at once.
-const maxDescribed = 500
+// maxDescribedPartitions limits the partitions in one DescribeProducers request, so that no broker has to describe all of them at once.
+const maxDescribedPartitions = 500
 
 // openLongerThan lists the producers with an open transaction whose last record is older than a duration.
 func openLongerThan(ctx context.Context, admin *kadm.Client, partitions []topicPartition, longest time.Duration) (PartitionProducers, error) {
 	var open PartitionProducers
 	var errs []error
-	for some := range slices.Chunk(partitions, maxDescribed) {
-		producers, err := describeProducers(ctx, admin, some)
+	for chunk := range slices.Chunk(partitions, maxDescribedPartitions) {
+		producers, err := describeProducers(ctx, admin, chunk)
 		errs = append(errs, err)
 		for _, p := range producers {
 			if p.TxnStart != nil && time.Since(p.LastTimestamp) > longest {
@@ -105,8 +105,8 @@ func openLongerThan(ctx context.Context, admin *kadm.Client, partitions []topicP
 	return open, errors.Join(errs...)
 }
 
-// withoutCoordinator returns those of open transactions that no coordinator will end: it doesn't know the producer, or its transaction
-// doesn't have the partition. Nothing can be said as long as one coordinator doesn't answer.
+// withoutCoordinator returns the open transactions that no coordinator will end: it doesn't know the producer, or its transaction doesn't
+// have the partition. It fails if any coordinator does not respond, because the result would be inconclusive.
 func withoutCoordinator(ctx context.Context, client *kgo.Client, open PartitionProducers) (HangingTransactions, error) {
 	hanging := HangingTransactions{}
 	if len(open) == 0 {
@@ -138,8 +138,8 @@ func withoutCoordinator(ctx context.Context, client *kgo.Client, open PartitionP
 	return hanging, nil
 }
 
-// stillOpen looks at the partitions once more. A transaction that ended between the first look and the question to its coordinator is no
-// longer open, and does not hang.
+// stillOpen describes the producers again. A transaction that ended between the first DescribeProducers request and the query to its
+// coordinator is not hanging.
 func stillOpen(ctx context.Context, admin *kadm.Client, hanging HangingTransactions) (HangingTransactions, error) {
 	var partitions []topicPartition
 	for _, h := range hanging {

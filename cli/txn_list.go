@@ -49,7 +49,7 @@ func (l TransactionList) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// ListTransactions asks every broker for the transactional ids that it coordinates (ListTransactions, key 66). If some brokers fail, it
+// ListTransactions queries every broker for the transactional ids that it coordinates (ListTransactions, key 66). If some brokers fail, it
 // returns those of the others and an error that joins the reasons.
 func ListTransactions(ctx context.Context, t Target, o ListTransactionsOptions) (TransactionList, error) {
 	req, err := o.request()
@@ -108,7 +108,7 @@ func listTransactions(ctx context.Context, client *kgo.Client, req *kmsg.ListTra
 	return list, errors.Join(errs...)
 }
 
-// checkTransactionFilters returns the error of an answer, or one of its own if the broker did not apply a filter. An old broker never sees
+// checkTransactionFilters returns the error of a response, or one of its own if the broker did not apply a filter. An old broker never sees
 // the filters that its version of the request lacks, and would list too much.
 func checkTransactionFilters(req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) error {
 	switch {

@@ -36,8 +36,8 @@ func (l TerminatedTransactions) WriteTable(w io.Writer) error {
 	return nil
 }
 
-// TerminateTransactions acts as a new producer with each transactional id (InitProducerID, key 22): the coordinator aborts what is open,
-// and refuses the old producer from then on. If some fail, it returns the others and an error that joins the reasons.
+// TerminateTransactions acts as a new producer with each transactional id (InitProducerID, key 22): the coordinator aborts any open
+// transaction, and fences the old producer. If some fail, it returns the others and an error that joins the reasons.
 func TerminateTransactions(ctx context.Context, t Target, ids []string) (TerminatedTransactions, error) {
 	if len(ids) == 0 {
 		return nil, usagef("specify the transactional ids to terminate")
@@ -50,7 +50,7 @@ func TerminateTransactions(ctx context.Context, t Target, ids []string) (Termina
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	ids = distinct(ids)
-	found, failed := describeTransactions(ctx, client, ids) // a coordinator would take an id that it doesn't know for a new one
+	found, failed := describeTransactions(ctx, client, ids) // InitProducerID would create an unknown id
 	list := TerminatedTransactions{}
 	var errs []error
 	for _, id := range ids {

@@ -92,9 +92,9 @@ func TestAFilterThatABrokerCantApplyIsAnError(t *testing.T) {
 	}
 }
 
-// hangingFake has a partition whose leader tells of a transaction that is open since offset 7, and that no coordinator knows. looks
-// counts how often the leader is asked; after the last of them the transaction has ended.
-func hangingFake(t *testing.T, looks int) (target Target, producerID int64) {
+// hangingFake has a partition whose leader reports a transaction that is open since offset 7, and that no coordinator knows. The
+// transaction ends after openResponses DescribeProducers responses.
+func hangingFake(t *testing.T, openResponses int) (target Target, producerID int64) {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
@@ -108,7 +108,7 @@ func hangingFake(t *testing.T, looks int) (target Target, producerID int64) {
 		topic := kmsg.NewDescribeProducersResponseTopic()
 		topic.Topic = "orders"
 		partition := kmsg.NewDescribeProducersResponseTopicPartition()
-		if looks--; looks >= 0 {
+		if openResponses--; openResponses >= 0 {
 			p := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 			p.ProducerID, p.CurrentTxnStartOffset, p.CoordinatorEpoch = producerID, 7, -1
 			p.LastTimestamp = time.Now().Add(-time.Hour).UnixMilli()
@@ -191,7 +191,7 @@ func TestATransactionIsAbortedByItsFirstOffset(t *testing.T) {
 	}
 }
 
-func TestATransactionEndsWithItsProducer(t *testing.T) {
+func TestTerminateAbortsTransactionAndFencesProducer(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "orders"))
 	producer := openTransaction(t, target, "dead", "orders")
 	list, err := TerminateTransactions(t.Context(), target, []string{"dead", "nope"})

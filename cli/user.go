@@ -23,7 +23,7 @@ const (
 	maxIterations = 16384
 )
 
-// Credential says that a user has a password for a mechanism. Nobody can read the password.
+// Credential describes a user's SCRAM credential for one mechanism. The password cannot be read back.
 type Credential struct {
 	User       string `json:"user"`
 	Mechanism  string `json:"mechanism"`
@@ -96,9 +96,9 @@ func withMessage(err error, message string) error {
 // PasswordOptions is for AddUser and ChangePassword.
 type PasswordOptions struct {
 	User       string
-	Mechanisms []string               // SCRAMMechanisms, in any case; empty: both for a new user, those that he has for another
-	Iterations int32                  // 0: what the user has, or Kafka's default
-	Password   func() (string, error) // is asked when all else is in order
+	Mechanisms []string               // SCRAMMechanisms, in any case; empty: both for a new user, else the user's existing ones
+	Iterations int32                  // 0: the user's current count, or Kafka's default
+	Password   func() (string, error) // called only after all other checks have passed
 }
 
 // AddUser gives a password to a user who has none for any of the mechanisms (AlterUserScramCredentials, key 51). If only some of them can be
@@ -122,8 +122,8 @@ func AddUser(ctx context.Context, t Target, o PasswordOptions) (CredentialList, 
 	})
 }
 
-// ChangePassword replaces the password of a user (AlterUserScramCredentials, key 51). Connections stay logged in. If only some mechanisms
-// can be changed, it returns these and an error.
+// ChangePassword replaces the password of a user (AlterUserScramCredentials, key 51). Connections stay authenticated. If only some
+// mechanisms can be changed, it returns these and an error.
 func ChangePassword(ctx context.Context, t Target, o PasswordOptions) (CredentialList, error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func SetPassword(ctx context.Context, t Target, o PasswordOptions) (CredentialLi
 	})
 }
 
-// setPasswords gives a password to the credentials that choose makes of the existing ones.
+// setPasswords sets the password of the credentials that choose derives from the existing ones.
 func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(CredentialList) (CredentialList, error)) (CredentialList, error) {
 	admin, done, err := t.admin(ctx)
 	if err != nil {
@@ -186,7 +186,7 @@ func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	var set CredentialList
-	for _, c := range wanted { // one at a time: Kafka refuses a request with two changes of a user
+	for _, c := range wanted { // one at a time: Kafka rejects a request with two changes of a user
 		if o.Iterations > 0 {
 			c.Iterations = o.Iterations
 		}
@@ -199,7 +199,7 @@ func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(
 	return set, nil
 }
 
-// check also writes the mechanisms as Kafka does.
+// check validates the options, and normalizes the mechanism names.
 func (o *PasswordOptions) check() error {
 	if o.User == "" {
 		return usagef("the user name is empty")
@@ -213,14 +213,14 @@ func (o *PasswordOptions) check() error {
 }
 
 func alterUser(ctx context.Context, admin *kadm.Client, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
-	answers, err := admin.AlterUserSCRAMs(ctx, remove, set)
+	responses, err := admin.AlterUserSCRAMs(ctx, remove, set)
 	if err != nil {
 		return err
 	}
-	if len(answers) == 0 {
+	if len(responses) == 0 {
 		return errors.New("empty response from the broker")
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			return withMessage(a.Err, a.ErrMessage)
 		}
@@ -228,8 +228,8 @@ func alterUser(ctx context.Context, admin *kadm.Client, remove []kadm.DeleteSCRA
 	return nil
 }
 
-// RemoveUsers takes the passwords of users away, for some mechanisms or all (AlterUserScramCredentials, key 51). Connections stay logged in,
-// and ACLs and quotas of the user stay. If some fail, it returns the others and an error that joins the reasons.
+// RemoveUsers deletes the credentials of users, for some mechanisms or all (AlterUserScramCredentials, key 51). Connections stay
+// authenticated, and ACLs and quotas of the user stay. If some fail, it returns the others and an error that joins the reasons.
 func RemoveUsers(ctx context.Context, t Target, names, mechanisms []string) (CredentialList, error) {
 	mechanisms, err := knownNames("mechanism", mechanisms, SCRAMMechanisms)
 	if err != nil {

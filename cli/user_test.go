@@ -37,11 +37,11 @@ func TestUsersAreAddedAndLogInUntilTheyAreRemoved(t *testing.T) {
 			t.Errorf("%s: %v", m, err)
 		}
 	}
-	unasked := func() (string, error) { t.Error("asked for a password"); return "", nil }
-	if _, err := AddUser(t.Context(), target, PasswordOptions{User: "alice", Password: unasked}); err == nil || !strings.Contains(err.Error(), "a credential for SCRAM-SHA-256 already exists") {
+	unexpectedPrompt := func() (string, error) { t.Error("asked for a password"); return "", nil }
+	if _, err := AddUser(t.Context(), target, PasswordOptions{User: "alice", Password: unexpectedPrompt}); err == nil || !strings.Contains(err.Error(), "a credential for SCRAM-SHA-256 already exists") {
 		t.Errorf("added again: %v", err)
 	}
-	if _, err := ChangePassword(t.Context(), target, PasswordOptions{User: "bob", Password: unasked}); err == nil || !strings.HasSuffix(err.Error(), "no such user") {
+	if _, err := ChangePassword(t.Context(), target, PasswordOptions{User: "bob", Password: unexpectedPrompt}); err == nil || !strings.HasSuffix(err.Error(), "no such user") {
 		t.Errorf("password of nobody: %v", err)
 	}
 
@@ -52,7 +52,7 @@ func TestUsersAreAddedAndLogInUntilTheyAreRemoved(t *testing.T) {
 	if old, changed, other := as("SCRAM-SHA-512", "one"), as("SCRAM-SHA-512", "two"), as("SCRAM-SHA-256", "one"); old == nil || changed != nil || other != nil {
 		t.Errorf("log in with the old password: %v, the new one: %v, the other mechanism's: %v", old, changed, other)
 	}
-	// kfake tells clients 4096 iterations whatever there are, so nobody logs in with this one.
+	// kfake always sends clients 4096 iterations, so this credential cannot be used to authenticate.
 	o := PasswordOptions{User: "alice", Mechanisms: []string{"SCRAM-SHA-512"}, Iterations: 8192, Password: password("two")}
 	if _, err := ChangePassword(t.Context(), target, o); err != nil {
 		t.Error(err)
@@ -85,7 +85,7 @@ func TestUsersAreAddedAndLogInUntilTheyAreRemoved(t *testing.T) {
 	}
 }
 
-func TestPasswordsThatCantBeSetAreRefused(t *testing.T) {
+func TestInvalidPasswordOptionsAreRejected(t *testing.T) {
 	for _, o := range []PasswordOptions{{}, {User: "a", Iterations: 4095}, {User: "a", Iterations: 16385}, {User: "a", Mechanisms: []string{"PLAIN"}}} {
 		if _, err := AddUser(t.Context(), Target{}, o); !isUsage(err) {
 			t.Errorf("%+v: %v", o, err)

@@ -29,7 +29,7 @@ func (w *WaitingRecords) cells() []any {
 // queryWaiting requests the records that wait for their delivery delay or, with a group, for that share group's backoff. found also gets
 // the end offset. It is not called for partitions where the feature is off.
 func queryWaiting[T any](ctx context.Context, client *kgo.Client, group string, of map[topicPartition]T, found func(T, int64, *WaitingRecords)) {
-	askLeaders(ctx, client, of, func(_ T, p *kmsg.ListOffsetsRequestTopicPartition) {
+	queryLeaders(ctx, client, of, func(_ T, p *kmsg.ListOffsetsRequestTopicPartition) {
 		p.Timestamp = -1
 		p.UnknownTags.Set(kafkaproto.TagWaiting, []byte(group))
 	}, func(row T, p *kmsg.ListOffsetsResponseTopicPartition) {
@@ -85,7 +85,7 @@ func addBackoffs(ctx context.Context, client *kgo.Client, list GroupDescriptions
 }
 
 // includeWaiting extends the ends of delayed partitions by their waiting records, where an explicit offset lies past the end.
-func includeWaiting(ctx context.Context, client *kgo.Client, ends map[topicPartition]limits, explicit func(topicPartition) int64) {
+func includeWaiting(ctx context.Context, client *kgo.Client, ends map[topicPartition]offsetBounds, explicit func(topicPartition) int64) {
 	past := map[topicPartition]topicPartition{}
 	for p, l := range ends {
 		if explicit(p) > l.end {
@@ -93,7 +93,7 @@ func includeWaiting(ctx context.Context, client *kgo.Client, ends map[topicParti
 		}
 	}
 	queryWaiting(ctx, client, "", past, func(p topicPartition, end int64, w *WaitingRecords) {
-		ends[p] = limits{start: ends[p].start, end: end + w.Records, waiting: w.Records}
+		ends[p] = offsetBounds{start: ends[p].start, end: end + w.Records, waiting: w.Records}
 	})
 }
 
@@ -132,7 +132,7 @@ func clearWaitingLag(ctx context.Context, client *kgo.Client, list GroupDescript
 			*p.Lag = min(0, due+w.Records-*p.Committed)
 		})
 		if len(ahead) > 0 {
-			d.addUp()
+			d.sumLag()
 		}
 	}
 }
