@@ -21,7 +21,7 @@ import (
 )
 
 // testdata/java.tsv has questions, and the answers that Java and Kafka's own classes give. The test compares ours. compat-tests asks Java
-// again (TestJavaStillAnswersTheSame). To ask something new, or for a long random run:
+// again (TestJavaStillMatchesFixtures). To ask something new, or for a long random run:
 //
 //	go test ./security -run JavaDoes -questions /tmp/q.tsv -rounds 1000
 //	cd compat-tests && go test -run JavaStill -answers /tmp/q.tsv .      fills in the answers
