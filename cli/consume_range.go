@@ -112,7 +112,7 @@ func (e End) limit(ctx context.Context, admin *kadm.Client, o ConsumeOptions, en
 	}
 	for p, end := range ends[o.Topic] {
 		if e.last != nil {
-			end.Offset = min(end.Offset, *e.last+1)
+			end.Offset = min(end.Offset-1, *e.last) + 1
 		} else if after, ok := later.Lookup(o.Topic, p); ok && after.Err == nil {
 			end.Offset = min(end.Offset, after.Offset)
 		}

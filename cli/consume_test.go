@@ -290,3 +290,18 @@ func TestASinkIsFlushedAgainSoonAfterTheLastRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestConsumeStopsAfterTheEndOffset(t *testing.T) {
+	target := fake(t, kfake.SeedTopics(1, "a"))
+	numbered(t, target, "a", 0, 3)
+	for end, want := range map[string]string{"1": "0\n1\n", "9223372036854775807": "0\n1\n2\n"} {
+		o := NewConsumeOptions("a")
+		var err error
+		if o.End, err = ParseEnd(end, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if got := consume(t, target, o); got != want {
+			t.Errorf("end %s: got %q", end, got)
+		}
+	}
+}

@@ -2,7 +2,7 @@
 // partitions, and the output of their results. Each command is one function. It takes a context, a Target and an options struct
 // and returns data or an error, so tests call it without a command line.
 //
-// It speaks only the Kafka protocol (through kgo and kadm), so everything here works on Apache Kafka too. It never
+// It speaks only the Kafka protocol (through kgo and kadm), so commands work on Apache Kafka too if it has the feature. It never
 // imports a server package, never parses flags and never ends the process: cmd/streambus binds flags to it and turns
 // errors into exit codes.
 //

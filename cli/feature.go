@@ -180,6 +180,7 @@ const (
 )
 
 // UpdateFeatures sets levels (UpdateFeatures, key 57): all of them, or none and an error. A dry run has the controller check them.
+// Kafka before 4.0 decides on each feature separately, so there the error names the features that it did not set.
 func UpdateFeatures(ctx context.Context, t Target, o UpdateFeaturesOptions) (FeatureChanges, error) {
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
@@ -215,6 +216,15 @@ func UpdateFeatures(ctx context.Context, t Target, o UpdateFeaturesOptions) (Fea
 	}
 	if err != nil {
 		return nil, fmt.Errorf("update features: %w", err)
+	}
+	var errs []error
+	for _, result := range resp.Results { // only up to version 1
+		if err := kafkaError(result.ErrorCode, result.ErrorMessage); err != nil {
+			errs = append(errs, fmt.Errorf("update feature %s: %w", result.Feature, err))
+		}
+	}
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
 	}
 	return changes, nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 func featuresResponse(epoch int64, level int16, supported map[string][2]int16) *kmsg.ApiVersionsResponse {
@@ -101,5 +102,22 @@ func TestLevelsAreSetByOneRequest(t *testing.T) {
 	errorCode = kerr.InvalidUpdateVersion.Code
 	if changes, err := UpdateFeatures(t.Context(), target, UpdateFeaturesOptions{Levels: []string{"x=1"}}); changes != nil || !errors.Is(err, kerr.InvalidUpdateVersion) {
 		t.Errorf("refused: %v, %v", changes, err)
+	}
+}
+
+func TestFeatureErrorOfOlderKafkaIsReported(t *testing.T) {
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V3_9_0()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	c.ControlKey(int16(kmsg.UpdateFeatures), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
+		resp.Results = []kmsg.UpdateFeaturesResponseResult{{Feature: "x", ErrorCode: kerr.InvalidUpdateVersion.Code}}
+		return resp, nil, true
+	})
+	changes, err := UpdateFeatures(t.Context(), Target{Bootstrap: c.ListenAddrs()}, UpdateFeaturesOptions{Levels: []string{"x=1"}})
+	if changes != nil || !errors.Is(err, kerr.InvalidUpdateVersion) {
+		t.Errorf("got %v, %v", changes, err)
 	}
 }

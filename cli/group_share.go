@@ -68,17 +68,19 @@ func addShareOffsets(ctx context.Context, admin *kadm.Client, list []*GroupDescr
 	}
 	slices.Sort(topics)
 	ends, endErr := endOffsets(ctx, admin, slices.Compact(topics))
+	var errs []error
 	for _, d := range list {
 		g, ok := groups[d.Group]
 		if !ok {
 			g.Err = orMissing(shardError(err))
 		}
 		if g.Err != nil {
-			return ends, fmt.Errorf("fetch offsets of group %s: %w", d.Group, g.Err)
+			errs = append(errs, fmt.Errorf("fetch offsets of group %s: %w", d.Group, g.Err))
+			continue
 		}
 		d.addShares(g.Offsets, ends, shardError(endErr))
 	}
-	return ends, nil
+	return ends, errors.Join(errs...)
 }
 
 func (d *GroupDescription) addShares(offsets kadm.ShareOffsets, ends kadm.ListedOffsets, endErr error) {

@@ -107,7 +107,7 @@ func (l TopicList) addConfigs(ctx context.Context, broker *kgo.Broker, timeout t
 }
 
 // selectedConfigs returns some configs of topics, by topic and key, and the first error.
-func selectedConfigs(ctx context.Context, broker *kgo.Broker, topics []string, keys ...string) (configs map[string]map[string]string, first error) {
+func selectedConfigs(ctx context.Context, broker kmsg.Requestor, topics []string, keys ...string) (configs map[string]map[string]string, first error) {
 	const topicsPerRequest = 1000
 	configs = map[string]map[string]string{}
 	for chunk := range slices.Chunk(topics, topicsPerRequest) {

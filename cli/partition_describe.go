@@ -280,8 +280,7 @@ func (l PartitionList) addELR(ctx context.Context, client kmsg.Requestor, topics
 		t.Topic = name
 		req.Topics = append(req.Topics, t)
 	}
-	// A page holds at least one partition, so there are no more pages than partitions.
-	for range len(l) + 1 {
+	for ctx.Err() == nil {
 		resp, err := req.RequestWith(ctx, client)
 		if err != nil {
 			return

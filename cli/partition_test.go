@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -267,5 +268,42 @@ func TestTopicsAreListedByPattern(t *testing.T) {
 	}
 	if _, err := ListTopics(t.Context(), target, ListTopicsOptions{Pattern: "("}); !isUsage(err) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestDeleteRecordsDryRunChecksCleanupPolicy(t *testing.T) {
+	target := fake(t, kfake.SeedTopics(1, "a"))
+	numbered(t, target, "a", 0, 3)
+	for policy, want := range map[string]error{"compact": kerr.PolicyViolation, "compact,delete": nil} {
+		mustAlter(t, target, ConfigResource{"topic", "a"}, ConfigSet, "cleanup.policy="+policy)
+		_, err := DeleteRecords(t.Context(), target, DeleteRecordsOptions{Topic: "a", Offsets: map[int32]int64{0: 2}, DryRun: true})
+		if !errors.Is(err, want) {
+			t.Errorf("%s: %v", policy, err)
+		}
+	}
+}
+
+// singlePartitionPages describes the ten partitions of topic a, one per page.
+type singlePartitionPages struct{}
+
+func (singlePartitionPages) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	p := kmsg.DescribeTopicPartitionsResponseTopicPartition{EligibleLeaderReplicas: []int32{2}}
+	if cursor := req.(*kmsg.DescribeTopicPartitionsRequest).Cursor; cursor != nil {
+		p.Partition = cursor.Partition
+	}
+	topic := kmsg.DescribeTopicPartitionsResponseTopic{Topic: new("a")}
+	topic.Partitions = append(topic.Partitions, p)
+	resp := &kmsg.DescribeTopicPartitionsResponse{Topics: []kmsg.DescribeTopicPartitionsResponseTopic{topic}}
+	if p.Partition < 9 {
+		resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: "a", Partition: p.Partition + 1}
+	}
+	return resp, nil
+}
+
+func TestELROfPartitionOnLastPage(t *testing.T) {
+	list := PartitionList{{Topic: "a", Partition: 9}}
+	list.addELR(t.Context(), singlePartitionPages{}, []string{"a"})
+	if !slices.Equal(list[0].ELR, []int32{2}) {
+		t.Errorf("ELR %v", list[0].ELR)
 	}
 }

@@ -204,6 +204,9 @@ func (j *jsonRecord) record(r *kgo.Record) (*kgo.Record, error) {
 	// A copy, because all records share the slice of the headers that flags give.
 	headers := append([]kgo.RecordHeader(nil), r.Headers...)
 	for _, h := range j.Headers {
+		if h == nil {
+			return nil, errors.New("a header is null instead of an object with a key and a value")
+		}
 		key, err := h.KeyEncoding.decode(h.Key)
 		if err != nil {
 			return nil, fmt.Errorf("header key: %w", err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -127,6 +128,11 @@ func DeleteRecords(ctx context.Context, t Target, o DeleteRecordsOptions) (*Dele
 	}
 	d.countWaiting(ctx, client)
 	if o.DryRun {
+		// Deleting does not need DESCRIBE_CONFIGS, so the dry run succeeds without the config.
+		configs, _ := selectedConfigs(ctx, client, []string{o.Topic}, "cleanup.policy")
+		if configs[o.Topic]["cleanup.policy"] == "compact" {
+			return nil, fmt.Errorf("delete records of %s: its cleanup.policy lacks delete: %w", o.Topic, kerr.PolicyViolation)
+		}
 		return d, nil
 	}
 	return d, d.execute(ctx, admin)
