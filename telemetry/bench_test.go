@@ -24,13 +24,13 @@ func (manyReplicas) Bounds(kafkaproto.TopicPartition) (partition.Bounds, bool) {
 	return partition.Bounds{Start: 12_345, HighWatermark: 1_234_567_890}, true
 }
 
-// BenchmarkScrape is a scrape by Prometheus, which asks for gzip, of a node that leads 10,000 topics and coordinates 1,000 groups, each
+// BenchmarkScrape is a scrape by Prometheus, which accepts gzip, of a node that leads 10,000 topics and coordinates 1,000 groups, each
 // of which reads ten of them.
 func BenchmarkScrape(b *testing.B) {
 	const topics, groups = 10_000, 1_000
 	var events []controller.Event
 	r := manyReplicas{}
-	asked := 0
+	calls := 0
 	for i := range topics {
 		id := kafkaproto.TopicID{1, byte(i >> 8), byte(i)}
 		name := fmt.Sprintf("topic-with-a-usual-name-%d", i)
@@ -56,7 +56,7 @@ func BenchmarkScrape(b *testing.B) {
 		Controller: source(b).Controller, Groups: source(b).Groups, Certificates: source(b).Certificates,
 		Lag: func() *lag.Sample { return sample }, MostSeries: 50_000,
 	})
-	logs := fakeLogs(topics, &asked)
+	logs := fakeLogs(topics, &calls)
 	for i := range logs {
 		logs[i] = namedLog{logs[i].(fakeLog), r.traffic[i].Topic}
 	}

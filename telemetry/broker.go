@@ -12,23 +12,23 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// seconds are the buckets of all histograms of times: 50 µs to 10 s.
+// seconds are the buckets of all latency histograms: 50 µs to 10 s.
 var seconds = []float64{.00005, .0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 
 type brokerMetrics struct {
-	adminRefused *prometheus.CounterVec
-	connections  *prometheus.GaugeVec
-	opened       *prometheus.CounterVec
-	refused      *prometheus.CounterVec
-	failed       *prometheus.CounterVec
-	handling     *prometheus.HistogramVec
-	bytesIn      prometheus.Counter
-	bytesOut     prometheus.Counter
-	produced     prometheus.Counter
-	fetched      prometheus.Counter
-	errors       *prometheus.CounterVec
-	transactions *prometheus.CounterVec
-	logins       *prometheus.CounterVec
+	adminRejected *prometheus.CounterVec
+	connections   *prometheus.GaugeVec
+	opened        *prometheus.CounterVec
+	rejected      *prometheus.CounterVec
+	failed        *prometheus.CounterVec
+	handling      *prometheus.HistogramVec
+	bytesIn       prometheus.Counter
+	bytesOut      prometheus.Counter
+	produced      prometheus.Counter
+	fetched       prometheus.Counter
+	errors        *prometheus.CounterVec
+	transactions  *prometheus.CounterVec
+	logins        *prometheus.CounterVec
 
 	listeners   *sync.Map // name -> *listenerCounts
 	errorCounts *sync.Map // apiError -> *atomic.Uint64
@@ -44,24 +44,24 @@ func newBrokerMetrics(r *prometheus.Registry) brokerMetrics {
 		handling: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "streambus_request_seconds", Help: "Time from receiving a request until its response is ready, including long-poll waits.",
 			Buckets: seconds}, []string{"api"}),
-		opened:       counters(r, "streambus_connections_opened_total", "Client connections accepted.", "listener"),
-		refused:      counters(r, "streambus_connections_refused_total", "Connections rejected by a limit.", "listener", "limit"),
-		failed:       counters(r, "streambus_connections_failed_total", "Connections closed for a protocol error, such as a malformed frame or an unknown request.", "listener"),
-		bytesIn:      counter(r, "streambus_request_bytes_total", "Request bytes received."),
-		bytesOut:     counter(r, "streambus_response_bytes_total", "Response bytes sent."),
-		produced:     counter(r, "streambus_produced_bytes_total", "Bytes of record batches in Produce requests."),
-		fetched:      counter(r, "streambus_fetched_bytes_total", "Bytes of record batches in Fetch responses."),
-		errors:       counters(r, "streambus_partition_errors_total", "Partition errors in Produce and Fetch responses, by Kafka error name.", "api", "error"),
-		adminRefused: counters(r, "streambus_admin_refused_total", "Requests rejected by the admin listener.", "reason"),
-		logins:       counters(r, "streambus_logins_total", "SASL authentications by result: ok, failed or unavailable.", "listener", "mechanism", "result"),
-		transactions: counters(r, "streambus_transactions_total", "Transactions completed by clients, by protocol version (1, 2) and commit or abort.", "version", "result"),
+		opened:        counters(r, "streambus_connections_opened_total", "Client connections accepted.", "listener"),
+		rejected:      counters(r, "streambus_connections_refused_total", "Connections rejected by a limit.", "listener", "limit"),
+		failed:        counters(r, "streambus_connections_failed_total", "Connections closed for a protocol error, such as a malformed frame or an unknown request.", "listener"),
+		bytesIn:       counter(r, "streambus_request_bytes_total", "Request bytes received."),
+		bytesOut:      counter(r, "streambus_response_bytes_total", "Response bytes sent."),
+		produced:      counter(r, "streambus_produced_bytes_total", "Bytes of record batches in Produce requests."),
+		fetched:       counter(r, "streambus_fetched_bytes_total", "Bytes of record batches in Fetch responses."),
+		errors:        counters(r, "streambus_partition_errors_total", "Partition errors in Produce and Fetch responses, by Kafka error name.", "api", "error"),
+		adminRejected: counters(r, "streambus_admin_refused_total", "Requests rejected by the admin listener.", "reason"),
+		logins:        counters(r, "streambus_logins_total", "SASL authentications by result: ok, failed or unavailable.", "listener", "mechanism", "result"),
+		transactions:  counters(r, "streambus_transactions_total", "Transactions completed by clients, by protocol version (1, 2) and commit or abort.", "version", "result"),
 	}
 	r.MustRegister(m.connections, m.handling)
 	return m
 }
 
-// AdminRefused counts a request that the admin listener has refused.
-func (m *Metrics) AdminRefused(reason string) { m.broker.adminRefused.WithLabelValues(reason).Inc() }
+// AdminRefused counts a request that the admin listener rejected.
+func (m *Metrics) AdminRefused(reason string) { m.broker.adminRejected.WithLabelValues(reason).Inc() }
 
 // BrokerEvents returns the handlers of the broker's events.
 func (m *Metrics) BrokerEvents() broker.Events {
@@ -76,7 +76,7 @@ func (m *Metrics) BrokerEvents() broker.Events {
 			b.connections.WithLabelValues(listener).Dec()
 			b.listener(listener).closed.Add(1)
 		},
-		ConnectionRefused: func(listener, reason string) { b.refused.WithLabelValues(listener, reason).Inc() },
+		ConnectionRefused: func(listener, reason string) { b.rejected.WithLabelValues(listener, reason).Inc() },
 		ConnectionFailed:  func(listener string, _ error) { b.failed.WithLabelValues(listener).Inc() },
 		Login: func(listener, mechanism string, ok bool) {
 			result := "failed"
@@ -111,11 +111,11 @@ func (m *Metrics) BrokerEvents() broker.Events {
 			}
 			b.transactions.WithLabelValues(strconv.Itoa(int(version)), result).Inc()
 		},
-		ClientMetrics: m.pushed, ClientMetricsRefused: m.clients.refused,
+		ClientMetrics: m.pushed, ClientMetricsRefused: m.clients.rejected,
 	}
 }
 
-// apiError names errors of partitions by request.
+// apiError is the key for counting partition errors by API.
 type apiError struct{ api, error string }
 
 func (b *brokerMetrics) listener(name string) *listenerCounts {
@@ -137,6 +137,6 @@ func (b *brokerMetrics) observer(key int16) prometheus.Observer {
 
 // DescriptorsExhausted counts a connection that was closed to keep file descriptors free, and logs it at a limited rate.
 func (m *Metrics) DescriptorsExhausted(listener string, err error) {
-	m.broker.refused.WithLabelValues(listener, "open_files").Inc()
+	m.broker.rejected.WithLabelValues(listener, "open_files").Inc()
 	m.Retrying("accept_connection", err, "listener", listener)
 }

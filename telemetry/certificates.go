@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// certificates tells at each scrape how long the certificates of listeners last.
+// certificates exports the time until each listener's certificate expires.
 type certificates struct{ expire func() map[string]time.Time }
 
 var certificateDesc = prometheus.NewDesc("streambus_certificate_days_left",

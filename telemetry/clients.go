@@ -17,7 +17,7 @@ import (
 // This file serves the metrics that clients push (KIP-714). Their names, their labels and their number are up to the clients, so the names are
 // made valid, the labels are escaped, and there are limits.
 
-// extent is how much space series take on the page of metrics.
+// extent is the number and size of series in a scrape.
 type extent struct{ series, bytes int }
 
 func (e extent) plus(other extent) extent {
@@ -26,19 +26,19 @@ func (e extent) plus(other extent) extent {
 func (e extent) minus(other extent) extent {
 	return extent{e.series - other.series, e.bytes - other.bytes}
 }
-func (e extent) fits(most extent) bool { return e.series <= most.series && e.bytes <= most.bytes }
+func (e extent) fits(limit extent) bool { return e.series <= limit.series && e.bytes <= limit.bytes }
 
 var (
 	// maxPerClient is for one client. Series beyond it are left out.
 	maxPerClient = extent{2_000, 1 << 20}
-	// maxForAllClients is for all clients together. A client that has its place keeps it until it is silent.
+	// maxForAllClients is the total limit. An admitted client keeps its series until they expire.
 	maxForAllClients = extent{20_000, 16 << 20}
 )
 
 // maxLabels is how many labels a series can have. Further ones are left out.
 const maxLabels = 32
 
-// clientMetrics has what clients pushed last.
+// clientMetrics holds the latest push of each client.
 type clientMetrics struct {
 	now     func() time.Time
 	dropped prometheus.Counter
@@ -54,13 +54,13 @@ type clientPage struct {
 	expires time.Time
 	samples []clientSample
 	extent  extent
-	dropped int // series that found no place
+	dropped int // series over the limit
 }
 
 // clientSample is a series with its value.
 type clientSample struct {
 	name    string
-	labels  string // as the page shows them
+	labels  string // in the exposition format
 	counter bool
 	value   float64
 }
@@ -86,7 +86,7 @@ func newClientMetrics(r *prometheus.Registry) *clientMetrics {
 	return c
 }
 
-func (c *clientMetrics) refused(code int16) {
+func (c *clientMetrics) rejected(code int16) {
 	c.errors.WithLabelValues(kafkaproto.ErrorForCode(code).Name).Inc()
 }
 
@@ -105,7 +105,7 @@ func (c *clientMetrics) push(e broker.ClientMetricsEvent) error {
 	if !c.extent.plus(page.extent).fits(maxForAllClients) {
 		c.expire()
 	}
-	page.cut(maxForAllClients.minus(c.extent))
+	page.truncate(maxForAllClients.minus(c.extent))
 	c.dropped.Add(float64(page.dropped))
 	if len(page.samples) > 0 {
 		page.expires = c.now().Add(e.Expiry)
@@ -122,7 +122,7 @@ func (c *clientMetrics) remove(instance string) {
 	}
 }
 
-// expire removes the clients that have been silent for too long.
+// expire removes the clients that have not pushed within their expiry time.
 func (c *clientMetrics) expire() {
 	now := c.now()
 	for instance, page := range c.clients {
@@ -132,7 +132,7 @@ func (c *clientMetrics) expire() {
 	}
 }
 
-// readPage makes series of what a client pushed. Counters of its last push stay, because some clients leave out those that have not changed.
+// readPage converts a client's push to series. Counters from its previous push are retained, because some clients omit unchanged ones.
 func readPage(e broker.ClientMetricsEvent, last *clientPage) (*clientPage, error) {
 	page, seen := &clientPage{}, map[string]bool{}
 	add := func(s clientSample) {
@@ -140,7 +140,7 @@ func readPage(e broker.ClientMetricsEvent, last *clientPage) (*clientPage, error
 			seen[key] = true
 			page.samples = append(page.samples, s)
 			page.extent = page.extent.plus(s.extent())
-			page.cut(maxPerClient)
+			page.truncate(maxPerClient)
 		}
 	}
 	err := eachPoint(e.OTLP, func(p point) error {
@@ -162,16 +162,16 @@ func readPage(e broker.ClientMetricsEvent, last *clientPage) (*clientPage, error
 	return page, err
 }
 
-// cut leaves out the last series until the others fit.
-func (p *clientPage) cut(most extent) {
-	for n := len(p.samples); n > 0 && !p.extent.fits(most); n-- {
+// truncate drops trailing series until the rest fit the limit.
+func (p *clientPage) truncate(limit extent) {
+	for n := len(p.samples); n > 0 && !p.extent.fits(limit); n-- {
 		p.extent = p.extent.minus(p.samples[n-1].extent())
 		p.samples = p.samples[:n-1]
 		p.dropped++
 	}
 }
 
-// labelsOf returns the labels of a series as the page shows them: who the client is, and what it says of itself and of the value.
+// labelsOf formats the labels of a series: the client's identity, the resource attributes and the data point attributes.
 func labelsOf(e broker.ClientMetricsEvent, p point) (string, error) {
 	var names []string
 	text := []byte{'{'}
@@ -221,7 +221,7 @@ func (c *clientMetrics) read() reading { return clientsReading{c} }
 
 type clientsReading struct{ *clientMetrics }
 
-func (c clientsReading) weigh(add func(string, int)) {
+func (c clientsReading) countSeries(add func(string, int)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	add("", c.extent.series)

@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/broker"
 )
 
-// message encodes a message of protobuf. Its fields come in pairs of number and value.
+// message encodes a protobuf message from pairs of field number and value.
 func message(fields ...any) []byte {
 	var m []byte
 	for i := 0; i < len(fields); i += 2 {
@@ -36,7 +36,7 @@ func message(fields ...any) []byte {
 
 func attribute(name, value string) []byte { return message(1, name, 2, message(1, value)) }
 
-// metricsData is what a client pushes: a resource with one attribute, and metrics.
+// metricsData encodes a client's push: a resource with one attribute, and metrics.
 func metricsData(metrics ...[]byte) []byte {
 	scope := message(1, message(1, "a scope"))
 	for _, m := range metrics {
@@ -103,7 +103,7 @@ func TestLabelsOfClientsCannotBreakThePage(t *testing.T) {
 		`client_a_up_1__{client_id="\"}\nup 0\n",client_instance_id="i1",client_software_name="librdkafka",client_rack="r1",x__1_up="a\"} 1\nup{b=\"\\?"} 1`)
 }
 
-func TestMetricsOfClientsAreLimitedAndForgotten(t *testing.T) {
+func TestClientMetricsAreLimitedAndExpire(t *testing.T) {
 	m := New(discard)
 	m.Watch(source(t))
 	now := time.Unix(1_700_000_000, 0)
@@ -129,13 +129,13 @@ func TestMetricsOfClientsAreLimitedAndForgotten(t *testing.T) {
 	}
 	expect(t, scrape(t, m), "streambus_client_metrics_series 20000", "streambus_client_metrics_clients 10", "streambus_client_metrics_dropped_total 2015")
 	now = now.Add(2 * time.Minute)
-	push(11, 1, "") // those that have been silent make room
+	push(11, 1, "") // expired clients free capacity
 	expect(t, scrape(t, m), "streambus_client_metrics_series 1", "streambus_client_metrics_clients 1", "streambus_client_metrics_dropped_total 2015")
 	now = now.Add(2 * time.Minute)
 	expect(t, scrape(t, m), "streambus_client_metrics_clients 0", "no org_apache_kafka_x")
 }
 
-func TestMetricsThatCannotBeReadAreRefused(t *testing.T) {
+func TestMalformedClientMetricsAreRejected(t *testing.T) {
 	push := New(discard).BrokerEvents().ClientMetrics
 	good := metricsData(gauge("org.apache.kafka.x", message(4, 1.0, 7, attribute("a", "b"))))
 	if err := push(clientEvent(good)); err != nil {

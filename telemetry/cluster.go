@@ -8,8 +8,8 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// clusterState collects figures of the whole cluster from the metadata. Every node has the metadata, but only the active controller
-// serves these figures, so that a sum over all nodes is right.
+// clusterState collects cluster-wide metrics from the metadata. Every node has the metadata, but only the active controller
+// serves them, so that a sum over all nodes is right.
 type clusterState struct {
 	active func() bool // whether this node is the active controller
 	image  func() *controller.Image
@@ -25,7 +25,7 @@ type clusterCounts struct {
 	activeBrokers, fencedBrokers int
 }
 
-// clusterRows are the figures without labels.
+// clusterRows are the metrics without labels.
 var clusterRows = []struct {
 	desc *prometheus.Desc
 	of   func(*clusterCounts) int

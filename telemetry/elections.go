@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// elections holds what this node has seen of the elections of controllers and partition leaders.
+// elections tracks the controller and partition leader elections that this node has observed.
 type elections struct {
 	controllerEpoch atomic.Int32 // of the last active controller
 	unclean         atomic.Uint64

@@ -63,7 +63,7 @@ func (p *partitionState) offlineOn(node int32) bool { return p.Offline && p.of.L
 // minISR is how many replicas must be in sync for writes with acks=all.
 func (p *partitionState) minISR() int { return min(p.MinInSync, len(p.of.Replicas)) }
 
-// exporterRows are the metrics of a partition. summed tells those that make sense as a sum.
+// exporterRows are the metrics of a partition. summed marks those that make sense as a sum.
 var exporterRows = []struct {
 	family
 	summed bool
@@ -155,7 +155,7 @@ func (s *exporterSeries) states(image *controller.Image, selected func(*controll
 	return all
 }
 
-func (r *exporterReading) weigh(add func(string, int)) {
+func (r *exporterReading) countSeries(add func(string, int)) {
 	for i := range r.partitions {
 		p := &r.partitions[i]
 		add(p.topic, len(exporterRows))

@@ -11,9 +11,9 @@ import (
 
 // groupLag serves the groups that this node coordinates: by topic under names of our own, by partition under those of kafka_exporter.
 type groupLag struct {
-	sample func() *lag.Sample
-	now    func() time.Time
-	most   int // groups that have series of their own; those that are least behind share one
+	sample    func() *lag.Sample
+	now       func() time.Time
+	maxGroups int // limit on groups with their own series; those with the smallest lag are aggregated
 }
 
 // otherGroups stands for groups without series of their own.
@@ -60,8 +60,8 @@ func (g *groupLag) read() reading {
 		}
 		r.groups = append(r.groups, of)
 	}
-	if len(r.groups) > g.most {
-		r.sumOthers(g.most)
+	if len(r.groups) > g.maxGroups {
+		r.sumOthers(g.maxGroups)
 	}
 	return r
 }
@@ -77,14 +77,14 @@ type groupRow struct {
 	records int64
 }
 
-// topicLag is how far a group is behind in a topic.
+// topicLag is a group's lag on a topic.
 type topicLag struct {
 	topic              string
 	partitions         []lag.Partition // nil in a sum
 	records, committed int64
 	behind             time.Duration
 	uncommitted        int  // partitions
-	known              bool // a leader has told the end of a partition
+	known              bool // a leader has reported the end offset of some partition
 }
 
 func (t *topicLag) add(o *topicLag) {
@@ -92,23 +92,23 @@ func (t *topicLag) add(o *topicLag) {
 	t.uncommitted += o.uncommitted
 }
 
-// sumOthers puts those groups into one that are least behind.
-func (r *lagReading) sumOthers(most int) {
+// sumOthers keeps the maxGroups groups with the largest lag, and aggregates the rest into one.
+func (r *lagReading) sumOthers(maxGroups int) {
 	slices.SortStableFunc(r.groups, func(a, b groupRow) int {
 		return cmp.Or(cmp.Compare(b.behind, a.behind), cmp.Compare(b.records, a.records))
 	})
 	others, sum := groupRow{name: otherGroups}, topicLag{topic: otherTopics}
-	for _, g := range r.groups[most:] {
+	for _, g := range r.groups[maxGroups:] {
 		others.members += g.members
 		for i := range g.topics {
 			sum.add(&g.topics[i])
 		}
 	}
 	others.topics, others.records, others.behind = []topicLag{sum}, sum.records, sum.behind
-	r.groups = append(r.groups[:most:most], others)
+	r.groups = append(r.groups[:maxGroups:maxGroups], others)
 }
 
-func (r *lagReading) weigh(add func(string, int)) {
+func (r *lagReading) countSeries(add func(string, int)) {
 	for i := range r.groups {
 		add("", 2+7) // and the sum of topics without series of their own
 		for j := range r.groups[i].topics {

@@ -40,7 +40,7 @@ type icebergSeries struct {
 
 	mu       sync.Mutex
 	counters map[string]*icebergCounters
-	other    icebergValues // sums up increments, so that it does not fall when a topic leaves; see risingSum
+	other    icebergValues // sums up increments, so that it does not fall when a topic leaves; see monotonicTotal
 }
 
 // IcebergRound counts a round of a topic's committer.
@@ -94,7 +94,7 @@ type icebergReading struct {
 	topics []icebergstatus.Topic
 }
 
-func (r icebergReading) weigh(add func(string, int)) {
+func (r icebergReading) countSeries(add func(string, int)) {
 	for i := range r.topics {
 		add(r.topics[i].Topic, len(icebergFamilies))
 	}

@@ -8,31 +8,31 @@ import (
 	"github.com/streambus/streambus/broker"
 )
 
-// latencies count how long requests take, by API and stage. They answer for percentiles of the last one or two minutes, as Kafka's metrics do.
-// Prometheus' histograms can't: their percentiles are found by whoever reads several scrapes.
+// latencies holds request latency histograms by API and stage. They provide percentiles over the last one to two minutes, as Kafka's
+// metrics do. Prometheus histograms cannot: their percentiles are computed at query time, from several scrapes.
 type latencies struct {
 	byAPI [128]atomic.Pointer[apiLatency] // by key
 }
 
-// stage is a part of the way of a request, under the name of Kafka's RequestMetrics.
+// stage is a phase of request processing, named as in Kafka's RequestMetrics.
 type stage int
 
 const (
 	totalTime  stage = iota
 	localTime        // until the handler returns
-	remoteTime       // from there until the answer is ready: for acks of other replicas, or for records to fetch
-	sendTime         // until the answer is written
+	remoteTime       // from then until the response is ready: waiting for replica acks, or for records to fetch
+	sendTime         // until the response is written
 	stages
 )
 
 type apiLatency struct {
 	requests atomic.Uint64
 	counts   [stages]bucketCounts
-	former   atomic.Pointer[stageCounts] // counts at the turn before the last one; nil: there was none
-	last     stageCounts                 // counts at the last turn; the sampler's own
+	baseline atomic.Pointer[stageCounts] // counts at the rotation before the last; nil: no rotation yet
+	last     stageCounts                 // counts at the last rotation; used only by the sampling goroutine
 }
 
-// buckets are two for each doubling, from 1 µs on.
+// buckets is the number of histogram buckets: two per doubling, starting at 1 µs.
 const buckets = 72
 
 type bucketCounts [buckets]atomic.Uint64
@@ -84,15 +84,15 @@ func (l *latencies) add(key int, e *broker.RequestEvent) {
 	}
 }
 
-// turn begins another minute.
-func (l *latencies) turn() {
+// rotate starts a new one-minute window.
+func (l *latencies) rotate() {
 	for i := range l.byAPI {
 		of := l.byAPI[i].Load()
 		if of == nil {
 			continue
 		}
-		former := of.last
-		of.former.Store(&former)
+		baseline := of.last
+		of.baseline.Store(&baseline)
 		for s := range of.counts {
 			for b := range of.counts[s] {
 				of.last[s][b] = of.counts[s][b].Load()
@@ -101,11 +101,11 @@ func (l *latencies) turn() {
 	}
 }
 
-// percentile returns the time within which a share of the requests has passed a stage, and how many there were; 0 without any.
+// percentile returns a stage's latency at the quantile share, or 0 if there were no recent requests.
 func (a *apiLatency) percentile(s stage, share float64) time.Duration {
 	var recent, before [buckets]uint64
-	if former := a.former.Load(); former != nil {
-		before = former[s]
+	if baseline := a.baseline.Load(); baseline != nil {
+		before = baseline[s]
 	}
 	total := uint64(0)
 	for b := range recent {

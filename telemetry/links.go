@@ -6,11 +6,11 @@ import (
 	"github.com/streambus/streambus/link/wire"
 )
 
-// LinkFigures calls tell for each link, with the figures of this node.
-type LinkFigures func(tell func(link string, lag wire.LinkLag, bytes int64, problems int))
+// LinkFigures calls emit with this node's metrics for each cluster link.
+type LinkFigures func(emit func(link string, lag wire.LinkLag, bytes int64, problems int))
 
-// WatchLinks has each scrape tell of the links.
-func (m *Metrics) WatchLinks(figures LinkFigures) { m.registry.MustRegister(figures) }
+// WatchLinks exports the cluster link metrics at each scrape.
+func (m *Metrics) WatchLinks(collect LinkFigures) { m.registry.MustRegister(collect) }
 
 func linkDesc(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, []string{"link"}, nil)
@@ -33,8 +33,8 @@ func (LinkFigures) Describe(ch chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector.
-func (figures LinkFigures) Collect(ch chan<- prometheus.Metric) {
-	figures(func(link string, lag wire.LinkLag, bytes int64, problems int) {
+func (collect LinkFigures) Collect(ch chan<- prometheus.Metric) {
+	collect(func(link string, lag wire.LinkLag, bytes int64, problems int) {
 		ch <- prometheus.MustNewConstMetric(linkRecordsDesc, prometheus.GaugeValue, float64(lag.RecordsBehind), link)
 		ch <- prometheus.MustNewConstMetric(linkSecondsDesc, prometheus.GaugeValue, lag.SecondsBehind, link)
 		ch <- prometheus.MustNewConstMetric(linkStalledDesc, prometheus.GaugeValue, float64(lag.Stalled), link)

@@ -15,7 +15,7 @@ type engineMetrics struct {
 	sealed      prometheus.Counter
 	unlinked    prometheus.Counter
 	corruptions prometheus.Counter
-	troubles    prometheus.Counter
+	failures    prometheus.Counter
 }
 
 func newEngineMetrics(r *prometheus.Registry) engineMetrics {
@@ -24,7 +24,7 @@ func newEngineMetrics(r *prometheus.Registry) engineMetrics {
 		sealed:      counter(r, "streambus_log_sealed_files_total", "Files of the write-ahead log that were sealed."),
 		unlinked:    counter(r, "streambus_log_unlinked_files_total", "Obsolete files deleted."),
 		corruptions: counter(r, "streambus_log_corruptions_total", "Corrupt regions found in data files."),
-		troubles:    counter(r, "streambus_log_troubles_total", "Storage operations that failed and are retried."),
+		failures:    counter(r, "streambus_log_troubles_total", "Storage operations that failed and are retried."),
 	}
 }
 
@@ -69,7 +69,7 @@ func (m *Metrics) LogEvents() log.Events {
 			l.Warn("log directory cannot free space in place, copying live records instead", "dir", dir, "reason", reason)
 		},
 		Trouble: func(what string, err error) {
-			e.troubles.Inc()
+			e.failures.Inc()
 			if errors.Is(err, log.ErrCorrupt) { // a retry does not help, and it may be reported only once
 				l.Error("storage maintenance failed", "what", what, "error", err)
 				return

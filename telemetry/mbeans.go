@@ -12,37 +12,37 @@ import (
 )
 
 // This file serves Kafka's MBeans for dashboards that were made for it, at /metrics?names=strimzi and ?names=confluent. Apache Kafka has
-// its metrics in JMX, and Prometheus' exporter names them by rules that an operator chooses. Strimzi's and Confluent's are the most used.
-// mbeans_table.go lists the resulting names. Where StreamBus has no such part (thread pools, queues), the nearest figure with the same
+// its metrics in JMX, and Prometheus' exporter names them by rules that an operator chooses. Strimzi's and Confluent's are the common ones.
+// mbeans_table.go lists the resulting names. Where StreamBus has no such component (thread pools, queues), the nearest metric with the same
 // meaning for an operator is served, or nothing.
 
-// spelling is one of the two projects.
-type spelling int
+// namingScheme selects Strimzi's or Confluent's metric names.
+type namingScheme int
 
 const (
-	strimzi spelling = iota
+	strimzi namingScheme = iota
 	confluent
 )
 
-var spellings = map[string]spelling{"strimzi": strimzi, "confluent": confluent}
+var namingSchemes = map[string]namingScheme{"strimzi": strimzi, "confluent": confluent}
 
 // mbean is an attribute of an MBean.
 type mbean struct {
-	names  [2]string // by spelling; empty where the project's rules leave it out
+	names  [2]string // by namingScheme; empty where the project's rules leave it out
 	kind   string
 	labels []string
 	// read adds a value for each series, with its labels. A series without labels has none of them.
 	read func(v *mbeanView, add func(value float64, labels ...string))
 }
 
-// mbeanView has the figures of one scrape.
+// mbeanView holds the values for one scrape.
 type mbeanView struct {
 	m       *Metrics
 	source  *Source
 	own     *selection
 	summary partition.Summary
 	traffic []partition.TopicTraffic // by topic, with the sum of the others
-	whole   partition.TopicTraffic   // the sum of all, which never falls
+	total   partition.TopicTraffic   // the monotonic sum over all topics
 	stored  []partition.TopicTraffic // of topics that are tiered
 	hosted  []partitionState
 	offline int // partitions that this node leads, but whose replica has failed
@@ -51,7 +51,7 @@ type mbeanView struct {
 	rates   rates
 	active  bool                  // this node is the active controller
 	duty    func() reportingDuty  // the first call may ping the other brokers
-	groups  func() map[string]int // counts them by state; the first call asks the coordinators, which may take a while
+	groups  func() map[string]int // counts them by state; the first call queries the coordinators, which may take a while
 }
 
 // roles select the MBeans for one of two scrape jobs, by their names. Confluent's dashboards read brokers and controllers from separate
@@ -67,8 +67,8 @@ func isControllerMBean(name string) bool {
 	return name != offlinePartitionsMBean && (strings.HasPrefix(name, "kafka_controller_") || strings.HasPrefix(name, "kafka_server_raft"))
 }
 
-// spelled writes the selected MBeans under the names of a project.
-func (m *Metrics) spelled(as spelling, selected func(name string) bool) []byte {
+// renderMBeans writes the selected MBeans under the names of a project.
+func (m *Metrics) renderMBeans(as namingScheme, selected func(name string) bool) []byte {
 	v := m.view(selected(offlinePartitionsMBean)) // it is in the same job as all other MBeans that read replicas
 	var text []byte
 	for i := range mbeans {
@@ -103,7 +103,7 @@ func confluentLabels(labels []string) []string {
 	return out
 }
 
-// view takes the figures for a scrape. Topics with the least traffic are summed up as on the usual page. The controllers' job
+// view collects the values for a scrape. Topics with the lowest traffic are aggregated as in a regular scrape. The controllers' job
 // needs no replicas, and must not double the cost of reading them.
 func (m *Metrics) view(withReplicas bool) *mbeanView {
 	v := &mbeanView{m: m, source: &m.source, active: m.cluster.active(), cluster: m.cluster.count(), groups: sync.OnceValue(m.source.Groups)}
@@ -120,35 +120,35 @@ func (m *Metrics) view(withReplicas bool) *mbeanView {
 	v.summary = m.source.Replicas.Summary()
 	v.hosted, v.offline = r.bounds.hosted()
 	v.sizes, _ = r.sizes.measure()
-	m.wholeMu.Lock()
-	defer m.wholeMu.Unlock()
-	traffic, weights := m.traffic(), map[string]int{"": fixedSeries}
-	m.whole.add(traffic, func(string) bool { return true })
-	v.whole = m.whole.traffic("")
+	m.totalMu.Lock()
+	defer m.totalMu.Unlock()
+	traffic, seriesCounts := m.traffic(), map[string]int{"": fixedSeries}
+	m.total.add(traffic, func(string) bool { return true })
+	v.total = m.total.traffic("")
 	for i := range traffic {
-		weights[traffic[i].Topic] += 8
+		seriesCounts[traffic[i].Topic] += 8
 		if s := traffic[i].Store; s != nil {
-			weights[traffic[i].Topic] += 12
+			seriesCounts[traffic[i].Topic] += 12
 			v.stored = append(v.stored, traffic[i])
-			all := &v.whole.Store.Stock
+			all := &v.total.Store.Stock
 			all.Objects, all.Bytes = all.Objects+s.Objects, all.Bytes+s.Bytes
 			all.WaitingSegments, all.WaitingBytes = all.WaitingSegments+s.WaitingSegments, all.WaitingBytes+s.WaitingBytes
 		}
 	}
 	for i := range v.hosted {
-		weights[v.hosted[i].topic] += 6
+		seriesCounts[v.hosted[i].topic] += 6
 	}
 	for i := range v.sizes {
-		weights[v.sizes[i].TopicName()]++
+		seriesCounts[v.sizes[i].TopicName()]++
 	}
-	v.own = selectTopics(weights, func() []partition.TopicTraffic { return traffic }, m.source.MostSeries)
+	v.own = selectTopics(seriesCounts, func() []partition.TopicTraffic { return traffic }, m.source.MostSeries)
 	v.traffic = m.otherTopics.sumOthers(traffic, v.own)
 	return v
 }
 
-// serveSpelled answers a scrape that names a project.
-func (m *Metrics) serveSpelled(w http.ResponseWriter, r *http.Request, processes http.Handler) {
-	as, ok := spellings[r.URL.Query().Get("names")]
+// serveMBeans handles a scrape that selects a naming scheme.
+func (m *Metrics) serveMBeans(w http.ResponseWriter, r *http.Request, processes http.Handler) {
+	as, ok := namingSchemes[r.URL.Query().Get("names")]
 	if !ok {
 		http.Error(w, "names must be strimzi or confluent", http.StatusBadRequest)
 		return
@@ -158,8 +158,8 @@ func (m *Metrics) serveSpelled(w http.ResponseWriter, r *http.Request, processes
 		http.Error(w, "role must be broker or controller", http.StatusBadRequest)
 		return
 	}
-	processes.ServeHTTP(w, r)               // process_* have the same names everywhere
-	_, _ = w.Write(m.spelled(as, selected)) // an error means that the client has gone
+	processes.ServeHTTP(w, r)                    // process_* have the same names everywhere
+	_, _ = w.Write(m.renderMBeans(as, selected)) // an error means that the client disconnected
 }
 
 // ofTopics reads a counter of each topic, and of all, which has no label, as in Kafka.
@@ -169,12 +169,12 @@ func ofTopics(of func(*partition.TopicTraffic) uint64) func(*mbeanView, func(flo
 			add(float64(of(&v.traffic[i])), v.traffic[i].Topic)
 		}
 		if v.source.Replicas != nil {
-			add(float64(of(&v.whole)))
+			add(float64(of(&v.total)))
 		}
 	}
 }
 
-// ofStore reads a figure of each tiered topic, and of all.
+// ofStore reads a metric of each tiered topic, and of all.
 func ofStore(of func(*partition.StoreTraffic) uint64) func(*mbeanView, func(float64, ...string)) {
 	return func(v *mbeanView, add func(float64, ...string)) {
 		for i := range v.stored {
@@ -183,14 +183,14 @@ func ofStore(of func(*partition.StoreTraffic) uint64) func(*mbeanView, func(floa
 			}
 		}
 		if len(v.stored) > 0 {
-			add(float64(of(v.whole.Store)))
+			add(float64(of(v.total.Store)))
 		}
 	}
 }
 
 // ofAllTopics reads a counter of all topics together.
 func ofAllTopics(of func(*partition.TopicTraffic) uint64) func(*mbeanView, func(float64, ...string)) {
-	return ofBroker(func(v *mbeanView) float64 { return float64(of(&v.whole)) })
+	return ofBroker(func(v *mbeanView) float64 { return float64(of(&v.total)) })
 }
 
 // ofLed reads a value of each partition led here. As in Kafka, it is 0 on the other replicas, so an offline partition keeps its series.
@@ -234,7 +234,7 @@ func ofSizes(v *mbeanView, add func(float64, ...string)) {
 	}
 }
 
-// ofBroker reads a figure that only brokers have.
+// ofBroker reads a metric that only brokers have.
 func ofBroker(of func(*mbeanView) float64) func(*mbeanView, func(float64, ...string)) {
 	return func(v *mbeanView, add func(float64, ...string)) {
 		if v.source.Replicas != nil {
@@ -261,12 +261,12 @@ func ofOfflinePartitions(v *mbeanView, add func(float64, ...string)) {
 	}
 }
 
-// ofNode reads a figure that every node has.
+// ofNode reads a metric that every node has.
 func ofNode(of func(*mbeanView) float64) func(*mbeanView, func(float64, ...string)) {
 	return func(v *mbeanView, add func(float64, ...string)) { add(of(v)) }
 }
 
-// none is the figure of a part that StreamBus does not have, and that therefore is never full, busy or waited for.
+// none is the value for a component that StreamBus does not have, and that therefore is never full, busy or waited for.
 func none(*mbeanView) float64 { return 0 }
 
 // ofRuntime reads one of Go's own metrics, under the one label that Java's has.
@@ -274,7 +274,7 @@ func ofRuntime(name, label string) func(*mbeanView, func(float64, ...string)) {
 	return func(_ *mbeanView, add func(float64, ...string)) { add(runtimeValue(name), label) }
 }
 
-// ofProc reads what Linux tells of this process.
+// ofProc reads a process metric from Linux's /proc.
 func ofProc(file, name string) func(*mbeanView, func(float64, ...string)) {
 	return func(_ *mbeanView, add func(float64, ...string)) {
 		if n, ok := procValue(file, name); ok {
@@ -306,7 +306,7 @@ func (v *mbeanView) brokerState() float64 {
 	return running
 }
 
-// ofState tells this node's part in the metadata quorum as a label.
+// ofState reports this node's role in the metadata quorum as a label.
 func ofState(v *mbeanView, add func(float64, ...string)) {
 	state := "follower"
 	if v.active {
@@ -343,7 +343,7 @@ func (v *mbeanView) eachRequest(visit func(name string, of *apiLatency)) {
 	}
 }
 
-// quantiles are those that dashboards ask for.
+// quantiles are those that dashboards query.
 var quantiles = []float64{0.50, 0.75, 0.95, 0.98, 0.99, 0.999}
 
 // ofStage reads percentiles in milliseconds; ofQueue those of queues that do not exist.
@@ -377,7 +377,7 @@ func ofErrors(v *mbeanView, add func(float64, ...string)) {
 	})
 }
 
-// ofListeners reads a figure of each listener.
+// ofListeners reads a metric of each listener.
 func ofListeners(of func(*listenerCounts) float64) func(*mbeanView, func(float64, ...string)) {
 	return func(v *mbeanView, add func(float64, ...string)) {
 		v.m.broker.listeners.Range(func(name, counts any) bool {

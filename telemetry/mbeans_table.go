@@ -96,7 +96,7 @@ var mbeans = []mbean{
 	{both("kafka_controller_kafkacontroller_activebrokercount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.activeBrokers })},
 	{both("kafka_controller_kafkacontroller_fencedbrokercount"), "gauge", nil, ofCluster(func(c *clusterCounts) int { return c.fencedBrokers })},
 	{perSec("kafka_controller_controllerstats_uncleanleaderelections"), "counter", nil, ofNode(func(v *mbeanView) float64 { return float64(v.m.quorum.elections.unclean.Load()) })},
-	// A node that can't apply an event of the metadata ends.
+	// A node exits if it cannot apply a metadata event.
 	{both("kafka_controller_kafkacontroller_metadataerrorcount"), "gauge", nil, ofNode(none)},
 
 	// The metadata quorum
@@ -122,7 +122,7 @@ var mbeans = []mbean{
 	{both("kafka_network_requestchannel_requestqueuesize"), "gauge", nil, ofBroker(none)},
 	{both("kafka_network_requestchannel_responsequeuesize"), "gauge", nil, ofBroker(none)},
 
-	// Threads. There are no pools of them that could be busy, so idle is the share of the processors that this process leaves.
+	// Threads. There are no thread pools, so idle is the fraction of CPU capacity that this process does not use.
 	{[2]string{"kafka_network_socketserver_networkprocessoravgidle_percent", "kafka_network_socketserver_networkprocessoravgidlepercent"}, "gauge", nil,
 		ofBroker(func(v *mbeanView) float64 { return v.rates.idle })},
 	{[2]string{"kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_oneminuterate"}, "gauge", nil,
@@ -164,7 +164,7 @@ var mbeans = []mbean{
 	{both("jvm_threads_current"), "gauge", nil, ofProc("/proc/self/status", "Threads")},
 }
 
-// Keys of latencies that count fetches a second time, by who fetches.
+// Keys of latencies that count fetches a second time, split into consumers and followers.
 const (
 	fetchConsumer = 126
 	fetchFollower = 127

@@ -141,8 +141,8 @@ var dashboardNames = map[string]map[string]string{
 }
 
 func TestDashboardsMadeForKafkaFindTheirMetrics(t *testing.T) {
-	m, asked := busy(t), 0
-	m.recorder.sizes.partitions = func() []storedLog { return fakeLogs(1, &asked) }
+	m, calls := busy(t), 0
+	m.recorder.sizes.partitions = func() []storedLog { return fakeLogs(1, &calls) }
 	m.Record()
 	served := map[string]bool{}
 	for project, names := range dashboardNames {
@@ -168,7 +168,7 @@ func TestDashboardsMadeForKafkaFindTheirMetrics(t *testing.T) {
 	}
 }
 
-func TestMBeansAreSpelledAsTheRulesOfBothProjectsDo(t *testing.T) {
+func TestMBeanNamesFollowStrimziAndConfluentRules(t *testing.T) {
 	m := busy(t)
 	event := broker.RequestEvent{Key: 1, FromFollower: true, Local: time.Millisecond, Handling: 4 * time.Millisecond, Total: 5 * time.Millisecond}
 	m.BrokerEvents().Request(event)
@@ -203,14 +203,14 @@ func TestMBeansAreSpelledAsTheRulesOfBothProjectsDo(t *testing.T) {
 	}
 }
 
-func TestAScrapeOfMBeansAsksForGroupsOnce(t *testing.T) {
-	m, s, asked := New(discard), source(t), 0
-	s.Groups = func() map[string]int { asked++; return map[string]int{"Stable": 3} }
+func TestMBeanScrapeCountsGroupsOnce(t *testing.T) {
+	m, s, calls := New(discard), source(t), 0
+	s.Groups = func() map[string]int { calls++; return map[string]int{"Stable": 3} }
 	m.Watch(s)
 	for scrape, project := range []string{"confluent", "confluent", "strimzi"} {
 		m.Handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/metrics?names="+project, nil))
-		if want := min(scrape+1, 2); asked != want {
-			t.Errorf("scrape %d, %s: the groups were counted %d times, not %d", scrape, project, asked, want)
+		if want := min(scrape+1, 2); calls != want {
+			t.Errorf("scrape %d, %s: the groups were counted %d times, not %d", scrape, project, calls, want)
 		}
 	}
 }
@@ -235,7 +235,7 @@ type movingTopics struct {
 
 func (m movingTopics) TopicTraffic() []partition.TopicTraffic { return *m.now }
 
-func TestMBeansOfAllTopicsNeverFall(t *testing.T) {
+func TestMBeanTotalsAreMonotonic(t *testing.T) {
 	m, s := New(discard), source(t)
 	s.MostSeries = fixedSeries + 30
 	var now []partition.TopicTraffic

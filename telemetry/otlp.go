@@ -10,16 +10,16 @@ import (
 // This file reads MetricsData of OpenTelemetry's protocol (opentelemetry/proto/metrics/v1/metrics.proto). Clients of Kafka push gauges and
 // sums (KIP-714), so other kinds of metrics are skipped. Sums are cumulative, as the broker requests.
 
-// point is one number of a metric. Its bytes are those of the message.
+// point is one data point of a metric. Its byte slices alias the message.
 type point struct {
 	name    []byte
-	counter bool // it never falls
+	counter bool // monotonic
 	value   float64
 	// resource and data are messages with attributes, see eachAttribute.
 	resource, data []byte
 }
 
-// Numbers of fields.
+// Protobuf field numbers.
 const (
 	resourceMetricsOfData                  = 1
 	resourceOfMetrics, scopesOfMetrics     = 1, 2
@@ -39,11 +39,11 @@ const deltaTemporality = 1
 // field is one field of a message.
 type field struct {
 	number protowire.Number
-	bytes  []byte // a text or a message
+	bytes  []byte // a string or a nested message
 	bits   uint64 // a number
 }
 
-// eachField calls do for the fields of a message, in their order. It returns an error if the message is broken, or that of do.
+// eachField calls do for the fields of a message, in their order. It returns an error if the message is malformed, or that of do.
 func eachField(message []byte, do func(field) error) error {
 	for len(message) > 0 {
 		number, kind, n := protowire.ConsumeTag(message)
@@ -83,7 +83,7 @@ func eachMessage(message []byte, number protowire.Number, do func([]byte) error)
 	})
 }
 
-// eachPoint calls do for the points of all gauges and sums in a MetricsData. It returns an error if that is broken, or that of do.
+// eachPoint calls do for the points of all gauges and sums in a MetricsData. It returns an error if that is malformed, or that of do.
 func eachPoint(data []byte, do func(point) error) error {
 	return eachMessage(data, resourceMetricsOfData, func(metrics []byte) error {
 		var resource []byte

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Handler answers GET /metrics.
+// Handler serves GET /metrics.
 func (m *Metrics) Handler() http.Handler {
 	own := prometheus.NewRegistry()
 	own.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -28,7 +28,7 @@ func (m *Metrics) Handler() http.Handler {
 		plain := r.Clone(r.Context())
 		plain.Header.Del("Accept") // the series are text, so the rest must be
 		if r.URL != nil && (r.URL.Query().Has("names") || r.URL.Query().Has("role")) {
-			m.serveSpelled(w, plain, processes)
+			m.serveMBeans(w, plain, processes)
 			return
 		}
 		registry.ServeHTTP(w, plain)
@@ -38,12 +38,12 @@ func (m *Metrics) Handler() http.Handler {
 
 // writeSeries writes the metrics of topics, partitions, groups and clients.
 func (m *Metrics) writeSeries(w http.ResponseWriter) {
-	readings, weights := make([]reading, len(m.series)), map[string]int{"": fixedSeries}
+	readings, seriesCounts := make([]reading, len(m.series)), map[string]int{"": fixedSeries}
 	for i, s := range m.series {
 		readings[i] = s.read()
-		readings[i].weigh(func(topic string, n int) { weights[topic] += n })
+		readings[i].countSeries(func(topic string, n int) { seriesCounts[topic] += n })
 	}
-	own := selectTopics(weights, m.traffic, m.source.MostSeries)
+	own := selectTopics(seriesCounts, m.traffic, m.source.MostSeries)
 	text := summedTopics.sample(summedTopics.header(nil), int64(len(own.summed)))
 	for _, r := range readings {
 		if text = r.write(text, own); len(text) > 0 {
@@ -62,7 +62,7 @@ var summedTopics = family{
 	name: "streambus_metrics_summed_topics", kind: "gauge", help: "Topics whose series are aggregated because of metrics.series.max.",
 }
 
-// Page returns what Handler answers.
+// Page returns the body of Handler's response.
 func (m *Metrics) Page() []byte {
 	p := page{header: http.Header{}}
 	m.Handler().ServeHTTP(&p, &http.Request{Method: http.MethodGet, Header: http.Header{}})
@@ -78,7 +78,7 @@ type page struct {
 func (p *page) Header() http.Header { return p.header }
 func (p *page) WriteHeader(int)     {}
 
-// gzipResponse compresses the body of an answer.
+// gzipResponse compresses a response body.
 type gzipResponse struct {
 	http.ResponseWriter
 	body *gzip.Writer

@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "regenerate the tables of docs/metrics.m
 // TestThePageDescribesEveryMetric compares the catalog with what a node serves, and docs/metrics.md with the catalog.
 func TestThePageDescribesEveryMetric(t *testing.T) {
 	node := busy(t)
-	node.WatchLinks(func(tell func(string, cli.LinkLag, int64, int)) { tell("old", cli.LinkLag{}, 0, 0) })
+	node.WatchLinks(func(emit func(string, cli.LinkLag, int64, int)) { emit("old", cli.LinkLag{}, 0, 0) })
 	node.WatchHealth(func() *health.Report { return &health.Report{} })
 	node.WatchIdentityProviders(func() []health.IdentityProvider {
 		return []health.IdentityProvider{{Kind: "ldap", Name: "ldaps://a", Reason: "tls"}}

@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// image has two brokers, one of them fenced, and a topic of three partitions: one well, one led by another than its
-// preferred replica, one without a leader.
+// image has two brokers, one of them fenced, and a topic of three partitions: one healthy, one led by a non-preferred replica, one without
+// a leader.
 func image(t testing.TB) *controller.Image {
 	t.Helper()
 	events := []controller.Event{
@@ -45,7 +45,7 @@ func expect(t *testing.T, scraped string, lines ...string) {
 	}
 }
 
-func TestTheActiveControllerAloneTellsOfTheCluster(t *testing.T) {
+func TestOnlyActiveControllerReportsClusterMetrics(t *testing.T) {
 	for node, lines := range map[int32][]string{
 		1: {
 			"streambus_active_controller 1\n", "streambus_cluster_topics 1\n", "streambus_cluster_partitions 3\n",
@@ -65,16 +65,16 @@ func TestTheActiveControllerAloneTellsOfTheCluster(t *testing.T) {
 	expect(t, scrape(t, m), "streambus_active_controller 0\n", "no streambus_cluster")
 }
 
-func TestTopicsBeyondTheLimitAreSummedUpAndNeverFall(t *testing.T) {
+func TestTopicsBeyondTheLimitAreAggregatedMonotonically(t *testing.T) {
 	c := &topicTraffic{}
 	in := func(counts ...uint64) string {
-		topics, weights := []partition.TopicTraffic(nil), map[string]int{}
+		topics, seriesCounts := []partition.TopicTraffic(nil), map[string]int{}
 		for i, n := range counts {
 			topics = append(topics, partition.TopicTraffic{Topic: string(rune('a' + i)), BytesIn: n})
-			weights[topics[i].Topic] = 6
+			seriesCounts[topics[i].Topic] = 6
 		}
 		var b strings.Builder
-		for _, s := range c.sumOthers(topics, selectTopics(weights, func() []partition.TopicTraffic { return topics }, 12)) {
+		for _, s := range c.sumOthers(topics, selectTopics(seriesCounts, func() []partition.TopicTraffic { return topics }, 12)) {
 			fmt.Fprintf(&b, "%s=%d ", s.Topic, s.BytesIn)
 		}
 		return strings.TrimSpace(b.String())
@@ -86,7 +86,7 @@ func TestTopicsBeyondTheLimitAreSummedUpAndNeverFall(t *testing.T) {
 		{[]uint64{1, 2}, "a=1 b=2"},
 		{[]uint64{10, 20, 1, 2}, "a=10 b=20 (other)=3"},
 		{[]uint64{10, 20, 5, 2}, "a=10 b=20 (other)=7"},
-		{[]uint64{10, 20, 5, 30}, "b=20 d=30 (other)=7"}, // d has grown, a's 10 were told before
+		{[]uint64{10, 20, 5, 30}, "b=20 d=30 (other)=7"}, // d has grown, a's 10 were reported before
 		{[]uint64{11, 20, 6, 30}, "b=20 d=30 (other)=9"},
 		{[]uint64{11, 20, 1, 30}, "b=20 d=30 (other)=10"}, // c was deleted and created again
 	} {
@@ -118,7 +118,7 @@ func TestAScrapeReadsTheTrafficOfTopicsOnce(t *testing.T) {
 type fakeLog struct {
 	id    int
 	bytes int64
-	asked *int
+	calls *int
 }
 
 func (f fakeLog) ID() kafkaproto.TopicPartition {
@@ -126,24 +126,24 @@ func (f fakeLog) ID() kafkaproto.TopicPartition {
 }
 func (fakeLog) TopicName() string   { return "orders" }
 func (fakeLog) Dir() *partition.Dir { return &partition.Dir{Path: `/da"ta`} }
-func (f fakeLog) Size() int64       { *f.asked++; return f.bytes }
+func (f fakeLog) Size() int64       { *f.calls++; return f.bytes }
 
-func fakeLogs(n int, asked *int) []storedLog {
+func fakeLogs(n int, calls *int) []storedLog {
 	logs := make([]storedLog, n)
 	for i := range logs {
-		logs[i] = fakeLog{i, int64(i + 1), asked}
+		logs[i] = fakeLog{i, int64(i + 1), calls}
 	}
 	return logs
 }
 
-func TestSizesOfLogsAreFoundBitByBit(t *testing.T) {
-	asked := 0
-	logs := fakeLogs(4, &asked)
+func TestLogSizesAreMeasuredIncrementally(t *testing.T) {
+	calls := 0
+	logs := fakeLogs(4, &calls)
 	c := &logSizes{partitions: func() []storedLog { return logs }}
 	for scrape, want := range []int{1, 2, 3, 4, 4} {
 		got, complete := c.measure()
-		if len(got) != want || complete != (want == 4) || asked != scrape+1 {
-			t.Errorf("scrape %d: %d sizes, complete %v, after asking for %d", scrape, len(got), complete, asked)
+		if len(got) != want || complete != (want == 4) || calls != scrape+1 {
+			t.Errorf("scrape %d: %d sizes, complete %v, after asking for %d", scrape, len(got), complete, calls)
 		}
 	}
 	expect(t, "\n"+string(c.read().write(nil, &selection{})),
@@ -157,7 +157,7 @@ func TestSizesOfLogsAreFoundBitByBit(t *testing.T) {
 	}
 }
 
-func TestAScrapeIsCompressedForThoseWhoAskForIt(t *testing.T) {
+func TestScrapeIsCompressedIfClientAcceptsGzip(t *testing.T) {
 	m := busy(t)
 	for encoding, want := range map[string]string{"": "", "gzip": "gzip", "br, gzip;q=0.5": "gzip", "gzip;q=0": "", "identity": ""} {
 		r := httptest.NewRequest("GET", "/metrics", nil)

@@ -8,14 +8,14 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// rates are figures of the last few seconds. Prometheus makes its own, but Kafka's MBeans have some, too.
+// rates are measured over the last few seconds. Prometheus derives rates itself, but some of Kafka's MBeans expose them directly.
 type rates struct {
-	appended, applied float64 // events of the metadata that this controller committed, and that this node applied, a second
+	appended, applied float64 // metadata events per second, committed by this controller and applied by this node
 	commitMillis      float64 // mean time of a commit
 	idle              float64 // share of the processors that this process has not used, 0 to 1
 }
 
-// rateCounters are what rates are made from.
+// rateCounters are the cumulative counters from which rates are derived.
 type rateCounters struct {
 	at              time.Time
 	events, commits uint64
@@ -33,7 +33,7 @@ func (c *commitCounts) add(events int, took time.Duration) {
 	c.nanos.Add(uint64(took))
 }
 
-// measure makes rates of what has happened since the last call.
+// measure computes the rates since the last call.
 func (m *Metrics) measure(now time.Time) {
 	next, last := rateCounters{
 		at: now, events: m.committed.events.Load(), commits: m.committed.commits.Load(), committing: time.Duration(m.committed.nanos.Load()),
@@ -60,7 +60,7 @@ func (m *Metrics) measure(now time.Time) {
 type listenerCounts struct {
 	opened, closed atomic.Uint64
 
-	// Of measure:
+	// Written by measure:
 	at                     time.Time
 	lastOpened, lastClosed uint64
 	rates                  atomic.Pointer[[2]float64]

@@ -10,9 +10,9 @@ import (
 // Metrics of the history. Those of topics and groups are kept for each of them, and without a name for the whole node: lag is then that of the group
 // that is furthest behind. Package admin/rpc has the same names.
 const (
-	RecordsIn   = "records.in"      // a second
-	BytesIn     = "bytes.in"        // a second
-	BytesOut    = "bytes.out"       // a second, to consumers
+	RecordsIn   = "records.in"      // per second
+	BytesIn     = "bytes.in"        // per second
+	BytesOut    = "bytes.out"       // per second, to consumers
 	Size        = "size"            // bytes of record batches on this node
 	EndOffset   = "end"             // sum of the high watermarks of the partitions led here
 	LagRecords  = "lag.records"     // of a group coordinated here
@@ -25,17 +25,17 @@ type recorder struct {
 	store   *history.Store
 	before  map[string]partition.TopicTraffic
 	last    time.Time
-	turned  time.Time // when the latencies turned
+	rotated time.Time // when the latency window was last rotated
 	sizes   *logSizes
 	bounds  *exporterSeries
 	lag     *groupLag
 	traffic func() []partition.TopicTraffic
 }
 
-// topicSample is what the history gets of a topic.
+// topicSample holds a topic's values for the history.
 type topicSample struct{ recordsIn, bytesIn, bytesOut, size, end float64 }
 
-// History has the figures of the last day.
+// History returns the metrics of the last day.
 func (m *Metrics) History() *history.Store { return m.history }
 
 // Record adds a sample to the history. Call it every history.Step, from one goroutine.
@@ -49,12 +49,12 @@ func (m *Metrics) Record() {
 	topics := r.topics(now)
 	lag := r.lag.read().(*lagReading)
 	r.store.Sample(now, func(add func(history.Key, history.Fold, float64)) {
-		whole := topicSample{}
+		total := topicSample{}
 		for _, t := range topics {
-			whole.recordsIn, whole.bytesIn, whole.bytesOut = whole.recordsIn+t.recordsIn, whole.bytesIn+t.bytesIn, whole.bytesOut+t.bytesOut
-			whole.size, whole.end = whole.size+t.size, whole.end+t.end
+			total.recordsIn, total.bytesIn, total.bytesOut = total.recordsIn+t.recordsIn, total.bytesIn+t.bytesIn, total.bytesOut+t.bytesOut
+			total.size, total.end = total.size+t.size, total.end+t.end
 		}
-		whole.add("", add)
+		total.add("", add)
 		if produce := m.latencies.byAPI[0].Load(); produce != nil {
 			add(history.Key{Metric: ProduceTime}, history.Max, produce.percentile(totalTime, 0.99).Seconds())
 		}
@@ -69,7 +69,7 @@ func (m *Metrics) Record() {
 			add(history.Key{Metric: LagRecords, Of: g.name}, history.Max, float64(g.records))
 			add(history.Key{Metric: LagSeconds, Of: g.name}, history.Max, g.behind.Seconds())
 		}
-		for _, busy := range []bool{true, false} { // where there is not room for all, those with traffic come first
+		for _, busy := range []bool{true, false} { // if the store cannot hold all topics, those with traffic come first
 			for name, t := range topics {
 				if (t.bytesIn+t.bytesOut > 0) == busy {
 					t.add(name, add)
@@ -77,9 +77,9 @@ func (m *Metrics) Record() {
 			}
 		}
 	})
-	if now.Sub(r.turned) >= time.Minute {
-		r.turned = now
-		m.latencies.turn()
+	if now.Sub(r.rotated) >= time.Minute {
+		r.rotated = now
+		m.latencies.rotate()
 	}
 }
 

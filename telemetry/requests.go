@@ -35,14 +35,14 @@ type SlowRequest struct {
 // Client returns the client id; "" if the client has none.
 func (r *SlowRequest) Client() string { return clientID(&r.RequestEvent) }
 
-// Stage is a part of the way of a request.
+// Stage is a phase of request processing.
 type Stage struct {
 	Name string
 	Took time.Duration
 }
 
-// keptSlowRequests is how many slow requests are remembered.
-const keptSlowRequests = 200
+// maxSlowRequests is the number of slow requests that are retained.
+const maxSlowRequests = 200
 
 // SlowRequests returns the last slow requests that were logged, in any order.
 func (m *Metrics) SlowRequests() []SlowRequest {
@@ -61,22 +61,22 @@ func (s *slowRequests) keep(e *broker.RequestEvent) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.last) < keptSlowRequests {
+	if len(s.last) < maxSlowRequests {
 		s.last = append(s.last, r)
 		return
 	}
 	s.last[s.next] = r
-	s.next = (s.next + 1) % keptSlowRequests
+	s.next = (s.next + 1) % maxSlowRequests
 }
 
-// maxSlowLines is how many lines a second are logged. When a disk hangs, every request is slow.
+// maxSlowLines limits the log lines per second. When a disk hangs, every request is slow.
 const maxSlowLines = 10
 
-// SetSlowRequests sets the time from which a request is logged; 0: none.
+// SetSlowRequests sets the latency threshold for logging a request; 0 disables it.
 func (m *Metrics) SetSlowRequests(limit time.Duration) { m.slow.limit.Store(int64(limit)) }
 
-// waits says whether an API lets clients wait as long as they like: for records, or for the other members of a group.
-func waits(key int16) bool {
+// isLongPoll reports whether the client controls how long a request waits: for records, or for the other members of a group.
+func isLongPoll(key int16) bool {
 	switch key {
 	case 1, 11, 14, 78: // Fetch, JoinGroup, SyncGroup, ShareFetch
 		return true
@@ -90,7 +90,7 @@ func (s *slowRequests) observe(e *broker.RequestEvent) {
 		return
 	}
 	remote := e.Handling - e.Local
-	if waits(e.Key) && int64(e.Total-remote) < limit {
+	if isLongPoll(e.Key) && int64(e.Total-remote) < limit {
 		return
 	}
 	now := e.Received.Add(e.Total)
@@ -125,40 +125,40 @@ func clientID(e *broker.RequestEvent) string {
 	return *e.ClientID
 }
 
-// requestStage is a part of the way of a request.
+// requestStage is a phase of request processing, with its start and end times.
 type requestStage struct {
 	name       string
 	begin, end time.Time
 }
 
-// requestStages are the parts of a request, one after the other, as far as they are known. room is an empty list to put them in, or nil.
-func requestStages(room []requestStage, e *broker.RequestEvent) []requestStage {
-	answered := e.Received.Add(e.Handling)
-	list := appendStages(room, e)
+// requestStages returns the known stages of a request, in order. buf is an empty slice to append them to, or nil.
+func requestStages(buf []requestStage, e *broker.RequestEvent) []requestStage {
+	responseReady := e.Received.Add(e.Handling)
+	list := appendStages(buf, e)
 	if list == nil {
 		returned := e.Received.Add(e.Local)
-		if list = append(room, requestStage{"handle", e.Received, returned}); answered.After(returned) {
-			list = append(list, requestStage{"wait", returned, answered})
+		if list = append(buf, requestStage{"handle", e.Received, returned}); responseReady.After(returned) {
+			list = append(list, requestStage{"wait", returned, responseReady})
 		}
 	}
-	return append(list, requestStage{"send", answered, e.Received.Add(e.Total)})
+	return append(list, requestStage{"send", responseReady, e.Received.Add(e.Total)})
 }
 
-// appendStages are those of an append until it was answered; nil if there are none. A moment that came after the answer ends no stage: with acks=1
-// an answer does not wait for other replicas.
+// appendStages returns the stages of an append until its response was ready, or nil if there are none. A timestamp after that ends no
+// stage: with acks=1, the response does not wait for other replicas.
 func appendStages(list []requestStage, e *broker.RequestEvent) []requestStage {
 	if e.Trace == nil || e.Trace.Appended.Load() == 0 {
 		return nil
 	}
-	begin, answered := e.Received, e.Received.Add(e.Handling)
+	begin, responseReady := e.Received, e.Received.Add(e.Handling)
 	for _, st := range []struct {
 		name string
 		end  int64
 	}{{"queue", e.Trace.Appended.Load()}, {"write", e.Trace.Written.Load()}, {"flush", e.Trace.Flushed.Load()}} {
-		if end := time.Unix(0, st.end); st.end > 0 && !end.After(answered) && !end.Before(begin) {
+		if end := time.Unix(0, st.end); st.end > 0 && !end.After(responseReady) && !end.Before(begin) {
 			list = append(list, requestStage{st.name, begin, end})
 			begin = end
 		}
 	}
-	return append(list, requestStage{"replicate", begin, answered})
+	return append(list, requestStage{"replicate", begin, responseReady})
 }

@@ -58,10 +58,10 @@ func TestPercentilesAreOfTheLastMinutes(t *testing.T) {
 			l.observe(&broker.RequestEvent{Key: 3, Total: d, Handling: d, Local: d})
 		}
 	}
-	within := func(share float64, least, most time.Duration) {
+	within := func(share float64, low, high time.Duration) {
 		t.Helper()
-		if got := l.byAPI[3].Load().percentile(totalTime, share); got < least || got > most {
-			t.Errorf("the %v percentile is %s, and not between %s and %s", share, got, least, most)
+		if got := l.byAPI[3].Load().percentile(totalTime, share); got < low || got > high {
+			t.Errorf("the %v percentile is %s, and not between %s and %s", share, got, low, high)
 		}
 	}
 	observe(990, time.Millisecond)
@@ -69,22 +69,22 @@ func TestPercentilesAreOfTheLastMinutes(t *testing.T) {
 	within(0.5, time.Millisecond, 2*time.Millisecond)
 	within(0.98, time.Millisecond, 2*time.Millisecond)
 	within(0.995, time.Second, 2*time.Second)
-	l.turn()
-	l.turn()
+	l.rotate()
+	l.rotate()
 	observe(10, 50*time.Microsecond)
 	within(0.995, 50*time.Microsecond, 100*time.Microsecond)
 	observe(1, time.Hour)
 	within(0.999, time.Hour, 20*time.Hour)
 }
 
-// The race detector finds what they share.
-func TestPercentilesAreReadWhileAMinuteEnds(t *testing.T) {
+// This test relies on the race detector.
+func TestPercentilesAreReadDuringRotation(t *testing.T) {
 	var l latencies
 	l.observe(&broker.RequestEvent{Key: 3, Total: time.Millisecond})
 	var turns sync.WaitGroup
 	turns.Go(func() {
 		for range 100 {
-			l.turn()
+			l.rotate()
 		}
 	})
 	for range 100 {
@@ -109,7 +109,7 @@ func TestTheHistoryHasRatesAndLag(t *testing.T) {
 	}
 }
 
-// What is not traced costs no memory.
+// An untraced request must not allocate.
 func TestObservingARequestAllocatesNothing(t *testing.T) {
 	m := busy(t)
 	m.SetSlowRequests(time.Second)

@@ -7,22 +7,22 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// otherTopics is no valid name of a topic, so it can't be mistaken for one.
+// otherTopics is not a valid topic name, so it can't be mistaken for one.
 const otherTopics = "(other)"
 
-// selection says which topics have series of their own in a scrape. The others are summed up as otherTopics.
+// selection determines which topics have series of their own in a scrape. The others are aggregated as otherTopics.
 type selection struct{ summed map[string]bool }
 
 func (s *selection) has(topic string) bool { return !s.summed[topic] }
 
-// selectTopics gives series to the topics with the most traffic, until most series are used up. weights has the number of series that each topic
-// would have, and under an empty name those that are there in any case. traffic is called only if there is not room for all.
-func selectTopics(weights map[string]int, traffic func() []partition.TopicTraffic, most int) *selection {
+// selectTopics assigns series to the busiest topics, up to maxSeries. seriesCounts has the number of series that each topic needs, and
+// under the empty name the number independent of topics. traffic is called only if the total exceeds the limit.
+func selectTopics(seriesCounts map[string]int, traffic func() []partition.TopicTraffic, maxSeries int) *selection {
 	total := 0
-	for _, n := range weights {
+	for _, n := range seriesCounts {
 		total += n
 	}
-	if total <= most {
+	if total <= maxSeries {
 		return &selection{}
 	}
 	all := traffic()
@@ -31,9 +31,9 @@ func selectTopics(weights map[string]int, traffic func() []partition.TopicTraffi
 		t := &all[i]
 		used[t.Topic] = t.BytesIn + t.BytesOut + t.ReplicationBytesIn + t.ReplicationBytesOut
 	}
-	left := most - weights[""]
-	topics := make([]string, 0, len(weights))
-	for name := range weights {
+	left := maxSeries - seriesCounts[""]
+	topics := make([]string, 0, len(seriesCounts))
+	for name := range seriesCounts {
 		if name != "" {
 			topics = append(topics, name)
 		}
@@ -41,7 +41,7 @@ func selectTopics(weights map[string]int, traffic func() []partition.TopicTraffi
 	slices.SortFunc(topics, func(a, b string) int { return cmp.Or(cmp.Compare(used[b], used[a]), cmp.Compare(a, b)) })
 	s := &selection{summed: map[string]bool{}}
 	for _, name := range topics {
-		if left -= weights[name]; left < 0 {
+		if left -= seriesCounts[name]; left < 0 {
 			s.summed[name] = true
 		}
 	}

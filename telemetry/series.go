@@ -24,7 +24,7 @@ func (f *family) header(dst []byte) []byte {
 
 var labelEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-// appendLabels appends labels with their values, as they stand behind a metric's name.
+// appendLabels appends the label set that follows a metric's name.
 func appendLabels(dst []byte, names []string, values ...string) []byte {
 	for i, value := range values {
 		separator := byte(',')
@@ -73,7 +73,7 @@ func (r *rows) write(dst []byte, f *family, value func(row int) (v float64, ok b
 	return dst
 }
 
-// appendValue appends a number. Whole ones are usual, and faster.
+// appendValue appends a number, with a fast path for integers, the common case.
 func appendValue(dst []byte, v float64) []byte {
 	if whole := int64(v); float64(whole) == v && whole < 1<<53 && whole > -1<<53 {
 		return strconv.AppendInt(dst, whole, 10)
@@ -81,16 +81,16 @@ func appendValue(dst []byte, v float64) []byte {
 	return strconv.AppendFloat(dst, v, 'g', -1, 64)
 }
 
-// series are metrics whose number of series depends on what the node has.
+// series are metrics whose cardinality depends on the node's topics, groups or clients.
 type series interface {
 	families() []*family
-	// read takes the figures for one scrape.
+	// read collects the values for one scrape.
 	read() reading
 }
 
-// reading has the figures of one scrape.
+// reading holds the values for one scrape.
 type reading interface {
-	// weigh tells how many series each topic would have, and under an empty name how many there are in any case.
-	weigh(add func(topic string, series int))
+	// countSeries reports the number of series that each topic needs, and under the empty name the number independent of topics.
+	countSeries(add func(topic string, series int))
 	write(dst []byte, own *selection) []byte
 }

@@ -34,13 +34,13 @@ func (m *Metrics) GroupEvents() shard.Events { return m.groupShards.events(m) }
 // ShareEvents returns the handlers of the share coordinators' events.
 func (m *Metrics) ShareEvents() shard.Events { return m.shareShards.events(m) }
 
-// DeadLetters counts letters that were written, or given up.
+// DeadLetters counts dead-letter records that were written, or abandoned after all retries.
 func (m *Metrics) DeadLetters(records int, err error) {
 	result := "written"
 	if err != nil {
 		result = "given up"
 	}
-	m.letters.WithLabelValues(result).Add(float64(records))
+	m.deadLetters.WithLabelValues(result).Add(float64(records))
 }
 
 // TransactionEvents returns the handlers of the transaction coordinators' events.

@@ -22,7 +22,7 @@ type logSizes struct {
 	budget     time.Duration
 
 	mu    sync.Mutex
-	known []sizedLog // what measure has returned last
+	known []sizedLog // the last result of measure
 	next  int        // index of the partition to begin with
 }
 
@@ -78,7 +78,7 @@ type sizesReading struct {
 	complete bool // these are all logs
 }
 
-func (s sizesReading) weigh(add func(string, int)) {
+func (s sizesReading) countSeries(add func(string, int)) {
 	for i := range s.logs {
 		add(s.logs[i].TopicName(), 1)
 	}

@@ -11,43 +11,43 @@ import (
 	"github.com/streambus/streambus/telemetry/tracing"
 )
 
-// Trace has the spans of traced requests sent. Call it before the broker serves.
+// Trace exports the spans of traced requests to e. Call it before the broker serves.
 func (m *Metrics) Trace(e *tracing.Exporter) { m.tracer = e }
 
-// PassOn has the metrics that clients push sent, too. Call it before the broker serves.
-func (m *Metrics) PassOn(e *tracing.Exporter) { m.passer = e }
+// PassOn forwards the metrics that clients push to e. Call it before the broker serves.
+func (m *Metrics) PassOn(e *tracing.Exporter) { m.forwarder = e }
 
-// watchTracing serves how much was sent, also where nothing is.
+// watchTracing registers the OTLP export counters, even if exporting is disabled.
 func (m *Metrics) watchTracing() {
 	count := func(name, help string, read func() uint64) {
 		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(read()) }))
 	}
 	count("streambus_trace_spans_total", "Spans exported to the OTLP endpoint.", func() uint64 { sent, _ := m.tracer.Counts(); return sent })
 	count("streambus_trace_spans_dropped_total", "Spans dropped because the OTLP endpoint was slow, unreachable or rejected them.", func() uint64 { _, dropped := m.tracer.Counts(); return dropped })
-	count("streambus_client_metrics_unsent_total", "Client metric pushes dropped because the OTLP endpoint was slow, unreachable or rejected them.", func() uint64 { _, dropped := m.passer.Counts(); return dropped })
+	count("streambus_client_metrics_unsent_total", "Client metric pushes dropped because the OTLP endpoint was slow, unreachable or rejected them.", func() uint64 { _, dropped := m.forwarder.Counts(); return dropped })
 }
 
-// pushed takes the metrics of a client. Only those that can be read are passed on, or the collector would refuse the others with them.
+// pushed handles a client's metrics push. Only valid pushes are forwarded; otherwise the collector would reject the whole batch.
 func (m *Metrics) pushed(e broker.ClientMetricsEvent) error {
 	err := m.clients.push(e)
-	if err == nil && m.passer != nil {
-		m.passer.AddMetrics(e.OTLP, tracing.Text("client_id", e.ClientID), tracing.Text("client_instance_id", e.Instance), tracing.Text("client_software_name", e.Software))
+	if err == nil && m.forwarder != nil {
+		m.forwarder.AddMetrics(e.OTLP, tracing.Text("client_id", e.ClientID), tracing.Text("client_instance_id", e.Instance), tracing.Text("client_software_name", e.Software))
 	}
 	return err
 }
 
-// maxStages is how many a request has at most.
+// maxStages is the maximum number of stages of a request.
 const maxStages = 5
 
 // sendSpans makes a trace of a request that has a Trace: one span for the whole, and one for each stage.
 func (m *Metrics) sendSpans(e *broker.RequestEvent) {
 	var spans [1 + maxStages]tracing.Span
-	whole := &spans[0]
-	binary.BigEndian.PutUint64(whole.Trace[:], rand.Uint64())
-	binary.BigEndian.PutUint64(whole.Trace[8:], rand.Uint64())
-	whole.ID, whole.Name, whole.Server, whole.Begin, whole.End = spanID(), kmsg.NameForKey(e.Key), true, e.Received, e.Received.Add(e.Total)
+	root := &spans[0]
+	binary.BigEndian.PutUint64(root.Trace[:], rand.Uint64())
+	binary.BigEndian.PutUint64(root.Trace[8:], rand.Uint64())
+	root.ID, root.Name, root.Server, root.Begin, root.End = spanID(), kmsg.NameForKey(e.Key), true, e.Received, e.Received.Add(e.Total)
 	if e.Trace.Parent != "" {
-		whole.Link = tracing.ParseLink(e.Trace.Parent)
+		root.Link = tracing.ParseLink(e.Trace.Parent)
 	}
 	spans[0].Attributes = []tracing.Attribute{
 		tracing.Text("messaging.destination.name", e.Trace.Topic),
@@ -60,7 +60,7 @@ func (m *Metrics) sendSpans(e *broker.RequestEvent) {
 	}
 	stages := requestStages(make([]requestStage, 0, maxStages), e)
 	for i, st := range stages {
-		spans[1+i] = tracing.Span{Trace: whole.Trace, ID: spanID(), Parent: whole.ID, Name: st.name, Begin: st.begin, End: st.end}
+		spans[1+i] = tracing.Span{Trace: root.Trace, ID: spanID(), Parent: root.ID, Name: st.name, Begin: st.begin, End: st.end}
 	}
 	m.tracer.Add(spans[:1+len(stages)])
 }

@@ -49,13 +49,13 @@ type Metrics struct {
 	quorum                         quorumMetrics
 	groupShards, transactionShards shardMetrics
 	shareShards                    shardMetrics
-	letters                        *prometheus.CounterVec
+	deadLetters                    *prometheus.CounterVec
 	clients                        *clientMetrics
 	latencies                      latencies
 	retries                        *retries
 	slow                           slowRequests
 	tracer                         *tracing.Exporter // nil if nothing is traced
-	passer                         *tracing.Exporter // nil if the metrics of clients are not passed on
+	forwarder                      *tracing.Exporter // nil if client metrics are not forwarded
 	committed                      commitCounts
 	rates                          atomic.Pointer[rates] // as of the last Record
 	lastCounters                   rateCounters          // the same
@@ -64,9 +64,9 @@ type Metrics struct {
 	// Set by Watch.
 	source      Source
 	cluster     *clusterState
-	otherTopics *topicTraffic // of the pages with others' names
-	wholeMu     sync.Mutex    // held from reading the topics' counters until they are summed up: older ones would look like a restart
-	whole       risingSum     // of all topics, for the same pages
+	otherTopics *topicTraffic  // for MBean scrapes
+	totalMu     sync.Mutex     // held while reading and summing topic counters: stale values would look like a counter reset
+	total       monotonicTotal // of all topics, for MBean scrapes
 	series      []series
 	traffic     func() []partition.TopicTraffic
 	recorder    *recorder // nil on a node that is no broker
@@ -87,7 +87,7 @@ func New(logger *slog.Logger) *Metrics {
 	m.quorum = newQuorumMetrics(m.registry)
 	m.groupShards = newShardMetrics(m.registry, "group", "__consumer_offsets")
 	m.shareShards = newShardMetrics(m.registry, "share", "__share_group_state")
-	m.letters = counters(m.registry, "streambus_share_dead_letters_total", "Dead-letter records of share groups: written, or given up after all retries.", "result")
+	m.deadLetters = counters(m.registry, "streambus_share_dead_letters_total", "Dead-letter records of share groups: written, or given up after all retries.", "result")
 	m.transactionShards = newShardMetrics(m.registry, "transaction", "__transaction_state")
 	m.retries = newRetries(m.registry, logger)
 	m.slow.log = logger
@@ -104,7 +104,7 @@ type Source struct {
 
 	NodeID     int32
 	Engine     func() log.Stats
-	Offline    func() int // data directories of which nothing is served
+	Offline    func() int // number of offline data directories
 	Controller func() (id, epoch int32, ok bool)
 	Image      func() *controller.Image
 	Replicas   Replicas // nil on a node that is no broker
@@ -113,7 +113,7 @@ type Source struct {
 	Lag    func() *lag.Sample
 	// MostSeries limits the series (metrics.series.max): beyond it topics are summed up.
 	MostSeries int
-	// Broker counts what the server of clients holds.
+	// Broker returns the resource usage of the client-facing server.
 	Broker func() broker.Stats
 	// Certificates returns when the certificates of the listeners that have TLS expire. nil on a node that is no broker.
 	Certificates func() map[string]time.Time
@@ -193,7 +193,7 @@ func (m *Metrics) Watch(s Source) {
 	}
 	m.source = s
 	m.cluster = &clusterState{active: active, image: s.Image}
-	m.otherTopics, m.whole.exists = &topicTraffic{other: risingSum{exists: exists}}, exists
+	m.otherTopics, m.total.exists = &topicTraffic{other: monotonicTotal{exists: exists}}, exists
 	m.registry.MustRegister(engineStats{read: s.Engine}, groupStates{count: s.Groups}, m.cluster)
 	exporter := &exporterSeries{node: s.NodeID, duty: m.source.duty, image: s.Image, bounds: noBounds}
 	m.series = []series{exporter}
@@ -204,14 +204,14 @@ func (m *Metrics) Watch(s Source) {
 	if s.Replicas != nil {
 		m.registry.MustRegister(replicaSummary{read: s.Replicas.Summary}, certificates{expire: s.Certificates})
 		m.traffic, exporter.bounds = s.Replicas.TopicTraffic, s.Replicas.Bounds
-		sizes, lag := &logSizes{partitions: partitions, budget: sizesBudget}, &groupLag{sample: s.Lag, now: time.Now, most: s.MostSeries / seriesForAGroup}
-		m.series = append(m.series, &topicTraffic{traffic: m.traffic, other: risingSum{exists: exists}}, sizes, lag, m.clients)
+		sizes, lag := &logSizes{partitions: partitions, budget: sizesBudget}, &groupLag{sample: s.Lag, now: time.Now, maxGroups: s.MostSeries / seriesPerGroup}
+		m.series = append(m.series, &topicTraffic{traffic: m.traffic, other: monotonicTotal{exists: exists}}, sizes, lag, m.clients)
 		m.recorder = &recorder{store: m.history, sizes: sizes, bounds: exporter, lag: lag, traffic: m.traffic}
 	}
 }
 
-// seriesForAGroup is the share of MostSeries for which there can be one group. Each has seven series at least.
-const seriesForAGroup = 20
+// seriesPerGroup divides MostSeries to give the maximum number of groups. Each group has seven or more series.
+const seriesPerGroup = 20
 
 func bit(b bool) float64 {
 	if b {

@@ -79,7 +79,7 @@ func source(t testing.TB) Source {
 	}
 }
 
-// busy is a node on which everything has happened once that is counted.
+// busy returns the metrics of a node on which every counted event has occurred once.
 func busy(t *testing.T) *Metrics {
 	m := New(discard)
 	m.Watch(source(t))

@@ -15,7 +15,7 @@ type storeMetrics struct {
 	diskless           disklessMetrics
 	requests, bytes    *prometheus.CounterVec
 	seconds            prometheus.Histogram
-	uploaded, troubles prometheus.Counter
+	uploaded, failures prometheus.Counter
 	replaced           prometheus.Counter
 }
 
@@ -26,7 +26,7 @@ func newStoreMetrics(r *prometheus.Registry) storeMetrics {
 		bytes:    counters(r, "streambus_store_bytes_total", "Bytes of objects sent to the store (put) and received from it (get).", "call"),
 		seconds:  histogram(r, "streambus_store_request_seconds", "Object store request latency.", seconds),
 		uploaded: counter(r, "streambus_tier_uploaded_bytes_total", "Bytes uploaded to tiered storage."),
-		troubles: counter(r, "streambus_tier_troubles_total", "Tiered storage operations that failed and are retried."),
+		failures: counter(r, "streambus_tier_troubles_total", "Tiered storage operations that failed and are retried."),
 		replaced: counter(r, "streambus_tier_replaced_objects_total", "Missing or corrupt objects that were uploaded again."),
 	}
 }
@@ -63,7 +63,7 @@ func (m *Metrics) StoreRequest(r objstore.Request) {
 	result := "ok"
 	switch {
 	case errors.Is(r.Err, objstore.ErrConflict), errors.Is(r.Err, objstore.ErrNotFound):
-		result = "refused" // an answer like others: somebody else was first, or there is nothing yet
+		result = "refused" // a normal outcome: another writer was first, or the object does not exist yet
 	case r.Err != nil:
 		result = "failed"
 	}
@@ -72,11 +72,11 @@ func (m *Metrics) StoreRequest(r objstore.Request) {
 	m.store.seconds.Observe(r.Took.Seconds())
 }
 
-// TierEvents returns the handlers of the carrier's events.
+// TierEvents returns the handlers of tiered storage events.
 func (m *Metrics) TierEvents() carrier.Events {
 	return carrier.Events{
 		Failed: func(id kafkaproto.TopicPartition, what string, err error) {
-			m.store.troubles.Inc()
+			m.store.failures.Inc()
 			m.Retrying("tiered_storage", err, m.topicAttr(id), "log", id.String(), "what", what)
 		},
 		Stopped: func(id kafkaproto.TopicPartition, err error) {

@@ -11,7 +11,7 @@ type topicTraffic struct {
 	traffic func() []partition.TopicTraffic
 
 	mu    sync.Mutex
-	other risingSum // of the topics without series of their own, while there are such
+	other monotonicTotal // of the topics without series of their own, while there are such
 }
 
 var topicRows = []struct {
@@ -50,7 +50,7 @@ type trafficReading struct {
 	all []partition.TopicTraffic
 }
 
-func (t trafficReading) weigh(add func(string, int)) {
+func (t trafficReading) countSeries(add func(string, int)) {
 	for i := range t.all {
 		add(t.all[i].Topic, len(topicRows))
 	}
@@ -72,7 +72,7 @@ func (c *topicTraffic) sumOthers(all []partition.TopicTraffic, own *selection) [
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(own.summed) == 0 {
-		c.other = risingSum{exists: c.other.exists}
+		c.other = monotonicTotal{exists: c.other.exists}
 		return all
 	}
 	selected := make([]partition.TopicTraffic, 0, len(all))

@@ -17,7 +17,7 @@ type Alert struct {
 	Meaning  string        // and what to do
 }
 
-// clusterLabels are the target labels that tell the clusters of one Prometheus apart. Any of them may be missing. Every aggregation must
+// clusterLabels are the target labels that distinguish the clusters in one Prometheus. Any of them may be missing. Every aggregation must
 // keep them, or one cluster's state would hide another's.
 const clusterLabels = "cluster, namespace, job"
 

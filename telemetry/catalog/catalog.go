@@ -45,7 +45,7 @@ func Find(name string) (Metric, bool) {
 	return Metric{}, false
 }
 
-// Page returns docs/metrics.md with its tables made anew. All other text stays. The error names a heading that the page lacks.
+// Page returns docs/metrics.md with its tables regenerated. All other text stays. The error names a heading that the page lacks.
 func Page(old string) (string, error) {
 	tables := map[string]string{"What to alert on": alertTable()}
 	for _, s := range Sections {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// object is a value of JSON. Grafana's model has hundreds of fields, of which a dashboard needs few.
+// object is a JSON object. Grafana's model has hundreds of fields, of which a dashboard needs few.
 type object = map[string]any
 
 // Panels stand side by side, three in a row of Grafana's 24 columns.
@@ -83,8 +83,8 @@ func (m *Metric) panel() object {
 	}
 }
 
-// expression is what a panel shows of a metric over all nodes: a rate, a sum, the 99th percentile or the largest value. Of topics and groups it shows the
-// ten largest.
+// expression returns a panel's PromQL query over all nodes: a rate, a sum, the 99th percentile or the maximum. For topics and groups, it
+// selects the top ten.
 func (m *Metric) expression() string {
 	selector := m.Name + selectedCluster
 	by := strings.Join(m.Labels, ", ")

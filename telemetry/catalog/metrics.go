@@ -1,6 +1,6 @@
 package catalog
 
-// Sections are the tables of docs/metrics.md, in its order, by the heading that they stand below.
+// Sections are the tables of docs/metrics.md, in its order, with their headings.
 var Sections = []Section{
 	{"Partitions and replicas", []Metric{
 		{Name: "streambus_partitions", Kind: gauge,

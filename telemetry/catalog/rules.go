@@ -24,7 +24,7 @@ func Rules() []byte {
 	return b.Bytes()
 }
 
-// quoted is a string of JSON, which is one of YAML, too.
+// quoted returns s as a JSON string, which is also valid YAML.
 func quoted(s string) string {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -33,5 +33,5 @@ func quoted(s string) string {
 	return strings.TrimSpace(b.String())
 }
 
-// plain is Markdown without its marks.
+// plain removes Markdown backticks.
 func plain(s string) string { return strings.ReplaceAll(s, "`", "") }

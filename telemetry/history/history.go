@@ -14,17 +14,17 @@ import (
 const (
 	// Step is the time between two samples.
 	Step = 5 * time.Second
-	// MostSeries is how many series there can be.
+	// MostSeries is the maximum number of series.
 	MostSeries = 1900
 
 	finePoints   = 720 // an hour of Steps
 	coarsePoints = 1440
 	perMinute    = int64(time.Minute / Step)
-	// idleTime is for how long a series has not changed when another one may take its place.
+	// idleTime is how long a series must be unchanged before it can be evicted.
 	idleTime = int64(10 * time.Minute / Step)
 )
 
-// Fold says how the samples of a minute become one point.
+// Fold selects how the samples of a minute are aggregated into one point.
 type Fold int8
 
 const (
@@ -36,10 +36,10 @@ const (
 	Max
 )
 
-// Key names a series: what is measured, and of which topic, group or directory; Of is empty for the whole node.
+// Key identifies a series by metric and by topic, group or directory. Of is empty for the whole node.
 type Key struct{ Metric, Of string }
 
-// series has points in rings. A point belongs to the step or minute that its place stands for, NaN if there was no sample.
+// series stores points in ring buffers, indexed by step and by minute. A point is NaN if there was no sample.
 type series struct {
 	fold    Fold
 	fine    [finePoints]float32
@@ -60,7 +60,7 @@ type Store struct {
 // New makes an empty Store.
 func New() *Store { return &Store{series: map[Key]*series{}} }
 
-// Sample adds what fill tells for a moment. While the store is full, a new series takes the place of one that is idle, or is left out.
+// Sample records the values that fill adds for time now. If the store is full, a new series evicts an idle one, or is dropped.
 func (s *Store) Sample(now time.Time, fill func(add func(Key, Fold, float64))) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +71,7 @@ func (s *Store) Sample(now time.Time, fill func(add func(Key, Fold, float64))) {
 func (s *Store) add(key Key, fold Fold, value float64) {
 	of := s.series[key]
 	if of == nil {
-		if of = s.place(); of == nil {
+		if of = s.allocate(); of == nil {
 			return
 		}
 		*of = series{fold: fold, last: s.step - coarsePoints*perMinute, changed: s.step}
@@ -80,11 +80,11 @@ func (s *Store) add(key Key, fold Fold, value float64) {
 	of.add(s.step, float32(value))
 }
 
-// place returns memory for a new series; nil if there is none.
-func (s *Store) place() *series {
+// allocate returns memory for a new series; nil if there is none.
+func (s *Store) allocate() *series {
 	if len(s.series) < MostSeries {
 		if len(s.spare) == 0 {
-			s.spare = make([]series, MostSeries/20) // one by one they would take a tenth more
+			s.spare = make([]series, MostSeries/20) // separate allocations would use 10% more memory
 		}
 		of := &s.spare[0]
 		s.spare = s.spare[1:]
@@ -117,7 +117,7 @@ func (x *series) add(step int64, value float32) {
 		x.fine[missing%finePoints] = unknown
 	}
 	if x.last == step-2 {
-		x.fine[(step-1)%finePoints] = value // samples that come a little late leave out a step now and then
+		x.fine[(step-1)%finePoints] = value // a slightly late sample can skip a step
 	}
 	minute, lastMinute := step/perMinute, x.last/perMinute
 	for missing := max(lastMinute+1, minute-coarsePoints); missing <= minute; missing++ {
@@ -130,32 +130,32 @@ func (x *series) add(step int64, value float32) {
 	x.coarse[minute%coarsePoints] = x.fold.point(x.fine[:], step, step-step%perMinute, step)
 }
 
-// point makes one point of those from first to last. newest is the last one that the ring has.
+// point aggregates the points from first to last. newest is the latest point in the ring.
 func (f Fold) point(ring []float32, newest, first, last int64) float32 {
 	size := int64(len(ring))
-	sum, n, most, latest := float32(0), 0, unknown, unknown
+	sum, n, maximum, latest := float32(0), 0, unknown, unknown
 	for i := max(first, newest-size+1); i <= min(last, newest); i++ {
 		v := ring[i%size]
 		if v != v { // unknown
 			continue
 		}
 		sum, n, latest = sum+v, n+1, v
-		if !(v <= most) {
-			most = v
+		if !(v <= maximum) {
+			maximum = v
 		}
 	}
 	switch {
 	case n == 0:
 		return unknown
 	case f == Max:
-		return most
+		return maximum
 	case f == Last:
 		return latest
 	}
 	return sum / float32(n)
 }
 
-// Names returns what a metric is kept of, sorted.
+// Names returns the sorted Key.Of values of a metric's series.
 func (s *Store) Names(metric string) []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -169,9 +169,9 @@ func (s *Store) Names(metric string) []string {
 	return names
 }
 
-// Read returns some points of a series, at equal distances from a time on. A point is NaN where there was no sample. Distances below a minute are
-// multiples of Step, and there are such points for an hour; others are whole minutes. It returns nil if there is no such series.
-func (s *Store) Read(key Key, from time.Time, distance time.Duration, points int) []float32 {
+// Read returns evenly spaced points of a series, starting at from. A point is NaN where there was no sample. An interval below a minute is
+// a multiple of Step, and such points are kept for an hour; longer intervals are whole minutes. It returns nil if there is no such series.
+func (s *Store) Read(key Key, from time.Time, interval time.Duration, points int) []float32 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	x := s.series[key]
@@ -179,10 +179,10 @@ func (s *Store) Read(key Key, from time.Time, distance time.Duration, points int
 		return nil
 	}
 	ring, newest, unit := x.fine[:], x.last, Step
-	if distance >= time.Minute {
+	if interval >= time.Minute {
 		ring, newest, unit = x.coarse[:], x.last/perMinute, time.Minute
 	}
-	first, each := from.UnixNano()/int64(unit), int64(distance/unit)
+	first, each := from.UnixNano()/int64(unit), int64(interval/unit)
 	values := make([]float32, points)
 	for i := range values {
 		values[i] = x.fold.point(ring, newest, first, first+each-1)

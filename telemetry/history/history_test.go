@@ -50,7 +50,7 @@ func TestADayIsInMinutesWhichFoldTheirSteps(t *testing.T) {
 	}
 }
 
-func TestWhereThereWasNoSampleThereIsNoNumber(t *testing.T) {
+func TestMissingSamplesAreNaN(t *testing.T) {
 	s, key := New(), Key{"lag", "billing"}
 	fill(s, key, Max, 0, 40, func(i int) float64 {
 		if i%10 >= 5 || i >= 30 {
@@ -73,7 +73,7 @@ func TestWhereThereWasNoSampleThereIsNoNumber(t *testing.T) {
 	}
 }
 
-func TestIdleSeriesGiveWayAndMemoryHasALimit(t *testing.T) {
+func TestIdleSeriesAreEvictedAndMemoryIsBounded(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)

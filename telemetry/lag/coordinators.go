@@ -8,8 +8,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// queryEachCoordinator is askCoordinators for a node on which some coordinator is loading or does not respond. The others respond as usual.
-// That one accepts no commits either, so its groups keep their offsets from the last sample, and their lag continues to grow.
+// queryEachCoordinator is queryCoordinators for a node on which some coordinator is loading or does not respond. The others respond as
+// usual. That one accepts no commits either, so its groups keep their offsets from the last sample, and their lag continues to grow.
 func (s *Sampler) queryEachCoordinator(ctx context.Context) (overviews []any) {
 	topic, ok := s.o.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {

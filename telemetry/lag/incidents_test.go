@@ -16,7 +16,7 @@ import (
 func TestLastLagStaysWhileTheLeaderDoesNotRespond(t *testing.T) {
 	image, l, committed := cluster(t), &leader{t: t, failed: -1}, int64(70)
 	s := New(Options{
-		Clock: env.NewFakeClock(now), NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.ask,
+		Clock: env.NewFakeClock(now), NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.send,
 		Groups: func(_ any, done func([]any, error)) {
 			done([]any{[]groups.GroupOverview{overview("a", committed)}}, nil)
 		},
@@ -56,7 +56,7 @@ func TestUnavailableCoordinatorDoesNotFreezeTheSample(t *testing.T) {
 		var other func(done func(any, error)) // the coordinator of group b
 		l := &leader{t: t, failed: -1}
 		s := New(Options{
-			Clock: env.System().Clock, NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.ask,
+			Clock: env.System().Clock, NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.send,
 			Groups: func(_ any, done func([]any, error)) { done(nil, kafkaproto.ErrCoordinatorLoadInProgress) },
 			Coordinator: func(partition int32, _ any, done func(any, error)) {
 				if partition == healthy {

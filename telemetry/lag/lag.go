@@ -1,8 +1,8 @@
-// Package lag measures the consumer lag of the groups that this node coordinates, in records and as the age of the first unread record. Every
-// 5 s, the Sampler reads the committed offsets and the partitions' end offsets: local ones directly, and others with one ListOffsets request
-// per leader (with the tagged field kafkaproto.TagUnreadFrom). It keeps only the last Sample, which package telemetry exports.
+// Package lag measures the consumer lag of the groups that this node coordinates, in records and as the age of the first unread record.
+// Every 5 s, the Sampler reads the committed offsets and the partitions' end offsets: local ones directly, and others with one ListOffsets
+// request per leader (with the tagged field kafkaproto.TagUnreadFrom). It keeps only the last Sample, which package telemetry exports.
 //
-// Read sampler.go first; ask.go sends the requests, and coordinators.go handles coordinators that do not respond.
+// Read sampler.go first; query.go sends the requests, and coordinators.go handles coordinators that do not respond.
 package lag
 
 import (
@@ -13,13 +13,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Sample is what was found at one moment. It never changes.
+// Sample is an immutable snapshot of consumer lag.
 type Sample struct {
 	At     time.Time
 	Groups []Group // by name
 }
 
-// Group is a group with its members and what it has committed.
+// Group is a group with its member count and committed offsets.
 type Group struct {
 	Name, Type, State string
 	Members           int
@@ -34,19 +34,19 @@ type Topic struct {
 	Uncommitted int
 }
 
-// Partition is how far a group has read a partition.
+// Partition is a group's position and lag in a partition.
 type Partition struct {
 	ID        kafkaproto.PartitionID
 	Committed kafkaproto.Offset
 	End       kafkaproto.Offset    // the high watermark; -1 if its leader did not respond, and then the next two mean nothing unless Stale is set
-	Records   int64                // that are unread; markers of transactions do not count
+	Records   int64                // unread records, excluding transaction markers
 	Since     kafkaproto.Timestamp // of the first unread record, -1 if there is none
 	// Stale means that Records and Since are from an earlier sample with the same committed offset. The lag can only have grown since, and
 	// is unchanged if the partition is offline.
 	Stale bool
 }
 
-// Known says whether the leader has told the partition's end.
+// Known reports whether the leader returned the partition's end offset.
 func (p *Partition) Known() bool { return p.End >= 0 }
 
 // Behind is the age of the first unread record. A record from a clock that is ahead has no age.

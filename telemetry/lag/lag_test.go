@@ -21,16 +21,16 @@ var now = time.UnixMilli(1_700_000_100_000)
 
 // leader is another node, which leads all partitions of the topic orders. Their ends are 100.
 type leader struct {
-	t      *testing.T
-	old    bool  // of a release that does not know the tagged field
-	err    error // of the connection
-	failed int32 // a partition whose answer is an error; -1: none
-	asked  string
+	t         *testing.T
+	old       bool  // of a release that does not know the tagged field
+	err       error // of the connection
+	failed    int32 // a partition that returns an error; -1: none
+	requested string
 }
 
-func (l *leader) ask(_ context.Context, node int32, r kmsg.Request) (kmsg.Response, error) {
+func (l *leader) send(_ context.Context, node int32, r kmsg.Request) (kmsg.Response, error) {
 	req, resp := r.(*kmsg.ListOffsetsRequest), kmsg.NewPtrListOffsetsResponse()
-	if l.asked = ""; l.err != nil {
+	if l.requested = ""; l.err != nil {
 		return nil, l.err
 	}
 	for _, t := range req.Topics {
@@ -43,18 +43,18 @@ func (l *leader) ask(_ context.Context, node int32, r kmsg.Request) (kmsg.Respon
 				a.ErrorCode = kafkaproto.ErrNotLeaderOrFollower.Num
 			}
 			p.UnknownTags.Each(func(_ uint32, field []byte) {
-				asked := kafkaproto.Int64s(field)
-				l.asked += fmt.Sprintf("%d:%s/%d%v ", node, t.Topic, p.Partition, asked)
-				var answer []byte
-				for i := 0; i < len(asked); i += 2 {
-					records, since := 100-asked[i], now.UnixMilli()-30_000
-					if asked[i+1] == 100 {
+				requested := kafkaproto.Int64s(field)
+				l.requested += fmt.Sprintf("%d:%s/%d%v ", node, t.Topic, p.Partition, requested)
+				var result []byte
+				for i := 0; i < len(requested); i += 2 {
+					records, since := 100-requested[i], now.UnixMilli()-30_000
+					if requested[i+1] == 100 {
 						records, since = -1, -1
 					}
-					answer = kafkaproto.AppendInt64s(answer, records, since)
+					result = kafkaproto.AppendInt64s(result, records, since)
 				}
 				if !l.old {
-					a.UnknownTags.Set(kafkaproto.TagUnread, answer)
+					a.UnknownTags.Set(kafkaproto.TagUnread, result)
 				}
 			})
 			out.Partitions = append(out.Partitions, a)
@@ -89,7 +89,7 @@ func overview(group string, offsets ...int64) groups.GroupOverview {
 	return g
 }
 
-// show lists what a sample has: committed, unread records, and seconds behind; ? where no leader has told.
+// show formats a sample: committed offset, lag in records and lag in seconds; ? if the leader did not respond.
 func show(s *Sample) string {
 	var out strings.Builder
 	for _, g := range s.Groups {
@@ -109,18 +109,18 @@ func show(s *Sample) string {
 	return strings.TrimSuffix(out.String(), "; ")
 }
 
-func TestOtherNodesAreAskedOnceForAllGroups(t *testing.T) {
+func TestOneRequestPerLeaderCoversAllGroups(t *testing.T) {
 	image, l := cluster(t), &leader{t: t, failed: -1}
 	var coordinators []any
 	var coordinatorErr error
 	s := New(Options{
-		Clock: env.NewFakeClock(now), NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.ask,
+		Clock: env.NewFakeClock(now), NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.send,
 		Groups:    func(_ any, done func([]any, error)) { done(coordinators, coordinatorErr) },
 		Partition: func(kafkaproto.TopicPartition) (*partition.Partition, error) { return nil, errors.New("not here") },
 	})
 	for i, step := range []struct {
-		do          func()
-		asked, want string
+		do              func()
+		requested, want string
 	}{
 		{func() {
 			coordinators = []any{[]groups.GroupOverview{overview("b", 90, 100, 5)}, []groups.GroupOverview{overview("a", 70)}}
@@ -134,8 +134,8 @@ func TestOtherNodesAreAskedOnceForAllGroups(t *testing.T) {
 	} {
 		step.do()
 		s.Take(t.Context())
-		if got := show(s.Last()); got != step.want || l.asked != step.asked {
-			t.Errorf("step %d: asked %q, want %q\ngot  %s\nwant %s", i, l.asked, step.asked, got, step.want)
+		if got := show(s.Last()); got != step.want || l.requested != step.requested {
+			t.Errorf("step %d: asked %q, want %q\ngot  %s\nwant %s", i, l.requested, step.requested, got, step.want)
 		}
 	}
 }

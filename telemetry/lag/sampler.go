@@ -26,10 +26,10 @@ type Options struct {
 	NodeID int32
 	Image  func() *controller.Image
 	// Groups gives an input to all group coordinators of this node (shard.Host.Each).
-	Groups func(input any, done func(answers []any, err error))
+	Groups func(input any, done func(results []any, err error))
 	// Coordinator gives an input to the coordinator of one partition of __consumer_offsets (shard.Host.Submit). With it, a coordinator that
 	// does not respond cannot prevent a sample.
-	Coordinator func(partition int32, input any, done func(answer any, err error))
+	Coordinator func(partition int32, input any, done func(result any, err error))
 	// Partition finds a partition of this node (partition.Manager.Partition).
 	Partition func(kafkaproto.TopicPartition) (*partition.Partition, error)
 	// Ask sends a request to another node.
@@ -54,18 +54,18 @@ func (s *Sampler) Last() *Sample { return s.last.Load() }
 
 // Take takes a sample. Without Options.Coordinator, the last one stays while a coordinator is loading or does not respond in time.
 func (s *Sampler) Take(ctx context.Context) {
-	answers, ok := s.askCoordinators(ctx)
+	results, ok := s.queryCoordinators(ctx)
 	if !ok {
 		if s.o.Coordinator == nil {
 			return
 		}
-		answers = s.queryEachCoordinator(ctx)
+		results = s.queryEachCoordinator(ctx)
 	}
 	next, before := &Sample{At: s.o.Clock.Now()}, s.Last()
 	image := s.o.Image()
-	q := questions{byLeader: map[int32][]question{}}
-	for _, answer := range answers {
-		overview, _ := answer.([]groups.GroupOverview)
+	q := queries{byLeader: map[int32][]query{}}
+	for _, result := range results {
+		overview, _ := result.([]groups.GroupOverview)
 		for i := range overview {
 			next.Groups = append(next.Groups, groupOf(image, &overview[i]))
 		}
@@ -75,30 +75,30 @@ func (s *Sampler) Take(ctx context.Context) {
 		g := &next.Groups[i]
 		q.add(image, g, before.Group(g.Name))
 	}
-	s.askLeaders(ctx, &q)
+	s.queryLeaders(ctx, &q)
 	s.last.Store(next)
 }
 
-// askCoordinators returns the answers of this node's group coordinators; not ok if one of them can't tell.
-func (s *Sampler) askCoordinators(ctx context.Context) ([]any, bool) {
-	type told struct {
-		answers []any
+// queryCoordinators returns the overviews from this node's group coordinators, or false if one fails or times out.
+func (s *Sampler) queryCoordinators(ctx context.Context) ([]any, bool) {
+	type response struct {
+		results []any
 		err     error
 	}
-	done := make(chan told, 1)
-	s.o.Groups(groups.Overview{}, func(answers []any, err error) { done <- told{answers, err} })
+	done := make(chan response, 1)
+	s.o.Groups(groups.Overview{}, func(results []any, err error) { done <- response{results, err} })
 	timer := s.o.Clock.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case t := <-done:
-		return t.answers, t.err == nil
+		return t.results, t.err == nil
 	case <-timer.C():
 	case <-ctx.Done():
 	}
 	return nil, false
 }
 
-// groupOf takes over what a coordinator tells, but for topics that are gone.
+// groupOf converts a coordinator's overview, omitting deleted topics.
 func groupOf(image *controller.Image, from *groups.GroupOverview) Group {
 	g := Group{Name: from.Group, Type: from.Type, State: from.State, Members: from.Members, Topics: make([]Topic, 0, len(from.Topics))}
 	for i := range from.Topics {
@@ -119,16 +119,16 @@ func groupOf(image *controller.Image, from *groups.GroupOverview) Group {
 	return g
 }
 
-// askLeaders asks all nodes at the same time.
-func (s *Sampler) askLeaders(ctx context.Context, q *questions) {
+// queryLeaders queries all leaders concurrently.
+func (s *Sampler) queryLeaders(ctx context.Context, q *queries) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for node, of := range q.byLeader {
 		if node != s.o.NodeID && node != controller.NoLeader {
-			asking.Go(func() { s.askNode(ctx, node, of) })
+			wg.Go(func() { s.queryRemote(ctx, node, of) })
 		}
 	}
-	s.askOwn(q.byLeader[s.o.NodeID])
-	asking.Wait()
+	s.queryLocal(q.byLeader[s.o.NodeID])
+	wg.Wait()
 }

@@ -9,30 +9,30 @@ import (
 	"sync"
 )
 
-// maxBytes limits the lines together.
+// maxBytes limits the total size of the retained lines.
 const maxBytes = 1 << 20
 
-// slowRequest is what the log calls a request that took longer than slow.request.ms. There may be so many that nothing else would stay, and package
-// telemetry remembers them anyway.
+// slowRequest is the log message for a request that exceeded slow.request.ms. These lines could evict all others, and package telemetry
+// keeps slow requests separately.
 const slowRequest = "slow request"
 
-// Handler passes all on to another handler, and keeps the text.
+// Handler forwards all records to another handler, and retains their text.
 type Handler struct {
 	next, text slog.Handler
-	kept       *kept
+	lineBuffer *lineBuffer
 }
 
 // NewHandler makes a Handler in front of another one.
 func NewHandler(next slog.Handler) *Handler {
-	k := &kept{}
+	k := &lineBuffer{}
 	return &Handler{next, slog.NewTextHandler(k, &slog.HandlerOptions{Level: slog.Level(-100)}), k}
 }
 
 // Lines returns the last lines, the oldest first, without those about slow requests.
 func (h *Handler) Lines() []byte {
-	h.kept.mu.Lock()
-	defer h.kept.mu.Unlock()
-	return bytes.Clone(h.kept.lines)
+	h.lineBuffer.mu.Lock()
+	defer h.lineBuffer.mu.Unlock()
+	return bytes.Clone(h.lineBuffer.lines)
 }
 
 // Enabled implements slog.Handler.
@@ -41,28 +41,28 @@ func (h *Handler) Enabled(ctx context.Context, l slog.Level) bool { return h.nex
 // Handle implements slog.Handler.
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Message != slowRequest {
-		_ = h.text.Handle(ctx, r) // memory takes all
+		_ = h.text.Handle(ctx, r) // writing to memory cannot fail
 	}
 	return h.next.Handle(ctx, r)
 }
 
 // WithAttrs implements slog.Handler.
 func (h *Handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &Handler{h.next.WithAttrs(attrs), h.text.WithAttrs(attrs), h.kept}
+	return &Handler{h.next.WithAttrs(attrs), h.text.WithAttrs(attrs), h.lineBuffer}
 }
 
 // WithGroup implements slog.Handler.
 func (h *Handler) WithGroup(name string) slog.Handler {
-	return &Handler{h.next.WithGroup(name), h.text.WithGroup(name), h.kept}
+	return &Handler{h.next.WithGroup(name), h.text.WithGroup(name), h.lineBuffer}
 }
 
-type kept struct {
+type lineBuffer struct {
 	mu    sync.Mutex
 	lines []byte
 }
 
-// Write takes one line. When there are more bytes than allowed, the older half goes.
-func (k *kept) Write(line []byte) (int, error) {
+// Write appends one line. If that would exceed maxBytes, it first discards the older half.
+func (k *lineBuffer) Write(line []byte) (int, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if len(k.lines)+len(line) > maxBytes {

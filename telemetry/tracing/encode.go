@@ -10,18 +10,18 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The numbers are those of the fields in trace.proto and metrics.proto of OpenTelemetry's protocol. Spans are encoded for each traced request, so that
-// allocates nothing.
+// Field numbers are from OpenTelemetry's trace.proto and metrics.proto. Spans are encoded for each traced request, so encoding them does
+// not allocate.
 
-// headOfSpans is what an ExportTraceServiceRequest has before so many bytes of spans.
-func headOfSpans(resource []Attribute, spans int) []byte {
+// spansPrefix returns the part of an ExportTraceServiceRequest that precedes the spans, given their size in bytes.
+func spansPrefix(resource []Attribute, spans int) []byte {
 	scope := field(nil, 1, text(nil, 1, "streambus"))
 	all := append(open(field(nil, 1, attributes(nil, 1, resource)), 2, len(scope)+spans), scope...)
 	return append(open(nil, 1, len(all)+spans), all...)
 }
 
-// appendMetrics appends the ResourceMetrics of a MetricsData message, which are also those of an ExportMetricsServiceRequest. Each gets its field
-// resource once more, which readers of protobuf merge with the first.
+// appendMetrics appends the ResourceMetrics of a MetricsData message, which are also those of an ExportMetricsServiceRequest. Each gets a
+// second resource field, which protobuf decoders merge with the first.
 func appendMetrics(b, data []byte, client []Attribute) []byte {
 	resource := field(nil, 1, attributes(nil, 1, client))
 	for {
@@ -62,14 +62,14 @@ func (s *Span) appendTo(b []byte) []byte {
 	if l := s.Link; l != nil {
 		b = field(field(open(b, 13, sizeOf(len(l.Trace))+sizeOf(len(l.ID))), 1, l.Trace[:]), 2, l.ID[:])
 	}
-	var room [binary.MaxVarintLen64]byte
-	return slices.Replace(b, begin-1, begin, binary.AppendUvarint(room[:0], uint64(len(b)-begin))...)
+	var scratch [binary.MaxVarintLen64]byte
+	return slices.Replace(b, begin-1, begin, binary.AppendUvarint(scratch[:0], uint64(len(b)-begin))...)
 }
 
-// tag is that of a field whose number is below 16.
+// tag encodes the tag of a field whose number is below 16.
 func tag(n byte, kind protowire.Type) byte { return n<<3 | byte(kind) }
 
-// open begins a field of so many bytes, and sizeOf is how long the whole field is.
+// open begins a length-delimited field of size bytes. sizeOf returns the encoded size of the whole field.
 func open(b []byte, n byte, size int) []byte {
 	return binary.AppendUvarint(append(b, tag(n, protowire.BytesType)), uint64(size))
 }

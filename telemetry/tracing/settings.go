@@ -24,7 +24,7 @@ const (
 	Metrics Signal = "METRICS"
 )
 
-// Settings say where a signal goes.
+// Settings configure the export of a signal.
 type Settings struct {
 	Signal   Signal
 	Endpoint string // the whole URL
@@ -32,14 +32,14 @@ type Settings struct {
 	Timeout  time.Duration
 	Gzip     bool
 	TLS      *tls.Config
-	Resource []Attribute // who sends
+	Resource []Attribute // identifies the sender
 }
 
 // defaultEndpoint is where OpenTelemetry's collector listens on the same machine.
 const defaultEndpoint = "http://localhost:4318"
 
-// ReadSettings reads OpenTelemetry's variables of the environment. For each OTEL_EXPORTER_OTLP_* there is one that is for the signal alone, such as
-// OTEL_EXPORTER_OTLP_TRACES_*, and goes before it.
+// ReadSettings reads OpenTelemetry's environment variables. Each OTEL_EXPORTER_OTLP_* variable has a signal-specific variant, such as
+// OTEL_EXPORTER_OTLP_TRACES_*, which takes precedence.
 func ReadSettings(signal Signal, getenv func(string) string, node int32) (*Settings, error) {
 	own := "OTEL_EXPORTER_OTLP_" + string(signal) + "_"
 	get := func(name string) string {
@@ -106,7 +106,7 @@ func pairs(text string) (map[string]string, error) {
 	return out, nil
 }
 
-// readTLS reads the certificates that are trusted, and those of this client.
+// readTLS reads the trusted CA certificates and the client's key pair.
 func readTLS(trusted, certificate, key string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if trusted != "" {

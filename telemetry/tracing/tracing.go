@@ -18,15 +18,15 @@ import (
 	"time"
 )
 
-// Span is a part of the way of a request.
+// Span is a timed phase of a request.
 type Span struct {
 	Trace      [16]byte
-	ID, Parent [8]byte // Parent is zero for the span that has no other around it
+	ID, Parent [8]byte // Parent is zero for the root span
 	Name       string
 	Server     bool // the whole request, as the server sees it
 	Begin, End time.Time
 	Attributes []Attribute
-	Link       *Link // what the request carried
+	Link       *Link // the trace context that the request carried
 }
 
 // Attribute is a name with a value.
@@ -51,12 +51,12 @@ type Link struct {
 }
 
 const (
-	queueBytes = 3 << 20   // that wait at most
-	batchBytes = 512 << 10 // are sent without waiting for more
+	queueBytes = 3 << 20   // queue capacity
+	batchBytes = 512 << 10 // queue size that triggers an immediate send
 	batchTime  = time.Second
 )
 
-// Exporter sends spans or metrics, as its Settings say.
+// Exporter sends spans or metrics, depending on its Settings.
 type Exporter struct {
 	s       *Settings
 	client  *http.Client
@@ -87,7 +87,7 @@ func (e *Exporter) Add(trace []Span) {
 	})
 }
 
-// AddMetrics is Add for a MetricsData message that a client has pushed. The attributes say who that is.
+// AddMetrics is Add for a MetricsData message that a client has pushed. The attributes identify the client.
 func (e *Exporter) AddMetrics(data []byte, client ...Attribute) {
 	e.add(1, func(b []byte) []byte { return appendMetrics(b, data, client) })
 }
@@ -108,7 +108,7 @@ func (e *Exporter) add(count int, appendTo func([]byte) []byte) {
 	}
 }
 
-// Counts returns how many spans or pushes the endpoint has taken, and how many were dropped. A nil Exporter has none.
+// Counts returns how many spans or pushes the endpoint accepted, and how many were dropped. A nil Exporter has none.
 func (e *Exporter) Counts() (sent, dropped uint64) {
 	if e == nil {
 		return 0, 0
@@ -116,12 +116,12 @@ func (e *Exporter) Counts() (sent, dropped uint64) {
 	return e.sent.Load(), e.dropped.Load()
 }
 
-// Run sends what is queued until ctx ends.
+// Run sends queued data until ctx ends.
 func (e *Exporter) Run(ctx context.Context) {
 	defer e.client.CloseIdleConnections()
 	tick := time.NewTicker(batchTime)
 	defer tick.Stop()
-	var fields []byte // and e.queue take turns
+	var fields []byte // double buffer, swapped with e.queue
 	for {
 		select {
 		case <-ctx.Done():
@@ -142,7 +142,7 @@ func (e *Exporter) Run(ctx context.Context) {
 func (e *Exporter) send(ctx context.Context, fields []byte, count int) bool {
 	var head []byte
 	if e.s.Signal == Traces {
-		head = headOfSpans(e.s.Resource, len(fields))
+		head = spansPrefix(e.s.Resource, len(fields))
 	}
 	err := e.post(ctx, head, fields)
 	if err == nil {
@@ -161,7 +161,7 @@ func (e *Exporter) post(ctx context.Context, head, body []byte) error {
 	if e.s.Gzip {
 		var b bytes.Buffer
 		w := gzip.NewWriter(&b)
-		_, _ = w.Write(head) // a buffer takes everything
+		_, _ = w.Write(head) // writing to a buffer cannot fail
 		_, _ = w.Write(body)
 		_ = w.Close()
 		head, body = nil, b.Bytes()

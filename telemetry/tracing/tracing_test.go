@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
-// collector is an endpoint on 127.0.0.1 that keeps what it gets.
+// collector is an endpoint on 127.0.0.1 that records the requests that it receives.
 type collector struct {
 	*httptest.Server
 	status   int
@@ -142,7 +142,7 @@ func TestSpansArriveAsOTLP(t *testing.T) {
 	})
 }
 
-func TestSpansThatNobodyTakesAreDroppedAndCounted(t *testing.T) {
+func TestUndeliverableSpansAreDroppedAndCounted(t *testing.T) {
 	c := startCollector(t, 503)
 	reports := make(chan error, 16)
 	e := start(t, func(err error) { reports <- err }, "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", c.URL)
@@ -192,7 +192,7 @@ func TestOnlyATraceparentIsALink(t *testing.T) {
 	}
 }
 
-func TestMetricsArePassedOnWithTheirClient(t *testing.T) {
+func TestMetricsAreForwardedWithClientAttributes(t *testing.T) {
 	c := startCollector(t, 200)
 	s, err := ReadSettings(Metrics, environment("OTEL_EXPORTER_OTLP_ENDPOINT", c.URL), 1)
 	if err != nil {

@@ -7,10 +7,10 @@ import (
 	"github.com/streambus/streambus/tier/carrier"
 )
 
-// risingSum sums up what topics count. Adding up their counters at each scrape would be wrong: the sum would fall when a topic goes, or gets a
-// series of its own, and Prometheus takes a falling counter for a restart.
-type risingSum struct {
-	exists func(topic string) bool // somewhere in the cluster; nil: nobody knows
+// monotonicTotal accumulates the increments of per-topic counters. Adding up the counters at each scrape would be wrong: the sum would
+// decrease when a topic is removed or gets its own series, and Prometheus treats a decrease as a counter reset.
+type monotonicTotal struct {
+	exists func(topic string) bool // somewhere in the cluster; nil: unknown
 	before map[string]*topicCounts // at the last scrape
 	sum    topicCounts
 }
@@ -45,8 +45,8 @@ func (c *topicCounts) read(t *partition.TopicTraffic) {
 	}
 }
 
-// add adds what topics have counted since the last call, of those for which counts returns true.
-func (r *risingSum) add(all []partition.TopicTraffic, counts func(topic string) bool) {
+// add adds the increments since the last call, for the topics for which counts returns true.
+func (r *monotonicTotal) add(all []partition.TopicTraffic, counts func(topic string) bool) {
 	before := r.before
 	r.before = make(map[string]*topicCounts, len(all))
 	for i := range all {
@@ -77,7 +77,7 @@ func (r *risingSum) add(all []partition.TopicTraffic, counts func(topic string) 
 }
 
 // traffic returns the sum under the name of a topic.
-func (r *risingSum) traffic(name string) partition.TopicTraffic {
+func (r *monotonicTotal) traffic(name string) partition.TopicTraffic {
 	t := partition.TopicTraffic{Topic: name, Store: &partition.StoreTraffic{Traffic: &carrier.Traffic{}}}
 	for i, n := range countersOf(&t) {
 		*n = r.sum[i]

@@ -12,24 +12,24 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// question is what a leader is asked for one group and partition.
-type question struct {
+// query is a lag lookup for one group and partition.
+type query struct {
 	topic  *controller.Topic
-	of     *Partition // where the answer goes
-	before *Partition // the answer of the last sample, if the group has committed nothing since; else nil
+	of     *Partition // receives the result
+	before *Partition // the result of the last sample, if the group has committed nothing since; else nil
 }
 
-// questions are all of a sample, by the node that is asked.
-type questions struct{ byLeader map[int32][]question }
+// queries holds all lookups of a sample, by partition leader.
+type queries struct{ byLeader map[int32][]query }
 
-func (q *questions) add(image *controller.Image, g, before *Group) {
+func (q *queries) add(image *controller.Image, g, before *Group) {
 	for i := range g.Topics {
 		t := &g.Topics[i]
 		topic, _ := image.Topic(t.Name)
 		known := before.topic(t.Name)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			of := question{topic: topic, of: p, before: known.partition(p.ID)}
+			of := query{topic: topic, of: p, before: known.partition(p.ID)}
 			if of.before != nil && (of.before.Committed != p.Committed || !of.before.Known() && !of.before.Stale) {
 				of.before = nil
 			}
@@ -44,27 +44,27 @@ func (q *questions) add(image *controller.Image, g, before *Group) {
 	}
 }
 
-// knownEnd is the end of the log as of the last answer, -1 if there is none.
-func (q *question) knownEnd() kafkaproto.Offset {
+// knownEnd returns the end offset from the previous result, or -1 if there is none.
+func (q *query) knownEnd() kafkaproto.Offset {
 	if q.before == nil {
 		return kafkaproto.NoOffset
 	}
 	return q.before.End
 }
 
-// answer stores what is unread up to the end.
-func (q *question) answer(end kafkaproto.Offset, u partition.Unread) {
+// setResult stores the end offset and the lag up to it.
+func (q *query) setResult(end kafkaproto.Offset, u partition.Unread) {
 	if u.Records > 0 && u.Since == kafkaproto.NoTimestamp && q.before != nil {
 		u.Since = q.before.Since // the first unread record is the same, but has become unreadable
 	}
 	*q.of = Partition{ID: q.of.ID, Committed: q.of.Committed, End: end, Records: u.Records, Since: u.Since}
 }
 
-// repeat stores the last answer again, because the end is the same.
-func (q *question) repeat() { *q.of = *q.before }
+// reusePrevious copies the previous result, because the end offset is unchanged.
+func (q *query) reusePrevious() { *q.of = *q.before }
 
-// askOwn asks this node's partitions.
-func (s *Sampler) askOwn(all []question) {
+// queryLocal reads the partitions that this node leads.
+func (s *Sampler) queryLocal(all []query) {
 	for i := range all {
 		q := &all[i]
 		p, err := s.o.Partition(kafkaproto.TopicPartition{Topic: q.topic.ID, Partition: q.of.ID})
@@ -76,38 +76,39 @@ func (s *Sampler) askOwn(all []question) {
 			continue
 		}
 		if end.Offset == q.knownEnd() {
-			q.repeat()
+			q.reusePrevious()
 			continue
 		}
 		// A consumer that is stuck at an unreadable record must still show its lag, and its fetches report the error.
 		u, _ := p.FindUnread(q.of.Committed, end.Offset)
-		q.answer(end.Offset, u)
+		q.setResult(end.Offset, u)
 	}
 }
 
-// askNode asks another node for all its partitions by one request. What it does not answer stays unknown until the next sample.
-func (s *Sampler) askNode(ctx context.Context, node int32, all []question) {
-	slices.SortStableFunc(all, func(a, b question) int {
+// queryRemote queries all partitions led by another node in one request. The end offset of a partition without a result stays unknown until
+// the next sample.
+func (s *Sampler) queryRemote(ctx context.Context, node int32, all []query) {
+	slices.SortStableFunc(all, func(a, b query) int {
 		return cmp.Or(cmp.Compare(a.topic.Name, b.topic.Name), cmp.Compare(a.of.ID, b.of.ID))
 	})
-	answer, err := s.o.Ask(ctx, node, listRequest(all))
+	reply, err := s.o.Ask(ctx, node, listRequest(all))
 	if err != nil {
 		return
 	}
-	resp, ok := answer.(*kmsg.ListOffsetsResponse)
+	resp, ok := reply.(*kmsg.ListOffsetsResponse)
 	if !ok {
 		return
 	}
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
-			all = takeAnswer(t.Topic, &t.Partitions[j], all)
+			all = applyResponse(t.Topic, &t.Partitions[j], all)
 		}
 	}
 }
 
-// listRequest asks for the ends of the partitions, and for what is unread there. Several groups may ask about one partition.
-func listRequest(all []question) *kmsg.ListOffsetsRequest {
+// listRequest builds a request for the partitions' end offsets and unread records. Several groups may query the same partition.
+func listRequest(all []query) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
 	for len(all) > 0 {
@@ -131,8 +132,8 @@ func listRequest(all []question) *kmsg.ListOffsetsRequest {
 	return req
 }
 
-// samePartition returns how many questions at the start are about the same partition.
-func samePartition(all []question) int {
+// samePartition returns the number of leading queries that are for the same partition.
+func samePartition(all []query) int {
 	n := 1
 	for n < len(all) && all[n].topic == all[0].topic && all[n].of.ID == all[0].of.ID {
 		n++
@@ -140,8 +141,8 @@ func samePartition(all []question) int {
 	return n
 }
 
-// takeAnswer stores the answer for one partition, and returns the questions behind it. Answers come in the order of the request.
-func takeAnswer(topic string, p *kmsg.ListOffsetsResponseTopicPartition, all []question) []question {
+// applyResponse stores the results for one partition, and returns the remaining queries. The response is in request order.
+func applyResponse(topic string, p *kmsg.ListOffsetsResponseTopicPartition, all []query) []query {
 	for len(all) > 0 && (all[0].topic.Name != topic || int32(all[0].of.ID) != p.Partition) {
 		all = all[1:]
 	}
@@ -152,22 +153,22 @@ func takeAnswer(topic string, p *kmsg.ListOffsetsResponseTopicPartition, all []q
 	if p.ErrorCode != 0 {
 		return all[n:]
 	}
-	var told []int64
+	var unread []int64
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == kafkaproto.TagUnread {
-			told = kafkaproto.Int64s(value)
+			unread = kafkaproto.Int64s(value)
 		}
 	})
 	for i := range all[:n] {
 		q, end := &all[i], kafkaproto.Offset(p.Offset)
 		switch {
-		case len(told) != 2*n: // a node of an earlier release
+		case len(unread) != 2*n: // a node of an earlier release
 			q.before = nil // it has no timestamps, so an earlier one would never be corrected
-			q.answer(end, partition.Unread{Records: max(int64(end-q.of.Committed), 0), Since: kafkaproto.NoTimestamp})
-		case told[2*i] >= 0:
-			q.answer(end, partition.Unread{Records: told[2*i], Since: kafkaproto.Timestamp(told[2*i+1])})
+			q.setResult(end, partition.Unread{Records: max(int64(end-q.of.Committed), 0), Since: kafkaproto.NoTimestamp})
+		case unread[2*i] >= 0:
+			q.setResult(end, partition.Unread{Records: unread[2*i], Since: kafkaproto.Timestamp(unread[2*i+1])})
 		case q.before != nil:
-			q.repeat()
+			q.reusePrevious()
 		}
 	}
 	return all[n:]
