@@ -18,20 +18,20 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// BundleOptions say where a bundle comes from.
+// BundleOptions configure the collection of a support bundle.
 type BundleOptions struct {
 	URL     string // of any node's admin listener
 	Profile time.Duration
 }
 
-// BundleResult says what is in a bundle.
+// BundleResult summarizes a bundle.
 type BundleResult struct {
 	Files    int
-	Warnings []string // what could not be collected
+	Warnings []string // collection errors
 }
 
-// bundleAnswer is CollectBundleResponse as JSON, or an error.
-type bundleAnswer struct {
+// bundleResponse is CollectBundleResponse as JSON, or an error.
+type bundleResponse struct {
 	Files []struct {
 		Name, Content   string
 		ContentEncoding string // base64, or empty for text
@@ -40,18 +40,18 @@ type bundleAnswer struct {
 	Error  struct{ Name, Message string }
 }
 
-// File is one of a bundle.
+// File is one file in a bundle.
 type File struct {
 	Name    string // a path within the bundle
 	Content []byte
 }
 
-// BundleName is what the file of a bundle is called that is made at some time.
+// BundleName returns the file name for a bundle created at now.
 func BundleName(now time.Time) string {
 	return "streambus-bundle-" + now.UTC().Format("20060102-150405") + ".tar.gz"
 }
 
-// WriteBundle writes files as a tar.gz. Whoever reads it later learns from missing.txt what could not be collected.
+// WriteBundle writes files as a tar.gz. Items that could not be collected are listed in missing.txt.
 func WriteBundle(w io.Writer, collected []File, missing []string, now time.Time) error {
 	if len(missing) > 0 {
 		collected = append(slices.Clip(collected), File{"missing.txt", []byte(strings.Join(missing, "\n") + "\n")})
@@ -69,15 +69,15 @@ func WriteBundle(w io.Writer, collected []File, missing []string, now time.Time)
 	return errors.Join(files.Close(), zip.Close())
 }
 
-// Bundle asks a node for files about its cluster, and writes them as a tar.gz. Kafka has no request for them, so this is the only function that uses the
-// admin API. It logs in with the target's user and certificate.
+// Bundle requests a cluster's diagnostic files from a node, and writes them as a tar.gz. Kafka has no request for them, so this is the only
+// function that uses the admin API. It authenticates with the target's user and certificate.
 func Bundle(ctx context.Context, t cli.Target, o BundleOptions, w io.Writer) (*BundleResult, error) {
-	answer, err := collect(ctx, t, o)
+	bundle, err := collect(ctx, t, o)
 	if err != nil {
 		return nil, err
 	}
 	var files []File
-	for _, f := range answer.Files {
+	for _, f := range bundle.Files {
 		content := []byte(f.Content)
 		if f.ContentEncoding == "base64" {
 			if content, err = base64.StdEncoding.DecodeString(f.Content); err != nil {
@@ -87,13 +87,13 @@ func Bundle(ctx context.Context, t cli.Target, o BundleOptions, w io.Writer) (*B
 		files = append(files, File{f.Name, content})
 	}
 	result := &BundleResult{Files: len(files)}
-	for _, e := range answer.Errors {
+	for _, e := range bundle.Errors {
 		result.Warnings = append(result.Warnings, e.Message)
 	}
 	return result, WriteBundle(w, files, result.Warnings, time.Now())
 }
 
-func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleAnswer, error) {
+func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout+o.Profile)
 	defer cancel()
 	address := strings.TrimSuffix(o.URL, "/") + "/v1/bundle?profileSeconds=" + strconv.Itoa(int(o.Profile/time.Second))
@@ -125,12 +125,12 @@ func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleAnswer,
 		return nil, fmt.Errorf("calling the admin listener (--admin): %w", err)
 	}
 	defer resp.Body.Close()
-	var answer bundleAnswer
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
+	var bundle bundleResponse
+	if err := json.NewDecoder(resp.Body).Decode(&bundle); err != nil {
 		return nil, fmt.Errorf("%s is not a StreamBus admin listener: %s, %w", o.URL, resp.Status, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", answer.Error.Name, answer.Error.Message)
+		return nil, fmt.Errorf("%s: %s", bundle.Error.Name, bundle.Error.Message)
 	}
-	return &answer, nil
+	return &bundle, nil
 }

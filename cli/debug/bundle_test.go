@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-func TestABundleIsAskedForWithTheLoginOfTheCluster(t *testing.T) {
+func TestBundleRequestUsesClusterCredentials(t *testing.T) {
 	got := ""
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		got = r.Header.Get("Authorization")

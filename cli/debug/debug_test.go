@@ -37,7 +37,7 @@ func send(t *testing.T, target cli.Target, api, body string) *Answer {
 	return a
 }
 
-func TestAnAnswerIsPrintedInTheOrderOfItsSchema(t *testing.T) {
+func TestResponseIsPrintedInSchemaOrder(t *testing.T) {
 	target, _ := fake(t, 1)
 	a := send(t, target, "metadata", `{"Topics":[{"topic":"orders"},{"topic":"nope"}]}`)
 	var got struct {
@@ -64,7 +64,7 @@ func TestAnAnswerIsPrintedInTheOrderOfItsSchema(t *testing.T) {
 	}
 }
 
-func TestAnAnswerHasOnlyTheFieldsOfItsVersion(t *testing.T) {
+func TestResponseHasOnlyTheFieldsOfItsVersion(t *testing.T) {
 	target, _ := fake(t, 1)
 	version := int16(1)
 	a, err := Request(t.Context(), target, RequestOptions{API: "3", Version: &version, Body: []byte(`{"topics":[{"topicId":"AAAAAAAAAAAAAAAAAAAAAA","topic":"orders"}]}`)})
@@ -109,7 +109,7 @@ func TestRequestsGoToTheBrokerAClientWouldChoose(t *testing.T) {
 	}
 }
 
-func TestWhatCantBeMeantIsAUsageErrorThatNamesThePlace(t *testing.T) {
+func TestInvalidRequestIsAUsageErrorWithItsLocation(t *testing.T) {
 	for body, want := range map[string]string{
 		`{`:                                      "not JSON",
 		`{} {}`:                                  "unexpected data after",
@@ -136,7 +136,7 @@ func TestWhatCantBeMeantIsAUsageErrorThatNamesThePlace(t *testing.T) {
 	}
 }
 
-func TestEveryMessageComesBackFromItsJSON(t *testing.T) {
+func TestEveryMessageRoundTripsThroughJSON(t *testing.T) {
 	for key := range int16(kmsg.MaxKey + 1) {
 		req := kmsg.RequestForKey(key)
 		if req == nil {
@@ -207,7 +207,7 @@ func TestUnknownTagsAreSentAndPrinted(t *testing.T) {
 	}
 }
 
-func TestABrokerThatClosesIsToldWithTheVersionsItServes(t *testing.T) {
+func TestClosedConnectionErrorListsSupportedVersions(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -281,7 +281,7 @@ func TestATemplateCanBeSent(t *testing.T) {
 	}
 }
 
-func TestARequestLogsInFirst(t *testing.T) {
+func TestRequestAuthenticatesFirst(t *testing.T) {
 	for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256"} {
 		c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser(mechanism, "me", "hush"), kfake.SeedTopics(1, "orders"))
 		if err != nil {

@@ -98,14 +98,14 @@ func (w *fieldWalk) add(f reflect.Value, at, def string) {
 		}
 		d.Max = v
 		if f.Kind() == reflect.Slice && !d.Nullable {
-			d.Nullable = w.tellsNull(f, full, v)
+			d.Nullable = w.distinguishesNull(f, full, v)
 		}
 	}
 	w.fields = append(w.fields, d)
 }
 
-// tellsNull reports whether version v distinguishes null from an empty array.
-func (w *fieldWalk) tellsNull(f, full reflect.Value, v int16) bool {
+// distinguishesNull reports whether version v distinguishes null from an empty array.
+func (w *fieldWalk) distinguishesNull(f, full reflect.Value, v int16) bool {
 	f.Set(reflect.Zero(f.Type()))
 	null := w.encode(v)
 	f.Set(reflect.MakeSlice(f.Type(), 0, 0))

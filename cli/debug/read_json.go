@@ -50,7 +50,7 @@ func decode(text []byte, m message) (map[string]bool, error) {
 func (d *decoder) object(v reflect.Value, value any, path, at string) error {
 	fields, ok := value.(map[string]any)
 	if !ok {
-		return fmt.Errorf("%s: got %s, expected an object", place(at), kindOf(value))
+		return fmt.Errorf("%s: got %s, expected an object", location(at), kindOf(value))
 	}
 	for given, inner := range fields {
 		if strings.EqualFold(given, tagsName) {
@@ -91,10 +91,10 @@ func find(t reflect.Type, given string, top bool, at string) (int, string, error
 		}
 		names = append(names, name)
 	}
-	return 0, "", fmt.Errorf("%s: unknown field %q (allowed: %s)", place(strings.TrimSuffix(at, ".")), given, strings.Join(names, ", "))
+	return 0, "", fmt.Errorf("%s: unknown field %q (allowed: %s)", location(strings.TrimSuffix(at, ".")), given, strings.Join(names, ", "))
 }
 
-func place(at string) string {
+func location(at string) string {
 	if at = strings.TrimSuffix(at, "."); at == "" {
 		return "the request"
 	}
@@ -134,7 +134,7 @@ func (d *decoder) value(v reflect.Value, value any, path, at string) error {
 	return number(v, value, at)
 }
 
-// scalar returns value if it has the right type.
+// scalar passes value to set, or returns an error if it is not a T.
 func scalar[T any](at string, value any, kind string, set func(T) error) error {
 	t, ok := value.(T)
 	if !ok {
@@ -203,19 +203,19 @@ func number(v reflect.Value, value any, at string) error {
 func readTags(v reflect.Value, value any, at string) error {
 	list, ok := value.(map[string]any)
 	if !ok {
-		return fmt.Errorf("%s: tagged fields must be an object that maps tag numbers to bytes", place(at))
+		return fmt.Errorf("%s: tagged fields must be an object that maps tag numbers to bytes", location(at))
 	}
 	i := slices.IndexFunc(reflect.VisibleFields(v.Type()), func(f reflect.StructField) bool { return f.Type == tagsType })
 	if i < 0 {
-		return fmt.Errorf("%s: has no tagged fields", place(at))
+		return fmt.Errorf("%s: has no tagged fields", location(at))
 	}
 	tags := v.Field(i).Addr().Interface().(*kmsg.Tags)
 	for key, inner := range list {
 		n, err := strconv.ParseUint(key, 10, 32)
 		if err != nil || n > math.MaxInt32 {
-			return fmt.Errorf("%s: %q is not a tag number", place(at), key)
+			return fmt.Errorf("%s: %q is not a tag number", location(at), key)
 		}
-		if err := scalar(place(at)+" tag "+key, inner, "a string", func(s string) error {
+		if err := scalar(location(at)+" tag "+key, inner, "a string", func(s string) error {
 			b, err := readBytes(s)
 			tags.Set(uint32(n), b)
 			return err
@@ -228,7 +228,7 @@ func readTags(v reflect.Value, value any, at string) error {
 
 // readBytes reads text:..., hex:... or base64.
 func readBytes(s string) ([]byte, error) {
-	if text, ok := strings.CutPrefix(s, textMark); ok {
+	if text, ok := strings.CutPrefix(s, textPrefix); ok {
 		return []byte(text), nil
 	}
 	if digits, ok := strings.CutPrefix(s, "hex:"); ok {

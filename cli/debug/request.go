@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// RequestOptions say what to send.
+// RequestOptions describe the request to send.
 type RequestOptions struct {
 	API     string // name, in upper or lower case, or key
 	Version *int16 // nil: the newest version that both sides know
@@ -27,7 +27,7 @@ type RequestOptions struct {
 	Body    []byte // JSON; empty: a request with all defaults
 }
 
-// Answer is the answer to a request. JSON and YAML have only the response.
+// Answer is a response with details of the exchange. JSON and YAML output contain only the response.
 type Answer struct {
 	Name     string
 	Key      int16
@@ -44,7 +44,7 @@ type Answer struct {
 // MarshalJSON returns the response.
 func (a *Answer) MarshalJSON() ([]byte, error) { return a.json, nil }
 
-// Summary says in one line what was sent to which broker.
+// Summary describes the request and its destination in one line.
 func (a *Answer) Summary() string {
 	broker := a.Address
 	if a.Broker != anyBroker {
@@ -142,7 +142,7 @@ func Names() []string {
 	return names
 }
 
-// Request sends one request and waits for its answer until t's timeout.
+// Request sends one request and waits for its response until t's timeout.
 func Request(ctx context.Context, t cli.Target, o RequestOptions) (*Answer, error) {
 	req, err := Find(o.API)
 	if err != nil {
@@ -164,23 +164,23 @@ func Request(ctx context.Context, t cli.Target, o RequestOptions) (*Answer, erro
 		return nil, err
 	}
 	defer c.Close()
-	version, err := c.choose(req, o.Version)
+	version, err := c.chooseVersion(req, o.Version)
 	if err != nil {
 		return nil, err
 	}
 	req.SetVersion(version)
 	a := &Answer{Name: kmsg.NameForKey(req.Key()), Key: req.Key(), Version: version, Broker: to.broker, Address: to.address, Why: to.why}
-	a.Warnings = lost(req, set)
+	a.Warnings = omittedFieldWarnings(req, set)
 	if err := c.exchange(ctx, req, a); err != nil {
 		return nil, c.explain(a, err)
 	}
 	return a, nil
 }
 
-// choose returns the version to send. A version that the user has given is sent even if the broker does not serve it.
-func (c *conn) choose(req kmsg.Request, asked *int16) (int16, error) {
-	if asked != nil {
-		return *asked, nil
+// chooseVersion returns the version to send. A version that the user has given is sent even if the broker does not serve it.
+func (c *conn) chooseVersion(req kmsg.Request, requested *int16) (int16, error) {
+	if requested != nil {
+		return *requested, nil
 	}
 	served, ok := c.versions[req.Key()]
 	if !ok {
@@ -192,8 +192,8 @@ func (c *conn) choose(req kmsg.Request, asked *int16) (int16, error) {
 	return min(served.MaxVersion, req.MaxVersion()), nil
 }
 
-// lost returns the fields that were set but are not part of the version.
-func lost(req kmsg.Request, set map[string]bool) []string {
+// omittedFieldWarnings returns a warning for each field that was set but is not part of the version.
+func omittedFieldWarnings(req kmsg.Request, set map[string]bool) []string {
 	var list []string
 	for _, f := range fieldsOf(kmsg.RequestForKey(req.Key())) {
 		if set[f.Path] && !f.in(req.GetVersion()) {
@@ -228,7 +228,7 @@ func (c *conn) exchange(ctx context.Context, req kmsg.Request, a *Answer) error 
 	return nil
 }
 
-// explain adds the most likely reason if the connection was closed or no answer came.
+// explain adds the probable reason if the connection was closed or no response arrived.
 func (c *conn) explain(a *Answer, err error) error {
 	served, ok := c.versions[a.Key]
 	switch {

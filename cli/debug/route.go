@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// anyBroker is for requests that every broker answers.
+// anyBroker is for requests that every broker can serve.
 const anyBroker = -1
 
 // destination is the broker for a request, and the reason for the choice.
@@ -59,10 +59,11 @@ func route(ctx context.Context, t cli.Target, req kmsg.Request, broker *int32) (
 	return d, nil
 }
 
-// finder asks the cluster for the broker with a role.
+// finder queries the cluster for the broker with a role.
 type finder func(ctx context.Context, admin *kadm.Client) (broker int32, why string, err error)
 
-// roleOf returns a function that finds the broker for req; nil if any broker can answer. The first topic or group decides, because this package never splits a request.
+// roleOf returns a function that finds the broker for req; nil if any broker can serve it. The first topic or group decides, because this
+// package never splits a request.
 func roleOf(req kmsg.Request) finder {
 	v := reflect.ValueOf(req).Elem()
 	switch req.(type) {

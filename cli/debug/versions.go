@@ -40,7 +40,7 @@ type Feature struct {
 	Finalized *int16 `json:"finalized"` // null: not finalized
 }
 
-// VersionTable compares the answer to ApiVersions with the versions that this command knows.
+// VersionTable compares the ApiVersions response with the versions that this command knows.
 type VersionTable struct {
 	Address  string    `json:"address"`
 	APIs     []API     `json:"apis"`
@@ -69,7 +69,8 @@ func (v *VersionTable) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// Versions asks a broker for its APIs; nil means the first bootstrap address. With all it also lists APIs that only one side knows.
+// Versions lists the APIs of a broker; a nil broker means the first bootstrap address. With all it also lists APIs that only one side
+// knows.
 func Versions(ctx context.Context, t cli.Target, broker *int32, all bool) (*VersionTable, error) {
 	to, err := route(ctx, t, kmsg.NewPtrApiVersionsRequest(), broker)
 	if err != nil {

@@ -28,7 +28,7 @@ type conn struct {
 	features *kmsg.ApiVersionsResponse
 }
 
-// dial connects, asks for the broker's versions and logs in. t's timeout is for everything on this connection.
+// dial connects, fetches the broker's API versions and authenticates. t's timeout covers all requests on the connection.
 func dial(ctx context.Context, t cli.Target, address string) (*conn, error) {
 	nc, err := connect(ctx, t, address)
 	if err != nil {
@@ -45,10 +45,10 @@ func dial(ctx context.Context, t cli.Target, address string) (*conn, error) {
 	}
 	err = c.SetDeadline(time.Now().Add(timeout))
 	if err == nil {
-		err = c.learn()
+		err = c.fetchVersions()
 	}
 	if err == nil {
-		err = c.login(ctx, t, address)
+		err = c.authenticate(ctx, t, address)
 	}
 	if err != nil {
 		_ = nc.Close()
@@ -76,8 +76,8 @@ func connect(ctx context.Context, t cli.Target, address string) (net.Conn, error
 	return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, "tcp", address)
 }
 
-// learn asks for the broker's versions: version 0 if it is too old for the newest.
-func (c *conn) learn() error {
+// fetchVersions sends ApiVersions, and falls back to version 0 if the broker does not support version 3.
+func (c *conn) fetchVersions() error {
 	req, resp := kmsg.NewPtrApiVersionsRequest(), kmsg.NewPtrApiVersionsResponse()
 	req.Version = 3
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "streambus", "1"
@@ -100,8 +100,8 @@ func (c *conn) learn() error {
 	return nil
 }
 
-// login logs in by SASL, if the target has credentials.
-func (c *conn) login(ctx context.Context, t cli.Target, address string) error {
+// authenticate performs SASL authentication if the target has credentials.
+func (c *conn) authenticate(ctx context.Context, t cli.Target, address string) error {
 	mechanism, err := t.SASL.Login()
 	if err != nil || mechanism == nil {
 		return err

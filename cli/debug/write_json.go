@@ -14,22 +14,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// textMark is the prefix of bytes that are written as text. Bytes without it are base64.
-const textMark = "text:"
+// textPrefix is the prefix of bytes that are written as text. Bytes without it are base64.
+const textPrefix = "text:"
 
 // encoder writes messages as JSON, in the order of the schema, with the fields that their version has.
 type encoder struct {
-	buf    bytes.Buffer
-	absent map[string]bool // paths of fields that the version does not have
-	nullIs map[string]bool // paths of arrays that may be null
+	buf      bytes.Buffer
+	absent   map[string]bool // paths of fields that the version does not have
+	nullable map[string]bool // paths of arrays that may be null
 }
 
 // encode writes m, which has its version set.
 func encode(m message, fields []Field) json.RawMessage {
-	e := &encoder{absent: map[string]bool{}, nullIs: map[string]bool{}}
+	e := &encoder{absent: map[string]bool{}, nullable: map[string]bool{}}
 	for _, f := range fields {
 		e.absent[f.Path] = !f.in(m.GetVersion())
-		e.nullIs[f.Path] = f.Nullable
+		e.nullable[f.Path] = f.Nullable
 	}
 	e.object(reflect.ValueOf(m).Elem(), "")
 	return e.buf.Bytes()
@@ -113,7 +113,7 @@ func (e *encoder) value(v reflect.Value, path string) {
 
 func (e *encoder) slice(v reflect.Value, path string) {
 	switch {
-	case v.IsNil() && e.nullIs[path]:
+	case v.IsNil() && e.nullable[path]:
 		e.buf.WriteString("null")
 	case v.Type().Elem().Kind() == reflect.Uint8:
 		e.text(bytesText(v.Bytes()))
@@ -136,8 +136,8 @@ func (e *encoder) slice(v reflect.Value, path string) {
 func (e *encoder) text(s string) {
 	enc := json.NewEncoder(&e.buf)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(s)               // a string into memory can't fail
-	e.buf.Truncate(e.buf.Len() - 1) // the line end
+	_ = enc.Encode(s)               // encoding a string to a buffer cannot fail
+	e.buf.Truncate(e.buf.Len() - 1) // remove the trailing newline
 }
 
 // enumText returns the name of a value of kmsg's enumerations, if read_json.go can read it.
@@ -158,7 +158,7 @@ func enumText(v reflect.Value) (string, bool) {
 	return string(text), true
 }
 
-// uuidText is Kafka's way to write one: base64 for URLs without padding.
+// uuidText formats a UUID as Kafka does: URL-safe base64 without padding.
 func uuidText(v reflect.Value) string {
 	var id [16]byte
 	reflect.Copy(reflect.ValueOf(id[:]), v)
@@ -167,7 +167,7 @@ func uuidText(v reflect.Value) string {
 
 func bytesText(b []byte) string {
 	if len(b) > 0 && utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return !unicode.IsPrint(r) && r != '\n' && r != '\t' }) {
-		return textMark + string(b)
+		return textPrefix + string(b)
 	}
 	return base64.StdEncoding.EncodeToString(b)
 }
