@@ -14,11 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// remote is an address that no machine has (RFC 5737). Connections to it are led to this machine, so that a broker
-// here looks like one elsewhere.
+// remote is a documentation address (RFC 5737). Connections to it are redirected to this machine, so that a local broker appears remote.
 const remote = "192.0.2.1"
 
-// world is what the tests' prober sees: names, and addresses that behave.
+// world is the prober's fake network: DNS names and per-address dial errors.
 type world struct {
 	names map[string][]string
 	fails map[string]error // by address without port
@@ -57,7 +56,7 @@ func (w world) options(bootstrap ...string) Options {
 	}
 }
 
-// examine runs the doctor and checks that every finding says all.
+// examine runs the doctor and checks that every finding is complete.
 func examine(t *testing.T, o Options) *Report {
 	t.Helper()
 	r, err := Run(t.Context(), o)
@@ -72,7 +71,7 @@ func examine(t *testing.T, o Options) *Report {
 	return r
 }
 
-// finds wants a finding of a severity that has all words in it.
+// finds requires a finding of the given severity that contains all the words.
 func finds(t *testing.T, r *Report, s Severity, words ...string) Finding {
 	t.Helper()
 	for _, f := range r.Findings {
@@ -105,7 +104,7 @@ func cluster(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	return c
 }
 
-// advertise changes what every broker of c says of its cluster.
+// advertise modifies the Metadata responses of all brokers of c.
 func advertise(c *kfake.Cluster, change func(m *kmsg.MetadataResponse)) {
 	addrs := c.ListenAddrs()
 	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -154,7 +153,7 @@ func listen(t *testing.T, fn func(net.Conn)) string {
 	return l.Addr().String()
 }
 
-// dead is a port that nobody listens on.
+// dead returns the address of a closed port.
 func dead(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -170,7 +169,7 @@ func portOf(address string) int32 {
 	return int32(port)
 }
 
-// proxy passes what comes to the address on.
+// proxy starts a TCP proxy for the given address.
 func proxy(t *testing.T, to string) string {
 	return listen(t, func(c net.Conn) {
 		b, err := net.Dial("tcp", to)

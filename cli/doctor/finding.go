@@ -33,8 +33,8 @@ type Reached struct {
 	Broker     int32    `json:"broker"`
 	Advertised string   `json:"advertised"`
 	Rack       string   `json:"rack,omitempty"`
-	Addresses  []string `json:"addresses"` // what the advertised host resolves to here
-	Answers    string   `json:"answers"`   // what answers there, in a few words
+	Addresses  []string `json:"addresses"` // local DNS result for the advertised host
+	Answers    string   `json:"answers"`   // short description of the probe result
 }
 
 // Report is the result. Findings are in the order of the steps.
@@ -75,7 +75,7 @@ func (r *Report) WriteTable(w io.Writer) error {
 	if err := r.writeBrokers(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\n%s\n", r.sum())
+	_, err := fmt.Fprintf(w, "\n%s\n", r.summary())
 	return err
 }
 
@@ -104,7 +104,7 @@ func (r *Report) writeBrokers(w io.Writer) error {
 	return t.Flush()
 }
 
-func (r *Report) sum() string {
+func (r *Report) summary() string {
 	if r.Problems == 0 && r.Warnings == 0 {
 		return "no problems"
 	}

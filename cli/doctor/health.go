@@ -35,7 +35,7 @@ func (c *conn) requestHealth(a *Answer) *healthResult {
 	defer func(timeout time.Duration) { c.timeout = timeout }(c.timeout)
 	c.timeout = max(c.timeout, healthTimeout)
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	result := &healthResult{err: c.ask(req, resp)}
+	result := &healthResult{err: c.request(req, resp)}
 	if result.err == nil {
 		result.err = extension.Health.Decode(resp, &result.report)
 	}
@@ -46,8 +46,8 @@ func (c *conn) requestHealth(a *Answer) *healthResult {
 }
 
 // healthFindings converts the first report that a bootstrap address returned.
-func healthFindings(starts []*Endpoint) (list []Finding) {
-	for _, e := range starts {
+func healthFindings(bootstraps []*Endpoint) (list []Finding) {
+	for _, e := range bootstraps {
 		if e.Answer == nil || e.Answer.health == nil {
 			continue
 		}

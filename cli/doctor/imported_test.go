@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestImportedSegmentsAreToldOf(t *testing.T) {
+func TestImportedSegmentsAreReported(t *testing.T) {
 	for _, row := range []struct {
 		counts   []int64
 		severity Severity

@@ -9,12 +9,12 @@ import (
 
 // advertised is the address of a broker as a bootstrap address returned it, with the observations there.
 type advertised struct {
-	start   *Endpoint
-	cluster string
-	alone   bool // the cluster has one broker
-	member  Member
-	name    string    // of its listener; empty: not known
-	seen    *Endpoint // nil: not looked at
+	start        *Endpoint
+	cluster      string
+	singleBroker bool // the cluster has one broker
+	member       Member
+	name         string    // of its listener; empty: not known
+	seen         *Endpoint // nil: not probed
 }
 
 func (a *advertised) subject() string {
@@ -24,7 +24,7 @@ func (a *advertised) subject() string {
 // maxClockSkew is how far the timestamp of a record may be in the future. Beyond it, a clock is probably wrong.
 const maxClockSkew = time.Minute
 
-// advertisedFindings judges what a client finds at an advertised address.
+// advertisedFindings evaluates the probe of an advertised address.
 func advertisedFindings(a *advertised, now time.Time) []Finding {
 	list := a.findings(now)
 	for i := range list {
@@ -37,10 +37,10 @@ func (a *advertised) findings(now time.Time) []Finding {
 	if a.member.Fenced {
 		return []Finding{fencedFinding()}
 	}
-	if f, bad := a.misleading(); bad {
+	if f, bad := a.invalidAddress(); bad {
 		return []Finding{f}
 	}
-	if f := a.unreached(); f != nil {
+	if f := a.unreachableFinding(); f != nil {
 		return []Finding{*f}
 	}
 	e := a.seen
@@ -50,10 +50,10 @@ func (a *advertised) findings(now time.Time) []Finding {
 			list = append(list, f)
 		}
 	}
-	if f, bad := a.foreign(now); bad {
+	if f, bad := a.unusableServerFindings(now); bad {
 		return append(list, f...)
 	}
-	list = append(list, a.secured(now)...)
+	list = append(list, a.securityFindings(now)...)
 	return append(list, a.identity(now)...)
 }
 
@@ -62,9 +62,9 @@ func fencedFinding() Finding {
 		Do: "start the broker; if it is running, check its log for failed heartbeats"}
 }
 
-// secured compares the protocol of the advertised address with that of the bootstrap address. A client uses the same protocol for both, and
-// compares the certificate with the advertised name.
-func (a *advertised) secured(now time.Time) []Finding {
+// securityFindings compares the protocol of the advertised address with that of the bootstrap address. A client uses the same protocol for
+// both, and compares the certificate with the advertised name.
+func (a *advertised) securityFindings(now time.Time) []Finding {
 	start, seen := a.start.Answer.TLS, a.seen.Answer.TLS
 	if (start == nil) != (seen == nil) {
 		one, other := "plaintext", "TLS"
@@ -76,7 +76,7 @@ func (a *advertised) secured(now time.Time) []Finding {
 			Do:  "advertise each listener's own port: " + a.advise()}}
 	}
 	if seen == nil || a.seen.Host == a.start.Host && a.seen.Port == a.start.Port {
-		return nil // the broker's certificate has been judged
+		return nil // the certificate was already checked at the bootstrap address
 	}
 	var list []Finding
 	for _, f := range certificateFindings(a.seen.Answer, now) {
@@ -87,8 +87,8 @@ func (a *advertised) secured(now time.Time) []Finding {
 	return list
 }
 
-// misleading finds addresses that are wrong in any case, even if they work from this machine.
-func (a *advertised) misleading() (Finding, bool) {
+// invalidAddress finds addresses that are wrong in any case, even if they work from this machine.
+func (a *advertised) invalidAddress() (Finding, bool) {
 	f := Finding{Severity: Problem, Do: a.advise()}
 	ip, err := netip.ParseAddr(a.member.Host)
 	ip = ip.Unmap()
@@ -99,7 +99,7 @@ func (a *advertised) misleading() (Finding, bool) {
 	case err == nil && ip.IsUnspecified():
 		f.What = fmt.Sprintf("the broker advertises %s, which is a wildcard address", a.member)
 		f.Why = a.member.Host + " means \"all interfaces\" when listening; a client that connects there reaches its own machine or nothing"
-	case isLoopback(a.member.Host, ip) && !isHere(a.start):
+	case isLoopback(a.member.Host, ip) && !isLocal(a.start):
 		f.What = fmt.Sprintf("the broker was reached at %s but tells clients to connect to %s", a.start, a.member)
 		f.Why = "on every other machine " + a.member.Host + " is that machine itself: clients bootstrap fine, then fail to connect, or reach another broker"
 	default:
@@ -113,8 +113,8 @@ func isLoopback(host string, ip netip.Addr) bool {
 	return ip.IsLoopback() || host == "localhost" || strings.HasPrefix(host, "localhost.") || strings.HasSuffix(host, ".localhost")
 }
 
-// isHere reports whether the bootstrap address is this machine's loopback. Then an advertised loopback address is right.
-func isHere(e *Endpoint) bool {
+// isLocal reports whether the bootstrap address is this machine's loopback. Then an advertised loopback address is right.
+func isLocal(e *Endpoint) bool {
 	for _, a := range e.Lookup.Addrs {
 		if !a.IsLoopback() {
 			return false
@@ -123,8 +123,8 @@ func isHere(e *Endpoint) bool {
 	return true
 }
 
-// unreached returns the finding for an advertised address that accepts no connection.
-func (a *advertised) unreached() *Finding {
+// unreachableFinding returns the finding for an advertised address that accepts no connection.
+func (a *advertised) unreachableFinding() *Finding {
 	e := a.seen
 	f := &Finding{Severity: Problem, Why: "after bootstrap, clients connect only to advertised addresses", Do: a.advise()}
 	if e.Lookup.Failure != None {
@@ -143,17 +143,17 @@ func (a *advertised) unreached() *Finding {
 		whats = append(whats, dialWhat(netip.AddrPortFrom(d.Addr, uint16(e.Port)).String(), d))
 	}
 	f.What = fmt.Sprintf("the broker was reached at %s but advertises %s, which is unreachable from here: %s", a.start, a.member, strings.Join(whats, "; "))
-	f.Why += a.whyUnreached()
+	f.Why += a.unreachableHint()
 	if a.start.String() == e.String() {
 		f.Do = "the broker responded at this address a moment ago: check whether it is overloaded or limits connections (max.connections)"
-	} else if !a.alone {
+	} else if !a.singleBroker {
 		f.Do = "start the broker; if it is running, " + f.Do
 	}
 	return f
 }
 
-// whyUnreached compares the networks of the bootstrap address and of the advertised one.
-func (a *advertised) whyUnreached() string {
+// unreachableHint compares the networks of the bootstrap address and of the advertised one.
+func (a *advertised) unreachableHint() string {
 	switch {
 	case a.member.Host == a.start.Host && int(a.member.Port) != a.start.Port:
 		return "; the host is right, the port is not: advertise the port that the container publishes or the load balancer exposes"
@@ -172,14 +172,14 @@ func allPrivate(list []netip.Addr) bool {
 	return len(list) > 0
 }
 
-// foreign returns the finding for an advertised address at which something else than a usable broker answers. That a
-// broker uses TLS is no problem here; the finding of the bootstrap address says so.
-func (a *advertised) foreign(now time.Time) ([]Finding, bool) {
+// unusableServerFindings returns the problems of an advertised address whose server is not a usable broker. TLS alone is not a problem
+// here; it is reported for the bootstrap address.
+func (a *advertised) unusableServerFindings(now time.Time) ([]Finding, bool) {
 	if a.seen.Answer.View != nil {
 		return nil, false
 	}
 	var list []Finding
-	for _, f := range answerFindings(a.seen, now) {
+	for _, f := range serverFindings(a.seen, now) {
 		if f.Severity == Problem {
 			list = append(list, f)
 		}
@@ -218,7 +218,7 @@ func (a *advertised) identity(now time.Time) []Finding {
 func (a *advertised) advise() string {
 	to := "HOST:PORT"
 	what := fmt.Sprintf("; HOST:PORT must lead only to broker %d", a.member.ID)
-	if a.alone {
+	if a.singleBroker {
 		to, what = a.start.String(), ""
 	}
 	return fmt.Sprintf("on broker %d set advertised.listeners=%s://%s%s (the name before :// is the listener's; "+
@@ -243,8 +243,8 @@ func resolved(e *Endpoint) string {
 	return addresses(e.Lookup.Addrs)
 }
 
-// answersText is the last column of the table.
-func (a *advertised) answersText() string {
+// statusText is the last column of the table.
+func (a *advertised) statusText() string {
 	e := a.seen
 	switch {
 	case a.member.Fenced:

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// viewFindings judges the cluster as one bootstrap address describes it.
+// viewFindings evaluates the cluster as one bootstrap address describes it.
 func viewFindings(v *View) []Finding {
 	var list []Finding
 	switch {
@@ -66,7 +66,7 @@ func leaderFindings(v *View) []Finding {
 	return list
 }
 
-// ids lists the first few of some brokers.
+// ids formats the first maxNamed broker IDs.
 func ids(list []int32) string {
 	var names []string
 	for _, id := range list[:min(len(list), maxNamed)] {
@@ -83,11 +83,11 @@ func named(list []string, total int) string {
 	return text
 }
 
-// clusterFindings compares the answers of the bootstrap addresses with each other.
-func clusterFindings(starts []*Endpoint) []Finding {
+// clusterFindings checks that all bootstrap addresses return the same cluster ID.
+func clusterFindings(bootstraps []*Endpoint) []Finding {
 	byID := map[string][]string{}
 	var ids []string
-	for _, e := range starts {
+	for _, e := range bootstraps {
 		if e.Answer == nil || e.Answer.View == nil || e.Answer.View.ClusterID == "" {
 			continue
 		}

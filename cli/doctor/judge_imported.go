@@ -2,7 +2,7 @@ package doctor
 
 import "fmt"
 
-// importedFindings tells how far a broker has checked the segments that it has taken over from Apache Kafka.
+// importedFindings reports a broker's progress in verifying the segments imported from Apache Kafka.
 func importedFindings(a *advertised) (list []Finding) {
 	if a.seen == nil || a.seen.Answer == nil {
 		return nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// loginFinding says how far a login came.
+// loginFinding reports the outcome of SASL authentication.
 func loginFinding(a *Answer) Finding {
 	s, c := a.SASL, a.Client
 	enabled := strings.Join(s.Mechanisms, ", ")
@@ -25,7 +25,7 @@ func loginFinding(a *Answer) Finding {
 			Do:  fmt.Sprintf("set security.protocol=%s (here: no --sasl flags); or use a SASL listener", a.protocol())}
 	case LoginRefused:
 		f := Finding{Severity: Problem, What: fmt.Sprintf("authentication failed for %s with %s: %s", who, c.Mechanism, s.Err)}
-		f.Why, f.Do = refusedBecause(c.Mechanism)
+		f.Why, f.Do = authFailureAdvice(c.Mechanism)
 		if s.Err == errUnverified.Error() {
 			f.Why = "the broker's LDAP directory or token issuer may be unavailable, and clients then retry; some other brokers reject a credential in this way"
 			f.Do = "run `streambus cluster health` as a local user, or check the broker's log"
@@ -45,8 +45,9 @@ func loginFinding(a *Answer) Finding {
 	return f
 }
 
-// refusedBecause returns the usual reasons why a mechanism fails, and what to do. Brokers don't tell which it was.
-func refusedBecause(mechanism string) (why, do string) {
+// authFailureAdvice returns the usual causes of an authentication failure with a mechanism, and the remedy. Brokers do not disclose the
+// actual cause.
+func authFailureAdvice(mechanism string) (why, do string) {
 	switch mechanism {
 	case "PLAIN":
 		return "the password is wrong, or there is no such user", "check both; the users of PLAIN are in the broker's sasl.jaas.config (user_NAME=\"PASSWORD\") or JAAS file"

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// bootstrapFindings judges one bootstrap address: name, connection, and what answers.
+// bootstrapFindings evaluates one bootstrap address: DNS lookup, connection and server.
 func bootstrapFindings(e *Endpoint, now time.Time) []Finding {
 	subject := "bootstrap " + e.String()
 	list := []Finding{lookupFinding(e)}
@@ -15,7 +15,7 @@ func bootstrapFindings(e *Endpoint, now time.Time) []Finding {
 		list = append(list, dialFindings(e)...)
 	}
 	if e.Answer != nil {
-		list = append(list, answerFindings(e, now)...)
+		list = append(list, serverFindings(e, now)...)
 	}
 	for i := range list {
 		list[i].Subject = subject
@@ -60,7 +60,7 @@ func nameHint(host string) string {
 	return "ask the operator for a name that resolves in the client's network"
 }
 
-// addresses lists them with their families.
+// addresses formats IP addresses with their address families.
 func addresses(list []netip.Addr) string {
 	parts := make([]string, len(list))
 	for i, a := range list {

@@ -10,7 +10,7 @@ import (
 // maxVoterSilence is the time without contact after which a voter counts as silent.
 const maxVoterSilence = 10 * time.Second
 
-// quorumFinding judges the metadata quorum as one broker describes it.
+// quorumFinding evaluates the metadata quorum as one broker describes it.
 func quorumFinding(q *Quorum) Finding {
 	const why = "without a majority of the voters topics cannot be created or changed, and leaders cannot fail over"
 	switch {

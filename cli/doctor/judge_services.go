@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// serviceFindings judges consumer groups, configurations and the metadata quorum, as far as the prober has asked for them.
+// serviceFindings evaluates the group coordinator, DescribeConfigs and the metadata quorum, if they were probed.
 func serviceFindings(a *Answer) []Finding {
 	var list []Finding
 	if c := a.Services.Coordinator; c != nil {

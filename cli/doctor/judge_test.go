@@ -11,7 +11,7 @@ import (
 
 var noon = time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 
-// at is an endpoint whose only address has been tried with this outcome; a broker of cluster "c" answers if it was none.
+// at returns an endpoint with one address and the given dial result. Without a failure, a broker of cluster "c" responds.
 func at(host, addr string, port int, failure Failure) *Endpoint {
 	ip := netip.MustParseAddr(addr)
 	e := &Endpoint{Host: host, Port: port, Lookup: Lookup{Addrs: []netip.Addr{ip}}, Dials: []Dial{{Addr: ip, Failure: failure}}}
@@ -25,7 +25,7 @@ func unknown(host string) *Endpoint {
 	return &Endpoint{Host: host, Port: 9092, Lookup: Lookup{Failure: NotFound, Err: "no such host"}}
 }
 
-func TestAdvertisedAddressesAreJudgedByWhereTheBootstrapAddressLies(t *testing.T) {
+func TestAdvertisedAddressFindingsDependOnBootstrapAddress(t *testing.T) {
 	public := at("kafka.example.com", "203.0.113.5", 9092, None)
 	here := at("localhost", "127.0.0.1", 29092, None)
 	for name, c := range map[string]struct {
@@ -52,7 +52,7 @@ func TestAdvertisedAddressesAreJudgedByWhereTheBootstrapAddressLies(t *testing.T
 		"gone since":                {public, at("kafka.example.com", "203.0.113.5", 9092, Refused), Problem, []string{"a moment ago"}},
 		"a private one that serves": {public, at("10.0.0.5", "10.0.0.5", 9092, None), OK, nil},
 	} {
-		a := &advertised{start: c.start, cluster: "c", alone: true, member: Member{ID: 4, Host: c.seen.Host, Port: int32(c.seen.Port)}, seen: c.seen}
+		a := &advertised{start: c.start, cluster: "c", singleBroker: true, member: Member{ID: 4, Host: c.seen.Host, Port: int32(c.seen.Port)}, seen: c.seen}
 		r := &Report{}
 		r.add(advertisedFindings(a, noon)...)
 		if r.Healthy() != (c.severity == OK) {
@@ -66,7 +66,7 @@ func TestAdvertisedAddressesAreJudgedByWhereTheBootstrapAddressLies(t *testing.T
 	}
 }
 
-func TestWhoAnswersIsComparedWithWhoWasAdvertised(t *testing.T) {
+func TestBrokerIdentityIsComparedWithMetadata(t *testing.T) {
 	for name, c := range map[string]struct {
 		cluster  string
 		identity Identity
@@ -120,7 +120,7 @@ func TestTheAdvertisedAddressMustBeSecuredAsTheBootstrapAddressIs(t *testing.T) 
 
 func TestAFencedBrokerIsAWarning(t *testing.T) {
 	a := &advertised{start: at("a", "10.0.0.1", 9092, None), member: Member{ID: 2, Host: "b", Port: 9092, Fenced: true}}
-	if f := advertisedFindings(a, noon); len(f) != 1 || f[0].Severity != Warning || a.answersText() != "fenced" {
+	if f := advertisedFindings(a, noon); len(f) != 1 || f[0].Severity != Warning || a.statusText() != "fenced" {
 		t.Errorf("%+v", f)
 	}
 }
@@ -159,8 +159,8 @@ func TestOnlySomePartitionsAreNamed(t *testing.T) {
 	finds(t, r, Problem, "7 of 7 partitions without a leader: a-0, a-1, ...")
 }
 
-func TestABrokerThatLeadsNoneOfItsPartitionsIsAnother(t *testing.T) {
-	answer := func(codes ...int16) *kmsg.ListOffsetsResponse {
+func TestListOffsetsResponseRevealsLeadership(t *testing.T) {
+	response := func(codes ...int16) *kmsg.ListOffsetsResponse {
 		resp := kmsg.NewPtrListOffsetsResponse()
 		topic := kmsg.NewListOffsetsResponseTopic()
 		for i, code := range codes {
@@ -172,10 +172,10 @@ func TestABrokerThatLeadsNoneOfItsPartitionsIsAnother(t *testing.T) {
 		return resp
 	}
 	var id Identity
-	if led, refused := id.hear(answer(codeNotLeader, codeNotLeader)); led != 0 || refused != 2 || !id.Newest.IsZero() {
-		t.Errorf("%d led, %d refused, %v", led, refused, id.Newest)
+	if led, notLed := id.readResponse(response(codeNotLeader, codeNotLeader)); led != 0 || notLed != 2 || !id.Newest.IsZero() {
+		t.Errorf("%d led, %d refused, %v", led, notLed, id.Newest)
 	}
-	if led, refused := id.hear(answer(0, codeNotLeader, 0, 0, 29)); led != 3 || refused != 1 || id.Newest.UnixMilli() != 3000 {
-		t.Errorf("%d led, %d refused, %v", led, refused, id.Newest)
+	if led, notLed := id.readResponse(response(0, codeNotLeader, 0, 0, 29)); led != 3 || notLed != 1 || id.Newest.UnixMilli() != 3000 {
+		t.Errorf("%d led, %d refused, %v", led, notLed, id.Newest)
 	}
 }

@@ -42,15 +42,15 @@ func tlsFindings(a *Answer, now time.Time) []Finding {
 	return append(list, certificateFindings(a, now)...)
 }
 
-// refusals are what a broker says of the client's certificate, as crypto/tls names the alerts.
-var refusals = []struct{ alert, what, do string }{
+// clientCertAlerts are the TLS alerts with which a broker rejects a client certificate, as crypto/tls names them.
+var clientCertAlerts = []struct{ alert, what, do string }{
 	{"expired certificate", "the broker says that the client's certificate has expired", "renew the client's certificate; if it is new, check the broker's clock"},
 	{"revoked certificate", "the broker says that the client's certificate was revoked", "give the client another certificate"},
 	{"", "the broker does not accept the client's certificate", "add the issuing CA to the broker's truststore (ssl.truststore.location), or give the client a " +
 		"certificate from a trusted CA"},
 }
 
-// handshakeFinding says why a handshake failed.
+// handshakeFinding explains why a handshake failed.
 func handshakeFinding(a *Answer) Finding {
 	t := a.TLS
 	f := Finding{Severity: Problem, Why: "no request can be sent without a TLS handshake"}
@@ -65,7 +65,7 @@ func handshakeFinding(a *Answer) Finding {
 		f.What = "the broker requires a client certificate, but none is configured: " + t.Err
 		f.Do = "give the client a keystore with a certificate that the broker trusts (here: --tls-cert and --tls-key); ssl.client.auth=required asks for it"
 	case t.Asked:
-		for _, r := range refusals {
+		for _, r := range clientCertAlerts {
 			if strings.Contains(t.Err, r.alert) {
 				f.What, f.Do = r.what+": "+t.Err, r.do
 				break
@@ -78,12 +78,12 @@ func handshakeFinding(a *Answer) Finding {
 	return f
 }
 
-// certificateFindings judges the certificate of the other side.
+// certificateFindings evaluates the server certificate.
 func certificateFindings(a *Answer, now time.Time) []Finding {
 	t := a.TLS
 	bad := Problem
 	if a.Client.Insecure {
-		bad = Warning // this client does not look at it, but others do
+		bad = Warning // this client skips verification, but others do not
 	}
 	var list []Finding
 	date := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }

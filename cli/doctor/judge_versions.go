@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// needs are the APIs that clients need, and for what.
+// needs lists the APIs that clients require, and the effect of their absence.
 var needs = []struct {
 	keys     []int16
 	severity Severity

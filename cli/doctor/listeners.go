@@ -17,19 +17,19 @@ type Listener struct {
 	Protocol string // PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL
 	Host     string
 	Port     int32
-	Fenced   bool // no client is sent there, because the controller does not hear the broker
-	Gateway  bool // any node may answer there, under the id of all
+	Fenced   bool // omitted from Metadata responses, because the controller gets no heartbeats from the broker
+	Gateway  bool // any node may serve this address, under the shared gateway ID
 }
 
-// CheckedListener is what was found at the address of a listener.
+// CheckedListener is the result of probing a listener's address.
 type CheckedListener struct {
 	Listener
-	Addresses []string // what the host resolves to here
+	Addresses []string // local DNS result for the host
 	Findings  []Finding
 }
 
-// CheckListeners examines the addresses that brokers advertise, for somebody inside the cluster who knows them. It stands for no client in
-// particular: TLS, certificates of clients and logins are as the listeners want them. The error is that of the context.
+// CheckListeners probes advertised addresses for a caller inside the cluster that already knows them. It models no particular client, so a
+// listener that requires TLS, a client certificate or SASL is not a problem. The error is that of the context.
 func CheckListeners(ctx context.Context, o Options, cluster string, list []Listener) ([]CheckedListener, error) {
 	p, err := o.prober()
 	if err != nil {
@@ -49,10 +49,10 @@ func (p *prober) listener(ctx context.Context, cluster string, l Listener) Check
 	if l.Fenced {
 		return CheckedListener{Listener: l, Findings: []Finding{fencedFinding()}}
 	}
-	if f, bad := a.misleading(); bad {
+	if f, bad := a.invalidAddress(); bad {
 		return CheckedListener{Listener: l, Findings: []Finding{f}}
 	}
-	// A broker's log and its audit log note who uses plaintext to TLS, or goes on without a login. Neither is needed here.
+	// A broker logs and audits plaintext connections to a TLS listener, and unauthenticated requests. This probe avoids both.
 	probe := *p
 	probe.client.TLS = l.encrypted()
 	a.seen = probe.endpoint(ctx, l.Host, int(l.Port), &expected{cluster: cluster, node: id, known: true})
@@ -66,43 +66,43 @@ func (p *prober) listener(ctx context.Context, cluster string, l Listener) Check
 
 func (l Listener) encrypted() bool { return strings.HasSuffix(l.Protocol, "SSL") }
 
-// findingsOf judges what was seen at the address of a listener.
+// findingsOf evaluates the probe of a listener's address.
 func (a *advertised) findingsOf(l Listener, now time.Time) []Finding {
 	e := a.seen
 	list := append([]Finding{lookupFinding(e)}, dialFindings(e)...)
-	answer := e.Answer
-	if answer == nil {
+	result := e.Answer
+	if result == nil {
 		return list
 	}
-	if l.encrypted() && answer.TLS != nil && answer.TLS.Err != "" && answer.TLS.Asked {
+	if l.encrypted() && result.TLS != nil && result.TLS.Err != "" && result.TLS.Asked {
 		list = append(list, Finding{Severity: OK, What: "the listener uses TLS and requires a client certificate"})
-		if !answer.TLS.NotAfter.IsZero() { // TLS 1.3 has shown its own before that
-			list = append(list, certificateFindings(answer.ofPrivateAuthority(), now)...)
+		if !result.TLS.NotAfter.IsZero() { // with TLS 1.3, the server certificate arrives before the failure
+			list = append(list, certificateFindings(result.withTrustedCA(), now)...)
 		}
 		return list
 	}
-	if answer.Kind != Broker {
-		return append(list, answerFindings(e, now)...)
+	if result.Kind != Broker {
+		return append(list, serverFindings(e, now)...)
 	}
-	if l.encrypted() != (answer.TLS != nil) {
+	if l.encrypted() != (result.TLS != nil) {
 		speaks := "plaintext"
-		if answer.TLS != nil {
+		if result.TLS != nil {
 			speaks = "TLS"
 		}
 		return append(list, Finding{Severity: Problem, What: fmt.Sprintf("the listener is registered as %s, but the server uses %s", l.Protocol, speaks),
 			Why: "clients that are configured for this listener can't talk to it", Do: a.advise()})
 	}
-	if answer.TLS != nil {
-		list = append(list, certificateFindings(answer.ofPrivateAuthority(), now)...)
+	if result.TLS != nil {
+		list = append(list, certificateFindings(result.withTrustedCA(), now)...)
 	}
-	if answer.Identity.Checked {
+	if result.Identity.Checked {
 		list = append(list, a.identity(now)...)
 	}
 	return list
 }
 
-// ofPrivateAuthority returns the answer as a client sees it that has been given the authority's certificate.
-func (a *Answer) ofPrivateAuthority() *Answer {
+// withTrustedCA returns a copy of a as seen by a client whose truststore contains the issuing CA.
+func (a *Answer) withTrustedCA() *Answer {
 	trusting, certificate := *a, *a.TLS
 	if slices.Contains([]Trust{UnknownAuthority, SelfSigned}, certificate.Trust) {
 		certificate.Trust = Trusted

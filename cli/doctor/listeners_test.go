@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// From inside a cluster, what a listener wants of its clients is no problem. What keeps all of them away is one.
-func TestListenersAreJudgedByWhatTheyAreFor(t *testing.T) {
+// Seen from inside a cluster, a listener's security requirements are not a problem. A fault that locks out all clients is.
+func TestListenersAreCheckedWithTheirOwnSecurityProtocol(t *testing.T) {
 	ca, cert := authority(t, "ours", "127.0.0.1")
 	_, elsewhere := authority(t, "ours", "kafka.test")
 	plain := cluster(t).ListenAddrs()[0]
@@ -20,7 +20,7 @@ func TestListenersAreJudgedByWhatTheyAreFor(t *testing.T) {
 		"plaintext":                 {plain, "PLAINTEXT", OK, "connected to"},
 		"a private authority":       {cluster(t, kfake.TLS(server(t, cert))).ListenAddrs()[0], "SSL", OK, "the broker's certificate is valid until"},
 		"certificates of clients":   {cluster(t, kfake.TLS(trusting(t, server(t, cert), ca))).ListenAddrs()[0], "SSL", OK, "requires a client certificate\nthe broker's certificate is valid until"},
-		"a login":                   {listen(t, loginFirst), "SASL_PLAINTEXT", OK, "connected to"},
+		"a login":                   {listen(t, requireSASL), "SASL_PLAINTEXT", OK, "connected to"},
 		"a certificate of another":  {cluster(t, kfake.TLS(server(t, elsewhere))).ListenAddrs()[0], "SSL", Problem, "the broker's certificate is for kafka.test"},
 		"another listener's port":   {plain, "SSL", Problem, "registered as SSL, but the server uses plaintext"},
 		"nothing":                   {dead(t), "PLAINTEXT", Problem, "refused"},
@@ -33,15 +33,15 @@ func TestListenersAreJudgedByWhatTheyAreFor(t *testing.T) {
 			if err != nil || len(checked) != 1 {
 				t.Fatal(checked, err)
 			}
-			worst, said := OK, ""
+			worst, output := OK, ""
 			for _, f := range checked[0].Findings {
-				said += f.What + "\n"
+				output += f.What + "\n"
 				if f.Severity != OK {
 					worst = f.Severity
 				}
 			}
-			if worst != c.severity || !strings.Contains(said, c.words) {
-				t.Errorf("%s: %s", worst, said)
+			if worst != c.severity || !strings.Contains(output, c.words) {
+				t.Errorf("%s: %s", worst, output)
 			}
 		})
 	}

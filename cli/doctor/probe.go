@@ -16,25 +16,25 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// maxAddresses limits the addresses of one name that are tried, maxAtOnce the endpoints that are examined at the same time.
+// maxAddresses limits the addresses of one name that are tried, maxConcurrentProbes the endpoints that are examined at the same time.
 const (
-	maxAddresses = 16
-	maxAtOnce    = 16
+	maxAddresses        = 16
+	maxConcurrentProbes = 16
 )
 
 // prober makes the observations. It uses the network only through its functions, which tests replace.
 type prober struct {
 	client  Client
 	tls     *tls.Config    // of the client; nil: it uses plaintext
-	login   sasl.Mechanism // nil: it does not log in
+	login   sasl.Mechanism // nil: no SASL authentication
 	timeout time.Duration  // of each step
 	resolve func(ctx context.Context, host string) ([]netip.Addr, error)
 	dial    func(ctx context.Context, network, address string) (net.Conn, error)
 	now     func() time.Time
 }
 
-// become makes the prober behave as a client with these settings.
-func (p *prober) become(t cli.TLS, s cli.SASL) (err error) {
+// configure applies a client's TLS and SASL settings to the prober.
+func (p *prober) configure(t cli.TLS, s cli.SASL) (err error) {
 	if p.tls, err = t.Config(); err != nil {
 		return err
 	}
@@ -48,8 +48,8 @@ func (p *prober) become(t cli.TLS, s cli.SASL) (err error) {
 	return nil
 }
 
-// endpoint examines one host and port: its addresses and, at the first one that accepts a connection, what answers.
-func (p *prober) endpoint(ctx context.Context, host string, port int, who *expected) *Endpoint {
+// endpoint resolves a host, dials its addresses, and probes the server at the first one that accepts a connection.
+func (p *prober) endpoint(ctx context.Context, host string, port int, want *expected) *Endpoint {
 	e := &Endpoint{Host: host, Port: port, Lookup: p.lookup(ctx, host)}
 	if port < 1 || port > 65535 {
 		return e
@@ -62,7 +62,7 @@ func (p *prober) endpoint(ctx context.Context, host string, port int, who *expec
 	wg.Wait()
 	for _, d := range e.Dials {
 		if d.Failure == None {
-			e.Answer = p.answer(ctx, place{host, d.Addr, port}, who)
+			e.Answer = p.probeServer(ctx, target{host, d.Addr, port}, want)
 			break
 		}
 	}
@@ -137,7 +137,7 @@ func dialFailure(err error) Failure {
 // each runs fn for 0 to n-1, several at the same time.
 func each(n int, fn func(i int)) {
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxAtOnce)
+	slots := make(chan struct{}, maxConcurrentProbes)
 	for i := range n {
 		slots <- struct{}{}
 		wg.Go(func() {

@@ -12,22 +12,22 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Bounds of what is remembered of a cluster of any size.
+// Limits on the data kept for a cluster of any size.
 const (
 	maxBrokers = 1000
 	maxNamed   = 5  // partitions named in one finding
-	maxLed     = 20 // partitions asked of one broker
+	maxLed     = 20 // partitions queried per broker
 )
 
-// view asks for Metadata and, where it is served, DescribeCluster.
-func (c *conn) view(a *Answer) error {
+// fetchMetadata sends Metadata and, if supported, DescribeCluster, and sets a.View.
+func (c *conn) fetchMetadata(a *Answer) error {
 	req, resp := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrMetadataResponse()
 	version, ok := a.Versions.best(keyMetadata, req.MaxVersion())
 	if !ok {
 		return fmt.Errorf("no common Metadata version")
 	}
 	req.Version, req.AllowAutoTopicCreation = version, false
-	if err := c.ask(req, resp); err != nil {
+	if err := c.request(req, resp); err != nil {
 		return err
 	}
 	if resp.ErrorCode != 0 {
@@ -73,9 +73,9 @@ func (v *View) addPartitions(resp *kmsg.MetadataResponse) {
 			v.addLagging(name, p.Replicas, p.ISR)
 			switch {
 			case p.Leader < 0:
-				v.Leaderless, v.NoLeader = remember(v.Leaderless, name), v.NoLeader+1
+				v.Leaderless, v.NoLeader = appendExample(v.Leaderless, name), v.NoLeader+1
 			case !known[p.Leader]:
-				v.Lost, v.NumLost = remember(v.Lost, name), v.NumLost+1
+				v.Lost, v.NumLost = appendExample(v.Lost, name), v.NumLost+1
 			case len(v.Led[p.Leader]) < maxLed && p.ErrorCode == 0:
 				v.Led[p.Leader] = append(v.Led[p.Leader], Partition{topic, p.Partition})
 			}
@@ -87,7 +87,7 @@ func (v *View) addLagging(name string, replicas, inSync []int32) {
 	if len(inSync) >= len(replicas) {
 		return
 	}
-	v.Lagging, v.NumLagging = remember(v.Lagging, name), v.NumLagging+1
+	v.Lagging, v.NumLagging = appendExample(v.Lagging, name), v.NumLagging+1
 	for _, id := range replicas {
 		if !slices.Contains(inSync, id) && !slices.Contains(v.Behind, id) && len(v.Behind) < maxBrokers {
 			v.Behind = append(v.Behind, id)
@@ -95,14 +95,14 @@ func (v *View) addLagging(name string, replicas, inSync []int32) {
 	}
 }
 
-func remember(list []string, name string) []string {
+func appendExample(list []string, name string) []string {
 	if len(list) < maxNamed {
 		list = append(list, name)
 	}
 	return list
 }
 
-// addFenced asks DescribeCluster for brokers that Metadata leaves out (KIP-1073). Without an answer there are none.
+// addFenced adds the fenced brokers, which DescribeCluster lists but Metadata omits (KIP-1073). It adds none if the request fails.
 func (c *conn) addFenced(a *Answer, v *View) {
 	req, resp := kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrDescribeClusterResponse()
 	version, ok := a.Versions.best(keyDescribeCluster, req.MaxVersion())
@@ -110,7 +110,7 @@ func (c *conn) addFenced(a *Answer, v *View) {
 		return
 	}
 	req.Version, req.EndpointType, req.IncludeFencedBrokers = version, 1, version >= 2
-	if err := c.ask(req, resp); err != nil || resp.ErrorCode != 0 {
+	if err := c.request(req, resp); err != nil || resp.ErrorCode != 0 {
 		return
 	}
 	if v.ClusterID == "" {
@@ -124,22 +124,22 @@ func (c *conn) addFenced(a *Answer, v *View) {
 	}
 }
 
-// identify asks whether this is the broker that should be here, in the surest way there is: by name (KIP-1242), by its
-// configuration, which only itself gives, or by partitions, for which only the leader answers. The last also shows
-// how new the newest records are.
-func (c *conn) identify(a *Answer, who *expected) {
-	c.newest(a, who)
-	if !c.askName(a, who) {
-		c.askConfig(a, who)
+// identify verifies that this is the expected broker. In order of preference, it uses the IDs in ApiVersions (KIP-1242), the broker's
+// configuration, which only that broker serves, or ListOffsets, which only the leader serves. ListOffsets also yields the newest record
+// timestamp.
+func (c *conn) identify(a *Answer, want *expected) {
+	c.probeLedPartitions(a, want)
+	if !c.verifyByAPIVersions(a, want) {
+		c.verifyByConfig(a, want)
 	}
 }
 
-// askName returns false if there was no answer that says who is there.
-func (c *conn) askName(a *Answer, who *expected) bool {
-	if _, ok := a.Versions.best(keyVersions, 5); !ok || a.Versions.Ranges[keyVersions].Max < 5 || who.cluster == "" {
+// verifyByAPIVersions returns false if no response confirms or refutes the broker's identity.
+func (c *conn) verifyByAPIVersions(a *Answer, want *expected) bool {
+	if _, ok := a.Versions.best(keyVersions, 5); !ok || a.Versions.Ranges[keyVersions].Max < 5 || want.cluster == "" {
 		return false
 	}
-	resp, err := c.apiVersions(5, who)
+	resp, err := c.apiVersions(5, want)
 	if err != nil || resp.ErrorCode != 0 && resp.ErrorCode != codeRebootstrap {
 		return false
 	}
@@ -147,26 +147,26 @@ func (c *conn) askName(a *Answer, who *expected) bool {
 	return true
 }
 
-// identifyByName asks on a connection of its own: before a login, a broker answers ApiVersions once.
-func (s *session) identifyByName(a *Answer, who *expected) {
+// verifyUnauthenticated uses a new connection, because a broker accepts only one ApiVersions request before authentication.
+func (s *session) verifyUnauthenticated(a *Answer, want *expected) {
 	c, err := s.open()
 	if err != nil {
 		return
 	}
 	defer c.Close()
-	c.askName(a, who)
+	c.verifyByAPIVersions(a, want)
 }
 
-func (c *conn) askConfig(a *Answer, who *expected) {
+func (c *conn) verifyByConfig(a *Answer, want *expected) {
 	req, resp := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewPtrDescribeConfigsResponse()
 	version, ok := a.Versions.best(keyDescribeConfigs, req.MaxVersion())
 	if !ok {
 		return
 	}
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(who.node)), []string{"node.id"}
+	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(want.node)), []string{"node.id"}
 	req.Version, req.Resources = version, append(req.Resources, r)
-	if err := c.ask(req, resp); err != nil || len(resp.Resources) != 1 {
+	if err := c.request(req, resp); err != nil || len(resp.Resources) != 1 {
 		return
 	}
 	if code := resp.Resources[0].ErrorCode; code == 0 || code == codeInvalidRequest {
@@ -176,14 +176,14 @@ func (c *conn) askConfig(a *Answer, who *expected) {
 
 const maxTimestamp = -3 // KIP-734, from ListOffsets version 7
 
-func (c *conn) newest(a *Answer, who *expected) {
+func (c *conn) probeLedPartitions(a *Answer, want *expected) {
 	req, resp := kmsg.NewPtrListOffsetsRequest(), kmsg.NewPtrListOffsetsResponse()
 	version, ok := a.Versions.best(keyListOffsets, req.MaxVersion())
-	if !ok || len(who.led) == 0 || version < 7 {
+	if !ok || len(want.led) == 0 || version < 7 {
 		return
 	}
 	req.Version, req.ReplicaID, req.TimeoutMillis = version, -1, int32(c.timeout.Milliseconds())
-	for _, p := range who.led {
+	for _, p := range want.led {
 		t := kmsg.NewListOffsetsRequestTopic()
 		part := kmsg.NewListOffsetsRequestTopicPartition()
 		part.Partition, part.Timestamp = p.Num, maxTimestamp
@@ -194,18 +194,18 @@ func (c *conn) newest(a *Answer, who *expected) {
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	if err := c.ask(req, resp); err != nil {
+	if err := c.request(req, resp); err != nil {
 		return
 	}
-	led, refused := a.Identity.hear(resp)
-	if led+refused > 0 {
-		// A leader may just have moved: only if it leads none of them is it another broker.
+	led, notLed := a.Identity.readResponse(resp)
+	if led+notLed > 0 {
+		// Leadership may just have moved, so it is a different broker only if it leads none of the partitions.
 		a.Identity.Checked, a.Identity.Match = true, led > 0
 	}
 }
 
-// hear notes the newest timestamp and counts the partitions that the broker leads and those it says it does not.
-func (i *Identity) hear(resp *kmsg.ListOffsetsResponse) (led, refused int) {
+// readResponse records the newest timestamp, and counts the partitions that the broker does and does not lead.
+func (i *Identity) readResponse(resp *kmsg.ListOffsetsResponse) (led, notLed int) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			switch p.ErrorCode {
@@ -215,9 +215,9 @@ func (i *Identity) hear(resp *kmsg.ListOffsetsResponse) (led, refused int) {
 					i.Newest = at
 				}
 			case codeNotLeader:
-				refused++
+				notLed++
 			}
 		}
 	}
-	return led, refused
+	return led, notLed
 }

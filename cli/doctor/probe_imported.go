@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// describeImported asks a broker about the segments that it has taken over from Apache Kafka. Other brokers ignore the tagged field.
+// describeImported queries the state of the segments imported from Apache Kafka. Other broker implementations ignore the tagged field.
 func (c *conn) describeImported(a *Answer) {
 	req, resp := kmsg.NewPtrDescribeLogDirsRequest(), kmsg.NewPtrDescribeLogDirsResponse()
 	version, ok := a.Versions.best(keyDescribeLogDirs, req.MaxVersion())
@@ -15,7 +15,7 @@ func (c *conn) describeImported(a *Answer) {
 	}
 	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // none
 	req.UnknownTags.Set(kafkaproto.TagDirImported, nil)
-	if err := c.ask(req, resp); err != nil {
+	if err := c.request(req, resp); err != nil {
 		return
 	}
 	for _, d := range resp.Dirs {

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// describeQuorum asks for the metadata quorum, which the broker asks its leader for.
+// describeQuorum sends DescribeQuorum, which the broker forwards to the quorum leader.
 func (c *conn) describeQuorum(a *Answer) {
 	req, resp := kmsg.NewPtrDescribeQuorumRequest(), kmsg.NewPtrDescribeQuorumResponse()
 	version, ok := a.Versions.best(keyDescribeQuorum, req.MaxVersion())
@@ -18,17 +18,17 @@ func (c *conn) describeQuorum(a *Answer) {
 	t := kmsg.NewDescribeQuorumRequestTopic()
 	t.Topic, t.Partitions = kafkaproto.MetadataTopic, append(t.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Version, req.Topics = version, append(req.Topics, t)
-	if err := c.ask(req, resp); err != nil {
+	if err := c.request(req, resp); err != nil {
 		return
 	}
 	q := &Quorum{Code: resp.ErrorCode, Leader: -1}
 	if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
-		q.hear(&resp.Topics[0].Partitions[0], version)
+		q.readResponse(&resp.Topics[0].Partitions[0], version)
 	}
 	a.Services.Quorum = q
 }
 
-func (q *Quorum) hear(p *kmsg.DescribeQuorumResponseTopicPartition, version int16) {
+func (q *Quorum) readResponse(p *kmsg.DescribeQuorumResponseTopicPartition, version int16) {
 	if q.Code == 0 {
 		q.Code = p.ErrorCode
 	}

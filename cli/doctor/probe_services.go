@@ -5,13 +5,13 @@ import (
 )
 
 const (
-	// noGroup is a group that nobody has: any name is some coordinator's.
-	noGroup = "streambus-doctor"
+	// probeGroup need not exist: every group ID maps to a coordinator.
+	probeGroup = "streambus-doctor"
 )
 
-// services asks what can be asked without changing anything. Who coordinates a group is only asked if the topic of
-// offsets is there: asking makes it, else.
-func (c *conn) services(a *Answer) {
+// probeServices sends only requests without side effects. It skips FindCoordinator unless the offsets topic exists, because the request
+// would create it.
+func (c *conn) probeServices(a *Answer) {
 	if version, ok := a.Versions.best(keyFindCoordinator, kmsg.NewPtrFindCoordinatorRequest().MaxVersion()); ok && a.View.Offsets {
 		c.findCoordinator(a, version)
 	}
@@ -22,8 +22,8 @@ func (c *conn) services(a *Answer) {
 
 func (c *conn) findCoordinator(a *Answer, version int16) {
 	req, resp := kmsg.NewPtrFindCoordinatorRequest(), kmsg.NewPtrFindCoordinatorResponse()
-	req.Version, req.CoordinatorKey, req.CoordinatorKeys = version, noGroup, []string{noGroup}
-	if err := c.ask(req, resp); err != nil {
+	req.Version, req.CoordinatorKey, req.CoordinatorKeys = version, probeGroup, []string{probeGroup}
+	if err := c.request(req, resp); err != nil {
 		return
 	}
 	found := &Coordinator{resp.ErrorCode, Member{ID: resp.NodeID, Host: resp.Host, Port: resp.Port}}
@@ -34,7 +34,7 @@ func (c *conn) findCoordinator(a *Answer, version int16) {
 	a.Services.Coordinator = found
 }
 
-// describeDefaults asks for the configuration that all brokers share, which every broker answers.
+// describeDefaults requests the cluster-wide default broker configuration, which any broker can serve.
 func (c *conn) describeDefaults(a *Answer) {
 	req, resp := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewPtrDescribeConfigsResponse()
 	version, ok := a.Versions.best(keyDescribeConfigs, req.MaxVersion())
@@ -44,7 +44,7 @@ func (c *conn) describeDefaults(a *Answer) {
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType = kmsg.ConfigResourceTypeBroker
 	req.Version, req.Resources = version, append(req.Resources, r)
-	if err := c.ask(req, resp); err == nil && len(resp.Resources) == 1 {
+	if err := c.request(req, resp); err == nil && len(resp.Resources) == 1 {
 		a.Services.Configs = &resp.Resources[0].ErrorCode
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// greetTLS tries ApiVersions inside TLS. If TLS is spoken, a.TLS is set, whether or not it comes to an answer.
-func (s *session) greetTLS(a *Answer) *conn {
-	raw, err := s.connect(s.ctx, s.place.addr, s.place.port)
+// detectTLS tries ApiVersions over TLS. If the server uses TLS, a.TLS is set even if the request fails.
+func (s *session) detectTLS(a *Answer) *conn {
+	raw, err := s.connect(s.ctx, s.target.addr, s.target.port)
 	if err != nil {
 		return nil
 	}
 	defer raw.Close()
-	secured, err := s.secure(raw)
+	secured, err := s.handshakeTLS(raw)
 	if err != nil {
 		var header tls.RecordHeaderError
 		switch {
@@ -27,7 +27,7 @@ func (s *session) greetTLS(a *Answer) *conn {
 				a.First = header.RecordHeader[:]
 			}
 		case strings.Contains(err.Error(), "tls: "):
-			a.TLS, a.Kind = &TLS{Err: err.Error(), Asked: s.asked, Unsuitable: s.unsuitable}, Stranger
+			a.TLS, a.Kind = &TLS{Err: err.Error(), Asked: s.certRequested, Unsuitable: s.unsuitable}, Stranger
 		}
 		return nil
 	}
@@ -36,9 +36,9 @@ func (s *session) greetTLS(a *Answer) *conn {
 	c, err := s.versions(a, newestVersions)
 	if err != nil {
 		a.Kind = kindOf(err)
-		if strings.Contains(err.Error(), "tls: ") { // with TLS 1.3 a refused client certificate shows in the first read
-			a.TLS.Err, a.TLS.Asked, a.TLS.Unsuitable = err.Error(), s.asked, s.unsuitable
-		} else if isQuiet(err) && s.speaksHTTP() || bytes.HasPrefix(a.First, []byte("HTTP/")) {
+		if strings.Contains(err.Error(), "tls: ") { // with TLS 1.3 a rejected client certificate shows in the first read
+			a.TLS.Err, a.TLS.Asked, a.TLS.Unsuitable = err.Error(), s.certRequested, s.unsuitable
+		} else if isNoResponse(err) && s.speaksHTTP() || bytes.HasPrefix(a.First, []byte("HTTP/")) {
 			a.Kind = HTTP
 		}
 		return nil
@@ -46,9 +46,10 @@ func (s *session) greetTLS(a *Answer) *conn {
 	return c
 }
 
-// secure does the handshake with the client's own certificate, if it has one. It verifies nothing: what is wrong with the other side's
-// certificate is a finding of its own, and what lies behind it is to be seen all the same. A password is sent only if nothing is wrong.
-func (s *session) secure(raw net.Conn) (*tls.Conn, error) {
+// handshakeTLS performs the handshake, with the client certificate if there is one. It skips verification: an invalid server certificate is
+// a separate finding, and the server must still be probed. A password is sent only if the client would accept the certificate (see
+// maySendCredentials).
+func (s *session) handshakeTLS(raw net.Conn) (*tls.Conn, error) {
 	cfg := &tls.Config{}
 	if s.tls != nil {
 		cfg = s.tls.Clone()
@@ -56,7 +57,7 @@ func (s *session) secure(raw net.Conn) (*tls.Conn, error) {
 	own := cfg.Certificates
 	cfg.InsecureSkipVerify = true
 	cfg.GetClientCertificate = func(wanted *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		s.asked = true
+		s.certRequested = true
 		if len(own) == 0 {
 			return &tls.Certificate{}, nil // none
 		}
@@ -66,8 +67,8 @@ func (s *session) secure(raw net.Conn) (*tls.Conn, error) {
 		}
 		return &own[0], nil
 	}
-	if _, err := netip.ParseAddr(s.place.host); err != nil && cfg.ServerName == "" {
-		cfg.ServerName = s.place.host
+	if _, err := netip.ParseAddr(s.target.host); err != nil && cfg.ServerName == "" {
+		cfg.ServerName = s.target.host
 	}
 	c := tls.Client(raw, cfg)
 	_ = raw.SetDeadline(time.Now().Add(s.timeout))
@@ -83,11 +84,11 @@ func (s *session) certificate(c *tls.Conn) *TLS {
 		return &TLS{}
 	}
 	leaf := chain[0]
-	t := &TLS{Asked: s.asked, Names: leaf.DNSNames, NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
+	t := &TLS{Asked: s.certRequested, Names: leaf.DNSNames, NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
 	for _, ip := range leaf.IPAddresses {
 		t.Names = append(t.Names, ip.String())
 	}
-	host := s.place.host
+	host := s.target.host
 	options := x509.VerifyOptions{Intermediates: x509.NewCertPool(), CurrentTime: s.now()}
 	if s.tls != nil {
 		options.Roots = s.tls.RootCAs
@@ -101,7 +102,7 @@ func (s *session) certificate(c *tls.Conn) *TLS {
 	for _, cert := range chain[1:] {
 		options.Intermediates.AddCert(cert)
 	}
-	// The dates of the certificate itself are a finding of their own, so they are left out of this one.
+	// The leaf certificate's validity period is a separate finding, so it is excluded from this check.
 	if options.CurrentTime.Before(leaf.NotBefore) || options.CurrentTime.After(leaf.NotAfter) {
 		options.CurrentTime = leaf.NotAfter.Add(-time.Second)
 	}
@@ -127,7 +128,7 @@ func trustOf(leaf *x509.Certificate, err error) Trust {
 	return Untrusted
 }
 
-// problem reports whether a client that verifies the certificate would refuse it.
+// problem reports whether a client that verifies the certificate would reject it.
 func (t *TLS) problem(now time.Time) bool {
 	return t.NameErr != "" || t.Trust != Trusted || now.Before(t.NotBefore) || now.After(t.NotAfter)
 }

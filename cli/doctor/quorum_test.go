@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestTheQuorumIsJudgedByWhomItsLeaderHears(t *testing.T) {
+func TestQuorumHealthDependsOnVoterContact(t *testing.T) {
 	heard := func(ago ...time.Duration) *Quorum {
 		q := &Quorum{Leader: 1, Timed: true}
 		for i, d := range ago {
@@ -46,7 +46,7 @@ func TestTheQuorumIsJudgedByWhomItsLeaderHears(t *testing.T) {
 	}
 }
 
-func TestTheQuorumIsAskedForWhereItIsServed(t *testing.T) {
+func TestQuorumIsDescribedIfSupported(t *testing.T) {
 	c := cluster(t)
 	c.ControlKey(int16(kmsg.ApiVersions), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()

@@ -16,9 +16,9 @@ const DefaultTimeout = 5 * time.Second
 // Options has the addresses to examine. Functions that are nil are those of the system.
 type Options struct {
 	Bootstrap []string      // as cli.Target's
-	TLS       cli.TLS       // how the client encrypts and
-	SASL      cli.SASL      // logs in
-	Timeout   time.Duration // of each step: one name, one connection, one answer; DefaultTimeout if 0
+	TLS       cli.TLS       // the client's TLS settings
+	SASL      cli.SASL      // the client's SASL settings
+	Timeout   time.Duration // per DNS lookup, connection attempt and request; DefaultTimeout if 0
 	Resolve   func(ctx context.Context, host string) ([]netip.Addr, error)
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	Now       func() time.Time
@@ -43,7 +43,7 @@ func (o Options) prober() (*prober, error) {
 	if p.now == nil {
 		p.now = time.Now
 	}
-	if err := p.become(o.TLS, o.SASL); err != nil {
+	if err := p.configure(o.TLS, o.SASL); err != nil {
 		return nil, err
 	}
 	if o.TLSForHost != nil {
@@ -66,20 +66,20 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	starts := make([]*Endpoint, len(addresses))
+	bootstraps := make([]*Endpoint, len(addresses))
 	each(len(addresses), func(i int) {
 		host, port := split(addresses[i])
-		starts[i] = p.endpoint(ctx, host, port, nil)
+		bootstraps[i] = p.endpoint(ctx, host, port, nil)
 	})
-	told := tell(starts)
-	p.visit(ctx, told)
+	brokers := listAdvertised(bootstraps)
+	p.probeAdvertised(ctx, brokers)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return judge(starts, told, p.now()), nil
+	return judge(bootstraps, brokers, p.now()), nil
 }
 
-// split never fails. A port that is no number becomes one that does not exist, which leads to a finding.
+// split never fails. An invalid port becomes 0, which leads to a finding.
 func split(address string) (string, int) {
 	host, text, _ := net.SplitHostPort(address)
 	port, err := strconv.ParseUint(text, 10, 16)
@@ -89,9 +89,9 @@ func split(address string) (string, int) {
 	return host, int(port)
 }
 
-// tell lists the addresses that the bootstrap addresses advertise. One that several give is listed for the first that
-// does; which is how it differs from them that counts, so bootstrap addresses of different kinds give it again.
-func tell(starts []*Endpoint) []*advertised {
+// listAdvertised lists the broker addresses that the bootstrap servers returned. A duplicate is listed only for the first of them, unless
+// they differ in being local or in using TLS: findings depend on how the advertised address differs from the bootstrap address.
+func listAdvertised(bootstraps []*Endpoint) []*advertised {
 	type key struct {
 		id        int32
 		at        string
@@ -99,39 +99,39 @@ func tell(starts []*Endpoint) []*advertised {
 	}
 	known := map[key]bool{}
 	var list []*advertised
-	for _, e := range starts {
+	for _, e := range bootstraps {
 		if e.Answer == nil || e.Answer.View == nil {
 			continue
 		}
 		v := e.Answer.View
 		for _, m := range v.Brokers {
-			k := key{m.ID, m.String() + " " + v.ClusterID, isHere(e), e.Answer.TLS != nil}
+			k := key{m.ID, m.String() + " " + v.ClusterID, isLocal(e), e.Answer.TLS != nil}
 			if known[k] {
 				continue
 			}
 			known[k] = true
-			list = append(list, &advertised{start: e, cluster: v.ClusterID, alone: len(v.Brokers) == 1, member: m})
+			list = append(list, &advertised{start: e, cluster: v.ClusterID, singleBroker: len(v.Brokers) == 1, member: m})
 		}
 	}
 	return list
 }
 
-// visit examines the advertised addresses.
-func (p *prober) visit(ctx context.Context, told []*advertised) {
-	each(len(told), func(i int) {
-		a := told[i]
+// probeAdvertised examines the advertised addresses.
+func (p *prober) probeAdvertised(ctx context.Context, brokers []*advertised) {
+	each(len(brokers), func(i int) {
+		a := brokers[i]
 		if a.member.Fenced {
 			return
 		}
-		who := &expected{cluster: a.cluster, node: a.member.ID, led: a.start.Answer.View.Led[a.member.ID]}
-		a.seen = p.endpoint(ctx, a.member.Host, int(a.member.Port), who)
+		want := &expected{cluster: a.cluster, node: a.member.ID, led: a.start.Answer.View.Led[a.member.ID]}
+		a.seen = p.endpoint(ctx, a.member.Host, int(a.member.Port), want)
 	})
 }
 
 // judge makes the report. It uses only the observations.
-func judge(starts []*Endpoint, told []*advertised, now time.Time) *Report {
+func judge(bootstraps []*Endpoint, brokers []*advertised, now time.Time) *Report {
 	r := &Report{Brokers: []Reached{}, Findings: []Finding{}}
-	for _, e := range starts {
+	for _, e := range bootstraps {
 		r.add(bootstrapFindings(e, now)...)
 		if e.Answer == nil || e.Answer.View == nil {
 			continue
@@ -148,20 +148,20 @@ func judge(starts []*Endpoint, told []*advertised, now time.Time) *Report {
 			r.add(f)
 		}
 	}
-	r.add(clusterFindings(starts)...)
-	r.add(healthFindings(starts)...)
-	for _, a := range told {
+	r.add(clusterFindings(bootstraps)...)
+	r.add(healthFindings(bootstraps)...)
+	for _, a := range brokers {
 		r.add(advertisedFindings(a, now)...)
 		r.add(importedFindings(a)...)
 		r.Brokers = append(r.Brokers, a.reached())
 	}
-	r.add(sharedFindings(told)...)
+	r.add(sharedFindings(brokers)...)
 	return r
 }
 
 func (a *advertised) reached() Reached {
 	b := Reached{Bootstrap: a.start.String(), Broker: a.member.ID, Advertised: a.member.String(), Rack: a.member.Rack,
-		Addresses: []string{}, Answers: a.answersText()}
+		Addresses: []string{}, Answers: a.statusText()}
 	if a.seen != nil {
 		for _, addr := range a.seen.Lookup.Addrs {
 			b.Addresses = append(b.Addresses, addr.String())

@@ -118,19 +118,19 @@ func TestAnAdvertisedAddressOfAnotherBrokerIsFound(t *testing.T) {
 	}
 }
 
-// oldVersions lets c know ApiVersions only up to a version, and nothing of Kafka's but what the doctor uses.
-func oldVersions(c *kfake.Cluster, most int16) {
+// oldVersions limits c to the APIs that the doctor uses, and ApiVersions to maxVersion.
+func oldVersions(c *kfake.Cluster, maxVersion int16) {
 	c.ControlKey(int16(kmsg.ApiVersions), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
 		keys := []int16{keyMetadata, keyVersions, keyDescribeConfigs}
-		if req.GetVersion() > most {
+		if req.GetVersion() > maxVersion {
 			resp.Version, resp.ErrorCode, keys = 0, codeUnsupportedVersion, keys[1:2]
 		}
 		for _, k := range keys {
 			newest := kmsg.RequestForKey(k).MaxVersion()
 			if k == keyVersions {
-				newest = most
+				newest = maxVersion
 			}
 			resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: k, MaxVersion: newest})
 		}
@@ -153,7 +153,7 @@ func TestTwoBrokersOfOneAddressAreAProblem(t *testing.T) {
 	finds(t, examine(t, world{}.options(c.ListenAddrs()[0])), Problem, "brokers 0 and 1 advertise the same address")
 }
 
-func TestOnlySoManyBrokersAreLookedAt(t *testing.T) {
+func TestNumberOfProbedBrokersIsLimited(t *testing.T) {
 	c := cluster(t)
 	advertise(c, func(m *kmsg.MetadataResponse) {
 		for i := range maxBrokers + 4 {
@@ -212,7 +212,7 @@ func TestHTTPIsRecognised(t *testing.T) {
 	finds(t, examine(t, o), Problem, "is an HTTP server")
 }
 
-func TestTLSIsRecognisedAndLookedBehind(t *testing.T) {
+func TestTLSIsDetectedAndTheServerProbed(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.NotFoundHandler()) // for its certificate, and as a server that is no broker
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
@@ -232,7 +232,7 @@ func TestTLSIsRecognisedAndLookedBehind(t *testing.T) {
 	finds(t, examine(t, w.options(c.ListenAddrs()[0])), Problem, "the broker's certificate expired")
 }
 
-func TestTLSThatWantsACertificateIsRecognised(t *testing.T) {
+func TestRequiredClientCertificateIsDetected(t *testing.T) {
 	s := httptest.NewTLSServer(nil)
 	defer s.Close()
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
@@ -244,16 +244,16 @@ func TestTLSThatWantsACertificateIsRecognised(t *testing.T) {
 	}
 }
 
-func TestALoginIsAskedFor(t *testing.T) {
-	at := listen(t, loginFirst)
+func TestRequiredAuthenticationIsReported(t *testing.T) {
+	at := listen(t, requireSASL)
 	r := examine(t, world{}.options(at))
 	finds(t, r, Problem, "requires SASL authentication", "PLAIN, SCRAM-SHA-512", "security.protocol=SASL_PLAINTEXT")
 	c := cluster(t, kfake.EnableSASL())
 	finds(t, examine(t, world{}.options(c.ListenAddrs()[0])), Problem, "requires SASL authentication")
 }
 
-// loginFirst answers as Kafka does on a SASL listener: versions and handshakes, and hangs up on everything else.
-func loginFirst(c net.Conn) {
+// requireSASL acts like a Kafka SASL listener: it serves ApiVersions and SaslHandshake, and disconnects on any other request.
+func requireSASL(c net.Conn) {
 	for {
 		key, version, correlation, err := readRequest(c)
 		if err != nil {
@@ -297,7 +297,7 @@ func writeResponse(c net.Conn, correlation int32, resp kmsg.Response) {
 	_, _ = c.Write(append(frame, body...))
 }
 
-func TestABrokerThatHangsUpOnNewVersionsIsAskedInTheOldest(t *testing.T) {
+func TestAPIVersionsFallsBackToVersion0AfterDisconnect(t *testing.T) {
 	at := listen(t, func(c net.Conn) {
 		_, version, correlation, err := readRequest(c)
 		if err != nil || version > 0 {
@@ -310,7 +310,7 @@ func TestABrokerThatHangsUpOnNewVersionsIsAskedInTheOldest(t *testing.T) {
 	finds(t, examine(t, world{}.options(at)), Problem, "KRaft controller")
 }
 
-func TestWhatIsNoBrokerIsNamed(t *testing.T) {
+func TestNonKafkaServersAreClassified(t *testing.T) {
 	for name, c := range map[string]struct {
 		serve func(net.Conn)
 		words []string
@@ -342,7 +342,7 @@ func halfBody(c net.Conn) {
 	_, _ = io.Copy(io.Discard, c)
 }
 
-func TestFailuresToConnectAreToldApart(t *testing.T) {
+func TestConnectionFailuresAreClassified(t *testing.T) {
 	gone := dead(t)
 	for name, c := range map[string]struct {
 		at    string
@@ -391,7 +391,7 @@ func TestAnInterruptEndsTheExamination(t *testing.T) {
 	}
 }
 
-func TestWhatBrokersSendDoesNotSteerTheTerminal(t *testing.T) {
+func TestControlCharactersFromBrokersAreEscaped(t *testing.T) {
 	c := cluster(t)
 	advertise(c, func(m *kmsg.MetadataResponse) { m.Brokers[0].Host = "\x1b[2J\nok" })
 	if out := table(examine(t, world{}.options(c.ListenAddrs()[0]))); strings.ContainsAny(out, "\x1b") {

@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// authority makes a certificate authority in a folder of its own, and a certificate for hosts that it has signed. It returns the files.
+// authority creates a CA in its own directory, and issues a certificate for hosts. It returns both file names.
 func authority(t *testing.T, name string, hosts ...string) (ca, cert string) {
 	t.Helper()
 	o := cli.CertOptions{Dir: t.TempDir(), Name: name, Days: 10, Password: "changeit", Now: time.Now()}
@@ -30,7 +30,7 @@ func authority(t *testing.T, name string, hosts ...string) (ca, cert string) {
 	return filepath.Join(o.Dir, "ca.pem"), filepath.Join(o.Dir, "broker.pem")
 }
 
-// server is the configuration of a broker that has the certificate of a file, which also has its key.
+// server returns a broker's TLS configuration from a file with a certificate and its key.
 func server(t *testing.T, file string) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(file, file)
@@ -40,7 +40,7 @@ func server(t *testing.T, file string) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{pair}}
 }
 
-// trusting wants a certificate of the client that an authority has signed.
+// trusting requires a client certificate signed by ca.
 func trusting(t *testing.T, config *tls.Config, ca string) *tls.Config {
 	t.Helper()
 	text, err := os.ReadFile(ca)
@@ -72,9 +72,9 @@ func TestTheReasonOfAFailedHandshakeIsNamed(t *testing.T) {
 	otherCA, otherCert := authority(t, "other", "127.0.0.1")
 	_, impostor := authority(t, "ours", "127.0.0.1")
 	good := cluster(t, kfake.TLS(server(t, cert))).ListenAddrs()[0]
-	strict := func(most uint16) string {
+	strict := func(maxVersion uint16) string {
 		config := trusting(t, server(t, cert), ca)
-		config.MaxVersion = most
+		config.MaxVersion = maxVersion
 		return cluster(t, kfake.TLS(config)).ListenAddrs()[0]
 	}
 	old := server(t, cert)
@@ -97,7 +97,7 @@ func TestTheReasonOfAFailedHandshakeIsNamed(t *testing.T) {
 		"an impostor's":            {strict(0), cli.TLS{CA: ca, Cert: impostor, Key: impostor}, time.Time{}, []string{"does not accept the client's certificate", "unknown certificate authority"}},
 		"old versions":             {cluster(t, kfake.TLS(old)).ListenAddrs()[0], cli.TLS{CA: ca}, time.Time{}, []string{"no version of TLS in common"}},
 		"a client for plaintext":   {good, cli.TLS{}, time.Time{}, []string{"uses TLS, but the client is configured for plaintext", "security.protocol=SSL"}},
-		"a listener without TLS":   {logins(t, codeIllegalState, nil, ""), cli.TLS{CA: ca}, time.Time{}, []string{"configured for TLS, but this listener uses plaintext", "security.protocol=PLAINTEXT"}},
+		"a listener without TLS":   {saslListener(t, codeIllegalState, nil, ""), cli.TLS{CA: ca}, time.Time{}, []string{"configured for TLS, but this listener uses plaintext", "security.protocol=PLAINTEXT"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := world{now: c.now}.options(c.at)
@@ -123,8 +123,8 @@ func TestAClientThatVerifiesNothingIsOnlyWarned(t *testing.T) {
 	}
 }
 
-// logins answers as Kafka does on a listener with SASL: a refusal has the given code and text.
-func logins(t *testing.T, handshake int16, mechanisms []string, refusal string) string {
+// saslListener acts like a Kafka SASL listener that rejects authentication, with the given handshake error code and error message.
+func saslListener(t *testing.T, handshake int16, mechanisms []string, errorMessage string) string {
 	return listen(t, func(c net.Conn) {
 		for {
 			key, version, correlation, err := readRequest(c)
@@ -136,11 +136,11 @@ func logins(t *testing.T, handshake int16, mechanisms []string, refusal string) 
 				resp := kmsg.NewPtrApiVersionsResponse()
 				resp.Version = version
 				for k := range int16(keyAuthenticate + 1) {
-					most := kmsg.RequestForKey(k).MaxVersion()
+					maxVersion := kmsg.RequestForKey(k).MaxVersion()
 					if k == keyAuthenticate {
-						most = 1 // the last one whose header has no tags
+						maxVersion = 1 // the last one whose header has no tags
 					}
-					resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: k, MaxVersion: most})
+					resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: k, MaxVersion: maxVersion})
 				}
 				writeResponse(c, correlation, resp)
 			case keySASLHandshake:
@@ -149,7 +149,7 @@ func logins(t *testing.T, handshake int16, mechanisms []string, refusal string) 
 				writeResponse(c, correlation, resp)
 			case keyAuthenticate:
 				resp := kmsg.NewPtrSASLAuthenticateResponse()
-				resp.Version, resp.ErrorCode, resp.ErrorMessage = version, 58, &refusal
+				resp.Version, resp.ErrorCode, resp.ErrorMessage = version, 58, &errorMessage
 				writeResponse(c, correlation, resp)
 			default:
 				return
@@ -169,12 +169,12 @@ func TestTheReasonOfAFailedLoginIsNamed(t *testing.T) {
 		client cli.SASL
 		words  []string
 	}{
-		"another mechanism":   {logins(t, 33, both, ""), alice("SCRAM-SHA-256"), []string{"SCRAM-SHA-256 is not enabled; enabled mechanisms: PLAIN, SCRAM-SHA-512", "sasl.mechanism"}},
-		"wrong password":      {logins(t, 0, both, "Authentication failed: Invalid username or password"), alice("PLAIN"), []string{"authentication failed for the user alice with PLAIN: Authentication failed", "the password is wrong"}},
+		"another mechanism":   {saslListener(t, 33, both, ""), alice("SCRAM-SHA-256"), []string{"SCRAM-SHA-256 is not enabled; enabled mechanisms: PLAIN, SCRAM-SHA-512", "sasl.mechanism"}},
+		"wrong password":      {saslListener(t, 0, both, "Authentication failed: Invalid username or password"), alice("PLAIN"), []string{"authentication failed for the user alice with PLAIN: Authentication failed", "the password is wrong"}},
 		"closed without word": {fake, alice("PLAIN"), []string{"authentication failed for the user alice with PLAIN: closed the connection"}},
-		"wrong SCRAM":         {logins(t, 0, both, "no"), alice("SCRAM-SHA-512"), []string{"with SCRAM-SHA-512: no", "no credential for this mechanism"}},
-		"token":               {logins(t, 0, both, "expired"), cli.SASL{Mechanism: "OAUTHBEARER", Password: "x"}, []string{"authentication failed for the client with OAUTHBEARER: expired", "token has expired"}},
-		"no login there":      {logins(t, codeIllegalState, nil, ""), alice("PLAIN"), []string{"but this listener is not", "security.protocol=PLAINTEXT"}},
+		"wrong SCRAM":         {saslListener(t, 0, both, "no"), alice("SCRAM-SHA-512"), []string{"with SCRAM-SHA-512: no", "no credential for this mechanism"}},
+		"token":               {saslListener(t, 0, both, "expired"), cli.SASL{Mechanism: "OAUTHBEARER", Password: "x"}, []string{"authentication failed for the client with OAUTHBEARER: expired", "token has expired"}},
+		"no login there":      {saslListener(t, codeIllegalState, nil, ""), alice("PLAIN"), []string{"but this listener is not", "security.protocol=PLAINTEXT"}},
 		"no credentials":      {fake, cli.SASL{}, []string{"requires SASL authentication", "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512", "security.protocol=SASL_PLAINTEXT"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -185,7 +185,7 @@ func TestTheReasonOfAFailedLoginIsNamed(t *testing.T) {
 	}
 }
 
-func TestAPasswordIsNotSentToWhomTheClientWouldNotTrust(t *testing.T) {
+func TestPasswordIsNotSentToUntrustedServer(t *testing.T) {
 	ca, cert := authority(t, "ours", "127.0.0.1")
 	otherCA, _ := authority(t, "other")
 	c := cluster(t, kfake.TLS(server(t, cert)), kfake.EnableSASL(), kfake.Superuser("PLAIN", "alice", "secret"))
@@ -194,7 +194,7 @@ func TestAPasswordIsNotSentToWhomTheClientWouldNotTrust(t *testing.T) {
 		t.Error("the password was sent")
 		return nil, nil, false
 	})
-	secured, plain := c.ListenAddrs()[0], logins(t, 0, []string{"PLAIN"}, "the password was sent")
+	secured, plain := c.ListenAddrs()[0], saslListener(t, 0, []string{"PLAIN"}, "the password was sent")
 	for name, o := range map[string]struct {
 		at     string
 		client cli.TLS
@@ -214,7 +214,7 @@ func TestAPasswordIsNotSentToWhomTheClientWouldNotTrust(t *testing.T) {
 	}
 }
 
-func TestSettingsThatCantBeAreErrors(t *testing.T) {
+func TestInvalidSettingsAreErrors(t *testing.T) {
 	for _, o := range []Options{{TLS: cli.TLS{CA: "/does/not/exist"}}, {SASL: cli.SASL{User: "alice"}}} {
 		o.Bootstrap = []string{"127.0.0.1:1"}
 		if _, err := Run(t.Context(), o); err == nil {

@@ -14,17 +14,17 @@ func withOffsets(t *testing.T) *kfake.Cluster {
 	return cluster(t, kfake.SeedTopics(2, kafkaproto.OffsetsTopic))
 }
 
-func TestTheCoordinatorOfAGroupIsAskedForOnlyWhereAskingMakesNothing(t *testing.T) {
+func TestFindCoordinatorIsSentOnlyIfOffsetsTopicExists(t *testing.T) {
 	c := cluster(t)
-	asked := false
+	requested := false
 	c.ControlKey(keyFindCoordinator, func(kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		asked = true
+		requested = true
 		return nil, nil, false
 	})
 	r := examine(t, world{}.options(c.ListenAddrs()[0]))
-	if asked || strings.Contains(table(r), "coordinated") {
-		t.Errorf("asked: %v\n%s", asked, table(r))
+	if requested || strings.Contains(table(r), "coordinated") {
+		t.Errorf("asked: %v\n%s", requested, table(r))
 	}
 	finds(t, examine(t, world{}.options(withOffsets(t).ListenAddrs()[0])), OK, "consumer group would be coordinated by broker 0")
 }
@@ -48,7 +48,7 @@ func TestACoordinatorThatClientsCantReachIsAProblem(t *testing.T) {
 	}
 }
 
-func TestRefusalsOfServicesAreWarnings(t *testing.T) {
+func TestServiceErrorsAreWarnings(t *testing.T) {
 	c := withOffsets(t)
 	c.ControlKey(keyFindCoordinator, func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()

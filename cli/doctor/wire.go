@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/internal/rawconn"
 )
 
-// maxFrameBytes limits an answer. Metadata of a large cluster has some megabytes. Text or a TLS record, read as a length, gives more than this
-// limit.
+// maxFrameBytes limits the size of a response. Metadata of a large cluster has some megabytes. Text or a TLS record, read as a length,
+// gives more than this limit.
 const maxFrameBytes = 64 << 20
 
 var (
@@ -36,8 +36,8 @@ func newConn(c net.Conn, timeout time.Duration) *conn {
 	return &conn{Conn: c, raw: raw, timeout: timeout}
 }
 
-// ask sends req and decodes the response into resp, which gets the request's version.
-func (c *conn) ask(req kmsg.Request, resp kmsg.Response) error {
+// request sends req and decodes the response into resp, which gets the request's version.
+func (c *conn) request(req kmsg.Request, resp kmsg.Response) error {
 	resp.SetVersion(req.GetVersion())
 	body, err := c.roundTrip(req)
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *conn) roundTrip(req kmsg.Request) ([]byte, error) {
 	return nil, wireError(err)
 }
 
-// more reads some more bytes of an answer that is not Kafka's protocol.
+// more reads some more bytes of a response that is not Kafka's protocol.
 func (c *conn) more() []byte {
 	_ = c.SetDeadline(time.Now().Add(min(c.timeout, 300*time.Millisecond)))
 	buf := make([]byte, 60)

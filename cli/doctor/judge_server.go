@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// answerFindings judges what answered on a connection. For a broker this includes its versions, but not its cluster.
-func answerFindings(e *Endpoint, now time.Time) []Finding {
+// serverFindings evaluates the server that accepted the connection. For a broker this includes its versions, but not its cluster.
+func serverFindings(e *Endpoint, now time.Time) []Finding {
 	a := e.Answer
 	var list []Finding
 	if a.TLS != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/internal/rawconn"
 )
 
-// place is an address under the name that was asked for.
-type place struct {
+// target is an IP address and port, with the host name that resolved to it.
+type target struct {
 	host string
 	addr netip.Addr
 	port int
@@ -24,29 +24,29 @@ type place struct {
 type expected struct {
 	cluster string
 	node    int32
-	led     []Partition // partitions that only it answers for
-	known   bool        // it is known to tell its identity before a login, so nothing else is asked
+	led     []Partition // partitions that it leads
+	known   bool        // it is known to confirm its identity before authentication, so no other requests are sent
 }
 
-// session is what answer works with: it can open more connections to the same place.
+// session is the state of one probeServer call, which may open several connections to the same target.
 type session struct {
 	*prober
-	ctx        context.Context
-	place      place
-	encrypted  bool   // TLS was found to be spoken
-	asked      bool   // the other side wanted a certificate
-	unsuitable string // why the client's own was not shown
+	ctx           context.Context
+	target        target
+	encrypted     bool   // the server uses TLS
+	certRequested bool   // the server requested a client certificate
+	unsuitable    string // why the client certificate was not sent
 }
 
 // open connects again, with TLS if that was found to be needed. The connection ends with the context.
 func (s *session) open() (*conn, error) {
-	raw, err := s.connect(s.ctx, s.place.addr, s.place.port)
+	raw, err := s.connect(s.ctx, s.target.addr, s.target.port)
 	if err != nil {
 		return nil, wireError(err)
 	}
 	context.AfterFunc(s.ctx, func() { raw.Close() })
 	if s.encrypted {
-		secured, err := s.secure(raw)
+		secured, err := s.handshakeTLS(raw)
 		if err != nil {
 			raw.Close()
 			return nil, err
@@ -56,14 +56,14 @@ func (s *session) open() (*conn, error) {
 	return newConn(raw, s.timeout), nil
 }
 
-// answer finds out who is there, and if it is a broker, what it says of itself, its cluster and, if who is not nil, of
-// whether it is the one expected.
-func (p *prober) answer(ctx context.Context, at place, who *expected) *Answer {
+// probeServer identifies the server at a target. For a broker, it collects the API versions and cluster metadata and, if want is not nil,
+// verifies the broker's identity.
+func (p *prober) probeServer(ctx context.Context, at target, want *expected) *Answer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &session{prober: p, ctx: ctx, place: at}
+	s := &session{prober: p, ctx: ctx, target: at}
 	a := &Answer{From: at.addr, Client: p.client}
-	c := s.greet(a)
+	c := s.detectProtocol(a)
 	if c == nil {
 		return a
 	}
@@ -72,38 +72,38 @@ func (p *prober) answer(ctx context.Context, at place, who *expected) *Answer {
 	if a.Versions.Code != 0 {
 		return a
 	}
-	if who != nil && who.known {
-		s.identifyByName(a, who)
+	if want != nil && want.known {
+		s.verifyUnauthenticated(a, want)
 		return a
 	}
 	if _, ok := a.Versions.best(keyMetadata, 127); !ok {
 		return a
 	}
-	if s.login != nil && a.asConfigured(p.now()) {
+	if s.login != nil && a.maySendCredentials(p.now()) {
 		if c = s.logIn(a, c); c == nil {
 			return a
 		}
 		defer c.Close()
 	}
-	err := c.view(a)
+	err := c.fetchMetadata(a)
 	if err != nil {
-		s.whyNoView(a, err)
+		s.diagnoseMetadataFailure(a, err)
 		return a
 	}
-	if who != nil {
-		c.identify(a, who)
+	if want != nil {
+		c.identify(a, want)
 		c.describeImported(a)
 		return a
 	}
-	c.services(a)
+	c.probeServices(a)
 	return a
 }
 
-// greet gets an answer to ApiVersions one way or another. It returns nil if there is none, and has said in a what is
-// there instead.
-func (s *session) greet(a *Answer) *conn {
+// detectProtocol tries ApiVersions with and without TLS, and in version 0. If every attempt fails, it records the kind of server in a and
+// returns nil.
+func (s *session) detectProtocol(a *Answer) *conn {
 	if s.client.TLS {
-		if c := s.greetTLS(a); c != nil || a.TLS != nil {
+		if c := s.detectTLS(a); c != nil || a.TLS != nil {
 			return c
 		}
 	}
@@ -111,23 +111,23 @@ func (s *session) greet(a *Answer) *conn {
 	if err == nil {
 		return c
 	}
-	heard := err
-	if isQuiet(err) && s.ctx.Err() == nil {
+	firstErr := err
+	if isNoResponse(err) && s.ctx.Err() == nil {
 		if c, err := s.versions(a, 0); err == nil {
 			a.OnlyOld = true
 			return c
 		}
 	}
-	if !s.client.TLS && (isQuiet(heard) || bytes.HasPrefix(a.First, []byte{0x15, 3})) { // 0x15 3 starts a TLS alert
-		if c := s.greetTLS(a); c != nil || a.TLS != nil {
+	if !s.client.TLS && (isNoResponse(firstErr) || bytes.HasPrefix(a.First, []byte{0x15, 3})) { // 0x15 3 starts a TLS alert
+		if c := s.detectTLS(a); c != nil || a.TLS != nil {
 			return c
 		}
 	}
-	if isQuiet(heard) && s.speaksHTTP() || bytes.HasPrefix(a.First, []byte("HTTP/")) {
+	if isNoResponse(firstErr) && s.speaksHTTP() || bytes.HasPrefix(a.First, []byte("HTTP/")) {
 		a.Kind = HTTP
 		return nil
 	}
-	a.Kind = kindOf(heard)
+	a.Kind = kindOf(firstErr)
 	return nil
 }
 
@@ -141,8 +141,8 @@ func kindOf(err error) Kind {
 	return Stranger
 }
 
-// isQuiet says that nothing came at all, so that another way of speaking may be answered.
-func isQuiet(err error) bool { return errors.Is(err, errClosed) || errors.Is(err, errTimeout) }
+// isNoResponse reports whether the connection closed or timed out without a response, so that another protocol is worth trying.
+func isNoResponse(err error) bool { return errors.Is(err, errClosed) || errors.Is(err, errTimeout) }
 
 const (
 	keyListOffsets     = 2
@@ -158,7 +158,7 @@ const (
 	newestVersions     = 5
 )
 
-// versions asks for ApiVersions on a connection of its own, which it returns.
+// versions sends ApiVersions on a new connection, which it returns.
 func (s *session) versions(a *Answer, version int16) (*conn, error) {
 	c, err := s.open()
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *session) versions(a *Answer, version int16) (*conn, error) {
 	return c, nil
 }
 
-// negotiate asks in one version, and if that is not served, in the newest that is (KIP-511).
+// negotiate sends ApiVersions in the given version and, if that is unsupported, in the newest supported one (KIP-511).
 func (c *conn) negotiate(version int16) (*Versions, error) {
 	resp, err := c.apiVersions(version, nil)
 	if err != nil {
@@ -201,12 +201,12 @@ const (
 	codeRebootstrap        = 129
 )
 
-// apiVersions asks once. From version 5 on (KIP-1242) the question may carry whom one expects.
-func (c *conn) apiVersions(version int16, who *expected) (*kmsg.ApiVersionsResponse, error) {
+// apiVersions sends one request. From version 5 (KIP-1242), it can carry the expected cluster and node IDs.
+func (c *conn) apiVersions(version int16, want *expected) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, "streambus-doctor", "1"
-	if who != nil {
-		req.ClusterID, req.NodeID = &who.cluster, who.node
+	if want != nil {
+		req.ClusterID, req.NodeID = &want.cluster, want.node
 	}
 	body, err := c.roundTrip(req)
 	if err != nil {
@@ -231,7 +231,7 @@ func collect(resp *kmsg.ApiVersionsResponse) *Versions {
 	return v
 }
 
-// speaksHTTP asks as a browser would.
+// speaksHTTP reports whether the server responds to an HTTP HEAD request.
 func (s *session) speaksHTTP() bool {
 	c, err := s.open()
 	if err != nil {
@@ -247,10 +247,10 @@ func (s *session) speaksHTTP() bool {
 	return string(head[:n]) == "HTTP/"
 }
 
-// whyNoView tells a broker that wants a login first from one that fails.
-func (s *session) whyNoView(a *Answer, err error) {
+// diagnoseMetadataFailure distinguishes a broker that requires authentication from one that is failing.
+func (s *session) diagnoseMetadataFailure(a *Answer, err error) {
 	a.Failure = err.Error()
-	if !isQuiet(err) || a.SASL != nil {
+	if !isNoResponse(err) || a.SASL != nil {
 		return
 	}
 	c, err := s.open()
@@ -260,8 +260,8 @@ func (s *session) whyNoView(a *Answer, err error) {
 	defer c.Close()
 	req, resp := kmsg.NewPtrSASLHandshakeRequest(), kmsg.NewPtrSASLHandshakeResponse()
 	req.Version, req.Mechanism = 1, "NONE-JUST-ASKING"
-	// ILLEGAL_SASL_STATE, without a list, is what a listener without SASL answers.
-	if err := c.ask(req, resp); err == nil && len(resp.SupportedMechanisms) > 0 {
+	// A listener without SASL returns ILLEGAL_SASL_STATE and no mechanisms.
+	if err := c.request(req, resp); err == nil && len(resp.SupportedMechanisms) > 0 {
 		a.SASL = &SASL{State: Wanted, Mechanisms: resp.SupportedMechanisms}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Endpoint is all that was seen of one host and port.
+// Endpoint holds all observations of one host and port.
 type Endpoint struct {
 	Host   string
 	Port   int
@@ -18,7 +18,7 @@ type Endpoint struct {
 
 func (e *Endpoint) String() string { return net.JoinHostPort(e.Host, strconv.Itoa(e.Port)) }
 
-// Lookup is what the name resolved to.
+// Lookup is the result of a DNS lookup.
 type Lookup struct {
 	Literal bool // the host is an address, there was nothing to resolve
 	Addrs   []netip.Addr
@@ -26,17 +26,17 @@ type Lookup struct {
 	Err     string
 }
 
-// Failure is why a name was not resolved or an address not reached, as far as it matters for what to do.
+// Failure classifies a DNS or connection error by its remedy.
 type Failure string
 
-// The failures that are told apart.
+// The classes of failure.
 const (
 	None        Failure = ""
-	NotFound    Failure = "not found"   // the resolver says there is no such name
-	Refused     Failure = "refused"     // the host answered that nobody listens
-	TimedOut    Failure = "no answer"   // nothing came back in time
-	Unreachable Failure = "unreachable" // this machine or a router has no way there
-	Failed      Failure = "failed"      // anything else, Err says what
+	NotFound    Failure = "not found"   // the name does not exist
+	Refused     Failure = "refused"     // the port is closed
+	TimedOut    Failure = "no answer"   // the lookup or connection attempt timed out
+	Unreachable Failure = "unreachable" // no route to the host or network
+	Failed      Failure = "failed"      // any other error; see Err
 )
 
 // Dial is one attempt to connect.
@@ -47,10 +47,10 @@ type Dial struct {
 	Took    time.Duration
 }
 
-// Kind is what answers on a port.
+// Kind is the type of server on a port.
 type Kind string
 
-// What can be told apart. Only of a Broker is more known.
+// The kinds of server. Only a Broker is probed further.
 const (
 	Broker   Kind = "Kafka broker"
 	Closes   Kind = "closes the connection"
@@ -59,26 +59,26 @@ const (
 	Stranger Kind = "not Kafka"
 )
 
-// Client is how the client is set up that the examination stands for. The zero value uses plaintext and does not log in.
+// Client is the configuration of the client being diagnosed. The zero value uses plaintext without authentication.
 type Client struct {
 	TLS         bool
-	Insecure    bool   // it verifies no certificate
-	Certificate bool   // it has one of its own
-	Mechanism   string // empty: it does not log in
+	Insecure    bool   // skips certificate verification
+	Certificate bool   // has a client certificate
+	Mechanism   string // empty: no SASL authentication
 	User        string // may be empty: the user of a token is in the token
 }
 
-// Answer is what was heard on a connection.
+// Answer is the result of probing a server.
 type Answer struct {
 	Client   Client
 	From     netip.Addr
 	Kind     Kind
-	First    []byte    // what a stranger said first
+	First    []byte    // the first bytes from a non-Kafka server
 	TLS      *TLS      // nil: plaintext
-	OnlyOld  bool      // it had no answer to the newest ApiVersions, but to version 0
+	OnlyOld  bool      // ApiVersions got a response in version 0, but not in the newest version
 	Versions *Versions // nil unless Kind is Broker
-	SASL     *SASL     // nil unless requests are refused before a login, or the client tried to log in
-	View     *View     // nil if Metadata could not be had
+	SASL     *SASL     // nil unless the listener requires authentication or the client attempted it
+	View     *View     // nil without a Metadata response
 	Failure  string    // why there is no View, if neither SASL nor Versions explains it
 	Identity Identity
 	Imported []Imported
@@ -87,11 +87,11 @@ type Answer struct {
 	health *healthResult // nil: not requested, or not supported
 }
 
-// Services are those of a cluster that clients need beside topics, as far as asking changes nothing.
+// Services holds the state of the cluster services that clients need besides topics, if they can be probed without side effects.
 type Services struct {
 	Coordinator *Coordinator
-	Configs     *int16  // error code of DescribeConfigs; nil: not asked, or no answer
-	Quorum      *Quorum // nil: there is none to ask for, or no answer
+	Configs     *int16  // error code of DescribeConfigs; nil: not requested, or no response
+	Quorum      *Quorum // nil: DescribeQuorum is unsupported, or got no response
 }
 
 // Imported is a data directory with segments of Apache Kafka: see kafkaproto.TagDirImported.
@@ -105,51 +105,51 @@ type Imported struct {
 type Quorum struct {
 	Code   int16
 	Leader int32 // -1: none
-	Timed  bool  // the times of the voters are told
+	Timed  bool  // the response includes the voters' last fetch times
 	Voters []Voter
 }
 
 // Voter is a member of the quorum that votes.
 type Voter struct {
 	ID    int32
-	Heard time.Time // by the leader, on its clock; zero: never
+	Heard time.Time // last fetch, by the leader's clock; zero: never
 }
 
-// Coordinator is the answer to who coordinates a group that nobody has.
+// Coordinator is the FindCoordinator result for a nonexistent group.
 type Coordinator struct {
 	Code   int16
 	Member Member
 }
 
-// TLS is what the handshake showed. Nothing was verified to get there.
+// TLS is the result of the TLS handshake, which runs without verification.
 type TLS struct {
 	Err        string // the handshake failed
-	Asked      bool   // the other side asked for a certificate
-	Unsuitable string // why the client's own was not shown: the other side has named what it takes
+	Asked      bool   // the server requested a client certificate
+	Unsuitable string // why the client certificate was not sent: it does not match the server's request
 	Names      []string
 	NotBefore  time.Time
 	NotAfter   time.Time
-	NameErr    string // the certificate is not for the host that was asked for
-	Trust      Trust  // whether the client's trusted authorities vouch for it, its own dates left aside
+	NameErr    string // host name verification failed
+	Trust      Trust  // result of chain verification against the client's CAs, ignoring the leaf's validity period
 	TrustErr   string
 }
 
 // Trust is why a certificate is not trusted.
 type Trust string
 
-// The reasons that are told apart.
+// The results of chain verification.
 const (
 	Trusted          Trust = ""
 	UnknownAuthority Trust = "unknown authority"
 	SelfSigned       Trust = "self-signed"
 	ExpiredAuthority Trust = "expired authority" // or one that is not valid yet
 	NotForServers    Trust = "not for servers"
-	Untrusted        Trust = "untrusted" // anything else, TrustErr says what
+	Untrusted        Trust = "untrusted" // any other error; see TrustErr
 )
 
-// Versions is the answer to ApiVersions.
+// Versions is the ApiVersions response.
 type Versions struct {
-	Asked     int16 // version it was answered in
+	Asked     int16 // version of the response
 	Code      int16 // Kafka's error code
 	Ranges    map[int16]Range
 	Finalized map[string]int16 // feature -> level
@@ -165,42 +165,42 @@ func (v *Versions) best(key, own int16) (int16, bool) {
 	return n, ok && n >= r.Min && n >= 0
 }
 
-// SASL is how far a login came.
+// SASL is the result of SASL authentication.
 type SASL struct {
 	State      Login
-	Mechanisms []string // those that are enabled, as far as the broker has told
-	Err        string   // the broker's reason for a refusal
+	Mechanisms []string // the enabled mechanisms, if the broker listed them
+	Err        string   // the broker's reason for a rejection
 }
 
-// Login is how a login ended.
+// Login is the outcome of authentication.
 type Login string
 
-// What can be told apart.
+// The authentication outcomes.
 const (
-	Wanted       Login = "wanted" // by the broker; none was tried
+	Wanted       Login = "wanted" // required by the broker, but not attempted
 	LoggedIn     Login = "logged in"
 	NoMechanism  Login = "unknown mechanism"
 	LoginRefused Login = "refused"
-	LoginUnasked Login = "not wanted" // the listener has no login
+	LoginUnasked Login = "not wanted" // the listener does not use SASL
 )
 
 // View is the cluster as one broker describes it.
 type View struct {
-	Version    int16 // of Metadata; 0 knows no controller, up to 1 no cluster id
+	Version    int16 // of Metadata; the controller needs version 1, the cluster ID version 2
 	ClusterID  string
-	Controller int32 // -1: none, or not told
+	Controller int32 // -1: none, or not reported
 	Brokers    []Member
-	LeftOut    int // brokers beyond those that are looked at
+	LeftOut    int // number of brokers beyond maxBrokers, which are not probed
 	Partitions int
 	Leaderless []string // "topic-partition", the first few
-	NoLeader   int      // how many
+	NoLeader   int      // number of leaderless partitions
 	Lagging    []string // partitions with replicas that are not in sync, the first few
 	NumLagging int
 	Behind     []int32  // the brokers of these replicas
 	Lost       []string // partitions whose leader is not among the brokers, the first few
 	NumLost    int
-	Led        map[int32][]Partition // some that each broker leads
-	Offsets    bool                  // there is a topic for the offsets of consumer groups
+	Led        map[int32][]Partition // up to maxLed partitions per leader
+	Offsets    bool                  // __consumer_offsets exists
 }
 
 // Member is one broker of a View.
@@ -209,20 +209,20 @@ type Member struct {
 	Host   string
 	Port   int32
 	Rack   string
-	Fenced bool // known to the controller, but given to no client
+	Fenced bool // registered, but omitted from Metadata responses
 }
 
 func (m Member) String() string { return net.JoinHostPort(m.Host, strconv.Itoa(int(m.Port))) }
 
-// Partition names one.
+// Partition identifies a topic partition.
 type Partition struct {
 	Topic string
 	Num   int32
 }
 
-// Identity is what a broker says when asked whether it is the one expected there.
+// Identity is the result of verifying that an address leads to the expected broker.
 type Identity struct {
-	Checked bool      // it could be asked
-	Match   bool      // it is
+	Checked bool      // verification was possible
+	Match   bool      // it is the expected broker
 	Newest  time.Time // the newest timestamp in some partitions it leads; zero: none known
 }
