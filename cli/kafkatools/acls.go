@@ -178,7 +178,7 @@ func runACLs(c *call) error {
 	return err
 }
 
-// resourceText names what an ACL is for as Java does.
+// resourceText formats an ACL's resource pattern as Java does.
 func resourceText(a cli.ACL) string {
 	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", a.ResourceType, cli.EscapeControl(a.ResourceName), a.PatternType)
 }
@@ -224,7 +224,7 @@ func addACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 	return reportPartialACLs(c, changes, err)
 }
 
-// reportPartialACLs says what a command changed although it failed.
+// reportPartialACLs prints the changes that a failed command did apply.
 func reportPartialACLs(c *call, changes cli.ACLChanges, err error) error {
 	for _, a := range changes {
 		if err != nil && a.Change != "existed" {
@@ -282,7 +282,7 @@ func removeACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 	return reportPartialACLs(c, changes, err)
 }
 
-// confirmACLs asks once for all ACLs that were found. Kafka asks for each resource.
+// confirmACLs prompts once for all matching ACLs. Kafka prompts for each resource.
 func confirmACLs(c *call, list cli.ACLList) error {
 	byResource(list, func(resource string, entries []string) {
 		fmt.Fprintf(c.Out, "%s\n from resource `%s`\n", strings.Join(entries, "\n"), resource)

@@ -64,7 +64,7 @@ func runAPIVersions(c *call) error {
 	return nil
 }
 
-// notForClients are the requests that brokers and controllers send each other, and those that are gone.
+// notForClients are the requests that brokers and controllers send each other, and those that Kafka has removed.
 var notForClients = []int16{4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82}
 
 // versionLines lists the requests that a broker or this client understands, sorted by key.

@@ -194,7 +194,7 @@ func (c *call) loginModule(p *settings) (security.LoginModule, error) {
 	return security.LoginModule{}, javaError{"java.lang.IllegalArgumentException", "Could not find a 'KafkaClient' entry in the JAAS configuration, and sasl.jaas.config is not set"}
 }
 
-// connect reads the options of all tools that administrate, and waits until a broker answers. request is named if none does.
+// connect reads the options common to admin tools, and waits until a broker responds. The timeout error names request.
 func (c *call) connect(request string) (cli.Target, error) {
 	if err := c.checkApplicable(); err != nil {
 		return cli.Target{}, err
@@ -245,8 +245,8 @@ func (c *call) reach(parent context.Context, t cli.Target, request string) error
 	}
 }
 
-// retriable reports whether a failure to connect can end by itself. Every failure of the network can, whatever a proxy or a starting
-// broker makes of it. A verdict can't: a host that does not exist, a rejected certificate or login, or unusable local settings.
+// retriable reports whether a connection failure may be transient. All network errors are, in whatever form a proxy or a starting broker
+// causes them. An unknown host, a rejected certificate or credential, and invalid local settings are permanent.
 func retriable(err error) bool {
 	var dns *net.DNSError
 	var network *net.OpError

@@ -123,7 +123,7 @@ func TestAToolWaitsForABrokerThatStarts(t *testing.T) {
 }
 
 func TestOptionsAreReadAsInJava(t *testing.T) {
-	options := []option{{name: "a"}, {name: "b", value: "x"}, {name: "c", value: "x", optional: true}, {name: "d", value: "x", list: true}, {name: "e", refused: "because"}}
+	options := []option{{name: "a"}, {name: "b", value: "x"}, {name: "c", value: "x", optional: true}, {name: "d", value: "x", list: true}, {name: "e", unsupported: "because"}}
 	for line, want := range map[string]string{
 		"-a --a word":       "a",
 		"--b=1 --b 2 -b -3": "b=1 b=2 b=-3",

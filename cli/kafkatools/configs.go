@@ -240,7 +240,7 @@ func (a *admin) brokersOnly(what string) error {
 
 var configKey = regexp.MustCompile(`^[$a-zA-Z0-9._-]*$`)
 
-// configsToAlter reads what to set and what to remove.
+// configsToAlter parses the configs to set and to remove.
 func configsToAlter(c *call) (set map[string]string, remove []string, err error) {
 	if set, err = c.readProperties("add-config-file"); err != nil {
 		return nil, nil, err
@@ -287,7 +287,7 @@ func splitOutside(text string, at rune) []string {
 	return parts
 }
 
-// kinds are the types whose properties are those of a resource, as package cli calls them.
+// kinds maps the entity types that are config resources to their names in package cli.
 var kinds = map[string]string{"topics": "topic", "brokers": "broker", "broker-loggers": "broker-logger", "client-metrics": "client-metrics", "groups": "group"}
 
 func alterConfigs(a *admin, e entities, set map[string]string, remove []string) error {
@@ -309,7 +309,7 @@ func alterConfigs(a *admin, e entities, set map[string]string, remove []string) 
 		value := set[key]
 		o.Changes = append(o.Changes, cli.ConfigChange{Name: key, Op: cli.ConfigSet, Value: &value})
 	}
-	if len(o.Changes) == 0 { // the resource must exist all the same
+	if len(o.Changes) == 0 { // the resource must still exist
 		_, err := cli.DescribeConfigs(c.ctx, t, cli.DescribeConfigsOptions{Kind: kind, Names: splitList(e.names[0]), Default: e.names[0] == ""})
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// dynamicSources are where the properties come from that were set while the cluster runs. A logger has no other ones.
+// dynamicSources maps a resource kind to the source of its dynamic configs. Loggers have only dynamic configs.
 var dynamicSources = map[string]string{
 	"topic": "DYNAMIC_TOPIC_CONFIG", "broker": "DYNAMIC_BROKER_CONFIG", "client-metrics": "DYNAMIC_CLIENT_METRICS_CONFIG", "group": "DYNAMIC_GROUP_CONFIG",
 }

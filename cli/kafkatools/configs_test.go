@@ -20,12 +20,12 @@ func TestPasswordsOfACommandLineAreNotRepeated(t *testing.T) {
 		return code, out + stderr
 	}
 	for _, config := range []string{"SCRAM-SHA-256=[iterations=99999,password=marked]", "SCRAM-SHA-256=[marked]", "SCRAM-SHA-256=[password=marked],x=1"} {
-		if code, said := alter("alice", config); code != 1 || strings.Contains(said, "marked") {
-			t.Errorf("%s: %d %s", config, code, said)
+		if code, output := alter("alice", config); code != 1 || strings.Contains(output, "marked") {
+			t.Errorf("%s: %d %s", config, code, output)
 		}
 	}
-	if code, said := alter("alice", "SCRAM-SHA-256=[password=marked],SCRAM-SHA-512=[iterations=8192,password=other]"); code != 0 {
-		t.Errorf("two mechanisms at once: %d %s", code, said)
+	if code, output := alter("alice", "SCRAM-SHA-256=[password=marked],SCRAM-SHA-512=[iterations=8192,password=other]"); code != 0 {
+		t.Errorf("two mechanisms at once: %d %s", code, output)
 	}
 	_, out, _ := run(t, nil, "kafka-configs", "--bootstrap-server", c.ListenAddrs()[0], "--command-config", root, "--describe", "--user", "alice")
 	if want := "SCRAM credential configs for user-principal 'alice' are SCRAM-SHA-256=iterations=4096, SCRAM-SHA-512=iterations=8192\n"; out != want {

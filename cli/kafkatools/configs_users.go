@@ -59,7 +59,7 @@ func without(keys []string, allowed func(string) bool) []string {
 // quotaKinds are the types of entities that have quotas, as Kafka's protocol calls them, with their names in messages.
 var quotaKinds = map[string][2]string{"users": {"user", "user-principal"}, "clients": {"client-id", "client-id"}, "ips": {"ip", "ip"}}
 
-// quotasOf returns the quotas of entities that have just these types, and the names as far as they are given.
+// quotasOf returns the quotas of the entities that have exactly these types and match any given names.
 func quotasOf(a *admin, e entities) (cli.QuotaList, error) {
 	if err := a.brokersOnly("describe quotas"); err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func javaDouble(v float64) string {
 	exponent := ""
 	if v >= 1e7 || v != 0 && v < 1e-3 {
 		text, exponent, _ = strings.Cut(strconv.FormatFloat(v, 'E', -1, 64), "E")
-		n, _ := strconv.Atoi(exponent) // is one
+		n, _ := strconv.Atoi(exponent) // always an integer
 		exponent = fmt.Sprintf("E%d", n)
 	}
 	if !strings.Contains(text, ".") {

@@ -46,7 +46,7 @@ func consumerTool() *tool {
 			{name: "key-deserializer", value: "class", text: "The same as --formatter-property key.deserializer=CLASS."},
 			{name: "value-deserializer", value: "class", text: "The same as --formatter-property value.deserializer=CLASS."},
 			{name: "skip-message-on-error", text: "Skip records that cannot be formatted."},
-			{name: "enable-systest-events", refused: "it is for Kafka's own tests"},
+			{name: "enable-systest-events", unsupported: "it is for Kafka's own tests"},
 		},
 		run: runConsumer, runsUntilStopped: true,
 		fail: func(c *call, err error) int {
@@ -120,7 +120,7 @@ func runConsumer(c *call) error {
 
 var errNoRecords = errors.New("timed out waiting for a record")
 
-// consume reads until the end that the options say, or until it has waited idleTimeout for a record, if that isn't negative.
+// consume reads until the end that the options specify, or until no record arrives for idleTimeout. A negative timeout is disabled.
 func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter, idleTimeout time.Duration) error {
 	ctx, stop := context.WithCancelCause(c.ctx)
 	defer stop(nil)
@@ -233,7 +233,8 @@ func wholeMatch(text string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?:" + text + ")$")
 }
 
-// consumeOptions reads which records are wanted. Without a group's name the member is of a group that nobody else has, and commits nothing.
+// consumeOptions parses the options that select records. Without a group ID, the consumer joins a randomly named group and by default
+// commits no offsets.
 func consumeOptions(c *call, p *settings) (o cli.ConsumeGroupOptions, err error) {
 	topic, err := c.one("topic", "")
 	if err != nil {
@@ -264,12 +265,12 @@ func consumeOptions(c *call, p *settings) (o cli.ConsumeGroupOptions, err error)
 	o.InstanceID = p.text("group.instance.id", "")
 	p.override("isolation.level", "isolation-level")
 	o.ReadCommitted = p.choice("isolation.level", "read_uncommitted", "read_committed") == "read_committed"
-	err = c.begin(&o, strings.ToLower(p.text("auto.offset.reset", "")))
+	err = c.parseStartOffset(&o, strings.ToLower(p.text("auto.offset.reset", "")))
 	return o, err
 }
 
-// begin reads where to begin.
-func (c *call) begin(o *cli.ConsumeGroupOptions, reset string) (err error) {
+// parseStartOffset sets the start offset, and the partition if --partition is given.
+func (c *call) parseStartOffset(o *cli.ConsumeGroupOptions, reset string) (err error) {
 	switch {
 	case reset == "" && c.has("from-beginning"):
 		reset = "earliest"
@@ -305,13 +306,13 @@ func (c *call) begin(o *cli.ConsumeGroupOptions, reset string) (err error) {
 
 // recordPrinter is a cli.RecordSink.
 type recordPrinter struct {
-	c         *call
-	format    recordFormat
-	line      []byte
-	count     int
-	pending   []byte // formatted records that are not written yet
-	writeErr  error  // after a failed write, nothing more counts as written
-	skipWrong bool
+	c           *call
+	format      recordFormat
+	line        []byte
+	count       int
+	pending     []byte // formatted records that are not written yet
+	writeErr    error  // after a failed write, nothing more counts as written
+	skipOnError bool
 }
 
 // Record implements cli.RecordSink.
@@ -319,7 +320,7 @@ func (p *recordPrinter) Record(r *kgo.Record) error {
 	p.count++
 	var err error
 	if p.line, err = p.format.append(p.line[:0], r); err != nil {
-		if p.skipWrong {
+		if p.skipOnError {
 			p.c.logError(asJava(err))
 			return nil
 		}

@@ -20,10 +20,10 @@ type recordFormat struct {
 	readKey, readValue, readHeader                    deserializer
 }
 
-// deserializer appends what Java prints of a value.
+// deserializer appends a value as Java prints it.
 type deserializer func(dst, value []byte) ([]byte, error)
 
-// deserializers are those of Kafka's classes whose text is the same for everybody.
+// deserializers are the Kafka deserializer classes with deterministic text output.
 var deserializers = map[string]deserializer{
 	"StringDeserializer": func(dst, v []byte) ([]byte, error) { return append(dst, v...), nil },
 	"LongDeserializer": fixed(8, func(dst, v []byte) []byte {
@@ -76,7 +76,7 @@ func appendDouble(dst []byte, x float64, bits int) []byte {
 	return append(dst, text...)
 }
 
-// newRecordPrinter reads how records are printed.
+// newRecordPrinter parses the formatter options.
 func newRecordPrinter(c *call) (*recordPrinter, error) {
 	s, err := c.settings([]string{"formatter-config"}, []string{"property", "formatter-property"})
 	if err != nil {
@@ -90,7 +90,7 @@ func newRecordPrinter(c *call) (*recordPrinter, error) {
 	}
 	class = simpleName(class)
 	if format := commitFormats[class]; format != nil {
-		return &recordPrinter{c: c, format: recordFormat{commits: format}, skipWrong: c.has("skip-message-on-error")}, s.finish()
+		return &recordPrinter{c: c, format: recordFormat{commits: format}, skipOnError: c.has("skip-message-on-error")}, s.finish()
 	}
 	if !slices.Contains([]string{"DefaultMessageFormatter", "NoOpMessageFormatter"}, class) {
 		return nil, usagef("--formatter %s is not supported: Java classes can't be loaded", class)
@@ -107,10 +107,10 @@ func newRecordPrinter(c *call) (*recordPrinter, error) {
 			return nil, usagef("%s=%s is not supported: Java classes can't be loaded", name, class)
 		}
 	}
-	return &recordPrinter{c: c, format: f, skipWrong: c.has("skip-message-on-error")}, s.finish()
+	return &recordPrinter{c: c, format: f, skipOnError: c.has("skip-message-on-error")}, s.finish()
 }
 
-// append appends a record. Between two columns stands the separator, behind the last one the end of the line.
+// append appends a record, with columnEnd between the columns and lineEnd after the last.
 func (f *recordFormat) append(dst []byte, r *kgo.Record) (_ []byte, err error) {
 	if f.nothing {
 		return dst, nil

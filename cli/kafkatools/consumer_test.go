@@ -34,10 +34,10 @@ func TestRecordsArePrintedAsKafkasToolDoes(t *testing.T) {
 	}
 	const all = "--topic lines --from-beginning --max-messages 3"
 	for _, step := range []struct {
-		args string
-		code int
-		out  string
-		says string
+		args        string
+		code        int
+		out         string
+		wantMessage string
 	}{
 		{all, 0, "first\n\x00\x00\x00\x00\x00\x00\x00*\nnull\n", "Processed a total of 3 messages"},
 		{"--include li.* --group g --from-beginning --max-messages 1", 0, "first\n", "total of 1 "},
@@ -58,11 +58,11 @@ func TestRecordsArePrintedAsKafkasToolDoes(t *testing.T) {
 		{all + " --value-deserializer LongDeserializer --skip-message-on-error", 0, "42\nnull\n", "Size of data received is not 8"},
 		{"--topic lines --formatter example.Mine", 1, "", "Java classes can't be loaded"},
 	} {
-		var out, said bytes.Buffer
+		var out, stderr bytes.Buffer
 		args := append([]string{"--bootstrap-server", c.ListenAddrs()[0]}, strings.Fields(step.args)...)
-		code := Run(t.Context(), Command{Tool: "kafka-console-consumer", Args: args, Out: &out, Err: &said})
-		if code != step.code || out.String() != step.out || !strings.Contains(said.String(), step.says) {
-			t.Errorf("%s: %d %q\n%s", step.args, code, out.String(), said.String())
+		code := Run(t.Context(), Command{Tool: "kafka-console-consumer", Args: args, Out: &out, Err: &stderr})
+		if code != step.code || out.String() != step.out || !strings.Contains(stderr.String(), step.wantMessage) {
+			t.Errorf("%s: %d %q\n%s", step.args, code, out.String(), stderr.String())
 		}
 	}
 }

@@ -65,7 +65,7 @@ func failureText(err error) string {
 	return cli.EscapeControl(e.message) + "\n" + e.qualified()
 }
 
-// failTerse is how most of Kafka's tools fail.
+// failTerse prints an error in the usual format of Kafka's tools.
 func failTerse(c *call, err error) int {
 	fmt.Fprintln(c.Err, failureText(err))
 	return 1

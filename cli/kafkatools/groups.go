@@ -14,7 +14,7 @@ import (
 
 var groupActions = []string{"list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"}
 
-// resetScenarios say where to. Only one of them can be given.
+// resetScenarios are the mutually exclusive options that select the new offsets.
 var resetScenarios = []string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "to-current", "shift-by", "from-file"}
 
 func groupsTool() *tool {
@@ -103,7 +103,7 @@ func checkGroups(r *optionReader) error {
 		return usageError("Option [describe] takes at most one of these options: [members], [offsets], [state]")
 	case g.has("describe") && len(g.values["state"]) > 0:
 		return usageError("Option [describe] does not take a value for [state]")
-	case g.count("delete", "delete-offsets") > 0 && g.has("dry-run"): // Kafka deletes all the same
+	case g.count("delete", "delete-offsets") > 0 && g.has("dry-run"): // Kafka deletes anyway
 		return usageError("Option [dry-run] only applies to [reset-offsets]")
 	case g.has("delete") && g.has("topic"):
 		return usageError("The consumer does not support topic-specific offset deletion from a consumer group.")

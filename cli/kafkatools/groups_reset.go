@@ -10,7 +10,7 @@ import (
 )
 
 // resetOffsets plans the offsets of all groups before it commits any. So a mistake in the command line changes nothing, where Kafka's
-// tool resets an arbitrary part of the groups without a word. An active group is reported and skipped, as in Kafka.
+// tool silently resets an arbitrary subset of the groups. An active group is reported and skipped, as in Kafka.
 func (c *groupsCommand) resetOffsets() error {
 	for _, warning := range c.resetWarnings {
 		fmt.Fprintln(c.err, "WARN: "+warning)

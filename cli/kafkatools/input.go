@@ -38,7 +38,7 @@ func readInput(name string) (string, error) {
 	return text, nil
 }
 
-// jsonInput has the fields of all JSON files of Kafka's tools, since one file may serve several of them. Pointers tell a missing or
+// jsonInput has the fields of all JSON files of Kafka's tools, since one file may serve several of them. Pointers distinguish a missing or
 // null number from 0.
 type jsonInput struct {
 	Version    int         `json:"version"`

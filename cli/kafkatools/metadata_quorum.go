@@ -31,7 +31,7 @@ func quorumTool() *tool {
 			{name: "human-readable", with: describe, text: "With --replication: relative times."},
 			{name: "controller-id", aliases: []string{"i"}, with: remove, value: "id", text: "remove-controller: the node ID."},
 			{name: "controller-directory-id", aliases: []string{"d"}, with: remove, value: "id", text: "remove-controller: the directory ID."},
-			{name: "unregister", refused: "run kafka-cluster unregister-controller afterwards"},
+			{name: "unregister", unsupported: "run kafka-cluster unregister-controller afterwards"},
 			{name: "dry-run", with: []string{"add-controller", "remove-controller"}, text: "Only print the change."},
 		},
 		run: runQuorum, fail: failTerse,

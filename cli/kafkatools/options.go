@@ -13,14 +13,14 @@ import (
 
 // option is a flag of a tool.
 type option struct {
-	name     string
-	value    string   // what its value is; empty: it takes none
-	optional bool     // the value may be left out
-	list     bool     // the value is a list, by commas
-	text     string   // for the help
-	refused  string   // why it can't be served; it is refused with this sentence
-	aliases  []string // short and former names
-	with     []string // the actions or subcommands that it applies to; nil: all
+	name        string
+	value       string   // placeholder for its value; empty: it takes none
+	optional    bool     // the value may be left out
+	list        bool     // the value is a comma-separated list
+	text        string   // for the help
+	unsupported string   // if not empty, the option is rejected with this reason
+	aliases     []string // short and former names
+	with        []string // the actions or subcommands that it applies to; nil: all
 }
 
 // removedOptions has the advice for options of ZooKeeper-based Kafka. It follows Kafka's own message.
@@ -62,8 +62,8 @@ func parse(options []option, args []string) (*given, error) {
 		}
 		o := options[k]
 		name = o.name
-		if o.refused != "" {
-			return nil, usagef("--%s is not supported: %s", name, o.refused)
+		if o.unsupported != "" {
+			return nil, usagef("--%s is not supported: %s", name, o.unsupported)
 		}
 		if _, ok := g.values[name]; !ok {
 			g.values[name] = nil
@@ -113,7 +113,7 @@ func (g *given) has(name string) bool {
 	return ok
 }
 
-// count says how many of the options are there.
+// count returns how many of the options are given.
 func (g *given) count(names ...string) int {
 	n := 0
 	for _, name := range names {
@@ -124,7 +124,7 @@ func (g *given) count(names ...string) int {
 	return n
 }
 
-// one returns the value of an option that may be there once; def if it isn't there or has no value.
+// one returns the value of a non-repeatable option, or def if it is absent or has no value.
 func (g *given) one(name, def string) (string, error) {
 	switch values := g.values[name]; len(values) {
 	case 0:
@@ -135,7 +135,7 @@ func (g *given) one(name, def string) (string, error) {
 	return "", javaError{"joptsimple.MultipleArgumentsForOptionException", "Found multiple arguments for option " + name + ", but you asked for only one"}
 }
 
-// number is one for whole numbers.
+// number is like one, but parses an integer.
 func (g *given) number(name string, def int64) (int64, error) { return g.integer(name, def, 64) }
 
 func (g *given) number32(name string, def int32) (int32, error) {
@@ -155,7 +155,7 @@ func (g *given) integer(name string, def int64, bits int) (int64, error) {
 	return n, nil
 }
 
-// require wants options to be there.
+// require returns a usage error if any of the options is missing.
 func (g *given) require(names ...string) error {
 	for _, name := range names {
 		if !g.has(name) {
@@ -173,7 +173,7 @@ func (g *given) required(name, short string) (string, error) {
 	return g.one(name, "")
 }
 
-// exclude refuses other options if one is there.
+// exclude returns a usage error if the option used is combined with any of the others.
 func (g *given) exclude(used string, others ...string) error {
 	for _, other := range others {
 		if other != used && g.has(used) && g.has(other) {
@@ -234,8 +234,8 @@ func (t *tool) help(w io.Writer) {
 		} else if o.value != "" {
 			left += " <" + o.value + ">"
 		}
-		if o.refused != "" {
-			text = "Not supported: " + o.refused
+		if o.unsupported != "" {
+			text = "Not supported: " + o.unsupported
 		}
 		if len(left) >= width {
 			fmt.Fprintln(w, left)

@@ -37,8 +37,8 @@ func consumerPerfTool() *tool {
 			{name: "reporting-interval", value: "ms", text: "Default: 5000."},
 			{name: "date-format", value: "pattern", text: "The format of times, with the letters y, M, d, H, m, s, S, X and Z. Default: yyyy-MM-dd HH:mm:ss:SSS."},
 			{name: "hide-header", text: "Do not print the header."},
-			{name: "print-metrics", refused: noClientMetrics},
-			{name: "socket-buffer-size", refused: "the operating system sizes socket buffers"},
+			{name: "print-metrics", unsupported: noClientMetrics},
+			{name: "socket-buffer-size", unsupported: "the operating system sizes socket buffers"},
 		},
 		run: runJob(parseConsumerPerf), fail: failTerse,
 	}

@@ -16,8 +16,8 @@ type latencyWindow struct {
 	sum, max       time.Duration
 }
 
-// figures returns records per second, MB per second, and the mean and maximum latency in milliseconds.
-func (w latencyWindow) figures(now time.Time) []any {
+// stats returns records per second, MB per second, and the mean and maximum latency in milliseconds.
+func (w latencyWindow) stats(now time.Time) []any {
 	seconds := max(now.Sub(w.start), time.Microsecond).Seconds()
 	return []any{float64(w.records) / seconds, float64(w.bytes) / perfMB / seconds, w.sum.Seconds() * 1000 / float64(max(w.records, 1)), w.max.Seconds() * 1000}
 }
@@ -54,7 +54,7 @@ func (r *latencyReport) add(now time.Time, latency time.Duration, size int) {
 		fmt.Fprintln(r.out, "In steady state.")
 	}
 	fmt.Fprintf(r.out, "%d records sent, %.1f records/sec (%.2f MB/sec), %.1f ms avg latency, %.1f ms max latency.\n",
-		append([]any{r.window.records}, r.window.figures(now)...)...)
+		append([]any{r.window.records}, r.window.stats(now)...)...)
 	r.window = latencyWindow{start: now}
 }
 
@@ -69,7 +69,7 @@ func (r *latencyReport) percentile(fraction float64) int64 {
 }
 
 func (r *latencyReport) printTotal() {
-	values := append([]any{r.total.records, r.label}, r.total.figures(r.last)...)
+	values := append([]any{r.total.records, r.label}, r.total.stats(r.last)...)
 	fmt.Fprintf(r.out, "%d%s records sent, %f records/sec (%.2f MB/sec), %.2f ms avg latency, %.2f ms max latency, %d ms 50th, %d ms 95th, %d ms 99th, %d ms 99.9th.\n",
 		append(values, r.percentile(0.5), r.percentile(0.95), r.percentile(0.99), r.percentile(0.999))...)
 }

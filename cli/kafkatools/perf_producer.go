@@ -44,7 +44,7 @@ func producerPerfTool() *tool {
 			{name: "transaction-duration-ms", value: "ms", text: "Use transactions of this duration. Default: 3000."},
 			{name: "warmup-records", value: "count", text: "Also print a summary without the first records."},
 			{name: "reporting-interval", value: "ms", text: "The time between progress lines. Default: 5000."},
-			{name: "print-metrics", refused: noClientMetrics},
+			{name: "print-metrics", unsupported: noClientMetrics},
 		},
 		rewrite: repeatPropertyOption, run: runJob(parseProducerPerf), fail: failTerse,
 	}

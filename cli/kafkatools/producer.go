@@ -35,8 +35,8 @@ func producerTool() *tool {
 				"headers.key.separator, null.marker, ignore.error. May be repeated."},
 			{name: "property", value: "key=value", text: "Deprecated alias for --reader-property."},
 			{name: "reader-config", value: "file", text: "File with reader properties."},
-			{name: "line-reader", refused: noClasses},
-			{name: "socket-buffer-size", refused: "the operating system sizes socket buffers"},
+			{name: "line-reader", unsupported: noClasses},
+			{name: "socket-buffer-size", unsupported: "the operating system sizes socket buffers"},
 		},
 		run: runProducer, runsUntilStopped: true,
 		fail: func(c *call, err error) int {

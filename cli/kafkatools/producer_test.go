@@ -22,10 +22,10 @@ func TestLinesBecomeRecords(t *testing.T) {
 		return Run(t.Context(), Command{Tool: "kafka-console-producer", Args: args, In: strings.NewReader(input), Out: &out, Err: &out}), out.String()
 	}
 	for _, step := range []struct {
-		input string
-		args  []string
-		code  int
-		says  string
+		input       string
+		args        []string
+		code        int
+		wantMessage string
 	}{
 		{"a\n\nb", nil, 0, ""},
 		{"k:v:w\n", []string{"--reader-property", "parse.key=true", "--reader-property", "key.separator=:"}, 0, ""},
@@ -35,8 +35,8 @@ func TestLinesBecomeRecords(t *testing.T) {
 		{"d\n", []string{"--socket-buffer-size", "5"}, 1, "--socket-buffer-size is not supported"},
 		{"d\n", []string{"--command-property", "acks=2"}, 1, "for configuration acks"},
 	} {
-		if code, said := produce(step.input, step.args...); code != step.code || !strings.Contains(said, step.says) || step.says == "" && said != "" {
-			t.Errorf("%q %q: %d %s", step.input, step.args, code, said)
+		if code, output := produce(step.input, step.args...); code != step.code || !strings.Contains(output, step.wantMessage) || step.wantMessage == "" && output != "" {
+			t.Errorf("%q %q: %d %s", step.input, step.args, code, output)
 		}
 	}
 	o := cli.NewConsumeOptions("lines")

@@ -105,16 +105,16 @@ func fakeZooKeeper(t *testing.T, session int32) string {
 }
 
 func TestZooKeeperReadyNeedsASession(t *testing.T) {
-	refusing, serving := fakeZooKeeper(t, 0), fakeZooKeeper(t, 1)
-	if code, _, stderr := run(t, nil, "cub", "zk-ready", refusing+","+serving+"/kafka", "60"); code != 0 {
+	rejecting, serving := fakeZooKeeper(t, 0), fakeZooKeeper(t, 1)
+	if code, _, stderr := run(t, nil, "cub", "zk-ready", rejecting+","+serving+"/kafka", "60"); code != 0 {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
-	if code, _, stderr := run(t, nil, "cub", "zk-ready", refusing, "1"); code != 1 || !strings.Contains(stderr, "does not need ZooKeeper") {
+	if code, _, stderr := run(t, nil, "cub", "zk-ready", rejecting, "1"); code != 1 || !strings.Contains(stderr, "does not need ZooKeeper") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }
 
-func TestLatencyReportFigures(t *testing.T) {
+func TestLatencyReportStatistics(t *testing.T) {
 	var out strings.Builder
 	report := newLatencyReport(&out, "", 2*time.Second)
 	start := report.total.start

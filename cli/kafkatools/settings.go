@@ -189,7 +189,7 @@ func (s *settings) reject(reason string, names ...string) {
 	}
 }
 
-// fixed accepts a property that asks for what the client does anyway. finish reports any other value.
+// fixed accepts a property whose value matches the client's fixed behaviour. finish reports any other value.
 func (s *settings) fixed(name, value string) {
 	s.used[name] = strings.EqualFold(s.text(name, ""), value)
 }

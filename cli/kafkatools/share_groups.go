@@ -103,7 +103,7 @@ func checkShareAction(r *optionReader) error {
 		return usageError("Option [delete] does not take the option: [topic]")
 	case g.has("delete-offsets") && g.count("group", "topic") < 2:
 		return usageError("Option [delete-offsets] takes the following options: [group], [topic]")
-	case g.has("dry-run") && g.count("delete", "delete-offsets") > 0: // Kafka deletes all the same
+	case g.has("dry-run") && g.count("delete", "delete-offsets") > 0: // Kafka deletes anyway
 		return usageError("Option [dry-run] only applies to [reset-offsets]")
 	case reset && g.count("dry-run", "execute") == 2:
 		return usageError("Option [reset-offsets] only accepts one of [execute] and [dry-run]")

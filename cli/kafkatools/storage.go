@@ -34,8 +34,8 @@ func storageTool() *tool {
 			{name: "standalone", aliases: []string{"s"}, with: format, text: checked},
 			{name: "no-initial-controllers", aliases: []string{"N"}, with: format, text: checked},
 			{name: "initial-controllers", aliases: []string{"I"}, with: format, value: "id@host:port:directory,...", list: true, text: checked},
-			{name: "feature", aliases: []string{"f"}, value: "name=level", refused: latest},
-			{name: "release-version", aliases: []string{"r"}, value: "version", refused: latest},
+			{name: "feature", aliases: []string{"f"}, value: "name=level", unsupported: latest},
+			{name: "release-version", aliases: []string{"r"}, value: "version", unsupported: latest},
 		},
 		run: runStorage, fail: failTerse,
 	}

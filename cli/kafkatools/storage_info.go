@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// printStorageInfo prints what the meta.properties files of log directories say. It fails if it finds a problem.
+// printStorageInfo prints the meta.properties of log directories. It fails if it finds a problem.
 func printStorageInfo(w io.Writer, dirs []string) error {
 	var found, problems []string
 	var first map[string]string

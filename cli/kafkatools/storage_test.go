@@ -24,9 +24,9 @@ func TestFormatGivesDirectoriesTheClustersID(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, step := range []struct {
-		args string
-		code int
-		says string
+		args        string
+		code        int
+		wantMessage string
 	}{
 		{"format -t " + id + " -c " + file, 0, "Formatting " + dir + "/a with cluster.id " + id},
 		{"format --cluster-id " + id + " --config " + file, 1, "is already formatted. Use --ignore-formatted"},
@@ -39,8 +39,8 @@ func TestFormatGivesDirectoriesTheClustersID(t *testing.T) {
 		{"random-uuid -t x", 1, "applies only to format"},
 		{"version-mapping", 1, "invalid choice: 'version-mapping'"},
 	} {
-		if code, said := run(strings.Fields(step.args)...); code != step.code || !strings.Contains(said, step.says) {
-			t.Errorf("%s: %d %s", step.args, code, said)
+		if code, output := run(strings.Fields(step.args)...); code != step.code || !strings.Contains(output, step.wantMessage) {
+			t.Errorf("%s: %d %s", step.args, code, output)
 		}
 	}
 	args := []string{"format", "-t", id, "-c", file, "-g", "-N"}
@@ -54,7 +54,7 @@ func TestFormatGivesDirectoriesTheClustersID(t *testing.T) {
 	}
 }
 
-// Scripts hand the id to other tools, which would take one with a dash in front for an option. By chance one in 64 has it.
+// Scripts pass the ID to other tools, which would parse a leading dash as an option. One random ID in 64 starts with a dash.
 func TestARandomIDDoesNotBeginWithADash(t *testing.T) {
 	for range 2000 {
 		var out bytes.Buffer

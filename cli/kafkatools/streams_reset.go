@@ -102,7 +102,7 @@ func parseStreamsReset(r *optionReader) job {
 	}}
 }
 
-// checkMembers refuses a running application. Unlike Kafka's tool, it also sees those that use the streams protocol (KIP-1071).
+// checkMembers rejects a running application. Unlike Kafka's tool, it also sees those that use the streams protocol (KIP-1071).
 func (s *streamsReset) checkMembers() error {
 	groups, err := cli.DescribeGroups(s.ctx, s.target, cli.DescribeGroupsOptions{Groups: []string{s.application}, View: cli.GroupMembers})
 	if is(err, kerr.GroupIDNotFound) {
@@ -199,7 +199,7 @@ func (s *streamsReset) planOffsets() (err error) {
 	return err
 }
 
-// removeMembers does nothing in a dry run, where Kafka's tool removes them all the same.
+// removeMembers does nothing in a dry run, where Kafka's tool removes them anyway.
 func (s *streamsReset) removeMembers() error {
 	if len(s.members) == 0 {
 		return nil

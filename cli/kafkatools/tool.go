@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// Command is a call of a tool.
+// Command is an invocation of a tool.
 type Command struct {
 	Tool     string // the name of one of Tools
 	Args     []string
@@ -24,13 +24,13 @@ type Command struct {
 	Env      func(name string) string // the process's environment
 }
 
-// Help says what a tool is for, in the form that package cmd/streambus has for its commands.
+// Help describes a tool, in the form that package cmd/streambus has for its commands.
 type Help struct{ Name, Short, Example string }
 
 // tool is one of Kafka's tools.
 type tool struct {
 	name     string
-	short    string // what it does
+	short    string // one-line description
 	example  string // a command without the name of the program
 	class    string // of Java, as Kafka's log lines name it
 	about    string // printed before the help
@@ -40,13 +40,13 @@ type tool struct {
 	operands map[string]int               // number of arguments after each subcommand
 	rewrite  func(args []string) []string // adapts a syntax that parse lacks; may be nil
 	run      func(*call) error
-	// runsUntilStopped says that a signal or a closed pipe is a regular end. For other tools the exit code is then not 0.
+	// runsUntilStopped means that a signal or a closed pipe is a regular end. For other tools the exit code is then not 0.
 	runsUntilStopped bool
 	// fail prints an error as the tool does and returns the exit code. It gets no usage errors.
 	fail func(*call, error) int
 }
 
-// tools are filled by a function, because the help of a tool refers to the tool.
+// tools is a function rather than a variable, because a tool's help refers to the tool.
 func tools() []*tool {
 	return []*tool{
 		topicsTool(), configsTool(), aclsTool(), apiVersionsTool(), groupsTool(), producerTool(), consumerTool(), storageTool(),
@@ -70,7 +70,7 @@ func Named(program string) (string, bool) {
 	return name, slices.ContainsFunc(tools(), func(t *tool) bool { return t.name == name })
 }
 
-// call is a tool at work, with the options that it was given.
+// call is a running invocation of a tool, with its parsed options.
 type call struct {
 	*Command
 	*given
@@ -89,7 +89,7 @@ func usagef(format string, args ...any) error { return usageError(fmt.Sprintf(fo
 // optionError is an option that can't be parsed.
 type optionError struct{ javaError }
 
-// exit ends a tool that has printed all it has to say.
+// exit ends a tool with this exit code and no further output.
 type exit int
 
 func (e exit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }

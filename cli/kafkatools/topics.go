@@ -67,7 +67,7 @@ func failTopics(c *call, err error) int {
 	return 1
 }
 
-// topicActions are the options of which there must be one.
+// topicActions are the actions, of which exactly one is required.
 var topicActions = []string{"list", "describe", "create", "alter", "delete"}
 
 // actionsExcept returns the actions that an option has no meaning for.
@@ -193,7 +193,7 @@ func createTopic(c *call, t cli.Target) error {
 	return err
 }
 
-// assignmentOf checks the replicas of partitions.
+// assignmentOf validates and normalizes --replica-assignment.
 func assignmentOf(c *call) (string, error) {
 	text, err := c.one("replica-assignment", "")
 	if err != nil || text == "" {
@@ -248,7 +248,7 @@ func selectTopics(c *call, t cli.Target) (cli.TopicList, error) {
 	return topics, nil
 }
 
-// topicPattern makes a regular expression of what Kafka takes for one: with commas for alternatives, and without blanks and outer quotes.
+// topicPattern converts Kafka's topic pattern to a regular expression: commas become alternatives; spaces and outer quotes are removed.
 func topicPattern(text string) string {
 	return strings.Trim(strings.NewReplacer(",", "|", " ", "").Replace(strings.TrimSpace(text)), `"'`)
 }
@@ -311,7 +311,7 @@ func deleteTopics(c *call, t cli.Target) error {
 	return reportPartialTopics(c, "Deleted", result.Deleted, err)
 }
 
-// reportPartialTopics says what a command changed although it failed, and logs each failure. A success is silent, as in Kafka.
+// reportPartialTopics prints the changes that a failed command did apply, and logs each failure. A success is silent, as in Kafka.
 func reportPartialTopics(c *call, verb string, changed []string, err error) error {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {

@@ -12,10 +12,10 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// topicReport is what --describe prints from.
+// topicReport holds the data for --describe.
 type topicReport struct {
 	*call
-	live     map[int32]bool // brokers that run
+	live     map[int32]bool // by broker ID
 	configs  map[string][]cli.ConfigValue
 	moving   map[topicPartition]reassignment
 	headings bool // a line for each topic
@@ -41,7 +41,7 @@ func describeTopics(c *call, t cli.Target) error {
 	for _, d := range described {
 		r.configs[d.Name] = d.Configs
 	}
-	if err := r.askCluster(t); err != nil {
+	if err := r.loadClusterState(t); err != nil {
 		return err
 	}
 	for _, topic := range topics {
@@ -63,7 +63,7 @@ func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
 	if err != nil || len(bits) != 16 {
 		return nil, illegalArgument("Input string `%s` is not a base64 UUID", id)
 	}
-	if c.has("topic") && c.has("if-exists") { // Kafka says so only then
+	if c.has("topic") && c.has("if-exists") { // Kafka prints this only with --if-exists
 		fmt.Fprintln(c.Out, "Only topic id will be used when both --topic and --topic-id are specified and topicId is not Uuid.ZERO_UUID")
 	}
 	if [16]byte(bits) == [16]byte{} {
@@ -80,8 +80,9 @@ func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
 	return all, nil
 }
 
-// askCluster finds out which brokers run and which partitions are moving. Old clusters, and users without rights, don't learn the latter.
-func (r *topicReport) askCluster(t cli.Target) error {
+// loadClusterState fetches the live brokers and the active reassignments. The latter are unavailable on old clusters and to unauthorized
+// users.
+func (r *topicReport) loadClusterState(t cli.Target) error {
 	client, err := t.Connect(r.ctx)
 	if err != nil {
 		return err
@@ -152,7 +153,7 @@ func (r *topicReport) replicas(p *cli.PartitionInfo) int {
 	return len(m.Replicas) - len(m.AddingReplicas)
 }
 
-// wanted tells whether one of the options for partitions in trouble selects a partition.
+// wanted reports whether a partition matches one of the filters for unhealthy partitions.
 func (r *topicReport) wanted(p *cli.PartitionInfo, minISR int) bool {
 	return r.has("under-replicated-partitions") && len(p.ISR) < r.replicas(p) ||
 		r.has("unavailable-partitions") && !r.live[p.Leader] ||

@@ -103,7 +103,7 @@ func checkTransactionScope(r *optionReader) error {
 	return nil
 }
 
-// transactionFailure says what was attempted, followed by the broker's message.
+// transactionFailure names the failed operation, followed by the broker's message.
 func transactionFailure(err error, format string, args ...any) error {
 	return terse("%s: %s.", fmt.Sprintf(format, args...), strings.TrimSuffix(asJava(err).message, "."))
 }
@@ -169,7 +169,7 @@ func describeTransaction(s *session, args transactionArguments) error {
 
 type activeProducer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
-// activeProducers asks the replica of --broker-id, or else the leader.
+// activeProducers queries the replica of --broker-id, or else the leader.
 func activeProducers(s *session, args transactionArguments) ([]activeProducer, error) {
 	var replica kmsg.Requestor = s
 	if args.broker >= 0 {
@@ -247,7 +247,7 @@ func findHangingTransactions(s *session, args transactionArguments) error {
 		if err != nil {
 			return transactionFailure(err, "Failed to list brokers")
 		}
-		if !slices.Contains(brokers.NodeIDs(), args.broker) { // an empty table would say that nothing hangs
+		if !slices.Contains(brokers.NodeIDs(), args.broker) { // an empty table would imply no hanging transactions
 			return terse("Broker %d is not available.", args.broker)
 		}
 	}
