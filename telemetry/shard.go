@@ -65,7 +65,7 @@ type groupStates struct{ count func() map[string]int }
 var (
 	groupsDesc = prometheus.NewDesc("streambus_groups", "Groups that this broker coordinates, by state.", []string{"state"}, nil)
 	// groupStateNames are always served, also if no group is in that state.
-	groupStateNames = []string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"}
+	groupStateNames = []string{"Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady", "Stable", "Dead"}
 )
 
 // Describe implements prometheus.Collector.

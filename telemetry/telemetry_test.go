@@ -74,7 +74,7 @@ func source(t testing.TB) Source {
 		Lag:          behind,
 		MostSeries:   50_000,
 		Broker:       func() broker.Stats { return broker.Stats{FetchSessions: 3, EvictedSessions: 1} },
-		Groups:       func() map[string]int { return map[string]int{"Stable": 3} },
+		Groups:       func() map[string]int { return map[string]int{"Stable": 3, "Reconciling": 2} },
 		Certificates: func() map[string]time.Time { return map[string]time.Time{"SSL": time.Now().Add(time.Hour)} },
 	}
 }
@@ -116,6 +116,7 @@ func TestEventsShowInAScrape(t *testing.T) {
 		`streambus_log_logs 7`, `streambus_log_syncs_total 3`, `streambus_log_full 1`, `streambus_tier_waiting_bytes 13`, `streambus_log_sync_seconds_count 1`,
 		`streambus_partitions 0`, `streambus_active_controller 1`, `streambus_controller_epoch 4`,
 		`streambus_metadata_events_total 3`, `go_goroutines `,
+		`streambus_groups{state="Reconciling"} 2`,
 		`streambus_groups{state="Stable"} 3`, `streambus_groups{state="Empty"} 0`, `streambus_group_coordinator_load_seconds_count 1`,
 		`streambus_group_coordinator_failures_total 1`, `streambus_group_coordinator_records_total 12`,
 		`streambus_group_coordinator_writes_total 5`, `streambus_group_coordinator_batches_total 1`,
