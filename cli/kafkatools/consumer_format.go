@@ -155,7 +155,9 @@ func (f *recordFormat) append(dst []byte, r *kgo.Record) (_ []byte, err error) {
 				dst = append(dst, f.headerEnd...)
 			}
 			dst = append(dst, h.Key+":"...)
-			data(h.Value, f.readHeader)
+			if data(h.Value, f.readHeader); err != nil {
+				return
+			}
 		}
 	})
 	column(f.key, func() { data(r.Key, f.readKey) })
