@@ -38,26 +38,28 @@ import (
 // Options has the functions and handlers that a Server calls.
 type Options struct {
 	Logger *slog.Logger
-	// Metrics answers GET /metrics in Prometheus' text format.
+	// Metrics serves GET /metrics in Prometheus' text format.
 	Metrics http.Handler
-	// Alive returns nil while the process can work. /healthz answers with its error.
+	// Alive returns nil while the process is healthy. /healthz responds with its error.
 	Alive func() error
-	// Ready returns nil while clients are served. /readyz answers with its error.
+	// Ready returns nil while the node serves clients. /readyz responds with its error.
 	Ready func() error
 	// CaughtUp is the additional condition of /readyz?caught-up. It may be nil.
 	CaughtUp func() error
 	// CheckRestart returns nil if the node has caught up and is safe to stop. It serves /restartz, and may be nil.
 	CheckRestart func(ctx context.Context, ignore []string) error
-	// MayProfile returns nil if a request may see profiles of the process. ErrNoLogin asks the client to log in. nil: everybody may.
+	// MayProfile authorizes a request for the process's profiles. ErrNoLogin challenges the client to authenticate. If it is nil, all
+	// requests are allowed.
 	MayProfile func(*http.Request) error
 	// MayScrape is MayProfile for /metrics.
 	MayScrape func(*http.Request) error
-	// API has the calls of the API. nil: there is none.
+	// API implements the admin API. If it is nil, the API is not served.
 	API *rpc.Server
-	// Login returns who makes a request. Its errors are ErrNoLogin, an ErrRefused, security.ErrProviderUnavailable, or say why the login has failed.
+	// Login authenticates a request. It fails with ErrNoLogin, an ErrRefused, security.ErrProviderUnavailable, or an error that explains
+	// why authentication failed.
 	Login func(*http.Request) (rpc.User, error)
-	// LogIn checks the password of a user, and returns a cookie by which Login knows him. LogOut returns the cookie that ends this.
-	// If LogIn is nil, the console has no password form.
+	// LogIn verifies a user's password, and returns a session cookie that Login accepts. LogOut returns the cookie that clears it. If LogIn
+	// is nil, the console has no password form.
 	LogIn  func(r *http.Request, user, password string) (*http.Cookie, error)
 	LogOut func(*http.Request) *http.Cookie
 	// EndSession invalidates the cookie of a request before LogOut removes it from the browser. It may be nil.
@@ -68,13 +70,13 @@ type Options struct {
 	Sessions http.Handler
 	// RESTLogin is Login for the REST proxy's listener. nil: Login is used.
 	RESTLogin func(*http.Request) (rpc.User, error)
-	// KnownHost tells whether the listener is called by a name, beside localhost.
+	// KnownHost reports whether a name other than localhost is allowed in the Host header.
 	KnownHost func(name string) bool
-	// Refused is told of each request that is refused for its "host" or "origin".
+	// Refused is called for each request that is rejected because of its "host" or "origin".
 	Refused func(reason string)
 	// Schemas is an external registry for the console and the REST proxy. nil: they use the built-in one, if it is enabled.
 	Schemas *schemas.Registry
-	// RESTProxy serves the calls of Confluent's REST Proxy, too, on a listener of their own (ServeRESTProxy).
+	// RESTProxy enables Confluent's REST Proxy API on a separate listener (ServeRESTProxy).
 	RESTProxy bool
 	// SchemaRegistry enables the built-in registry, under /schema-registry and on a listener of its own (ServeSchemaRegistry).
 	SchemaRegistry *registry.HandlerOptions
@@ -88,15 +90,15 @@ type Options struct {
 	IcebergTokenUser  func(r *http.Request, token string) (rpc.User, error)
 }
 
-// ErrNoLogin: nobody has logged in.
+// ErrNoLogin means that a request is unauthenticated.
 var ErrNoLogin = errors.New("authentication required: log in as a Kafka user")
 
-// ErrRefused is the reason why who has logged in is refused.
+// ErrRefused is the reason why a request is forbidden, even if it is authenticated.
 type ErrRefused string
 
 func (e ErrRefused) Error() string { return string(e) }
 
-// Limits of HTTP requests. There is none for the time of an answer, because a profile takes long.
+// Limits of HTTP requests. There is no overall response timeout, because collecting a profile takes a long time.
 const (
 	maxHeaderBytes = 16 << 10
 	headerTimeout  = 5 * time.Second
@@ -126,7 +128,7 @@ type Server struct {
 	api       *rpc.Server
 	proxy     *proxy.Server // nil: not served
 	proxyHTTP *http.Server
-	nodes     *handedOver // connections of other nodes
+	nodes     *handoffListener // connections of other nodes
 	nodesHTTP *http.Server
 	log       *slog.Logger
 
@@ -140,9 +142,9 @@ func New(o Options) *Server {
 		o.Schemas = schemas.NewBuiltIn(registry)
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /metrics", guarded(&o, o.MayScrape, o.Metrics.ServeHTTP))
+	mux.HandleFunc("GET /metrics", withAuthorization(&o, o.MayScrape, o.Metrics.ServeHTTP))
 	addProbes(mux, &o)
-	mux.HandleFunc("GET "+profiles.Prefix, guarded(&o, o.MayProfile, profiles.Serve))
+	mux.HandleFunc("GET "+profiles.Prefix, withAuthorization(&o, o.MayProfile, profiles.Serve))
 	if o.API != nil {
 		o.API.NewDecoder = func(ctx context.Context) rpc.RecordDecoder {
 			return ui.WithSchemalessFormats(o.Schemas.NewDecoder(ctx))
@@ -160,7 +162,7 @@ func New(o Options) *Server {
 		mux.Handle(icebergrest.Prefix+"/", newIcebergHandler(&o))
 		mux.Handle("/", newGuard(&o, o.Login, console))
 	}
-	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}
+	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandoffListener()}
 	limiter := budget.NewLimiter(limits)
 	base := fetches.WithBudget(context.Background())
 	protect := func(h *http.Server) {
@@ -169,7 +171,7 @@ func New(o Options) *Server {
 	}
 	protect(s.http)
 	if o.API != nil {
-		s.nodesHTTP = newHTTP(o, nodeCalls(o.API, o.Sessions))
+		s.nodesHTTP = newHTTP(o, interNodeHandler(o.API, o.Sessions))
 	}
 	if o.RESTProxy {
 		s.proxy = proxy.New(o.API)
@@ -204,14 +206,14 @@ func newHTTP(o Options, handler http.Handler) *http.Server {
 	}
 }
 
-// guarded makes a handler that first asks whether the client may.
-func guarded(o *Options, may func(*http.Request) error, handler http.HandlerFunc) http.HandlerFunc {
+// withAuthorization returns a handler that authorizes each request first.
+func withAuthorization(o *Options, authorize func(*http.Request) error, handler http.HandlerFunc) http.HandlerFunc {
 	handler = withWorkSlot(handler)
-	if may == nil {
+	if authorize == nil {
 		return handler
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
-		err := may(r)
+		err := authorize(r)
 		if err == nil {
 			if err := admitCaller(o.Login, r); err != nil {
 				http.Error(w, err.Error(), http.StatusTooManyRequests)
@@ -221,7 +223,7 @@ func guarded(o *Options, may func(*http.Request) error, handler http.HandlerFunc
 			return
 		}
 		status := http.StatusUnauthorized
-		if refused := ErrRefused(""); errors.As(err, &refused) {
+		if rejected := ErrRefused(""); errors.As(err, &rejected) {
 			status = http.StatusForbidden
 		} else if errors.Is(err, security.ErrProviderUnavailable) {
 			status = http.StatusServiceUnavailable
@@ -255,7 +257,7 @@ func admitCaller(login func(*http.Request) (rpc.User, error), r *http.Request) e
 	return nil
 }
 
-// Serve answers on l, and the calls of other nodes (ServeNode), until Close.
+// Serve handles requests on l, and inter-node calls (ServeNode), until Close.
 func (s *Server) Serve(l net.Listener) {
 	if s.nodesHTTP != nil {
 		go s.serve(s.nodesHTTP, s.nodes)
@@ -263,7 +265,7 @@ func (s *Server) Serve(l net.Listener) {
 	s.serve(s.http, l)
 }
 
-// ServeRESTProxy answers the calls of Confluent's REST Proxy on l until Close.
+// ServeRESTProxy serves Confluent's REST Proxy API on l until Close.
 func (s *Server) ServeRESTProxy(l net.Listener) { s.serve(s.proxyHTTP, l) }
 
 func (s *Server) serve(h *http.Server, l net.Listener) {
@@ -272,7 +274,7 @@ func (s *Server) serve(h *http.Server, l net.Listener) {
 	}
 }
 
-// EndCalls ends the calls of the API, also those that are streams, and refuses new ones. Health and metrics are still served.
+// EndCalls cancels running API calls, including streams, and rejects new ones. Health and metrics are still served.
 func (s *Server) EndCalls() {
 	if s.proxy != nil {
 		s.proxy.Close()

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-func TestHealthSaysWhyNot(t *testing.T) {
+func TestFailedProbeReportsReason(t *testing.T) {
 	var alive, ready error
 	s := New(Options{
 		Logger:  slog.New(slog.DiscardHandler),

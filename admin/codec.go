@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/admin/rest"
 )
 
-// jsonCodec gives Connect's and gRPC's JSON the form that /v1 has.
+// jsonCodec makes Connect and gRPC use the same JSON encoding as /v1.
 type jsonCodec struct{}
 
 // Name implements connect.Codec.
@@ -65,17 +65,18 @@ func readMessage(src io.Reader) ([]byte, error) {
 	return io.ReadAll(src)
 }
 
-// leastCompressed is the size from which answers are compressed, for clients that ask for it.
-const leastCompressed = 1 << 10
+// minCompressedBytes is the minimum size of a response that is compressed, if the client accepts compression.
+const minCompressedBytes = 1 << 10
 
 var callOptions = []connecthttp.Option{
 	connecthttp.WithCodecs(binaryCodec{connectproto.NewBinaryCodec()}, jsonCodec{}),
 	connecthttp.WithReadMaxBytes(rest.MostBytes),
-	connecthttp.WithCompressMinBytes(leastCompressed),
+	connecthttp.WithCompressMinBytes(minCompressedBytes),
 	connecthttp.WithConditionalOptions(uncompressedBatches),
 }
 
-// uncompressedBatches exempts the calls that exist for speed. Most clients of gRPC ask for gzip by default, which takes longer than all the rest.
+// uncompressedBatches disables compression for the high-throughput calls. gRPC clients usually accept gzip by default, which takes longer
+// than the rest of the call.
 func uncompressedBatches(call connect.Spec) []connecthttp.Option {
 	if call.Procedure == v1.RecordServiceReadBatchesProcedure || call.Procedure == v1.RecordServiceProduceBatchesProcedure {
 		return []connecthttp.Option{connecthttp.WithCompressMinBytes(math.MaxInt)}

@@ -16,18 +16,18 @@ import (
 // retryAfterOutage is the Retry-After header, in seconds, of a request whose credential cannot be verified.
 const retryAfterOutage = "5"
 
-// guard finds out who makes a request of the API. Calls refuse a request that has no user, each in the way of its protocol.
+// guard authenticates API requests. It passes a failure on in the context, so that each handler rejects the request in its own protocol.
 type guard struct {
-	login     func(*http.Request) (rpc.User, error)
-	knownHost func(name string) bool
-	refused   func(reason string)
-	challenge func(*http.Request) string
-	origins   http.CrossOriginProtection
-	next      http.Handler
+	login      func(*http.Request) (rpc.User, error)
+	knownHost  func(name string) bool
+	onRejected func(reason string)
+	challenge  func(*http.Request) string
+	origins    http.CrossOriginProtection
+	next       http.Handler
 }
 
 func newGuard(o *Options, login func(*http.Request) (rpc.User, error), next http.Handler) *guard {
-	return &guard{login: login, knownHost: o.KnownHost, refused: o.Refused, challenge: o.challenge, next: next}
+	return &guard{login: login, knownHost: o.KnownHost, onRejected: o.Refused, challenge: o.challenge, next: next}
 }
 
 // challenge returns the WWW-Authenticate header for an unauthenticated request. A Basic challenge makes a browser open its password
@@ -44,7 +44,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
 	request := budget.Of(ctx)
 	user, err := g.admit(r)
-	var refused ErrRefused
+	var rejected ErrRefused
 	switch {
 	case err == nil:
 		if err := request.Admit(user.Principal, user.Credential); err != nil {
@@ -52,8 +52,8 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		} else {
 			ctx = rpc.WithUser(ctx, user)
 		}
-	case errors.As(err, &refused):
-		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrClusterAuthorizationFailed.With("%s", refused))
+	case errors.As(err, &rejected):
+		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrClusterAuthorizationFailed.With("%s", rejected))
 	case errors.Is(err, security.ErrProviderUnavailable):
 		w.Header().Set("Retry-After", retryAfterOutage)
 		ctx = rpc.WithRefusal(ctx, budget.ErrUnverified)
@@ -71,15 +71,15 @@ func (g *guard) admit(r *http.Request) (rpc.User, error) {
 	return g.login(r)
 }
 
-// checkOrigin refuses what a page of another site may have sent: such a page can make a browser call any address, also by a name that it lets
-// point there.
+// checkOrigin rejects requests that a page of another site may have sent. Such a page can make a browser call any address (CSRF), even
+// under a host name that the site resolves to that address (DNS rebinding).
 func (g *guard) checkOrigin(r *http.Request) error {
 	if name := hostName(r.Host); !isAddress(name) && name != "localhost" && !strings.HasSuffix(name, ".localhost") && !g.knownHost(name) {
-		g.refused("host")
+		g.onRejected("host")
 		return ErrRefused("the Host header " + name + " is not allowed: add it to admin.hosts, or use an IP address")
 	}
 	if err := g.origins.Check(r); err != nil {
-		g.refused("origin")
+		g.onRejected("origin")
 		return ErrRefused("cross-origin write rejected: " + err.Error())
 	}
 	return nil

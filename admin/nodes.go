@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 )
 
-// nodeCalls serves the calls that other nodes make: those of the services that Kafka has no requests for.
-func nodeCalls(api *rpc.Server, sessions http.Handler) http.Handler {
+// interNodeHandler serves calls from other nodes. It exposes only the services that have no equivalent Kafka request.
+func interNodeHandler(api *rpc.Server, sessions http.Handler) http.Handler {
 	calls, mux := http.NewServeMux(), http.NewServeMux()
 	connecthttp.Mount(calls, api.Server, callOptions...)
 	for spec := range api.Specs() {
@@ -29,7 +29,7 @@ func nodeCalls(api *rpc.Server, sessions http.Handler) http.Handler {
 	return mux
 }
 
-// ServeNode serves the calls of another node on a connection that is known to be its. It doesn't block.
+// ServeNode serves another node's calls on a connection that the caller has authenticated. It does not block.
 func (s *Server) ServeNode(c net.Conn) {
 	select {
 	case s.nodes.conns <- nodeConn{c}:
@@ -41,19 +41,19 @@ func (s *Server) ServeNode(c net.Conn) {
 // nodeConn hides the cluster listener's TLS from net/http, which closes a connection whose ALPN protocol is not HTTP.
 type nodeConn struct{ net.Conn }
 
-// handedOver is a listener for connections that come in elsewhere.
-type handedOver struct {
+// handoffListener is a net.Listener for connections that another listener has accepted.
+type handoffListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newHandedOver() *handedOver {
-	return &handedOver{conns: make(chan net.Conn, 64), closed: make(chan struct{})}
+func newHandoffListener() *handoffListener {
+	return &handoffListener{conns: make(chan net.Conn, 64), closed: make(chan struct{})}
 }
 
 // Accept implements net.Listener.
-func (h *handedOver) Accept() (net.Conn, error) {
+func (h *handoffListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-h.conns:
 		return c, nil
@@ -63,10 +63,10 @@ func (h *handedOver) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (h *handedOver) Close() error {
+func (h *handoffListener) Close() error {
 	h.once.Do(func() { close(h.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (h *handedOver) Addr() net.Addr { return &net.UnixAddr{Name: "other nodes"} }
+func (h *handoffListener) Addr() net.Addr { return &net.UnixAddr{Name: "other nodes"} }

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// Timestamp is a time as messages have it.
+// Timestamp converts a time to its Protobuf message.
 func Timestamp(at time.Time) *timestamppb.Timestamp { return timestamppb.New(at) }
 
-// fields.txt has a line for each field and method: its name, what must stay, and after a tab its comment.
+// fields.txt has a line for each field and method: its name, its immutable signature, and after a tab its comment.
 //
 //go:embed fields.txt
 var fields string
@@ -33,5 +33,5 @@ var comments = sync.OnceValue(func() map[string]string {
 	return all
 })
 
-// Comment returns what the .proto files say about a field or a method; empty if that is nothing.
+// Comment returns the comment of a field or method in the .proto files, or "" if it has none.
 func Comment(d protoreflect.Descriptor) string { return comments()[string(d.FullName())] }

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Convert sets the fields of a message to those that v, a struct or a map[string]any, has in JSON. Fields that only v has are left out. Numbers, texts and lists of structs are set
-// without writing that JSON, which would take most of the time of an answer with many rows.
+// Convert fills a message from the JSON fields of v, a struct or a map[string]any. Fields that the message lacks are ignored. Numbers,
+// strings and lists of structs are copied without encoding JSON, which would dominate the cost of a response with many rows.
 func Convert(v any, m proto.Message) error {
 	to, from := m.ProtoReflect(), reflect.ValueOf(v)
 	if from.Kind() != reflect.Map {
@@ -33,7 +33,7 @@ func Convert(v any, m proto.Message) error {
 	return nil
 }
 
-// step sets a field of a message from one of a struct.
+// step copies one field of a struct to a message.
 type step struct {
 	index               int // in the struct
 	field               protoreflect.FieldDescriptor
@@ -41,7 +41,7 @@ type step struct {
 	plain               bool // no type within it writes its own JSON
 }
 
-// plans has the steps for each struct and message. nil: only its JSON says what the fields are.
+// plans caches the steps for each pair of struct and message types. A nil plan means that the struct must be converted through JSON.
 var plans sync.Map
 
 type planKey struct {
@@ -87,7 +87,7 @@ func makePlan(from reflect.Type, to protoreflect.MessageDescriptor) []step {
 	return steps
 }
 
-// isPlain tells whether encoding/json writes values of a type, or the elements of a list of it, by their kind.
+// isPlain reports whether a type and its element types have no custom JSON or text marshaler.
 func isPlain(t reflect.Type) bool {
 	for {
 		for _, own := range []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()} {
@@ -121,10 +121,10 @@ func convertStruct(m protoreflect.Message, v reflect.Value) error {
 	return nil
 }
 
-// convertJSON gives take what encoding/json reads of the value's JSON.
+// convertJSON encodes a value as JSON, and passes the decoded tree to take.
 func convertJSON(v reflect.Value, take func(any) error) error {
 	if v.CanAddr() {
-		v = v.Addr() // its methods may be those of the pointer
+		v = v.Addr() // its methods may have pointer receivers
 	}
 	data, err := json.Marshal(v.Interface())
 	if err != nil {
@@ -167,7 +167,7 @@ func convertField(m protoreflect.Message, s step, v reflect.Value) error {
 	return convertJSON(v, func(tree any) error { return reader{lenient: true}.field(m, f, tree) })
 }
 
-// isEmpty is what omitempty asks for.
+// isEmpty reports whether omitempty omits a value.
 func isEmpty(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Slice, reflect.Map, reflect.String, reflect.Array:
@@ -178,7 +178,7 @@ func isEmpty(v reflect.Value) bool {
 	return v.IsZero()
 }
 
-// convertList returns false, and leaves the field as it was, if only the JSON says what the elements are.
+// convertList returns false, and leaves the field unchanged, if the elements must be converted through JSON.
 func convertList(m protoreflect.Message, f protoreflect.FieldDescriptor, v reflect.Value) (ok bool, err error) {
 	value := m.NewField(f)
 	list := value.List()
@@ -193,7 +193,7 @@ func convertList(m protoreflect.Message, f protoreflect.FieldDescriptor, v refle
 	return true, nil
 }
 
-// convertValue makes the value of a field that is no list, or of one element. It returns false if only the JSON says what that is.
+// convertValue converts a singular field or a list element. It returns false if the value must be converted through JSON.
 func convertValue(f protoreflect.FieldDescriptor, v reflect.Value, empty func() protoreflect.Value) (to protoreflect.Value, ok bool, err error) {
 	kind := v.Kind()
 	switch f.Kind() {

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// fill sets about two thirds of what v has.
+// fill sets about two thirds of the fields of v.
 func fill(r *rand.Rand, v reflect.Value) {
 	if at, ok := v.Addr().Interface().(*time.Time); ok {
 		*at = time.UnixMilli(r.Int64N(1 << 40))
@@ -54,7 +54,7 @@ func fill(r *rand.Rand, v reflect.Value) {
 	}
 }
 
-func TestAConvertedMessageIsThatOfTheJSON(t *testing.T) {
+func TestConvertMatchesJSONRoundTrip(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for _, c := range []struct {
 		from any

@@ -14,7 +14,7 @@ import (
 	streambusv1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// docs/api.md has two lines of it.
+// docs/api.md quotes two lines of this function.
 func listTopics(ctx context.Context) error {
 	client := connect.NewClient(connecthttp.NewTransport(http.DefaultClient, "http://localhost:8080"))
 	topics, err := streambusv1.NewTopicServiceClient(client).ListTopics(ctx, &streambusv1.ListTopicsRequest{Filter: "ord"})

@@ -81,7 +81,7 @@ func randomValue(r *rand.Rand, f protoreflect.FieldDescriptor) protoreflect.Valu
 	panic(f.Kind())
 }
 
-func TestWhatIsWrittenIsReadAgain(t *testing.T) {
+func TestJSONRoundTrip(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	types := 0
 	protoregistry.GlobalTypes.RangeMessages(func(mt protoreflect.MessageType) bool {
@@ -107,7 +107,7 @@ func TestWhatIsWrittenIsReadAgain(t *testing.T) {
 	}
 }
 
-func TestJSONIsThatOfTheCommandLine(t *testing.T) {
+func TestJSONMatchesCLIOutput(t *testing.T) {
 	offset, leader := int64(7), int32(1)
 	for want, m := range map[string]proto.Message{
 		`{"topic":"t","offset":7,"key":"k","value":"/w==","valueEncoding":"base64","headers":[{"key":"h","value":"/g==","encoding":"base64"}]}`: &v1.Record{

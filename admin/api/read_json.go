@@ -20,8 +20,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// ReadJSON sets the fields of a message that data has, and leaves the others as they are. Beside what AppendJSON writes it takes numbers and
-// booleans as strings, and one value for a list of one. A field that the message doesn't have is an error.
+// ReadJSON sets the fields of a message that are present in data, and leaves the others unchanged. Besides the output of AppendJSON, it
+// accepts numbers and booleans as strings, and a single value for a one-element list. An unknown field is an error.
 func ReadJSON(data []byte, m proto.Message) error {
 	if !utf8.Valid(data) {
 		return errors.New("the JSON is not UTF-8: encode binary data as base64 and set the matching encoding field")
@@ -72,7 +72,7 @@ func malformed(err error, in *json.Decoder) error {
 	return fmt.Errorf("malformed JSON at byte %d: %w", in.InputOffset(), err)
 }
 
-// SetField sets a field from texts, as a query has them. An entry of a map is written key=value.
+// SetField sets a field from the values of a query parameter. A map entry is written key=value.
 func SetField(m proto.Message, name string, values []string) error {
 	f := fieldNamed(m.ProtoReflect().Descriptor(), name)
 	switch {
@@ -100,9 +100,9 @@ func SetField(m proto.Message, name string, values []string) error {
 	return reader{}.field(m.ProtoReflect(), f, values[0])
 }
 
-// reader sets messages from what encoding/json has read.
+// reader fills messages from values decoded by encoding/json.
 type reader struct {
-	lenient bool // leave out what the message doesn't have
+	lenient bool // ignore unknown fields
 }
 
 func fieldNamed(d protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
@@ -134,7 +134,7 @@ func (r reader) message(m protoreflect.Message, v any) error {
 	}
 	object, ok := v.(map[string]any)
 	if !ok {
-		return fmt.Errorf("%s is not an object", shown(v))
+		return fmt.Errorf("%s is not an object", excerpt(v))
 	}
 	for name, value := range object {
 		f := fieldNamed(d, name)
@@ -166,7 +166,7 @@ func notNil(a, b any) any {
 	return b
 }
 
-// isEncoding tells whether a name stands for the encoding of a field.
+// isEncoding reports whether name is the JSON field that specifies the encoding of a bytes field.
 func isEncoding(d protoreflect.MessageDescriptor, name string) bool {
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
@@ -184,7 +184,7 @@ func bytesOf(v, encoding any) ([]byte, error) {
 	}
 	text, ok := v.(string)
 	if !ok {
-		return nil, fmt.Errorf("%s is not a string", shown(v))
+		return nil, fmt.Errorf("%s is not a string", excerpt(v))
 	}
 	b, err := []byte(text), error(nil)
 	switch encoding {
@@ -194,7 +194,7 @@ func bytesOf(v, encoding any) ([]byte, error) {
 	case "hex":
 		b, err = hex.DecodeString(text)
 	default:
-		err = fmt.Errorf("unknown encoding %s (allowed: string, base64, hex)", shown(encoding))
+		err = fmt.Errorf("unknown encoding %s (allowed: string, base64, hex)", excerpt(encoding))
 	}
 	return append([]byte{}, b...), err
 }
@@ -240,7 +240,7 @@ func (r reader) field(m protoreflect.Message, f protoreflect.FieldDescriptor, v 
 func (r reader) entries(to protoreflect.Map, f protoreflect.FieldDescriptor, v any) error {
 	object, ok := v.(map[string]any)
 	if !ok {
-		return fmt.Errorf("%s is not an object", shown(v))
+		return fmt.Errorf("%s is not an object", excerpt(v))
 	}
 	for k, element := range object {
 		key, err := r.value(f.MapKey(), k, nil)
@@ -249,7 +249,7 @@ func (r reader) entries(to protoreflect.Map, f protoreflect.FieldDescriptor, v a
 		}
 		value, err := r.value(f.MapValue(), element, to.NewValue)
 		if err != nil {
-			return fmt.Errorf("%s: %w", shown(k), err)
+			return fmt.Errorf("%s: %w", excerpt(k), err)
 		}
 		to.Set(key.MapKey(), value)
 	}
@@ -267,7 +267,7 @@ func (r reader) value(f protoreflect.FieldDescriptor, v any, empty func() protor
 		text = n.String()
 	}
 	wrong := func(what string) (protoreflect.Value, error) {
-		return protoreflect.Value{}, fmt.Errorf("%s is not %s", shown(v), what)
+		return protoreflect.Value{}, fmt.Errorf("%s is not %s", excerpt(v), what)
 	}
 	switch f.Kind() {
 	case protoreflect.StringKind:
@@ -315,8 +315,8 @@ func (r reader) value(f protoreflect.FieldDescriptor, v any, empty func() protor
 	return protoreflect.Value{}, fmt.Errorf("%s cannot be represented in JSON", f.Kind())
 }
 
-// shown is the beginning of a value, for errors.
-func shown(v any) string {
+// excerpt returns the beginning of a value, for error messages.
+func excerpt(v any) string {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Sprintf("%.40q", fmt.Sprint(v))

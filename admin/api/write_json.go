@@ -28,8 +28,8 @@ const (
 	partitionListName = protoreflect.FullName("streambus.v1.PartitionList")
 )
 
-// largestExact is up to where every whole number has a float64 of its own.
-const largestExact = 1 << 53
+// maxExactInteger is the bound up to which a float64 represents every integer exactly.
+const maxExactInteger = 1 << 53
 
 // AppendJSON appends a message as JSON, on one line.
 func AppendJSON(dst []byte, m proto.Message) []byte { return appendMessage(dst, m.ProtoReflect()) }
@@ -74,10 +74,10 @@ func appendMessage(dst []byte, m protoreflect.Message) []byte {
 	return append(dst, '}')
 }
 
-// encodingName is the name of the field that says how the bytes of f are written.
+// encodingName returns the name of the JSON field that specifies the encoding of the bytes field f.
 func encodingName(f protoreflect.FieldDescriptor) string {
 	if f.FullName() == "streambus.v1.Header.value" {
-		return "encoding" // as the command line has it
+		return "encoding" // as in the CLI's output
 	}
 	return f.JSONName() + "Encoding"
 }
@@ -129,7 +129,7 @@ func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Valu
 		return strconv.AppendBool(dst, v.Bool())
 	case protoreflect.Int32Kind, protoreflect.Int64Kind:
 		n := v.Int()
-		if n > largestExact || n < -largestExact {
+		if n > maxExactInteger || n < -maxExactInteger {
 			return append(strconv.AppendInt(append(dst, '"'), n, 10), '"')
 		}
 		return strconv.AppendInt(dst, n, 10)
@@ -151,7 +151,7 @@ func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Valu
 	panic(fmt.Sprintf("api: no JSON for %s of %s", f.Kind(), f.FullName())) // a test writes every field
 }
 
-// appendText writes a string. Control characters are escaped, also those that JSON allows but terminals obey.
+// appendText writes a string. It escapes control characters, including those that JSON allows but terminals interpret.
 func appendText(dst []byte, s string) []byte {
 	const digits = "0123456789abcdef"
 	dst = append(dst, '"')

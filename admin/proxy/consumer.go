@@ -91,7 +91,7 @@ func (s *session) takeBack() {
 	s.last = returned{}
 }
 
-// start creates a session for size topics or partitions. o has those.
+// start creates a session for the topics or partitions in o. size is their number.
 func (c *consumer) start(ctx context.Context, size int, o delivery.ConsumerOptions) error {
 	target, release, err := c.server.api.Target(ctx)
 	if err != nil {
@@ -147,7 +147,7 @@ func (c *consumer) finish(ctx context.Context) error {
 	return s.Flush(ctx)
 }
 
-// stop commits what is already confirmed, and leaves the group.
+// stop commits the confirmed offsets, and leaves the group.
 func (c *consumer) stop() {
 	s := c.reading
 	if s == nil {
@@ -180,7 +180,7 @@ func (c *consumer) expired(now time.Time) bool {
 	}
 	defer c.unlock()
 	idle := now.Sub(c.used)
-	return idle > instanceTime || idle > stallTime && c.reading != nil && c.reading.memory.BlocksOthers()
+	return idle > instanceIdleTimeout || idle > stallTimeout && c.reading != nil && c.reading.memory.BlocksOthers()
 }
 
 // lock waits until no other request uses the consumer, or until ctx ends.

@@ -218,7 +218,7 @@ func (p *poll) addRecords(ctx context.Context, records []*kgo.Record) error {
 	return nil
 }
 
-// render returns a record as the response has it, and the size of its content.
+// render converts a record to a response row, and returns the size of its content.
 func (p *poll) render(ctx context.Context, r *kgo.Record) (_ row, size int, err error) {
 	if p.decoder != nil {
 		if r, err = deserialize(ctx, p.decoder, r); err != nil {

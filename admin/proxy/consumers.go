@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	maxConsumers = 256              // of all principals
-	instanceTime = 5 * time.Minute  // after which a consumer that nobody uses is closed
-	stallTime    = 30 * time.Second // the same, if its records take memory that other consumers wait for
-	sweepPeriod  = time.Second
+	maxConsumers        = 256              // of all principals
+	instanceIdleTimeout = 5 * time.Minute  // after which an unused consumer is closed
+	stallTimeout        = 30 * time.Second // the same, if its records take memory that other consumers wait for
+	sweepPeriod         = time.Second
 )
 
 // consumerKey identifies a consumer. Another user can't see it.
@@ -25,7 +25,7 @@ type consumerKey struct {
 	group, instance string
 }
 
-// consumers are those that live on this node.
+// consumers holds the consumer instances of this node.
 type consumers struct {
 	mu     sync.Mutex
 	all    map[consumerKey]*consumer
@@ -90,7 +90,7 @@ func (c *consumers) close() {
 	all := c.all
 	c.all, c.closed = nil, true
 	c.sweep.Stop()
-	c.mu.Unlock() // a consumer that is being deleted needs it, and would not close before
+	c.mu.Unlock() // a consumer that is being deleted needs the lock before it can close
 	var closing sync.WaitGroup
 	for _, one := range all {
 		closing.Go(one.close)

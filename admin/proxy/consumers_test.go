@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 )
 
-// withOne returns a server with one consumer, and a request that names it.
-func withOne(t *testing.T) (*Server, *consumer, *http.Request) {
+// serverWithConsumer returns a server with one consumer, and a request that names it.
+func serverWithConsumer(t *testing.T) (*Server, *consumer, *http.Request) {
 	t.Helper()
 	s := New(nil)
 	one := &consumer{server: s, busy: make(chan struct{}, 1), key: consumerKey{group: "g", instance: "one"}}
@@ -25,7 +25,7 @@ func withOne(t *testing.T) (*Server, *consumer, *http.Request) {
 
 // A node must not wait for a long poll when it stops, nor for a consumer that is deleted at that time.
 func TestClosingEndsTheRequestsOfConsumers(t *testing.T) {
-	s, _, r := withOne(t)
+	s, _, r := serverWithConsumer(t)
 	began, closed := make(chan struct{}), make(chan struct{})
 	handle := s.withConsumer(func(c *consumer, r *http.Request) (any, error) {
 		close(began)
@@ -45,12 +45,12 @@ func TestClosingEndsTheRequestsOfConsumers(t *testing.T) {
 	}
 }
 
-// A request that waits for its turn may find that the consumer was ended meanwhile. If it made a Kafka client, nobody would close that.
+// A consumer may be closed while a request waits for its lock. A Kafka client that the request then created would leak.
 func TestNoRequestUsesAConsumerThatHasEnded(t *testing.T) {
 	for how, end := range map[string]func(*consumer){"closed": (*consumer).close, "deleted": func(c *consumer) { _, _ = c.delete(&http.Request{}) }} {
-		s, one, r := withOne(t)
+		s, one, r := serverWithConsumer(t)
 		end(one)
-		s.consumers.all[one.key] = one // as who has found it before
+		s.consumers.all[one.key] = one // as seen by a request that has already looked it up
 		used := false
 		_, err := s.withConsumer(func(*consumer, *http.Request) (any, error) {
 			used = true

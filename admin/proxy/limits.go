@@ -2,7 +2,7 @@ package proxy
 
 import "github.com/streambus/streambus/admin/internal/budget"
 
-// Limits on what a consumer instance keeps. They are documented in docs/limits.md.
+// Limits on the state of a consumer instance. They are documented in docs/limits.md.
 const (
 	maxNameBytes  = 1024 // of a group, an instance or a pattern
 	maxTopics     = 1000 // of a subscription or a list of partitions

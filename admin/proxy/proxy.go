@@ -21,7 +21,7 @@ import (
 	"github.com/streambus/streambus/admin/schemas"
 )
 
-// Server answers requests. Close ends its consumers.
+// Server handles REST proxy requests. Close closes its consumers.
 type Server struct {
 	// Schemas enables the formats avro, protobuf and jsonschema. Set it before the first request.
 	Schemas *schemas.Registry

@@ -87,7 +87,7 @@ func appendCharacter(out []byte, r rune) []byte {
 	return utf8.AppendRune(out, r)
 }
 
-// maxDoubleDigits is the most significant digits that the shortest form of a double has.
+// maxDoubleDigits is the maximum number of significant digits in the shortest form of a double.
 const maxDoubleDigits = 17
 
 // appendNumber keeps an integer of any size, and writes other numbers like Java's Double.toString.

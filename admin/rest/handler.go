@@ -45,16 +45,16 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
-	writeJSON(w, http.StatusOK, append(api.AppendJSON(nil, call.answer), '\n'))
+	writeJSON(w, http.StatusOK, append(api.AppendJSON(nil, call.response), '\n'))
 }
 
-// call is a connect.ServerStream with one request and one answer.
+// call is a connect.ServerStream with one request and one response.
 type call struct {
-	h      *handler
-	r      *http.Request
-	query  url.Values
-	read   bool
-	answer proto.Message
+	h        *handler
+	r        *http.Request
+	query    url.Values
+	read     bool
+	response proto.Message
 }
 
 // Receive implements connect.ServerStream.
@@ -95,7 +95,7 @@ func (c *call) Receive(msg any) error {
 	return checkEmptySelectors(m, c.query, body)
 }
 
-// decode reads JSON into a message, if the request's budget has room for the result.
+// decode reads JSON into a message, if the request's budget has capacity for the result.
 func decode(r *http.Request, data []byte, m proto.Message) error {
 	if err := budget.Of(r.Context()).Decode(len(data), budget.JSONElements(data, budget.MaxDepth)); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (h *handler) record(m *v1.ProduceRequest, r *http.Request, query url.Values
 	return h.fields(record, r, query)
 }
 
-// fields sets the fields that path and query have.
+// fields sets message fields from the path and query parameters.
 func (h *handler) fields(m proto.Message, r *http.Request, query url.Values) error {
 	for name, values := range query {
 		if err := api.SetField(m, name, values); err != nil {
@@ -143,7 +143,7 @@ func (h *handler) fields(m proto.Message, r *http.Request, query url.Values) err
 	return nil
 }
 
-// inPath returns the fields that the path of a route has.
+// inPath returns the names of a route's path parameters.
 func (r *route) inPath() (names []string) {
 	for part := range strings.SplitSeq(r.path, "/") {
 		if name, ok := strings.CutPrefix(part, "{"); ok {
@@ -158,9 +158,9 @@ func (c *call) SendHeaders() error { return nil }
 
 // Send implements connect.ServerStream.
 func (c *call) Send(msg any) error {
-	c.answer = msg.(proto.Message)
+	c.response = msg.(proto.Message)
 	if acks, ok := msg.(*v1.ProduceResponse); ok && c.h.body == valueBody {
-		c.answer = acks.Records[0]
+		c.response = acks.Records[0]
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func invalid(format string, args ...any) error {
 	return kafkaproto.ErrInvalidRequest.With(format, args...)
 }
 
-// statuses are those of HTTP for the codes of calls.
+// statuses maps RPC error codes to HTTP statuses.
 var statuses = map[connect.Code]int{
 	connect.CodeInvalidArgument: http.StatusBadRequest, connect.CodeOutOfRange: http.StatusBadRequest, connect.CodeUnauthenticated: http.StatusUnauthorized,
 	connect.CodePermissionDenied: http.StatusForbidden, connect.CodeNotFound: http.StatusNotFound, connect.CodeAlreadyExists: http.StatusConflict,
@@ -177,7 +177,7 @@ var statuses = map[connect.Code]int{
 	connect.CodeUnavailable: http.StatusServiceUnavailable, connect.CodeDeadlineExceeded: http.StatusGatewayTimeout,
 }
 
-// writeError answers with an error: {"error":{"name":...,"number":...,"retriable":...,"message":...}}.
+// writeError writes an error response: {"error":{"name":...,"number":...,"retriable":...,"message":...}}.
 func writeError(w http.ResponseWriter, err error) {
 	e := rpc.Error(err)
 	status := Status(e)

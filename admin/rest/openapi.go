@@ -14,20 +14,20 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// object is a piece of the OpenAPI document.
+// object is a JSON object in the OpenAPI document.
 type object = map[string]any
 
-// serveOpenAPI answers with a description of all routes, made when somebody first asks for it.
+// serveOpenAPI serves a description of all routes, which is generated on the first request.
 func serveOpenAPI(specs []connect.Spec) http.HandlerFunc {
 	document := sync.OnceValue(func() []byte {
-		text, _ := json.Marshal(openAPI(specs)) // it has nothing that can't be written
+		text, _ := json.Marshal(openAPI(specs)) // all its values are encodable
 		return append(text, '\n')
 	})
 	return func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, document()) }
 }
 
 func openAPI(specs []connect.Spec) object {
-	d := describer{schemas: object{}}
+	d := schemaBuilder{schemas: object{}}
 	paths := object{}
 	for i := range routes {
 		r := &routes[i]
@@ -48,10 +48,10 @@ func openAPI(specs []connect.Spec) object {
 	}
 }
 
-// describer makes the schemas of messages as they are needed.
-type describer struct{ schemas object }
+// schemaBuilder generates the schemas of messages on demand.
+type schemaBuilder struct{ schemas object }
 
-func (d *describer) operation(r *route, m protoreflect.MethodDescriptor) object {
+func (d *schemaBuilder) operation(r *route, m protoreflect.MethodDescriptor) object {
 	service, _, _ := strings.Cut(r.call, ".")
 	input, output := m.Input(), m.Output()
 	o := object{"operationId": strings.NewReplacer("/", "_", ":", "_", "{", "", "}", "").Replace(r.method + r.path), "summary": api.Comment(m), "tags": []string{service}}
@@ -103,7 +103,7 @@ func (d *describer) operation(r *route, m protoreflect.MethodDescriptor) object 
 }
 
 // message returns a reference to a message's schema.
-func (d *describer) message(m protoreflect.MessageDescriptor) object {
+func (d *schemaBuilder) message(m protoreflect.MessageDescriptor) object {
 	switch m.FullName() {
 	case "google.protobuf.Timestamp":
 		return object{"type": "string", "format": "date-time"}
@@ -126,7 +126,7 @@ func (d *describer) message(m protoreflect.MessageDescriptor) object {
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
-func (d *describer) field(f protoreflect.FieldDescriptor) object {
+func (d *schemaBuilder) field(f protoreflect.FieldDescriptor) object {
 	switch {
 	case f.IsMap():
 		return object{"type": "object", "additionalProperties": d.value(f.MapValue())}
@@ -136,7 +136,7 @@ func (d *describer) field(f protoreflect.FieldDescriptor) object {
 	return d.value(f)
 }
 
-func (d *describer) value(f protoreflect.FieldDescriptor) object {
+func (d *schemaBuilder) value(f protoreflect.FieldDescriptor) object {
 	switch f.Kind() {
 	case protoreflect.MessageKind:
 		return d.message(f.Message())

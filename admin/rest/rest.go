@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Limits of what a client may send.
+// Request size limits.
 const (
 	MostBytes = 4 << 20  // of a body or, in a stream, of a line
 	maxQuery  = 64 << 10 // of the path and the query
@@ -40,7 +40,7 @@ func New(server *connect.Server) http.Handler {
 	return mux
 }
 
-// procedure is how connect names the call of a route.
+// procedure returns the Connect procedure name of a route's RPC.
 func (r *route) procedure() string {
 	service, method, _ := strings.Cut(r.call, ".")
 	return "/streambus.v1." + service + "Service/" + method

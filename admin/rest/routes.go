@@ -1,22 +1,22 @@
 package rest
 
-// route gives a call an address.
+// route maps an HTTP method and path to an RPC.
 type route struct {
 	method, path string
 	// call is the service, without "Service", and the method.
 	call string
 	body body
-	// line is the field that a line of a stream has; empty: the whole message.
+	// line is the response field that each line of a stream contains. If it is empty, a line is the whole message.
 	line string
 }
 
-// body says what the body of a request is.
+// body is the kind of request body that a route accepts.
 type body int
 
 const (
 	noBody    body = iota
 	jsonBody       // fields of the request
-	valueBody      // the value of a record, whatever it is
+	valueBody      // the raw value of a record
 	lineBody       // a stream: a line for each request; fields of the query are in each
 	laterBody      // a stream: the query is the first request, and each line is a further one
 )

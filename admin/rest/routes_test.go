@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 )
 
-func TestEveryCallHasAnAddress(t *testing.T) {
+func TestEveryRPCHasARoute(t *testing.T) {
 	has := map[string]bool{}
 	for i := range routes {
 		has[routes[i].procedure()] = true
@@ -59,8 +59,8 @@ func TestOpenAPIDescribesAllRoutes(t *testing.T) {
 	}
 }
 
-// A handler whose server refuses everybody answers each route with that refusal: none panics on an empty request.
-func TestNobodyIsServedWithoutAUser(t *testing.T) {
+// If the server rejects all callers, every route responds with that error: none panics on an empty request.
+func TestRoutesRejectUnauthenticatedRequests(t *testing.T) {
 	h := New(rpc.New(rpc.Options{}).Server)
 	for _, r := range routes {
 		w := httptest.NewRecorder()

@@ -25,8 +25,8 @@ func selectors(m proto.Message) map[string]bool {
 	return nil
 }
 
-// checkEmptySelectors rejects a selector that the query or the body gives as "" or []. The decoded message can't tell that from an omitted
-// field. JSON's null counts as omitted.
+// checkEmptySelectors rejects a selector that the query or the body gives as "" or []. The decoded message cannot distinguish that from an
+// omitted field. JSON's null counts as omitted.
 func checkEmptySelectors(m proto.Message, query url.Values, body []byte) error {
 	widens := selectors(m)
 	if widens == nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// stream is a connect.ServerStream whose answers are lines of JSON, or server-sent events if the client accepts these. An error that comes
-// after the first answer is the last line, or an event named error.
+// stream is a connect.ServerStream whose responses are lines of JSON, or server-sent events if the client accepts them. An error after the
+// first response is sent as the last line, or as an event named error.
 type stream struct {
 	h      *handler
 	r      *http.Request
@@ -32,12 +32,12 @@ type stream struct {
 	first  bool // nothing was received yet
 	events bool
 
-	mu     sync.Mutex // answers may come from several goroutines
-	w      http.ResponseWriter
-	out    *bufio.Writer
-	begun  bool // the status was sent
-	buf    []byte
-	warned bool // undecoded records were reported
+	mu         sync.Mutex // responses may come from several goroutines
+	w          http.ResponseWriter
+	out        *bufio.Writer
+	headerSent bool // the status was sent
+	buf        []byte
+	warned     bool // undecoded records were reported
 }
 
 const outBuffer = 32 << 10
@@ -46,8 +46,8 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request, query url.
 	// A client may still send while it reads.
 	if h.body != noBody && r.ProtoMajor == 1 {
 		_ = http.NewResponseController(w).EnableFullDuplex()
-		// If a call returns before it has read the whole body, net/http goes on reading in the background, and would do so during the next
-		// request of this connection.
+		// If a call returns before it has read the whole body, net/http continues reading in the background, and would do so during the
+		// next request of this connection.
 		w.Header().Set("Connection", "close")
 	}
 	s := &stream{
@@ -56,7 +56,7 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request, query url.
 	}
 	budget.Of(r.Context()).Yield()
 	err := h.server.Call(rpc.WithFlush(r.Context(), s.flush), h.spec.Procedure, nil, s)
-	if err != nil && !s.begun {
+	if err != nil && !s.headerSent {
 		writeError(w, err)
 		return
 	}
@@ -121,7 +121,7 @@ func (s *stream) readLine() ([]byte, error) {
 	}
 }
 
-// completeConsume applies what HTTP adds to the first request of a consumer.
+// completeConsume applies the HTTP-specific rules to the first request of a consumer.
 func (s *stream) completeConsume(req *v1.ConsumeRequest) error {
 	if id := s.r.Header.Get("Last-Event-ID"); id != "" { // a client that reconnects repeats its first URL
 		req.Cursor = id
@@ -238,10 +238,10 @@ func (s *stream) write(event string, m proto.Message) error {
 }
 
 func (s *stream) begin() {
-	if s.begun {
+	if s.headerSent {
 		return
 	}
-	s.begun = true
+	s.headerSent = true
 	kind := "application/x-ndjson"
 	if s.events {
 		kind = "text/event-stream"

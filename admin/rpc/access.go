@@ -50,7 +50,7 @@ func (accessService) ListACLs(ctx context.Context, req *v1.ListACLsRequest) (*v1
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.ListACLsResponse{NextPageToken: next}, rows{"acls": list})
+	return toResponse(&v1.ListACLsResponse{NextPageToken: next}, rows{"acls": list})
 }
 
 // AddACLs implements v1.AccessServiceHandler.
@@ -71,7 +71,7 @@ func changedACLs(changes cli.ACLChanges, err error) (*v1.ACLChanges, error) {
 	if len(changes) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.ACLChanges{Errors: errorsOf(err)}, rows{"acls": changes})
+	return toResponse(&v1.ACLChanges{Errors: errorsOf(err)}, rows{"acls": changes})
 }
 
 // ListUsers implements v1.AccessServiceHandler.
@@ -80,7 +80,7 @@ func (accessService) ListUsers(ctx context.Context, req *v1.ListUsersRequest) (*
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.ListUsersResponse{Errors: errorsOf(err)}, rows{"users": list})
+	return toResponse(&v1.ListUsersResponse{Errors: errorsOf(err)}, rows{"users": list})
 }
 
 // SetPassword implements v1.AccessServiceHandler.
@@ -116,10 +116,10 @@ func changedUsers(changes cli.CredentialList, err error) (*v1.UserChanges, error
 	if len(changes) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.UserChanges{Errors: errorsOf(err)}, rows{"users": changes})
+	return toResponse(&v1.UserChanges{Errors: errorsOf(err)}, rows{"users": changes})
 }
 
-// quotaRequest has the fields that say whom a quota is for.
+// quotaRequest has the fields that identify a quota entity.
 type quotaRequest interface {
 	GetUser() string
 	GetClientId() string
@@ -175,5 +175,5 @@ func (accessService) AlterQuotas(ctx context.Context, req *v1.AlterQuotasRequest
 		return nil, err
 	}
 	resp := &v1.AlterQuotasResponse{Entity: entityMessage(altered.Entity), DryRun: altered.DryRun}
-	return answer(resp, rows{"changes": altered.Changes})
+	return toResponse(resp, rows{"changes": altered.Changes})
 }

@@ -25,32 +25,32 @@ const (
 
 var auditColumns = map[string]func(**v1.AuditEvent) column{"time": func(e **v1.AuditEvent) column { return number((*e).Time.AsTime().UnixNano()) }}
 
-// auditName tells events apart. Of a node's events at the same time the last one comes first.
+// auditName returns a unique sort key for an event. Among a node's events with the same timestamp, the latest sorts first.
 func auditName(e **v1.AuditEvent) string {
 	return fmt.Sprintf("%d/%016x", (*e).Node, ^uint64((*e).Position))
 }
 
 // ListAuditEvents implements v1.TelemetryServiceHandler.
 func (t telemetryService) ListAuditEvents(ctx context.Context, req *v1.ListAuditEventsRequest) (*v1.ListAuditEventsResponse, error) {
-	own := func() (*v1.ListAuditEventsResponse, error) { return t.ownAudit(ctx, req, time.Now()) }
+	own := func() (*v1.ListAuditEventsResponse, error) { return t.localAudit(ctx, req, time.Now()) }
 	if isNode(ctx) {
 		return own()
 	}
-	if err := mayOnCluster(ctx, "DESCRIBE", "the audit log"); err != nil {
+	if err := authorizeOnCluster(ctx, "DESCRIBE", "the audit log"); err != nil {
 		return nil, err
 	}
 	if _, err := auditSelectionOf(req, time.Now()); err != nil {
 		return nil, err
 	}
-	answers, errs := askNodes(ctx, t.s, nodeTime, own, func(ctx context.Context, c *connect.Client) (*v1.ListAuditEventsResponse, error) {
+	responses, errs := queryNodes(ctx, t.s, nodeTimeout, own, func(ctx context.Context, c *connect.Client) (*v1.ListAuditEventsResponse, error) {
 		return v1.NewTelemetryServiceClient(c).ListAuditEvents(ctx, req)
 	})
-	if len(answers) == 0 {
+	if len(responses) == 0 {
 		return nil, errors.Join(errs...)
 	}
 	var found []*v1.AuditEvent
-	for _, a := range answers {
-		found = append(found, a.answer.Events...)
+	for _, a := range responses {
+		found = append(found, a.response.Events...)
 	}
 	list, next, err := pageOf(req, newestFirst, found, auditName, auditColumns)
 	if err != nil {
@@ -59,8 +59,8 @@ func (t telemetryService) ListAuditEvents(ctx context.Context, req *v1.ListAudit
 	return &v1.ListAuditEventsResponse{Events: list, NextPageToken: next, Errors: errorsOf(errors.Join(errs...))}, nil
 }
 
-// ownAudit returns the first events of a page that this node has, and one more, so that who merges them sees whether there is a next page.
-func (t telemetryService) ownAudit(ctx context.Context, req *v1.ListAuditEventsRequest, now time.Time) (*v1.ListAuditEventsResponse, error) {
+// localAudit returns this node's events for a page, plus one, so that the merging node can detect whether there is a next page.
+func (t telemetryService) localAudit(ctx context.Context, req *v1.ListAuditEventsRequest, now time.Time) (*v1.ListAuditEventsResponse, error) {
 	s, err := auditSelectionOf(req, now)
 	if err != nil {
 		return nil, err
@@ -69,13 +69,13 @@ func (t telemetryService) ownAudit(ctx context.Context, req *v1.ListAuditEventsR
 		return nil, kafkaproto.ErrResourceNotFound.With("the audit log is disabled: set audit.file")
 	}
 	resp := &v1.ListAuditEventsResponse{}
-	wanted := func(line []byte) bool { return ctx.Err() != nil || s.mayHave(line) } // only a wanted line can end the search
+	wanted := func(line []byte) bool { return ctx.Err() != nil || s.mayMatch(line) } // only a wanted line can end the search
 	err = t.s.o.AuditLog(wanted, func(e *v1.AuditEvent) bool {
 		e.Node = t.s.o.NodeID
 		if at := e.Time.AsTime(); at.Before(s.from) || ctx.Err() != nil {
 			return false
 		}
-		if s.has(e) {
+		if s.matches(e) {
 			resp.Events = append(resp.Events, e)
 		}
 		return len(resp.Events) <= s.size
@@ -83,14 +83,14 @@ func (t telemetryService) ownAudit(ctx context.Context, req *v1.ListAuditEventsR
 	return resp, cmp.Or(ctx.Err(), err)
 }
 
-// auditSelection says which events a request is about.
+// auditSelection is the event filter of a request.
 type auditSelection struct {
-	words    []string // in small letters
+	words    []string // in lower case
 	events   []string
 	from, to time.Time // zero: any
 	after    *pageToken
 	size     int
-	// The words and the events as a line of the file has them.
+	// The words and events as they are encoded in a line of the file.
 	wordsInLine, eventsInLine [][]byte
 }
 
@@ -125,7 +125,7 @@ func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSel
 		}
 	}
 	if req.PageToken != "" {
-		token, err := parseToken(req.PageToken, listOf(req))
+		token, err := parseToken(req.PageToken, queryHash(req))
 		if err != nil {
 			return s, err
 		}
@@ -134,8 +134,8 @@ func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSel
 	return s, nil
 }
 
-// mayHave says whether a line of the file is worth decoding.
-func (s *auditSelection) mayHave(line []byte) bool {
+// mayMatch reports whether a line of the file is worth decoding.
+func (s *auditSelection) mayMatch(line []byte) bool {
 	if len(s.eventsInLine) > 0 && !slices.ContainsFunc(s.eventsInLine, func(event []byte) bool { return bytes.Contains(line, event) }) {
 		return false
 	}
@@ -146,7 +146,7 @@ func (s *auditSelection) mayHave(line []byte) bool {
 	return !slices.ContainsFunc(s.wordsInLine, func(word []byte) bool { return !bytes.Contains(line, word) })
 }
 
-func (s *auditSelection) has(e *v1.AuditEvent) bool {
+func (s *auditSelection) matches(e *v1.AuditEvent) bool {
 	at := e.Time.AsTime()
 	if len(s.events) > 0 && !slices.Contains(s.events, e.Event) || !s.to.IsZero() && !at.Before(s.to) {
 		return false

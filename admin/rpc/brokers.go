@@ -21,7 +21,7 @@ func (brokerService) DrainBroker(ctx context.Context, req *v1.DrainBrokerRequest
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.DrainBrokerResponse{}, drained)
+	return toResponse(&v1.DrainBrokerResponse{}, drained)
 }
 
 // UndrainBroker implements v1.BrokerServiceHandler.

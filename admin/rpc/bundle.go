@@ -23,19 +23,20 @@ import (
 type bundleService struct{ s *Server }
 
 const (
-	longestProfile = 30               // seconds
-	bundleTime     = 20 * time.Second // for which a node is waited for beside its profile
+	maxProfileSeconds = 30               // seconds
+	bundleTimeout     = 20 * time.Second // for a node's response, in addition to the profile's duration
 )
 
-// CollectBundle implements v1.BundleServiceHandler. It needs the right that profiles need, and the requests for metadata those that they always need.
+// CollectBundle implements v1.BundleServiceHandler. It requires the same permission as profiles. Its metadata requests are authorized as
+// usual.
 func (b bundleService) CollectBundle(ctx context.Context, req *v1.CollectBundleRequest) (*v1.CollectBundleResponse, error) {
-	if req.ProfileSeconds < 0 || req.ProfileSeconds > longestProfile {
-		return nil, invalid("profileSeconds %d is not between 0 and %d", req.ProfileSeconds, longestProfile)
+	if req.ProfileSeconds < 0 || req.ProfileSeconds > maxProfileSeconds {
+		return nil, invalid("profileSeconds %d is not between 0 and %d", req.ProfileSeconds, maxProfileSeconds)
 	}
 	if isNode(ctx) {
-		return &v1.CollectBundleResponse{Files: b.ownFiles(ctx, req)}, nil
+		return &v1.CollectBundleResponse{Files: b.localFiles(ctx, req)}, nil
 	}
-	if err := mayOnCluster(ctx, "ALTER", "the bundle"); err != nil {
+	if err := authorizeOnCluster(ctx, "ALTER", "the bundle"); err != nil {
 		return nil, err
 	}
 	var resp v1.CollectBundleResponse
@@ -43,14 +44,14 @@ func (b bundleService) CollectBundle(ctx context.Context, req *v1.CollectBundleR
 	var reading sync.WaitGroup
 	reading.Go(func() { resp.Files, failed = clusterFiles(ctx) })
 	own := func() (*v1.CollectBundleResponse, error) {
-		return &v1.CollectBundleResponse{Files: b.ownFiles(ctx, req)}, nil
+		return &v1.CollectBundleResponse{Files: b.localFiles(ctx, req)}, nil
 	}
-	answers, errs := askNodes(ctx, b.s, bundleTime+time.Duration(req.ProfileSeconds)*time.Second, own, func(ctx context.Context, c *connect.Client) (*v1.CollectBundleResponse, error) {
+	responses, errs := queryNodes(ctx, b.s, bundleTimeout+time.Duration(req.ProfileSeconds)*time.Second, own, func(ctx context.Context, c *connect.Client) (*v1.CollectBundleResponse, error) {
 		return v1.NewBundleServiceClient(c).CollectBundle(ctx, req)
 	})
 	reading.Wait()
-	for _, a := range answers {
-		for _, f := range a.answer.Files {
+	for _, a := range responses {
+		for _, f := range a.response.Files {
 			resp.Files = append(resp.Files, &v1.BundleFile{Name: fmt.Sprintf("node-%d/%s", a.node, f.Name), Content: f.Content})
 		}
 	}
@@ -59,8 +60,8 @@ func (b bundleService) CollectBundle(ctx context.Context, req *v1.CollectBundleR
 	return &resp, nil
 }
 
-// ownFiles are what only this node knows.
-func (b bundleService) ownFiles(ctx context.Context, req *v1.CollectBundleRequest) []*v1.BundleFile {
+// localFiles returns the bundle files with this node's local data.
+func (b bundleService) localFiles(ctx context.Context, req *v1.CollectBundleRequest) []*v1.BundleFile {
 	var files []*v1.BundleFile
 	for name, content := range b.s.o.Diagnose(ctx, time.Duration(req.ProfileSeconds)*time.Second) {
 		if !strings.HasSuffix(name, ".pprof") {
@@ -71,22 +72,22 @@ func (b bundleService) ownFiles(ctx context.Context, req *v1.CollectBundleReques
 	slow := &v1.ListSlowRequestsResponse{Requests: b.s.o.SlowRequests()}
 	files = append(files, &v1.BundleFile{Name: "slow-requests.json", Content: api.AppendJSON(nil, slow)})
 	files = append(files, &v1.BundleFile{Name: "metrics.txt", Content: withoutSecrets(b.s.o.Metrics())})
-	asked := &v1.ReadHistoryRequest{StepSeconds: 60, Topics: []string{everything}, Groups: []string{everything}}
+	query := &v1.ReadHistoryRequest{StepSeconds: 60, Topics: []string{wildcard}, Groups: []string{wildcard}}
 	for _, m := range historyMetrics {
-		asked.Metrics = append(asked.Metrics, m.name)
+		query.Metrics = append(query.Metrics, m.name)
 	}
 	now := time.Now().Truncate(time.Minute)
-	asked.From, asked.To = strconv.FormatInt(now.Add(-allHistory).UnixMilli(), 10), strconv.FormatInt(now.UnixMilli(), 10)
-	for name, topics := range map[string][]string{"history.json": nil, "history-topics.json": {everything}} {
-		asked.Topics, asked.Groups = topics, topics
-		if h, err := telemetryService(b).ownHistory(asked); err == nil {
+	query.From, query.To = strconv.FormatInt(now.Add(-historyRetention).UnixMilli(), 10), strconv.FormatInt(now.UnixMilli(), 10)
+	for name, topics := range map[string][]string{"history.json": nil, "history-topics.json": {wildcard}} {
+		query.Topics, query.Groups = topics, topics
+		if h, err := telemetryService(b).localHistory(query); err == nil {
 			files = append(files, &v1.BundleFile{Name: name, Content: api.AppendJSON(nil, h)})
 		}
 	}
 	return files
 }
 
-// clusterFiles are what the commands print of the whole cluster, as its user sees it.
+// clusterFiles returns the CLI's descriptions of the whole cluster, limited by the caller's permissions.
 func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 	t := target(ctx)
 	configs := func(kind string) func() (cli.Printable, error) {
@@ -126,8 +127,8 @@ func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 	return files, errs
 }
 
-// Nothing that is collected should have secrets: brokers don't tell values of type password. These are for those that users write where nobody
-// expects them: in addresses, and in properties that no broker knows, which the log names.
+// Collected data should contain no secrets, because brokers do not return configs of type password. These patterns redact secrets in
+// unexpected places: in URLs, and in unknown properties, which appear in the log.
 var (
 	userOfURL  = regexp.MustCompile(`(://)[^/\s"'@]+@`)
 	secretPair = regexp.MustCompile(`(?i)((?:password|passwd|secret|token|credential|api.?key)[\w.-]*\\?["']?\s*[=:]\s*)(\\?"(?:[^"\\]|\\[^"])*\\?"|[^\s,;&"\]})]+)`)

@@ -19,22 +19,22 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Dial connects a user to the broker at an address that the metadata names, or to any broker if the address is AnyBroker. No port is
-// opened for it, and the broker knows who the user is.
+// Dial connects a user to the broker at an address that the metadata names, or to any broker if the address is AnyBroker. No port is opened
+// for it, and the connection carries the user's identity.
 type Dial func(ctx context.Context, who security.Client, address string) (net.Conn, error)
 
-// AnyBroker is the address of the broker that answers first.
+// AnyBroker is a placeholder address for the first available broker.
 const AnyBroker = "cluster:1"
 
 const (
-	maxClients    = 128
-	idleTime      = 5 * time.Minute
-	requestTime   = 30 * time.Second // of one call that is no stream
-	clientName    = "streambus-admin"
-	closingPeriod = time.Minute
+	maxClients     = 128
+	idleTimeout    = 5 * time.Minute
+	requestTimeout = 30 * time.Second // of a unary call
+	clientName     = "streambus-admin"
+	sweepInterval  = time.Minute
 )
 
-// clients keeps a Kafka client for each user who was here of late.
+// clients caches a Kafka client for each recently active user.
 type clients struct {
 	dial   Dial
 	inUse  *budget.Pool // a principal has a client for each of its addresses
@@ -58,8 +58,8 @@ type client struct {
 	lastCall time.Time
 }
 
-// cacheMeter estimates what a Kafka client keeps for names that requests have chosen: a coordinator for each group or transactional id.
-// kgo never drops these, so a client past maxCachedBytes is replaced.
+// cacheMeter estimates the memory that a Kafka client keeps for names that requests have chosen: a coordinator for each group or
+// transactional id. kgo never drops these, so a client past maxCachedBytes is replaced.
 type cacheMeter struct{ bytes atomic.Int64 }
 
 const (
@@ -81,14 +81,14 @@ func newClients(dial Dial, topics func(context.Context, security.Client) cli.Top
 func (c *clients) newClient(who security.Client) (*client, error) {
 	cached := new(cacheMeter)
 	connect := func() (*kgo.Client, error) {
-		return kgo.NewClient(append(cli.SharedOptions(requestTime), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
+		return kgo.NewClient(append(cli.SharedOptions(requestTimeout), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
 			kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, who, address) }))...)
 	}
 	kafka, err := connect()
 	if err != nil {
 		return nil, fmt.Errorf("creating a client: %w", err)
 	}
-	return &client{Client: kafka, producer: delivery.NewProducer(kafka, delivery.ProducerOptions{Timeout: requestTime, Connect: connect}), cached: cached}, nil
+	return &client{Client: kafka, producer: delivery.NewProducer(kafka, delivery.ProducerOptions{Timeout: requestTimeout, Connect: connect}), cached: cached}, nil
 }
 
 func (c *client) close() {
@@ -107,7 +107,7 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 
 func (c *clients) targetOf(who security.Client, user *client) cli.Target {
 	topics := func(ctx context.Context) cli.Topics { return c.topics(ctx, who) }
-	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTime}
+	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTimeout}
 }
 
 // acquire returns a user's client, which stays open until release is called.
@@ -126,7 +126,7 @@ func (c *clients) acquire(who security.Client) (user *client, release func(), er
 		}
 		c.open[who] = user
 		if c.sweep == nil {
-			c.sweep = time.AfterFunc(closingPeriod, c.closeIdle)
+			c.sweep = time.AfterFunc(sweepInterval, c.closeIdle)
 		}
 	}
 	if user.calls == 0 && !c.inUse.TryAcquire(who.Principal, 1) {
@@ -157,7 +157,7 @@ func (c *clients) release(who security.Client, user *client) {
 	}
 }
 
-// closeOldest makes room for one more client. It returns false if all are in use.
+// closeOldest evicts the client that has been idle the longest. It returns false if all are in use.
 func (c *clients) closeOldest() bool {
 	var idle []security.Client
 	for who, user := range c.open {
@@ -179,17 +179,17 @@ func (c *clients) end(who security.Client) {
 	delete(c.open, who)
 }
 
-// closeIdle closes the clients that nobody has used for a while.
+// closeIdle closes the clients that have been unused for idleTimeout.
 func (c *clients) closeIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for who, user := range c.open {
-		if user.calls == 0 && time.Since(user.lastCall) > idleTime {
+		if user.calls == 0 && time.Since(user.lastCall) > idleTimeout {
 			c.end(who)
 		}
 	}
 	if c.sweep = nil; len(c.open) > 0 && !c.closed {
-		c.sweep = time.AfterFunc(closingPeriod, c.closeIdle)
+		c.sweep = time.AfterFunc(sweepInterval, c.closeIdle)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 func sprint(v any) string { return fmt.Sprint(v) }
 
-func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
+func TestClientsAreNotSharedBetweenUsers(t *testing.T) {
 	c := newClients(func(context.Context, security.Client, string) (net.Conn, error) {
 		return nil, errors.New("nobody answers")
 	}, nil)
@@ -41,7 +41,7 @@ func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
 	releaseElsewhere()
 
 	var releases []func()
-	for i := range maxClients { // the idle ones make room
+	for i := range maxClients { // idle clients are evicted
 		_, release, err := c.target(user(fmt.Sprint("user", i), 3))
 		if err != nil {
 			t.Fatalf("user %d: %v", i, err)
@@ -57,7 +57,7 @@ func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
 	}
 	releases[9]()
 	c.mu.Lock()
-	c.open[user("user9", 3)].lastCall = time.Now().Add(-idleTime - time.Second)
+	c.open[user("user9", 3)].lastCall = time.Now().Add(-idleTimeout - time.Second)
 	c.mu.Unlock()
 	c.closeIdle()
 	if len(c.open) != maxClients-1 {

@@ -22,7 +22,7 @@ func (c clusterService) DescribeCluster(ctx context.Context, req *v1.DescribeClu
 		found.AddDetails(ctx, target(ctx))
 	}
 	if req.PartitionLimit > 0 {
-		found.Troubled = worst(found.Troubled, int(req.PartitionLimit))
+		found.Troubled = worstPartitions(found.Troubled, int(req.PartitionLimit))
 	}
 	for i := range found.Nodes {
 		n := &found.Nodes[i]
@@ -30,11 +30,11 @@ func (c clusterService) DescribeCluster(ctx context.Context, req *v1.DescribeClu
 			n.Address = c.s.address(n.ID)
 		}
 	}
-	return answer(&v1.DescribeClusterResponse{Errors: errorsOf(err)}, found)
+	return toResponse(&v1.DescribeClusterResponse{Errors: errorsOf(err)}, found)
 }
 
-// worst returns the partitions with the worst troubles, no more than some.
-func worst(list []cli.TroubledPartition, limit int) (some []cli.TroubledPartition) {
+// worstPartitions returns up to limit unhealthy partitions, in descending order of severity.
+func worstPartitions(list []cli.TroubledPartition, limit int) (some []cli.TroubledPartition) {
 	for _, problem := range cli.Troubles {
 		for i := range list {
 			if len(some) < limit && list[i].Troubles[0] == problem {
@@ -45,7 +45,7 @@ func worst(list []cli.TroubledPartition, limit int) (some []cli.TroubledPartitio
 	return some
 }
 
-// address returns a broker's host:port on a listener for clients. The connections of this API know brokers by other names.
+// address returns a broker's host:port on a client listener. The API's own connections use internal names for brokers.
 func (s *Server) address(broker int32) string {
 	host, port, ok := s.o.Address(broker)
 	if !ok {
@@ -54,7 +54,7 @@ func (s *Server) address(broker int32) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }
 
-// AnyAddress returns the address of a broker that is up, as clients reach it. Empty: there is none.
+// AnyAddress returns the client address of an active broker, or "" if there is none.
 func (s *Server) AnyAddress() string {
 	for _, id := range s.o.Nodes() {
 		if address := s.address(id); address != "" {
@@ -70,7 +70,7 @@ func (clusterService) DescribeFeatures(ctx context.Context, _ *v1.DescribeFeatur
 	if found == nil {
 		return nil, err
 	}
-	return answer(&v1.DescribeFeaturesResponse{Errors: errorsOf(err)}, found)
+	return toResponse(&v1.DescribeFeaturesResponse{Errors: errorsOf(err)}, found)
 }
 
 // UpdateFeatures implements v1.ClusterServiceHandler.
@@ -84,5 +84,5 @@ func (clusterService) UpdateFeatures(ctx context.Context, req *v1.UpdateFeatures
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.UpdateFeaturesResponse{}, rows{"changes": changes})
+	return toResponse(&v1.UpdateFeaturesResponse{}, rows{"changes": changes})
 }

@@ -28,7 +28,7 @@ func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfig
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.DescribeConfigsResponse{Errors: errorsOf(err)}, rows{"resources": list})
+	return toResponse(&v1.DescribeConfigsResponse{Errors: errorsOf(err)}, rows{"resources": list})
 }
 
 // DiffConfigs implements v1.ConfigServiceHandler.
@@ -51,7 +51,7 @@ func (configService) DiffConfigs(ctx context.Context, req *v1.DiffConfigsRequest
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.DiffConfigsResponse{}, diff)
+	return toResponse(&v1.DiffConfigsResponse{}, diff)
 }
 
 // AlterConfigs implements v1.ConfigServiceHandler.
@@ -90,5 +90,5 @@ func (configService) AlterConfigs(ctx context.Context, req *v1.AlterConfigsReque
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.AlterConfigsResponse{}, altered)
+	return toResponse(&v1.AlterConfigsResponse{}, altered)
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/streambus/streambus/security/audit"
 )
 
-// Every error that leaves the API is one of Kafka's: what a broker has answered, or what comes next to the reason. The code of the call is
-// made of it by this table.
+// Every error that the API returns is a Kafka error: either a broker's, or the closest match for the cause. This table determines the RPC
+// status code from it.
 var codes = map[connect.Code][]*kafkaproto.Error{
 	connect.CodeUnauthenticated: {kafkaproto.ErrSaslAuthenticationFailed},
 	connect.CodePermissionDenied: {
@@ -81,12 +81,12 @@ func invalid(format string, args ...any) error {
 	return kafkaproto.ErrInvalidRequest.With(format, args...)
 }
 
-// resumable ends a stream to report something. The same call succeeds afterwards, whatever the error code says.
+// resumable ends a stream to report something. The same call succeeds afterwards, regardless of the error code.
 type resumable struct{ error }
 
 func (e resumable) Unwrap() error { return e.error }
 
-// Error makes of any error one for clients, with a v1.Error as its detail.
+// Error converts any error to an RPC error, with a v1.Error as its detail.
 func Error(err error) *connect.Error {
 	detail := detailOf(err)
 	code := codeOf(kafkaproto.ErrorForCode(int16(detail.Number)))
@@ -143,7 +143,7 @@ func detailOf(err error) *v1.Error {
 	return detail
 }
 
-// errorsOf returns one error for each thing that failed.
+// errorsOf converts each of the errors joined in err.
 func errorsOf(err error) (list []*v1.Error) {
 	if err == nil {
 		return nil
@@ -172,8 +172,8 @@ func kindOf(err error) *kafkaproto.Error {
 	var usage *cli.UsageError
 	var network net.Error
 	var call *connect.Error
-	if answer, _ := cli.BrokerError(err); answer != nil {
-		return kafkaproto.ErrorForCode(answer.Code)
+	if brokerErr, _ := cli.BrokerError(err); brokerErr != nil {
+		return kafkaproto.ErrorForCode(brokerErr.Code)
 	}
 	switch {
 	case errors.As(err, &own):
@@ -192,10 +192,10 @@ func kindOf(err error) *kafkaproto.Error {
 	case errors.As(err, new(*delivery.NotAssignedError)):
 		return kafkaproto.ErrRebalanceInProgress
 	}
-	return kafkaproto.ErrInvalidRequest // what is asked for can't be done as the cluster is
+	return kafkaproto.ErrInvalidRequest // the request is not valid in the cluster's current state
 }
 
-// flags are words such as --to-earliest in texts for the command line. The fields of requests are called the same, but for the spelling.
+// flags matches flags such as --to-earliest in the CLI's messages. Request fields have the same names, in camel case.
 var flags = regexp.MustCompile(`--([a-z]+)((?:-[a-z]+)*)`)
 
 func textOf(err error) string {
@@ -203,7 +203,7 @@ func textOf(err error) string {
 	if errors.As(err, &call) {
 		return call.Message()
 	}
-	text := strings.TrimPrefix(cli.Explain(err), kindOf(err).Name+": ") // clients are told the name in any case
+	text := strings.TrimPrefix(cli.Explain(err), kindOf(err).Name+": ") // the name has its own field
 	var usage *cli.UsageError
 	if !errors.As(err, &usage) {
 		return text
@@ -217,7 +217,7 @@ func textOf(err error) string {
 	})
 }
 
-// recovered makes an error of a panic.
+// recovered converts a panic to an error.
 func recovered(p any) error {
 	return kafkaproto.ErrUnknownServerError.With("internal error in the admin API: %s", fmt.Sprint(p))
 }

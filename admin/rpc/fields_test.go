@@ -14,11 +14,11 @@ import (
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
-// Answers are made of what the functions of package cli return, field by field. One that a message lacks would be left out without a word.
+// Responses are copied field by field from the results of package cli. A field that a message lacks would be dropped silently.
 func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 	for _, c := range []struct {
-		result any
-		answer proto.Message
+		result   any
+		response proto.Message
 	}{
 		{cli.ClusterDescription{}, &v1.DescribeClusterResponse{}}, {cli.Features{}, &v1.DescribeFeaturesResponse{}}, {cli.FeatureChange{}, &v1.FeatureChange{}},
 		{cli.HealthReport{}, &v1.GetHealthResponse{}}, {cli.RestartCheck{}, &v1.CheckRestartResponse{}}, {cli.PartitionMove{}, &v1.PartitionMove{}},
@@ -35,7 +35,7 @@ func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 		{cli.IcebergReplay{}, &v1.ReplayIcebergDeadLettersResponse{}}, {icebergstatus.TakenOver{}, &v1.TakeOverIcebergTableResponse{}},
 		{cli.WaitingPage{}, &v1.WaitingPage{}},
 	} {
-		checkFields(t, reflect.TypeOf(c.result), c.answer.ProtoReflect().Descriptor())
+		checkFields(t, reflect.TypeOf(c.result), c.response.ProtoReflect().Descriptor())
 	}
 }
 

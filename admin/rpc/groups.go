@@ -48,7 +48,7 @@ func (groupService) ListGroups(ctx context.Context, req *v1.ListGroupsRequest) (
 		cli.GroupList(list).AddDetails(ctx, target(ctx))
 	}
 	resp.NextPageToken = next
-	return answer(resp, rows{"groups": list})
+	return toResponse(resp, rows{"groups": list})
 }
 
 // DescribeGroups implements v1.GroupServiceHandler.
@@ -72,7 +72,7 @@ func (g groupService) DescribeGroups(ctx context.Context, req *v1.DescribeGroups
 		c := &list[i].Coordinator
 		c.Host, c.Port, _ = g.s.o.Address(c.ID)
 	}
-	return answer(&v1.DescribeGroupsResponse{Errors: errorsOf(err)}, rows{"groups": list})
+	return toResponse(&v1.DescribeGroupsResponse{Errors: errorsOf(err)}, rows{"groups": list})
 }
 
 // ResetOffsets implements v1.GroupServiceHandler.
@@ -97,10 +97,10 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 	if reset == nil {
 		return nil, err
 	}
-	return answer(&v1.ResetOffsetsResponse{Errors: errorsOf(err)}, reset)
+	return toResponse(&v1.ResetOffsetsResponse{Errors: errorsOf(err)}, reset)
 }
 
-// resetTo finds out which of Kafka's ways to name an offset a text is.
+// resetTo determines which of Kafka's offset reset options a string specifies.
 func resetTo(to string) (r cli.ResetTo, err error) {
 	_, notNumber := strconv.ParseInt(to, 10, 64)
 	_, notDuration := time.ParseDuration(to)
@@ -138,7 +138,7 @@ func (groupService) DeleteOffsets(ctx context.Context, req *v1.DeleteOffsetsRequ
 	if deleted == nil || err != nil && !anyDeleted(deleted.Offsets) {
 		return nil, err
 	}
-	return answer(&v1.DeleteOffsetsResponse{Errors: errorsOf(err)}, deleted)
+	return toResponse(&v1.DeleteOffsetsResponse{Errors: errorsOf(err)}, deleted)
 }
 
 func anyDeleted(list []cli.DeletedOffset) bool {
@@ -162,10 +162,10 @@ func (groupService) DeleteGroups(ctx context.Context, req *v1.DeleteGroupsReques
 	if deleted == nil || len(deleted.Deleted) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.DeleteGroupsResponse{Errors: errorsOf(err)}, deleted)
+	return toResponse(&v1.DeleteGroupsResponse{Errors: errorsOf(err)}, deleted)
 }
 
-// findGroups answers a dry run of DeleteGroups with the groups that could be deleted.
+// findGroups handles a dry run of DeleteGroups: it returns the groups that could be deleted.
 func findGroups(ctx context.Context, req *v1.DeleteGroupsRequest) (*v1.DeleteGroupsResponse, error) {
 	all, err := cli.ListGroups(ctx, target(ctx), cli.ListGroupsOptions{})
 	resp := &v1.DeleteGroupsResponse{DryRun: true, Errors: errorsOf(err)}

@@ -36,7 +36,7 @@ func (h healthService) GetHealth(ctx context.Context, req *v1.GetHealthRequest) 
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.GetHealthResponse{}, report)
+	return toResponse(&v1.GetHealthResponse{}, report)
 }
 
 // CheckRestart implements v1.HealthServiceHandler.
@@ -49,7 +49,7 @@ func (h healthService) CheckRestart(ctx context.Context, req *v1.CheckRestartReq
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.CheckRestartResponse{}, result)
+	return toResponse(&v1.CheckRestartResponse{}, result)
 }
 
 // CheckProduction implements v1.ProductionServiceHandler.
@@ -58,7 +58,7 @@ func (h healthService) CheckProduction(ctx context.Context, _ *v1.CheckProductio
 	if err != nil {
 		return nil, err
 	}
-	if err := mayOnCluster(ctx, "DESCRIBE_CONFIGS", "production checks"); err != nil {
+	if err := authorizeOnCluster(ctx, "DESCRIBE_CONFIGS", "production checks"); err != nil {
 		return nil, err
 	}
 	monitor, ok := h.s.o.Health.(productionMonitor)
@@ -69,7 +69,7 @@ func (h healthService) CheckProduction(ctx context.Context, _ *v1.CheckProductio
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.CheckProductionResponse{}, report)
+	return toResponse(&v1.CheckProductionResponse{}, report)
 }
 
 // authorize requires DESCRIBE on the cluster, and returns options that hide the topics and groups that the user may not describe.
@@ -80,8 +80,8 @@ func (h healthService) authorize(ctx context.Context, ignore []string) (health.O
 	}
 	may := h.s.o.HealthRights(user.Client)
 	if !may(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, security.TheCluster) {
-		// A controller may lack the brokers' authorizer settings, so a broker has the last word.
-		if err := mayOnCluster(ctx, "DESCRIBE", "health reports"); err != nil {
+		// A controller may lack the brokers' authorizer settings, so a broker makes the final decision.
+		if err := authorizeOnCluster(ctx, "DESCRIBE", "health reports"); err != nil {
 			return health.Options{}, err
 		}
 	}

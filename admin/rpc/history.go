@@ -20,33 +20,33 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// historyMetric is a figure that nodes keep (telemetry/record.go).
+// historyMetric is a metric whose history nodes record (telemetry/record.go).
 type historyMetric struct {
 	name           string
-	topics, groups bool // kept for each of them, too
-	largest        bool // the nodes' largest value is the cluster's, not their sum
+	topics, groups bool // also recorded per topic or per group
+	mergeByMax     bool // the cluster's value is the maximum over the nodes, not the sum
 }
 
 var historyMetrics = []historyMetric{
 	{name: "bytes.in", topics: true}, {name: "bytes.out", topics: true}, {name: "records.in", topics: true}, {name: "size", topics: true}, {name: "end", topics: true},
-	{name: "lag.records", groups: true, largest: true}, {name: "lag.seconds", groups: true, largest: true}, {name: "produce.seconds", largest: true},
+	{name: "lag.records", groups: true, mergeByMax: true}, {name: "lag.seconds", groups: true, mergeByMax: true}, {name: "produce.seconds", mergeByMax: true},
 }
 
 const (
-	minStep     = 5 * time.Second
-	fineHistory = time.Hour // for which there are steps of less than a minute
-	allHistory  = 24 * time.Hour
-	// maxValues limits an answer to some 4 MB.
+	minStep          = 5 * time.Second
+	fineHistory      = time.Hour // for which there are steps of less than a minute
+	historyRetention = 24 * time.Hour
+	// maxValues limits a response to about 4 MB.
 	maxValues = 1_000_000
-	// everything asks for all topics or groups. It counts as if there were countedAll of them.
-	everything = "*"
-	countedAll = 500
+	// wildcard selects all topics or groups. It counts as wildcardWeight series against maxValues.
+	wildcard       = "*"
+	wildcardWeight = 500
 )
 
 // ReadHistory implements v1.TelemetryServiceHandler.
 func (t telemetryService) ReadHistory(ctx context.Context, req *v1.ReadHistoryRequest) (*v1.ReadHistoryResponse, error) {
 	if isNode(ctx) {
-		return t.ownHistory(req)
+		return t.localHistory(req)
 	}
 	metrics, err := metricsOf(req)
 	if err != nil {
@@ -59,24 +59,24 @@ func (t telemetryService) ReadHistory(ctx context.Context, req *v1.ReadHistoryRe
 	if series := max(countNames(req.Topics)+countNames(req.Groups), 1); series*len(metrics)*w.points > maxValues {
 		return nil, invalid("%d points for each of %d series exceed the limit of %d values: increase stepSeconds or narrow the query", w.points, series*len(metrics), maxValues)
 	}
-	may, errs := mayRead(ctx, req)
+	may, errs := authorizeHistory(ctx, req)
 	if may == nil {
 		return nil, errors.Join(errs...)
 	}
-	asked := &v1.ReadHistoryRequest{
+	query := &v1.ReadHistoryRequest{
 		Metrics: metrics, Topics: req.Topics, Groups: req.Groups, StepSeconds: int32(w.step / time.Second),
 		From: strconv.FormatInt(w.from.UnixMilli(), 10), To: strconv.FormatInt(w.end().UnixMilli(), 10),
 	}
-	answers, silent := askNodes(ctx, t.s, nodeTime, func() (*v1.ReadHistoryResponse, error) { return t.ownHistory(asked) },
+	responses, nodeErrs := queryNodes(ctx, t.s, nodeTimeout, func() (*v1.ReadHistoryResponse, error) { return t.localHistory(query) },
 		func(ctx context.Context, c *connect.Client) (*v1.ReadHistoryResponse, error) {
-			return v1.NewTelemetryServiceClient(c).ReadHistory(ctx, asked)
+			return v1.NewTelemetryServiceClient(c).ReadHistory(ctx, query)
 		})
-	if len(answers) == 0 {
-		return nil, errors.Join(silent...)
+	if len(responses) == 0 {
+		return nil, errors.Join(nodeErrs...)
 	}
 	sum := summedSeries{}
-	for _, a := range answers {
-		for _, s := range a.answer.Series {
+	for _, a := range responses {
+		for _, s := range a.response.Series {
 			if s.Topic != nil && !may.topics[*s.Topic] || s.Group != nil && !may.groups[*s.Group] {
 				continue
 			}
@@ -87,11 +87,11 @@ func (t telemetryService) ReadHistory(ctx context.Context, req *v1.ReadHistoryRe
 		}
 	}
 	return &v1.ReadHistoryResponse{
-		Begin: timestamppb.New(w.from), StepSeconds: asked.StepSeconds, Series: sum.sorted(), Errors: errorsOf(errors.Join(append(errs, silent...)...)),
+		Begin: timestamppb.New(w.from), StepSeconds: query.StepSeconds, Series: sum.sorted(), Errors: errorsOf(errors.Join(append(errs, nodeErrs...)...)),
 	}, nil
 }
 
-// metricsOf returns the metrics that a request is about.
+// metricsOf returns the metrics that a request selects.
 func metricsOf(req *v1.ReadHistoryRequest) (names []string, err error) {
 	var known []string
 	for _, m := range historyMetrics {
@@ -109,13 +109,13 @@ func metricsOf(req *v1.ReadHistoryRequest) (names []string, err error) {
 }
 
 func countNames(names []string) int {
-	if slices.Contains(names, everything) {
-		return countedAll + len(names) - 1
+	if slices.Contains(names, wildcard) {
+		return wildcardWeight + len(names) - 1
 	}
 	return len(names)
 }
 
-// window is a time with steps, all of which are over: before, some nodes have measured the last one, and others not.
+// window is a time range of completed steps. It excludes the current step, which only some nodes may have sampled.
 type window struct {
 	from   time.Time
 	step   time.Duration
@@ -133,7 +133,7 @@ func windowOf(req *v1.ReadHistoryRequest, now time.Time) (w window, err error) {
 	if err != nil {
 		return w, invalid("to: %w", err)
 	}
-	if req.StepSeconds < 0 || time.Duration(req.StepSeconds)*time.Second > allHistory {
+	if req.StepSeconds < 0 || time.Duration(req.StepSeconds)*time.Second > historyRetention {
 		return w, invalid("stepSeconds %d is not between 5 and 86400", req.StepSeconds)
 	}
 	w.step = max(time.Duration(req.StepSeconds)*time.Second, minStep)
@@ -145,24 +145,24 @@ func windowOf(req *v1.ReadHistoryRequest, now time.Time) (w window, err error) {
 	if over := now.Truncate(minStep); to.After(over) {
 		to = over
 	}
-	if oldest := now.Add(-allHistory); from.Before(oldest) {
+	if oldest := now.Add(-historyRetention); from.Before(oldest) {
 		from = oldest
 	}
-	w.from = time.Unix(0, from.UnixNano()/int64(w.step)*int64(w.step)) // as the steps of the nodes
+	w.from = time.Unix(0, from.UnixNano()/int64(w.step)*int64(w.step)) // aligned with the nodes' steps
 	if w.points = int(to.Sub(w.from) / w.step); w.points < 1 {
 		return w, invalid("the range between from and to is shorter than one step of %s", w.step)
 	}
 	return w, nil
 }
 
-// allowed are the topics and groups whose figures a user may see.
+// allowed holds the topics and groups whose metrics a user may read.
 type allowed struct{ topics, groups map[string]bool }
 
-// mayRead looks whether a user may see what he or she asks for. It returns nil if that is so of nothing, and an error for each topic and group of which
-// it is not. Figures of the cluster need DESCRIBE on the cluster.
-func mayRead(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed, []error) {
+// authorizeHistory returns the topics and groups that the user may read, and an error for each requested one that is denied. The result is
+// nil if all are denied. Cluster-wide metrics require DESCRIBE on the cluster.
+func authorizeHistory(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed, []error) {
 	if len(req.Topics)+len(req.Groups) == 0 {
-		if err := mayOnCluster(ctx, "DESCRIBE", "cluster-wide metrics"); err != nil {
+		if err := authorizeOnCluster(ctx, "DESCRIBE", "cluster-wide metrics"); err != nil {
 			return nil, []error{err}
 		}
 		return &allowed{}, nil
@@ -186,7 +186,7 @@ func mayRead(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed, []error
 			a.groups[g.Group] = true
 		}
 		for _, name := range req.Groups {
-			if name != everything && !a.groups[name] {
+			if name != wildcard && !a.groups[name] {
 				errs = append(errs, kafkaproto.ErrGroupIDNotFound.With("group %s: not found or not authorized", name))
 			}
 		}
@@ -200,14 +200,14 @@ func mayRead(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed, []error
 // visibleTopics returns which of some topics a user may DESCRIBE, with an error for each other one.
 func visibleTopics(ctx context.Context, names []string) (visible map[string]bool, errs []error, err error) {
 	req := kmsg.NewPtrMetadataRequest()
-	if !slices.Contains(names, everything) {
+	if !slices.Contains(names, wildcard) {
 		for _, name := range names {
 			t := kmsg.NewMetadataRequestTopic()
 			t.Topic = kmsg.StringPtr(name)
 			req.Topics = append(req.Topics, t)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	resp, err := req.RequestWith(ctx, target(ctx).Client)
 	if err != nil {
@@ -227,8 +227,8 @@ func visibleTopics(ctx context.Context, names []string) (visible map[string]bool
 	return visible, errs, nil
 }
 
-// ownHistory tells what this node has measured. The request is one that another node, or ReadHistory, has made.
-func (t telemetryService) ownHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistoryResponse, error) {
+// localHistory returns this node's samples. The request must be normalized, as by ReadHistory on this or another node.
+func (t telemetryService) localHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistoryResponse, error) {
 	from, err1 := strconv.ParseInt(req.From, 10, 64)
 	to, err2 := strconv.ParseInt(req.To, 10, 64)
 	step := time.Duration(req.StepSeconds) * time.Second
@@ -251,12 +251,12 @@ func (t telemetryService) ownHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistor
 			add(m.name, "", &v1.Series{})
 		}
 		if m.topics {
-			for _, name := range t.kept(m.name, req.Topics) {
+			for _, name := range t.expandWildcard(m.name, req.Topics) {
 				add(m.name, name, &v1.Series{Topic: &name})
 			}
 		}
 		if m.groups {
-			for _, name := range t.kept(m.name, req.Groups) {
+			for _, name := range t.expandWildcard(m.name, req.Groups) {
 				add(m.name, name, &v1.Series{Group: &name})
 			}
 		}
@@ -264,9 +264,9 @@ func (t telemetryService) ownHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistor
 	return resp, nil
 }
 
-// kept replaces * by the names that this node has figures of.
-func (t telemetryService) kept(metric string, names []string) []string {
-	if slices.Contains(names, everything) {
+// expandWildcard replaces * with the names for which this node has samples.
+func (t telemetryService) expandWildcard(metric string, names []string) []string {
+	if slices.Contains(names, wildcard) {
 		names = t.s.o.HistoryNames(metric)
 	}
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" })
@@ -278,14 +278,14 @@ type seriesKey struct {
 	node         int32
 }
 
-// summedSeries are the nodes' series in one.
+// summedSeries aggregates the series of all nodes.
 type summedSeries map[seriesKey]*v1.Series
 
 // add adds a series of a node to that of the cluster, or keeps it as the node's own.
 func (sum summedSeries) add(s *v1.Series, node *int32) {
 	key := seriesKey{metric: slices.IndexFunc(historyMetrics, func(m historyMetric) bool { return m.name == s.Metric }), topic: s.GetTopic(), group: s.GetGroup(), node: -1}
 	if key.metric < 0 {
-		return // of a later release
+		return // a metric of a newer release
 	}
 	if node != nil {
 		key.node = *node
@@ -301,7 +301,7 @@ func (sum summedSeries) add(s *v1.Series, node *int32) {
 		case math.IsNaN(float64(v)):
 		case math.IsNaN(float64(before)):
 			to.Values[i] = v
-		case historyMetrics[key.metric].largest:
+		case historyMetrics[key.metric].mergeByMax:
 			to.Values[i] = max(before, v)
 		default:
 			to.Values[i] = before + v

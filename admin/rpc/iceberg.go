@@ -20,7 +20,7 @@ func (icebergService) GetIcebergStatus(ctx context.Context, req *v1.GetIcebergSt
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.GetIcebergStatusResponse{}, rows{"topics": list})
+	return toResponse(&v1.GetIcebergStatusResponse{}, rows{"topics": list})
 }
 
 type icebergTableService struct{}
@@ -37,7 +37,7 @@ func (icebergTableService) CreateIcebergTable(ctx context.Context, req *v1.Creat
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.CreateIcebergTableResponse{}, table)
+	return toResponse(&v1.CreateIcebergTableResponse{}, table)
 }
 
 // ReplayIcebergDeadLetters implements v1.IcebergTableServiceHandler.
@@ -49,7 +49,7 @@ func (icebergTableService) ReplayIcebergDeadLetters(ctx context.Context, req *v1
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.ReplayIcebergDeadLettersResponse{}, replay)
+	return toResponse(&v1.ReplayIcebergDeadLettersResponse{}, replay)
 }
 
 // TakeOverIcebergTable implements v1.IcebergTableServiceHandler.
@@ -61,5 +61,5 @@ func (icebergTableService) TakeOverIcebergTable(ctx context.Context, req *v1.Tak
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.TakeOverIcebergTableResponse{}, tables[0])
+	return toResponse(&v1.TakeOverIcebergTableResponse{}, tables[0])
 }

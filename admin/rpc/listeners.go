@@ -12,18 +12,18 @@ import (
 	"github.com/streambus/streambus/cli/doctor"
 )
 
-// checkTime is how long each step of the way to a listener may take. Between the nodes of a cluster it is milliseconds.
-const checkTime = 2 * time.Second
+// listenerCheckTimeout limits each step of connecting to a listener. Within a cluster, a step takes milliseconds.
+const listenerCheckTimeout = 2 * time.Second
 
-// CheckListeners implements v1.ClusterServiceHandler. It goes over the network as clients do, and not by the user's connections, which need none of the
-// advertised addresses.
+// CheckListeners implements v1.ClusterServiceHandler. It connects over the network like a client, because the API's own connections bypass
+// the advertised addresses.
 func (c clusterService) CheckListeners(ctx context.Context, _ *v1.CheckListenersRequest) (*v1.CheckListenersResponse, error) {
-	if err := mayOnCluster(ctx, "DESCRIBE", "broker addresses"); err != nil {
+	if err := authorizeOnCluster(ctx, "DESCRIBE", "broker addresses"); err != nil {
 		return nil, err
 	}
 	cluster, listeners := c.s.o.Listeners()
 	slices.SortStableFunc(listeners, func(a, b doctor.Listener) int { return cmp.Compare(a.Broker, b.Broker) })
-	checked, err := doctor.CheckListeners(ctx, doctor.Options{Timeout: checkTime, Dial: c.s.o.DialListener}, cluster, listeners)
+	checked, err := doctor.CheckListeners(ctx, doctor.Options{Timeout: listenerCheckTimeout, Dial: c.s.o.DialListener}, cluster, listeners)
 	if err != nil {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ import (
 // the other nodes under its own identity. They authenticate it as a cluster member, and return only local data.
 
 const (
-	nodeTime    = 5 * time.Second // for which a node waits for another one
-	maxFromNode = 64 << 20        // bytes of an answer
+	nodeTimeout          = 5 * time.Second // for another node's response
+	maxNodeResponseBytes = 64 << 20        // of one response
 )
 
 // WithNode returns a context for the calls of another node of the cluster.
@@ -49,47 +49,47 @@ func nodeClient(dial func(node int32) (net.Conn, error)) *http.Client {
 	}}
 }
 
-// told is what a node has answered.
-type told[T any] struct {
-	node   int32
-	answer T
+// nodeResponse is the response of one node.
+type nodeResponse[T any] struct {
+	node     int32
+	response T
 }
 
-// askNodes returns the responses of all brokers to a call, and an error for each one that is inactive, fails or times out.
-func askNodes[T any](ctx context.Context, s *Server, within time.Duration, own func() (T, error), call func(context.Context, *connect.Client) (T, error)) (answers []told[T], errs []error) {
-	ctx, cancel := context.WithTimeout(ctx, within)
+// queryNodes returns the responses of all brokers to a call, and an error for each one that is inactive, fails or times out.
+func queryNodes[T any](ctx context.Context, s *Server, timeout time.Duration, own func() (T, error), call func(context.Context, *connect.Client) (T, error)) (responses []nodeResponse[T], errs []error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var mu sync.Mutex
-	take := func(node int32, answer T, err error) {
+	collect := func(node int32, response T, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
 			errs = append(errs, kindOf(err).With("node %d: %s", node, textOf(err)))
 			return
 		}
-		answers = append(answers, told[T]{node, answer})
+		responses = append(responses, nodeResponse[T]{node, response})
 	}
-	var asking sync.WaitGroup
+	var pending sync.WaitGroup
 	for _, node := range s.o.Nodes() {
-		asking.Go(func() {
+		pending.Go(func() {
 			if node == s.o.NodeID {
-				answer, err := own()
-				take(node, answer, err)
+				response, err := own()
+				collect(node, response, err)
 				return
 			}
-			transport := connecthttp.NewTransport(s.nodes, fmt.Sprintf("http://node-%d", node), connecthttp.WithReadMaxBytes(maxFromNode))
-			answer, err := call(ctx, connect.NewClient(transport))
-			take(node, answer, nodeError(err))
+			transport := connecthttp.NewTransport(s.nodes, fmt.Sprintf("http://node-%d", node), connecthttp.WithReadMaxBytes(maxNodeResponseBytes))
+			response, err := call(ctx, connect.NewClient(transport))
+			collect(node, response, nodeError(err))
 		})
 	}
-	asking.Wait()
-	if len(answers) == 0 && len(errs) == 0 {
+	pending.Wait()
+	if len(responses) == 0 && len(errs) == 0 {
 		errs = append(errs, errNoBroker)
 	}
 	for _, node := range s.InactiveNodes() {
 		errs = append(errs, kafkaproto.ErrBrokerNotAvailable.With("node %d: unreachable or not serving, so its data is missing", node))
 	}
-	return answers, errs
+	return responses, errs
 }
 
 // InactiveNodes returns the registered brokers that are fenced or shutting down.
@@ -100,7 +100,7 @@ func (s *Server) InactiveNodes() []int32 {
 	return s.o.InactiveNodes()
 }
 
-// nodeError makes Kafka's error of what a node has answered, or of its silence.
+// nodeError converts a node's error response, or a transport failure, to a Kafka error.
 func nodeError(err error) error {
 	var e *connect.Error
 	switch {

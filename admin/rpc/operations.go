@@ -10,8 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// ListOperations implements v1.AccessServiceHandler. Who may do nothing is told so: that is no error here. Kafka tells what is allowed with the
-// cluster and with topics. It has no such answer for transactional ids, nor one for groups of all types.
+// ListOperations implements v1.AccessServiceHandler. A user without permissions gets empty lists, not an error. The Kafka protocol reports
+// the authorized operations for the cluster and for topics, but not for transactional ids or for all group types.
 func (a accessService) ListOperations(ctx context.Context, req *v1.ListOperationsRequest) (*v1.ListOperationsResponse, error) {
 	for field, names := range map[string][]string{"topics": req.Topics, "groups": req.Groups, "transactionalIds": req.TransactionalIds} {
 		if len(names) == 0 {
@@ -49,7 +49,7 @@ func (a accessService) ListOperations(ctx context.Context, req *v1.ListOperation
 	return resp, nil
 }
 
-// operations returns what is allowed with a resource.
+// operations returns the authorized operations on a resource.
 func operations(may Rights, on kmsg.ACLResourceType, name string) []string {
 	return cli.OperationsOn(on, func(o kmsg.ACLOperation) bool { return may(o, on, name) })
 }

@@ -18,7 +18,7 @@ import (
 const (
 	defaultPage = 100
 	maxPageSize = 1000
-	maxNames    = 1000 // of things that one request describes
+	maxNames    = 1000 // of resources in one request
 )
 
 // pageRequest is a request for a page of a list.
@@ -59,14 +59,14 @@ func compareColumns(a, b column) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Text, b.Text))
 }
 
-// pageToken says which row was the last one of a page. What is added or removed in front of it shifts nothing.
+// pageToken identifies the last row of a page, so adding or removing earlier rows does not shift the next page.
 type pageToken struct {
-	List uint64 `json:"l"` // of the request, without size and token
+	List uint64 `json:"l"` // hash of the request, without page size and token
 	Last column `json:"c"`
 	Name string `json:"i"`
 }
 
-// pageOf sorts rows, and returns those that a request asks for with the token of the next page. name is what tells rows apart.
+// pageOf sorts rows, and returns the requested page and the token of the next one. name returns a row's unique key.
 func pageOf[T any](req pageRequest, orderBy string, rows []T, name func(*T) string, columns map[string]func(*T) column) ([]T, string, error) {
 	order, descending := strings.CutPrefix(orderBy, "-")
 	by, ok := columns[order]
@@ -100,7 +100,7 @@ func pageOf[T any](req pageRequest, orderBy string, rows []T, name func(*T) stri
 		sorted[i] = &rows[i]
 	}
 	slices.SortFunc(sorted, func(a, b *T) int { return compare(by(a), by(b), name(a), name(b)) })
-	list := listOf(req)
+	list := queryHash(req)
 	if text := req.GetPageToken(); text != "" {
 		last, err := parseToken(text, list)
 		if err != nil {
@@ -134,8 +134,8 @@ func parseToken(text string, list uint64) (t pageToken, err error) {
 	return t, nil
 }
 
-// listOf identifies a list by everything that a request says about it.
-func listOf(req pageRequest) uint64 {
+// queryHash identifies a list by all fields of its request, except the page size and token.
+func queryHash(req pageRequest) uint64 {
 	bare := proto.Clone(req).ProtoReflect()
 	for _, name := range []protoreflect.Name{"page_size", "page_token"} {
 		bare.Clear(bare.Descriptor().Fields().ByName(name))
@@ -143,10 +143,10 @@ func listOf(req pageRequest) uint64 {
 	data, _ := proto.MarshalOptions{Deterministic: true}.Marshal(bare.Interface())
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%s %s", bare.Descriptor().FullName(), data)
-	return h.Sum64() >> 11 // so that it is the same as a number in JSON
+	return h.Sum64() >> 11 // 53 bits, which a JSON number represents exactly
 }
 
-// containing is a regular expression for names that have a text, in any case.
+// containing returns a regular expression that matches names containing text, ignoring case.
 func containing(text string) string {
 	if text == "" {
 		return ""
@@ -154,7 +154,7 @@ func containing(text string) string {
 	return "(?i:.*" + regexp.QuoteMeta(text) + ".*)"
 }
 
-// hasText is containing for lists that are filtered here.
+// hasText is the equivalent of containing for lists that are filtered locally.
 func hasText(name, text string) bool {
 	return strings.Contains(strings.ToLower(name), strings.ToLower(text))
 }
@@ -162,7 +162,7 @@ func hasText(name, text string) bool {
 func text(s string) column  { return column{Text: s} }
 func number(n int64) column { return column{Number: n} }
 
-// checkNames refuses requests for too many things, and for none.
+// checkNames rejects an empty list, too many names, and an empty name.
 func checkNames(field string, names []string) error {
 	if len(names) == 0 || len(names) > maxNames {
 		return invalid("%s: specify between 1 and %d names", field, maxNames)

@@ -31,7 +31,7 @@ func (r *receiver) Receive(msg any) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer func() {
-		if p := recover(); p != nil { // on a goroutine of the call's own it would end the process
+		if p := recover(); p != nil { // a panic on a goroutine that the handler started would crash the process
 			err = recovered(p)
 		}
 	}()
@@ -44,7 +44,7 @@ func (r *receiver) Receive(msg any) (err error) {
 	}
 }
 
-// end returns when nobody receives any more.
+// end interrupts a running Receive, and waits for it to return.
 func (r *receiver) end(ctx context.Context) {
 	close(r.ended)
 	if !r.mu.TryLock() {

@@ -15,7 +15,7 @@ import (
 
 type recordService struct{ s *Server }
 
-// recordMessage is a record that was read. It shares the record's bytes.
+// recordMessage converts a fetched record to a message, which shares the record's bytes.
 func recordMessage(r *kgo.Record) *v1.Record {
 	timestamp, kind := r.Timestamp.UnixMilli(), "CreateTime"
 	if r.Attrs.TimestampType() == 1 {
@@ -43,7 +43,7 @@ func headersToWrite(headers []*v1.Header) (out []kgo.RecordHeader) {
 	return out
 }
 
-// recordToWrite is the record that a message describes. topic is for one that names none.
+// recordToWrite converts a message to a record. topic is the default topic.
 func recordToWrite(m *v1.Record, topic string) (*kgo.Record, error) {
 	r := &kgo.Record{Topic: m.Topic, Partition: -1, Key: m.Key, Value: m.Value, Headers: headersToWrite(m.Headers)}
 	if r.Topic == "" {
@@ -87,7 +87,7 @@ func recordSize(r *kgo.Record) int {
 	return size
 }
 
-// startOf reads where a consumer begins: a word, an offset, or a time.
+// startOf parses a consumer's start position: a keyword, an offset, or a time.
 func startOf(from string) (cli.Start, error) {
 	if from == "" {
 		from = "earliest"
@@ -135,18 +135,17 @@ func (recordService) DeleteRecords(ctx context.Context, req *v1.DeleteRecordsReq
 	if err != nil && failed == len(deleted.Partitions) {
 		return nil, err
 	}
-	return answer(&v1.DeleteRecordsResponse{Errors: errorsOf(err)}, deleted)
+	return toResponse(&v1.DeleteRecordsResponse{Errors: errorsOf(err)}, deleted)
 }
 
 type flushKey struct{}
 
-// WithFlush returns a context for a stream whose answers are collected. flush sends them on; streams call it when nothing more is there for
-// the moment.
+// WithFlush returns a context for a stream whose responses are buffered. The stream calls flush to send them whenever it becomes idle.
 func WithFlush(ctx context.Context, flush func() error) context.Context {
 	return context.WithValue(ctx, flushKey{}, flush)
 }
 
-// withDeferredFlush makes a gRPC stream collect its messages like those of package rest. It would otherwise write each by itself.
+// withDeferredFlush makes a gRPC stream buffer its messages like those of package rest. It would otherwise write each by itself.
 func withDeferredFlush(ctx context.Context) context.Context {
 	if request := budget.Of(ctx); request != nil && ctx.Value(flushKey{}) == nil {
 		return WithFlush(ctx, request.DeferFlushes())

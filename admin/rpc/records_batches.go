@@ -14,44 +14,44 @@ import (
 
 const (
 	maxBatchesInFlight = 8 // of a stream, without an acknowledgement
-	// fullBatchBytes ends a batch that is read. gRPC's clients refuse messages above 4 MiB by default.
+	// fullBatchBytes ends a batch that is read. gRPC's clients reject messages above 4 MiB by default.
 	fullBatchBytes = 1 << 20
 )
 
 // ReadBatches implements v1.RecordServiceHandler.
 func (s recordService) ReadBatches(ctx context.Context, req *v1.ReadRequest, stream v1.RecordServiceReadBatchesServerStream) error {
-	return s.read(ctx, req, &batchSender{stream: stream, batch: v1.Batch{Topic: req.Topic, Partition: new(int32)}, room: make([]v1.BatchRecord, maxRecords)})
+	return s.read(ctx, req, &batchSender{stream: stream, batch: v1.Batch{Topic: req.Topic, Partition: new(int32)}, buffer: make([]v1.BatchRecord, maxRecords)})
 }
 
 // batchSender gathers the records of one partition in a message. Send has encoded the message when it returns, so its memory serves the next one.
 type batchSender struct {
 	stream v1.RecordServiceReadBatchesServerStream
 	batch  v1.Batch
-	room   []v1.BatchRecord // what batch.Records point to
+	buffer []v1.BatchRecord // backing storage of batch.Records
 	bytes  int
 }
 
 func (s *batchSender) record(r *kgo.Record) error {
 	size := recordSize(r)
 	if r.Partition != *s.batch.Partition || len(s.batch.Records) == maxRecords || s.bytes+size > fullBatchBytes {
-		if err := s.sendHeld(); err != nil {
+		if err := s.sendBuffered(); err != nil {
 			return err
 		}
 		*s.batch.Partition = r.Partition
 	}
-	m := &s.room[len(s.batch.Records)]
+	m := &s.buffer[len(s.batch.Records)]
 	m.Offset, m.Timestamp, m.Key, m.Value, m.Headers = r.Offset, r.Timestamp.UnixMilli(), r.Key, r.Value, headerMessages(r.Headers)
 	s.batch.Records = append(s.batch.Records, m)
 	s.bytes += size
 	return nil
 }
 
-func (s *batchSender) sendHeld() error {
+func (s *batchSender) sendBuffered() error {
 	if len(s.batch.Records) == 0 {
 		return nil
 	}
 	err := s.stream.Send(&v1.ReadBatchesResponse{Batch: &s.batch})
-	clear(s.room[:len(s.batch.Records)]) // each value would keep the whole answer of its fetch in memory
+	clear(s.buffer[:len(s.batch.Records)]) // each value would keep its whole fetch response in memory
 	s.batch.Records, s.bytes = s.batch.Records[:0], 0
 	return err
 }
@@ -63,10 +63,10 @@ func (s *batchSender) progress(p *v1.ReadProgress) error {
 // ProduceBatches implements v1.RecordServiceHandler.
 func (recordService) ProduceBatches(ctx context.Context, stream v1.RecordServiceProduceBatchesServerStream) error {
 	w := &batchWriter{stream: newProduceStream(ctx, maxBatchesInFlight, stream.Receive, stream.Send)}
-	return w.stream.run(w.next, w.answered, w.failUnsent)
+	return w.stream.run(w.next, w.onResult, w.failUnsent)
 }
 
-// batchWriter takes batches apart into records, and puts their answers together again.
+// batchWriter splits batches into records, and combines their results into one acknowledgement per batch.
 type batchWriter struct {
 	stream           *produceStream[v1.Batch, v1.BatchAcknowledgement]
 	unsent           []kgo.Record // of the newest batch
@@ -77,7 +77,7 @@ type batchWriter struct {
 	open []*openBatch // in the order of the stream
 }
 
-// openBatch is a batch of which some records have no answer yet.
+// openBatch is a batch in which some records have no result yet.
 type openBatch struct {
 	first   int64 // the number of its first record in the stream
 	waiting int
@@ -105,7 +105,7 @@ func (w *batchWriter) next() (*kgo.Record, error) {
 	return r, nil
 }
 
-func (w *batchWriter) answered(number int64, r *kgo.Record, err error) {
+func (w *batchWriter) onResult(number int64, r *kgo.Record, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.results++
@@ -131,7 +131,7 @@ func (w *batchWriter) failUnsent() {
 	}
 	w.mu.Unlock()
 	for ; next < end; next++ {
-		w.answered(next, &kgo.Record{Partition: -1, Offset: -1}, delivery.NotSent("the stream ended before the record was sent"))
+		w.onResult(next, &kgo.Record{Partition: -1, Offset: -1}, delivery.NotSent("the stream ended before the record was sent"))
 	}
 }
 

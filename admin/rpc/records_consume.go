@@ -40,7 +40,7 @@ const (
 	pollTick       = 250 * time.Millisecond // how often a stream without records checks its timers
 	commitInterval = 100 * time.Millisecond
 	closeTimeout   = 10 * time.Second
-	// handoverTimeout is how long a revocation waits for progress of a client that is not told about it.
+	// handoverTimeout is how long a revocation waits for progress of a client that is not notified of it.
 	handoverTimeout = 10 * time.Second
 )
 
@@ -72,7 +72,7 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 	if err := checkConsumeRequest(req); err != nil {
 		return err
 	}
-	user, _ := UserOf(ctx) // around has checked it
+	user, _ := UserOf(ctx) // intercept has checked it
 	c := &consumeCall{stream: stream, req: req, memory: fetches.NewReader(ctx, user.Principal)}
 	defer c.memory.Close()
 	c.ctx, c.cancel = context.WithCancelCause(withDeferredFlush(ctx))
@@ -147,7 +147,7 @@ func (c *consumeCall) join() (err error) {
 	req, t := c.req, target(c.ctx)
 	o := delivery.ConsumerOptions{
 		Group: req.Group, Topics: distinct(req.Topics), UntilEnd: req.UntilEnd, ReadCommitted: req.ReadCommitted,
-		CommitInterval: commitInterval, ConfirmTimeout: handoverTimeout, Timeout: requestTime, Memory: c.memory,
+		CommitInterval: commitInterval, ConfirmTimeout: handoverTimeout, Timeout: requestTimeout, Memory: c.memory,
 	}
 	if o.Start, err = groupStart(req.From); err != nil {
 		return err

@@ -15,7 +15,7 @@ type chargedSink struct {
 
 // charged wraps the sink of a call, and returns the target for its consumer. The caller closes the sink.
 func charged(ctx context.Context, sink cli.RecordSink) (chargedSink, cli.Target) {
-	user, _ := UserOf(ctx) // around has checked it
+	user, _ := UserOf(ctx) // intercept has checked it
 	s, t := chargedSink{sink, fetches.NewReader(ctx, user.Principal)}, target(ctx)
 	t.Options = s.Options(t.Client)
 	return s, t

@@ -51,8 +51,8 @@ func sameFailure(a, b error) bool {
 	return x.Code == y.Code && x.MayBeStored == y.MayBeStored
 }
 
-// Produce writes records as the user of a context, for requests that are no calls. It returns an error or nil for each record, and sets
-// the partition and offset of those that are acknowledged. If err is not nil, nothing was written.
+// Produce writes records as the user of a context, for requests other than RPCs. It returns an error or nil for each record, and sets the
+// partition and offset of those that are acknowledged. If err is not nil, nothing was written.
 func (s *Server) Produce(ctx context.Context, records []*kgo.Record) (results []error, err error) {
 	user, err := UserOf(ctx)
 	if err != nil {

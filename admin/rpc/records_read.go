@@ -15,22 +15,22 @@ import (
 	"github.com/streambus/streambus/internal/recordfilter"
 )
 
-// progressInterval is how often a reader is told how far the stream has looked.
+// progressInterval is how often a read stream reports its progress.
 const progressInterval = time.Second
 
-// errEnough ends a stream that has all that was asked for.
-var errEnough = errors.New("enough records")
+// errCountReached ends a stream that has sent the requested number of records.
+var errCountReached = errors.New("enough records")
 
 // Read implements v1.RecordServiceHandler.
 func (s recordService) Read(ctx context.Context, req *v1.ReadRequest, stream v1.RecordServiceReadServerStream) error {
 	return s.read(ctx, req, singleRecords{stream})
 }
 
-// readSender makes the messages of a stream that reads.
+// readSender builds and sends the messages of a read stream.
 type readSender interface {
 	record(*kgo.Record) error
-	// sendHeld sends the records that wait for more to fill their message.
-	sendHeld() error
+	// sendBuffered sends the records of a partly filled message.
+	sendBuffered() error
 	progress(*v1.ReadProgress) error
 }
 
@@ -43,7 +43,7 @@ func (s singleRecords) record(r *kgo.Record) error {
 	return s.stream.Send(&v1.ReadResponse{Record: recordMessage(r)})
 }
 
-func (singleRecords) sendHeld() error { return nil }
+func (singleRecords) sendBuffered() error { return nil }
 
 func (s singleRecords) progress(p *v1.ReadProgress) error {
 	return s.stream.Send(&v1.ReadResponse{Progress: p})
@@ -63,22 +63,22 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	}
 	o := cli.NewConsumeOptions(req.Topic)
 	o.Partitions, o.UntilEnd, o.ReadCommitted = selection[0].Partitions, !req.Follow, req.ReadCommitted
-	if err := partToRead(req, &o); err != nil {
+	if err := setReadRange(req, &o); err != nil {
 		return err
 	}
-	r := &readStream{ctx: ctx, out: out, filter: filter, most: req.Count, told: time.Now()}
+	r := &readStream{ctx: ctx, out: out, filter: filter, maxMatches: req.Count, lastProgress: time.Now()}
 	if len(filter) > 0 && s.s.NewDecoder != nil {
 		decode := s.s.NewDecoder(ctx)
 		r.decode = func(key bool) ([][]byte, error) { return decode(r.current, key) }
 	}
 	o.Began = func(ranges map[int32]cli.OffsetRange) {
 		if r.remaining = ranges; req.Follow {
-			for p, its := range ranges {
-				ranges[p] = cli.OffsetRange{Start: its.Start, End: cli.NoEnd}
+			for p, span := range ranges {
+				ranges[p] = cli.OffsetRange{Start: span.Start, End: cli.NoEnd}
 			}
 		}
 		if req.Announce {
-			_ = r.tell(false) // if that can't be sent, nothing else can
+			_ = r.sendProgress(false) // if this fails, so will the next send
 		}
 		if len(filter) > 0 && !req.Follow && !req.ReadCommitted {
 			r.skim(target(ctx).Client, req.Topic)
@@ -94,17 +94,17 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if err != nil && !errors.Is(err, errEnough) {
+	if err != nil && !errors.Is(err, errCountReached) {
 		return err
 	}
 	if err == nil {
 		r.remaining, r.last = nil, nil // markers of transactions may follow the last record
 	}
-	return r.tell(true)
+	return r.sendProgress(true)
 }
 
-// partToRead sets the offsets that a request asks for.
-func partToRead(req *v1.ReadRequest, o *cli.ConsumeOptions) (err error) {
+// setReadRange sets the requested offsets in o.
+func setReadRange(req *v1.ReadRequest, o *cli.ConsumeOptions) (err error) {
 	switch {
 	case len(req.Ranges) > 0 && (len(req.Partitions) > 0 || req.From != "" || req.Until != ""):
 		return invalid("ranges: cannot be combined with partitions, from or until")
@@ -125,22 +125,22 @@ func partToRead(req *v1.ReadRequest, o *cli.ConsumeOptions) (err error) {
 	return nil
 }
 
-// readStream sends the records that a filter lets through. It is a cli.RecordSink.
+// readStream sends the records that match a filter. It is a cli.RecordSink.
 type readStream struct {
-	ctx     context.Context
-	out     readSender
-	filter  recordfilter.Filter
-	decode  recordfilter.Decoder // of current, so that no closure is allocated per record; may be nil
-	current *kgo.Record
-	most    int64 // 0: no limit
+	ctx        context.Context
+	out        readSender
+	filter     recordfilter.Filter
+	decode     recordfilter.Decoder // of current, so that no closure is allocated per record; may be nil
+	current    *kgo.Record
+	maxMatches int64 // 0: no limit
 
-	looked, found int64
-	undecoded     int64
-	decodeError   string             // of the first undecoded record
-	skip          *v1.SkippedOffsets // for the next progress message
-	remaining     map[int32]cli.OffsetRange
-	last          *kgo.Record // read, but still in remaining; may be nil
-	told          time.Time   // when the progress was last sent; zero: it is due before the next record
+	scanned, found int64
+	undecoded      int64
+	decodeError    string             // of the first undecoded record
+	skip           *v1.SkippedOffsets // for the next progress message
+	remaining      map[int32]cli.OffsetRange
+	last           *kgo.Record // read, but still in remaining; may be nil
+	lastProgress   time.Time   // when the progress was last sent; zero: it is due before the next record
 }
 
 // Record implements cli.RecordSink.
@@ -152,13 +152,13 @@ func (r *readStream) Record(record *kgo.Record) error {
 		if r.ctx.Err() != nil { // without a match, no failing write would end the search
 			return r.ctx.Err()
 		}
-		if r.countUndecoded(undecoded); r.told.IsZero() {
-			if err := r.tell(false); err != nil {
+		if r.countUndecoded(undecoded); r.lastProgress.IsZero() {
+			if err := r.sendProgress(false); err != nil {
 				return err
 			}
 		}
 	}
-	r.looked++
+	r.scanned++
 	if r.last != nil && r.last.Partition != record.Partition {
 		r.noteLast()
 	}
@@ -168,12 +168,12 @@ func (r *readStream) Record(record *kgo.Record) error {
 		if err := r.out.record(record); err != nil {
 			return err
 		}
-		if r.found == r.most {
-			return errEnough
+		if r.found == r.maxMatches {
+			return errCountReached
 		}
 	}
-	if r.looked%1000 == 0 {
-		return r.tellInTime()
+	if r.scanned%1000 == 0 {
+		return r.sendProgressIfDue()
 	}
 	return nil
 }
@@ -199,7 +199,7 @@ func (r *readStream) countUndecoded(err error) {
 	}
 	if r.undecoded++; r.undecoded == 1 {
 		r.decodeError = err.Error()
-		r.told = time.Time{}
+		r.lastProgress = time.Time{}
 	}
 }
 
@@ -212,11 +212,11 @@ func (r *readStream) noteLast() {
 }
 
 func (r *readStream) advance(partition int32, next int64) {
-	its, known := r.remaining[partition]
+	span, known := r.remaining[partition]
 	if !known { // it was created while the stream follows the topic
-		its.End = cli.NoEnd
+		span.End = cli.NoEnd
 	}
-	r.remaining[partition] = cli.OffsetRange{Start: next, End: its.End}
+	r.remaining[partition] = cli.OffsetRange{Start: next, End: span.End}
 }
 
 // skipped reports a gap in a progress message of its own.
@@ -227,43 +227,43 @@ func (r *readStream) skipped(err error) {
 		r.advance(skip.Partition, skip.To)
 	}
 	r.skip = skipMessage(skip)
-	_ = r.tell(false) // if that can't be sent, nothing else can
+	_ = r.sendProgress(false) // if this fails, so will the next send
 	r.skip = nil
 }
 
 // Flush implements cli.RecordSink.
 func (r *readStream) Flush() error {
 	r.noteLast() // the record would keep its whole fetch response in memory
-	if err := r.out.sendHeld(); err != nil {
+	if err := r.out.sendBuffered(); err != nil {
 		return err
 	}
-	if err := r.tellInTime(); err != nil {
+	if err := r.sendProgressIfDue(); err != nil {
 		return err
 	}
 	return flush(r.ctx)
 }
 
-func (r *readStream) tellInTime() error {
-	if time.Since(r.told) < progressInterval {
+func (r *readStream) sendProgressIfDue() error {
+	if time.Since(r.lastProgress) < progressInterval {
 		return nil
 	}
-	return r.tell(false)
+	return r.sendProgress(false)
 }
 
-func (r *readStream) tell(done bool) error {
-	if err := r.out.sendHeld(); err != nil { // the progress counts them as read
+func (r *readStream) sendProgress(done bool) error {
+	if err := r.out.sendBuffered(); err != nil { // the progress counts them as read
 		return err
 	}
 	r.noteLast()
-	r.told = time.Now()
-	progress := &v1.ReadProgress{Looked: r.looked, Found: r.found, Done: done, Remaining: cli.FormatRanges(r.remaining), Skipped: r.skip}
+	r.lastProgress = time.Now()
+	progress := &v1.ReadProgress{Looked: r.scanned, Found: r.found, Done: done, Remaining: cli.FormatRanges(r.remaining), Skipped: r.skip}
 	if r.undecoded > 0 {
 		progress.Undecoded = new(r.undecoded)
 		progress.DecodeError = new(r.decodeError)
 	}
-	for _, its := range r.remaining {
-		if its.End != cli.NoEnd {
-			progress.RemainingOffsets += max(its.End-its.Start, 0)
+	for _, span := range r.remaining {
+		if span.End != cli.NoEnd {
+			progress.RemainingOffsets += max(span.End-span.Start, 0)
 		}
 	}
 	return r.out.progress(progress)

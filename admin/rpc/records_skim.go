@@ -25,12 +25,12 @@ import (
 // and pauses. At the first match or error, the regular client takes over.
 
 const (
-	fewestToSkim = 1000 // offsets of a partition
-	skimBytes    = 256 << 10
-	skimTime     = 5 * time.Second // for one answer
-	longestPause = 2 * time.Millisecond
-	recordCost   = 64       // bytes that take as long as an empty record
-	yieldBytes   = 32 << 10 // of records, after which others get the processor
+	minSkimOffsets = 1000 // offsets of a partition
+	skimBytes      = 256 << 10
+	skimTimeout    = 5 * time.Second // for one response
+	maxSkimPause   = 2 * time.Millisecond
+	recordCost     = 64       // per-record overhead, in equivalent bytes
+	yieldBytes     = 32 << 10 // of records, between yields of the processor
 )
 
 var errMatch = errors.New("a record matches")
@@ -42,14 +42,14 @@ type skimmer struct {
 	conns  map[string]net.Conn // by address
 	buffer []byte
 	record kgo.Record
-	bytes  int // looked at since the last yield
+	bytes  int // scanned since the last yield
 }
 
-// skim moves the starts of the remaining ranges over records that the filter does not let through. The partitions take turns.
+// skim advances the remaining ranges past records that do not match the filter. It visits the partitions round-robin.
 func (r *readStream) skim(client *kgo.Client, topic string) {
 	var left []int32
-	for p, its := range r.remaining {
-		if its.End-its.Start >= fewestToSkim {
+	for p, span := range r.remaining {
+		if span.End-span.Start >= minSkimOffsets {
 			left = append(left, p)
 		}
 	}
@@ -63,10 +63,10 @@ func (r *readStream) skim(client *kgo.Client, topic string) {
 	for len(left) > 0 {
 		for _, p := range left {
 			began := time.Now()
-			if leaders[p] == "" || s.step(leaders[p], p) != nil || r.tellInTime() != nil || r.ctx.Err() != nil {
+			if leaders[p] == "" || s.step(leaders[p], p) != nil || r.sendProgressIfDue() != nil || r.ctx.Err() != nil {
 				return
 			}
-			time.Sleep(min(time.Since(began), longestPause))
+			time.Sleep(min(time.Since(began), maxSkimPause))
 		}
 		left = slices.DeleteFunc(left, func(p int32) bool { return r.remaining[p].Start >= r.remaining[p].End })
 	}
@@ -90,31 +90,31 @@ func leadersOf(ctx context.Context, client *kgo.Client, topic string) map[int32]
 	return leaders
 }
 
-// step looks at the records of one answer.
+// step scans the records of one fetch response.
 func (s *skimmer) step(leader string, partition int32) error {
-	its := s.stream.remaining[partition]
+	span := s.stream.remaining[partition]
 	s.record.Topic = s.topic
 	s.record.Partition = partition
-	batches, err := s.fetch(leader, partition, its.Start)
-	from := its.Start
-	for err == nil && len(batches) > 0 && its.Start < its.End {
+	batches, err := s.fetch(leader, partition, span.Start)
+	from := span.Start
+	for err == nil && len(batches) > 0 && span.Start < span.End {
 		var b kafkaproto.Batch
 		if b, batches, err = kafkaproto.NextBatch(batches); err == nil {
-			err = s.pass(b, &its)
+			err = s.pass(b, &span)
 		}
 	}
-	if s.stream.remaining[partition] = its; its.Start == from {
+	if s.stream.remaining[partition] = span; span.Start == from {
 		return cmp.Or(err, io.ErrNoProgress)
 	}
 	return err
 }
 
-// pass moves the start of a range behind a batch, or to its first record that matches.
-func (s *skimmer) pass(b kafkaproto.Batch, its *cli.OffsetRange) error {
+// pass advances the start of a range past a batch, or to its first matching record.
+func (s *skimmer) pass(b kafkaproto.Batch, span *cli.OffsetRange) error {
 	err := b.CheckCRC()
 	if err == nil && !b.IsControl() {
 		err = kafkaproto.Records(b, func(r kafkaproto.Record) error {
-			if at := int64(r.Offset); at < its.Start || at >= its.End {
+			if at := int64(r.Offset); at < span.Start || at >= span.End {
 				return nil
 			}
 			s.record.Key, s.record.Value, s.record.Headers = r.Key, r.Value, s.record.Headers[:0]
@@ -134,13 +134,13 @@ func (s *skimmer) pass(b kafkaproto.Batch, its *cli.OffsetRange) error {
 				s.bytes = 0
 				env.Yield()
 			}
-			s.stream.looked++
-			its.Start = int64(r.Offset) + 1
+			s.stream.scanned++
+			span.Start = int64(r.Offset) + 1
 			return nil
 		})
 	}
 	if err == nil {
-		its.Start = min(max(its.Start, int64(b.NextOffset())), its.End)
+		span.Start = min(max(span.Start, int64(b.NextOffset())), span.End)
 	}
 	return err
 }
@@ -178,9 +178,9 @@ func (s *skimmer) fetch(leader string, partition int32, offset int64) ([]byte, e
 	return got.RecordBatches, nil
 }
 
-// exchange returns the body of the answer to a request.
+// exchange sends a request, and returns the body of the response.
 func (s *skimmer) exchange(conn net.Conn, req kmsg.Request) ([]byte, error) {
-	_ = conn.SetDeadline(time.Now().Add(skimTime)) // it fails only on a closed connection, like the write
+	_ = conn.SetDeadline(time.Now().Add(skimTimeout)) // it fails only on a closed connection, like the write
 	s.buffer = kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientName)).AppendRequest(s.buffer[:0], req, 0)
 	if _, err := conn.Write(s.buffer); err != nil {
 		return nil, err

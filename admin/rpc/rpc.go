@@ -4,7 +4,7 @@
 // Each call reaches the brokers as Kafka requests under the caller's principal (clients.go), so ACLs, quotas and limits are not repeated here.
 // Data that has no Kafka request is fetched from other nodes with the same RPCs (nodes.go).
 //
-// Read rpc.go first for what wraps each call. errors.go maps errors to Kafka's, and pages.go paginates. Each service has its own file; record
+// Read rpc.go first for the interceptor. errors.go maps errors to Kafka's, and pages.go paginates. Each service has its own file; record
 // streams are in records_*.go, and only translate for internal/delivery.
 package rpc
 
@@ -29,10 +29,11 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// Options are what a Server needs of its node.
+// Options are a Server's dependencies on its node.
 type Options struct {
 	Dial Dial
-	// Address returns a broker's address on a listener for clients. Listeners returns the cluster's id and what all brokers advertise.
+	// Address returns a broker's address on a client listener. Listeners returns the cluster id and the advertised listeners of all
+	// brokers.
 	Address   func(id int32) (host string, port int32, ok bool)
 	Listeners func() (cluster string, list []doctor.Listener)
 	NodeID    int32
@@ -40,20 +41,21 @@ type Options struct {
 	DialListener func(ctx context.Context, network, address string) (net.Conn, error)
 	// Metrics returns all metrics in Prometheus' text format.
 	Metrics func() []byte
-	// History returns figures of the last day of this node (history.Store.Read), and HistoryNames what a metric is kept of.
+	// History returns this node's samples from the last day (history.Store.Read). HistoryNames returns the topics or groups for which a
+	// metric is recorded.
 	History      func(metric, of string, from time.Time, distance time.Duration, points int) []float32
 	HistoryNames func(metric string) []string
-	// SlowRequests returns what this node remembers, without its id. AuditLog reads its file, the last event first, until take returns false; wanted
-	// says of a line's text whether it is worth decoding. nil: there is none.
+	// SlowRequests returns this node's recent slow requests, without the node id. AuditLog reads the audit file, newest event first, until
+	// take returns false; wanted reports whether a line is worth decoding. AuditLog is nil if the audit log is disabled.
 	SlowRequests func() []*v1.SlowRequest
 	AuditLog     func(wanted func(line []byte) bool, take func(*v1.AuditEvent) bool) error
-	// Rights returns what the ACLs say about a user. Only pages ask, to offer what is allowed: brokers judge each request by themselves.
+	// Rights evaluates the ACLs for a user. It only determines which actions the console offers: brokers authorize each request themselves.
 	Rights func(security.Client) Rights
 	// Health runs the health checks. HealthRights is like Rights, but denies what this node can't decide.
 	Health       healthMonitor
 	HealthRights func(security.Client) Rights
-	// Topics returns all topics that a user may describe, as this node's broker would, and all that was decided before the call is in them. nil: this
-	// node has no broker, and others are asked.
+	// Topics returns all topics that a user may describe, as this node's broker would, including all changes committed before the call. It
+	// returns nil if this node has no broker, and other nodes are then queried.
 	Topics func(context.Context, security.Client) cli.Topics
 	// Nodes are the brokers that are up, and DialNode connects to the API of one of them (WithNode).
 	Nodes    func() []int32
@@ -65,10 +67,10 @@ type Options struct {
 	Logger   *slog.Logger
 }
 
-// Rights tells whether a user may do an operation on a resource or, if it has no name, on at least one.
+// Rights reports whether a user may perform an operation on a resource or, if name is empty, on any resource of that type.
 type Rights = func(operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) bool
 
-// Server has the calls of all services.
+// Server implements the RPCs of all services.
 type Server struct {
 	*connect.Server
 	// NewDecoder returns the decoder for the filter of one call. Set it before the first call; if it is nil, filters see the stored bytes.
@@ -85,11 +87,11 @@ type Server struct {
 // maxStreams limits the concurrent streams of all principals: each has clients and records of its own.
 const maxStreams = 128
 
-// New makes a server. Close ends it.
+// New returns a server. The caller must close it.
 func New(o Options) *Server {
 	s := &Server{o: o, clients: newClients(o.Dial, o.Topics), nodes: nodeClient(o.DialNode), streams: budget.NewPool(maxStreams)}
 	s.ending, s.end = context.WithCancel(context.Background())
-	s.Server = connect.NewServer(s.around)
+	s.Server = connect.NewServer(s.intercept)
 	v1.RegisterClusterServiceHandler(s.Server, clusterService{s})
 	v1.RegisterHealthServiceHandler(s.Server, healthService{s})
 	v1.RegisterProductionServiceHandler(s.Server, healthService{s})
@@ -115,10 +117,10 @@ func (s *Server) Close() {
 	s.clients.close()
 }
 
-// User is who makes a call.
+// User is the identity of a caller.
 type User struct {
 	security.Client
-	LoggedIn bool // false: nobody had to say who he or she is
+	LoggedIn bool // false if no authentication was required
 	// Credential ends the user's requests and consumers when it becomes invalid. It may be nil.
 	Credential security.Credential
 }
@@ -129,17 +131,17 @@ type (
 	producerKey struct{}
 )
 
-// WithUser returns a context for the calls of a user. Without one they are refused.
+// WithUser returns a context for the calls of a user. Calls without a user are rejected.
 func WithUser(ctx context.Context, u User) context.Context {
 	return context.WithValue(ctx, userKey{}, u)
 }
 
-// WithRefusal returns a context in which all calls fail with an error, because nobody is known to make them.
+// WithRefusal returns a context in which all calls fail with err, because the caller was not authenticated or admitted.
 func WithRefusal(ctx context.Context, err error) context.Context {
 	return context.WithValue(ctx, userKey{}, err)
 }
 
-// target is the cluster as the user of a call sees it.
+// target returns the cluster client that acts as the user of a call.
 func target(ctx context.Context) cli.Target {
 	t, _ := ctx.Value(targetKey{}).(cli.Target)
 	return t
@@ -150,7 +152,7 @@ func producer(ctx context.Context) *delivery.Producer {
 	return ctx.Value(producerKey{}).(*delivery.Producer)
 }
 
-// UserOf returns who makes the request of a context, or why nobody does.
+// UserOf returns the user of a context, or the error that explains why it has none.
 func UserOf(ctx context.Context) (User, error) {
 	switch who := ctx.Value(userKey{}).(type) {
 	case User:
@@ -161,7 +163,8 @@ func UserOf(ctx context.Context) (User, error) {
 	return User{}, errLogin
 }
 
-// Target returns the cluster as the user of a context sees it, for requests that are no calls. release must be called when they are answered.
+// Target returns a cluster client that acts as the user of a context, for requests other than RPCs. release must be called when the request
+// is complete.
 func (s *Server) Target(ctx context.Context) (t cli.Target, release func(), err error) {
 	user, err := UserOf(ctx)
 	if err != nil {
@@ -170,14 +173,14 @@ func (s *Server) Target(ctx context.Context) (t cli.Target, release func(), err 
 	return s.clients.target(user.Client)
 }
 
-// onlyForUsers are the calls that need a login from other machines even where Kafka's listeners ask for none.
-var onlyForUsers = map[string]bool{
+// requiresAuthentication lists the calls for which remote clients must authenticate, even if the Kafka listeners do not require it.
+var requiresAuthentication = map[string]bool{
 	v1.AccessServiceListUsersProcedure: true, v1.AccessServiceSetPasswordProcedure: true, v1.AccessServiceRemoveUsersProcedure: true,
 	v1.BundleServiceCollectBundleProcedure: true,
 }
 
-// around is what happens around each call: it finds the user's client, and makes Kafka's errors of all others.
-func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
+// intercept wraps each call: it acquires the user's client, and converts all errors to Kafka errors.
+func (s *Server) intercept(next connect.ServerFunc) connect.ServerFunc {
 	return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) (err error) {
 		defer func() {
 			if p := recover(); p != nil {
@@ -185,7 +188,7 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 				err = recovered(p)
 			}
 			// A cancelled stream may return nil, which would look like its regular end.
-			_, produced := errors.AsType[*delivery.ProduceError](err) // only that says whether the records may be stored
+			_, produced := errors.AsType[*delivery.ProduceError](err) // only this error reports whether the records may be stored
 			if failure := budget.Of(ctx).Failure(); failure != nil && !produced && (err != nil || spec.StreamType != connect.StreamTypeUnary) {
 				err = failure
 			}
@@ -200,7 +203,7 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 		if err != nil {
 			return err
 		}
-		if onlyForUsers[spec.Procedure] && !user.LoggedIn && !user.Address.IsLoopback() {
+		if requiresAuthentication[spec.Procedure] && !user.LoggedIn && !user.Address.IsLoopback() {
 			return errLogin
 		}
 		if spec.StreamType != connect.StreamTypeUnary {

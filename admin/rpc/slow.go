@@ -25,18 +25,18 @@ func (t telemetryService) ListSlowRequests(ctx context.Context, req *v1.ListSlow
 	if isNode(ctx) {
 		return own()
 	}
-	if err := mayOnCluster(ctx, "DESCRIBE", "slow requests"); err != nil {
+	if err := authorizeOnCluster(ctx, "DESCRIBE", "slow requests"); err != nil {
 		return nil, err
 	}
-	answers, errs := askNodes(ctx, t.s, nodeTime, own, func(ctx context.Context, c *connect.Client) (*v1.ListSlowRequestsResponse, error) {
+	responses, errs := queryNodes(ctx, t.s, nodeTimeout, own, func(ctx context.Context, c *connect.Client) (*v1.ListSlowRequestsResponse, error) {
 		return v1.NewTelemetryServiceClient(c).ListSlowRequests(ctx, &v1.ListSlowRequestsRequest{})
 	})
-	if len(answers) == 0 {
+	if len(responses) == 0 {
 		return nil, errors.Join(errs...)
 	}
 	var found []*v1.SlowRequest
-	for _, a := range answers {
-		for _, r := range a.answer.Requests {
+	for _, a := range responses {
+		for _, r := range a.response.Requests {
 			if r.Node = a.node; hasText(r.Api, req.Filter) || hasText(r.ClientId, req.Filter) || hasText(r.Peer, req.Filter) || hasText(r.GetTopic(), req.Filter) {
 				found = append(found, r)
 			}

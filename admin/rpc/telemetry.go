@@ -13,8 +13,9 @@ import (
 
 type telemetryService struct{ s *Server }
 
-// mayOnCluster refuses who may not do an operation on the cluster. It is for what Kafka has no request for.
-func mayOnCluster(ctx context.Context, operation, what string) error {
+// authorizeOnCluster returns an error unless the user may perform an operation on the cluster. It protects calls that have no equivalent
+// Kafka request.
+func authorizeOnCluster(ctx context.Context, operation, what string) error {
 	operations, err := cli.ClusterOperations(ctx, target(ctx))
 	if err == nil && !slices.Contains(operations, operation) {
 		err = kafkaproto.ErrClusterAuthorizationFailed.With("%s: %s permission on the cluster is required", what, operation)
@@ -24,7 +25,7 @@ func mayOnCluster(ctx context.Context, operation, what string) error {
 
 // ListMetrics implements v1.TelemetryServiceHandler.
 func (t telemetryService) ListMetrics(ctx context.Context, req *v1.ListMetricsRequest) (*v1.ListMetricsResponse, error) {
-	if err := mayOnCluster(ctx, "DESCRIBE", "metrics"); err != nil {
+	if err := authorizeOnCluster(ctx, "DESCRIBE", "metrics"); err != nil {
 		return nil, err
 	}
 	resp := &v1.ListMetricsResponse{Node: t.s.o.NodeID}
@@ -63,7 +64,7 @@ func parseMetric(line string) *v1.Metric {
 				return nil
 			}
 			rest = quoted[len(value):]
-			m.Labels[name], _ = strconv.Unquote(value) // its escapes are among Go's
+			m.Labels[name], _ = strconv.Unquote(value) // its escapes are a subset of Go's
 		}
 		rest = strings.TrimPrefix(rest, "}")
 	}

@@ -60,7 +60,7 @@ func (topicService) ListTopics(ctx context.Context, req *v1.ListTopicsRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.ListTopicsResponse{NextPageToken: next}, rows{"topics": list})
+	return toResponse(&v1.ListTopicsResponse{NextPageToken: next}, rows{"topics": list})
 }
 
 // internalLast returns a sort key. The tilde follows every character that a topic name may have.
@@ -84,7 +84,7 @@ func (topicService) DescribeTopics(ctx context.Context, req *v1.DescribeTopicsRe
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.DescribeTopicsResponse{Errors: errorsOf(err)}, rows{"topics": list})
+	return toResponse(&v1.DescribeTopicsResponse{Errors: errorsOf(err)}, rows{"topics": list})
 }
 
 // CreateTopic implements v1.TopicServiceHandler.
@@ -109,7 +109,7 @@ func (topicService) CreateTopic(ctx context.Context, req *v1.CreateTopicRequest)
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.CreateTopicResponse{}, created)
+	return toResponse(&v1.CreateTopicResponse{}, created)
 }
 
 // AlterTopic implements v1.TopicServiceHandler.
@@ -126,7 +126,7 @@ func (topicService) AlterTopic(ctx context.Context, req *v1.AlterTopicRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.AlterTopicResponse{}, altered)
+	return toResponse(&v1.AlterTopicResponse{}, altered)
 }
 
 // DeleteTopics implements v1.TopicServiceHandler.
@@ -141,10 +141,10 @@ func (topicService) DeleteTopics(ctx context.Context, req *v1.DeleteTopicsReques
 	if deleted == nil || len(deleted.Deleted) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.DeleteTopicsResponse{Errors: errorsOf(err)}, deleted)
+	return toResponse(&v1.DeleteTopicsResponse{Errors: errorsOf(err)}, deleted)
 }
 
-// findTopics answers a dry run of DeleteTopics with what there is to delete.
+// findTopics handles a dry run of DeleteTopics: it returns the topics that would be deleted.
 func findTopics(ctx context.Context, req *v1.DeleteTopicsRequest) (*v1.DeleteTopicsResponse, error) {
 	all, err := cli.ListTopics(ctx, target(ctx), cli.ListTopicsOptions{Internal: true})
 	if err != nil {
@@ -182,7 +182,7 @@ func (topicService) DescribePartitions(ctx context.Context, req *v1.DescribePart
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.DescribePartitionsResponse{Errors: errorsOf(err)}, rows{"partitions": list})
+	return toResponse(&v1.DescribePartitionsResponse{Errors: errorsOf(err)}, rows{"partitions": list})
 }
 
 // ElectLeaders implements v1.TopicServiceHandler.
@@ -199,7 +199,7 @@ func (topicService) ElectLeaders(ctx context.Context, req *v1.ElectLeadersReques
 	if list == nil && err != nil {
 		return nil, err
 	}
-	return answer(&v1.ElectLeadersResponse{Errors: errorsOf(err)}, rows{"elections": list})
+	return toResponse(&v1.ElectLeadersResponse{Errors: errorsOf(err)}, rows{"elections": list})
 }
 
 // ListProducers implements v1.TopicServiceHandler.
@@ -212,5 +212,5 @@ func (topicService) ListProducers(ctx context.Context, req *v1.ListProducersRequ
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.ListProducersResponse{Errors: errorsOf(err)}, rows{"producers": list})
+	return toResponse(&v1.ListProducersResponse{Errors: errorsOf(err)}, rows{"producers": list})
 }

@@ -17,7 +17,7 @@ var transactionColumns = map[string]func(*cli.TransactionSummary) column{
 	"coordinator":     func(t *cli.TransactionSummary) column { return number(int64(t.Coordinator)) },
 }
 
-// duration reads a field such as 15m; empty is otherwise.
+// duration parses a field such as 15m. An empty field yields the default, otherwise.
 func duration(field, text string, otherwise time.Duration) (time.Duration, error) {
 	if text == "" {
 		return otherwise, nil
@@ -47,7 +47,7 @@ func (transactionService) ListTransactions(ctx context.Context, req *v1.ListTran
 		return nil, err
 	}
 	resp.NextPageToken = next
-	return answer(resp, rows{"transactions": list})
+	return toResponse(resp, rows{"transactions": list})
 }
 
 // DescribeTransactions implements v1.TransactionServiceHandler.
@@ -59,10 +59,10 @@ func (transactionService) DescribeTransactions(ctx context.Context, req *v1.Desc
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.DescribeTransactionsResponse{Errors: errorsOf(err)}, rows{"transactions": list})
+	return toResponse(&v1.DescribeTransactionsResponse{Errors: errorsOf(err)}, rows{"transactions": list})
 }
 
-// defaultMaxTimeout is that of the brokers' transaction.max.timeout.ms.
+// defaultMaxTimeout is the default of the brokers' transaction.max.timeout.ms.
 const defaultMaxTimeout = 15 * time.Minute
 
 // FindHangingTransactions implements v1.TransactionServiceHandler.
@@ -83,7 +83,7 @@ func (transactionService) FindHangingTransactions(ctx context.Context, req *v1.F
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.FindHangingTransactionsResponse{Errors: errorsOf(err)}, rows{"transactions": list})
+	return toResponse(&v1.FindHangingTransactionsResponse{Errors: errorsOf(err)}, rows{"transactions": list})
 }
 
 // AbortTransaction implements v1.TransactionServiceHandler.
@@ -101,7 +101,7 @@ func (transactionService) AbortTransaction(ctx context.Context, req *v1.AbortTra
 	if err != nil {
 		return nil, err
 	}
-	return answer(&v1.AbortTransactionResponse{}, aborted)
+	return toResponse(&v1.AbortTransactionResponse{}, aborted)
 }
 
 // TerminateTransactions implements v1.TransactionServiceHandler.
@@ -113,5 +113,5 @@ func (transactionService) TerminateTransactions(ctx context.Context, req *v1.Ter
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return answer(&v1.TerminateTransactionsResponse{Errors: errorsOf(err)}, rows{"transactions": list})
+	return toResponse(&v1.TerminateTransactionsResponse{Errors: errorsOf(err)}, rows{"transactions": list})
 }

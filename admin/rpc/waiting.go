@@ -35,5 +35,5 @@ func waitingPage(page *cli.WaitingPage, err error) (*v1.WaitingPage, error) {
 	if page == nil {
 		return nil, err
 	}
-	return answer(&v1.WaitingPage{Errors: errorsOf(err)}, page)
+	return toResponse(&v1.WaitingPage{Errors: errorsOf(err)}, page)
 }

@@ -18,47 +18,47 @@ func avroSchema(schema *client.AvroSchema) (*Schema, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid schema: %w", err)
 	}
-	places := map[string]int{}
-	placeFields(codec.Root(), places)
+	positions := map[string]int{}
+	indexFields(codec.Root(), positions)
 	return &Schema{Format: "Avro", read: func(b []byte) (any, error) {
 		v, err := schema.Unmarshal(b)
-		return avroValue(v, places), err
+		return avroValue(v, positions), err
 	}}, nil
 }
 
-// placeFields numbers the names of fields as they come. The library returns records as maps, which have forgotten their order.
-func placeFields(n *avro.SchemaNode, places map[string]int) {
+// indexFields numbers field names in schema order. The library returns records as maps, which lose that order.
+func indexFields(n *avro.SchemaNode, positions map[string]int) {
 	if n == nil {
 		return
 	}
 	for i := range n.Fields {
 		f := &n.Fields[i]
-		if _, known := places[f.Name]; !known {
-			places[f.Name] = len(places) + 1
+		if _, known := positions[f.Name]; !known {
+			positions[f.Name] = len(positions) + 1
 		}
-		placeFields(&f.Type, places)
+		indexFields(&f.Type, positions)
 	}
 	for i := range n.Branches {
-		placeFields(&n.Branches[i], places)
+		indexFields(&n.Branches[i], positions)
 	}
-	placeFields(n.Items, places)
-	placeFields(n.Values, places)
+	indexFields(n.Items, positions)
+	indexFields(n.Values, positions)
 }
 
-func avroValue(v any, places map[string]int) any {
+func avroValue(v any, positions map[string]int) any {
 	switch v := v.(type) {
 	case map[string]any:
 		o := make(Object, 0, len(v))
 		for name, field := range v {
-			o = append(o, Field{name, avroValue(field, places)})
+			o = append(o, Field{name, avroValue(field, positions)})
 		}
 		slices.SortFunc(o, func(a, b Field) int {
-			return cmp.Or(cmp.Compare(places[a.Name], places[b.Name]), cmp.Compare(a.Name, b.Name))
+			return cmp.Or(cmp.Compare(positions[a.Name], positions[b.Name]), cmp.Compare(a.Name, b.Name))
 		})
 		return o
 	case []any:
 		for i := range v {
-			v[i] = avroValue(v[i], places)
+			v[i] = avroValue(v[i], positions)
 		}
 		return v
 	case *big.Rat: // a decimal

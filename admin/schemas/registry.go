@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	answerTime    = 2 * time.Second  // to load one schema
-	retryTime     = 10 * time.Second // before a failed load is retried
-	maxSchemas    = 1000             // in the cache
-	maxBytes      = 64 << 20         // estimated memory of the cache
-	requestBytes  = 4 << 20          // the same for the cache of one request
-	longestSchema = 4 << 20          // bytes of one response
+	loadTimeout      = 2 * time.Second  // to load one schema
+	retryBackoff     = 10 * time.Second // before a failed load is retried
+	maxSchemas       = 1000             // in the cache
+	maxBytes         = 64 << 20         // estimated memory of the cache
+	requestBytes     = 4 << 20          // the same for the cache of one request
+	maxResponseBytes = 4 << 20          // bytes of one response
 )
 
-// Options say where the registry is.
+// Options configure the connection to an external registry.
 type Options struct {
-	URLs []string // the next is asked if one does not answer
-	// User and Password are empty if the registry asks for none.
+	URLs []string // tried in turn until one responds
+	// User and Password are empty if the registry requires no authentication.
 	User, Password string
 }
 
@@ -37,29 +37,29 @@ type Options struct {
 type Registry struct {
 	client     *client.Client
 	builtIn    bool
-	timeout    time.Duration // for one schema, with all that it refers to
+	timeout    time.Duration // for one schema, including its references
 	cacheBytes int
 	decoders   *budget.Pool // shared by all searches
 
-	mu     sync.Mutex
-	found  map[client.ID]*entry
-	bytes  int       // of all schemas in found
-	silent time.Time // until then the registry is not asked
+	mu           sync.Mutex
+	found        map[client.ID]*entry
+	bytes        int       // of all schemas in found
+	backoffUntil time.Time // no request is sent before this time
 }
 
-// entry is a schema, or why there is none.
+// entry is a cached schema or load error.
 type entry struct {
 	ready  chan struct{} // closed when the fields below are set
 	schema *Schema
 	err    error
-	until  time.Time // an error is good so long
+	until  time.Time // when a cached error expires
 }
 
-// New returns a registry. It is asked only when a schema is needed.
+// New returns a registry. It sends no request until a schema is needed.
 func New(o Options) *Registry {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true} // a schema is asked for once
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true} // a schema is requested once
 	return newRegistry(&client.Client{
-		URLs: o.URLs, User: o.User, Password: o.Password, HTTP: &http.Client{Transport: transport}, ResponseBytes: longestSchema, Principal: principalOf,
+		URLs: o.URLs, User: o.User, Password: o.Password, HTTP: &http.Client{Transport: transport}, ResponseBytes: maxResponseBytes, Principal: principalOf,
 	}, false)
 }
 
@@ -73,7 +73,7 @@ func NewBuiltIn(handler http.Handler) *Registry {
 // FromClient returns a registry for a client that has the caller's own credentials. timeout limits the loading of one schema.
 func FromClient(c *client.Client, timeout time.Duration) *Registry {
 	r := newRegistry(c, true)
-	r.timeout = cmp.Or(timeout, answerTime)
+	r.timeout = cmp.Or(timeout, loadTimeout)
 	return r
 }
 
@@ -83,7 +83,7 @@ func principalOf(ctx context.Context) string {
 }
 
 func newRegistry(c *client.Client, builtIn bool) *Registry {
-	return &Registry{client: c, builtIn: builtIn, timeout: answerTime, cacheBytes: maxBytes, decoders: budget.NewPool(maxDecoders), found: map[client.ID]*entry{}}
+	return &Registry{client: c, builtIn: builtIn, timeout: loadTimeout, cacheBytes: maxBytes, decoders: budget.NewPool(maxDecoders), found: map[client.ID]*entry{}}
 }
 
 // BuiltIn reports whether the registry authorizes each caller. An external one sees only the broker's credentials.
@@ -92,7 +92,7 @@ func (r *Registry) BuiltIn() bool { return r.builtIn }
 // Client returns the registry's REST client.
 func (r *Registry) Client() *client.Client { return r.client }
 
-// ForRequest returns the registry for one user's request. Answers of the built-in registry depend on ACLs, so requests share no cache.
+// ForRequest returns the registry for one user's request. Responses of the built-in registry depend on ACLs, so requests share no cache.
 func (r *Registry) ForRequest() *Registry {
 	if r.builtIn {
 		return &Registry{client: r.client, builtIn: true, timeout: r.timeout, cacheBytes: requestBytes, decoders: r.decoders, found: map[client.ID]*entry{}}
@@ -100,12 +100,12 @@ func (r *Registry) ForRequest() *Registry {
 	return r
 }
 
-// Errors that are meant for who looks at a record. They say nothing of the registry's address.
+// These errors are shown to users who view a record. They do not reveal the registry's address.
 var (
-	errUnavailable     = client.ErrUnavailable
-	errRefused         = errors.New("the schema registry rejected the credentials in schema.registry.basic.auth.user.info")
-	errInvalidResponse = client.ErrInvalidResponse
-	errUnknown         = errors.New("not found in the schema registry")
+	errUnavailable         = client.ErrUnavailable
+	errCredentialsRejected = errors.New("the schema registry rejected the credentials in schema.registry.basic.auth.user.info")
+	errInvalidResponse     = client.ErrInvalidResponse
+	errUnknown             = errors.New("not found in the schema registry")
 )
 
 // Find returns the schema with an id in the default context.
@@ -113,7 +113,7 @@ func (r *Registry) Find(ctx context.Context, id uint32) (*Schema, error) {
 	return r.Lookup(ctx, client.ID{Number: id})
 }
 
-// Lookup returns a schema by id or GUID. Concurrent callers share one load, which takes at most answerTime.
+// Lookup returns a schema by id or GUID. Concurrent callers share one load, which takes at most loadTimeout.
 func (r *Registry) Lookup(ctx context.Context, id client.ID) (*Schema, error) {
 	r.mu.Lock()
 	e, now := r.found[id], time.Now()
@@ -126,7 +126,7 @@ func (r *Registry) Lookup(ctx context.Context, id client.ID) (*Schema, error) {
 			return nil, errUnavailable
 		}
 	}
-	if now.Before(r.silent) || ctx.Err() != nil {
+	if now.Before(r.backoffUntil) || ctx.Err() != nil {
 		r.mu.Unlock()
 		return nil, errUnavailable
 	}
@@ -146,12 +146,12 @@ func (r *Registry) Lookup(ctx context.Context, id client.ID) (*Schema, error) {
 	e.schema, e.err = schema, err
 	r.bytes += size
 	if err != nil {
-		e.until = time.Now().Add(retryTime)
+		e.until = time.Now().Add(retryBackoff)
 	}
 	if errors.Is(err, client.ErrParseTimeout) && !r.builtIn { // another principal may have a free slot
 		delete(r.found, id)
 	} else if errors.Is(err, errUnavailable) {
-		r.silent = e.until
+		r.backoffUntil = e.until
 	}
 	close(e.ready)
 	return schema, err
@@ -187,7 +187,7 @@ func (r *Registry) publicError(err error) error {
 	case r.builtIn:
 		return err
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
-		return errRefused
+		return errCredentialsRejected
 	case status != 0 || errors.Is(err, errInvalidResponse):
 		return errInvalidResponse
 	}

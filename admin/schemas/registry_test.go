@@ -18,15 +18,15 @@ import (
 // mock is the HTTP API of a schema registry.
 type mock struct {
 	*httptest.Server
-	answers map[string]any // by path: what is sent as JSON, or a handler
-	asked   atomic.Int32
+	responses map[string]any // by path: a value to send as JSON, or a handler
+	requests  atomic.Int32
 }
 
-func startMock(t *testing.T, answers map[string]any) *mock {
-	m := &mock{answers: answers}
+func startMock(t *testing.T, responses map[string]any) *mock {
+	m := &mock{responses: responses}
 	m.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		m.asked.Add(1)
-		switch a := m.answers[r.URL.EscapedPath()].(type) {
+		m.requests.Add(1)
+		switch a := m.responses[r.URL.EscapedPath()].(type) {
 		case nil:
 			http.Error(w, `{"error_code":40403,"message":"Schema not found"}`, http.StatusNotFound)
 		case http.HandlerFunc:
@@ -107,7 +107,7 @@ func TestValuesAreReadByTheirSchemas(t *testing.T) {
 			t.Errorf("%.40q by schema %d:\ngot  %s\nwant %s", c.value, c.id, got, c.want)
 		}
 	}
-	if n := m.asked.Load(); n != 4 {
+	if n := m.requests.Load(); n != 4 {
 		t.Errorf("%d requests, want one for each schema", n)
 	}
 }
@@ -122,23 +122,23 @@ func (c *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.next.RoundTrip(r)
 }
 
-// Whatever the registry does, nobody waits for long, and it is not asked again at once.
-func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
+// However the registry fails, lookups return promptly, and are not retried immediately.
+func TestRegistryOutagesAndInvalidResponses(t *testing.T) {
 	slow := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	says := func(status int, text string) http.HandlerFunc {
+	respondWith := func(status int, text string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(status)
 			_, _ = w.Write([]byte(text))
 		}
 	}
 	for what, c := range map[string]struct {
-		answer any
-		want   error
+		response any
+		want     error
 	}{
-		"slow": {slow, errUnavailable}, "broken": {says(500, "no database"), errUnavailable}, "another server": {says(200, "<html>"), errInvalidResponse}, "empty": {says(200, "{}"), errInvalidResponse},
-		"endless": {says(200, `{"schema":"`+strings.Repeat("x", longestSchema)+`"}`), errInvalidResponse}, "without this id": {nil, errUnknown}, "closed": {says(401, ""), errRefused},
+		"slow": {slow, errUnavailable}, "broken": {respondWith(500, "no database"), errUnavailable}, "another server": {respondWith(200, "<html>"), errInvalidResponse}, "empty": {respondWith(200, "{}"), errInvalidResponse},
+		"endless": {respondWith(200, `{"schema":"`+strings.Repeat("x", maxResponseBytes)+`"}`), errInvalidResponse}, "without this id": {nil, errUnknown}, "closed": {respondWith(401, ""), errCredentialsRejected},
 	} {
-		m := startMock(t, map[string]any{"/schemas/ids/1": c.answer})
+		m := startMock(t, map[string]any{"/schemas/ids/1": c.response})
 		r := New(Options{URLs: []string{m.URL}})
 		sent := &countingTransport{next: r.client.HTTP.Transport} // a request may time out before the server sees it
 		r.client.HTTP.Transport = sent
@@ -165,7 +165,7 @@ func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 	}
 }
 
-func TestTheNextRegistryIsAskedWithThePassword(t *testing.T) {
+func TestFailoverSendsCredentials(t *testing.T) {
 	m := startMock(t, map[string]any{"/schemas/ids/1": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "me" || password != "a:b" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -176,15 +176,15 @@ func TestTheNextRegistryIsAskedWithThePassword(t *testing.T) {
 	gone := startMock(t, nil)
 	gone.Close()
 	r := New(Options{URLs: []string{gone.URL, m.URL}, User: "me", Password: "a:b"})
-	var asking sync.WaitGroup
+	var lookups sync.WaitGroup
 	for range 10 {
-		asking.Go(func() {
+		lookups.Go(func() {
 			if s, err := r.Find(t.Context(), 1); err != nil || s.Format != "Avro" {
 				t.Error(s, err)
 			}
 		})
 	}
-	if asking.Wait(); m.asked.Load() != 1 {
-		t.Errorf("asked %d times", m.asked.Load())
+	if lookups.Wait(); m.requests.Load() != 1 {
+		t.Errorf("asked %d times", m.requests.Load())
 	}
 }

@@ -17,7 +17,7 @@ import (
 const (
 	maxDecoders = 2       // values that searches expand at the same time
 	maxJSON     = 1 << 20 // bytes of a decoded value
-	// maxFailedIDs limits the failed lookups of a search per retryTime, for keys and for values. Binary data can look like a new ID in
+	// maxFailedIDs limits the failed lookups of a search per retryBackoff, for keys and for values. Binary data can look like a new ID in
 	// every record.
 	maxFailedIDs = 100
 	longBytes    = 8 // of a key that Kafka's LongSerializer wrote
@@ -107,7 +107,7 @@ func (d *partDecoder) lookup(ctx context.Context, id client.ID) (*Schema, error)
 	}
 	if now := time.Now(); now.After(d.resetAt) {
 		d.failed = map[client.ID]bool{}
-		d.resetAt = now.Add(retryTime)
+		d.resetAt = now.Add(retryBackoff)
 	}
 	if len(d.failed) >= maxFailedIDs && !d.registry.cached(id) {
 		return nil, errManyIDs

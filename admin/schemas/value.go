@@ -7,12 +7,12 @@ import (
 	"github.com/streambus/streambus/registry/client"
 )
 
-// maxValue is how many bytes of a value are read by a schema: each may become an object with a hundred times its size.
+// maxValue is the maximum size of a value to decode, because each byte may expand to an object a hundred times its size.
 const maxValue = 256 << 10
 
 var errMismatch = errors.New("the value does not match its schema")
 
-// Schema reads the values that were written by it.
+// Schema decodes the values that were serialized with it.
 type Schema struct {
 	Format string // Avro or Protobuf; empty: values need no schema to be read
 	read   func([]byte) (any, error)
@@ -27,7 +27,7 @@ type Field struct {
 	Value any
 }
 
-// Read returns a value, without the id of the schema before it, as nil, bool, number, json.Number, string, []byte, time.Time, []any or Object.
+// Read decodes a value, given without its schema id prefix, as nil, bool, number, json.Number, string, []byte, time.Time, []any or Object.
 // Fields are in the order of the schema.
 func (s *Schema) Read(b []byte) (any, error) {
 	if len(b) > maxValue {

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// access begins a page about who may do what, and how much.
+// access starts a page about ACLs, users or quotas.
 func (v *visit) access(title string) {
 	v.Title = title
 	v.Tabs = []link{{"ACLs", "/access"}, {"Users", "/access/users"}, {"Quotas", "/access/quotas"}}
@@ -33,7 +33,7 @@ func acls(v *visit) error {
 	}
 	v.Command = command(append([]string{"acl", "list"}, flags("--principal", principal, "--topic", topic, "--resource-pattern-type", pattern)...)...)
 	v.Curl = v.shell.curl("/v1/acls", "principals", principal, "topics", topic, "pattern", pattern)
-	found, err := ask[*v1.ListACLsResponse](v, v1.AccessServiceListACLsProcedure, request)
+	found, err := invoke[*v1.ListACLsResponse](v, v1.AccessServiceListACLsProcedure, request)
 	if err != nil && rpc.DetailOf(rpc.Error(err)).Name == "SECURITY_DISABLED" {
 		v.Command, v.Curl = "", ""
 		v.add("").Notice = &notice{
@@ -59,7 +59,7 @@ func acls(v *visit) error {
 		}
 		remove := cell{}
 		if changes {
-			remove = cell{Text: "Remove…", To: address("/access/remove", "resource", a.ResourceType, "name", a.ResourceName, "pattern", a.PatternType,
+			remove = cell{Text: "Remove…", To: buildURL("/access/remove", "resource", a.ResourceType, "name", a.ResourceName, "pattern", a.PatternType,
 				"principal", a.Principal, "host", a.Host, "operation", a.Operation, "permission", a.Permission)}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
@@ -88,8 +88,8 @@ func (v *visit) aclForm() *form {
 	}}
 }
 
-// aclGiven makes a request for the one ACL that the fields name. Requests to add and to remove have the same ones.
-func (v *visit) aclGiven() (*v1.AddACLsRequest, error) {
+// aclFromForm builds a request for the single ACL in the form. Add and remove requests have the same fields.
+func (v *visit) aclFromForm() (*v1.AddACLsRequest, error) {
 	request := &v1.AddACLsRequest{Operations: []string{v.get("operation")}, Pattern: strings.ToLower(v.get("pattern"))}
 	names := []string{v.get("name")}
 	switch resource := sourceName(strings.ReplaceAll(v.get("resource"), " ", "_")); resource {
@@ -123,14 +123,14 @@ func (v *visit) aclGiven() (*v1.AddACLsRequest, error) {
 // addACL adds one ACL.
 func addACL(v *visit) error {
 	v.access("New ACL")
-	request, err := v.aclGiven()
+	request, err := v.aclFromForm()
 	if err == nil {
-		var answer *v1.ACLChanges
-		if answer, err = ask[*v1.ACLChanges](v, v1.AccessServiceAddACLsProcedure, request); err == nil && len(answer.Errors) == 0 {
-			v.goTo = address("/access", "principal", v.get("principal"))
+		var response *v1.ACLChanges
+		if response, err = invoke[*v1.ACLChanges](v, v1.AccessServiceAddACLsProcedure, request); err == nil && len(response.Errors) == 0 {
+			v.redirectTo = buildURL("/access", "principal", v.get("principal"))
 			return nil
 		} else if err == nil {
-			v.errors(answer.Errors)
+			v.errors(response.Errors)
 		}
 	}
 	v.add("").Form = v.aclForm()
@@ -140,33 +140,33 @@ func addACL(v *visit) error {
 // removeACL shows one ACL that would be removed, and then removes it.
 func removeACL(v *visit) error {
 	v.access("Remove ACL")
-	one, err := v.aclGiven()
+	one, err := v.aclFromForm()
 	if err != nil {
 		return err
 	}
 	request := &v1.RemoveACLsRequest{
 		Topics: one.Topics, Groups: one.Groups, TransactionalIds: one.TransactionalIds, DelegationTokens: one.DelegationTokens, Users: one.Users, Cluster: one.Cluster,
 		Pattern: one.Pattern, AllowPrincipals: one.AllowPrincipals, AllowHosts: one.AllowHosts, DenyPrincipals: one.DenyPrincipals, DenyHosts: one.DenyHosts,
-		Operations: one.Operations, DryRun: !v.sure(),
+		Operations: one.Operations, DryRun: !v.confirmed(),
 	}
-	answer, err := ask[*v1.ACLChanges](v, v1.AccessServiceRemoveACLsProcedure, request)
+	response, err := invoke[*v1.ACLChanges](v, v1.AccessServiceRemoveACLsProcedure, request)
 	if err != nil {
 		return err
 	}
-	v.errors(answer.Errors)
-	if v.sure() && len(answer.Errors) == 0 {
-		v.goTo = "/access"
+	v.errors(response.Errors)
+	if v.confirmed() && len(response.Errors) == 0 {
+		v.redirectTo = "/access"
 		return nil
 	}
 	plan := v.add("")
 	plan.Table = &table{Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host"), Empty: "The ACL no longer exists."}
-	for _, a := range answer.Acls {
+	for _, a := range response.Acls {
 		plan.Table.Rows = append(plan.Table.Rows, []cell{
 			text(a.Principal), text(strings.ToLower(a.Permission)), text(a.Operation), text(sourceName(a.ResourceType)), text(a.ResourceName), text(strings.ToLower(a.PatternType)), text(a.Host),
 		})
 	}
-	if len(answer.Acls) > 0 && !v.sure() {
-		v.confirmIf(v.allowed().withCluster("ALTER"), v.add(""), "Remove "+plural(len(answer.Acls), "ACL"))
+	if len(response.Acls) > 0 && !v.confirmed() {
+		v.confirmIf(v.allowed().withCluster("ALTER"), v.add(""), "Remove "+plural(len(response.Acls), "ACL"))
 	}
 	resource := map[bool]string{true: "--cluster"}[request.Cluster]
 	words := []string{"acl", "remove", resource}

@@ -7,21 +7,21 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// allowed is what the user may do. A page offers nothing else; who asks for it all the same is refused by the broker.
+// allowed holds the user's authorized operations. A page offers only these actions, and the broker rejects requests for any others.
 type allowed struct {
 	known                       bool // else everything is offered
 	cluster, anyTopic           []string
 	topics, groups, transaction map[string][]string
 }
 
-// allowed finds out what the user may do with the cluster and some topics.
+// allowed queries the user's authorized operations on the cluster and the given topics.
 func (v *visit) allowed(topics ...string) allowed {
 	return v.allowedWith(&v1.ListOperationsRequest{Topics: topics})
 }
 
-// allowedWith is allowed for groups and transactional ids, too. A page asks once for all its rows.
+// allowedWith is like allowed, but also covers groups and transactional ids. A page makes one request for all its rows.
 func (v *visit) allowedWith(request *v1.ListOperationsRequest) allowed {
-	found, err := askBriefly[*v1.ListOperationsResponse](v, v1.AccessServiceListOperationsProcedure, request)
+	found, err := invokeWithTimeout[*v1.ListOperationsResponse](v, v1.AccessServiceListOperationsProcedure, request)
 	if err != nil {
 		return allowed{}
 	}
@@ -38,10 +38,10 @@ func (v *visit) allowedWith(request *v1.ListOperationsRequest) allowed {
 	return a
 }
 
-// with tells whether an operation on a topic is allowed. The others tell the same of what their names say.
+// with reports whether an operation on a topic is authorized. The methods below do the same for other resources.
 func (a allowed) with(topic, operation string) bool {
 	if kafkaproto.InternalTopic(topic) && (operation == "WRITE" || operation == "ALTER") {
-		return false // Brokers reject records and new partitions, whatever the ACLs say.
+		return false // Brokers reject records and new partitions, regardless of ACLs.
 	}
 	return !a.known || slices.Contains(a.topics[topic], operation)
 }
@@ -62,7 +62,7 @@ func (a allowed) withTransaction(id, operation string) bool {
 	return !a.known || slices.Contains(a.transaction[id], operation)
 }
 
-// abortsHanging tells whether the user may write markers of transactions, for which Kafka takes either right.
+// abortsHanging reports whether the user may write transaction markers, for which Kafka accepts either permission.
 func (a allowed) abortsHanging() bool {
 	return a.withCluster("ALTER") || a.withCluster("CLUSTER_ACTION")
 }

@@ -26,7 +26,7 @@ func (afterRestart) DescribeFeatures(context.Context, *v1.DescribeFeaturesReques
 	return &v1.DescribeFeaturesResponse{}, nil
 }
 
-// rights are what the user may do with the cluster.
+// rights serves the user's authorized operations on the cluster.
 type rights struct {
 	v1.UnimplementedAccessServiceHandler
 	cluster []string
@@ -36,16 +36,16 @@ func (r rights) ListOperations(context.Context, *v1.ListOperationsRequest) (*v1.
 	return &v1.ListOperationsResponse{Cluster: r.cluster}, nil
 }
 
-func TestOnlyWhoMayIsOfferedAnElection(t *testing.T) {
+func TestElectionIsOfferedOnlyToAuthorizedUsers(t *testing.T) {
 	for right, offered := range map[string]bool{"DESCRIBE": false, "ALTER": true} {
 		server := connect.NewServer()
 		v1.RegisterClusterServiceHandler(server, afterRestart{})
 		v1.RegisterAccessServiceHandler(server, rights{cluster: []string{right}})
-		request, answer := httptest.NewRequest("GET", "/brokers", nil), httptest.NewRecorder()
+		request, response := httptest.NewRequest("GET", "/brokers", nil), httptest.NewRecorder()
 		user := rpc.User{Client: security.Client{Principal: security.User("alice")}, LoggedIn: true}
-		New(Options{Server: server}).ServeHTTP(answer, request.WithContext(rpc.WithUser(t.Context(), user)))
-		if page := answer.Body.String(); answer.Code != 200 || strings.Contains(page, `action="/brokers:elect"`) != offered {
-			t.Errorf("%s: %d %s", right, answer.Code, page)
+		New(Options{Server: server}).ServeHTTP(response, request.WithContext(rpc.WithUser(t.Context(), user)))
+		if page := response.Body.String(); response.Code != 200 || strings.Contains(page, `action="/brokers:elect"`) != offered {
+			t.Errorf("%s: %d %s", right, response.Code, page)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func backups(v *visit) error {
 	v.include(&part{Findings: findingsOf(report.Findings, "backup_late", "restore_point_late"), Table: t})
 	v.refreshAll()
 	restore := v.add("Verify and restore")
-	restore.say("faint", link{"These commands read the object store directly. URL is the value of remote.log.storage.url.", ""})
+	restore.addLine("faint", link{"These commands read the object store directly. URL is the value of remote.log.storage.url.", ""})
 	restore.Code = "streambus backup list URL\nstreambus backup verify URL\nstreambus backup restore --help"
 	return nil
 }
@@ -59,7 +59,7 @@ func backupStatus(n *v1.NodeHealth) []cell {
 
 func reportsStatus(n *v1.NodeHealth) bool { return n.State == string(health.NodeUp) }
 
-// absentStatus tells a disabled feature from a node that could not be asked.
+// absentStatus distinguishes a disabled feature from a node that could not be queried.
 func absentStatus(n *v1.NodeHealth) cell {
 	if reportsStatus(n) {
 		return badge(neutral, "Disabled")

@@ -58,7 +58,7 @@ func broker(v *visit) error {
 	v.include(logDirectories(n.health), charts, certificates(n.health), restart)
 	v.refreshAll()
 	if n.health.Broker && !n.health.Fenced && may.withCluster("DESCRIBE_CONFIGS") {
-		v.Action = link{"View configs", address("/configs", "kind", "broker", "name", name)}
+		v.Action = link{"View configs", buildURL("/configs", "kind", "broker", "name", name)}
 	}
 	if n.health.Broker && may.withCluster("ALTER") && may.withCluster("ALTER_CONFIGS") {
 		offerDrain(v, n.health)
@@ -96,7 +96,7 @@ func certificates(n *v1.NodeHealth) *part {
 }
 
 func restartCheck(v *visit, id int32) *part {
-	result, err := ask[*v1.CheckRestartResponse](v, v1.HealthServiceCheckRestartProcedure, &v1.CheckRestartRequest{Node: id})
+	result, err := invoke[*v1.CheckRestartResponse](v, v1.HealthServiceCheckRestartProcedure, &v1.CheckRestartRequest{Node: id})
 	p := &part{Heading: "Restart check", Findings: findingsOf(result.GetFindings())}
 	for i := range p.Findings { // they describe what a restart would cause, not an outage
 		p.Findings[i].Tone = neutral

@@ -16,7 +16,7 @@ func brokers(v *visit) error {
 	var featuresErr error
 	var calls callGroup
 	calls.start(func() {
-		f, featuresErr = askBriefly[*v1.DescribeFeaturesResponse](v, v1.ClusterServiceDescribeFeaturesProcedure, &v1.DescribeFeaturesRequest{})
+		f, featuresErr = invokeWithTimeout[*v1.DescribeFeaturesResponse](v, v1.ClusterServiceDescribeFeaturesProcedure, &v1.DescribeFeaturesRequest{})
 	})
 	c := loadCluster(v)
 	calls.wait()
@@ -30,18 +30,18 @@ func brokers(v *visit) error {
 	defer v.refreshAll()
 	if moves := c.description.GetMoves(); len(moves) > 0 {
 		t := &table{Head: head("Topic", "Partition#", "Target replicas", "Waiting for")}
-		for _, m := range cut(v, t, moves) {
+		for _, m := range currentPage(v, t, moves) {
 			t.addRow(text(m.Topic), number(m.Partition), text(ids(m.To)), text(m.WaitsFor))
 		}
 		v.add("Reassignments in progress").Table = t
 	}
 	if n := c.description.GetTotals().GetNotLedByPreferred(); n > 0 && v.allowed().withCluster("ALTER") {
 		elect := v.add("Leader imbalance")
-		elect.say("", link{plural(int(n), "partition") + " not led by the preferred replica.", ""})
+		elect.addLine("", link{plural(int(n), "partition") + " not led by the preferred replica.", ""})
 		if canElect(v) {
 			elect.Form = &form{To: "/brokers:elect", Post: true, Button: "Elect preferred leaders…"}
 		} else {
-			elect.say("faint", link{"An election is possible once the preferred replicas are running and in sync.", ""})
+			elect.addLine("faint", link{"An election is possible once the preferred replicas are running and in sync.", ""})
 		}
 	}
 	if q := c.description.GetQuorum(); q != nil {
@@ -64,11 +64,11 @@ func brokers(v *visit) error {
 	}
 	features := v.add("Features")
 	if featuresErr != nil {
-		features.say("empty", link{"Feature levels are unavailable: " + errorText(featuresErr), ""})
+		features.addLine("empty", link{"Feature levels are unavailable: " + errorText(featuresErr), ""})
 		return nil
 	}
 	for _, e := range f.Errors {
-		features.say("faint", link{messageOf(e), ""})
+		features.addLine("faint", link{messageOf(e), ""})
 	}
 	features.Table = &table{Head: head("Name", "Finalized level#", "Min supported#", "Max supported#")}
 	for _, feature := range f.Features {
@@ -79,27 +79,27 @@ func brokers(v *visit) error {
 
 // canElect reports whether a preferred election would move a leader. If that is unknown, the preview shows why.
 func canElect(v *visit) bool {
-	plan, err := askBriefly[*v1.ElectLeadersResponse](v, v1.TopicServiceElectLeadersProcedure, &v1.ElectLeadersRequest{All: true, Type: "preferred", DryRun: true})
+	plan, err := invokeWithTimeout[*v1.ElectLeadersResponse](v, v1.TopicServiceElectLeadersProcedure, &v1.ElectLeadersRequest{All: true, Type: "preferred", DryRun: true})
 	return err != nil || slices.ContainsFunc(plan.Elections, func(e *v1.Election) bool { return e.Next != e.Leader })
 }
 
 // electLeaders shows which partitions would get their preferred leaders, and then elects these.
 func electLeaders(v *visit) error {
 	v.Title = "Elect preferred leaders"
-	request := &v1.ElectLeadersRequest{All: true, Type: "preferred", DryRun: !v.sure()}
-	answer, err := ask[*v1.ElectLeadersResponse](v, v1.TopicServiceElectLeadersProcedure, request)
+	request := &v1.ElectLeadersRequest{All: true, Type: "preferred", DryRun: !v.confirmed()}
+	response, err := invoke[*v1.ElectLeadersResponse](v, v1.TopicServiceElectLeadersProcedure, request)
 	if err != nil {
 		return err
 	}
-	v.errors(answer.Errors)
-	if v.sure() && len(answer.Errors) == 0 {
-		v.goTo = "/brokers"
+	v.errors(response.Errors)
+	if v.confirmed() && len(response.Errors) == 0 {
+		v.redirectTo = "/brokers"
 		return nil
 	}
 	plan := v.add("")
 	plan.Table = &table{Head: head("Topic", "Partition#", "Current leader#", "New leader#", "Result"), Empty: "No leader can move: each preferred replica already leads, or is not in sync."}
 	moving := 0
-	for _, e := range answer.Elections {
+	for _, e := range response.Elections {
 		if e.Next == e.Leader {
 			continue
 		}
@@ -108,9 +108,9 @@ func electLeaders(v *visit) error {
 		}
 	}
 	if moving > pageSize {
-		plan.say("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(moving, "partition")), ""})
+		plan.addLine("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(moving, "partition")), ""})
 	}
-	if moving > 0 && !v.sure() {
+	if moving > 0 && !v.confirmed() {
 		v.confirm(v.add(""), "Elect leaders for "+plural(moving, "partition"))
 	}
 	v.Command, v.Curl = command("partition", "elect", "--all"), v.shell.curlJSON("POST", "/v1/partitions:elect", request, "dryRun")

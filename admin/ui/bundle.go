@@ -9,10 +9,10 @@ import (
 	"github.com/streambus/streambus/cli/debug"
 )
 
-// bundleForm says what is in a bundle, and offers it as a download.
+// bundleForm describes the contents of a support bundle, and offers it as a download.
 func bundleForm(v *visit) error {
 	if may := v.diagnostics("Support bundle"); !may.withCluster("ALTER") {
-		v.add("").say("empty", link{"A support bundle requires ALTER permission on the cluster.", ""})
+		v.add("").addLine("empty", link{"A support bundle requires ALTER permission on the cluster.", ""})
 		return nil
 	}
 	v.offerBundle("5")
@@ -23,15 +23,15 @@ func (v *visit) offerBundle(seconds string) {
 	v.Command = command("debug", "bundle", "--admin="+v.shell.url, "--profile-time="+seconds+"s")
 	v.Curl = v.shell.curl("/v1/bundle", "profileSeconds", seconds)
 	offer := v.add("")
-	offer.say("", link{"An archive for troubleshooting: configs without secrets, metadata, metrics with 24 hours of history, slow requests, " +
+	offer.addLine("", link{"An archive for troubleshooting: configs without secrets, metadata, metrics with 24 hours of history, slow requests, " +
 		"recent logs of each node, and CPU, heap, goroutine and mutex profiles.", ""})
-	offer.say("", link{"It contains no records, but it does name topics, groups, clients and hosts.", ""})
+	offer.addLine("", link{"It contains no records, but it does name topics, groups, clients and hosts.", ""})
 	offer.Form = &form{To: "/diagnostics/bundle", Post: true, Button: "Download", Fields: []field{
 		{Name: "seconds", Label: "CPU profile duration (0–30 seconds)", Kind: "number", Class: "short", Value: seconds},
 	}}
 }
 
-// collectBundle answers with the file. An error is shown on the page instead.
+// collectBundle responds with the file. An error is shown on the page instead.
 func collectBundle(v *visit) error {
 	v.diagnostics("Support bundle")
 	seconds, err := strconv.ParseInt(v.get("seconds"), 10, 32)
@@ -39,7 +39,7 @@ func collectBundle(v *visit) error {
 		v.offerBundle("5")
 		return invalid("seconds: %.40q is not a number", v.get("seconds"))
 	}
-	found, err := ask[*v1.CollectBundleResponse](v, v1.BundleServiceCollectBundleProcedure, &v1.CollectBundleRequest{ProfileSeconds: int32(seconds)})
+	found, err := invoke[*v1.CollectBundleResponse](v, v1.BundleServiceCollectBundleProcedure, &v1.CollectBundleRequest{ProfileSeconds: int32(seconds)})
 	if err != nil {
 		v.offerBundle("5")
 		return err

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// readable writes a key or value as text, or in hex if it is none.
+// readable formats a key or value as text, or in hex if it is binary.
 func readable(b []byte) string {
 	switch {
 	case b == nil:
@@ -17,19 +17,19 @@ func readable(b []byte) string {
 	return "0x" + hex.EncodeToString(b)
 }
 
-// start returns the first bytes, and no half letter.
-func start(b []byte, most int) []byte {
-	if len(b) <= most {
+// truncateUTF8 returns up to maxBytes of b, without splitting a character.
+func truncateUTF8(b []byte, maxBytes int) []byte {
+	if len(b) <= maxBytes {
 		return b
 	}
-	end := most
-	for end > max(most-utf8.UTFMax, 0) && !utf8.RuneStart(b[end]) {
+	end := maxBytes
+	for end > max(maxBytes-utf8.UTFMax, 0) && !utf8.RuneStart(b[end]) {
 		end--
 	}
 	return b[:end]
 }
 
-// isText tells whether bytes are UTF-8 that can be seen.
+// isText reports whether b is printable UTF-8.
 func isText(b []byte) bool {
 	for len(b) > 0 {
 		r, n := utf8.DecodeRune(b)
@@ -41,13 +41,13 @@ func isText(b []byte) bool {
 	return true
 }
 
-// shortened cuts a text where a letter ends.
-func shortened(s string, most int) string {
-	if len(s) <= most {
+// shortened truncates a long string at a character boundary, and appends an ellipsis.
+func shortened(s string, maxBytes int) string {
+	if len(s) <= maxBytes {
 		return s
 	}
-	for most > 0 && !utf8.RuneStart(s[most]) {
-		most--
+	for maxBytes > 0 && !utf8.RuneStart(s[maxBytes]) {
+		maxBytes--
 	}
-	return s[:most] + " …"
+	return s[:maxBytes] + " …"
 }

@@ -9,10 +9,11 @@ import (
 
 const maxRecentChanges = 10
 
-// recentChanges lists the latest changes in the audit log. It returns nil if there are none, or if the log can't be read: the audit page says why.
+// recentChanges lists the latest changes in the audit log. It returns nil if there are none, or if the log can't be read: the audit page
+// shows why.
 func recentChanges(v *visit) *part {
 	request := &v1.ListAuditEventsRequest{Events: []string{"changed"}, PageSize: maxRecentChanges}
-	found, err := askBriefly[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
+	found, err := invokeWithTimeout[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
 	if err != nil || len(found.Events) == 0 {
 		return nil
 	}
@@ -24,14 +25,14 @@ func recentChanges(v *visit) *part {
 			list.Help.Lines = append(list.Help.Lines, prose(messageOf(e)))
 		}
 	}
-	deleted := map[string]bool{} // topics that a later change has taken away
+	deleted := map[string]bool{} // topics that a later change deleted
 	for _, e := range found.Events {
 		if e.GetApi() == "DeleteTopics" && e.GetCode() == "" {
 			for name := range strings.SplitSeq(e.GetResource(), ",") {
 				deleted[name] = true
 			}
 		}
-		what := cell{Text: shortened(e.GetResource(), shortValue), To: changedAt(e, deleted)}
+		what := cell{Text: shortened(e.GetResource(), shortValue), To: changeURL(e, deleted)}
 		if what.Text == "" {
 			what.Text = "Cluster"
 		}
@@ -54,12 +55,13 @@ func auditResult(e *v1.AuditEvent) cell {
 	return badge(good, "Success")
 }
 
-// changedAt is the page of the topic that a request has changed. If it is something else, or gone, it is the audit log's page of such changes.
-func changedAt(e *v1.AuditEvent, deleted map[string]bool) string {
+// changeURL returns the page of the topic that a request changed. For other resources and deleted topics, it returns the audit log,
+// filtered for such changes.
+func changeURL(e *v1.AuditEvent, deleted map[string]bool) string {
 	topic, _, _ := strings.Cut(e.GetResource(), ",") // its configs or other topics follow
 	ofTopics := []string{"CreateTopics", "CreatePartitions", "DeleteRecords", "AlterPartitionReassignments"}
 	if slices.Contains(ofTopics, e.GetApi()) && topic != "" && e.GetCode() == "" && !deleted[topic] {
 		return topicPage(topic, "")
 	}
-	return address("/audit", "event", "changed", "filter", strings.TrimSpace(e.GetApi()+" "+e.GetResource()))
+	return buildURL("/audit", "event", "changed", "filter", strings.TrimSpace(e.GetApi()+" "+e.GetResource()))
 }

@@ -98,10 +98,10 @@ func chartsOf(v *visit, request *v1.ReadHistoryRequest, node *int32) *part {
 	p := &part{Heading: "Metrics", Fresh: true}
 	request.From = v.get("range")
 	auto := request.From == ""
-	p.Choices = []choice{{link{"Auto", v.with("range", "")}, auto}}
+	p.Choices = []choice{{link{"Auto", v.urlWith("range", "")}, auto}}
 	request.ByNode = node != nil
 	for _, r := range timeRanges {
-		p.Choices = append(p.Choices, choice{link{r.name, v.with("range", r.name)}, r.name == request.From})
+		p.Choices = append(p.Choices, choice{link{r.name, v.urlWith("range", r.name)}, r.name == request.From})
 		if r.name == request.From {
 			request.StepSeconds = r.stepSeconds
 		}
@@ -111,14 +111,14 @@ func chartsOf(v *visit, request *v1.ReadHistoryRequest, node *int32) *part {
 		request.StepSeconds = autoRange.stepSeconds
 	}
 	if request.StepSeconds == 0 {
-		p.say("bad", link{fmt.Sprintf("Unknown time range %.20q. Select one above.", request.From), ""})
+		p.addLine("bad", link{fmt.Sprintf("Unknown time range %.20q. Select one above.", request.From), ""})
 		return p
 	}
-	found, err := askBriefly[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
+	found, err := invokeWithTimeout[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
 	if denied(err) {
 		return nil
 	} else if err != nil {
-		p.say("empty", link{"Metrics are unavailable: " + errorText(err), ""})
+		p.addLine("empty", link{"Metrics are unavailable: " + errorText(err), ""})
 		return p
 	}
 	begin := found.Begin.AsTime()
@@ -134,14 +134,14 @@ func chartsOf(v *visit, request *v1.ReadHistoryRequest, node *int32) *part {
 		}
 	}
 	if len(p.Charts) == 0 && len(found.Errors) > 0 {
-		p.say("empty", link{"No samples: " + messageOf(found.Errors[0]), ""})
+		p.addLine("empty", link{"No samples: " + messageOf(found.Errors[0]), ""})
 	} else if len(p.Charts) == 0 {
-		p.say("empty", link{"No samples in this time range yet.", ""})
+		p.addLine("empty", link{"No samples in this time range yet.", ""})
 	} else if len(found.Errors) > 0 && node == nil {
-		p.say("faint", link{"The charts omit nodes that did not respond.", ""})
+		p.addLine("faint", link{"The charts omit nodes that did not respond.", ""})
 	}
 	if len(p.Charts) > 0 && slices.Contains(request.Metrics, "lag.records") {
-		p.say("faint", link{"The lag charts omit partitions without a committed offset.", ""})
+		p.addLine("faint", link{"The lag charts omit partitions without a committed offset.", ""})
 	}
 	return p
 }
@@ -223,7 +223,7 @@ func sparklinesOf(v *visit, request *v1.ReadHistoryRequest) sparklines {
 		return nil
 	}
 	request.StepSeconds = 60
-	found, _ := askBriefly[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
+	found, _ := invokeWithTimeout[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
 	trimHistory(found)
 	lines := sparklines{}
 	for _, s := range found.GetSeries() {

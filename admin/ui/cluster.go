@@ -31,7 +31,7 @@ func loadCluster(v *visit) *clusterView {
 	c := &clusterView{nodes: map[int32]nodeView{}}
 	var calls callGroup
 	calls.start(func() { c.health, c.healthErr = getHealth(v) })
-	description, err := askBriefly[*v1.DescribeClusterResponse](v, v1.ClusterServiceDescribeClusterProcedure, &v1.DescribeClusterRequest{})
+	description, err := invokeWithTimeout[*v1.DescribeClusterResponse](v, v1.ClusterServiceDescribeClusterProcedure, &v1.DescribeClusterRequest{})
 	calls.wait()
 	c.description = description
 	c.gaps = description.GetErrors()

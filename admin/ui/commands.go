@@ -12,21 +12,22 @@ import (
 	"github.com/streambus/streambus/admin/api"
 )
 
-// given marks a word of a command that users have chosen, such as the name of a group.
-func given(word string) string { return givenMark + word }
+// positional marks a user-supplied argument of a command, such as a group name.
+func positional(word string) string { return positionalMark + word }
 
-const givenMark = "\x00"
+const positionalMark = "\x00"
 
-// command makes a line for a shell that calls streambus. A given word that looks like a flag is none: a group may be called --all-groups.
+// command builds a streambus command line. If a positional argument looks like a flag, all of them are placed after "--": a group may be
+// named --all-groups.
 func command(words ...string) string {
 	line, names, end := "streambus", "", false
 	for _, w := range words {
-		if name, ok := strings.CutPrefix(w, givenMark); ok {
+		if name, ok := strings.CutPrefix(w, positionalMark); ok {
 			names, end = names+" "+quoted(name), end || strings.HasPrefix(name, "-")
 		}
 	}
 	for _, w := range words {
-		name, ok := strings.CutPrefix(w, givenMark)
+		name, ok := strings.CutPrefix(w, positionalMark)
 		if !ok || !end {
 			line += " " + quoted(name)
 		}
@@ -93,7 +94,7 @@ func (s shell) decodeFlags(filter string, decodeValues bool) []string {
 	return words
 }
 
-// flags returns --name value for values that are not empty.
+// flags returns --name=value for values that are not empty.
 func flags(pairs ...string) (words []string) {
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1] != "" {
@@ -103,12 +104,12 @@ func flags(pairs ...string) (words []string) {
 	return words
 }
 
-// curl makes a line that reads from the API. segments are the path below /v1.
+// curl returns the command for a GET request to the API. query has pairs of names and values.
 func (s shell) curl(path string, query ...string) string {
-	return "curl " + s.credentials() + quoted(s.base()+address(path, query...))
+	return "curl " + s.credentials() + quoted(s.base()+buildURL(path, query...))
 }
 
-// curlJSON makes a line that sends a request with a body. The path has the fields that omit names.
+// curlJSON returns the command for a request with a JSON body. It clears the fields in omit, such as those already in the path.
 func (s shell) curlJSON(method, path string, body proto.Message, omit ...string) string {
 	sent := proto.Clone(body).ProtoReflect()
 	for _, name := range omit {
@@ -133,7 +134,7 @@ func (s shell) credentials() string {
 // segment escapes a name for a path.
 func segment(name string) string { return "/" + url.PathEscape(name) }
 
-// quoted writes a word so that a shell takes it as it is.
+// quoted quotes an argument for the shell, if necessary.
 func quoted(word string) string {
 	plain := func(c rune) bool {
 		return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune("-_./:=,+@%", c)
@@ -144,13 +145,13 @@ func quoted(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// curlDelete makes a line that deletes something. The address names one thing, and the query the others.
+// curlDelete returns the command for a DELETE request. The path names one resource, and the query the others.
 func (s shell) curlDelete(path, name string, others []string) string {
 	var pairs []string
 	for _, other := range others {
 		pairs = append(pairs, name, other)
 	}
-	return "curl -X DELETE " + s.credentials() + quoted(s.base()+address(path, pairs...))
+	return "curl -X DELETE " + s.credentials() + quoted(s.base()+buildURL(path, pairs...))
 }
 
 // registryCurl returns the curl command for a callRegistry.

@@ -11,10 +11,10 @@ import (
 
 const defaultSource = "DEFAULT_CONFIG"
 
-// configs shows all configs of one resource: first what differs from the default, then the others.
+// configs shows all configs of one resource: first the overrides, then the defaults.
 func (v *visit) configs(kind, name string) error {
 	request := &v1.DescribeConfigsRequest{Kind: kind, Names: []string{name}, All: true, Verbose: true}
-	words, path := []string{"config", "describe", kind, given(name)}, "/v1/configs"+segment(kind)+segment(name)
+	words, path := []string{"config", "describe", kind, positional(name)}, "/v1/configs"+segment(kind)+segment(name)
 	if name == "" {
 		request.Names, request.Default = nil, true
 		words, path = []string{"config", "describe", kind, "--default"}, "/v1/configs"+segment(kind)+"?default=true"
@@ -25,7 +25,7 @@ func (v *visit) configs(kind, name string) error {
 	} else {
 		v.Curl = v.shell.curl(path, "all", "true", "verbose", "true")
 	}
-	found, err := ask[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, request)
+	found, err := invoke[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, request)
 	if err != nil {
 		return err
 	}
@@ -61,14 +61,14 @@ func (v *visit) configs(kind, name string) error {
 		if len(inherited.Rows) > 0 {
 			v.add("Inherited from the broker").Table = inherited
 		}
-		if others.Table.Rows = cut(v, others.Table, asDefault); len(asDefault) > 0 {
+		if others.Table.Rows = currentPage(v, others.Table, asDefault); len(asDefault) > 0 {
 			v.include(others)
 		}
 	}
 	return nil
 }
 
-// mayConfigure tells whether the user may change configs. Those of brokers and clients belong to the cluster.
+// mayConfigure reports whether the user may alter configs. Broker and client configs are authorized on the cluster.
 func (v *visit) mayConfigure(kind, name string) bool {
 	const operation = "ALTER_CONFIGS"
 	switch kind {
@@ -107,41 +107,41 @@ func aboutConfig(c *v1.ConfigValue) string {
 	return strings.TrimSpace(strings.Join(lines, "\n"))
 }
 
-// sourceName makes "dynamic topic config" of DYNAMIC_TOPIC_CONFIG.
+// sourceName converts DYNAMIC_TOPIC_CONFIG to "dynamic topic config".
 func sourceName(source string) string { return strings.ToLower(strings.ReplaceAll(source, "_", " ")) }
 
-// alterConfig shows a change of one config before and after, and then makes it.
+// alterConfig previews the old and new value of a config, and applies the change after confirmation.
 func alterConfig(v *visit) error {
 	kind, name, key, value := v.get("kind"), v.r.PostForm.Get("name"), v.get("key"), v.get("value")
 	v.Title = fmt.Sprintf("Change %s of %s %s", key, kind, name)
 	if name == "" && v.get("default") != "true" {
 		return invalid("the resource name is empty")
 	}
-	request := &v1.AlterConfigsRequest{Kind: kind, Name: name, DryRun: !v.sure()}
-	words := []string{"config", "set", kind, given(name), given(key + "=" + value)}
+	request := &v1.AlterConfigsRequest{Kind: kind, Name: name, DryRun: !v.confirmed()}
+	words := []string{"config", "set", kind, positional(name), positional(key + "=" + value)}
 	if v.get("unset") != "" {
-		request.Unset, words = []string{key}, []string{"config", "unset", kind, given(name), given(key)}
+		request.Unset, words = []string{key}, []string{"config", "unset", kind, positional(name), positional(key)}
 	} else {
 		request.Set = map[string]string{key: value}
 	}
 	if name == "" {
 		words = append(slices.Delete(words, 3, 4), "--default")
 	}
-	answer, err := ask[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request)
+	response, err := invoke[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request)
 	if err != nil {
 		v.add("").Form = configForm(kind, name, key, value)
 		return err
 	}
-	if v.sure() {
-		v.goTo = address("/configs", "kind", kind, "name", name)
+	if v.confirmed() {
+		v.redirectTo = buildURL("/configs", "kind", kind, "name", name)
 		if kind == "topic" {
-			v.goTo = topicPage(name, "/configs")
+			v.redirectTo = topicPage(name, "/configs")
 		}
 		return nil
 	}
 	plan := v.add("")
 	plan.Table = &table{Head: head("Name", "Current value", "New value")}
-	for _, c := range answer.Changes {
+	for _, c := range response.Changes {
 		before, after := text("–"), text("(default)")
 		if c.Before != nil {
 			before = configCell(c.Name, *c.Before)

@@ -28,7 +28,7 @@ func configsPage(v *visit) error {
 	case other != "":
 		return v.compareConfigs(kind, name, other)
 	case name == "" && kind != "broker":
-		v.add("").say("empty", link{"Enter a resource name.", ""})
+		v.add("").addLine("empty", link{"Enter a resource name.", ""})
 		return nil
 	}
 	if err := v.configs(kind, name); err != nil || name != "" {
@@ -39,7 +39,7 @@ func configsPage(v *visit) error {
 
 // effectiveConfigs lists the values of the first broker, because the cluster default has only the dynamic overrides.
 func effectiveConfigs(v *visit) error {
-	found, err := askBriefly[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, &v1.DescribeConfigsRequest{Kind: "broker", All: true, Verbose: true})
+	found, err := invokeWithTimeout[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, &v1.DescribeConfigsRequest{Kind: "broker", All: true, Verbose: true})
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func effectiveConfigs(v *visit) error {
 	}
 	list := v.add("Effective values on node " + brokers[0].Name)
 	for _, r := range brokers {
-		list.Choices = append(list.Choices, choice{link: link{"Node " + r.Name, address("/configs", "kind", "broker", "name", r.Name, "filter", v.get("filter"))}})
+		list.Choices = append(list.Choices, choice{link: link{"Node " + r.Name, buildURL("/configs", "kind", "broker", "name", r.Name, "filter", v.get("filter"))}})
 	}
 	var set, defaults [][]cell
 	for _, c := range brokers[0].Configs {
@@ -64,15 +64,15 @@ func effectiveConfigs(v *visit) error {
 		}
 	}
 	list.Table = &table{Head: head("Name", "Value", "Source"), Empty: "No configs found."}
-	list.Table.Rows = cut(v, list.Table, append(set, defaults...))
+	list.Table.Rows = currentPage(v, list.Table, append(set, defaults...))
 	return nil
 }
 
 // compareConfigs shows where two resources differ.
 func (v *visit) compareConfigs(kind, name, other string) error {
-	v.Command = command("config", "diff", kind, given(name), given(other))
+	v.Command = command("config", "diff", kind, positional(name), positional(other))
 	v.Curl = v.shell.curl("/v1/configs:diff", "kind", kind, "name", name, "otherName", other)
-	diff, err := ask[*v1.DiffConfigsResponse](v, v1.ConfigServiceDiffConfigsProcedure, &v1.DiffConfigsRequest{Kind: kind, Name: name, OtherName: other})
+	diff, err := invoke[*v1.DiffConfigsResponse](v, v1.ConfigServiceDiffConfigsProcedure, &v1.DiffConfigsRequest{Kind: kind, Name: name, OtherName: other})
 	if err != nil {
 		return err
 	}

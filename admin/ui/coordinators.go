@@ -20,10 +20,10 @@ var coordinatorKeys = map[int16]string{
 	22: "StreamsGroupCurrentMemberAssignment", 23: "StreamsGroupTopology",
 }
 
-// coordinatorMessage is what kmsg's types for the coordinators' records have in common.
+// coordinatorMessage is implemented by kmsg's types for coordinator records.
 type coordinatorMessage interface{ ReadFrom([]byte) error }
 
-// coordinatorTrees reads a record that a group or transaction coordinator has written. A tree is nil for what can't be read.
+// coordinatorTrees decodes a record of the group or transaction coordinator. A tree is nil if that part cannot be decoded.
 func coordinatorTrees(topic string, key, value []byte) (keyTree, valueTree *treeNode) {
 	if len(key) < 2 {
 		return nil, nil
@@ -74,13 +74,13 @@ func treeOfMessage(m any) *treeNode {
 	return n
 }
 
-// withoutTags takes off the fields in which kmsg keeps what it doesn't know.
+// withoutTags removes the fields in which kmsg keeps unknown tagged fields.
 func (n *treeNode) withoutTags() {
 	kept := n.Kids[:0]
-	for _, kid := range n.Kids {
-		if kid.Name != "UnknownTags" {
-			kid.withoutTags()
-			kept = append(kept, kid)
+	for _, child := range n.Kids {
+		if child.Name != "UnknownTags" {
+			child.withoutTags()
+			kept = append(kept, child)
 		}
 	}
 	n.Kids = kept

@@ -14,7 +14,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// diagnostics begins a page about what the nodes say of themselves. It offers the pages that are for who may change something only to them.
+// diagnostics starts a page of node diagnostics. It offers the privileged tabs only to authorized users.
 func (v *visit) diagnostics(title string) allowed {
 	v.Title = title
 	v.Tabs = []link{{"Slow requests", "/diagnostics"}, {"Metrics", "/diagnostics/metrics"}, {"Listeners", "/diagnostics/listeners"}}
@@ -28,7 +28,7 @@ func (v *visit) diagnostics(title string) allowed {
 	return may
 }
 
-// slowRequests shows the last requests that took long, with the stages of their way.
+// slowRequests shows recent slow requests, with the duration of each processing stage.
 func slowRequests(v *visit) error {
 	v.diagnostics("Slow requests")
 	request := &v1.ListSlowRequestsRequest{Filter: v.get("filter"), PageToken: v.get("page")}
@@ -36,7 +36,7 @@ func slowRequests(v *visit) error {
 	v.add("").Form = &form{To: "/diagnostics", Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Search by API, client, address or topic", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
 	}}
-	found, err := ask[*v1.ListSlowRequestsResponse](v, v1.TelemetryServiceListSlowRequestsProcedure, request)
+	found, err := invoke[*v1.ListSlowRequestsResponse](v, v1.TelemetryServiceListSlowRequestsProcedure, request)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func slowRequests(v *visit) error {
 
 func milliseconds(ms float64) string { return strconv.FormatFloat(ms, 'f', 1, 64) + " ms" }
 
-// metrics shows the metrics of the node that is asked.
+// metrics shows the metrics of the node that serves the page.
 func metrics(v *visit) error {
 	v.diagnostics("Metrics")
 	filter := v.get("filter")
@@ -67,38 +67,38 @@ func metrics(v *visit) error {
 	v.add("").Form = &form{To: "/diagnostics/metrics", Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: filter},
 	}}
-	found, err := ask[*v1.ListMetricsResponse](v, v1.TelemetryServiceListMetricsProcedure, &v1.ListMetricsRequest{Filter: filter})
+	found, err := invoke[*v1.ListMetricsResponse](v, v1.TelemetryServiceListMetricsProcedure, &v1.ListMetricsRequest{Filter: filter})
 	if err != nil {
 		return err
 	}
 	list := v.add("")
-	list.say("faint", link{fmt.Sprintf("Metrics of node %d. Prometheus endpoint: ", found.Node), ""}, link{"/metrics", "/metrics"})
+	list.addLine("faint", link{fmt.Sprintf("Metrics of node %d. Prometheus endpoint: ", found.Node), ""}, link{"/metrics", "/metrics"})
 	list.Table = &table{Head: head("Name", "Labels", "Value#"), Empty: "No metrics found."}
 	isRuntime := func(m *v1.Metric) bool {
 		return strings.HasPrefix(m.Name, "go_") || strings.HasPrefix(m.Name, "process_")
 	}
 	brokerFirst := slices.DeleteFunc(slices.Clone(found.Metrics), isRuntime)
 	brokerFirst = append(brokerFirst, slices.DeleteFunc(found.Metrics, func(m *v1.Metric) bool { return !isRuntime(m) })...)
-	for _, m := range cut(v, list.Table, brokerFirst) {
+	for _, m := range currentPage(v, list.Table, brokerFirst) {
 		var labels []string
 		for name, value := range m.Labels {
 			labels = append(labels, name+"="+value)
 		}
 		slices.Sort(labels)
-		list.Table.Rows = append(list.Table.Rows, []cell{text(m.Name), text(strings.Join(labels, ", ")), {Text: measured(m.Value), Class: "number"}})
+		list.Table.Rows = append(list.Table.Rows, []cell{text(m.Name), text(strings.Join(labels, ", ")), {Text: formatMetric(m.Value), Class: "number"}})
 	}
 	return nil
 }
 
-// measured writes whole numbers with all their digits, as far as a float has them.
-func measured(f float64) string {
+// formatMetric formats a value, with all its digits if it is an integer that a float64 represents exactly.
+func formatMetric(f float64) string {
 	if f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 		return grouped(int64(f))
 	}
 	return strconv.FormatFloat(f, 'g', -1, 64)
 }
 
-// auditEvents shows who has logged in, was refused, and has changed what.
+// auditEvents shows logins, denied requests and administrative changes.
 func auditEvents(v *visit) error {
 	v.Title = "Audit log"
 	request := &v1.ListAuditEventsRequest{Filter: v.get("filter"), From: v.get("from"), PageToken: v.get("page")}
@@ -112,7 +112,7 @@ func auditEvents(v *visit) error {
 		{Name: "event", Label: "Event", Kind: "choice", Value: event, Choices: []string{"all", "changed", "denied", "login", "login.failed", "validated", "omitted"}},
 		{Name: "from", Label: "From", Class: "short", Value: request.From, Hint: "e.g. 24h"},
 	}}
-	found, err := ask[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
+	found, err := invoke[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
 	if e := (*connect.Error)(nil); errors.As(err, &e) && e.Code() == connect.CodeNotFound {
 		v.Curl = ""
 		v.Parts = []*part{{Notice: &notice{

@@ -9,13 +9,13 @@ import (
 
 func offerDrain(v *visit, n *v1.NodeHealth) {
 	p := v.add("Drain")
-	p.say("faint", link{"Move the leaders off this broker before maintenance, or all its replicas before you decommission it.", ""})
+	p.addLine("faint", link{"Move the leaders off this broker before maintenance, or all its replicas before you decommission it.", ""})
 	p.Form = &form{To: brokerPage(n.Id) + "/drain", Post: true, Button: "Drain…", Fields: []field{
 		{Name: "move", Label: "Move", Kind: "choice", Choices: []string{"leaders", "replicas"}},
 	}}
 	if n.GetDrain() != "" {
 		p = v.add("Return to service")
-		p.say("faint", link{"The broker can receive leaders and replicas again. Replicas move back when you run streambus cluster balance.", ""})
+		p.addLine("faint", link{"The broker can receive leaders and replicas again. Replicas move back when you run streambus cluster balance.", ""})
 		p.Form = &form{To: brokerPage(n.Id) + "/undrain", Post: true, Button: "Undrain"}
 	}
 }
@@ -32,17 +32,17 @@ func drainBroker(v *visit) error {
 	if move != "leaders" && move != "replicas" {
 		return invalid("move: %.40q must be leaders or replicas", move)
 	}
-	request := &v1.DrainBrokerRequest{Node: id, ForRestart: move == "leaders", DryRun: !v.sure()}
-	response, err := ask[*v1.DrainBrokerResponse](v, v1.BrokerServiceDrainBrokerProcedure, request)
+	request := &v1.DrainBrokerRequest{Node: id, ForRestart: move == "leaders", DryRun: !v.confirmed()}
+	response, err := invoke[*v1.DrainBrokerResponse](v, v1.BrokerServiceDrainBrokerProcedure, request)
 	if err != nil {
 		return err
 	}
-	if v.sure() {
-		v.goTo = brokerPage(id)
+	if v.confirmed() {
+		v.redirectTo = brokerPage(id)
 		return nil
 	}
 	if request.ForRestart {
-		v.add("").say("", link{"Leadership will move to other in-sync replicas. No data is copied. The broker stays drained, also across restarts, until you undrain it.", ""})
+		v.add("").addLine("", link{"Leadership will move to other in-sync replicas. No data is copied. The broker stays drained, also across restarts, until you undrain it.", ""})
 	} else {
 		v.include(reassignmentPlan(response.Moves))
 	}
@@ -63,7 +63,7 @@ func reassignmentPlan(moves []*v1.PartitionMove) *part {
 	}
 	p.Stats = []stat{{"Partitions to reassign", number(len(moves))}, {"Data to copy", size(&bytes)}}
 	if len(moves) > pageSize {
-		p.say("faint", link{fmt.Sprintf("Showing the first %d partitions.", pageSize), ""})
+		p.addLine("faint", link{fmt.Sprintf("Showing the first %d partitions.", pageSize), ""})
 	}
 	return p
 }
@@ -73,7 +73,7 @@ func undrainBroker(v *visit) error {
 	if err != nil {
 		return err
 	}
-	v.goTo = brokerPage(id)
-	_, err = ask[*v1.UndrainBrokerResponse](v, v1.BrokerServiceUndrainBrokerProcedure, &v1.UndrainBrokerRequest{Node: id})
+	v.redirectTo = brokerPage(id)
+	_, err = invoke[*v1.UndrainBrokerResponse](v, v1.BrokerServiceUndrainBrokerProcedure, &v1.UndrainBrokerRequest{Node: id})
 	return err
 }

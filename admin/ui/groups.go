@@ -28,7 +28,7 @@ func groups(v *visit) error {
 		{Name: "type", Label: "Type", Kind: "choice", Value: kind, Choices: []string{"all", "classic", "consumer", "share", "streams"}},
 		{Name: "order", Kind: "hidden", Value: request.OrderBy},
 	}}
-	found, err := ask[*v1.ListGroupsResponse](v, v1.GroupServiceListGroupsProcedure, request)
+	found, err := invoke[*v1.ListGroupsResponse](v, v1.GroupServiceListGroupsProcedure, request)
 	if err != nil {
 		return err
 	}
@@ -89,14 +89,14 @@ func group(v *visit) error {
 	name := v.get("name")
 	v.Title = name
 	v.Parent = link{"Consumer groups", "/groups"}
-	v.Command, v.Curl = command("group", "describe", given(name)), v.shell.curl("/v1/groups"+segment(name))
+	v.Command, v.Curl = command("group", "describe", positional(name)), v.shell.curl("/v1/groups"+segment(name))
 	found, err := v.describeGroups([]string{name}, "")
 	if err != nil {
 		return err
 	}
 	g := found[name]
 	if g == nil {
-		return nil // the errors say why
+		return nil // the page shows the errors
 	}
 	v.add("").Stats = []stat{
 		{"State", stateBadge(g.State)}, {"Total lag", totalLag(g)}, {"Members", number(g.MemberCount)}, {"Type", text(g.Type)},
@@ -114,14 +114,14 @@ func group(v *visit) error {
 	members := v.add("Members")
 	members.Table = &table{Head: head("Client ID", "Host", "Member ID", "Assignment"), Empty: "The group has no members."}
 	for _, member := range g.Members[:min(len(g.Members), pageSize)] {
-		members.Table.Rows = append(members.Table.Rows, []cell{text(member.ClientId), text(member.Host), text(member.MemberId), text(readBy(member))})
+		members.Table.Rows = append(members.Table.Rows, []cell{text(member.ClientId), text(member.Host), text(member.MemberId), text(formatAssignment(member))})
 	}
 	if more := len(g.Members) - pageSize; more > 0 {
-		members.say("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(len(g.Members), "member")), ""})
+		members.addLine("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(len(g.Members), "member")), ""})
 	}
 	list := v.add("Offsets")
 	list.Table = &table{Head: head("Topic", "Partition#", "Committed offset#", "Log end offset#", "Lag#", "Client ID"), Empty: "The group has no committed offsets."}
-	for _, p := range cut(v, list.Table, g.Partitions) {
+	for _, p := range currentPage(v, list.Table, g.Partitions) {
 		client := text(p.GetClientId())
 		if p.Error != nil {
 			client = cell{Text: *p.Error, Class: "bad"}
@@ -134,7 +134,7 @@ func group(v *visit) error {
 	may := v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}})
 	if g.Type != "share" && may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
-		reset.say("faint", link{"Stop the consumers first. Reset to earliest, latest, an offset, a shift (+10, -10), a timestamp (2026-01-31T12:00:00Z) or an age (15m).", ""})
+		reset.addLine("faint", link{"Stop the consumers first. Reset to earliest, latest, an offset, a shift (+10, -10), a timestamp (2026-01-31T12:00:00Z) or an age (15m).", ""})
 		reset.Form = resetForm(name, v.r.PostForm)
 	}
 	if may.withGroup(name, "DELETE") {
@@ -143,8 +143,8 @@ func group(v *visit) error {
 	return nil
 }
 
-// readBy says which partitions or tasks a member has.
-func readBy(m *v1.GroupMember) string {
+// formatAssignment lists the partitions or tasks assigned to a member.
+func formatAssignment(m *v1.GroupMember) string {
 	var parts []string
 	for _, topic := range slices.Sorted(maps.Keys(m.Assignment)) {
 		parts = append(parts, topic+": "+ids(m.Assignment[topic].GetPartitions()))
@@ -168,28 +168,28 @@ func resetForm(name string, posted url.Values) *form {
 	}}
 }
 
-// resetGroup shows what a reset would skip or read again, and then commits it.
+// resetGroup previews an offset reset, and commits it after confirmation.
 func resetGroup(v *visit) error {
 	name, to := v.get("name"), v.get("to")
 	v.Title = "Reset offsets of group " + name
-	request := &v1.ResetOffsetsRequest{Group: name, Topics: strings.Fields(v.get("topics")), AllTopics: v.get("all") != "", To: to, DryRun: !v.sure()}
+	request := &v1.ResetOffsetsRequest{Group: name, Topics: strings.Fields(v.get("topics")), AllTopics: v.get("all") != "", To: to, DryRun: !v.confirmed()}
 	if request.AllTopics == (len(request.Topics) > 0) {
 		v.add("").Form = resetForm(name, v.r.PostForm)
 		return invalid("either enter topics or select All topics")
 	}
-	answer, err := ask[*v1.ResetOffsetsResponse](v, v1.GroupServiceResetOffsetsProcedure, request)
+	response, err := invoke[*v1.ResetOffsetsResponse](v, v1.GroupServiceResetOffsetsProcedure, request)
 	if err != nil {
 		v.add("").Form = resetForm(name, v.r.PostForm)
 		return err
 	}
-	v.errors(answer.Errors)
-	if v.sure() && len(answer.Errors) == 0 {
-		v.goTo = groupPage(name)
+	v.errors(response.Errors)
+	if v.confirmed() && len(response.Errors) == 0 {
+		v.redirectTo = groupPage(name)
 		return nil
 	}
 	plan := v.add("")
 	plan.Table = &table{Head: head("Topic", "Partition#", "Current offset#", "New offset#", "Effect", "Note"), Empty: "No offsets to reset."}
-	for _, o := range answer.Offsets {
+	for _, o := range response.Offsets {
 		effect := ""
 		switch {
 		case o.Before == nil:
@@ -202,17 +202,17 @@ func resetGroup(v *visit) error {
 		}
 		plan.Table.Rows = append(plan.Table.Rows, []cell{text(o.Topic), number(o.Partition), optional(o.Before), number(o.Offset), text(effect), text(o.GetWarning())})
 	}
-	if !v.sure() && len(answer.Offsets) > 0 {
-		v.confirm(v.add(""), "Reset "+plural(len(answer.Offsets), "offset"))
+	if !v.confirmed() && len(response.Offsets) > 0 {
+		v.confirm(v.add(""), "Reset "+plural(len(response.Offsets), "offset"))
 	}
-	v.Command = command(resetWords(request)...)
+	v.Command = command(resetArgs(request)...)
 	v.Curl = v.shell.curlJSON("POST", "/v1/groups"+segment(name)+"/offsets:reset", request, "dryRun", "group")
 	return nil
 }
 
-// resetWords are those of the command line, which has a flag for each way to name an offset.
-func resetWords(request *v1.ResetOffsetsRequest) []string {
-	words := []string{"group", "reset-offsets", given(request.Group)}
+// resetArgs returns the arguments of the equivalent command, which has a flag for each kind of reset.
+func resetArgs(request *v1.ResetOffsetsRequest) []string {
+	words := []string{"group", "reset-offsets", positional(request.Group)}
 	if request.AllTopics {
 		words = append(words, "--all-topics")
 	}
@@ -235,27 +235,27 @@ func resetWords(request *v1.ResetOffsetsRequest) []string {
 	return append(words, "--execute")
 }
 
-// deleteGroup asks once more, and then deletes a group with its offsets.
+// deleteGroup deletes a group and its offsets after confirmation.
 func deleteGroup(v *visit) error {
 	name := v.get("name")
 	v.Title = "Delete group " + name
-	answer, err := ask[*v1.DeleteGroupsResponse](v, v1.GroupServiceDeleteGroupsProcedure, &v1.DeleteGroupsRequest{Groups: []string{name}, DryRun: !v.sure()})
+	response, err := invoke[*v1.DeleteGroupsResponse](v, v1.GroupServiceDeleteGroupsProcedure, &v1.DeleteGroupsRequest{Groups: []string{name}, DryRun: !v.confirmed()})
 	if err != nil {
 		return err
 	}
-	v.errors(answer.Errors)
-	if len(answer.Errors) > 0 {
+	v.errors(response.Errors)
+	if len(response.Errors) > 0 {
 		return nil
 	}
-	if v.sure() {
-		v.goTo = "/groups"
+	if v.confirmed() {
+		v.redirectTo = "/groups"
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{"The group and its committed offsets will be deleted. This cannot be undone.", ""})
+	plan.addLine("", link{"The group and its committed offsets will be deleted. This cannot be undone.", ""})
 	v.confirm(plan, "Delete group")
-	v.Command, v.Curl = command("group", "delete", given(name)), v.shell.curlDelete("/v1/groups"+segment(name), "", nil)
+	v.Command, v.Curl = command("group", "delete", positional(name)), v.shell.curlDelete("/v1/groups"+segment(name), "", nil)
 	return nil
 }
 
-func groupPage(group string) string { return address("/group", "name", group) }
+func groupPage(group string) string { return buildURL("/group", "name", group) }

@@ -32,7 +32,7 @@ type finding struct {
 const visibleObjects = 3
 
 func getHealth(v *visit) (*v1.GetHealthResponse, error) {
-	return ask[*v1.GetHealthResponse](v, v1.HealthServiceGetHealthProcedure, &v1.GetHealthRequest{})
+	return invoke[*v1.GetHealthResponse](v, v1.HealthServiceGetHealthProcedure, &v1.GetHealthRequest{})
 }
 
 func healthBanner(report *v1.GetHealthResponse, err error) *banner {

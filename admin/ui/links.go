@@ -11,7 +11,7 @@ import (
 func clusterLinks(v *visit) error {
 	v.Title = "Cluster links"
 	v.Command, v.Curl = command("link", "describe"), v.shell.curl("/v1/links")
-	found, err := ask[*v1.ListLinksResponse](v, v1.HealthServiceListLinksProcedure, &v1.ListLinksRequest{})
+	found, err := invoke[*v1.ListLinksResponse](v, v1.HealthServiceListLinksProcedure, &v1.ListLinksRequest{})
 	if err != nil {
 		return err
 	}

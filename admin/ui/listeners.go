@@ -7,11 +7,11 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// listeners shows what clients find at the addresses that the brokers advertise: first what is wrong and what to do about it, then each of them.
+// listeners shows the result of checking the advertised listeners: first the problems and their remedies, then every listener.
 func listeners(v *visit) error {
 	v.diagnostics("Listeners")
 	v.Curl = v.shell.curl("/v1/listeners:check")
-	found, err := ask[*v1.CheckListenersResponse](v, v1.ClusterServiceCheckListenersProcedure, &v1.CheckListenersRequest{})
+	found, err := invoke[*v1.CheckListenersResponse](v, v1.ClusterServiceCheckListenersProcedure, &v1.CheckListenersRequest{})
 	if err != nil {
 		return err
 	}
@@ -29,8 +29,8 @@ func listeners(v *visit) error {
 			if worst.Badge != bad {
 				worst = stateBadge(f.Severity)
 			}
-			state.say("bad", link{fmt.Sprintf("Broker %d, %s at %s: %s.", l.Broker, l.Name, l.Address, f.What), ""})
-			state.say("", link{fmt.Sprintf("Explanation: %s. Next step: %s.", f.GetWhy(), f.GetDo()), ""})
+			state.addLine("bad", link{fmt.Sprintf("Broker %d, %s at %s: %s.", l.Broker, l.Name, l.Address, f.What), ""})
+			state.addLine("", link{fmt.Sprintf("Explanation: %s. Next step: %s.", f.GetWhy(), f.GetDo()), ""})
 		}
 		worst.Detail = strings.Join(all, "\n")
 		list.Table.Rows = append(list.Table.Rows, []cell{
@@ -40,7 +40,7 @@ func listeners(v *visit) error {
 	if len(state.Lines) == 0 && len(addresses) > 0 {
 		state.Banner = &banner{good, "Healthy", "Every broker is reachable at its advertised listeners."}
 	}
-	state.say("faint", link{fmt.Sprintf("Checked from node %d. To test a client's network, run the command below on its host.", found.Node), ""})
+	state.addLine("faint", link{fmt.Sprintf("Checked from node %d. To test a client's network, run the command below on its host.", found.Node), ""})
 	if len(addresses) > 0 {
 		v.Command = command("doctor", "-b", strings.Join(addresses, ","))
 	}

@@ -11,7 +11,7 @@ const (
 	everyNode   = "all"
 )
 
-// logLevels shows how much each node writes into its log, and offers to change it.
+// logLevels shows each node's log levels, and a form to change them.
 func logLevels(v *visit) error {
 	may := v.diagnostics("Log levels")
 	v.Command, v.Curl = command("config", "describe", nodeLoggers, "--all"), v.shell.curl("/v1/configs/"+nodeLoggers, "all", "true")
@@ -46,7 +46,7 @@ func logLevels(v *visit) error {
 		return nil
 	}
 	change := v.add("Set log level")
-	change.say("faint", link{"The change applies immediately, to the nodes that are running. After a restart, the node uses log.level again.", ""})
+	change.addLine("faint", link{"The change applies immediately, to the nodes that are running. After a restart, the node uses log.level again.", ""})
 	change.Form = &form{To: "/diagnostics/log", Post: true, Button: "Set", Fields: []field{
 		{Name: "node", Label: "Node", Kind: "choice", Choices: nodes},
 		{Name: "level", Label: "Level", Kind: "choice", Value: "INFO", Choices: []string{"ERROR", "WARN", "INFO", "DEBUG"}},
@@ -55,7 +55,7 @@ func logLevels(v *visit) error {
 }
 
 func (v *visit) loggers() (*v1.DescribeConfigsResponse, error) {
-	return ask[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, &v1.DescribeConfigsRequest{Kind: nodeLoggers, All: true})
+	return invoke[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, &v1.DescribeConfigsRequest{Kind: nodeLoggers, All: true})
 }
 
 // setLogLevel sets the level of one node, or that of all.
@@ -71,15 +71,15 @@ func setLogLevel(v *visit) error {
 			nodes = append(nodes, r.Name)
 		}
 	}
-	v.goTo = "/diagnostics/log"
+	v.redirectTo = "/diagnostics/log"
 	for _, node := range nodes {
 		request := &v1.AlterConfigsRequest{Kind: nodeLoggers, Name: node, Set: map[string]string{"root": v.get("level")}}
-		if _, err := ask[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request); err != nil {
+		if _, err := invoke[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request); err != nil {
 			v.fail(err)
-			v.goTo = ""
+			v.redirectTo = ""
 		}
 	}
-	if v.goTo == "" {
+	if v.redirectTo == "" {
 		return logLevels(v)
 	}
 	return nil

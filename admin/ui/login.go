@@ -18,8 +18,8 @@ func isSessionPath(path string) bool {
 	return path == loginPath || path == "/logout" || path == oidcLoginPath || path == oidcCallbackPath
 }
 
-// mustLogIn tells whether a browser's request has failed because nobody has logged in. Programs get the error itself, and send a password with
-// each request.
+// mustLogIn reports whether a browser's request failed for lack of authentication. Other clients get the error itself, and send a password
+// with each request.
 func (v *visit) mustLogIn(err error) bool {
 	if isSessionPath(v.r.URL.Path) { // during an outage, a user can still log out, or log in as a local user
 		return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed) || errors.Is(err, security.ErrProviderUnavailable)
@@ -27,8 +27,8 @@ func (v *visit) mustLogIn(err error) bool {
 	return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed) && strings.Contains(v.r.Header.Get("Accept"), "text/html") && v.r.Header.Get("Authorization") == ""
 }
 
-// loginFor is the address of the login that leads back to this page. A form that was sent is lost, so its page is shown again.
-func loginFor(r *http.Request) string {
+// loginURL returns the URL of a login that redirects back to this page. A submitted form is lost, so its page is shown again.
+func loginURL(r *http.Request) string {
 	to := r.URL.RequestURI()
 	if r.Method != http.MethodGet {
 		from, err := url.Parse(r.Referer())
@@ -37,11 +37,11 @@ func loginFor(r *http.Request) string {
 		}
 		to = from.RequestURI()
 	}
-	return address(loginPath, "to", to)
+	return buildURL(loginPath, "to", to)
 }
 
-// backTo returns a path of this console, whatever the address of the login says.
-func backTo(to string) string {
+// safeRedirectPath returns to if it is a local path, or else "/". This prevents an open redirect after login.
+func safeRedirectPath(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.ContainsAny(to, "\\\r\n\t") {
 		return "/"
@@ -62,7 +62,7 @@ func loginForm(v *visit) error {
 		v.add("").Notice = &notice{Title: "Your session has ended", Text: "It has expired or was revoked. Log in again to continue."}
 	}
 	if v.SingleSignOn != nil {
-		v.add("").Notice = oidcLoginNotice(v.SingleSignOn, backTo(v.get("to")))
+		v.add("").Notice = oidcLoginNotice(v.SingleSignOn, safeRedirectPath(v.get("to")))
 	} else if v.LogIn == nil {
 		v.add("").Notice = &notice{Title: "Password login is disabled", Text: "Use a client certificate, or configure `admin.oidc.issuer.url`."}
 	}
@@ -70,14 +70,14 @@ func loginForm(v *visit) error {
 		return nil
 	}
 	v.add("").Form = &form{To: loginPath, Post: true, Button: "Log in", Fields: []field{
-		{Name: "to", Kind: "hidden", Value: backTo(v.get("to"))},
+		{Name: "to", Kind: "hidden", Value: safeRedirectPath(v.get("to"))},
 		{Name: "user", Label: "Username", Value: v.get("user"), Required: true, Complete: "username"},
 		{Name: "password", Label: "Password", Kind: "password", Required: true, Complete: "current-password"},
 	}}
 	return nil
 }
 
-// logIn begins a session and goes back to where somebody came from.
+// logIn starts a session, and redirects to the page that the user came from.
 func logIn(v *visit) error {
 	if v.LogIn == nil {
 		v.status = http.StatusForbidden
@@ -93,7 +93,7 @@ func logIn(v *visit) error {
 		return nil
 	}
 	http.SetCookie(v.w, cookie)
-	v.goTo = backTo(v.r.PostForm.Get("to"))
+	v.redirectTo = safeRedirectPath(v.r.PostForm.Get("to"))
 	return nil
 }
 
@@ -112,6 +112,6 @@ func logOut(v *visit) error {
 		v.page = oidcLogoutPage(provider)
 		return nil
 	}
-	v.goTo = loginPath
+	v.redirectTo = loginPath
 	return nil
 }

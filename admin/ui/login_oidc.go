@@ -29,19 +29,19 @@ type SingleSignOn interface {
 type oidcPages struct{}
 
 func (p oidcPages) begin(v *visit) error {
-	return p.redirect(v, func() (string, error) { return v.SingleSignOn.Begin(v.w, v.r, backTo(v.get("to"))) })
+	return p.redirect(v, func() (string, error) { return v.SingleSignOn.Begin(v.w, v.r, safeRedirectPath(v.get("to"))) })
 }
 
 func (p oidcPages) finish(v *visit) error {
 	return p.redirect(v, func() (string, error) {
 		to, err := v.SingleSignOn.Finish(v.w, v.r)
-		return backTo(to), err
+		return safeRedirectPath(to), err
 	})
 }
 
 func (oidcPages) redirect(v *visit, step func() (location string, err error)) error {
 	if v.SingleSignOn == nil {
-		v.goTo = loginPath
+		v.redirectTo = loginPath
 		return nil
 	}
 	location, err := step()
@@ -53,7 +53,7 @@ func (oidcPages) redirect(v *visit, step func() (location string, err error)) er
 		}
 		return loginForm(v)
 	}
-	v.goTo = location
+	v.redirectTo = location
 	return nil
 }
 

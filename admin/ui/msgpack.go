@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// treeOfMsgPack returns nil for bytes that are not a map or an array in MessagePack, and nothing else.
+// treeOfMsgPack returns nil unless b is exactly one MessagePack map or array.
 func treeOfMsgPack(b []byte) *treeNode {
-	if len(b) < 2 || b[0]&0xe0 != 0x80 && (b[0] < 0xdc || b[0] > 0xdf) { // a map or an array begins otherwise
+	if len(b) < 2 || b[0]&0xe0 != 0x80 && (b[0] < 0xdc || b[0] > 0xdf) { // not the start of a map or an array
 		return nil
 	}
 	r := &msgPack{rest: b}
@@ -19,11 +19,11 @@ func treeOfMsgPack(b []byte) *treeNode {
 	return n
 }
 
-// msgPack reads values one after the other.
+// msgPack is a sequential MessagePack decoder.
 type msgPack struct {
 	rest []byte
 	bad  bool
-	growth
+	nodeBudget
 }
 
 func (r *msgPack) take(n int) []byte {
@@ -45,7 +45,7 @@ func (r *msgPack) uint(size int) uint64 {
 
 func (r *msgPack) value(name string, depth int) *treeNode {
 	first := r.take(1)
-	if r.bad || !r.growth.take(depth) {
+	if r.bad || !r.nodeBudget.take(depth) {
 		r.bad = true
 		return nil
 	}
@@ -86,7 +86,7 @@ func (r *msgPack) value(name string, depth int) *treeNode {
 	case c == 0xde || c == 0xdf:
 		return r.list(name, "object", int(r.uint(2<<(c-0xde))), depth)
 	}
-	r.bad = true // 0xc1 means nothing
+	r.bad = true // 0xc1 is unused in MessagePack
 	return nil
 }
 
@@ -110,14 +110,14 @@ func (r *msgPack) list(name, kind string, size, depth int) *treeNode {
 				}
 			}
 		}
-		if kid := r.value(field, depth+1); kid != nil {
-			n.Kids = append(n.Kids, kid)
+		if child := r.value(field, depth+1); child != nil {
+			n.Kids = append(n.Kids, child)
 		}
 	}
 	return n
 }
 
-// extension reads a type of its own. One is known to all: a time.
+// extension decodes an extension type. Only the predefined timestamp type is interpreted.
 func (r *msgPack) extension(name string, size int) *treeNode {
 	kind := r.take(1)
 	b := r.take(size)

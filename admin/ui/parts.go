@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// page is what page.html writes.
+// page is the data that page.html renders.
 type page struct {
 	Title   string
 	Path    string // of the request
-	User    string // empty: nobody had to log in
+	User    string // empty if no authentication was required
 	Bare    bool   // without the menu
 	Errors  []string
 	Outage  *line  // names the brokers that are not serving
@@ -23,16 +23,16 @@ type page struct {
 	Summary []stat // above the tabs
 	Tabs    []link
 	Parts   []*part
-	// Command and Curl give the same as the page.
+	// Command and Curl are the shell equivalents of the page.
 	Command, Curl string
 }
 
 type link struct{ Text, To string }
 
-// part is a piece of a page: a heading, lines of text, fields, a table. If it has a form, fields and table are in it.
+// part is a section of a page: a heading, lines of text, fields, a table. If it has a form, fields and table are in it.
 type part struct {
 	Heading  string
-	Folded   bool     // it shows its heading alone until it is opened
+	Folded   bool     // collapsed to its heading
 	Fresh    bool     // a script replaces it every few seconds
 	Choices  []choice // beside the heading
 	Banner   *banner
@@ -42,8 +42,8 @@ type part struct {
 	Lines    []line
 	Code     string
 	Diff     []diffLine
-	Search   *searched
-	Record   *recordShown
+	Search   *searchStatus
+	Record   *recordDetail
 	Charts   []*chart
 	Form     *form
 	Table    *table
@@ -62,7 +62,7 @@ type stat struct {
 	Value cell
 }
 
-// notice is an empty state: it says why a page has no content, and what to do.
+// notice is an empty state: it explains why a page has no content, and what to do.
 type notice struct {
 	Title string
 	Text  prose
@@ -98,7 +98,7 @@ type meter struct {
 	Percent int
 }
 
-// line is a sentence whose pieces may be links.
+// line is a sentence whose spans may be links.
 type line struct {
 	Class  string // good, bad or empty
 	Pieces []link
@@ -109,7 +109,7 @@ type form struct {
 	Post   bool
 	Fields []field
 	Button string
-	Danger bool // the button loses something
+	Danger bool // the action is destructive
 	Below  bool // fields and button are below the table
 }
 
@@ -118,19 +118,19 @@ type field struct {
 	Name, Label, Value string
 	Kind               string   // text, search, number, password, area, choice, check, hidden
 	Class              string   // grow, short, tall (an area) or empty
-	Live               bool     // a script shows results while somebody types
+	Live               bool     // a script shows results while the user types
 	Choices            []string // of the kind choice
 	Hint               string
 	Checked, Required  bool
-	Complete           string // what a browser may fill in
+	Complete           string // the autocomplete attribute
 }
 
 type table struct {
 	Class  string
 	Head   []cell
 	Rows   [][]cell
-	Empty  string // what to say if there are no rows
-	Keep   bool   // the headings are there without rows, too
+	Empty  string // shown if there are no rows
+	Keep   bool   // show the headings even without rows
 	Next   string // the next page
 	First  string // the first page, if this is another one
 	Newest string // the first page of records
@@ -143,7 +143,7 @@ type cell struct {
 	Text, To string
 	Opens    bool   // a script shows the page that To names below the row
 	Class    string // number, code, good, bad, or empty
-	Check    string // a box to tick, of this name, and Text as its value
+	Check    string // the name of a checkbox, whose value is Text
 	Detail   string // shown when the cell is opened
 	Badge    tone   // shows the text as a badge
 	Note     string // secondary text
@@ -152,10 +152,11 @@ type cell struct {
 	Meter    *meter
 }
 
-// longWord is from how many bytes on a word may be broken. If shorter ones could be, too, one long name would squeeze all other columns.
+// longWord is the minimum length in bytes of a word that may wrap. If shorter words could too, one long name would squeeze all other
+// columns.
 const longWord = 28
 
-// Classes returns those that the cell has in the page.
+// Classes returns the cell's CSS classes.
 func (c cell) Classes() string {
 	if c.Class == "" && c.Check == "" && slices.ContainsFunc(strings.Fields(c.Text), func(word string) bool { return len(word) >= longWord }) {
 		return "long"
@@ -223,9 +224,9 @@ func (v *visit) sortable(t *table, defaultOrder string, orders map[string]string
 	}
 }
 
-func (p *part) say(class string, pieces ...link) { p.Lines = append(p.Lines, line{class, pieces}) }
+func (p *part) addLine(class string, spans ...link) { p.Lines = append(p.Lines, line{class, spans}) }
 
-// head makes a row of headings. One that ends with # is of numbers.
+// head returns a row of headings. A trailing # marks a numeric column.
 func head(names ...string) (cells []cell) {
 	for _, name := range names {
 		c := cell{Text: name}
@@ -255,7 +256,7 @@ func optional(n *int64) cell {
 	return number(*n)
 }
 
-// node is the number of a node, or none.
+// node shows a node ID, or "none" if it is negative.
 func node(id int32) cell {
 	if id < 0 {
 		return cell{Text: "none", Class: "number bad"}
@@ -271,7 +272,7 @@ func ids(list []int32) string {
 	return strings.Join(texts, ", ")
 }
 
-// plural writes a number with its word.
+// plural formats a count with its noun.
 func plural(n int, word string) string {
 	if n == 1 {
 		return "1 " + word
@@ -279,8 +280,8 @@ func plural(n int, word string) string {
 	return grouped(int64(n)) + " " + word + "s"
 }
 
-// address makes a link with a query. Values that are empty are left out.
-func address(path string, pairs ...string) string {
+// buildURL appends query parameters to a path. It omits empty values.
+func buildURL(path string, pairs ...string) string {
 	query := url.Values{}
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1] != "" {
@@ -295,8 +296,8 @@ func address(path string, pairs ...string) string {
 
 func topicPage(topic, tab string) string { return "/topics/" + url.PathEscape(topic) + tab }
 
-// with is the address of this page with another value in its query.
-func (v *visit) with(name, value string) string {
+// urlWith returns the URL of this page with one query parameter replaced.
+func (v *visit) urlWith(name, value string) string {
 	query := v.r.URL.Query()
 	query.Set(name, value)
 	if value == "" {
@@ -311,20 +312,20 @@ func (v *visit) with(name, value string) string {
 // paginate sets the links to other pages of a list.
 func (v *visit) paginate(t *table, next string) {
 	if next != "" {
-		t.Next = v.with("page", next)
+		t.Next = v.urlWith("page", next)
 	}
 	if v.r.URL.Query().Get("page") != "" {
-		t.First = v.with("page", "")
+		t.First = v.urlWith("page", "")
 	}
 }
 
 // get returns a field of the query or the form, without the spaces around it.
 func (v *visit) get(name string) string { return strings.TrimSpace(v.r.Form.Get(name)) }
 
-// sure tells whether the user has seen what a form would do.
-func (v *visit) sure() bool { return v.r.PostForm.Get("sure") == "yes" }
+// confirmed reports whether the user has confirmed the preview of a change.
+func (v *visit) confirmed() bool { return v.r.PostForm.Get("sure") == "yes" }
 
-// confirm adds a form with the fields of this page's link or form, that does what the page shows.
+// confirm adds a form that resubmits the request's fields to apply the previewed change.
 func (v *visit) confirm(p *part, button string) {
 	p.Form = &form{To: v.r.URL.EscapedPath(), Post: true, Button: button, Danger: true, Fields: []field{{Name: "sure", Kind: "hidden", Value: "yes"}}}
 	for _, name := range slices.Sorted(maps.Keys(v.r.Form)) {
@@ -334,17 +335,17 @@ func (v *visit) confirm(p *part, button string) {
 	}
 }
 
-// confirmIf is confirm for who may do what the page shows. Others, whom a link has led here, are told that they may not.
+// confirmIf is confirm for authorized users. Others, who may have followed a link, see that they are not authorized.
 func (v *visit) confirmIf(may bool, p *part, button string) {
 	if !may {
-		p.say("empty", link{"You are not authorized to perform this action.", ""})
+		p.addLine("empty", link{"You are not authorized to perform this action.", ""})
 		return
 	}
 	v.confirm(p, button)
 }
 
-// cut returns the rows of a list that belong on this page, for lists that calls return as a whole.
-func cut[T any](v *visit, t *table, list []T) []T {
+// currentPage paginates a list that the API returns whole.
+func currentPage[T any](v *visit, t *table, list []T) []T {
 	from, _ := strconv.Atoi(v.r.URL.Query().Get("page"))
 	from = min(max(from, 0), len(list))
 	to := min(from+pageSize, len(list))

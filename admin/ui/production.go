@@ -14,7 +14,7 @@ func (p productionPage) show(v *visit) error {
 	v.diagnostics("Production readiness")
 	v.Command = command(append([]string{"doctor", "--production"}, when(v.shell.bootstrap != "", "-b", v.shell.bootstrap)...)...)
 	v.Curl = v.shell.curl("/v1/production-readiness")
-	report, err := ask[*v1.CheckProductionResponse](v, v1.ProductionServiceCheckProductionProcedure, &v1.CheckProductionRequest{})
+	report, err := invoke[*v1.CheckProductionResponse](v, v1.ProductionServiceCheckProductionProcedure, &v1.CheckProductionRequest{})
 	if err != nil {
 		return err
 	}

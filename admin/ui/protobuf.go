@@ -8,13 +8,13 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// maxField is the highest field that is taken for one: bytes that are no message often seem to have higher ones.
+// maxField is the highest plausible field number. Data that is not Protobuf often appears to have higher ones.
 const maxField = 10_000
 
-// treeOfProtobuf shows a message by the numbers of its fields, because their names are not in it. It returns nil for bytes that can be no message.
-func treeOfProtobuf(b []byte) *treeNode { return message("", b, 0, &growth{}) }
+// treeOfProtobuf decodes a message by field number, because the wire format has no names. It returns nil if b is not a valid message.
+func treeOfProtobuf(b []byte) *treeNode { return message("", b, 0, &nodeBudget{}) }
 
-func message(name string, b []byte, depth int, g *growth) *treeNode {
+func message(name string, b []byte, depth int, g *nodeBudget) *treeNode {
 	if len(b) == 0 || !g.take(depth) {
 		return nil
 	}
@@ -38,7 +38,7 @@ func message(name string, b []byte, depth int, g *growth) *treeNode {
 	return n
 }
 
-func protoField(name string, kind protowire.Type, b []byte, depth int, g *growth) *treeNode {
+func protoField(name string, kind protowire.Type, b []byte, depth int, g *nodeBudget) *treeNode {
 	switch kind {
 	case protowire.VarintType:
 		v, _ := protowire.ConsumeVarint(b)
@@ -58,7 +58,7 @@ func protoField(name string, kind protowire.Type, b []byte, depth int, g *growth
 	return scalar(name, append([]byte{}, inner...))
 }
 
-// numberOf guesses whether a fixed number is a fraction: as one, whole numbers would be next to nothing.
+// numberOf guesses whether a fixed-width field is a float or an integer. An integer read as a float is close to zero.
 func numberOf(fraction float64, whole uint64) any {
 	if size := math.Abs(fraction); size > 1e-6 && size < 1e15 {
 		return fraction
@@ -66,7 +66,7 @@ func numberOf(fraction float64, whole uint64) any {
 	return whole
 }
 
-// withoutSchema takes off what serializers of a schema registry write before a value: a zero and the id of the schema.
+// withoutSchema strips the prefix that schema registry serializers write: a zero byte and the schema id.
 func withoutSchema(b []byte) (id uint32, value []byte, ok bool) {
 	if len(b) < 6 || b[0] != 0 {
 		return 0, b, false
@@ -74,7 +74,7 @@ func withoutSchema(b []byte) (id uint32, value []byte, ok bool) {
 	return binary.BigEndian.Uint32(b[1:]), b[5:], true
 }
 
-// withoutIndexes takes off which message of its schema a Protobuf value is: a count and so many numbers, or a zero for the first message.
+// withoutIndexes strips the Protobuf message indexes: a count followed by that many indexes, or a zero for the schema's first message.
 func withoutIndexes(b []byte) []byte {
 	count, size := binary.Varint(b)
 	if size <= 0 || count < 0 || count > 100 {

@@ -11,22 +11,22 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// recordShown is what the page has of one record. A script shows it below the record's row, too.
-type recordShown struct {
-	About      []link // what the record is, and links
-	Key, Value []viewOfBytes
+// recordDetail is the detail view of one record. The script also shows it below the record's row.
+type recordDetail struct {
+	About      []link // metadata and links
+	Key, Value []bytesView
 	Headers    [][2]string
-	Copies     []copied
-	Remark     string // why something is not shown by its schema
-	Whole      string // address of the page with all of a long text
+	Copies     []copyButton
+	Remark     string // why decoding with the schema failed
+	Whole      string // URL of the page with the untruncated value
 }
 
 const maxShownHeaders = 1000
 
-// copied is a text to copy, and what the button says.
-type copied struct{ Name, Text string }
+// copyButton is a button's label and the text that it copies.
+type copyButton struct{ Name, Text string }
 
-// record shows one record in all ways there are.
+// record shows one record in every applicable format.
 func record(v *visit) error {
 	name := v.topic()
 	partition, err1 := strconv.ParseInt(v.r.PathValue("partition"), 10, 32)
@@ -34,14 +34,14 @@ func record(v *visit) error {
 	if err1 != nil || err2 != nil || partition < 0 || offset < 0 {
 		return invalid("invalid partition or offset: %.40s/%.40s", v.r.PathValue("partition"), v.r.PathValue("offset"))
 	}
-	place := fmt.Sprintf("%d:%d-%d", partition, offset, offset+1)
-	r, err := readRecord(v, name, place)
+	position := fmt.Sprintf("%d:%d-%d", partition, offset, offset+1)
+	r, err := readRecord(v, name, position)
 	if err == nil && r == nil {
 		var waiting bool
 		if waiting, err = showWaitingRecord(v, name, int32(partition), offset); waiting || err != nil {
 			return err
 		}
-		r, err = readRecord(v, name, place) // it may have become due meanwhile
+		r, err = readRecord(v, name, position) // it may have become due meanwhile
 	}
 	if err != nil {
 		return err
@@ -49,14 +49,14 @@ func record(v *visit) error {
 	if r == nil {
 		return kafkaproto.ErrOffsetOutOfRange.With("no record at %s:%d:%d: it was deleted or compacted, or is a transaction marker", name, partition, offset)
 	}
-	longest, whole := longestText, v.get("whole") != ""
+	maxBytes, whole := maxTextBytes, v.get("whole") != ""
 	if whole {
-		longest = wholeValue
+		maxBytes = wholeValue
 	}
-	ctx, cancel := context.WithTimeout(v.r.Context(), schemaTime)
+	ctx, cancel := context.WithTimeout(v.r.Context(), schemaTimeout)
 	defer cancel()
 	key, value, problem := newRecordDecoder(v.Schemas).decode(ctx, r)
-	shown := &recordShown{Key: viewsOf(r.Key, key, longest), Value: viewsOf(r.Value, value, longest)}
+	shown := &recordDetail{Key: viewsOf(r.Key, key, maxBytes), Value: viewsOf(r.Value, value, maxBytes)}
 	if problem != nil {
 		shown.Remark = remark(problem)
 	}
@@ -65,32 +65,32 @@ func record(v *visit) error {
 			shown.Headers = append(shown.Headers, [2]string{"…", plural(len(r.Headers)-i, "more header")})
 			break
 		}
-		shown.Headers = append(shown.Headers, [2]string{readable(start(h.Key, longValue)), readable(start(h.Value, longValue))})
+		shown.Headers = append(shown.Headers, [2]string{readable(truncateUTF8(h.Key, longValue)), readable(truncateUTF8(h.Value, longValue))})
 	}
 	shown.About = []link{
 		{fmt.Sprintf("%d:%d", partition, offset), recordPage(name, int32(partition), offset)},
 		{time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat) + " " + r.GetTimestampType(), ""},
 		{"key " + sizeOf(r.Key) + ", value " + sizeOf(r.Value), ""},
-		{"Surrounding records", address(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-%d", partition, max(offset-pageSize/2, 0), offset+pageSize/2))},
+		{"Surrounding records", buildURL(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-%d", partition, max(offset-pageSize/2, 0), offset+pageSize/2))},
 	}
 	may := v.allowed(name)
 	if may.withAnyTopic("WRITE") {
-		shown.About = append(shown.About, link{"Replay…", address(topicPage(name, "/replay"), "record", fmt.Sprintf("%d:%d", partition, offset))})
+		shown.About = append(shown.About, link{"Replay…", buildURL(topicPage(name, "/replay"), "record", fmt.Sprintf("%d:%d", partition, offset))})
 	}
-	if !whole && len(r.Value) > longest {
-		shown.Whole = v.with("whole", "true")
+	if !whole && len(r.Value) > maxBytes {
+		shown.Whole = v.urlWith("whole", "true")
 	}
 	from := strconv.FormatInt(offset, 10)
-	v.Command = command(append([]string{"consume", given(name), fmt.Sprintf("--partition=%d", partition), "--offset=" + from, "--count=1"},
+	v.Command = command(append([]string{"consume", positional(name), fmt.Sprintf("--partition=%d", partition), "--offset=" + from, "--count=1"},
 		v.shell.decodeFlags("", v.Schemas != nil && problem == nil && hasValueSchema(r))...)...)
-	v.Curl = v.shell.curl("/v1/topics"+segment(name)+"/records", "ranges", place)
-	if isText(r.Value) && r.Value != nil && len(r.Value) <= longest {
-		shown.Copies = append(shown.Copies, copied{"value", string(r.Value)})
+	v.Curl = v.shell.curl("/v1/topics"+segment(name)+"/records", "ranges", position)
+	if isText(r.Value) && r.Value != nil && len(r.Value) <= maxBytes {
+		shown.Copies = append(shown.Copies, copyButton{"value", string(r.Value)})
 	}
 	kcat := fmt.Sprintf("kcat -b %s -C -t %s -p %d -o %d -c 1", quoted(cmp.Or(v.Address(), defaultBootstrap)), quoted(name), partition, offset)
-	shown.Copies = append(shown.Copies, copied{"curl", v.Curl}, copied{"kcat", kcat}, copied{"streambus", v.shell.withBootstrap(v.Command)})
+	shown.Copies = append(shown.Copies, copyButton{"curl", v.Curl}, copyButton{"kcat", kcat}, copyButton{"streambus", v.shell.withBootstrap(v.Command)})
 	v.add("").Record = shown
-	if may.with(name, "WRITE") && isText(r.Key) && isText(r.Value) && max(len(r.Key), len(r.Value)) <= longestText && len(r.Headers) <= maxShownHeaders {
+	if may.with(name, "WRITE") && isText(r.Key) && isText(r.Value) && max(len(r.Key), len(r.Value)) <= maxTextBytes && len(r.Headers) <= maxShownHeaders {
 		t, err := v.describeTopic(name)
 		if err != nil {
 			return err

@@ -15,15 +15,15 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// searched is how far the search of a page is, and where a script goes on with it.
-type searched struct {
+// searchStatus is the progress of a search, and the state from which the script resumes it.
+type searchStatus struct {
 	Text   string
-	Share  int    // in percent of what there is to read; 100: all
-	Stream string // address of more rows
-	At     string // the offsets that are left
+	Share  int    // percentage scanned
+	Stream string // URL that streams more rows
+	At     string // the remaining offset ranges
 	Next   string // JSON: by partition, the offset from which new records are followed
-	Runs   bool   // the script goes on by itself
-	On     string // address of a page that goes on, for those without scripts
+	Runs   bool   // the script continues automatically
+	On     string // URL that continues the search without JavaScript
 
 	Export     link // downloads the matching records from the API
 	ExportFile string
@@ -50,38 +50,38 @@ func records(v *visit) error {
 	}
 	v.recordsForm(request, partitions)
 	if err == nil {
-		s.ticks = may.withAnyTopic("WRITE")
-		most := firstTime
+		s.selectable = may.withAnyTopic("WRITE")
+		timeout := initialSearchTimeout
 		if v.get("at") != "" {
-			most = readTime
+			timeout = searchTimeout
 		}
-		err = v.run(s, t, most)
+		err = v.run(s, t, timeout)
 	}
 	if err != nil {
 		return err
 	}
 	found := v.add("")
-	found.Search = v.searched(s, t, request)
-	found.Table = &table{Class: "records", Head: head("", "Timestamp (UTC)", "Partition:offset", "Key"), Keep: true, Empty: nothingFound(v.r.Form, t, may)}
+	found.Search = v.searchStatus(s, t, request)
+	found.Table = &table{Class: "records", Head: head("", "Timestamp (UTC)", "Partition:offset", "Key"), Keep: true, Empty: emptyResultText(v.r.Form, t, may)}
 	found.Table.Head = append(found.Table.Head, s.columns.headings()...)
 	var problem error
 	if found.Table.Rows, problem = s.rows(v.r.Context()); problem != nil {
-		found.say("faint", link{remark(problem), ""})
+		found.addLine("faint", link{remark(problem), ""})
 	}
 	withoutSchema := slices.ContainsFunc(s.records, func(r row) bool { return r.Value != nil && !hasValueSchema(r.Record) })
 	v.recordCommands(request, v.Schemas != nil && problem == nil && len(s.records) > 0 && !withoutSchema)
 	if missing := unavailablePartitions(t, request.Partitions); len(missing) > 0 {
-		found.say("caution", link{"The records of these partitions are missing, because no leader responds: " + shortened(ids(missing), shortValue), ""})
+		found.addLine("caution", link{"The records of these partitions are missing, because no leader responds: " + shortened(ids(missing), shortValue), ""})
 	}
-	if s.ticks {
+	if s.selectable {
 		found.Form = &form{To: topicPage(name, "/replay"), Button: "Replay selected records…", Below: true, Fields: []field{
 			{Name: "selected", Kind: "hidden", Value: "true"},
 		}}
 	}
 	older, newer := s.neighbours(t)
-	found.Table.Older, found.Table.Newer = v.at(older, true), v.at(newer, false)
-	if s.back && v.get("at") != "" {
-		found.Table.Newest = address(topicPage(name, ""), "filter", request.Filter, "columns", v.get("columns"))
+	found.Table.Older, found.Table.Newer = v.rangesURL(older, true), v.rangesURL(newer, false)
+	if s.backward && v.get("at") != "" {
+		found.Table.Newest = buildURL(topicPage(name, ""), "filter", request.Filter, "columns", v.get("columns"))
 	}
 	return nil
 }
@@ -104,15 +104,15 @@ func partitionChoices(t *v1.TopicDescription) []string {
 }
 
 func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
-	ask := v.add("")
-	ask.Form = &form{To: topicPage(request.Topic, ""), Button: "Apply", Fields: []field{
+	section := v.add("")
+	section.Form = &form{To: topicPage(request.Topic, ""), Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "e.g. paid key:42 value.total>100"},
 		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short"},
 		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short"},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
 		{Name: "columns", Label: "Columns", Class: "grow", Value: v.get("columns"), Hint: "e.g. status, customer.name"},
 	}}
-	ask.Help = &help{"Search syntax", []prose{
+	section.Help = &help{"Search syntax", []prose{
 		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
 		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
@@ -122,7 +122,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 	}}
 }
 
-func nothingFound(query url.Values, t *v1.TopicDescription, may allowed) string {
+func emptyResultText(query url.Values, t *v1.TopicDescription, may allowed) string {
 	if query.Get("filter") != "" {
 		return "No matching records. The filter is case-sensitive, and so is the operator OR."
 	}
@@ -135,29 +135,29 @@ func nothingFound(query url.Values, t *v1.TopicDescription, may allowed) string 
 	if !may.with(t.Name, "WRITE") {
 		return "The topic has no records."
 	}
-	return "The topic has no records. Select Produce record, or run: " + command("produce", given(t.Name))
+	return "The topic has no records. Select Produce record, or run: " + command("produce", positional(t.Name))
 }
 
-func (v *visit) searched(s *search, t *v1.TopicDescription, request *v1.ReadRequest) *searched {
+func (v *visit) searchStatus(s *search, t *v1.TopicDescription, request *v1.ReadRequest) *searchStatus {
 	next, _ := json.Marshal(s.next(t, request.Partitions))
-	end := &searched{Text: s.summary(0, 0), Share: s.share(0), At: joined(s.left), Next: string(next)}
+	end := &searchStatus{Text: s.summary(0, 0), Share: s.percentScanned(0), At: encodeRanges(s.remaining), Next: string(next)}
 	end.counts = s.total(counts{})
 	end.Warning = s.warning(0)
-	end.Export = link{"Export all matches", address("/v1/topics"+segment(t.Name)+"/records", readQuery(request)...)}
+	end.Export = link{"Export all matches", buildURL("/v1/topics"+segment(t.Name)+"/records", readQuery(request)...)}
 	if len(request.Ranges) > 0 {
 		end.Export.Text = "Export from this page on"
 	}
 	end.ExportFile = t.Name + ".jsonl"
 	back := ""
-	if s.back {
+	if s.backward {
 		back = "true"
 	}
-	end.Stream = address(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"))
+	end.Stream = buildURL(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"))
 	if s.dropped > 0 {
-		end.Text += fmt.Sprintf("; showing the newest %d", s.most)
+		end.Text += fmt.Sprintf("; showing the newest %d", s.maxRecords)
 	}
 	if !s.done {
-		end.Runs, end.On = !s.full, v.at(s.left, s.back)
+		end.Runs, end.On = !s.full, v.rangesURL(s.remaining, s.backward)
 	}
 	return end
 }
@@ -168,7 +168,7 @@ func (v *visit) recordCommands(request *v1.ReadRequest, decodeValues bool) {
 		from = "--timestamp"
 	}
 	selection := flags(from, request.From, "--until", request.Until, "--partition", ids(request.Partitions), "--range", strings.Join(request.Ranges, ","))
-	v.Command = command(slices.Concat([]string{"consume", given(request.Topic), "--until-end"}, selection, v.shell.decodeFlags(request.Filter, decodeValues))...)
+	v.Command = command(slices.Concat([]string{"consume", positional(request.Topic), "--until-end"}, selection, v.shell.decodeFlags(request.Filter, decodeValues))...)
 	v.Curl = v.shell.curl("/v1/topics"+segment(request.Topic)+"/records", readQuery(request)...)
 }
 
@@ -185,13 +185,13 @@ func recordPage(topic string, partition int32, offset int64) string {
 	return topicPage(topic, fmt.Sprintf("/records/%d/%d", partition, offset))
 }
 
-// rows returns what the page has of the records that were found, and why some are not shown by their schemas.
+// rows returns the table rows for the matching records, and an error if some could not be decoded with their schemas.
 func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
-	ctx, cancel := context.WithTimeout(ctx, schemaTime)
+	ctx, cancel := context.WithTimeout(ctx, schemaTimeout)
 	defer cancel()
 	decoder := newRecordDecoder(s.registry)
 	for _, r := range s.records {
-		place := fmt.Sprintf("%d:%d", r.GetPartition(), r.GetOffset())
+		position := fmt.Sprintf("%d:%d", r.GetPartition(), r.GetOffset())
 		key, value, err := decoder.decode(ctx, r.Record)
 		if err != nil && r.size == len(r.Value) { // else the row has only the first bytes
 			problem = err
@@ -200,13 +200,13 @@ func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
 		if r.size > len(r.Value) {
 			text = strings.TrimSuffix(text, " …") + " … " + size(ptr(int64(r.size))).Text
 		}
-		tick := cell{}
-		if s.ticks {
-			tick = cell{Check: "record", Text: place}
+		checkbox := cell{}
+		if s.selectable {
+			checkbox = cell{Check: "record", Text: position}
 		}
 		cells := []cell{
-			tick, {Text: time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat), Class: "time"},
-			{Text: place, To: recordPage(r.Topic, r.GetPartition(), r.GetOffset()), Opens: true, Class: "place"}, {Text: brief(r.Key, key), Class: "code"}, {Text: text, Class: "code value"},
+			checkbox, {Text: time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat), Class: "time"},
+			{Text: position, To: recordPage(r.Topic, r.GetPartition(), r.GetOffset()), Opens: true, Class: "place"}, {Text: brief(r.Key, key), Class: "code"}, {Text: text, Class: "code value"},
 		}
 		if r.Key == nil {
 			cells[3].Class = "code null"
@@ -224,14 +224,14 @@ func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
 
 func ptr[T any](v T) *T { return &v }
 
-// produceForm has the fields of a record to write, filled with those of another one if there is one.
-func produceForm(r *http.Request, partitions []string, like *v1.Record) *form {
+// produceForm returns the form that produces a record, prefilled from original unless that is nil.
+func produceForm(r *http.Request, partitions []string, original *v1.Record) *form {
 	choices := append([]string{"by key"}, partitions[1:]...)
 	given := r.PostForm.Get
 	key, value, headers := given("key"), given("value"), given("headers")
-	if like != nil {
-		key, value = string(like.Key), string(like.Value)
-		for _, h := range like.Headers {
+	if original != nil {
+		key, value = string(original.Key), string(original.Value)
+		for _, h := range original.Headers {
 			headers += string(h.Key) + ": " + string(h.Value) + "\n"
 		}
 	}
@@ -253,14 +253,14 @@ func produce(v *visit) error {
 	}
 	record, err := recordToWrite(v.r.PostForm)
 	if err == nil {
-		var answer *v1.ProduceResponse
-		answer, err = ask[*v1.ProduceResponse](v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Topic: name, Records: []*v1.Record{record}})
-		if err == nil && answer.Records[0].Error == nil {
-			v.goTo = recordPage(name, answer.Records[0].Partition, answer.Records[0].Offset)
+		var response *v1.ProduceResponse
+		response, err = invoke[*v1.ProduceResponse](v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Topic: name, Records: []*v1.Record{record}})
+		if err == nil && response.Records[0].Error == nil {
+			v.redirectTo = recordPage(name, response.Records[0].Partition, response.Records[0].Offset)
 			return nil
 		}
 		if err == nil {
-			v.errors([]*v1.Error{answer.Records[0].Error})
+			v.errors([]*v1.Error{response.Records[0].Error})
 			v.status = http.StatusConflict
 		}
 	}
@@ -270,7 +270,7 @@ func produce(v *visit) error {
 
 func recordToWrite(posted url.Values) (*v1.Record, error) {
 	record := &v1.Record{}
-	form := func(name string) string { return strings.ReplaceAll(posted.Get(name), "\r\n", "\n") } // browsers send lines so
+	form := func(name string) string { return strings.ReplaceAll(posted.Get(name), "\r\n", "\n") } // browsers submit CRLF
 	if key := form("key"); key != "" {
 		record.Key = []byte(key)
 	}

@@ -10,12 +10,12 @@ import (
 
 var errNoRegistry = invalid("the built-in schema registry is not enabled: set schema.registry.listener")
 
-// askRegistry reads a path of the built-in schema registry's REST API as the user of ctx.
-func askRegistry[T any](ctx context.Context, registry http.Handler, path string) (T, error) {
+// queryRegistry reads a path of the built-in schema registry's REST API as the user of ctx.
+func queryRegistry[T any](ctx context.Context, registry http.Handler, path string) (T, error) {
 	return callRegistry[T](ctx, registry, http.MethodGet, path, nil)
 }
 
-// callRegistry is askRegistry for any method. The registry authorizes and audits the call.
+// callRegistry is queryRegistry for any method. The registry authorizes and audits the call.
 func callRegistry[T any](ctx context.Context, registry http.Handler, method, path string, body any) (result T, err error) {
 	if registry == nil {
 		return result, errNoRegistry

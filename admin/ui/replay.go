@@ -17,23 +17,23 @@ import (
 )
 
 const (
-	replayBatch = 500              // records that are written at a time
-	replayBytes = 8 << 20          // and their bytes
-	maxTargets  = 1000             // topics that the headers of one replay may name
-	replayLook  = 20 * time.Second // how long a plan counts
-	maxFailures = 1000             // records that the page names because they were not written
+	replayBatch    = 500              // records that are written at a time
+	replayBytes    = 8 << 20          // and their bytes
+	maxTargets     = 1000             // topics that the headers of one replay may name
+	previewTimeout = 20 * time.Second // for counting the records of a plan
+	maxFailures    = 1000             // failed records that the page lists
 )
 
 // replay is a selection of records that are to be written again, each to a topic of its own or all to one.
 type replay struct {
 	*search
-	request *v1.ReadRequest
-	ticked  map[string]bool // partition:offset; nil: all that the request finds
-	into    string          // the topic, or
-	header  string          // the header that names it
+	request  *v1.ReadRequest
+	selected map[string]bool // partition:offset; nil: all that the request finds
+	into     string          // the topic, or
+	header   string          // the header that names it
 }
 
-// replayOf reads the fields of the page.
+// replayOf parses the replay form.
 func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
 	r := &replay{into: v.get("into"), header: v.r.Form.Get("header")}
 	var err error
@@ -47,30 +47,30 @@ func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
 		}
 		return r, nil
 	}
-	r.ticked = map[string]bool{}
+	r.selected = map[string]bool{}
 	within := ranges{}
-	for _, place := range list {
-		partition, text, _ := strings.Cut(place, ":")
+	for _, position := range list {
+		partition, text, _ := strings.Cut(position, ":")
 		p, err1 := strconv.ParseInt(partition, 10, 32)
 		offset, err2 := strconv.ParseInt(text, 10, 64)
 		if err1 != nil || err2 != nil || p < 0 || offset < 0 {
-			return nil, invalid("record: %.40q is not PARTITION:OFFSET", place)
+			return nil, invalid("record: %.40q is not PARTITION:OFFSET", position)
 		}
-		r.ticked[place] = true
-		its, ok := within[int32(p)]
+		r.selected[position] = true
+		span, ok := within[int32(p)]
 		if !ok {
-			its = cli.OffsetRange{Start: offset}
+			span = cli.OffsetRange{Start: offset}
 		}
-		within[int32(p)] = cli.OffsetRange{Start: min(its.Start, offset), End: max(its.End, offset+1)}
+		within[int32(p)] = cli.OffsetRange{Start: min(span.Start, offset), End: max(span.End, offset+1)}
 	}
 	r.request = &v1.ReadRequest{Topic: t.Name, Ranges: cli.FormatRanges(within), Announce: true}
 	r.call.request = r.request
 	return r, nil
 }
 
-// wants tells whether a record belongs to the selection.
+// wants reports whether a record belongs to the selection.
 func (r *replay) wants(m *v1.Record) bool {
-	return r.ticked == nil || r.ticked[fmt.Sprintf("%d:%d", m.GetPartition(), m.GetOffset())]
+	return r.selected == nil || r.selected[fmt.Sprintf("%d:%d", m.GetPartition(), m.GetOffset())]
 }
 
 // target returns the topic for a record; none if the header is missing.
@@ -86,7 +86,7 @@ func (r *replay) target(m *v1.Record) string {
 	return ""
 }
 
-// replayPlan counts what would be written where.
+// replayPlan counts the records for each destination topic.
 type replayPlan struct {
 	*replay
 	counts  map[string]int64
@@ -98,7 +98,7 @@ type replayPlan struct {
 func (p *replayPlan) Send(msg any) error {
 	m := msg.(*v1.ReadResponse)
 	if m.Progress != nil {
-		p.progressed(m.Progress)
+		p.applyProgress(m.Progress)
 		return nil
 	}
 	if !p.wants(m.Record) {
@@ -118,19 +118,19 @@ func (p *replayPlan) Send(msg any) error {
 	return nil
 }
 
-// maybeTopic guesses whether the text of a header is there to name a topic. Numbers and dates are not.
+// maybeTopic guesses whether a header value is a topic name. It excludes numbers and dates.
 func maybeTopic(s string) bool {
 	return isTopic(s) && strings.ContainsFunc(s, func(c rune) bool { return c >= 'A' })
 }
 
-// isTopic tells whether a topic can be called so.
+// isTopic reports whether s is a valid topic name.
 func isTopic(s string) bool {
 	return s != "" && s != "." && s != ".." && len(s) <= 249 && !strings.ContainsFunc(s, func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-'
 	})
 }
 
-// planReplay asks where records are to go, and shows how many would be written where.
+// planReplay prompts for the destination, and previews the number of records for each topic.
 func planReplay(v *visit) error {
 	name := v.topic()
 	v.Title = "Replay records from " + name
@@ -143,18 +143,18 @@ func planReplay(v *visit) error {
 		return err
 	}
 	p := &replayPlan{replay: r, counts: map[string]int64{}, headers: map[string]bool{}}
-	ctx, cancel := context.WithTimeout(v.r.Context(), replayLook)
+	ctx, cancel := context.WithTimeout(v.r.Context(), previewTimeout)
 	defer cancel()
 	if err = v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, p); err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return err
 	}
 	v.r.Form.Del("undecoded")
 	if warning := p.warning(0); warning != "" {
-		v.add("").say("caution", link{warning, ""})
+		v.add("").addLine("caution", link{warning, ""})
 		v.r.Form.Set("undecoded", "previewed")
 	}
 	if p.records == 0 {
-		v.add("").say("empty", link{"No records to replay.", ""})
+		v.add("").addLine("empty", link{"No records to replay.", ""})
 		return nil
 	}
 	v.replayForm(p)
@@ -162,7 +162,7 @@ func planReplay(v *visit) error {
 		return nil
 	}
 	known, topics := map[string]bool{}, topicsOf(p.counts)
-	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: topics})
+	found, err := invoke[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: topics})
 	if err == nil {
 		for _, t := range found.Topics {
 			known[t.Name] = true
@@ -188,17 +188,17 @@ func planReplay(v *visit) error {
 		plan.Table.Rows = append(plan.Table.Rows, []cell{{Text: target, To: topicPage(target, "")}, number(p.counts[target]), note})
 	}
 	if !p.done {
-		plan.say("", link{fmt.Sprintf("Counting stopped after %v. The remaining records will also be replayed.", replayLook), ""})
+		plan.addLine("", link{fmt.Sprintf("Counting stopped after %v. The remaining records will also be replayed.", previewTimeout), ""})
 	}
 	if writes == 0 {
 		return nil
 	}
-	// What is written is what the plan has seen, even if the topic grows.
+	// Pin the previewed offsets, so that records appended later are not replayed.
 	for _, name := range []string{"from", "to", "partition", "at", "plan"} {
 		v.r.Form.Del(name)
 	}
-	if r.ticked == nil {
-		v.r.Form.Set("at", strings.Join(cli.FormatRanges(p.began), ","))
+	if r.selected == nil {
+		v.r.Form.Set("at", strings.Join(cli.FormatRanges(p.initial), ","))
 	}
 	v.r.Form["target"] = nil
 	for target := range known {
@@ -220,7 +220,7 @@ func topicsOf(counts map[string]int64) (topics []string) {
 
 func (v *visit) replayForm(p *replayPlan) {
 	where := v.add("")
-	where.say("", link{plural(int(p.records), "record") + " selected from ", ""}, link{p.request.Topic, topicPage(p.request.Topic, "")}, link{". Choose a destination.", ""})
+	where.addLine("", link{plural(int(p.records), "record") + " selected from ", ""}, link{p.request.Topic, topicPage(p.request.Topic, "")}, link{". Choose a destination.", ""})
 	where.Form = &form{To: v.r.URL.EscapedPath(), Button: "Preview"}
 	for _, name := range []string{"record", "at", "from", "to", "partition", "filter"} {
 		for _, value := range v.r.Form[name] {
@@ -231,18 +231,18 @@ func (v *visit) replayForm(p *replayPlan) {
 		field{Name: "header", Label: "Or take the topic from a header", Kind: "choice", Value: p.header, Choices: append([]string{""}, slices.Sorted(maps.Keys(p.headers))...)})
 }
 
-// replayRun writes the records of a selection, batch by batch, and says after each on the page what went.
+// replayRun produces the selected records in batches, and reports the result of each batch on the page.
 type replayRun struct {
 	*replay
-	v       *visit
-	targets map[string]bool
-	batch   []*v1.Record
-	places  []string // where the records of the batch came from
-	bytes   int
-	written int64
-	skipped int64
-	failed  []string
-	last    error
+	v         *visit
+	targets   map[string]bool
+	batch     []*v1.Record
+	positions []string // source partition:offset of each record in the batch
+	bytes     int
+	written   int64
+	skipped   int64
+	failed    []string
+	last      error
 }
 
 // Send implements connect.ServerStream.
@@ -252,24 +252,24 @@ func (r *replayRun) Send(msg any) error {
 		if m.Progress.GetUndecoded() > 0 && r.v.get("undecoded") == "" { // the filter would select other records than in the preview
 			return errors.New("cannot decode " + m.Progress.GetDecodeError())
 		}
-		r.progressed(m.Progress)
+		r.applyProgress(m.Progress)
 		return nil
 	}
 	record := m.Record
-	place := fmt.Sprintf("%d:%d", record.GetPartition(), record.GetOffset())
-	its := r.left[record.GetPartition()]
-	r.left[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: its.End}
+	position := fmt.Sprintf("%d:%d", record.GetPartition(), record.GetOffset())
+	span := r.remaining[record.GetPartition()]
+	r.remaining[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: span.End}
 	if !r.wants(record) {
 		return nil
 	}
 	target := r.target(record)
 	if !r.targets[target] {
 		r.skipped++
-		delete(r.ticked, place)
+		delete(r.selected, position)
 		return nil
 	}
 	r.batch = append(r.batch, proto.Clone(&v1.Record{Topic: target, Key: record.Key, Value: record.Value, Headers: record.Headers}).(*v1.Record))
-	r.places = append(r.places, place)
+	r.positions = append(r.positions, position)
 	if r.bytes += len(record.Value); len(r.batch) >= replayBatch || r.bytes >= replayBytes {
 		return r.write()
 	}
@@ -281,30 +281,30 @@ func (r *replayRun) write() error {
 	if len(r.batch) == 0 {
 		return nil
 	}
-	answer, err := ask[*v1.ProduceResponse](r.v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Records: r.batch})
+	response, err := invoke[*v1.ProduceResponse](r.v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Records: r.batch})
 	if err != nil {
 		return err
 	}
-	return r.report(answer)
+	return r.report(response)
 }
 
 // report prints the outcome of the batch. The line links to the failed records, because its resume link continues after them, and it may
 // be the page's last. report fails, which ends the replay, if no record was written or the final retry link could not hold further failures.
-func (r *replayRun) report(answer *v1.ProduceResponse) error {
-	first, last := r.places[0], r.places[len(r.places)-1]
+func (r *replayRun) report(response *v1.ProduceResponse) error {
+	first, last := r.positions[0], r.positions[len(r.positions)-1]
 	var failed []string
-	for i, a := range answer.Records {
+	for i, a := range response.Records {
 		if a.Error != nil {
-			failed = append(failed, r.places[i])
+			failed = append(failed, r.positions[i])
 			r.last = errors.New(a.Error.Message)
 		} else {
-			delete(r.ticked, r.places[i])
+			delete(r.selected, r.positions[i])
 		}
 	}
 	written := len(r.batch) - len(failed)
 	r.written += int64(written)
 	r.failed = append(r.failed, failed...)
-	r.batch, r.places, r.bytes = r.batch[:0], r.places[:0], 0
+	r.batch, r.positions, r.bytes = r.batch[:0], r.positions[:0], 0
 	if written == 0 || len(r.failed)+replayBatch > maxFailures {
 		return r.last
 	}
@@ -312,36 +312,36 @@ func (r *replayRun) report(answer *v1.ProduceResponse) error {
 	if len(failed) > 0 {
 		line = append(append(line, link{" · ", ""}), r.retry(failed)...)
 	}
-	if on := r.on(); on != "" {
-		line = append(line, link{" · ", ""}, link{"resume from here", on})
+	if resume := r.resumeURL(); resume != "" {
+		line = append(line, link{" · ", ""}, link{"resume from here", resume})
 	}
 	return r.v.line("", line...)
 }
 
 // retry links to a plan for records that were not acknowledged.
-func (r *replayRun) retry(places []string) []link {
+func (r *replayRun) retry(positions []string) []link {
 	pairs := []string{"into", r.into, "header", r.header}
-	for _, place := range places[:min(len(places), maxFailures)] {
-		pairs = append(pairs, "record", place)
+	for _, position := range positions[:min(len(positions), maxFailures)] {
+		pairs = append(pairs, "record", position)
 	}
-	return []link{{plural(len(places), "record") + " not acknowledged: ", ""}, {"retry", address(r.v.r.URL.EscapedPath(), pairs...)}}
+	return []link{{plural(len(positions), "record") + " not acknowledged: ", ""}, {"retry", buildURL(r.v.r.URL.EscapedPath(), pairs...)}}
 }
 
-// on is the address of a plan for what is left.
-func (r *replayRun) on() string {
-	if r.ticked != nil {
+// resumeURL returns the URL of a plan for the remaining records.
+func (r *replayRun) resumeURL() string {
+	if r.selected != nil {
 		return ""
 	}
-	at := joined(r.left)
+	at := encodeRanges(r.remaining)
 	if at == "" {
 		return ""
 	}
-	return address(r.v.r.URL.EscapedPath(), "at", at, "filter", r.request.Filter, "into", r.into, "header", r.header)
+	return buildURL(r.v.r.URL.EscapedPath(), "at", at, "filter", r.request.Filter, "into", r.into, "header", r.header)
 }
 
 // runReplay writes the records that a plan has shown.
 func runReplay(v *visit) error {
-	if !v.sure() {
+	if !v.confirmed() {
 		return planReplay(v)
 	}
 	name := v.topic()
@@ -368,9 +368,9 @@ func runReplay(v *visit) error {
 	return r.end(err)
 }
 
-// end says what became of all records.
+// end reports the outcome of the replay.
 func (r *replayRun) end(err error) error {
-	r.failed = append(r.failed, r.places...) // of a batch that was not written, or not even full when the reading has failed
+	r.failed = append(r.failed, r.positions...) // of a batch that failed, or was still incomplete when the read failed
 	v := r.v
 	if err != nil {
 		r.last = err
@@ -381,18 +381,18 @@ func (r *replayRun) end(err error) error {
 	if r.skipped > 0 {
 		_ = v.line("", link{plural(int(r.skipped), "record") + " skipped as planned.", ""})
 	}
-	if missing := len(r.ticked) - len(r.failed); missing > 0 && err == nil {
+	if missing := len(r.selected) - len(r.failed); missing > 0 && err == nil {
 		r.last = errors.Join(r.last, fmt.Errorf("%s not found in the topic", plural(missing, "selected record")))
 	}
 	if r.last == nil {
 		return v.end("good", link{"Done: " + plural(int(r.written), "record") + " produced. ", ""}, link{"Back to records", topicPage(r.request.Topic, "")})
 	}
 	_ = v.line("bad", link{"Replay incomplete: " + r.last.Error(), ""})
-	if on := r.on(); on != "" && err != nil {
-		_ = v.line("", link{"The remaining records were not attempted: ", ""}, link{"resume", on})
+	if resume := r.resumeURL(); resume != "" && err != nil {
+		_ = v.line("", link{"The remaining records were not attempted: ", ""}, link{"resume", resume})
 	}
-	if r.ticked != nil {
-		r.failed = slices.Sorted(maps.Keys(r.ticked))
+	if r.selected != nil {
+		r.failed = slices.Sorted(maps.Keys(r.selected))
 	}
 	if len(r.failed) > 0 {
 		_ = v.line("", r.retry(r.failed)...)

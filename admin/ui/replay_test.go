@@ -13,11 +13,11 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// Records that wait for the rest of their batch when the reading fails are not written. The page must say so.
-func TestAReplayNamesWhatItHasReadAndNotWritten(t *testing.T) {
+// Records in an incomplete batch are not produced if the read fails. The page must report them.
+func TestReplayReportsUnwrittenRecords(t *testing.T) {
 	page := httptest.NewRecorder()
 	r := &replayRun{
-		replay:  &replay{search: &search{left: ranges{2: cli.OffsetRange{Start: 5, End: 9}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
+		replay:  &replay{search: &search{remaining: ranges{2: cli.OffsetRange{Start: 5, End: 9}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
 		v:       &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
 		targets: map[string]bool{"orders": true},
 	}
@@ -39,22 +39,22 @@ func TestReplayLinksEveryFailedRecord(t *testing.T) {
 	for _, c := range []struct{ failuresPerBatch, batches int }{{1, 5}, {300, 2}, {replayBatch, 1}} {
 		page := httptest.NewRecorder()
 		r := &replayRun{
-			replay: &replay{search: &search{left: ranges{0: cli.OffsetRange{End: 9000}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
+			replay: &replay{search: &search{remaining: ranges{0: cli.OffsetRange{End: 9000}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
 			v:      &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
 		}
 		var err error
 		batches := 0
 		for ; batches < 5 && err == nil; batches++ {
-			answer := &v1.ProduceResponse{}
+			response := &v1.ProduceResponse{}
 			for i := range replayBatch {
 				r.batch = append(r.batch, &v1.Record{})
-				r.places = append(r.places, fmt.Sprint("0:", batches*replayBatch+i))
-				answer.Records = append(answer.Records, &v1.Acknowledgement{})
+				r.positions = append(r.positions, fmt.Sprint("0:", batches*replayBatch+i))
+				response.Records = append(response.Records, &v1.Acknowledgement{})
 				if i < c.failuresPerBatch {
-					answer.Records[i].Error = &v1.Error{Message: "too large"}
+					response.Records[i].Error = &v1.Error{Message: "too large"}
 				}
 			}
-			err = r.report(answer)
+			err = r.report(response)
 		}
 		if err != nil {
 			_ = r.end(err)
@@ -62,9 +62,9 @@ func TestReplayLinksEveryFailedRecord(t *testing.T) {
 		if batches != c.batches {
 			t.Errorf("%+v: the replay has tried %d batches", c, batches)
 		}
-		for _, place := range r.failed {
-			if !strings.Contains(page.Body.String(), "record="+url.QueryEscape(place)) {
-				t.Fatalf("%+v: no link to %s", c, place)
+		for _, position := range r.failed {
+			if !strings.Contains(page.Body.String(), "record="+url.QueryEscape(position)) {
+				t.Fatalf("%+v: no link to %s", c, position)
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func TestReplayLinksEveryFailedRecord(t *testing.T) {
 func TestReplayOfDeletedRecordsIsIncomplete(t *testing.T) {
 	page := httptest.NewRecorder()
 	r := &replayRun{
-		replay: &replay{search: &search{}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders", ticked: map[string]bool{"0:1": true}},
+		replay: &replay{search: &search{}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders", selected: map[string]bool{"0:1": true}},
 		v:      &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
 	}
 	if err := r.end(nil); err != nil || !strings.Contains(page.Body.String(), "Replay incomplete: 1 selected record not found") {

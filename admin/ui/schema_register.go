@@ -38,7 +38,7 @@ func schemaForm(subject, format, text, references string) *form {
 
 // latestVersion returns version 0 for a subject that does not exist.
 func latestVersion(ctx context.Context, registry http.Handler, subject string) (schemaVersion, error) {
-	latest, err := askRegistry[schemaVersion](ctx, registry, versionsPath(subject)+"/latest")
+	latest, err := queryRegistry[schemaVersion](ctx, registry, versionsPath(subject)+"/latest")
 	if errors.Is(err, kafkaproto.ErrResourceNotFound) {
 		return schemaVersion{}, nil
 	}
@@ -100,7 +100,7 @@ func registerSchema(v *visit) error {
 	if err != nil {
 		return err
 	}
-	if !v.sure() {
+	if !v.confirmed() {
 		editor.Folded, err = checkSchema(v, subject, &schema)
 		return err
 	}
@@ -108,7 +108,7 @@ func registerSchema(v *visit) error {
 	if err != nil {
 		return err
 	}
-	v.goTo = subjectPage(subject, fmt.Sprint(registered.Version))
+	v.redirectTo = subjectPage(subject, fmt.Sprint(registered.Version))
 	return nil
 }
 
@@ -140,7 +140,7 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (compatible bo
 		result.Banner.Title = "Incompatible"
 		for _, message := range verdict.Messages {
 			if !strings.HasPrefix(message, "{oldSchema:") { // the diff shows it
-				result.say("", link{shortened(message, longValue), ""})
+				result.addLine("", link{shortened(message, longValue), ""})
 			}
 		}
 		v.Command, v.Curl = v.shell.schemaFooter("check", subject, path, schema)
@@ -171,6 +171,6 @@ func (s shell) schemaFooter(verb, subject, path string, schema *schemaVersion) (
 		line = "printf %s " + quoted(sent.Text) + " | "
 		curl = s.registryCurl(http.MethodPost, path, sent)
 	}
-	line += s.schemaCommand(append([]string{verb, given(subject), given(file)}, options...)...)
+	line += s.schemaCommand(append([]string{verb, positional(subject), positional(file)}, options...)...)
 	return line, curl
 }

@@ -39,7 +39,7 @@ func subjectRights(v *visit, subject string) func(operation string) bool {
 // offerSchemaChanges adds the actions that the user may take on a subject. Every reader may check a schema.
 func offerSchemaChanges(v *visit, subject, level string, versions []string) {
 	may := subjectRights(v, subject)
-	v.Action = link{"Check a schema", address("/schemas:new", "subject", subject)}
+	v.Action = link{"Check a schema", buildURL("/schemas:new", "subject", subject)}
 	if may("WRITE") {
 		v.Action.Text = "New version"
 	}
@@ -89,17 +89,17 @@ func configureSchema(v *visit) error {
 		body = nil
 		effect = "All settings of the subject will be removed, so that the inherited ones apply."
 	}
-	if v.sure() {
+	if v.confirmed() {
 		_, err := callRegistry[any](v.r.Context(), v.Registry, method, configPath(subject), body)
-		v.goTo = subjectPage(subject, "")
+		v.redirectTo = subjectPage(subject, "")
 		return err
 	}
 	plan := v.add("")
-	plan.say("", link{effect, ""})
+	plan.addLine("", link{effect, ""})
 	plan.Table = &table{Head: head("Subject", "Current level", "New level")}
 	plan.Table.addRow(text(cmp.Or(subject, "All without a level of their own")), compatibility(v.r.Context(), v.Registry, subject), text(level))
 	v.confirm(v.add(""), "Apply change")
-	v.Command = v.shell.schemaCommand(append([]string{"config", flag}, when(subject != "", given(subject))...)...)
+	v.Command = v.shell.schemaCommand(append([]string{"config", flag}, when(subject != "", positional(subject))...)...)
 	v.Curl = v.shell.registryCurl(method, configPath(subject), body)
 	return nil
 }
@@ -111,12 +111,12 @@ func deleteSchema(v *visit) error {
 		return invalid("the subject is empty")
 	}
 	ctx := v.r.Context()
-	versions, err := askRegistry[[]int32](ctx, v.Registry, versionsPath(subject))
+	versions, err := queryRegistry[[]int32](ctx, v.Registry, versionsPath(subject))
 	if err != nil {
 		return err
 	}
 	path := client.Path("subjects", subject)
-	words := []string{"delete", given(subject)}
+	words := []string{"delete", positional(subject)}
 	deleted := versions
 	if version := v.get("version"); version != allVersions {
 		i := slices.IndexFunc(versions, func(n int32) bool { return fmt.Sprint(n) == version })
@@ -127,16 +127,16 @@ func deleteSchema(v *visit) error {
 		path += client.Path("versions", version)
 		words = append(words, "--version="+version)
 	}
-	if v.sure() {
+	if v.confirmed() {
 		_, err := callRegistry[any](ctx, v.Registry, http.MethodDelete, path, nil)
-		if v.goTo = "/schemas"; len(deleted) < len(versions) {
-			v.goTo = subjectPage(subject, "")
+		if v.redirectTo = "/schemas"; len(deleted) < len(versions) {
+			v.redirectTo = subjectPage(subject, "")
 		}
 		return err
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("These versions of %s will be soft-deleted: %s.", subject, ids(deleted)), ""})
-	plan.say("faint", link{"Consumers can still read existing records. Producers that look up these versions will fail, unless they register them again.", ""})
+	plan.addLine("", link{fmt.Sprintf("These versions of %s will be soft-deleted: %s.", subject, ids(deleted)), ""})
+	plan.addLine("faint", link{"Consumers can still read existing records. Producers that look up these versions will fail, unless they register them again.", ""})
 	v.confirm(plan, "Delete "+plural(len(deleted), "version"))
 	v.Command = v.shell.schemaCommand(words...)
 	v.Curl = v.shell.registryCurl(http.MethodDelete, path, nil)

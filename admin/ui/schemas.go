@@ -15,8 +15,8 @@ import (
 	"github.com/streambus/streambus/registry/client"
 )
 
-// schemaTime is how long a page waits for the schemas of all its records.
-const schemaTime = 3 * time.Second
+// schemaTimeout is how long a page waits for the schemas of all its records.
+const schemaTimeout = 3 * time.Second
 
 // recordDecoder decodes records for one user.
 type recordDecoder struct {
@@ -30,8 +30,8 @@ func newRecordDecoder(registry *schemas.Registry) recordDecoder {
 	return recordDecoder{registry.ForRequest()}
 }
 
-// decode decodes coordinators' records by their topic, and others by their schemas. The error says why a schema cannot be used.
-func (d recordDecoder) decode(ctx context.Context, r *v1.Record) (key, value *viewOfBytes, problem error) {
+// decode decodes coordinators' records by their topic, and others by their schemas. The error explains why a schema cannot be used.
+func (d recordDecoder) decode(ctx context.Context, r *v1.Record) (key, value *bytesView, problem error) {
 	if keyTree, valueTree := coordinatorTrees(r.Topic, r.Key, r.Value); keyTree != nil || valueTree != nil {
 		return treeView("Kafka", keyTree), treeView("Kafka", valueTree), nil
 	}
@@ -79,15 +79,15 @@ func remark(problem error) string {
 }
 
 // treeView returns nil for no tree.
-func treeView(name string, tree *treeNode) *viewOfBytes {
+func treeView(name string, tree *treeNode) *bytesView {
 	if tree == nil {
 		return nil
 	}
-	return &viewOfBytes{Name: name, Tree: tree}
+	return &bytesView{Name: name, Tree: tree}
 }
 
 // bySchema decodes a key or value that has a schema id. JSON needs no decoding.
-func (d recordDecoder) bySchema(ctx context.Context, r *kgo.Record, part client.Part) (*viewOfBytes, error) {
+func (d recordDecoder) bySchema(ctx context.Context, r *kgo.Record, part client.Part) (*bytesView, error) {
 	id, rest, ok := part.Split(r)
 	if !ok {
 		return nil, nil
@@ -103,21 +103,21 @@ func (d recordDecoder) bySchema(ctx context.Context, r *kgo.Record, part client.
 	if err != nil {
 		return nil, fmt.Errorf("schema %s: %w", id, err)
 	}
-	return treeView(fmt.Sprintf("%s, schema %s", schema.Format, id), treeOfValue("", value, 0, &growth{})), nil
+	return treeView(fmt.Sprintf("%s, schema %s", schema.Format, id), treeOfValue("", value, 0, &nodeBudget{})), nil
 }
 
-// treeOfValue returns nil where there is no room for more.
-func treeOfValue(name string, value any, depth int, g *growth) *treeNode {
+// treeOfValue returns nil if the node budget is exhausted.
+func treeOfValue(name string, value any, depth int, g *nodeBudget) *treeNode {
 	if !g.take(depth) {
 		return nil
 	}
 	n := &treeNode{Name: name}
-	add := func(kid *treeNode) {
-		if kid == nil {
+	add := func(child *treeNode) {
+		if child == nil {
 			n.More = true
 			return
 		}
-		n.Kids = append(n.Kids, kid)
+		n.Kids = append(n.Kids, child)
 	}
 	switch value := value.(type) {
 	case schemas.Object:

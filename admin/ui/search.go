@@ -20,39 +20,39 @@ import (
 )
 
 const (
-	readTime   = 10 * time.Second // how long a page looks for records
-	firstTime  = time.Second      // how long it does so at first: then a script goes on
-	shortValue = 200              // bytes of a value that a row shows
-	longValue  = 4 << 10          // bytes of each value that are kept for that
-	wholeValue = 4 << 20          // bytes that the page of one record reads
-	longestAt  = 4000             // bytes of an address that ranges may have
+	searchTimeout        = 10 * time.Second // of a page's search
+	initialSearchTimeout = time.Second      // on the first page, after which the script continues
+	shortValue           = 200              // bytes of a value that a row shows
+	longValue            = 4 << 10          // bytes of each value that are kept for that
+	wholeValue           = 4 << 20          // bytes that the page of one record reads
+	maxRangesBytes       = 4000             // of the offset ranges in a URL
 )
 
 type ranges = map[int32]cli.OffsetRange
 
-// search is a call that reads records. It keeps the newest that fit on a page, and knows where to go on.
+// search is a call that reads records. It keeps the newest that fit on a page, and tracks the offsets at which to resume.
 type search struct {
 	call
-	asked    *v1.ReadRequest
-	back     bool // look at the newest records first, see runBack
-	newest   bool // keep the last records that come, else the first
-	ticks    bool // rows have boxes, by which records are replayed
-	longest  int  // bytes of a value to keep
-	most     int  // records to keep
-	records  []row
-	looked   int64
-	found    int64
-	began    ranges // what there was to read
-	left     ranges // what remains of it
-	offsets  int64  // how many offsets that is, at the last progress
-	done     bool
-	full     bool // there may be more
-	shown    int  // records that runBack has found
-	dropped  int  // records that came and had no place
-	flooded  bool // the last interval of following had such records
-	onUpdate func() error
-	registry *schemas.Registry // may be nil
-	columns  fieldColumns
+	readRequest   *v1.ReadRequest
+	backward      bool // scan the newest records first, see runBackward
+	newest        bool // keep the last records received instead of the first
+	selectable    bool // rows have checkboxes that select records for replay
+	maxValueBytes int  // bytes of a value to keep
+	maxRecords    int  // records to keep
+	records       []row
+	scanned       int64
+	found         int64
+	initial       ranges // the ranges at the start of the search
+	remaining     ranges // the ranges not yet scanned
+	offsets       int64  // number of remaining offsets at the last progress message
+	done          bool
+	full          bool // there may be more
+	shown         int  // records that runBack has found
+	dropped       int  // received records that did not fit
+	flooded       bool // the previous live tail interval dropped records
+	onUpdate      func() error
+	registry      *schemas.Registry // may be nil
+	columns       fieldColumns
 
 	undecoded   int64
 	decodeError string
@@ -67,8 +67,8 @@ type counts struct {
 }
 
 func (s *search) total(before counts) counts {
-	looked, _ := s.reached()
-	return counts{before.Looked + looked, before.Found + s.found, before.Undecoded + s.undecoded}
+	scanned, _ := s.scanProgress()
+	return counts{before.Looked + scanned, before.Found + s.found, before.Undecoded + s.undecoded}
 }
 
 // warning is empty if this request has read all of its offsets, and decoded all the records that its filter needed.
@@ -96,23 +96,23 @@ var errFull = errors.New("the page is full")
 func (s *search) Send(msg any) error {
 	m := msg.(*v1.ReadResponse)
 	if m.Progress != nil {
-		s.progressed(m.Progress)
+		s.applyProgress(m.Progress)
 		return s.updated()
 	}
 	record := m.Record
-	if len(s.records) == s.most && !s.newest {
+	if len(s.records) == s.maxRecords && !s.newest {
 		s.full = true
 		return errFull
 	}
 	s.found++
-	s.left[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: s.left[record.GetPartition()].End}
+	s.remaining[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: s.remaining[record.GetPartition()].End}
 	fields := s.columns.cells(record)
-	// The message shares its bytes with the batch that it came in, so only a copy lets go of that.
+	// The message shares its bytes with the fetched batch, so it is copied to release that memory.
 	size := len(record.Value)
-	record.Value, record.Key, record.Headers = start(record.Value, s.longest), start(record.Key, s.longest), schemaHeaders(record.Headers)
+	record.Value, record.Key, record.Headers = truncateUTF8(record.Value, s.maxValueBytes), truncateUTF8(record.Key, s.maxValueBytes), schemaHeaders(record.Headers)
 	s.records = append(s.records, row{proto.Clone(record).(*v1.Record), size, fields})
-	if len(s.records) >= 2*s.most {
-		s.cut()
+	if len(s.records) >= 2*s.maxRecords {
+		s.sortAndTrim()
 	}
 	return nil
 }
@@ -124,36 +124,37 @@ func (s *search) updated() error {
 	return s.onUpdate()
 }
 
-func (s *search) progressed(p *v1.ReadProgress) {
+func (s *search) applyProgress(p *v1.ReadProgress) {
 	left, err := cli.ParseRanges(p.Remaining)
 	if err != nil {
-		return // the call has made them
+		return // unreachable: the API formatted these ranges
 	}
-	s.looked, s.offsets, s.done, s.left = p.Looked, p.RemainingOffsets, p.Done, left
+	s.scanned, s.offsets, s.done, s.remaining = p.Looked, p.RemainingOffsets, p.Done, left
 	s.undecoded = p.GetUndecoded()
 	s.decodeError = p.GetDecodeError()
 	s.gap = cmp.Or(s.gap, p.Skipped)
-	if s.began == nil {
-		s.began = maps.Clone(left)
+	if s.initial == nil {
+		s.initial = maps.Clone(left)
 	}
 }
 
-// cut sorts the records, the newest first, and drops those that don't fit.
-func (s *search) cut() {
+// sortAndTrim sorts the records, the newest first, and drops those that don't fit.
+func (s *search) sortAndTrim() {
 	slices.SortStableFunc(s.records, func(a, b row) int {
 		return cmp.Or(cmp.Compare(b.GetTimestamp(), a.GetTimestamp()), cmp.Compare(a.GetPartition(), b.GetPartition()), cmp.Compare(b.GetOffset(), a.GetOffset()))
 	})
-	if more := len(s.records) - s.most; more > 0 {
-		clear(s.records[s.most:])
-		s.records, s.dropped = s.records[:s.most], s.dropped+more
+	if more := len(s.records) - s.maxRecords; more > 0 {
+		clear(s.records[s.maxRecords:])
+		s.records, s.dropped = s.records[:s.maxRecords], s.dropped+more
 	}
 }
 
-// searchFor makes the call that the fields of the page stand for. It is there with an error, too. Without a start, the newest records come first.
+// searchFor builds a search from the form. It returns the search and its request even with an error. Without a start position, the newest
+// records come first.
 func (v *visit) searchFor(t *v1.TopicDescription) (*search, *v1.ReadRequest, error) {
 	request := &v1.ReadRequest{Topic: t.Name, From: v.get("from"), Until: v.get("to"), Filter: v.get("filter"), Announce: true}
-	s := &search{longest: longValue, most: pageSize, left: ranges{}, registry: v.Schemas}
-	s.request, s.asked = request, request
+	s := &search{maxValueBytes: longValue, maxRecords: pageSize, remaining: ranges{}, registry: v.Schemas}
+	s.request, s.readRequest = request, request
 	paths, err := parseColumns(v.get("columns"))
 	if err != nil {
 		return s, request, err
@@ -161,7 +162,7 @@ func (v *visit) searchFor(t *v1.TopicDescription) (*search, *v1.ReadRequest, err
 	s.columns = fieldColumns{paths, WithSchemalessFormats(v.Schemas.NewDecoder(v.r.Context()))}
 	if at := v.get("at"); at != "" {
 		request.Ranges, request.From, request.Until = strings.Split(at, ","), "", ""
-		s.back = v.get("back") != ""
+		s.backward = v.get("back") != ""
 		return s, request, nil
 	}
 	if p := v.get("partition"); p != "" && p != "all" {
@@ -171,64 +172,64 @@ func (v *visit) searchFor(t *v1.TopicDescription) (*search, *v1.ReadRequest, err
 		}
 		request.Partitions = []int32{int32(n)}
 	}
-	s.newest, s.back = strings.HasPrefix(request.From, "-"), request.From == ""
+	s.newest, s.backward = strings.HasPrefix(request.From, "-"), request.From == ""
 	return s, request, nil
 }
 
-// run reads until the page is full or the time is over.
-func (v *visit) run(s *search, t *v1.TopicDescription, most time.Duration) error {
-	ctx, cancel := context.WithTimeout(v.r.Context(), most)
+// run reads until the page is full or the timeout expires.
+func (v *visit) run(s *search, t *v1.TopicDescription, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(v.r.Context(), timeout)
 	defer cancel()
-	if s.back {
-		return v.runBack(ctx, s, t)
+	if s.backward {
+		return v.runBackward(ctx, s, t)
 	}
 	err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, s)
-	s.cut()
+	s.sortAndTrim()
 	if s.full || errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return nil
 	}
 	return err
 }
 
-// reached returns how many records were looked at, and how many there are.
-func (s *search) reached() (looked, whole int64) {
+// scanProgress returns the number of scanned records, and the total.
+func (s *search) scanProgress() (scanned, whole int64) {
 	moved, left := int64(0), s.offsets
-	if !s.back {
-		for p, its := range s.began {
-			if now, ok := s.left[p]; ok && its.End != cli.NoEnd {
-				moved += now.Start - its.Start
+	if !s.backward {
+		for p, span := range s.initial {
+			if now, ok := s.remaining[p]; ok && span.End != cli.NoEnd {
+				moved += now.Start - span.Start
 			}
 		}
-		left = max(left-max(moved-s.looked, 0), 0) // the last progress may be a second old
+		left = max(left-max(moved-s.scanned, 0), 0) // the last progress may be a second old
 	}
-	looked = max(s.looked, moved)
-	return looked, looked + left
+	scanned = max(s.scanned, moved)
+	return scanned, scanned + left
 }
 
-// share returns how much of all was looked at, in percent. before is what earlier parts of the search have looked at.
-func (s *search) share(before int64) int {
-	looked, whole := s.reached()
+// percentScanned returns the progress in percent. before is the number of records that earlier requests of the search scanned.
+func (s *search) percentScanned(before int64) int {
+	scanned, whole := s.scanProgress()
 	if s.done || before+whole == 0 {
 		return 100
 	}
-	return int(100 * (before + looked) / (before + whole))
+	return int(100 * (before + scanned) / (before + whole))
 }
 
-// summary says how far a search is. before and found are those of its earlier parts.
+// summary describes the progress of a search. before and found are the records that its earlier requests scanned and matched.
 func (s *search) summary(before, found int64) string {
-	looked, whole := s.reached()
+	scanned, whole := s.scanProgress()
 	found += s.found
-	switch filter := s.asked.GetFilter(); {
-	case filter == "" && s.back && !s.done:
+	switch filter := s.readRequest.GetFilter(); {
+	case filter == "" && s.backward && !s.done:
 		return fmt.Sprintf("Newest %s of %s", grouped(found), plural(int(before+whole), "record"))
 	case filter == "":
 		return plural(int(found), "record")
 	}
-	return fmt.Sprintf("Scanned %s, matched %s", about(before+looked, before+whole), grouped(found))
+	return fmt.Sprintf("Scanned %s, matched %s", formatProgress(before+scanned, before+whole), grouped(found))
 }
 
-// about writes how much of a number was reached: 1.2 of 3 million.
-func about(part, whole int64) string {
+// formatProgress formats a part of a total, such as "1.2 of 3 million".
+func formatProgress(part, whole int64) string {
 	for _, unit := range []struct {
 		size int64
 		name string
@@ -249,15 +250,15 @@ func about(part, whole int64) string {
 	return grouped(part) + " of " + grouped(whole)
 }
 
-// next returns where each partition goes on.
+// next returns the offset at which each partition continues.
 func (s *search) next(t *v1.TopicDescription, only []int32) map[int32]int64 {
 	next := map[int32]int64{}
 	for _, p := range t.Partitions {
-		its, unread := s.left[p.Partition]
-		whole, began := s.began[p.Partition]
+		span, unread := s.remaining[p.Partition]
+		whole, began := s.initial[p.Partition]
 		switch {
-		case unread && !s.back:
-			next[p.Partition] = its.Start
+		case unread && !s.backward:
+			next[p.Partition] = span.Start
 		case began:
 			next[p.Partition] = whole.End
 		case p.End != nil && (len(only) == 0 || slices.Contains(only, p.Partition)):
@@ -267,42 +268,42 @@ func (s *search) next(t *v1.TopicDescription, only []int32) map[int32]int64 {
 	return next
 }
 
-// neighbours returns the offsets before those that the page has, and after them.
+// neighbours returns the offset ranges before and after those of the page.
 func (s *search) neighbours(t *v1.TopicDescription) (older, newer ranges) {
-	if s.back {
-		return s.left, nil
+	if s.backward {
+		return s.remaining, nil
 	}
 	older, newer = ranges{}, ranges{}
 	for _, p := range t.Partitions {
-		its, ok := s.began[p.Partition]
+		span, ok := s.initial[p.Partition]
 		if !ok || p.Start == nil || p.End == nil {
 			continue
 		}
-		older[p.Partition] = cli.OffsetRange{Start: *p.Start, End: its.Start}
-		newer[p.Partition] = cli.OffsetRange{Start: its.End, End: *p.End}
-		if left, ok := s.left[p.Partition]; ok {
+		older[p.Partition] = cli.OffsetRange{Start: *p.Start, End: span.Start}
+		newer[p.Partition] = cli.OffsetRange{Start: span.End, End: *p.End}
+		if left, ok := s.remaining[p.Partition]; ok {
 			newer[p.Partition] = cli.OffsetRange{Start: left.Start, End: *p.End}
 		}
 	}
 	return older, newer
 }
 
-// at makes the address of this page with other offsets. It is empty if there are none, or if there are too many to name them.
-func (v *visit) at(of ranges, back bool) string {
-	list, newest := joined(of), ""
+// rangesURL returns the URL of this page for other offset ranges, or "" if there are none or too many for a URL.
+func (v *visit) rangesURL(of ranges, backward bool) string {
+	list, newest := encodeRanges(of), ""
 	if list == "" {
 		return ""
 	}
-	if back {
+	if backward {
 		newest = "true"
 	}
-	return address(topicPage(v.r.PathValue("topic"), ""), "at", list, "back", newest, "filter", v.get("filter"), "columns", v.get("columns"))
+	return buildURL(topicPage(v.r.PathValue("topic"), ""), "at", list, "back", newest, "filter", v.get("filter"), "columns", v.get("columns"))
 }
 
-// joined writes ranges for an address. It is empty if they are too long for one.
-func joined(of ranges) string {
+// encodeRanges formats ranges for a URL. It returns "" if they are too long.
+func encodeRanges(of ranges) string {
 	list := strings.Join(cli.FormatRanges(of), ",")
-	if len(list) > longestAt {
+	if len(list) > maxRangesBytes {
 		return ""
 	}
 	return list

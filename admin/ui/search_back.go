@@ -11,105 +11,105 @@ import (
 )
 
 const (
-	maxFound     = 2 * pageSize           // records of one window; if more are found, it is made smaller
-	shortWindow  = 150 * time.Millisecond // a window that took less is followed by a much larger one
-	longWindow   = 400 * time.Millisecond // and one that took more by a smaller one: what it finds is shown when it ends
-	windowGrowth = 8
+	maxWindowMatches = 2 * pageSize           // a window with more matches is retried with a smaller size
+	shortWindow      = 150 * time.Millisecond // a window that took less is followed by a much larger one
+	longWindow       = 400 * time.Millisecond // a slower one is followed by a smaller one, because matches appear only when it ends
+	windowGrowth     = 8
 )
 
-// runBack looks at the newest records first. Kafka reads forwards alone, so it reads windows, one before the other: first as many records as the page
-// has rows, then more at a time. What was found comes in the order of the windows, the newest first in each.
-func (v *visit) runBack(ctx context.Context, s *search, t *v1.TopicDescription) error {
-	request := s.asked
-	if err := v.beginBack(ctx, s, t); err != nil {
+// runBackward scans the newest records first. Kafka only reads forwards, so it reads successively older windows, starting with one page of
+// records and then growing. Matches are ordered by window, and newest first within each.
+func (v *visit) runBackward(ctx context.Context, s *search, t *v1.TopicDescription) error {
+	request := s.readRequest
+	if err := v.beginBackward(ctx, s, t); err != nil {
 		return err
 	}
-	for size := int64(pageSize); len(s.left) > 0 && !s.full; {
-		count := int64(len(s.left))
+	for size := int64(pageSize); len(s.remaining) > 0 && !s.full; {
+		count := int64(len(s.remaining))
 		step, window := (size+count-1)/count, ranges{}
-		for p, its := range s.left {
-			window[p] = cli.OffsetRange{Start: max(its.Start, its.End-step), End: its.End}
+		for p, span := range s.remaining {
+			window[p] = cli.OffsetRange{Start: max(span.Start, span.End-step), End: span.End}
 		}
-		part := &search{longest: s.longest, most: max(maxFound, len(s.left)), left: ranges{}, columns: s.columns}
+		part := &search{maxValueBytes: s.maxValueBytes, maxRecords: max(maxWindowMatches, len(s.remaining)), remaining: ranges{}, columns: s.columns}
 		part.request = &v1.ReadRequest{Topic: request.Topic, Filter: request.Filter, Ranges: cli.FormatRanges(window), Announce: true}
 		began := time.Now()
 		err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, part)
 		took := time.Since(began)
 		switch {
-		case part.full && size > maxFound:
-			size = max(size/windowGrowth, maxFound)
+		case part.full && size > maxWindowMatches:
+			size = max(size/windowGrowth, maxWindowMatches)
 			continue
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return nil
 		case err != nil:
 			return err
-		case took < shortWindow && 4*part.found < size: // else as many again will do
+		case took < shortWindow && 4*part.found < size: // otherwise the same size suffices
 			size *= windowGrowth
 		case took > longWindow:
 			size = max(size/2, pageSize)
 		}
-		s.takeWindow(part, window)
+		s.mergeWindow(part, window)
 		if err := s.updated(); err != nil {
 			return err
 		}
 	}
-	s.done = len(s.left) == 0
+	s.done = len(s.remaining) == 0
 	return nil
 }
 
-// beginBack finds out what there is to read: from the request's ranges, or from the start of each partition to where the request ends.
-func (v *visit) beginBack(ctx context.Context, s *search, t *v1.TopicDescription) error {
-	request := s.asked
+// beginBackward determines the ranges to scan: those of the request, or from the start of each partition to the requested end.
+func (v *visit) beginBackward(ctx context.Context, s *search, t *v1.TopicDescription) error {
+	request := s.readRequest
 	if len(request.Ranges) > 0 || request.Until != "" || len(t.Partitions) == 0 {
-		whole := &look{search: search{left: ranges{}}}
+		whole := &rangeProbe{search: search{remaining: ranges{}}}
 		whole.request = &v1.ReadRequest{Topic: request.Topic, Partitions: request.Partitions, Until: request.Until, Ranges: request.Ranges, Announce: true}
-		if err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, whole); err != nil && whole.began == nil {
+		if err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, whole); err != nil && whole.initial == nil {
 			return err
 		}
-		s.began = whole.began
+		s.initial = whole.initial
 	} else {
-		s.began = ranges{}
+		s.initial = ranges{}
 		for _, p := range t.Partitions {
 			if p.Start != nil && p.End != nil && *p.Start < *p.End && (len(request.Partitions) == 0 || p.Partition == request.Partitions[0]) {
-				s.began[p.Partition] = cli.OffsetRange{Start: *p.Start, End: *p.End}
+				s.initial[p.Partition] = cli.OffsetRange{Start: *p.Start, End: *p.End}
 			}
 		}
 	}
-	for p, its := range s.began {
-		s.left[p] = its
-		s.offsets += its.End - its.Start
+	for p, span := range s.initial {
+		s.remaining[p] = span
+		s.offsets += span.End - span.Start
 	}
 	return nil
 }
 
-// look is a search that only finds out what there is to read.
-type look struct{ search }
+// rangeProbe is a search that only resolves the offset ranges to scan.
+type rangeProbe struct{ search }
 
 // Send implements connect.ServerStream.
-func (l *look) Send(msg any) error {
+func (l *rangeProbe) Send(msg any) error {
 	if p := msg.(*v1.ReadResponse).Progress; p != nil {
-		l.progressed(p)
+		l.applyProgress(p)
 	}
 	return errFull
 }
 
-// takeWindow adds what was found in a window, and takes it off what is left.
-func (s *search) takeWindow(part *search, window ranges) {
-	part.cut()
+// mergeWindow adds the matches of a window, and removes the window from the remaining ranges.
+func (s *search) mergeWindow(part *search, window ranges) {
+	part.sortAndTrim()
 	s.records = append(s.records, part.records...)
 	s.shown += len(part.records)
 	s.found += part.found
 	s.undecoded += part.undecoded
 	s.decodeError = cmp.Or(s.decodeError, part.decodeError)
 	s.gap = cmp.Or(s.gap, part.gap)
-	for p, its := range window {
-		s.looked += its.End - its.Start
-		s.offsets -= its.End - its.Start
-		if left := s.left[p]; its.Start > left.Start {
-			s.left[p] = cli.OffsetRange{Start: left.Start, End: its.Start}
+	for p, span := range window {
+		s.scanned += span.End - span.Start
+		s.offsets -= span.End - span.Start
+		if left := s.remaining[p]; span.Start > left.Start {
+			s.remaining[p] = cli.OffsetRange{Start: left.Start, End: span.Start}
 		} else {
-			delete(s.left, p)
+			delete(s.remaining, p)
 		}
 	}
-	s.full = s.shown >= s.most && len(s.left) > 0
+	s.full = s.shown >= s.maxRecords && len(s.remaining) > 0
 }

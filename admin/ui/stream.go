@@ -13,11 +13,11 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 )
 
-// updateInterval is how often a script gets rows: a browser that shows each record as it comes has no time for anything else.
+// updateInterval is how often the script receives rows. Rendering each record on arrival would saturate the browser.
 const updateInterval = 250 * time.Millisecond
 
-// followedRows is how many rows of an interval a script gets. The others have left the list before anybody could read them. Where there are more in
-// one interval after the other it gets floodRows, about a screen: to draw more would keep the page from answering clicks.
+// followedRows limits the rows that the script receives per interval; more would scroll away before the user could read them. If
+// consecutive intervals exceed it, the limit is floodRows, about one screen, because rendering more would make the page unresponsive.
 const (
 	followedRows = 100
 	floodRows    = 20
@@ -31,7 +31,7 @@ type update struct {
 	Flood bool            `json:"flood"` // see floodRows
 	Text  string          `json:"text"`
 	Share int             `json:"share"`
-	At    string          `json:"at"`    // the offsets that are left
+	At    string          `json:"at"`    // the remaining offset ranges
 	Next  map[int32]int64 `json:"next"`  // by partition, the offset of the next record
 	State string          `json:"state"` // runs, full or done
 
@@ -39,20 +39,20 @@ type update struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-// streamRecords goes on with the search of a page, or follows the topic, and sends rows as server-sent events.
+// streamRecords continues the search of a page, or follows the topic, and sends rows as server-sent events.
 func streamRecords(v *visit) error {
 	topic := v.topic()
 	s, request, err := v.searchFor(&v1.TopicDescription{Name: topic})
 	if err != nil {
 		return err
 	}
-	s.ticks = v.allowed().withAnyTopic("WRITE")
+	s.selectable = v.allowed().withAnyTopic("WRITE")
 	var before counts
 	before.Looked, _ = strconv.ParseInt(v.get("looked"), 10, 64)
 	before.Undecoded, _ = strconv.ParseInt(v.get("undecoded"), 10, 64)
 	before.Found, _ = strconv.ParseInt(v.get("found"), 10, 64)
 	if request.Follow = v.get("follow") != ""; request.Follow {
-		s.newest, s.back, s.most = true, false, followedRows
+		s.newest, s.backward, s.maxRecords = true, false, followedRows
 		if len(request.Ranges) == 0 {
 			request.From = "latest"
 		}
@@ -65,15 +65,15 @@ func streamRecords(v *visit) error {
 		return sendEvent(v.w, "", s.update(v.r.Context(), state, request.Follow, before))
 	}
 	flush := func() error {
-		if time.Since(sent) < updateInterval || s.began == nil {
+		if time.Since(sent) < updateInterval || s.initial == nil {
 			return nil
 		}
 		return send("runs")
 	}
 	s.onUpdate = flush
-	if s.back && !request.Follow {
+	if s.backward && !request.Follow {
 		s.onUpdate = func() error { return send("runs") }
-		err = v.runBack(v.r.Context(), s, &v1.TopicDescription{})
+		err = v.runBackward(v.r.Context(), s, &v1.TopicDescription{})
 	} else {
 		err = v.Server.Call(rpc.WithFlush(v.r.Context(), flush), v1.RecordServiceReadProcedure, nil, s)
 	}
@@ -88,16 +88,16 @@ func streamRecords(v *visit) error {
 
 // update takes the rows that a search has found since the last one. before has the totals of its earlier requests.
 func (s *search) update(ctx context.Context, state string, follows bool, before counts) update {
-	if !s.back {
-		s.cut()
+	if !s.backward {
+		s.sortAndTrim()
 	}
-	u := update{Text: s.summary(before.Looked, before.Found), Share: s.share(before.Looked), At: joined(s.left), State: state, Below: s.back && !follows}
+	u := update{Text: s.summary(before.Looked, before.Found), Share: s.percentScanned(before.Looked), At: encodeRanges(s.remaining), State: state, Below: s.backward && !follows}
 	u.counts = s.total(before)
 	u.Warning = s.warning(before.Undecoded)
 	if follows {
 		u.Text, u.Share, u.Next = "Live tail: "+plural(int(u.Found), "new record"), 100, map[int32]int64{}
-		for p, its := range s.left {
-			u.Next[p] = its.Start
+		for p, span := range s.remaining {
+			u.Next[p] = span.Start
 		}
 		if s.dropped > 0 {
 			u.Text += " · showing only the newest"
@@ -110,7 +110,7 @@ func (s *search) update(ctx context.Context, state string, follows bool, before 
 	if u.Count = len(s.records); u.Count > 0 {
 		var text bytes.Buffer
 		rows, _ := s.rows(ctx)
-		_ = pageTemplate.ExecuteTemplate(&text, "rows", rows) // a buffer takes everything
+		_ = pageTemplate.ExecuteTemplate(&text, "rows", rows) // writes to a buffer cannot fail
 		u.Rows = text.String()
 	}
 	s.records = s.records[:0]
@@ -121,7 +121,7 @@ func (s *search) update(ctx context.Context, state string, follows bool, before 
 func sendEvent(w http.ResponseWriter, name string, message any) error {
 	var data bytes.Buffer
 	in := json.NewEncoder(&data)
-	in.SetEscapeHTML(false) // it is no part of a page, and would be larger
+	in.SetEscapeHTML(false) // the JSON is not embedded in HTML, and escapes would enlarge it
 	if err := in.Encode(message); err != nil {
 		return err
 	}

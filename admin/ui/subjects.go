@@ -39,7 +39,7 @@ func (s *schemaVersion) lines() []string {
 func versionsPath(subject string) string { return client.Path("subjects", subject, "versions") }
 
 func subjectPage(subject, version string) string {
-	return address("/schema", "subject", subject, "version", version)
+	return buildURL("/schema", "subject", subject, "version", version)
 }
 
 // subjects lists the subjects of the built-in schema registry.
@@ -60,7 +60,7 @@ func subjects(v *visit) error {
 	v.add("").Form = &form{To: "/schemas", Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: v.get("filter")},
 	}}
-	names, err := askRegistry[[]string](ctx, v.Registry, "/subjects")
+	names, err := queryRegistry[[]string](ctx, v.Registry, "/subjects")
 	if err != nil {
 		return err
 	}
@@ -68,9 +68,9 @@ func subjects(v *visit) error {
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(strings.ToLower(name), filter) })
 	t := &table{Head: head("Subject", "Format", "Compatibility", "Latest version#", "Schema ID#"), Empty: "No subjects found."}
 	v.add("").Table = t
-	for _, name := range cut(v, t, names) {
+	for _, name := range currentPage(v, t, names) {
 		label := cell{Text: name, To: subjectPage(name, "")}
-		switch latest, err := askRegistry[schemaVersion](ctx, v.Registry, versionsPath(name)+"/latest"); {
+		switch latest, err := queryRegistry[schemaVersion](ctx, v.Registry, versionsPath(name)+"/latest"); {
 		case err == nil:
 			t.addRow(label, latest.format(), compatibility(ctx, v.Registry, name), number(latest.Version), numeric(fmt.Sprint(latest.ID)))
 		case errors.Is(err, kafkaproto.ErrBrokerNotAvailable): // every further subject would wait for the same timeout
@@ -95,7 +95,7 @@ func configPath(subject string) string {
 }
 
 func compatibility(ctx context.Context, registry http.Handler, subject string) cell {
-	config, _ := askRegistry[struct{ CompatibilityLevel string }](ctx, registry, configPath(subject)+"?defaultToGlobal=true")
+	config, _ := queryRegistry[struct{ CompatibilityLevel string }](ctx, registry, configPath(subject)+"?defaultToGlobal=true")
 	return orDash(config.CompatibilityLevel)
 }
 
@@ -103,7 +103,7 @@ func compatibility(ctx context.Context, registry http.Handler, subject string) c
 func subject(v *visit) error {
 	name := v.r.Form.Get("subject")
 	if v.Registry == nil || name == "" {
-		v.goTo = "/schemas"
+		v.redirectTo = "/schemas"
 		return nil
 	}
 	v.Title = name
@@ -111,15 +111,15 @@ func subject(v *visit) error {
 	path := versionsPath(name) + client.Path(cmp.Or(v.get("version"), "latest"))
 	ctx := v.r.Context()
 	v.Curl = v.shell.curl(registryPrefix + path)
-	shown, err := askRegistry[schemaVersion](ctx, v.Registry, path)
+	shown, err := queryRegistry[schemaVersion](ctx, v.Registry, path)
 	if err != nil {
 		return err
 	}
-	versions, err := askRegistry[[]int32](ctx, v.Registry, versionsPath(name))
+	versions, err := queryRegistry[[]int32](ctx, v.Registry, versionsPath(name))
 	if err != nil {
 		return err
 	}
-	v.Command = v.shell.schemaCommand("get", given(name), fmt.Sprint("--version=", shown.Version))
+	v.Command = v.shell.schemaCommand("get", positional(name), fmt.Sprint("--version=", shown.Version))
 	level := compatibility(ctx, v.Registry, name)
 	v.Summary = []stat{{"Format", shown.format()}, {"Compatibility", level}, {"Versions", number(len(versions))}, {"Schema ID", text(fmt.Sprint(shown.ID))}}
 	var choices []string
@@ -135,7 +135,7 @@ func subject(v *visit) error {
 	}}
 	source := &part{Heading: fmt.Sprintf("Version %d", shown.Version)}
 	if i := slices.Index(versions, shown.Version); i > 0 {
-		source.Choices = []choice{{link{"Schema", v.with("compare", "")}, compare == "none"}, {link{"Diff", v.with("compare", fmt.Sprint(versions[i-1]))}, compare != "none"}}
+		source.Choices = []choice{{link{"Schema", v.urlWith("compare", "")}, compare == "none"}, {link{"Diff", v.urlWith("compare", fmt.Sprint(versions[i-1]))}, compare != "none"}}
 	}
 	v.include(source)
 	if compare == "none" {
@@ -143,14 +143,14 @@ func subject(v *visit) error {
 		v.include(shown.referenceList())
 		return nil
 	}
-	base, err := askRegistry[schemaVersion](ctx, v.Registry, versionsPath(name)+client.Path(compare))
+	base, err := queryRegistry[schemaVersion](ctx, v.Registry, versionsPath(name)+client.Path(compare))
 	if err != nil {
 		return err
 	}
 	source.Heading = fmt.Sprintf("Changes from version %d to %d", base.Version, shown.Version)
 	source.Diff = foldUnchanged(diffLines(base.lines(), shown.lines()))
 	if base.Text == shown.Text {
-		source.say("faint", link{"The schema text is identical.", ""})
+		source.addLine("faint", link{"The schema text is identical.", ""})
 	}
 	v.include(base.referenceList(), shown.referenceList())
 	return nil

@@ -7,8 +7,8 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// topicsAtOnce is the number of topics that one page searches for tiered ones.
-const topicsAtOnce = 1000
+// topicsPerScan is the number of topics that one page searches for tiered ones.
+const topicsPerScan = 1000
 
 // tieredStorage shows the upload status of each node, and the tiered topics.
 func tieredStorage(v *visit) error {
@@ -48,8 +48,8 @@ func tieredStorage(v *visit) error {
 }
 
 func addTieredTopics(v *visit) error {
-	request := &v1.ListTopicsRequest{Details: true, PageSize: topicsAtOnce, PageToken: v.get("page")}
-	found, err := ask[*v1.ListTopicsResponse](v, v1.TopicServiceListTopicsProcedure, request)
+	request := &v1.ListTopicsRequest{Details: true, PageSize: topicsPerScan, PageToken: v.get("page")}
+	found, err := invoke[*v1.ListTopicsResponse](v, v1.TopicServiceListTopicsProcedure, request)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func addTieredTopics(v *visit) error {
 		}
 	}
 	if unknown > 0 {
-		list.say("faint", link{"The configs of " + plural(unknown, "topic") + " could not be read.", ""})
+		list.addLine("faint", link{"The configs of " + plural(unknown, "topic") + " could not be read.", ""})
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 // pageSize is how many rows a list has.
 const pageSize = 100
 
-// groupsAtOnce is how many groups are looked at for the one page of those that read a topic.
-const groupsAtOnce = 1000
+// groupsPerScan is the number of groups that one page searches for consumers of a topic.
+const groupsPerScan = 1000
 
 // topic begins a page about one topic and returns the topic's name.
 func (v *visit) topic() string {
@@ -33,7 +33,7 @@ func (v *visit) topic() string {
 
 // describeTopic returns one topic with its partitions, and puts its summary on the page.
 func (v *visit) describeTopic(name string) (*v1.TopicDescription, error) {
-	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: []string{name}})
+	found, err := invoke[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: []string{name}})
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (v *visit) describeTopic(name string) (*v1.TopicDescription, error) {
 // partitions shows the partitions of a topic with their replicas.
 func partitions(v *visit) error {
 	name := v.topic()
-	v.Command, v.Curl = command("partition", "describe", given(name)), v.shell.curl("/v1/topics"+segment(name)+"/partitions")
+	v.Command, v.Curl = command("partition", "describe", positional(name)), v.shell.curl("/v1/topics"+segment(name)+"/partitions")
 	t, err := v.describeTopic(name)
 	if err != nil {
 		return err
@@ -63,10 +63,10 @@ func partitions(v *visit) error {
 	list := v.add("Partitions")
 	list.Table = &table{Head: head("Partition#", "Leader#", "Replicas", "ISR", "Log start offset#", "High watermark#", "Size#", "Replica lag")}
 	request := &v1.DescribePartitionsRequest{Topic: name}
-	for _, p := range cut(v, list.Table, t.Partitions) {
+	for _, p := range currentPage(v, list.Table, t.Partitions) {
 		request.Partitions = append(request.Partitions, p.Partition)
 	}
-	found, err := ask[*v1.DescribePartitionsResponse](v, v1.TopicServiceDescribePartitionsProcedure, request)
+	found, err := invoke[*v1.DescribePartitionsResponse](v, v1.TopicServiceDescribePartitionsProcedure, request)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func partitions(v *visit) error {
 			}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			{Text: grouped(int64(p.Partition)), To: address(topicPage(name, ""), "partition", fmt.Sprint(p.Partition)), Class: "number"},
+			{Text: grouped(int64(p.Partition)), To: buildURL(topicPage(name, ""), "partition", fmt.Sprint(p.Partition)), Class: "number"},
 			node(p.Leader), orDash(ids(p.Replicas)), isr, optional(p.Start), optional(p.End), size(p.Size), text(strings.Join(lagging, ", ")),
 		})
 	}
@@ -95,7 +95,7 @@ func partitions(v *visit) error {
 	}
 	more := v.add("Add partitions")
 	more.Folded = true
-	more.say("faint", link{"Adding partitions changes which partition a key maps to, and cannot be undone.", ""})
+	more.addLine("faint", link{"Adding partitions changes which partition a key maps to, and cannot be undone.", ""})
 	more.Form = partitionsForm(name, "")
 	return nil
 }
@@ -114,32 +114,32 @@ func addPartitions(v *visit) error {
 		v.add("").Form = partitionsForm(name, v.get("count"))
 		return invalid("partitions: %.40q is not a positive integer", v.get("count"))
 	}
-	request := &v1.AlterTopicRequest{Topic: name, Partitions: int32(count), DryRun: !v.sure()}
-	answer, err := ask[*v1.AlterTopicResponse](v, v1.TopicServiceAlterTopicProcedure, request)
+	request := &v1.AlterTopicRequest{Topic: name, Partitions: int32(count), DryRun: !v.confirmed()}
+	response, err := invoke[*v1.AlterTopicResponse](v, v1.TopicServiceAlterTopicProcedure, request)
 	if err != nil {
 		v.add("").Form = partitionsForm(name, v.get("count"))
 		return err
 	}
-	if v.sure() {
-		v.goTo = topicPage(name, "/partitions")
+	if v.confirmed() {
+		v.redirectTo = topicPage(name, "/partitions")
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("Topic %s will grow from %s to %d. This cannot be undone.", name, plural(int(answer.PartitionsBefore), "partition"), count), ""})
+	plan.addLine("", link{fmt.Sprintf("Topic %s will grow from %s to %d. This cannot be undone.", name, plural(int(response.PartitionsBefore), "partition"), count), ""})
 	v.confirm(plan, "Add partitions")
-	v.Command = command("topic", "alter", given(name), fmt.Sprintf("--partitions=%d", count))
+	v.Command = command("topic", "alter", positional(name), fmt.Sprintf("--partitions=%d", count))
 	v.Curl = v.shell.curlJSON("PATCH", "/v1/topics"+segment(name), request, "dryRun", "topic")
 	return nil
 }
 
-// topicGroups shows the groups that have read something of a topic, or are about to.
+// topicGroups shows the groups that have consumed from a topic, or are about to.
 func topicGroups(v *visit) error {
 	name := v.topic()
 	v.Command, v.Curl = command("group", "describe", "--all"), v.shell.curl("/v1/groups")
 	if _, err := v.describeTopic(name); err != nil {
 		return err
 	}
-	found, err := ask[*v1.ListGroupsResponse](v, v1.GroupServiceListGroupsProcedure, &v1.ListGroupsRequest{PageSize: groupsAtOnce, PageToken: v.get("page")})
+	found, err := invoke[*v1.ListGroupsResponse](v, v1.GroupServiceListGroupsProcedure, &v1.ListGroupsRequest{PageSize: groupsPerScan, PageToken: v.get("page")})
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func topicGroups(v *visit) error {
 	list.Table = &table{Head: head("Group", "Type", "State", "Members#", "Partitions#", "Lag#"), Empty: "No consumer groups found for this topic."}
 	v.paginate(list.Table, found.NextPageToken)
 	if found.NextPageToken != "" {
-		list.Table.Empty = fmt.Sprintf("None of these %d groups consumes this topic.", groupsAtOnce)
+		list.Table.Empty = fmt.Sprintf("None of these %d groups consumes this topic.", groupsPerScan)
 	}
 	details, err := v.describeGroups(namesOf(found.Groups), name)
 	if err != nil {
@@ -179,7 +179,7 @@ func (v *visit) describeGroups(names []string, topic string) (map[string]*v1.Gro
 	if len(names) == 0 {
 		return nil, nil
 	}
-	found, err := ask[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: names, Topic: topic})
+	found, err := invoke[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: names, Topic: topic})
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func (deletionPages) forms(v *visit) error {
 		return kafkaproto.ErrTopicAuthorizationFailed.With("deleting records or the topic requires DELETE permission on the topic")
 	}
 	records := v.add("Delete records")
-	records.say("faint", link{"Deletes the oldest records, before an offset, a timestamp (2026-01-31T12:00:00Z) or an age (24h). Enter end to delete all.", ""})
+	records.addLine("faint", link{"Deletes the oldest records, before an offset, a timestamp (2026-01-31T12:00:00Z) or an age (24h). Enter end to delete all.", ""})
 	records.Form = &form{To: topicPage(name, "/delete"), Post: true, Button: "Delete records…", Danger: true, Fields: []field{
 		{Name: "before", Label: "Before", Value: v.get("before"), Hint: "e.g. 24h", Required: true},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitionChoices(t)},
@@ -37,7 +37,7 @@ func (deletionPages) forms(v *visit) error {
 // by then select records that the user has not seen counted.
 func (d deletionPages) deleteRecords(v *visit) error {
 	name := v.topic()
-	if v.sure() {
+	if v.confirmed() {
 		return d.execute(v, name)
 	}
 	partitions, err := d.dryRun(v, name)
@@ -58,10 +58,10 @@ func (d deletionPages) deleteRecords(v *visit) error {
 	if total == 0 {
 		return d.forms(v)
 	}
-	preview.say("", link{fmt.Sprintf("Up to %s will be deleted, whether or not consumers have read them. This cannot be undone.", plural(int(total), "record")), ""})
+	preview.addLine("", link{fmt.Sprintf("Up to %s will be deleted, whether or not consumers have read them. This cannot be undone.", plural(int(total), "record")), ""})
 	v.r.Form["offset"] = offsets
 	v.confirmIf(v.allowed(name).with(name, "DELETE"), v.add(""), "Delete "+plural(int(total), "record"))
-	v.Command = command("topic", "delete-records", given(name), "--offset="+strings.Join(offsets, ","))
+	v.Command = command("topic", "delete-records", positional(name), "--offset="+strings.Join(offsets, ","))
 	v.Curl = v.shell.curlJSON("POST", "/v1/topics"+segment(name)+"/records:delete", request, "dryRun", "topic")
 	return nil
 }
@@ -96,7 +96,7 @@ func (deletionPages) dryRun(v *visit, topic string) ([]*v1.DeletedPartition, err
 	} else {
 		request.Before = before
 	}
-	response, err := ask[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, request)
+	response, err := invoke[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, request)
 	return slices.DeleteFunc(response.GetPartitions(), func(p *v1.DeletedPartition) bool {
 		_, ok := selected[p.Partition]
 		return !ok || p.Deleted == 0
@@ -108,12 +108,12 @@ func (d deletionPages) execute(v *visit, topic string) error {
 	if err != nil {
 		return err
 	}
-	response, err := ask[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, &v1.DeleteRecordsRequest{Topic: topic, Offsets: offsets})
+	response, err := invoke[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, &v1.DeleteRecordsRequest{Topic: topic, Offsets: offsets})
 	if err != nil {
 		return err
 	}
 	if len(response.Errors) == 0 {
-		v.goTo = topicPage(topic, "")
+		v.redirectTo = topicPage(topic, "")
 		return nil
 	}
 	v.errors(response.Errors)

@@ -18,20 +18,20 @@ func topicIceberg(v *visit) error {
 		return err
 	}
 	request := &v1.GetIcebergStatusRequest{Topics: []string{name}, Partitions: true}
-	found, err := ask[*v1.GetIcebergStatusResponse](v, v1.IcebergServiceGetIcebergStatusProcedure, request)
+	found, err := invoke[*v1.GetIcebergStatusResponse](v, v1.IcebergServiceGetIcebergStatusProcedure, request)
 	if err != nil && rpc.DetailOf(rpc.Error(err)).Name == kafkaproto.ErrResourceNotFound.Name {
 		v.add("").Notice = &notice{
 			Title: "No Iceberg table",
 			Text: "Brokers can copy this topic to an Apache Iceberg table for SQL queries. Set `iceberg.warehouse.url` on every broker. " +
 				"Then set the topic's `iceberg.mode` to `key_value` for bytes, or to `columns` for typed columns.",
-			Code: v.shell.withBootstrap(command("topic", "alter", given(name), "--config", "iceberg.mode=key_value")),
+			Code: v.shell.withBootstrap(command("topic", "alter", positional(name), "--config", "iceberg.mode=key_value")),
 		}
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	v.Command = command("iceberg", "status", given(name), "--partitions")
+	v.Command = command("iceberg", "status", positional(name), "--partitions")
 	v.Curl = v.shell.curl("/v1/iceberg", "topics", name, "partitions", "true")
 	t := found.Topics[0]
 	v.include(icebergSummary(t), icebergGaps(t))
@@ -39,7 +39,7 @@ func topicIceberg(v *visit) error {
 		v.include(icebergQuery(t, v.shell, v.IcebergCatalog))
 	}
 	progress := &table{Head: head("Partition#", "Next offset#", "Lag#", "Error"), Empty: "No progress has been reported."}
-	for _, p := range cut(v, progress, t.Partitions) {
+	for _, p := range currentPage(v, progress, t.Partitions) {
 		offset := optional(nil)
 		if p.Offset >= 0 {
 			offset = number(p.Offset)
@@ -54,13 +54,13 @@ func topicIceberg(v *visit) error {
 func icebergSummary(t *v1.IcebergTopic) *part {
 	p := &part{Stats: []stat{{"State", stateBadge(t.State)}, {"Mode", text(t.Mode)}}}
 	if t.Error != nil {
-		p.say("bad", link{Text: t.GetError()})
+		p.addLine("bad", link{Text: t.GetError()})
 	}
 	if t.MaintenanceError != nil {
-		p.say("bad", link{Text: "Table maintenance failed: " + t.GetMaintenanceError()})
+		p.addLine("bad", link{Text: "Table maintenance failed: " + t.GetMaintenanceError()})
 	}
 	if r := t.RecentDeadLetters; r != nil {
-		p.say("bad", link{Text: fmt.Sprintf("%d%% of the latest records are dead letters. Most frequent reason: %s. Remedy: %s.", r.Percent, r.Reason, r.Remedy)})
+		p.addLine("bad", link{Text: fmt.Sprintf("%d%% of the latest records are dead letters. Most frequent reason: %s. Remedy: %s.", r.Percent, r.Reason, r.Remedy)})
 	}
 	if t.Table == nil {
 		return p // the counts are unknown, not zero
@@ -77,7 +77,7 @@ func icebergGaps(t *v1.IcebergTopic) *part {
 		return nil
 	}
 	p := &part{Heading: "Latest gaps", Table: &table{Head: head("Detected", "Kind", "Partition#", "First offset#", "Last offset#")}}
-	p.say("faint", link{Text: "The table differs from the topic in these ranges. Offsets deleted before they reached the table: " + grouped(t.MissingOffsets) + "."})
+	p.addLine("faint", link{Text: "The table differs from the topic in these ranges. Offsets deleted before they reached the table: " + grouped(t.MissingOffsets) + "."})
 	for _, g := range slices.Backward(t.Gaps) {
 		p.Table.addRow(timestamp(g.At), badge(warn, capitalized(g.Kind)), number(g.Partition), number(g.From), number(g.To-1))
 	}
@@ -86,9 +86,9 @@ func icebergGaps(t *v1.IcebergTopic) *part {
 
 func icebergQuery(t *v1.IcebergTopic, s shell, builtInCatalog bool) *part {
 	p := &part{Heading: "Query"}
-	p.say("faint", link{Text: "Clients need their own read access to " + t.GetLocation()})
+	p.addLine("faint", link{Text: "Clients need their own read access to " + t.GetLocation()})
 	if !builtInCatalog {
-		p.say("", link{Text: "Load " + t.GetTable() + " from the catalog at iceberg.catalog.url or, if that is not set, from /iceberg on a broker's admin listener."})
+		p.addLine("", link{Text: "Load " + t.GetTable() + " from the catalog at iceberg.catalog.url or, if that is not set, from /iceberg on a broker's admin listener."})
 		return p
 	}
 	auth := ""

@@ -34,7 +34,7 @@ func topics(v *visit) error {
 		{Name: "internal", Label: "Show internal topics", Kind: "check", Value: "true", Checked: request.Internal},
 		{Name: "order", Kind: "hidden", Value: request.OrderBy},
 	}}
-	found, err := ask[*v1.ListTopicsResponse](v, v1.TopicServiceListTopicsProcedure, request)
+	found, err := invoke[*v1.ListTopicsResponse](v, v1.TopicServiceListTopicsProcedure, request)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (v *visit) describe(names []string) (map[string]*v1.TopicDescription, error
 	if len(names) == 0 {
 		return nil, nil
 	}
-	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: names, WithoutConfigs: true})
+	found, err := invoke[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: names, WithoutConfigs: true})
 	if err != nil {
 		return nil, err
 	}
@@ -194,17 +194,17 @@ func topicForm(posted url.Values) *form {
 	}}
 }
 
-// createTopic shows what would be created, and then creates it.
+// createTopic previews a new topic, and creates it after confirmation.
 func createTopic(v *visit) error {
 	v.Title = "New topic"
 	request, err := v.topicToCreate()
 	if err == nil {
-		var made *v1.CreateTopicResponse
-		if made, err = ask[*v1.CreateTopicResponse](v, v1.TopicServiceCreateTopicProcedure, request); err == nil && !request.DryRun {
-			v.goTo = topicPage(request.Topic, "")
+		var created *v1.CreateTopicResponse
+		if created, err = invoke[*v1.CreateTopicResponse](v, v1.TopicServiceCreateTopicProcedure, request); err == nil && !request.DryRun {
+			v.redirectTo = topicPage(request.Topic, "")
 			return nil
 		} else if err == nil {
-			v.planTopic(request, made)
+			v.planTopic(request, created)
 			return nil
 		}
 	}
@@ -213,7 +213,7 @@ func createTopic(v *visit) error {
 }
 
 func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
-	request := &v1.CreateTopicRequest{Topic: v.get("topic"), Configs: map[string]string{}, DryRun: !v.sure()}
+	request := &v1.CreateTopicRequest{Topic: v.get("topic"), Configs: map[string]string{}, DryRun: !v.confirmed()}
 	for name, to := range map[string]*int32{"partitions": &request.Partitions, "replicas": &request.ReplicationFactor} {
 		if v.get(name) == "" {
 			continue
@@ -237,15 +237,15 @@ func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
 	return request, nil
 }
 
-func (v *visit) planTopic(request *v1.CreateTopicRequest, made *v1.CreateTopicResponse) {
-	words := append([]string{"topic", "create", given(request.Topic)}, flags("--partitions", v.get("partitions"), "--replication-factor", v.get("replicas"))...)
+func (v *visit) planTopic(request *v1.CreateTopicRequest, created *v1.CreateTopicResponse) {
+	words := append([]string{"topic", "create", positional(request.Topic)}, flags("--partitions", v.get("partitions"), "--replication-factor", v.get("replicas"))...)
 	plan := v.add("")
 	plan.Table = &table{Head: head("Setting", "Value"), Rows: [][]cell{{text("Name"), text(request.Topic)}}}
-	if made.Partitions != nil {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Partitions"), text(fmt.Sprint(*made.Partitions))})
+	if created.Partitions != nil {
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Partitions"), text(fmt.Sprint(*created.Partitions))})
 	}
-	if made.ReplicationFactor != nil {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Replication factor"), text(fmt.Sprint(*made.ReplicationFactor))})
+	if created.ReplicationFactor != nil {
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Replication factor"), text(fmt.Sprint(*created.ReplicationFactor))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(request.Configs)) {
 		words = append(words, flags("--config", name+"="+request.Configs[name])...)
@@ -257,51 +257,51 @@ func (v *visit) planTopic(request *v1.CreateTopicRequest, made *v1.CreateTopicRe
 	v.Command, v.Curl = command(words...), v.shell.curlJSON("POST", "/v1/topics", request, "dryRun")
 }
 
-// deleteTopics shows what would be lost, and then deletes it.
+// deleteTopics previews the selected topics, and deletes them after confirmation.
 func deleteTopics(v *visit) error {
 	v.Title = "Delete topics"
-	request := &v1.DeleteTopicsRequest{Topics: v.r.PostForm["topic"], DryRun: !v.sure()}
+	request := &v1.DeleteTopicsRequest{Topics: v.r.PostForm["topic"], DryRun: !v.confirmed()}
 	if len(request.Topics) == 0 {
 		return invalid("no topics selected")
 	}
-	answer, err := ask[*v1.DeleteTopicsResponse](v, v1.TopicServiceDeleteTopicsProcedure, request)
+	response, err := invoke[*v1.DeleteTopicsResponse](v, v1.TopicServiceDeleteTopicsProcedure, request)
 	if err != nil {
 		return err
 	}
-	v.errors(answer.Errors)
-	if v.sure() {
-		if len(answer.Errors) == 0 {
-			v.goTo = "/topics"
+	v.errors(response.Errors)
+	if v.confirmed() {
+		if len(response.Errors) == 0 {
+			v.redirectTo = "/topics"
 			return nil
 		}
-		v.add("").say("", link{"Deleted: " + strings.Join(answer.Deleted, ", "), ""})
+		v.add("").addLine("", link{"Deleted: " + strings.Join(response.Deleted, ", "), ""})
 		return nil
 	}
-	if len(answer.Deleted) == 0 {
+	if len(response.Deleted) == 0 {
 		return nil
 	}
-	details, err := v.describe(answer.Deleted)
+	details, err := v.describe(response.Deleted)
 	if err != nil {
 		return err
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("%s will be deleted, including all records. This cannot be undone.", plural(len(answer.Deleted), "topic")), ""})
+	plan.addLine("", link{fmt.Sprintf("%s will be deleted, including all records. This cannot be undone.", plural(len(response.Deleted), "topic")), ""})
 	plan.Table = &table{Head: head("Name", "Partitions#", "Records#", "Status")}
-	for _, name := range answer.Deleted {
+	for _, name := range response.Deleted {
 		partitions := cell{Text: "–", Class: "number"}
 		if d := details[name]; d != nil {
 			partitions = number(len(d.Partitions))
 		}
 		plan.Table.Rows = append(plan.Table.Rows, []cell{{Text: name, To: topicPage(name, "")}, partitions, recordCount(details[name]), topicStatus(details[name])})
 	}
-	v.r.Form["topic"] = answer.Deleted
-	v.confirm(v.add(""), "Delete "+plural(len(answer.Deleted), "topic"))
+	v.r.Form["topic"] = response.Deleted
+	v.confirm(v.add(""), "Delete "+plural(len(response.Deleted), "topic"))
 	words := []string{"topic", "delete"}
-	for _, name := range answer.Deleted {
-		words = append(words, given(name))
+	for _, name := range response.Deleted {
+		words = append(words, positional(name))
 	}
 	v.Command = command(words...)
-	v.Curl = v.shell.curlDelete("/v1/topics"+segment(answer.Deleted[0]), "topics", answer.Deleted[1:])
+	v.Curl = v.shell.curlDelete("/v1/topics"+segment(response.Deleted[0]), "topics", response.Deleted[1:])
 	return nil
 }
 

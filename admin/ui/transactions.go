@@ -14,7 +14,7 @@ func (v *visit) transactions(title string) {
 	v.Tabs = []link{{"Transactional IDs", "/transactions"}, {"Hanging", "/transactions/hanging"}}
 }
 
-// transactions shows a page of transactional ids and what is open under them.
+// transactions shows a page of transactional ids and their open transactions.
 func transactions(v *visit) error {
 	v.transactions("Transactions")
 	request := &v1.ListTransactionsRequest{Filter: v.get("filter"), LongerThan: v.get("longer"), PageToken: v.get("page")}
@@ -30,7 +30,7 @@ func transactions(v *visit) error {
 		{Name: "state", Label: "State", Kind: "choice", Value: state, Choices: append([]string{"all"}, cli.TransactionStates...)},
 		{Name: "longer", Label: "Open for longer than", Value: request.LongerThan, Hint: "e.g. 15m"},
 	}}
-	found, err := ask[*v1.ListTransactionsResponse](v, v1.TransactionServiceListTransactionsProcedure, request)
+	found, err := invoke[*v1.ListTransactionsResponse](v, v1.TransactionServiceListTransactionsProcedure, request)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func transactions(v *visit) error {
 	for _, t := range found.Transactions {
 		wanted.TransactionalIds = append(wanted.TransactionalIds, t.TransactionalId)
 	}
-	details, err := ask[*v1.DescribeTransactionsResponse](v, v1.TransactionServiceDescribeTransactionsProcedure, wanted)
+	details, err := invoke[*v1.DescribeTransactionsResponse](v, v1.TransactionServiceDescribeTransactionsProcedure, wanted)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func transactions(v *visit) error {
 			open.Text = formatMillis(*t.DurationMs)
 		}
 		if ongoing && may.withTransaction(t.TransactionalId, "WRITE") {
-			end = cell{Text: "Abort…", To: address("/transactions/abort", "id", t.TransactionalId)}
+			end = cell{Text: "Abort…", To: buildURL("/transactions/abort", "id", t.TransactionalId)}
 		}
 		var partitions []string
 		for _, p := range t.Topics {
@@ -75,51 +75,51 @@ func transactions(v *visit) error {
 	return nil
 }
 
-// terminate asks once more, and then aborts what is open under a transactional id.
+// terminate aborts the open transaction of a transactional id after confirmation.
 func terminate(v *visit) error {
 	id := v.get("id")
 	v.transactions("Abort transaction " + id)
 	request := &v1.TerminateTransactionsRequest{TransactionalIds: []string{id}}
-	if v.sure() {
-		answer, err := ask[*v1.TerminateTransactionsResponse](v, v1.TransactionServiceTerminateTransactionsProcedure, request)
+	if v.confirmed() {
+		response, err := invoke[*v1.TerminateTransactionsResponse](v, v1.TransactionServiceTerminateTransactionsProcedure, request)
 		if err != nil {
 			return err
 		}
-		if v.errors(answer.Errors); len(answer.Errors) == 0 {
-			v.goTo = "/transactions"
+		if v.errors(response.Errors); len(response.Errors) == 0 {
+			v.redirectTo = "/transactions"
 		}
 		return nil
 	}
-	found, err := ask[*v1.DescribeTransactionsResponse](v, v1.TransactionServiceDescribeTransactionsProcedure, &v1.DescribeTransactionsRequest{TransactionalIds: request.TransactionalIds})
+	found, err := invoke[*v1.DescribeTransactionsResponse](v, v1.TransactionServiceDescribeTransactionsProcedure, &v1.DescribeTransactionsRequest{TransactionalIds: request.TransactionalIds})
 	if err != nil {
 		return err
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("State: %s. The open transaction will be aborted and its producer fenced.", found.Transactions[0].State), ""})
+	plan.addLine("", link{fmt.Sprintf("State: %s. The open transaction will be aborted and its producer fenced.", found.Transactions[0].State), ""})
 	v.confirmIf(v.allowedWith(&v1.ListOperationsRequest{TransactionalIds: request.TransactionalIds}).withTransaction(id, "WRITE"), plan, "Abort transaction")
-	v.Command, v.Curl = command("txn", "terminate", given(id)), v.shell.curlJSON("POST", "/v1/transactions:terminate", request)
+	v.Command, v.Curl = command("txn", "terminate", positional(id)), v.shell.curlJSON("POST", "/v1/transactions:terminate", request)
 	return nil
 }
 
-// hanging shows transactions that no coordinator will end, and for which readers wait.
+// hanging shows transactions that no coordinator will complete, and that block read_committed consumers.
 func hanging(v *visit) error {
 	v.transactions("Hanging transactions")
 	v.Command, v.Curl = command("txn", "find-hanging"), v.shell.curl("/v1/transactions:hanging")
-	found, err := ask[*v1.FindHangingTransactionsResponse](v, v1.TransactionServiceFindHangingTransactionsProcedure, &v1.FindHangingTransactionsRequest{})
+	found, err := invoke[*v1.FindHangingTransactionsResponse](v, v1.TransactionServiceFindHangingTransactionsProcedure, &v1.FindHangingTransactionsRequest{})
 	if err != nil {
 		return err
 	}
 	v.errors(found.Errors)
 	list := v.add("")
 	if len(found.Transactions) > 0 {
-		list.say("", link{"No coordinator will complete these transactions. They block read_committed consumers.", ""})
+		list.addLine("", link{"No coordinator will complete these transactions. They block read_committed consumers.", ""})
 	}
 	list.Table = &table{Head: head("Topic", "Partition#", "Start offset#", "Last timestamp", "Idle for#", "Producer ID#", ""), Empty: "No hanging transactions."}
 	aborts := v.allowed().abortsHanging()
-	for _, t := range cut(v, list.Table, found.Transactions) {
+	for _, t := range currentPage(v, list.Table, found.Transactions) {
 		end := text("")
 		if aborts && t.TransactionStart != nil {
-			end = cell{Text: "Abort…", To: address("/transactions/hanging/abort", "topic", t.Topic, "partition", strconv.Itoa(int(t.Partition)), "offset", strconv.FormatInt(*t.TransactionStart, 10))}
+			end = cell{Text: "Abort…", To: buildURL("/transactions/hanging/abort", "topic", t.Topic, "partition", strconv.Itoa(int(t.Partition)), "offset", strconv.FormatInt(*t.TransactionStart, 10))}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
 			{Text: t.Topic, To: topicPage(t.Topic, "")}, number(t.Partition), optional(t.TransactionStart), timestamp(t.LastTimestamp), {Text: formatMillis(t.DurationMs), Class: "number"},
@@ -129,7 +129,7 @@ func hanging(v *visit) error {
 	return nil
 }
 
-// abortHanging asks once more, and then ends a hanging transaction in one partition.
+// abortHanging aborts a hanging transaction in one partition after confirmation.
 func abortHanging(v *visit) error {
 	v.transactions("Abort hanging transaction")
 	partition, err := strconv.ParseInt(v.get("partition"), 10, 32)
@@ -141,17 +141,17 @@ func abortHanging(v *visit) error {
 		return invalid("offset: %.40q is not a number", v.get("offset"))
 	}
 	request := &v1.AbortTransactionRequest{Topic: v.get("topic"), Partition: int32(partition), StartOffset: offset}
-	if v.sure() {
-		if _, err := ask[*v1.AbortTransactionResponse](v, v1.TransactionServiceAbortTransactionProcedure, request); err != nil {
+	if v.confirmed() {
+		if _, err := invoke[*v1.AbortTransactionResponse](v, v1.TransactionServiceAbortTransactionProcedure, request); err != nil {
 			return err
 		}
-		v.goTo = "/transactions/hanging"
+		v.redirectTo = "/transactions/hanging"
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("The transaction that starts at offset %d of %s:%d will be aborted. read_committed consumers will skip its records.", offset, request.Topic, partition), ""})
+	plan.addLine("", link{fmt.Sprintf("The transaction that starts at offset %d of %s:%d will be aborted. read_committed consumers will skip its records.", offset, request.Topic, partition), ""})
 	v.confirmIf(v.allowed().abortsHanging(), plan, "Abort transaction")
-	v.Command = command("txn", "abort", given(fmt.Sprintf("%s:%d", request.Topic, partition)), fmt.Sprintf("--start-offset=%d", offset))
+	v.Command = command("txn", "abort", positional(fmt.Sprintf("%s:%d", request.Topic, partition)), fmt.Sprintf("--start-offset=%d", offset))
 	v.Curl = v.shell.curlJSON("POST", "/v1/transactions:abort", request)
 	return nil
 }

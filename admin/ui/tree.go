@@ -10,28 +10,28 @@ import (
 // treeNode is a part of a decoded value: a text, or a list of child nodes.
 type treeNode struct {
 	Name string // of a field, or empty
-	Text string // as the page writes it, if it has no kids
+	Text string // the displayed value of a leaf
 	Kind string // text, number, word, bytes, object or list
 	Kids []*treeNode
-	More bool // there are kids that the page doesn't show
+	More bool // some children are omitted
 }
 
-// Limits of what a page shows as a tree. The text has all of it.
+// Limits of the tree view. They do not apply to the text view.
 const (
 	maxNodes = 2000
 	maxDepth = 60
 )
 
-// growth counts the pieces of a tree that is being made.
-type growth struct{ nodes int }
+// nodeBudget counts the nodes of a tree under construction.
+type nodeBudget struct{ nodes int }
 
-// take tells whether there is room for one more piece at a depth.
-func (g *growth) take(depth int) bool {
+// take counts a node at the given depth, and reports whether it is within the limits.
+func (g *nodeBudget) take(depth int) bool {
 	g.nodes++
 	return g.nodes <= maxNodes && depth <= maxDepth
 }
 
-// Size says how much is in a list or an object.
+// Size formats the number of elements in a list or an object.
 func (n *treeNode) Size() string {
 	count := grouped(int64(len(n.Kids)))
 	if n.More {
@@ -43,7 +43,7 @@ func (n *treeNode) Size() string {
 	return "{" + count + "}"
 }
 
-// treeOfJSON returns nil for bytes that are no object or list.
+// treeOfJSON returns nil unless b is a JSON object or array.
 func treeOfJSON(b []byte) *treeNode {
 	b = bytes.TrimSpace(b)
 	if len(b) == 0 || b[0] != '{' && b[0] != '[' || !json.Valid(b) {
@@ -51,11 +51,11 @@ func treeOfJSON(b []byte) *treeNode {
 	}
 	in := json.NewDecoder(bytes.NewReader(b))
 	in.UseNumber()
-	return jsonNode(in, "", 0, &growth{})
+	return jsonNode(in, "", 0, &nodeBudget{})
 }
 
-// jsonNode reads the next value. It skips what there is no room for.
-func jsonNode(in *json.Decoder, name string, depth int, g *growth) *treeNode {
+// jsonNode decodes the next value. It skips nodes that exceed the budget.
+func jsonNode(in *json.Decoder, name string, depth int, g *nodeBudget) *treeNode {
 	if !g.take(depth) {
 		skipJSON(in)
 		return nil
@@ -78,17 +78,17 @@ func jsonNode(in *json.Decoder, name string, depth int, g *growth) *treeNode {
 			key, _ := in.Token()
 			field, _ = key.(string)
 		}
-		if kid := jsonNode(in, field, depth+1, g); kid != nil {
-			n.Kids = append(n.Kids, kid)
+		if child := jsonNode(in, field, depth+1, g); child != nil {
+			n.Kids = append(n.Kids, child)
 		} else {
 			n.More = true
 		}
 	}
-	_, _ = in.Token() // the end of it
+	_, _ = in.Token() // the closing delimiter
 	return n
 }
 
-// skipJSON reads over a value, however deep it is.
+// skipJSON skips a value of any depth.
 func skipJSON(in *json.Decoder) {
 	for depth := 0; ; {
 		token, err := in.Token()
@@ -126,14 +126,14 @@ func scalar(name string, v any) *treeNode {
 }
 
 // Line writes a tree as one line of JSON, for the row of a record.
-func (n *treeNode) Line(most int) string {
+func (n *treeNode) Line(maxBytes int) string {
 	var out strings.Builder
-	n.line(&out, most)
-	return shortened(out.String(), most)
+	n.line(&out, maxBytes)
+	return shortened(out.String(), maxBytes)
 }
 
-func (n *treeNode) line(out *strings.Builder, most int) {
-	if out.Len() > most {
+func (n *treeNode) line(out *strings.Builder, maxBytes int) {
+	if out.Len() > maxBytes {
 		return
 	}
 	if n.Name != "" {
@@ -146,15 +146,15 @@ func (n *treeNode) line(out *strings.Builder, most int) {
 			ends = "[]"
 		}
 		out.WriteString(ends[:1])
-		for i, kid := range n.Kids {
+		for i, child := range n.Kids {
 			if i > 0 {
 				out.WriteString(", ")
 			}
-			kid.line(out, most)
+			child.line(out, maxBytes)
 		}
 		out.WriteString(ends[1:])
 	case "text":
-		quoted, _ := json.Marshal(shortened(n.Text, most))
+		quoted, _ := json.Marshal(shortened(n.Text, maxBytes))
 		out.Write(quoted)
 	default:
 		out.WriteString(n.Text)

@@ -27,18 +27,18 @@ var files embed.FS
 
 var pageTemplate = template.Must(template.ParseFS(files, "page.html"))
 
-// policy lets a page load files of this listener alone, and be framed by nobody.
+// policy is the Content-Security-Policy. It allows only same-origin resources, and forbids framing.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// maxForm limits the bytes of a form. A record to write is in one.
+// maxForm limits the size of a form, which may contain a record to produce.
 const maxForm = 4 << 20
 
-// view makes a page, or answers a form. An error is shown in place of what the page lacks.
+// view builds a page or handles a form. An error is shown in place of the missing content.
 type view func(*visit) error
 
-// Options are what the pages need.
+// Options are the console's dependencies.
 type Options struct {
-	Server *connect.Server // has the calls of the API
+	Server *connect.Server // the admin API
 	// LogIn checks a password and returns the cookie of a session. LogOut returns the cookie that ends it.
 	LogIn  func(r *http.Request, user, password string) (*http.Cookie, error)
 	LogOut func(*http.Request) *http.Cookie
@@ -48,9 +48,9 @@ type Options struct {
 	SingleSignOn SingleSignOn
 	// IcebergCatalog is set if this listener serves the Iceberg REST catalog.
 	IcebergCatalog bool
-	// Address returns that of a broker, as clients reach it. Empty: none is up.
+	// Address returns the client address of an active broker, or "" if there is none.
 	Address func() string
-	// Schemas has those by which records were written. nil: there is no registry.
+	// Schemas provides the schemas for decoding records. It is nil if there is no registry.
 	Schemas *schemas.Registry
 	// Registry is the REST API of the built-in schema registry, or nil if that is disabled.
 	Registry http.Handler
@@ -58,7 +58,7 @@ type Options struct {
 	InactiveNodes func() []int32
 }
 
-// console is what all visits have in common.
+// console is the state that all requests share.
 type console struct {
 	Options
 	plans plans
@@ -97,16 +97,16 @@ func setHeaders(w http.ResponseWriter) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// visit is a request for a page, and the page that it gets.
+// visit holds an HTTP request and the page being built for it.
 type visit struct {
 	page
 	*console
-	shell    shell
-	r        *http.Request
-	w        http.ResponseWriter
-	goTo     string // where a form that has done its work leads
-	status   int    // of the answer
-	streamed bool   // the view writes the answer itself
+	shell      shell
+	r          *http.Request
+	w          http.ResponseWriter
+	redirectTo string // set after a form has succeeded
+	status     int    // of the response
+	streamed   bool   // the view writes the response itself
 }
 
 func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
@@ -117,7 +117,7 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	user, err := rpc.UserOf(r.Context())
 	if v.mustLogIn(err) {
 		if err = nil; !isSessionPath(r.URL.Path) {
-			http.Redirect(w, r, loginFor(r), http.StatusSeeOther)
+			http.Redirect(w, r, loginURL(r), http.StatusSeeOther)
 			return
 		}
 	}
@@ -139,8 +139,8 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		v.fail(err)
-	} else if v.goTo != "" {
-		http.Redirect(w, r, v.goTo, http.StatusSeeOther)
+	} else if v.redirectTo != "" {
+		http.Redirect(w, r, v.redirectTo, http.StatusSeeOther)
 		return
 	}
 	var out bytes.Buffer
@@ -154,20 +154,20 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(out.Bytes())
 }
 
-// begin sends the page up to here. Lines are added as the work goes on, and end sends the rest.
+// begin sends the page built so far. line then streams progress, and end sends the rest.
 func (v *visit) begin() error {
 	v.streamed = true
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	return v.send("begin", &v.page)
 }
 
-// line adds a sentence to a page that was begun.
-func (v *visit) line(class string, pieces ...link) error {
-	return v.send("line", line{class, pieces})
+// line streams a sentence after begin.
+func (v *visit) line(class string, spans ...link) error {
+	return v.send("line", line{class, spans})
 }
 
-func (v *visit) end(class string, pieces ...link) error {
-	if err := v.line(class, pieces...); err != nil {
+func (v *visit) end(class string, spans ...link) error {
+	if err := v.line(class, spans...); err != nil {
 		return err
 	}
 	return v.send("end", &v.page)
@@ -180,7 +180,7 @@ func (v *visit) send(template string, data any) error {
 	return http.NewResponseController(v.w).Flush()
 }
 
-// fail shows an error on the page, and makes its status that of the answer.
+// fail shows an error on the page, and sets the response status from it.
 func (v *visit) fail(err error) {
 	e := rpc.Error(err)
 	v.errors([]*v1.Error{rpc.DetailOf(e)})
@@ -191,7 +191,7 @@ func (v *visit) fail(err error) {
 	}
 }
 
-// errors shows what a call could not do or find out.
+// errors shows the partial failures of a call.
 func (v *visit) errors(list []*v1.Error) {
 	for _, e := range list {
 		v.Errors = append(v.Errors, messageOf(e))

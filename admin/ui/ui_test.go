@@ -11,10 +11,10 @@ import (
 	"github.com/streambus/streambus/admin/schemas"
 )
 
-// Who copies a line from the foot of a page runs what the page says, whatever somebody has called a group.
-func TestCommandsTakeNamesAsTheyAre(t *testing.T) {
+// A command copied from a page's footer must have the intended effect for any group name.
+func TestCommandsQuoteNames(t *testing.T) {
 	for _, name := range []string{"billing", "it's", "$(touch x)", "a\nb", "`id`", "", "--all-groups", "*"} {
-		line := command("group", "reset-offsets", given(name), "--all-topics")
+		line := command("group", "reset-offsets", positional(name), "--all-topics")
 		printed, err := exec.Command("sh", "-c", strings.Replace(line, "streambus", `printf '%s|'`, 1)).Output()
 		if err != nil {
 			t.Fatal(err)
@@ -35,7 +35,7 @@ func TestBytesAreReadable(t *testing.T) {
 		want  string
 	}{
 		{nil, "null"}, {[]byte{}, ""}, {[]byte("größer\n"), "größer\n"}, {[]byte{0, 1, 0xff}, "0x0001ff"}, {[]byte("\x1b[31m"), "0x1b5b33316d"},
-		{start([]byte("aö"), 2), "a"}, {start([]byte("aö"), 3), "aö"}, {start([]byte{0x80, 0x81, 0x82, 0x83, 0x84, 0x85}, 5), "0x80"},
+		{truncateUTF8([]byte("aö"), 2), "a"}, {truncateUTF8([]byte("aö"), 3), "aö"}, {truncateUTF8([]byte{0x80, 0x81, 0x82, 0x83, 0x84, 0x85}, 5), "0x80"},
 	} {
 		if got := readable(c.bytes); got != c.want {
 			t.Errorf("%x: %q, want %q", c.bytes, got, c.want)
@@ -84,7 +84,7 @@ func TestOnlyLongWordsAreBroken(t *testing.T) {
 	}
 }
 
-func TestValuesShowWhatTheyAre(t *testing.T) {
+func TestValueFormatsAreDetected(t *testing.T) {
 	for _, c := range []struct{ bytes, name, line string }{
 		{`{"b":1,"a":[true,null,"x"]}`, "JSON", `{b: 1, a: [true, null, "x"]}`},
 		{"[1", "Text", ""},
@@ -97,7 +97,7 @@ func TestValuesShowWhatTheyAre(t *testing.T) {
 		{"\x00\x01\x02", "Hex", ""},
 		{strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000), "JSON", strings.Repeat("[", maxDepth+1) + strings.Repeat("]", maxDepth+1)},
 	} {
-		first := viewsOf([]byte(c.bytes), nil, longestText)[0]
+		first := viewsOf([]byte(c.bytes), nil, maxTextBytes)[0]
 		line := ""
 		if first.Tree != nil {
 			line = first.Tree.Line(1000)
@@ -110,10 +110,10 @@ func TestValuesShowWhatTheyAre(t *testing.T) {
 
 func TestValuesOfSchemasBecomeTrees(t *testing.T) {
 	value := schemas.Object{{Name: "b", Value: []any{nil, true, int64(1), json.Number("1.50"), []byte{1}}}, {Name: "a", Value: time.Unix(0, 0).UTC()}}
-	if got, want := treeOfValue("", value, 0, &growth{}).Line(1000), `{b: [null, true, 1, 1.50, 0x01], a: "1970-01-01T00:00:00Z"}`; got != want {
+	if got, want := treeOfValue("", value, 0, &nodeBudget{}).Line(1000), `{b: [null, true, 1, 1.50, 0x01], a: "1970-01-01T00:00:00Z"}`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if n := treeOfValue("", make([]any, 2*maxNodes), 0, &growth{}); len(n.Kids) != maxNodes-1 || !n.More {
+	if n := treeOfValue("", make([]any, 2*maxNodes), 0, &nodeBudget{}); len(n.Kids) != maxNodes-1 || !n.More {
 		t.Errorf("%d pieces, more: %v", len(n.Kids), n.More)
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// users shows who has a password in the cluster.
+// users lists the users with SCRAM credentials.
 func users(v *visit) error {
 	v.access("Users")
 	v.Command, v.Curl = command("user", "list"), v.shell.curl("/v1/users")
-	found, err := ask[*v1.ListUsersResponse](v, v1.AccessServiceListUsersProcedure, &v1.ListUsersRequest{})
+	found, err := invoke[*v1.ListUsersResponse](v, v1.AccessServiceListUsersProcedure, &v1.ListUsersRequest{})
 	if err != nil {
 		return err
 	}
@@ -22,12 +22,12 @@ func users(v *visit) error {
 	list := v.add("")
 	list.Table = &table{Head: head("User", "Mechanism", "Iterations#", ""), Empty: "No SCRAM users."}
 	changes := v.allowed().withCluster("ALTER")
-	for _, u := range cut(v, list.Table, found.Users) {
+	for _, u := range currentPage(v, list.Table, found.Users) {
 		remove := cell{}
 		if changes {
-			remove = cell{Text: "Remove…", To: address("/access/users/remove", "user", u.User)}
+			remove = cell{Text: "Remove…", To: buildURL("/access/users/remove", "user", u.User)}
 		}
-		list.Table.Rows = append(list.Table.Rows, []cell{{Text: u.User, To: address("/access", "principal", u.User)}, text(u.Mechanism), number(u.Iterations), remove})
+		list.Table.Rows = append(list.Table.Rows, []cell{{Text: u.User, To: buildURL("/access", "principal", u.User)}, text(u.Mechanism), number(u.Iterations), remove})
 	}
 	if changes {
 		v.add("Create a user or change a password").Form = passwordForm("")
@@ -45,46 +45,46 @@ func passwordForm(user string) *form {
 func setPassword(v *visit) error {
 	v.access("Users")
 	request := &v1.SetPasswordRequest{User: v.get("user"), Password: v.r.PostForm.Get("password")}
-	answer, err := ask[*v1.UserChanges](v, v1.AccessServiceSetPasswordProcedure, request)
-	if err == nil && len(answer.Errors) == 0 {
-		v.goTo = "/access/users"
+	response, err := invoke[*v1.UserChanges](v, v1.AccessServiceSetPasswordProcedure, request)
+	if err == nil && len(response.Errors) == 0 {
+		v.redirectTo = "/access/users"
 		return nil
 	}
 	if err == nil {
-		v.errors(answer.Errors)
+		v.errors(response.Errors)
 	}
 	v.add("").Form = passwordForm(request.User)
 	return err
 }
 
-// removeUser shows the passwords that a user would lose, and then removes them.
+// removeUser deletes a user's SCRAM credentials after confirmation.
 func removeUser(v *visit) error {
 	v.access("Remove user")
 	user := v.get("user")
-	answer, err := ask[*v1.UserChanges](v, v1.AccessServiceRemoveUsersProcedure, &v1.RemoveUsersRequest{Users: []string{user}, DryRun: !v.sure()})
+	response, err := invoke[*v1.UserChanges](v, v1.AccessServiceRemoveUsersProcedure, &v1.RemoveUsersRequest{Users: []string{user}, DryRun: !v.confirmed()})
 	if err != nil {
 		return err
 	}
-	v.errors(answer.Errors)
-	if len(answer.Errors) > 0 {
+	v.errors(response.Errors)
+	if len(response.Errors) > 0 {
 		return nil
 	}
-	if v.sure() {
-		v.goTo = "/access/users"
+	if v.confirmed() {
+		v.redirectTo = "/access/users"
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{"The SCRAM credentials of " + user + " will be deleted. ACLs and quotas are kept.", ""})
+	plan.addLine("", link{"The SCRAM credentials of " + user + " will be deleted. ACLs and quotas are kept.", ""})
 	v.confirmIf(v.allowed().withCluster("ALTER"), plan, "Remove "+user)
-	v.Command, v.Curl = command("user", "remove", given(user)), v.shell.curlDelete("/v1/users"+segment(user), "", nil)
+	v.Command, v.Curl = command("user", "remove", positional(user)), v.shell.curlDelete("/v1/users"+segment(user), "", nil)
 	return nil
 }
 
-// quotas shows how much users, clients and addresses may use.
+// quotas lists the quotas of users, client IDs and IP addresses.
 func quotas(v *visit) error {
 	v.access("Quotas")
 	v.Command, v.Curl = command("quota", "list"), v.shell.curl("/v1/quotas")
-	found, err := ask[*v1.ListQuotasResponse](v, v1.AccessServiceListQuotasProcedure, &v1.ListQuotasRequest{})
+	found, err := invoke[*v1.ListQuotasResponse](v, v1.AccessServiceListQuotasProcedure, &v1.ListQuotasRequest{})
 	if err != nil {
 		return err
 	}
@@ -100,20 +100,20 @@ func quotas(v *visit) error {
 			})
 		}
 	}
-	list.Table.Rows = cut(v, list.Table, rows)
+	list.Table.Rows = currentPage(v, list.Table, rows)
 	if v.allowed().withCluster("ALTER_CONFIGS") {
 		v.add("Set quota").Form = v.quotaForm()
 	}
 	return nil
 }
 
-// everyOther stands for those who have no quota of their own.
-const everyOther = "*"
+// defaultEntity denotes the default quota entity, which applies in the absence of a specific quota.
+const defaultEntity = "*"
 
 func quotaOf(name *string, isDefault bool) cell {
 	switch {
 	case isDefault:
-		return text(everyOther)
+		return text(defaultEntity)
 	case name != nil:
 		return text(*name)
 	}
@@ -132,7 +132,7 @@ func (v *visit) quotaForm() *form {
 // setQuota shows a quota before and after, and then sets or removes it.
 func setQuota(v *visit) error {
 	v.access("Set quota")
-	request := &v1.AlterQuotasRequest{DryRun: !v.sure()}
+	request := &v1.AlterQuotasRequest{DryRun: !v.confirmed()}
 	words := []string{"quota", "set"}
 	for _, part := range []struct {
 		field, flag, defaults string
@@ -144,7 +144,7 @@ func setQuota(v *visit) error {
 	} {
 		switch name := v.get(part.field); name {
 		case "":
-		case everyOther:
+		case defaultEntity:
 			*part.all, words = true, append(words, part.defaults)
 		default:
 			*part.name, words = name, append(words, part.flag+"="+name)
@@ -165,25 +165,25 @@ func setQuota(v *visit) error {
 		}
 		request.Set, words = map[string]float64{quota: n}, append(words, quota+"="+value)
 	}
-	answer, err := ask[*v1.AlterQuotasResponse](v, v1.AccessServiceAlterQuotasProcedure, request)
+	response, err := invoke[*v1.AlterQuotasResponse](v, v1.AccessServiceAlterQuotasProcedure, request)
 	if err != nil {
 		v.add("").Form = v.quotaForm()
 		return err
 	}
-	if v.sure() {
-		v.goTo = "/access/quotas"
+	if v.confirmed() {
+		v.redirectTo = "/access/quotas"
 		return nil
 	}
 	plan := v.add("")
 	plan.Table = &table{Head: head("Quota", "Current value#", "New value#"), Empty: "No changes."}
-	figure := func(n *float64) cell {
+	quotaCell := func(n *float64) cell {
 		if n == nil {
 			return optional(nil)
 		}
 		return cell{Text: strconv.FormatFloat(*n, 'f', -1, 64), Class: "number"}
 	}
-	for _, c := range answer.Changes {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), figure(c.Before), figure(c.Value)})
+	for _, c := range response.Changes {
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), quotaCell(c.Before), quotaCell(c.Value)})
 	}
 	v.confirm(v.add(""), "Apply change")
 	v.Command, v.Curl = command(words...), v.shell.curlJSON("PATCH", "/v1/quotas", request, "dryRun")

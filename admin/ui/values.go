@@ -7,28 +7,29 @@ import (
 	"fmt"
 )
 
-// viewOfBytes is one way to show a key or value. It has a tree or a text.
-type viewOfBytes struct {
+// bytesView is one rendering of a key or value, as a tree or as text.
+type bytesView struct {
 	Name string
 	Tree *treeNode
 	Text string
-	Cut  int  // bytes that the text lacks
+	Cut  int  // bytes truncated from Text
 	Open bool // the others are folded
 }
 
-// longestText is how many bytes of a text a page has, unless all of it is asked for.
-const longestText = 64 << 10
+// maxTextBytes limits the displayed text, unless the user requests the whole value.
+const maxTextBytes = 64 << 10
 
-// viewsOf returns all ways to show bytes, the best first. known is what somebody else has found out already, or nil. most limits the texts.
-func viewsOf(b []byte, known *viewOfBytes, most int) (views []viewOfBytes) {
+// viewsOf returns all renderings of b, the best first. known is a view that the caller has already decoded, or nil. maxBytes limits the
+// texts.
+func viewsOf(b []byte, known *bytesView, maxBytes int) (views []bytesView) {
 	defer func() { views[0].Open = true }()
 	add := func(name string, tree *treeNode) {
 		if tree != nil {
-			views = append(views, viewOfBytes{Name: name, Tree: tree})
+			views = append(views, bytesView{Name: name, Tree: tree})
 		}
 	}
 	if b == nil {
-		return []viewOfBytes{{Name: "Null", Text: "null"}}
+		return []bytesView{{Name: "Null", Text: "null"}}
 	}
 	if known != nil {
 		views = append(views, *known)
@@ -36,24 +37,24 @@ func viewsOf(b []byte, known *viewOfBytes, most int) (views []viewOfBytes) {
 	name, decoded := treeOf(b)
 	add(name, decoded)
 	if isText(b) {
-		views = append(views, cutText("Text", string(b), most))
-		if depth := depthOf(b); name == "JSON" && depth <= maxDepth && depth*len(b) <= wholeValue { // each line is as long as it is deep
+		views = append(views, truncatedTextView("Text", string(b), maxBytes))
+		if depth := depthOf(b); name == "JSON" && depth <= maxDepth && depth*len(b) <= wholeValue { // indentation grows with the depth
 			var out bytes.Buffer
 			if json.Indent(&out, b, "", "  ") == nil {
-				views[len(views)-1].Text = cutText("", out.String(), most).Text
+				views[len(views)-1].Text = truncatedTextView("", out.String(), maxBytes).Text
 			}
 		}
 	}
-	shown := b[:min(len(b), most/5)] // a line of 16 bytes is 79 long
-	return append(views, viewOfBytes{Name: "Hex", Text: hex.Dump(shown), Cut: len(b) - len(shown)})
+	shown := b[:min(len(b), maxBytes/5)] // hex.Dump writes 79 characters per 16 bytes
+	return append(views, bytesView{Name: "Hex", Text: hex.Dump(shown), Cut: len(b) - len(shown)})
 }
 
-func cutText(name, s string, most int) viewOfBytes {
-	kept := start([]byte(s), most)
-	return viewOfBytes{Name: name, Text: string(kept), Cut: len(s) - len(kept)}
+func truncatedTextView(name, s string, maxBytes int) bytesView {
+	kept := truncateUTF8([]byte(s), maxBytes)
+	return bytesView{Name: name, Text: string(kept), Cut: len(s) - len(kept)}
 }
 
-// treeOf finds out what bytes are. Of text, only JSON has a tree.
+// treeOf detects the format of b, and decodes it. JSON is the only text format with a tree.
 func treeOf(b []byte) (name string, tree *treeNode) {
 	if tree = treeOfJSON(b); tree != nil {
 		return "JSON", tree
@@ -77,7 +78,7 @@ func treeOf(b []byte) (name string, tree *treeNode) {
 }
 
 // brief writes a key or value in one line. b may have only the first bytes.
-func brief(b []byte, known *viewOfBytes) string {
+func brief(b []byte, known *bytesView) string {
 	var tree *treeNode
 	if known != nil {
 		tree = known.Tree
@@ -88,12 +89,12 @@ func brief(b []byte, known *viewOfBytes) string {
 	if tree != nil {
 		return tree.Line(shortValue)
 	}
-	return shortened(readable(start(b, 2*shortValue)), shortValue)
+	return shortened(readable(truncateUTF8(b, 2*shortValue)), shortValue)
 }
 
 func hexText(b []byte) string { return "0x" + hex.EncodeToString(b) }
 
-// depthOf returns how deep the lists and objects of JSON are in each other.
+// depthOf returns the maximum nesting depth of JSON.
 func depthOf(b []byte) (deepest int) {
 	depth, quoted := 0, false
 	for i := 0; i < len(b); i++ {

@@ -2,7 +2,7 @@ package ui
 
 import "strings"
 
-// views has every page and every form by method and path. A GET changes nothing: some show what the POST of the same path would do.
+// views maps a method and path to its page or form handler. A GET has no side effects; some preview the POST of the same path.
 var views = map[string]view{
 	"GET /{$}": overview,
 
@@ -89,10 +89,10 @@ var views = map[string]view{
 	"POST /transactions/hanging/abort": abortHanging,
 }
 
-// entry is a page that all others link to. Icon is a path within 16 by 16.
+// entry is an item of the navigation menu. Icon is an SVG path in a 16 by 16 view box.
 type entry struct{ Text, To, Icon string }
 
-// Menu has the pages that all others link to.
+// Menu returns the navigation menu.
 func (p *page) Menu() []entry {
 	return []entry{
 		{"Overview", "/", "M2 2h5v6H2zM9 2h5v4H9zM2 10h5v4H2zM9 8h5v6H9z"},
@@ -111,7 +111,7 @@ func (p *page) Menu() []entry {
 	}
 }
 
-// In tells whether a page belongs to one of the menu.
+// In reports whether the page belongs to a menu entry.
 func (p *page) In(entry string) bool {
 	return p.Path == entry || entry != "/" && strings.HasPrefix(p.Path, strings.TrimSuffix(entry, "s"))
 }

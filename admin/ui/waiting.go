@@ -52,9 +52,9 @@ func backoffSummary(g *v1.GroupDescription) *part {
 		}
 	}
 	if len(paused) > 0 {
-		summary.say("caution", link{"New records are paused, because the backoff limit is reached: " + shortened(strings.Join(paused, ", "), shortValue), ""})
+		summary.addLine("caution", link{"New records are paused, because the backoff limit is reached: " + shortened(strings.Join(paused, ", "), shortValue), ""})
 	}
-	summary.say("", link{"List the records in backoff", address("/group/waiting", "name", g.Group)})
+	summary.addLine("", link{"List the records in backoff", buildURL("/group/waiting", "name", g.Group)})
 	return summary
 }
 
@@ -62,12 +62,12 @@ func backoffSummary(g *v1.GroupDescription) *part {
 func topicWaiting(v *visit) error {
 	name := v.topic()
 	token := v.get("page")
-	v.Command = command(append([]string{"topic", "waiting", given(name)}, flags("--page-token", token)...)...)
+	v.Command = command(append([]string{"topic", "waiting", positional(name)}, flags("--page-token", token)...)...)
 	v.Curl = v.shell.curl("/v1/topics"+segment(name)+"/waiting", "pageToken", token)
 	if _, err := v.describeTopic(name); err != nil {
 		return err
 	}
-	found, err := ask[*v1.WaitingPage](v, v1.WaitingServiceListWaitingRecordsProcedure, &v1.ListWaitingRecordsRequest{Topic: name, PageToken: token})
+	found, err := invoke[*v1.WaitingPage](v, v1.WaitingServiceListWaitingRecordsProcedure, &v1.ListWaitingRecordsRequest{Topic: name, PageToken: token})
 	if err != nil {
 		return err
 	}
@@ -81,9 +81,9 @@ func groupWaiting(v *visit) error {
 	token := v.get("page")
 	v.Title = "Records in backoff"
 	v.Parent = link{name, groupPage(name)}
-	v.Command = command(append([]string{"group", "waiting", given(name)}, flags("--page-token", token)...)...)
+	v.Command = command(append([]string{"group", "waiting", positional(name)}, flags("--page-token", token)...)...)
 	v.Curl = v.shell.curl("/v1/groups"+segment(name)+"/waiting", "pageToken", token)
-	found, err := ask[*v1.WaitingPage](v, v1.WaitingServiceListBackoffRecordsProcedure, &v1.ListBackoffRecordsRequest{Group: name, PageToken: token})
+	found, err := invoke[*v1.WaitingPage](v, v1.WaitingServiceListBackoffRecordsProcedure, &v1.ListBackoffRecordsRequest{Group: name, PageToken: token})
 	if err != nil {
 		return err
 	}
@@ -109,10 +109,10 @@ func waitingTable(records []*v1.WaitingRecord, backoff bool) *table {
 	for _, r := range records {
 		parsed, _ := time.Parse(time.RFC3339, r.Due)
 		due := timestamp(timestamppb.New(parsed))
-		place := cell{Text: fmt.Sprintf("%d:%d", r.Partition, r.Offset), To: recordPage(r.Topic, r.Partition, r.Offset), Class: "place"}
-		cells := []cell{due, place}
+		position := cell{Text: fmt.Sprintf("%d:%d", r.Partition, r.Offset), To: recordPage(r.Topic, r.Partition, r.Offset), Class: "place"}
+		cells := []cell{due, position}
 		if backoff {
-			cells = []cell{due, {Text: r.Topic, To: topicPage(r.Topic, "")}, place, number(r.GetDeliveries())}
+			cells = []cell{due, {Text: r.Topic, To: topicPage(r.Topic, "")}, position, number(r.GetDeliveries())}
 		}
 		if !r.GetUnread() {
 			cells = append(cells, previewCell(r.Key, r.KeyEncoding), previewCell(r.Value, r.ValueEncoding))
@@ -145,20 +145,20 @@ func showWaitingRecord(v *visit, topic string, partition int32, offset int64) (b
 		return false, nil
 	}
 	position := fmt.Sprintf("%s:%d:%d", topic, partition, offset)
-	v.Command = command("topic", "waiting", given(topic), "--page-token="+position, "--page-size=1")
+	v.Command = command("topic", "waiting", positional(topic), "--page-token="+position, "--page-size=1")
 	v.Curl = v.shell.curl("/v1/topics"+segment(topic)+"/waiting", "pageToken", position, "pageSize", "1")
 	request := &v1.ListWaitingRecordsRequest{Topic: topic, Partitions: []int32{partition}, PageToken: position, PageSize: 1}
-	found, err := ask[*v1.WaitingPage](v, v1.WaitingServiceListWaitingRecordsProcedure, request)
+	found, err := invoke[*v1.WaitingPage](v, v1.WaitingServiceListWaitingRecordsProcedure, request)
 	switch {
 	case denied(err):
-		v.add("").say("", link{"Record " + position + " is stored, and waits for the topic's delivery delay. Reading it before it is due needs DESCRIBE_CONFIGS on the topic.", ""})
+		v.add("").addLine("", link{"Record " + position + " is stored, and waits for the topic's delivery delay. Reading it before it is due needs DESCRIBE_CONFIGS on the topic.", ""})
 	case err != nil:
 		return false, err
 	case len(found.Records) == 0 || found.Records[0].Offset != offset: // a transaction marker, or due by now
 		return false, nil
 	default:
 		shown := v.add("")
-		shown.say("", link{"Record " + position + " is stored, and waits for the topic's delivery delay. Consumers receive it when it is due.", ""})
+		shown.addLine("", link{"Record " + position + " is stored, and waits for the topic's delivery delay. Consumers receive it when it is due.", ""})
 		shown.Table = waitingTable(found.Records, false)
 	}
 	return true, nil

@@ -41,7 +41,7 @@ func main() {
 }
 
 func run(dir string, check bool) error {
-	made, err := generate(dir)
+	generated, err := generate(dir)
 	if err != nil {
 		return err
 	}
@@ -49,10 +49,10 @@ func run(dir string, check bool) error {
 	if err != nil && !os.IsNotExist(err) {
 		return err
 	}
-	if err := onlyGrown(string(before), string(made[fields])); err != nil {
+	if err := checkCompatible(string(before), string(generated[fields])); err != nil {
 		return err
 	}
-	for name, content := range made {
+	for name, content := range generated {
 		path := filepath.Join(dir, name)
 		if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 			continue
@@ -94,7 +94,7 @@ func generate(dir string) (map[string][]byte, error) {
 			return
 		}
 		seen[f.Path()] = true
-		for i := range f.Imports().Len() { // what is imported must come first
+		for i := range f.Imports().Len() { // imports must come first
 			add(f.Imports().Get(i).FileDescriptor)
 		}
 		request.ProtoFile = append(request.ProtoFile, protodesc.ToFileDescriptorProto(f))
@@ -104,17 +104,17 @@ func generate(dir string) (map[string][]byte, error) {
 		lines = append(lines, linesOf(f)...)
 	}
 	slices.Sort(lines)
-	made := map[string][]byte{fields: []byte(strings.Join(lines, "\n") + "\n")}
+	generated := map[string][]byte{fields: []byte(strings.Join(lines, "\n") + "\n")}
 	for _, p := range plugins {
 		request.Parameter = &p[1]
-		if err := runPlugin(p[0], request, made); err != nil {
+		if err := runPlugin(p[0], request, generated); err != nil {
 			return nil, fmt.Errorf("%s: %w", p[0], err)
 		}
 	}
-	return made, nil
+	return generated, nil
 }
 
-func runPlugin(name string, request *pluginpb.CodeGeneratorRequest, made map[string][]byte) error {
+func runPlugin(name string, request *pluginpb.CodeGeneratorRequest, generated map[string][]byte) error {
 	in, err := proto.Marshal(request)
 	if err != nil {
 		return err
@@ -133,12 +133,12 @@ func runPlugin(name string, request *pluginpb.CodeGeneratorRequest, made map[str
 		return fmt.Errorf("%s", *response.Error)
 	}
 	for _, f := range response.File {
-		made[f.GetName()] = []byte(f.GetContent())
+		generated[f.GetName()] = []byte(f.GetContent())
 	}
 	return nil
 }
 
-// linesOf returns a line for each method and field: the name, what must stay, and after a tab the comment.
+// linesOf returns a line for each method and field: the name, the immutable signature, and after a tab the comment.
 func linesOf(f protoreflect.FileDescriptor) (lines []string) {
 	comment := func(d protoreflect.Descriptor) string {
 		return strings.Join(strings.Fields(f.SourceLocations().ByDescriptor(d).LeadingComments), " ")
@@ -185,22 +185,22 @@ func typeOf(d protoreflect.FieldDescriptor) string {
 	return kind
 }
 
-// onlyGrown returns an error if a field or method of before is not in now.
-func onlyGrown(before, now string) error {
-	stays := map[string]bool{}
+// checkCompatible returns an error if a field or method of before is not in now.
+func checkCompatible(before, now string) error {
+	present := map[string]bool{}
 	for line := range strings.Lines(now) {
-		stays[kept(line)] = true
+		present[withoutComment(line)] = true
 	}
 	for line := range strings.Lines(before) {
-		if !stays[kept(line)] {
-			return fmt.Errorf("%q was removed or changed, but v1 allows only additions (if it was never released, remove its line from %s)", kept(line), fields)
+		if !present[withoutComment(line)] {
+			return fmt.Errorf("%q was removed or changed, but v1 allows only additions (if it was never released, remove its line from %s)", withoutComment(line), fields)
 		}
 	}
 	return nil
 }
 
-// kept is a line without its comment, which may change.
-func kept(line string) string {
+// withoutComment strips a line's comment, which may change.
+func withoutComment(line string) string {
 	head, _, _ := strings.Cut(line, "\t")
 	return head
 }

@@ -11,7 +11,7 @@ import (
 
 type object = map[string]any
 
-// size says how far values are filled.
+// size is the limit up to which values are filled.
 type size struct{ bytes, elements int }
 
 var (

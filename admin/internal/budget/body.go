@@ -10,7 +10,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// body charges what is read of a request to its principal's share of memory, until the request ends or its stream reads the next message.
+// body charges the bytes read from a request to its principal's share of memory, until the request ends or its stream reads the next
+// message.
 type body struct {
 	io.ReadCloser
 	request    *Request

@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-func TestPrincipalGetsHalfOfWhatIsLeft(t *testing.T) {
+func TestPrincipalGetsHalfOfFreeUnits(t *testing.T) {
 	t.Parallel()
 	p := NewPool(16)
 	for i, want := range []int{8, 4, 2, 1, 1, 0} {

@@ -5,10 +5,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// An element of two bytes becomes a struct or a map when it is decoded, so the size of a message says little about the memory that it needs.
-// Elements are therefore counted first, without allocating. Malformed input is left for the decoder to report.
+// An element of two bytes becomes a struct or a map when it is decoded, so the size of a message is a poor estimate of the memory that it
+// needs. Elements are therefore counted first, without allocating. Malformed input is left for the decoder to report.
 const (
-	// MaxElements leaves room for 1,000 records with 50 headers each.
+	// MaxElements allows 1,000 records with 50 headers each.
 	MaxElements = 200_000
 	// elementBytes estimates the memory of a decoded element.
 	elementBytes = 192

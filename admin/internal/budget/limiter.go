@@ -35,8 +35,8 @@ type Limits struct {
 	CheckInterval time.Duration
 }
 
-// Limiter enforces Limits. Unauthenticated clients can't be told apart, so at a limit their oldest connection or request is evicted: rejecting
-// the newest would let any client lock out all others.
+// Limiter enforces Limits. Unauthenticated clients are indistinguishable, so at a limit their oldest connection or request is evicted:
+// rejecting the newest would let any client lock out all others.
 type Limiter struct {
 	limits     Limits
 	requests   *Pool

@@ -1,6 +1,6 @@
-// Package budget bounds what HTTP clients can take of a node: connections, concurrent requests, time, and memory. It also ends a
-// request whose credential is no longer valid. It never authenticates or authorizes: package admin passes its servers to Limiter.Protect and
-// reports the principal. Start with pool.go, which divides a resource among principals, then request.go, body.go and work.go.
+// Package budget bounds the node resources that HTTP clients can use: connections, concurrent requests, time, and memory. It also ends a
+// request whose credential is no longer valid. It never authenticates or authorizes: package admin passes its servers to Limiter.Protect
+// and reports the principal. Start with pool.go, which divides a resource among principals, then request.go, body.go and work.go.
 package budget
 
 import (

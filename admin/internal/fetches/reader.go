@@ -22,7 +22,7 @@ const (
 	receivedBytes  = 16 << 20
 	maxBatchBytes  = decodedBytes / 2 // decoded size of a compressed batch
 	fullBytes      = 4 << 20          // decoded size after which the other batches of a response are left for the next fetch
-	contendedBytes = 256 << 10        // the least value of that size while consumers wait for memory
+	contendedBytes = 256 << 10        // the minimum of that size while consumers wait for memory
 	smallBytes     = 16 << 10         // not charged, so that idle consumers and live tails never wait
 	decompressors  = 2
 )

@@ -60,7 +60,7 @@ func (c *call) config() (any, error) {
 	return object{"defaults": defaults, "overrides": object{}, "endpoints": endpoints}, nil
 }
 
-// unsupported refuses writes with 403, which clients neither retry nor treat as a commit with an unknown outcome.
+// unsupported rejects writes with 403, which clients neither retry nor treat as a commit with an unknown outcome.
 func (c *call) unsupported() (any, error) {
 	if c.request.Method == http.MethodGet || c.request.Method == http.MethodHead {
 		return nil, errNoEndpoint.with("this Iceberg REST catalog has no endpoint %.300q: %s/v1/config lists them", c.request.URL.Path, Prefix)

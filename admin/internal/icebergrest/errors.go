@@ -58,8 +58,8 @@ func writeError(w http.ResponseWriter, err error) {
 	writeJSON(w, kind.Code, body)
 }
 
-// refuseTokenRequest responds in OAuth's error format on a node that accepts no passwords.
-func refuseTokenRequest(w http.ResponseWriter, _ *http.Request) {
+// rejectTokenRequest responds in OAuth's error format on a node that accepts no passwords.
+func rejectTokenRequest(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusBadRequest, []byte(`{"error":"unsupported_grant_type","error_description":`+
 		`"this catalog issues no tokens: set oauth2-server-uri to your identity provider"}`))
 }

@@ -97,7 +97,7 @@ func New(o *Options, caller func(context.Context) (security.Client, error)) http
 		mux.Handle(route.pattern, handle(route.serve))
 	}
 	mux.Handle("GET /iceberg/v1/config", handle((*call).config))
-	mux.HandleFunc(TokenRoute, refuseTokenRequest)
+	mux.HandleFunc(TokenRoute, rejectTokenRequest)
 	mux.Handle("/", handle((*call).unsupported))
 	return mux
 }

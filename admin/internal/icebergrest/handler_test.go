@@ -26,7 +26,7 @@ type fixture struct {
 	metadata string
 	etag     string // sent as If-None-Match
 	outage   error
-	refusal  error
+	authErr  error
 	denials  []string
 	failures []error
 }
@@ -47,7 +47,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) caller(context.Context) (security.Client, error) {
-	return security.Client{}, f.refusal
+	return security.Client{}, f.authErr
 }
 
 func (f *fixture) ClientConfig() map[string]string { return map[string]string{"s3.region": "north"} }
@@ -146,7 +146,7 @@ func TestFailuresAreNotEmptyResults(t *testing.T) {
 	}
 	f.handler = New(nil, f.caller)
 	f.expect("GET", "/v1/config", 501, "iceberg.warehouse.url")
-	f.refusal = kafkaproto.ErrThrottlingQuotaExceeded
+	f.authErr = kafkaproto.ErrThrottlingQuotaExceeded
 	f.expect("GET", "/v1/config", 429, "SlowDownException")
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/streambus/streambus/admin/api"
 )
 
-// rows are lists of an answer by the names of their fields.
+// rows maps the field names of a response to its lists.
 type rows map[string]any
 
-// answer sets the fields of a message from what a function of package cli has returned. Both have the same names in JSON.
-func answer[M proto.Message](m M, result any) (M, error) {
+// toResponse fills a message from the result of a function of package cli. Both have the same field names in JSON.
+func toResponse[M proto.Message](m M, result any) (M, error) {
 	return m, api.Convert(result, m)
 }
 
@@ -26,7 +26,7 @@ func pairs(m map[string]string) []string {
 	return list
 }
 
-// checkKeys refuses names that would change their meaning in pairs.
+// checkKeys rejects keys that would be ambiguous in the output of pairs.
 func checkKeys(field string, m map[string]string) error {
 	for key := range m {
 		for _, c := range key {
