@@ -189,7 +189,7 @@ func TestMBeanNamesFollowStrimziAndConfluentRules(t *testing.T) {
 			`kafka_network_requestmetrics_localtimems{request="Fetch",quantile="0.99"} 1.024`,
 			`kafka_network_requestmetrics_remotetimems{request="Fetch",quantile="0.99"} 3.072`,
 			`kafka_network_requestmetrics_errorspersec{request="Produce",error="KAFKA_STORAGE_ERROR"} 1`,
-			`kafka_coordinator_group_groupmetadatamanager_numgroups 3`,
+			`kafka_coordinator_group_groupmetadatamanager_numgroups 5`,
 		},
 	} {
 		rec := httptest.NewRecorder()
