@@ -7,6 +7,8 @@
 //
 // Tags and names never change, because nodes of two releases talk to each other during an upgrade. Read table.go first, then call.go.
 // late.go has the rule for a late copy of every other request between nodes. docs/HACKING.md explains how to add a call.
+//
+// The subpackages have the messages of features: aclexplain, backoffpage, consistency, electionpreview, icebergstatus and keyrefresh.
 package extension
 
 import (

@@ -14,6 +14,8 @@ import (
 
 // movedInternal pairs the qualified names of internal types in released signatures with today's. An entry that ends with a dot is a package.
 var movedInternal = []string{
+	"/internal/consistency.", "/internal/extension/consistency.",
+	"/internal/icebergstatus.", "/internal/extension/icebergstatus.",
 	"/internal/health.", "/health.",
 	"/internal/registry/client.", "/registry/client.",
 	"/internal/registry/topicconfig.", "/registry/topicconfig.",
