@@ -119,7 +119,21 @@ func (s shell) curlJSON(method, path string, body proto.Message, omit ...string)
 	if method != "POST" {
 		line += "-X " + method + " "
 	}
-	return line + s.credentials() + quoted(s.base()+path) + " --json " + quoted(string(api.AppendJSON(nil, sent.Interface())))
+	return line + s.credentials() + quoted(s.base()+path) + " --json " + quoted(requestJSON(sent.Interface()))
+}
+
+// requestJSON omits the fields that are not set, because the API rejects an empty selector, such as a quota's client ID.
+func requestJSON(m proto.Message) string {
+	var values map[string]json.RawMessage
+	_ = json.Unmarshal(api.AppendJSON(nil, m), &values) // always an object
+	var members []string
+	fields := m.ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		if f := fields.Get(i); m.ProtoReflect().Has(f) {
+			members = append(members, `"`+f.JSONName()+`":`+string(values[f.JSONName()]))
+		}
+	}
+	return "{" + strings.Join(members, ",") + "}"
 }
 
 func (s shell) base() string { return strings.TrimPrefix(s.url, "http://") }
