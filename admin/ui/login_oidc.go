@@ -25,21 +25,18 @@ type SingleSignOn interface {
 	LogoutURL(r *http.Request) string
 }
 
-// oidcPages redirect to the provider and back.
-type oidcPages struct{}
-
-func (p oidcPages) begin(v *visit) error {
-	return p.redirect(v, func() (string, error) { return v.SingleSignOn.Begin(v.w, v.r, safeRedirectPath(v.get("to"))) })
+func beginOIDCLogin(v *visit) error {
+	return oidcRedirect(v, func() (string, error) { return v.SingleSignOn.Begin(v.w, v.r, safeRedirectPath(v.get("to"))) })
 }
 
-func (p oidcPages) finish(v *visit) error {
-	return p.redirect(v, func() (string, error) {
+func finishOIDCLogin(v *visit) error {
+	return oidcRedirect(v, func() (string, error) {
 		to, err := v.SingleSignOn.Finish(v.w, v.r)
 		return safeRedirectPath(to), err
 	})
 }
 
-func (oidcPages) redirect(v *visit, step func() (location string, err error)) error {
+func oidcRedirect(v *visit, step func() (location string, err error)) error {
 	if v.SingleSignOn == nil {
 		v.redirectTo = loginPath
 		return nil

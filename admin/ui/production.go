@@ -7,10 +7,7 @@ import (
 	"github.com/streambus/streambus/internal/production"
 )
 
-// productionPage shows the production checklist.
-type productionPage struct{}
-
-func (p productionPage) show(v *visit) error {
+func productionReadiness(v *visit) error {
 	v.diagnostics("Production readiness")
 	v.Command = command(append([]string{"doctor", "--production"}, when(v.shell.bootstrap != "", "-b", v.shell.bootstrap)...)...)
 	v.Curl = v.shell.curl("/v1/production-readiness")
@@ -27,14 +24,14 @@ func (p productionPage) show(v *visit) error {
 		if c.Status == production.Failed {
 			list.Banner = &banner{bad, "Not ready for production", report.Summary}
 		}
-		list.Findings = append(list.Findings, p.item(c))
+		list.Findings = append(list.Findings, productionFinding(c))
 	}
 	order := []tone{bad, neutral, good}
 	slices.SortStableFunc(list.Findings, func(a, b finding) int { return slices.Index(order, a.Tone) - slices.Index(order, b.Tone) })
 	return nil
 }
 
-func (productionPage) item(c *v1.ProductionCheck) finding {
+func productionFinding(c *v1.ProductionCheck) finding {
 	var details []line
 	for _, reason := range c.Unchecked {
 		details = append(details, line{"warn", []link{{"Not checked: " + reason, ""}}})

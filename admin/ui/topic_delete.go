@@ -11,10 +11,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// deletionPages delete the oldest records of a topic, and lead to deleteTopics.
-type deletionPages struct{}
-
-func (deletionPages) forms(v *visit) error {
+func deletionForms(v *visit) error {
 	name := v.topic()
 	t, err := v.describeTopic(name)
 	if err != nil {
@@ -35,18 +32,18 @@ func (deletionPages) forms(v *visit) error {
 
 // deleteRecords shows what would be deleted, and then deletes it. The confirmation carries the previewed offsets, because "end" or an age would
 // by then select records that the user has not seen counted.
-func (d deletionPages) deleteRecords(v *visit) error {
+func deleteRecords(v *visit) error {
 	name := v.topic()
 	if v.confirmed() {
-		return d.execute(v, name)
+		return executeDeletion(v, name)
 	}
-	partitions, err := d.dryRun(v, name)
+	partitions, err := planDeletion(v, name)
 	if err != nil {
-		_ = d.forms(v) // the first error is the one to show
+		_ = deletionForms(v) // the first error is the one to show
 		return err
 	}
 	preview := v.add("")
-	preview.Table = d.table(partitions)
+	preview.Table = deletionTable(partitions)
 	request := &v1.DeleteRecordsRequest{Offsets: map[int32]int64{}}
 	var offsets []string
 	var total int64
@@ -56,7 +53,7 @@ func (d deletionPages) deleteRecords(v *visit) error {
 		total += p.Deleted
 	}
 	if total == 0 {
-		return d.forms(v)
+		return deletionForms(v)
 	}
 	preview.addLine("", link{fmt.Sprintf("Up to %s will be deleted, whether or not consumers have read them. This cannot be undone.", plural(int(total), "record")), ""})
 	v.r.Form["offset"] = offsets
@@ -66,8 +63,8 @@ func (d deletionPages) deleteRecords(v *visit) error {
 	return nil
 }
 
-// dryRun returns the selected partitions that have records to delete.
-func (deletionPages) dryRun(v *visit, topic string) ([]*v1.DeletedPartition, error) {
+// planDeletion returns the selected partitions that have records to delete.
+func planDeletion(v *visit, topic string) ([]*v1.DeletedPartition, error) {
 	t, err := v.describeTopic(topic)
 	if err != nil {
 		return nil, err
@@ -103,7 +100,7 @@ func (deletionPages) dryRun(v *visit, topic string) ([]*v1.DeletedPartition, err
 	}), err
 }
 
-func (d deletionPages) execute(v *visit, topic string) error {
+func executeDeletion(v *visit, topic string) error {
 	offsets, err := cli.ParseDeleteOffsets(v.r.PostForm["offset"])
 	if err != nil {
 		return err
@@ -117,11 +114,11 @@ func (d deletionPages) execute(v *visit, topic string) error {
 		return nil
 	}
 	v.errors(response.Errors)
-	v.add("Deleted records").Table = d.table(response.Partitions)
+	v.add("Deleted records").Table = deletionTable(response.Partitions)
 	return nil
 }
 
-func (deletionPages) table(partitions []*v1.DeletedPartition) *table {
+func deletionTable(partitions []*v1.DeletedPartition) *table {
 	t := &table{Head: head("Partition#", "Log start offset#", "New log start offset#", "End offset#", "Records#"), Empty: "No records to delete."}
 	for _, p := range partitions {
 		t.addRow(number(p.Partition), number(p.StartBefore), number(p.Start), number(p.End), number(p.Deleted))
