@@ -38,7 +38,7 @@ var nonstandardWords = []struct{ forms, standard string }{
 var standardPhrases = []string{"at most", "at least", "least recently", "least loaded", "connection refused"}
 
 // corePackages, with their subpackages, are those whose comments and messages are checked too.
-var corePackages = strings.Fields("broker partition replication log shard txns controller groups shares tier link node")
+var corePackages = strings.Fields("broker partition replication log shard txns controller groups shares tier link node cli admin telemetry")
 
 // maxNonstandardWords is the limit per 1,000 lines of a core package. It is not 0, because released names stay, and because these
 // words also have ordinary uses.
