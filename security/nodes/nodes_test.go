@@ -169,6 +169,8 @@ func TestSecretFilesKeepTheKeysOfEarlierReleases(t *testing.T) {
 		"\xff\xfe" + text:      "\xff\xfe" + text, // random bytes may start like UTF-16
 		utf16:                  utf16,
 		utf16 + "\r\x00\n\x00": text, // rejected by earlier releases
+
+		"\xfe\xff\x00" + strings.Join(strings.Split("# this comment is not a secret\n"+text+"\n", ""), "\x00"): text,
 	} {
 		if s, err := ParseSecret([]byte(file)); err != nil || len(s.keys) != 1 || [sha256.Size]byte(s.keys[0]) != sha256.Sum256([]byte(want)) {
 			t.Errorf("%q does not yield the key of %q: %v", file, want, err)

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"regexp"
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/textfile"
@@ -25,16 +26,17 @@ const (
 // ParseSecret reads the content of a secret's file: a line with the secret, and during an exchange a second line with the other one.
 // Empty lines and lines that begin with # are left out. Errors never show the content.
 //
-// UTF-16 is decoded only if the file's bytes are not a valid secret. Releases up to 0.5.0 never decode it, and must derive the same key.
+// Releases up to 0.5.0 never decode UTF-16, and must derive the same key. So it is decoded only if the file's bytes are not a valid secret,
+// or if it has a comment, which would otherwise count as a secret.
 func ParseSecret(file []byte) (*Secret, error) {
 	s, err := parseSecret(file)
-	if err != nil {
-		if text, decodeErr := textfile.Decode(file); decodeErr == nil {
-			return parseSecret(text)
-		}
+	if text, decodeErr := textfile.Decode(file); decodeErr == nil && (err != nil || commentLine.Match(text)) {
+		return parseSecret(text)
 	}
 	return s, err
 }
+
+var commentLine = regexp.MustCompile(`(^|[\r\n])\s*#`)
 
 func parseSecret(file []byte) (*Secret, error) {
 	s := &Secret{}
