@@ -13,13 +13,10 @@ import (
 // Decode removes a byte order mark, and converts UTF-16 with one to UTF-8. Other input is returned unchanged.
 func Decode(raw []byte) ([]byte, error) { return io.ReadAll(NewReader(bytes.NewReader(raw), false)) }
 
-// ConvertCR converts text whose lines end in CR alone to LF. In text that has an LF, a CR may be part of a value, and stays.
-func ConvertCR(text string) string {
-	if strings.Contains(text, "\n") {
-		return text
-	}
-	return strings.ReplaceAll(text, "\r", "\n")
-}
+var loneCR = strings.NewReplacer("\r\n", "\r\n", "\r", "\n")
+
+// ConvertCR converts each line end that is a CR alone to LF.
+func ConvertCR(text string) string { return loneCR.Replace(text) }
 
 // Read reads a file with readFile, and applies Decode and ConvertCR. For a file that is a single password, use only Decode.
 func Read(readFile func(string) ([]byte, error), name string) ([]byte, error) {
@@ -31,7 +28,8 @@ func Read(readFile func(string) ([]byte, error), name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return []byte(ConvertCR(string(text))), nil
+	// Concatenated files, such as a CA bundle, have further byte order marks.
+	return []byte(strings.ReplaceAll(ConvertCR(string(text)), "\n\ufeff", "\n")), nil
 }
 
 // ReadKeyPair is tls.LoadX509KeyPair for files of any editor: crypto/tls skips a certificate behind a byte order mark.

@@ -424,6 +424,6 @@ func TestSmallValuesCannotExpandWithoutBound(t *testing.T) {
 }
 
 func TestCREndsALineComment(t *testing.T) {
-	equal(t, "Protobuf", mustParse(t, Protobuf, "syntax='proto3';\r// c\rmessage M {}\r").Name(), "M")
+	equal(t, "Protobuf", mustParse(t, Protobuf, "syntax='proto3';\r// c\rmessage M {}\n").Name(), "M")
 	equal(t, "Avro", mustParse(t, Avro, "// c\r"+`{"type":"fixed","name":"F","size":1}`).Name(), "F")
 }
