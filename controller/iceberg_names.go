@@ -16,7 +16,7 @@ func icebergNameOf(topic string, configs map[string]string) (icebergconfig.Name,
 // claimIcebergName rejects configs that would give a topic's table the name of another topic's table. It must be the last check of a
 // change, because it reserves the name for the rest of the request. The error hides the other topic, which ACLs may protect.
 //
-// Trino cannot distinguish names that differ only in case. Earlier releases accepted them, so a disabled table may resume under one.
+// Trino cannot distinguish names that differ only in case. Earlier releases accepted them, so active tables keep them.
 func (d *decision) claimIcebergName(topic string, current, next map[string]string) error {
 	name, wanted := icebergNameOf(topic, next)
 	before, had := icebergNameOf(topic, current)
@@ -31,11 +31,8 @@ func (d *decision) claimIcebergName(topic string, current, next map[string]strin
 			}
 		}
 	}
-	t, exists := d.img.Topic(topic)
-	resumes := exists && !had && d.img.IcebergState(t.ID).Own.Mode == config.IcebergModeOf(next)
 	for _, other := range d.icebergNames[name.Lower()] {
-		own := had && other == before
-		if other == name || !own && !resumes {
+		if !had || other != before {
 			return kafkaproto.ErrInvalidConfig.With("Another topic's Iceberg table is named %s, ignoring case. Choose another iceberg.table.name or iceberg.table.namespace.", name)
 		}
 	}

@@ -30,8 +30,9 @@ func TestOnlyExistingIcebergNamesMayDifferInCase(t *testing.T) {
 		{"ORDERS", "iceberg.mode", "key_value", false},
 		{"Orders", "retention.ms", "1000", true},
 		{"Orders", "iceberg.mode", "disabled", true},
-		{"Orders", "iceberg.mode", "key_value", true},
+		{"Orders", "iceberg.mode", "key_value", false},
 		{"Orders", "iceberg.table.name", "Items", true},
+		{"Orders", "iceberg.mode", "key_value", true},
 		{"Orders", "iceberg.table.name", "items", true},
 		{"orders", "iceberg.table.name", "ITEMS", false},
 	} {

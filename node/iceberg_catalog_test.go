@@ -77,6 +77,9 @@ func TestIcebergNamesFollowTheirTopicsACLs(t *testing.T) {
 	admin.expect("GET "+namespaces+"/sales.eu/tables/Staff", "", 200, `"streambus.topic":"Staff"`)
 	admin.expect("GET "+namespaces+"/sales.eu/tables", "", 200, `"name":"Staff"`)
 	admin.expect("GET "+namespaces+"?parent=sales", "", 200, `[["Sales","EU"]]`)
+	admin.must("POST /v1/topics", `{"topic":"Shops","configs":{"iceberg.mode":"text","iceberg.table.namespace":"SALES.EU"}}`)
+	admin.awaitText("GET "+namespaces+"/sales.eu/tables", `"name":"Shops"`)
+	admin.expect("GET "+namespaces+"/sales.eu/tables", "", 200, `"name":"Staff"`)
 	bob.expect("GET "+namespaces+"/sales.eu", "", 404, "NoSuchNamespaceException")
 	bob.expect("GET "+namespaces+"/sales.eu/tables/staff", "", 404, "NoSuchTableException")
 }

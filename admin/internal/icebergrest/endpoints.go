@@ -75,13 +75,17 @@ func (c *call) listNamespaces() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	parent := findNamespace(namespaces, parseNamespace(c.request.URL.Query().Get("parent")))
-	if _, ok := namespaces[parent]; !ok && parent != "" {
+	parent := parseNamespace(c.request.URL.Query().Get("parent"))
+	parents := []string{""}
+	if parent != "" {
+		parents = findNamespaces(namespaces, parent)
+	}
+	if len(parents) == 0 {
 		return nil, noSuchNamespace(parent)
 	}
 	children := [][]string{}
 	for _, name := range slices.Sorted(maps.Keys(namespaces)) {
-		if parentOf(name) == parent {
+		if slices.Contains(parents, parentOf(name)) {
 			children = append(children, strings.Split(name, "."))
 		}
 	}

@@ -71,9 +71,6 @@ func (c *call) visibleTables() (map[string][]string, error) {
 			}
 		}
 	}
-	for _, names := range namespaces {
-		slices.Sort(names)
-	}
 	return namespaces, nil
 }
 
@@ -81,28 +78,34 @@ func parentOf(namespace string) string {
 	return namespace[:max(strings.LastIndexByte(namespace, '.'), 0)]
 }
 
-// findNamespace returns the only namespace that equals given if case is ignored. With none or several, it returns given.
-func findNamespace(namespaces map[string][]string, given string) string {
-	var matches []string
+// findNamespaces returns given if it exists, and otherwise the namespaces that equal it if case is ignored.
+func findNamespaces(namespaces map[string][]string, given string) (matches []string) {
+	if _, exists := namespaces[given]; exists {
+		return []string{given}
+	}
 	for name := range namespaces {
 		if strings.EqualFold(name, given) {
 			matches = append(matches, name)
 		}
 	}
-	if len(matches) != 1 {
-		return given
-	}
-	return matches[0]
+	return matches
 }
 
 // tablesIn returns the visible tables of a namespace, or an error if it does not exist for the client.
-func (c *call) tablesIn(namespace string) ([]string, error) {
+func (c *call) tablesIn(namespace string) (names []string, err error) {
 	namespaces, err := c.visibleTables()
-	names, ok := namespaces[findNamespace(namespaces, namespace)]
-	if err == nil && !ok {
-		err = noSuchNamespace(namespace)
+	if err != nil {
+		return nil, err
 	}
-	return names, err
+	matches := findNamespaces(namespaces, namespace)
+	if len(matches) == 0 {
+		return nil, noSuchNamespace(namespace)
+	}
+	for _, match := range matches {
+		names = append(names, namespaces[match]...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 func (c *call) checkNamespace(namespace string) error {
