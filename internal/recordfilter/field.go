@@ -60,12 +60,13 @@ func unescapeStrings(text []byte) []byte {
 
 // field returns nil if the field is missing, or if the text is not JSON.
 func (d *document) field(path string) any {
-	if len(d.text) > maxDecodedValue {
-		return scanField(d.text, path)
+	text := bytes.TrimPrefix(d.text, []byte("\ufeff"))
+	if len(text) > maxDecodedValue {
+		return scanField(text, path)
 	}
 	if !d.parsed {
 		d.parsed = true
-		in := json.NewDecoder(bytes.NewReader(d.text))
+		in := json.NewDecoder(bytes.NewReader(text))
 		in.UseNumber()
 		_ = in.Decode(&d.tree) // nil has no fields
 	}

@@ -38,6 +38,9 @@ func Parse(text string) (Filter, error) {
 			operator = w
 			continue
 		}
+		if i > 0 && operator != "" && (w == "NOT" || w == "OR" || w == "AND") {
+			return nil, fmt.Errorf("filter: %s %s is not supported: write -text to exclude a term, or quote the word to search for it", operator, w)
+		}
 		if conditions++; conditions > maxConditions {
 			return nil, fmt.Errorf("filter: more than %d conditions", maxConditions)
 		}

@@ -29,7 +29,7 @@ func TestFilters(t *testing.T) {
 			continue
 		}
 		large := *r
-		large.Value = append([]byte(strings.Repeat(" ", maxDecodedValue)), r.Value...)
+		large.Value = append([]byte("\ufeff"+strings.Repeat(" ", maxDecodedValue)), r.Value...)
 		if got, err := Match(f, large.Key, large.Value, large.Headers, nil); err != nil || got != want {
 			t.Errorf("%q on a large value: %v, want %v", text, got, want)
 		}
@@ -37,7 +37,7 @@ func TestFilters(t *testing.T) {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}
-	for _, bad := range []string{`"a`, "key:", "(a OR b) c", "header.x", "value.", "value.=x", "value.a!=x", "-", strings.Repeat("x ", 40)} {
+	for _, bad := range []string{`"a`, "key:", "(a OR b) c", "a AND NOT b", "a OR OR b", "header.x", "value.", "value.=x", "value.a!=x", "-", strings.Repeat("x ", 40)} {
 		if f, err := Parse(bad); err == nil {
 			t.Errorf("%q is taken as %+v", bad, f)
 		}
