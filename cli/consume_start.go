@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -131,8 +132,12 @@ func listOffsets(ctx context.Context, o ConsumeOptions, list func(context.Contex
 	if err == nil {
 		err = listed.Error()
 	}
-	complete := len(o.Partitions) > 0
-	for _, p := range o.Partitions {
+	selected := o.Partitions
+	if len(o.Ranges) > 0 {
+		selected = slices.Collect(maps.Keys(o.Ranges))
+	}
+	complete := len(selected) > 0
+	for _, p := range selected {
 		offset, ok := listed.Lookup(o.Topic, p)
 		complete = complete && ok && offset.Err == nil
 	}

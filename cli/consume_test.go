@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -302,6 +303,18 @@ func TestConsumeStopsAfterTheEndOffset(t *testing.T) {
 		}
 		if got := consume(t, target, o); got != want {
 			t.Errorf("end %s: got %q", end, got)
+		}
+	}
+}
+
+func TestRangesNeedOnlyTheirOwnLeaders(t *testing.T) {
+	list := func(context.Context, ...string) (kadm.ListedOffsets, error) {
+		return kadm.ListedOffsets{"a": {0: {}, 1: {Err: kerr.LeaderNotAvailable}}}, nil
+	}
+	for partition, want := range map[int32]error{0: nil, 1: kerr.LeaderNotAvailable} {
+		o := ConsumeOptions{Topic: "a", Ranges: map[int32]OffsetRange{partition: {End: NoEnd}}}
+		if _, err := listOffsets(t.Context(), o, list); !errors.Is(err, want) {
+			t.Errorf("partition %d: %v", partition, err)
 		}
 	}
 }

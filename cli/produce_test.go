@@ -105,6 +105,7 @@ func TestJSONIsReadAsRecords(t *testing.T) {
 		{"UTF-16 without a mark", utf16Text(`{"value":"ü"}`, false, false), `null="ü"`, ""},
 		{"Latin-1", "{\"key\":\"\xfc\",\"value\":\"caf\xe9\",\"headers\":[{\"key\":\"\xe4\",\"value\":\"\xf6\"}]}", "\"\\xfc\"=\"caf\\xe9\"+\xe4:\"\\xf6\"", ""},
 		{"escapes", `{"value":"\"\\\/\b\f\n\r\t\u00e9\ud83d\ude00\ufffd"}`, `null="\"\\/\b\f\n\r\té😀�"`, ""},
+		{"error line of an export", `{"error":{"message":"records were deleted"}}`, ``, "records were deleted"},
 		{"null header", `{"value":"v","headers":[null]}`, ``, "header is null"},
 		{"half a character", `{"value":"\ud83d"}`, ``, "surrogate"},
 		{"half a character and another", `{"value":"\ud83d\u0041"}`, ``, "surrogate"},

@@ -30,6 +30,8 @@ type jsonRecord struct {
 	Value         *jsonText     `json:"value"`
 	ValueEncoding Encoding      `json:"valueEncoding,omitempty"`
 	Headers       []*jsonHeader `json:"headers,omitempty"`
+
+	Error json.RawMessage `json:"error,omitempty"` // never written; in an export of the admin API, it marks missing records
 }
 
 type jsonHeader struct {
@@ -179,6 +181,9 @@ func newJSONRecord(r *kgo.Record, key, value Encoding) *jsonRecord {
 
 // record adds the fields of j to r, which already has the properties of all records of the input.
 func (j *jsonRecord) record(r *kgo.Record) (*kgo.Record, error) {
+	if j.Error != nil {
+		return nil, fmt.Errorf("the export is incomplete here: %.300s; to continue, produce the lines after this one", j.Error)
+	}
 	if r.Topic == "" {
 		r.Topic = j.Topic
 	}

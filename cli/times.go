@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -33,6 +34,9 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 	}
 	if now.IsZero() {
 		return time.Time{}, fmt.Errorf("%q is neither milliseconds nor a time such as 2006-01-02T15:04:05Z", s)
+	}
+	if days, err := strconv.ParseUint(strings.TrimSuffix(s, "d"), 10, 16); err == nil {
+		return now.Add(-time.Duration(days) * 24 * time.Hour), nil
 	}
 	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
 		return now.Add(-d), nil
