@@ -3,6 +3,7 @@ package node
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html"
 	"maps"
@@ -12,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
@@ -179,13 +182,43 @@ func TestConsoleShowsNodeStatus(t *testing.T) {
 	})
 }
 
+var exportLink = regexp.MustCompile(`href="([^"]*)" download="orders.jsonl"`)
+
+func TestConsoleIsolationLevel(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		createOrders(t, n)
+		producer := client(t, n, kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("tx"))
+		err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), kgo.StringRecord("value-aborted")).FirstErr(),
+			producer.EndTransaction(t.Context(), kgo.TryAbort))
+		if err != nil {
+			t.Fatal(err)
+		}
+		transact(t, producer, "value-committed")
+		u.awaitText("GET /v1/topics/orders/records?readCommitted=true", "value-committed")
+		for query, want := range map[string]int{"": 2, "isolation=read_committed": 1, "isolation=read_committed&from=earliest": 1} {
+			page := u.must("GET /topics/orders?"+query, "")
+			file := u.must("GET "+html.UnescapeString(exportLink.FindStringSubmatch(page)[1]), "")
+			if strings.Count(page, ">value-") != want || strings.Count(file, "\n") != want {
+				t.Errorf("%q: want %d records in the export %s and on the page %s", query, want, file, page)
+			}
+			plan := u.must("GET /topics/orders/replay?into=orders&"+query, "")
+			if !strings.Contains(plan, fmt.Sprintf("Replay %d record", want)) || slices.Contains(fieldsOf(plan), "read_committed") != (want == 1) {
+				t.Errorf("%q: want %d records in the plan %s", query, want, plan)
+			}
+		}
+		u.expect("GET /topics/orders?isolation=committed", "", 400, "neither read_uncommitted nor read_committed")
+	})
+}
+
 func TestConsoleExportsAllMatches(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		u.must("POST /v1/records?topic=orders", strings.Repeat(`{"value":"R&D"}`+"\n"+`{"value":"other"}`+"\n", 150))
 		page := u.must("GET /topics/orders?from=20&filter="+url.QueryEscape("R&D OR #1"), "")
-		link := regexp.MustCompile(`href="([^"]*)" download="orders.jsonl"`).FindStringSubmatch(page)
+		link := exportLink.FindStringSubmatch(page)
 		if link == nil {
 			t.Fatalf("no export link in %s", page)
 		}
@@ -222,6 +255,7 @@ func TestConsoleDeletesOnlyPreviewedRecords(t *testing.T) {
 		u.expect("GET "+path+"?sure=yes&offset=0:1", "", 200, `action="/topics:delete"`)
 		for _, c := range [][3]string{
 			{"1", "1", "--offset=1:1"}, {"2100-01-01T00:00:00Z", "1", "--offset=1:1"}, {"24h", "all", "No records to delete"},
+			{"7d", "all", "No records to delete"},
 			{"-1", "all", "enter an offset"}, {"end", "", "not a partition"}, {"9", "0", "past the end offset"},
 		} {
 			if _, page := u.post(path, "before", c[0], "partition", c[1]); !strings.Contains(page, c[2]) {
@@ -235,5 +269,23 @@ func TestConsoleDeletesOnlyPreviewedRecords(t *testing.T) {
 		if left := u.must("GET /v1/topics/orders/records", ""); strings.Count(left, "\n") != 1 || !strings.Contains(left, "later") {
 			t.Errorf("remaining records: %s", left)
 		}
+	})
+}
+
+func TestConsoleConfirmationSparesRecreatedTopic(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/topics/orders/records", "old")
+		_, records := u.post("/topics/orders/delete", "before", "end", "partition", "all")
+		_, topic := u.post("/topics:delete", "topic", "orders")
+		u.post("/topics:delete", fieldsOf(topic)...)
+		u.must("POST /v1/topics", `{"topic":"orders"}`)
+		u.must("POST /v1/topics/orders/records", "new")
+		for path, preview := range map[string]string{"/topics/orders/delete": records, "/topics:delete": topic} {
+			status, page := u.post(path, fieldsOf(preview)...)
+			u.expectPage(status, page, 400, "recreated after the preview")
+		}
+		u.expect("GET /v1/topics/orders/records", "", 200, `"new"`)
 	})
 }

@@ -81,7 +81,7 @@ func records(v *visit) error {
 	older, newer := s.neighbours(t)
 	found.Table.Older, found.Table.Newer = v.rangesURL(older, true), v.rangesURL(newer, false)
 	if s.backward && v.get("at") != "" {
-		found.Table.Newest = buildURL(topicPage(name, ""), "filter", request.Filter, "columns", v.get("columns"))
+		found.Table.Newest = buildURL(topicPage(name, ""), "filter", request.Filter, "columns", v.get("columns"), "isolation", v.get("isolation"))
 	}
 	return nil
 }
@@ -110,6 +110,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short"},
 		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short"},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
+		{Name: "isolation", Label: "Isolation level", Kind: "choice", Value: v.get("isolation"), Choices: isolationLevels},
 		{Name: "columns", Label: "Columns", Class: "grow", Value: v.get("columns"), Hint: "e.g. status, customer.name"},
 	}}
 	section.Help = &help{"Search syntax", []prose{
@@ -118,6 +119,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
 		"From and To accept an offset, a timestamp such as `2026-01-31T12:00:00Z`, or an age such as `15m`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
 		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`.",
+		"`read_committed` omits aborted transactions, and ends at the first open one. Choose it for an export that you will produce again.",
 		"On a delayed topic, times refer to when records became due.",
 	}}
 }
@@ -126,7 +128,7 @@ func emptyResultText(query url.Values, t *v1.TopicDescription, may allowed) stri
 	if query.Get("filter") != "" {
 		return "No matching records. The filter is case-sensitive, and so is the operator OR."
 	}
-	if query.Get("from")+query.Get("to")+query.Get("at") != "" {
+	if query.Get("from")+query.Get("to")+query.Get("at") != "" || query.Get("isolation") == "read_committed" {
 		return "No matching records."
 	}
 	if slices.ContainsFunc(t.Partitions, func(p *v1.Partition) bool { return p.Waiting.GetRecords() > 0 }) {
@@ -152,7 +154,7 @@ func (v *visit) searchStatus(s *search, t *v1.TopicDescription, request *v1.Read
 	if s.backward {
 		back = "true"
 	}
-	end.Stream = buildURL(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"))
+	end.Stream = buildURL(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"), "isolation", v.get("isolation"))
 	if s.dropped > 0 {
 		end.Text += fmt.Sprintf("; showing the newest %d", s.maxRecords)
 	}
@@ -168,6 +170,7 @@ func (v *visit) recordCommands(request *v1.ReadRequest, decodeValues bool) {
 		from = "--timestamp"
 	}
 	selection := flags(from, request.From, "--until", request.Until, "--partition", ids(request.Partitions), "--range", strings.Join(request.Ranges, ","))
+	selection = append(selection, when(request.ReadCommitted, "--isolation-level=read_committed")...)
 	v.Command = command(slices.Concat([]string{"consume", positional(request.Topic), "--until-end"}, selection, v.shell.decodeFlags(request.Filter, decodeValues))...)
 	v.Curl = v.shell.curl("/v1/topics"+segment(request.Topic)+"/records", readQuery(request)...)
 }
@@ -178,7 +181,7 @@ func readQuery(request *v1.ReadRequest) []string {
 	for _, r := range request.Ranges {
 		query = append(query, "ranges", r)
 	}
-	return query
+	return append(query, when(request.ReadCommitted, "readCommitted", "true")...)
 }
 
 func recordPage(topic string, partition int32, offset int64) string {

@@ -222,7 +222,7 @@ func (v *visit) replayForm(p *replayPlan) {
 	where := v.add("")
 	where.addLine("", link{plural(int(p.records), "record") + " selected from ", ""}, link{p.request.Topic, topicPage(p.request.Topic, "")}, link{". Choose a destination.", ""})
 	where.Form = &form{To: v.r.URL.EscapedPath(), Button: "Preview"}
-	for _, name := range []string{"record", "at", "from", "to", "partition", "filter"} {
+	for _, name := range []string{"record", "at", "from", "to", "partition", "filter", "isolation"} {
 		for _, value := range v.r.Form[name] {
 			where.Form.Fields = append(where.Form.Fields, field{Name: name, Kind: "hidden", Value: value})
 		}
@@ -336,7 +336,7 @@ func (r *replayRun) resumeURL() string {
 	if at == "" {
 		return ""
 	}
-	return buildURL(r.v.r.URL.EscapedPath(), "at", at, "filter", r.request.Filter, "into", r.into, "header", r.header)
+	return buildURL(r.v.r.URL.EscapedPath(), "at", at, "filter", r.request.Filter, "isolation", r.v.get("isolation"), "into", r.into, "header", r.header)
 }
 
 // runReplay writes the records that a plan has shown.

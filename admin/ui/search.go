@@ -28,6 +28,8 @@ const (
 	maxRangesBytes       = 4000             // of the offset ranges in a URL
 )
 
+var isolationLevels = []string{"read_uncommitted", "read_committed"}
+
 type ranges = map[int32]cli.OffsetRange
 
 // search is a call that reads records. It keeps the newest that fit on a page, and tracks the offsets at which to resume.
@@ -47,7 +49,7 @@ type search struct {
 	offsets       int64  // number of remaining offsets at the last progress message
 	done          bool
 	full          bool // there may be more
-	shown         int  // records that runBack has found
+	shown         int  // records that runBackward has found
 	dropped       int  // received records that did not fit
 	flooded       bool // the previous live tail interval dropped records
 	onUpdate      func() error
@@ -155,6 +157,11 @@ func (v *visit) searchFor(t *v1.TopicDescription) (*search, *v1.ReadRequest, err
 	request := &v1.ReadRequest{Topic: t.Name, From: v.get("from"), Until: v.get("to"), Filter: v.get("filter"), Announce: true}
 	s := &search{maxValueBytes: longValue, maxRecords: pageSize, remaining: ranges{}, registry: v.Schemas}
 	s.request, s.readRequest = request, request
+	isolation := v.get("isolation")
+	if isolation != "" && !slices.Contains(isolationLevels, isolation) {
+		return s, request, invalid("isolation: %.40q is neither read_uncommitted nor read_committed", isolation)
+	}
+	request.ReadCommitted = isolation == "read_committed"
 	paths, err := parseColumns(v.get("columns"))
 	if err != nil {
 		return s, request, err
@@ -297,7 +304,7 @@ func (v *visit) rangesURL(of ranges, backward bool) string {
 	if backward {
 		newest = "true"
 	}
-	return buildURL(topicPage(v.r.PathValue("topic"), ""), "at", list, "back", newest, "filter", v.get("filter"), "columns", v.get("columns"))
+	return buildURL(topicPage(v.r.PathValue("topic"), ""), "at", list, "back", newest, "filter", v.get("filter"), "columns", v.get("columns"), "isolation", v.get("isolation"))
 }
 
 // encodeRanges formats ranges for a URL. It returns "" if they are too long.

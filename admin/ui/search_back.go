@@ -31,7 +31,9 @@ func (v *visit) runBackward(ctx context.Context, s *search, t *v1.TopicDescripti
 			window[p] = cli.OffsetRange{Start: max(span.Start, span.End-step), End: span.End}
 		}
 		part := &search{maxValueBytes: s.maxValueBytes, maxRecords: max(maxWindowMatches, len(s.remaining)), remaining: ranges{}, columns: s.columns}
-		part.request = &v1.ReadRequest{Topic: request.Topic, Filter: request.Filter, Ranges: cli.FormatRanges(window), Announce: true}
+		part.request = &v1.ReadRequest{
+			Topic: request.Topic, Filter: request.Filter, ReadCommitted: request.ReadCommitted, Ranges: cli.FormatRanges(window), Announce: true,
+		}
 		began := time.Now()
 		err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, part)
 		took := time.Since(began)
@@ -60,9 +62,12 @@ func (v *visit) runBackward(ctx context.Context, s *search, t *v1.TopicDescripti
 // beginBackward determines the ranges to scan: those of the request, or from the start of each partition to the requested end.
 func (v *visit) beginBackward(ctx context.Context, s *search, t *v1.TopicDescription) error {
 	request := s.readRequest
-	if len(request.Ranges) > 0 || request.Until != "" || len(t.Partitions) == 0 {
+	if len(request.Ranges) > 0 || request.Until != "" || request.ReadCommitted || len(t.Partitions) == 0 {
 		whole := &rangeProbe{search: search{remaining: ranges{}}}
-		whole.request = &v1.ReadRequest{Topic: request.Topic, Partitions: request.Partitions, Until: request.Until, Ranges: request.Ranges, Announce: true}
+		whole.request = &v1.ReadRequest{
+			Topic: request.Topic, Partitions: request.Partitions, Until: request.Until, Ranges: request.Ranges,
+			ReadCommitted: request.ReadCommitted, Announce: true,
+		}
 		if err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, whole); err != nil && whole.initial == nil {
 			return err
 		}

@@ -69,6 +69,7 @@ func planDeletion(v *visit, topic string) ([]*v1.DeletedPartition, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.r.Form.Set(topicIDField+topic, t.Id)
 	before := v.get("before")
 	offset, notOffset := strconv.ParseInt(before, 10, 64)
 	switch {
@@ -101,6 +102,9 @@ func planDeletion(v *visit, topic string) ([]*v1.DeletedPartition, error) {
 }
 
 func executeDeletion(v *visit, topic string) error {
+	if err := v.checkTopicIDs(topic); err != nil {
+		return err
+	}
 	offsets, err := cli.ParseDeleteOffsets(v.r.PostForm["offset"])
 	if err != nil {
 		return err
@@ -115,6 +119,24 @@ func executeDeletion(v *visit, topic string) error {
 	}
 	v.errors(response.Errors)
 	v.add("Deleted records").Table = deletionTable(response.Partitions)
+	return nil
+}
+
+// topicIDField, followed by a topic's name, is the field of a confirmation that has the ID of the previewed topic.
+const topicIDField = "id:"
+
+// checkTopicIDs keeps an old confirmation from deleting the records of a new topic with the same name.
+func (v *visit) checkTopicIDs(names ...string) error {
+	previewed := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return v.get(topicIDField+name) == "" })
+	current, err := v.describe(previewed)
+	if err != nil {
+		return err
+	}
+	for _, name := range previewed {
+		if current[name].GetId() != v.get(topicIDField+name) {
+			return invalid("nothing was deleted, because topic %s was deleted or recreated after the preview: start again", name)
+		}
+	}
 	return nil
 }
 

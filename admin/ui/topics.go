@@ -264,6 +264,9 @@ func deleteTopics(v *visit) error {
 	if len(request.Topics) == 0 {
 		return invalid("no topics selected")
 	}
+	if err := v.checkTopicIDs(request.Topics...); err != nil {
+		return err
+	}
 	response, err := invoke[*v1.DeleteTopicsResponse](v, v1.TopicServiceDeleteTopicsProcedure, request)
 	if err != nil {
 		return err
@@ -291,6 +294,7 @@ func deleteTopics(v *visit) error {
 		partitions := cell{Text: "–", Class: "number"}
 		if d := details[name]; d != nil {
 			partitions = number(len(d.Partitions))
+			v.r.Form.Set(topicIDField+name, d.Id)
 		}
 		plan.Table.Rows = append(plan.Table.Rows, []cell{{Text: name, To: topicPage(name, "")}, partitions, recordCount(details[name]), topicStatus(details[name])})
 	}

@@ -30,8 +30,8 @@ const (
 // long method. A new responsibility with its own state gets its own type.
 var (
 	operationExceptions = map[string]int{
-		"admin/ui.console":         143,
-		"admin/ui.visit":           141,
+		"admin/ui.console":         144,
+		"admin/ui.visit":           142,
 		"broker.Server":            185,
 		"broker.request":           187,
 		"cli/kafkatools.Command":   128,
