@@ -58,14 +58,40 @@ func (w *Writer) checkLast(ctx context.Context) error {
 	for _, name := range names {
 		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
 		if unreadable(err) {
-			w.failed(fmt.Errorf("the store has lost the previous backup round; starting a full backup: %w", err))
-			*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1}
+			w.startOver(fmt.Errorf("the store has lost the previous backup round; starting a full backup: %w", err))
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// oldestCheckInterval is how often checkOldest sends its one request.
+const oldestCheckInterval = 5 * time.Minute
+
+// checkOldest forgets all positions if the store lacks the oldest round that they build on, which a lifecycle rule or a cleanup deletes first.
+// Otherwise no restore point would be complete until the next periodic full copy. Only Verify finds a loss between that round and the last.
+func (w *Writer) checkOldest(ctx context.Context, at kafkaproto.Timestamp) error {
+	if len(w.at) == 0 || at-w.oldestCheckedAt < millis(oldestCheckInterval) {
+		return nil
+	}
+	w.oldestCheckedAt = at
+	oldest := at
+	for _, pos := range w.at {
+		oldest = min(oldest, pos.whole)
+	}
+	for _, err := range w.o.Store.List(ctx, w.root+dataFolder+timeName(oldest)) {
+		return err
+	}
+	w.startOver(fmt.Errorf("the store has lost the backup round of %s; starting a full backup: remove any lifecycle rule that deletes objects",
+		timeOf(oldest).Format(time.RFC3339)))
+	return nil
+}
+
+func (w *Writer) startOver(cause error) {
+	w.failed(cause)
+	*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1}
 }
 
 // findLast looks for the node's last round before its start. The next one names it, so that Verify can tell if it is gone.

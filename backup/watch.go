@@ -84,6 +84,9 @@ func (w *pointWatcher) check(ctx context.Context, now kafkaproto.Timestamp) erro
 	case s.found:
 		w.newest = s.at
 		w.examined = s.at
+		if f := w.o.Events.Restorable; f != nil {
+			f(timeOf(s.at))
+		}
 	case s.at != 0:
 		w.newest = min(w.newest, s.at)
 		w.examined = max(w.examined, c.times[max(len(c.times)-2*maxStep, 0)]-1) // a slow node may still complete the later ones

@@ -43,6 +43,8 @@ type Events struct {
 	Failed func(error)
 	// RestorePoint: the cluster has no restore point after at, for a cause that may be empty. at is zero on a node that does not watch them.
 	RestorePoint func(at time.Time, cause string)
+	// Restorable: the store has the rounds of all brokers for at. The time of RestorePoint is only an upper bound.
+	Restorable func(at time.Time)
 }
 
 // Writer puts the rounds of one node.
@@ -61,6 +63,8 @@ type Writer struct {
 	metadata   uint64 // index of the image that was put last
 	metadataAt kafkaproto.Timestamp
 	sweptAt    time.Time
+
+	oldestCheckedAt kafkaproto.Timestamp
 }
 
 // position is up to where the store has a log.
@@ -150,6 +154,9 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	}
 	w.root = timeline.Root(image.ClusterID(), image.Timeline().ID)
 	if err := w.checkLast(ctx); err != nil {
+		return err
+	}
+	if err := w.checkOldest(ctx, at); err != nil {
 		return err
 	}
 	if err := w.findLast(ctx, at); err != nil {

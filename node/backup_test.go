@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,6 +86,44 @@ func TestBackupOvertakenByCompaction(t *testing.T) {
 		}))
 		if !slices.Equal(slices.Compact(keys), []string{"kept"}) {
 			t.Errorf("restored keys %q, want only kept", keys)
+		}
+	})
+}
+
+func TestBackupReplacesExpiredFullCopy(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		n, o := startOnCall(t, env.NewMem())
+		o.must("POST /v1/topics/orders/records", "old")
+		bucket := objstore.NewMem(env.System().Clock)
+		store := bucket.Store("", objstore.Options{Env: env.System(), Attempts: 1})
+		var failures []error
+		writer := backup.NewWriter(backup.Options{
+			Env: env.System(), Store: store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image, Leads: func() bool { return true },
+			Interval: time.Minute, Whole: time.Hour, Keep: time.Hour, Events: backup.Events{Failed: func(err error) { failures = append(failures, err) }},
+		})
+		run := func(d time.Duration) {
+			limited, cancel := context.WithTimeout(ctx, d+time.Second)
+			defer cancel()
+			writer.Run(limited)
+		}
+		run(3 * time.Minute)
+		o.check(errors.Join(failures...))
+		chunks := slices.DeleteFunc(bucket.Names(""), func(name string) bool { return !strings.Contains(name, "/backup/data/") })
+		o.check(store.Delete(ctx, slices.Min(chunks)))
+		run(6 * time.Minute)
+
+		catalog, err := backup.Open(ctx, store, n.quorum.Image().ClusterID(), nil)
+		o.check(err)
+		point, err := catalog.Point(ctx, time.Time{})
+		o.check(err)
+		topic, err := catalog.Topic(point, "orders")
+		o.check(err)
+		restored := 0
+		o.check(topic.Read(ctx, env.System(), t.TempDir(), func(int32, kafkaproto.Record) error { restored++; return nil }))
+		if restored != 1 || len(failures) != 1 {
+			t.Errorf("restored %d records, with the failures %v; want one of each", restored, failures)
 		}
 	})
 }
