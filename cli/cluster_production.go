@@ -52,7 +52,7 @@ func (r *productionReport) WriteTable(w io.Writer) error {
 			line("", "- "+finding)
 		}
 		if c.Unlisted > 0 {
-			line("", fmt.Sprintf("- %d not listed", c.Unlisted))
+			line("", fmt.Sprintf("- %d not listed: too many, or on topics that you may not describe", c.Unlisted))
 		}
 		if c.Status == checklist.Failed {
 			line("", "required: "+c.Requirement)

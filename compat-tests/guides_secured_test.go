@@ -48,7 +48,7 @@ func TestSecuredDeploymentGuide(t *testing.T) {
 	run(steps[5][:1])
 	run(retry(steps[5][1])) // the nodes learn of the topic asynchronously
 	run(retry(steps[5][2]), "hello\n")
-	run(retry(steps[6][0] + " 2>&1 | grep 'restorable up to'"))                                                  // the command also succeeds before the first backup
+	run(retry(steps[6][0]), "restorable up to")
 	run(retry(steps[7][0]+" --ignore disk_headroom,open_files,memory,preview_features"), "ready for production") // these depend on the machine
 
 	run(r.steps("monitoring.md", "Set up Prometheus", 4)[0])

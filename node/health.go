@@ -42,7 +42,9 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
 		IdentityProviders: sasl.MonitorProviders(builders...),
 	}
-	s.Production = productionChecker{config: n.o.Config, settings: &n.settings, image: n.quorum.Image, policy: n.secret.policy, access: n.http.access}.run
+	s.Production = productionChecker{
+		config: n.o.Config, settings: &n.settings, image: n.quorum.Image, policy: n.secret.policy, tls: n.listenerSecurity.tls, access: n.http.access,
+	}.run
 	n.metrics.WatchIdentityProviders(s.IdentityProviders)
 	if n.settings.broker {
 		s.Lag = n.lagSampler()

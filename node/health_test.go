@@ -279,6 +279,7 @@ func TestHealthOfExpiringCertificate(t *testing.T) {
 		issue(3)
 		n, o := startOnCall(t, disk, "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.keystore.location=keys.pem")
 		o.finds("certificate_expiring listener SSL on node 1")
+		o.expectNotReady("listener SSL does not match its advertised host 127.0.0.1")
 		issue(90)
 		n.listenerSecurity.tls.reload() // as the periodic check does
 		o.clears()

@@ -18,6 +18,7 @@ type productionChecker struct {
 	settings *settings
 	image    func() *controller.Image
 	policy   *clusterauth.Policy
+	tls      listenerTLS
 	access   *httpAccess // nil without HTTP listeners
 }
 
@@ -28,6 +29,14 @@ func (p productionChecker) run() *production.Node {
 	p.checkHTTPListeners(result)
 	if err := p.policy.CheckCredentialRequired(); err != nil {
 		result.Fail(production.ClusterSecret, "%v", err)
+	}
+	if p.config.String("authorizer.class.name") == "" {
+		result.Fail(production.Authorization, "authorizer.class.name is not set")
+	}
+	for _, key := range []string{"unsafe.accept.corruption", "unsafe.allow.empty.metadata", "unclean.leader.election.enable"} {
+		if p.config.Bool(key) {
+			result.Fail(production.UnsafeSettings, "%s=true", key)
+		}
 	}
 	p.settings.budget.checkProduction(result)
 	if runtime.GOOS == "darwin" {
@@ -59,6 +68,11 @@ func (p productionChecker) checkKafkaListeners(result *production.Node) {
 	var listeners []config.Listener
 	if p.settings.broker {
 		listeners = append(listeners, p.settings.listeners...)
+	}
+	for _, l := range listeners {
+		if t := p.tls[l.Name]; t != nil && !t.MatchesHost(l.AdvertisedHost) {
+			result.Fail(production.TLS, "the certificate of listener %s does not match its advertised host %s", l.Name, l.AdvertisedHost)
+		}
 	}
 	// The nodes' credential protects their own traffic on the controller listener, but not that of tools that log in there.
 	if l, err := config.ControllerListener(p.config); err == nil && p.settings.controller && l.SASL() {

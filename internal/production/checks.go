@@ -13,7 +13,9 @@ const (
 	MinISR         = "min_isr"
 	Racks          = "racks"
 	Voters         = "voters"
+	UnsafeSettings = "unsafe_settings"
 	Authentication = "authentication"
+	Authorization  = "authorization"
 	TLS            = "tls"
 	ClusterSecret  = "cluster_secret"
 	Memory         = "memory"
@@ -64,13 +66,19 @@ var checks = []Check{
 			"The loss of any one rack leaves each replicated partition its minimum ISR, and the quorum its majority.",
 		Why: "Machines in one rack or zone fail together, and replica placement can avoid only the racks that it knows.",
 		Fix: "Spread brokers and voters over 3 racks or zones, and set `broker.rack` on each. Then run `streambus cluster balance` to move existing replicas. " +
-			"If a rack has half of the voters, run `streambus cluster remove-voter NODE` for one of them, or add a voter elsewhere.",
+			"If a rack has half of the voters or more, first add a voter in another rack. Run `streambus cluster remove-voter NODE` only if 3 voters remain.",
 	},
 	{
 		Name: Voters, Title: "Quorum voters", Manual: "operations.md#change-quorum-voters",
 		Requirement: "The metadata quorum has at least 3 voters, and all are running and caught up.",
 		Why:         "Without a majority of the voters, no leader can be elected and no topic can change. One or two voters tolerate no failure.",
 		Fix:         "Run 3 or 5 nodes with the controller role, and start those that are down. `streambus cluster add-voter NODE` promotes a running node.",
+	},
+	{
+		Name: UnsafeSettings, Title: "Unsafe settings", Manual: "configuration.md",
+		Requirement: "No node has `unsafe.accept.corruption` or `unsafe.allow.empty.metadata`, and unclean leader election is off by default and for every topic.",
+		Why:         "These settings are for a single recovery. If they stay, the next failure can lose acknowledged records without an operator's decision.",
+		Fix:         "Remove the `unsafe.*` property, and restart the node. Remove `unclean.leader.election.enable` from the topic, the cluster's defaults and the nodes.",
 	},
 	{
 		Name: Authentication, Title: "Authentication", Manual: "security.md#client-authentication",
@@ -80,9 +88,17 @@ var checks = []Check{
 			"Remove an unsecured validator from `sasl.server.callback.handler.class`.",
 	},
 	{
+		Name: Authorization, Title: "Authorization", Manual: "security.md#set-up-tls-scram-and-acls",
+		Requirement: "Every node has an authorizer.",
+		Why:         "A node without one ignores ACLs, so each user that connects to it can read, write and delete all data.",
+		Fix: "Add ACLs for your applications, and set `super.users` and " +
+			"`authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer` on all nodes.",
+	},
+	{
 		Name: TLS, Title: "TLS", Manual: "security.md#set-up-tls-scram-and-acls",
-		Requirement: "Every Kafka listener uses TLS, as does every HTTP listener that is not on a loopback address. No certificate has expired.",
-		Why:         "Without TLS, records, passwords and tokens can be read and changed on the network.",
+		Requirement: "Every Kafka listener uses TLS, as does every HTTP listener that is not on a loopback address. " +
+			"No certificate has expired, and a broker's certificates match its advertised hosts.",
+		Why: "Without TLS, records, passwords and tokens can be read and changed on the network.",
 		Fix: "Use the protocol `SASL_SSL` or `SSL`, with a valid certificate in `ssl.keystore.location`. " +
 			"For an HTTP listener, set `listener.name.NAME.ssl.keystore.location`.",
 	},
@@ -113,9 +129,9 @@ var checks = []Check{
 	},
 	{
 		Name: Backups, Title: "Backups", Manual: "backup.md",
-		Requirement: "Every node has backups enabled, every broker has completed a round, and no round or restore point is late.",
+		Requirement: "Every node has backups enabled, there is a restore point since the last start of a broker, and no round or restore point is late.",
 		Why:         "Replication does not protect against a deleted topic, a faulty application or the loss of the whole cluster.",
-		Fix: "Set `backup.enable=true` and `remote.log.storage.url` on all nodes, with a store outside the cluster. " +
+		Fix: "Set `backup.enable=true` and `remote.log.storage.url` on all nodes, with the same `backup.key.file` and the same store, outside the cluster. " +
 			"If a round fails, the node's log has the cause.",
 	},
 	{

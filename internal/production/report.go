@@ -4,16 +4,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // NodeChecks are the checks that need a result from every node.
-var NodeChecks = []string{Replication, MinISR, Racks, Authentication, TLS, ClusterSecret, Memory, OpenFiles, Preview}
+var NodeChecks = []string{Replication, MinISR, Racks, UnsafeSettings, Authentication, Authorization, TLS, ClusterSecret, Memory, OpenFiles, Preview}
 
 // Node is what a node has found in its own configuration.
 type Node struct {
 	Rack string `json:"rack,omitempty"`
 	// Findings has a key for each check that the node has run, so that a check that its release lacks cannot pass.
 	Findings map[string][]string `json:"findings"`
+	// FirstBackupRound is the node's first complete round since it started.
+	FirstBackupRound time.Time `json:"firstBackupRound,omitzero"`
+	// RestorePoint is the newest one that the node has found in the store. Most nodes do not look.
+	RestorePoint time.Time `json:"restorePoint,omitzero"`
 }
 
 // NewNode returns a Node that passes all NodeChecks.

@@ -21,10 +21,18 @@ func verifyServer(c *tls.Config, s tls.ConnectionState, host string, v config.Vi
 	if len(s.PeerCertificates) == 0 {
 		return errors.New("the broker presented no certificate")
 	}
-	leaf := s.PeerCertificates[0]
 	if err := verifyChain(c, s.PeerCertificates, x509.ExtKeyUsageServerAuth); err != nil {
 		return err
 	}
+	return verifyHost(s.PeerCertificates[0], host, v)
+}
+
+// MatchesHost reports whether one of the listener's certificates is valid for host. It is true if the listener disables that verification.
+func (t *TLS) MatchesHost(host string) bool {
+	return slices.ContainsFunc(t.current.Load().own, func(leaf *x509.Certificate) bool { return verifyHost(leaf, host, t.o.View) == nil })
+}
+
+func verifyHost(leaf *x509.Certificate, host string, v config.View) error {
 	if v.String("ssl.endpoint.identification.algorithm") == "" {
 		return nil
 	}

@@ -77,6 +77,8 @@ type Local struct {
 	backup     health.Backup
 	pointAt    time.Time // the time of the newest restore point; zero unless this node watches them
 	pointCause string
+	firstRound time.Time // see production.Node
+	restorable time.Time
 }
 
 // newLocal returns a Local that reports "starting" until Attach, and "stopping" once ctx has ended.
@@ -108,6 +110,14 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		l.backupMu.Lock()
 		defer l.backupMu.Unlock()
 		l.backup = health.Backup{LastSuccess: at.UTC()}
+		if l.firstRound.IsZero() {
+			l.firstRound = at
+		}
+	}
+	events.Restorable = func(at time.Time) {
+		l.backupMu.Lock()
+		defer l.backupMu.Unlock()
+		l.restorable = at
 	}
 	events.Failed = func(err error) {
 		next.Failed(err)

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -33,10 +35,16 @@ func (m *Monitor) CheckProduction(ctx context.Context, o health.Options) (*produ
 func (m *Monitor) LocalProduction() *production.Node { return m.Local.production() }
 
 func (l *Local) production() *production.Node {
-	if s := l.sources.Load(); s != nil && s.Production != nil {
-		return s.Production()
+	s := l.sources.Load()
+	if s == nil || s.Production == nil {
+		return nil
 	}
-	return nil
+	result := s.Production()
+	l.backupMu.Lock()
+	defer l.backupMu.Unlock()
+	result.FirstBackupRound = l.firstRound
+	result.RestorePoint = l.restorable
+	return result
 }
 
 // failedByHealth maps a health check to the production check that its findings fail. None of them names a topic or group.
@@ -59,6 +67,9 @@ func (in *productionInput) evaluate(mayDescribe func(topic string) bool) *produc
 		in.checkNode(r, &in.cluster.Nodes[i])
 	}
 	in.checkTopology(r)
+	if !slices.ContainsFunc(in.cluster.Nodes, func(n health.NodeStatus) bool { return n.Backup != nil }) { // else restore_point_late names the nodes
+		r.Fail(production.Backups, "no responding node has backup.enable=true")
+	}
 	if minISR, err := strconv.Atoi(in.configs(controller.BrokerConfig, "")["min.insync.replicas"]); err == nil && minISR < 2 {
 		r.Fail(production.MinISR, "cluster default: min.insync.replicas=%d", minISR)
 	}
@@ -79,8 +90,34 @@ func (in *productionInput) evaluate(mayDescribe func(topic string) bool) *produc
 			r.Result(check).Unlisted += f.Count - len(f.Objects)
 		}
 	}
+	if r.Result(production.Backups).Status == production.Passed {
+		in.checkRestorePoint(r)
+	}
 	r.Finish(nil)
 	return r
+}
+
+// checkRestorePoint requires a restore point that every broker's current configuration has contributed to. With different stores or keys, each
+// node's rounds succeed, and the health report notices only after minutes.
+func (in *productionInput) checkRestorePoint(r *production.Report) {
+	var needed, newest time.Time
+	cause := "try again after `backup.interval.ms`"
+	for i := range in.cluster.Nodes {
+		n := &in.cluster.Nodes[i]
+		own := cmp.Or(in.nodes[n.ID], &production.Node{})
+		if n.Broker && own.FirstBackupRound.After(needed) {
+			needed = own.FirstBackupRound
+		}
+		if own.RestorePoint.After(newest) {
+			newest = own.RestorePoint
+		}
+		if n.Backup != nil && n.Backup.RestorePoint != nil {
+			cause = cmp.Or(n.Backup.RestorePoint.Cause, cause)
+		}
+	}
+	if newest.IsZero() || newest.Before(needed) {
+		r.Skip("no restore point since the last start of a broker: "+cause, production.Backups)
+	}
 }
 
 func (in *productionInput) checkNode(r *production.Report, n *health.NodeStatus) {
@@ -114,9 +151,7 @@ func (in *productionInput) checkNode(r *production.Report, n *health.NodeStatus)
 			r.Fail(production.DiskHeadroom, "node %d: %s has %d MB of %d MB free", n.ID, d.Path, d.FreeBytes/1e6, d.TotalBytes/1e6)
 		}
 	}
-	if n.Backup == nil {
-		r.Fail(production.Backups, "node %d: backup.enable is not set", n.ID)
-	} else if n.Broker && n.Backup.LastSuccess.IsZero() {
+	if n.Backup != nil && n.Broker && n.Backup.LastSuccess.IsZero() {
 		r.Skip(fmt.Sprintf("node %d has not completed a backup round since it started", n.ID), production.Backups)
 	}
 }
@@ -152,6 +187,10 @@ func (in *productionInput) topicFindings(t health.Topic) map[string]string {
 	if config.IsDiskless(in.configs(controller.TopicConfig, t.Name)) {
 		findings[production.Preview] = "diskless.enable=true"
 	}
+	if strings.EqualFold(strings.TrimSpace(in.configs(controller.TopicConfig, t.Name)["unclean.leader.election.enable"]), "true") {
+		findings[production.UnsafeSettings] = "unclean.leader.election.enable=true"
+	}
+	exposed := 0
 	for _, p := range t.Partitions {
 		replicas := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.Removing, id) })
 		if len(replicas) < production.MinCopies {
@@ -161,7 +200,9 @@ func (in *productionInput) topicFindings(t health.Topic) map[string]string {
 			findings[production.MinISR] = fmt.Sprintf("min.insync.replicas=%d with replication factor %d", t.MinISR, len(replicas))
 		}
 		if rack, count := in.criticalRack(replicas, t.MinISR); count > 0 {
-			findings[production.Racks] = fmt.Sprintf("rack %s has %d of the %d replicas of partition %d", rack, count, len(replicas), p.ID)
+			exposed++
+			findings[production.Racks] = fmt.Sprintf("rack %s has %d of the %d replicas of partition %d (affected partitions: %d)",
+				rack, count, len(replicas), p.ID, exposed)
 		}
 	}
 	return findings

@@ -26,6 +26,7 @@ func readyInput() *productionInput {
 			Disks: []health.Disk{{State: health.DiskOK, TotalBytes: 100e6, FreeBytes: 20e6}},
 		}})
 	}
+	in.nodes[0].RestorePoint = time.Unix(1, 0)
 	return in
 }
 
@@ -68,6 +69,9 @@ func TestProductionChecks(t *testing.T) {
 		"backups failed no restore point":                 func() { n.Backup.RestorePoint = &health.RestorePoint{AgeMs: 1} },
 		"backups failed conflict":                         func() { n.ObjectStores.TimelineConflict = "conflict" },
 		"backups not_checked not completed":               func() { n.Backup = &health.Backup{} },
+		"backups not_checked no restore point":            func() { in.nodes[0].RestorePoint = time.Time{} },
+		"backups not_checked since the last start":        func() { in.nodes[2].FirstBackupRound = time.Unix(2, 0) },
+		"unsafe_settings failed orders: unclean":          func() { set("unclean.leader.election.enable", "true") },
 		"feature_levels failed level 1":                   func() { in.cluster.Features = []health.Feature{{Level: 1, Max: 2}} },
 		"preview_features failed orders: diskless":        func() { set("diskless.enable", "true") },
 	} {
