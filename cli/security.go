@@ -116,12 +116,8 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 		return nil, nil
 	}
 	if strings.EqualFold(s.Mechanism, nodes.MechanismName) {
-		if s.Password == "" && s.PasswordFile != "" { // not decoded, because the nodes may hash the bytes of a UTF-16 file
-			file, err := os.ReadFile(s.PasswordFile)
-			return nodes.ClientMechanism(func() ([]byte, error) { return file, nil }), err
-		}
-		secret, err := s.ReadPassword()
-		return nodes.ClientMechanism(func() ([]byte, error) { return []byte(secret), nil }), err
+		secret, err := s.readClusterSecret()
+		return nodes.ClientMechanism(func() ([]byte, error) { return secret, nil }), err
 	}
 	settings := clientconfig.SASL{Mechanism: s.Mechanism, User: s.User, Token: s.Token}
 	if err := settings.Validate(); err != nil {

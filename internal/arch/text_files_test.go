@@ -16,7 +16,7 @@ var rawReaders = []string{
 	"cmd/streambus/link_users.go", "controller/quorum/", "embedded/manifest.go", "internal/resources/", "log/", "node/internal/replicacheck/",
 	"node/kafka_data.go", "security/kerberos/acceptor.go", "takeover/disk/", "telemetry/process.go", "tier/",
 	// Keys that may be binary. Decoding would change them.
-	"backup/key.go", "node/cluster_secret.go", "security/certs/material.go",
+	"backup/key.go", "cli/cluster_secret.go", "node/cluster_secret.go", "security/certs/material.go",
 	// Files that go to config.Text.
 	"cli/kafkatools/storage.go", "cmd/streambus/internal/container/translate.go", "cmd/streambus/source.go", "config/providers.go",
 }
