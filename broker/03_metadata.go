@@ -59,7 +59,9 @@ func handleMetadata(s *Server, r *request) {
 	if m.image.Standby() != nil {
 		resp.UnknownTags.Set(kafkaproto.TagStandby, nil)
 	}
-	m.topology = m.withDisklessBrokers()
+	if m.virtual.supported && maySeeDisklessBrokers(r.conn, req) {
+		m.topology = m.withDisklessBrokers()
+	}
 	resp.ClusterID = kmsg.StringPtr(s.node.clusterID())
 	resp.ControllerID = s.controllerID(m.topology)
 	if req.Version >= 8 && req.IncludeClusterAuthorizedOperations {

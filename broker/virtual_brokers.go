@@ -37,15 +37,36 @@ func virtualBrokersFor(c *conn) virtualBrokers {
 // supportsVirtualBrokers reports whether a client is known to tell apart brokers that have the same address. librdkafka before 2.10 takes
 // them for one broker whose id changes, and silently consumes only that broker's partitions.
 func supportsVirtualBrokers(software, version string) bool {
-	if _, library, wraps := strings.Cut(version, "rdkafka-"); wraps {
-		version = library
-	} else if software != "librdkafka" && software != "confluent-kafka-go" && software != "confluent-kafka-dotnet" {
+	version, isLibrdkafka := librdkafkaVersion(software, version)
+	if !isLibrdkafka {
 		return software == "apache-kafka-java" || software == "kgo"
 	}
 	parts := strings.SplitN(strings.TrimPrefix(version, "v")+".", ".", 3)
 	major, _ := strconv.Atoi(parts[0]) // 0 for an unknown format
 	minor, _ := strconv.Atoi(parts[1])
 	return major > 2 || major == 2 && minor >= 10
+}
+
+// librdkafkaVersion returns false for a client that is not built on librdkafka.
+func librdkafkaVersion(software, version string) (string, bool) {
+	if _, library, wraps := strings.Cut(version, "rdkafka-"); wraps {
+		return library, true
+	}
+	return version, software == "librdkafka" || software == "confluent-kafka-go" || software == "confluent-kafka-dotnet"
+}
+
+// maySeeDisklessBrokers limits the default virtual brokers to librdkafka's producers, which alone allow topic creation by default.
+//
+// librdkafka begins each connection with a Metadata request for its open topics, and fails the requests to any broker that the response
+// omits. An offset query or an admin request opens no topic, so its new connection to a virtual broker would make that broker disappear.
+func maySeeDisklessBrokers(c *conn, req *kmsg.MetadataRequest) bool {
+	if _, isLibrdkafka := librdkafkaVersion(c.software, c.softwareVersion); !isLibrdkafka {
+		return true
+	}
+	if len(req.Topics) == 0 { // such a request never allows creation
+		return c.diskless.hasUploaded.Load()
+	}
+	return req.AllowAutoTopicCreation
 }
 
 // tagSeveralSessions is an empty field of a forwarded ShareFetch or ShareAcknowledge. The member may have a session with each virtual

@@ -157,6 +157,14 @@ func TestVirtualBrokers(t *testing.T) {
 			if brokers, leaders := leadersOf(z.dialAs(3, "librdkafka", "2.8.0"), "orders"); brokers != 1 || leaders != 1 {
 				t.Errorf("a client that confuses brokers with the same address sees %d, and %d leaders", brokers, leaders)
 			}
+			rdkafka := z.dialAs(3, "librdkafka", "2.16.0")
+			if brokers, leaders := leadersOf(rdkafka, "orders"); [2]int{brokers, leaders} != want[0] {
+				t.Errorf("an offset query of librdkafka sees %d brokers and %d leaders", brokers, leaders)
+			}
+			ofProducer := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}}}
+			if resp := rdkafka.roundTrip(ofProducer).(*kmsg.MetadataResponse); len(resp.Brokers) != want[1][0] {
+				t.Errorf("a producer of librdkafka sees %d brokers", len(resp.Brokers))
+			}
 			c := z.dialAs(3, "apache-kafka-java", "4.4.0")
 			for i, topic := range []string{"ordinary", "orders", "ordinary"} {
 				if brokers, leaders := leadersOf(c, topic); [2]int{brokers, leaders} != want[i] {
