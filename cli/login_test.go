@@ -130,6 +130,9 @@ func TestWatchEndsACommandOnlyIfItsLoginHasEnded(t *testing.T) {
 			if err := finish(nil); stopped != (c.want != "") || (err != nil) != stopped || stopped && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v: stopped = %v with %v, want %q", c.connects, stopped, err, c.want)
 			}
+			if err := finish(rejected); c.connects[0] == rejected && !strings.Contains(err.Error(), "rejected the token") {
+				t.Errorf("%v: a command that fails by itself reports %v", c.connects, err)
+			}
 		})
 	}
 }

@@ -26,6 +26,7 @@ type loginWatch struct {
 
 	mu            sync.Mutex
 	rejectedSince map[int32]time.Time // by broker
+	explain       func() error        // the last rejection; nil if there was none
 	err           error
 }
 
@@ -45,6 +46,9 @@ func watchLogin(ctx context.Context, t Target) (_ context.Context, _ Target, fin
 		if w.err != nil {
 			return w.err
 		}
+		if w.explain != nil && errors.Is(err, kerr.SaslAuthenticationFailed) { // a failed metadata refresh ends a consumer before the watch does
+			return w.explain()
+		}
 		return err
 	}
 }
@@ -55,17 +59,21 @@ func (w *loginWatch) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration,
 	defer w.mu.Unlock()
 	_, ended := errors.AsType[loginEndedError](err)
 	since, rejectedBefore := w.rejectedSince[broker.NodeID]
+	rejected := errors.Is(err, kerr.SaslAuthenticationFailed)
+	if rejected {
+		w.explain = func() error { return w.sasl.rejection(net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port)), err) }
+	}
 	switch {
 	case w.err != nil:
 	case err == nil:
 		delete(w.rejectedSince, broker.NodeID)
 	case ended:
 		w.err = err
-	case !errors.Is(err, kerr.SaslAuthenticationFailed):
+	case !rejected:
 	case !rejectedBefore:
 		w.rejectedSince[broker.NodeID] = time.Now()
 	case time.Since(since) >= rejectionGrace:
-		w.err = w.sasl.rejection(net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port)), err)
+		w.err = w.explain()
 	}
 	if w.err != nil {
 		w.cancel()
