@@ -155,7 +155,8 @@ func TestConsoleHidesUnauthorizedActions(t *testing.T) {
 		"admin": {
 			"/access", "/access/quotas", "/access/remove", "/access/users", "/access/users/remove", "/brokers/1/drain", "/configs", "/diagnostics/bundle", "/diagnostics/log", "/group:delete", "/group:reset",
 			"/topics", "/topics/__consumer_offsets/replay", "/topics/__transaction_state/replay",
-			"/topics/orders", "/topics/orders/partitions", "/topics/orders/replay", "/topics/unseen-topic", "/topics/unseen-topic/partitions", "/topics/unseen-topic/replay",
+			"/topics/orders", "/topics/orders/delete", "/topics/orders/partitions", "/topics/orders/replay",
+			"/topics/unseen-topic", "/topics/unseen-topic/delete", "/topics/unseen-topic/partitions", "/topics/unseen-topic/replay",
 			"/topics:delete", "/transactions/abort", "/transactions/hanging/abort",
 		},
 	} {

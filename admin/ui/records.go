@@ -42,7 +42,7 @@ func records(v *visit) error {
 	s, request, err := v.searchFor(t)
 	partitions := partitionChoices(t)
 	may := v.allowed(name)
-	if may.with(name, "DELETE") {
+	if may.with(name, "DELETE") && !t.Internal { // brokers reject DeleteRecords for internal topics
 		v.Delete = link{"Delete records or topic…", topicPage(name, "/delete")}
 	}
 	if may.with(name, "WRITE") {
