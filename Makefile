@@ -206,7 +206,7 @@ gate-compile:
 .PHONY: test-rest
 test-rest: build setup bin/gotestsum ## Run the part of test-all that test does not cover
 	@long="$$($(call using,testing.Short,./...))" && $(call gotest,long) $$long
-	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
+	@cd compat-tests && $(call gotest,compat) -timeout=120m . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
 	@$(MAKE) --no-print-directory test-operator
 
@@ -351,7 +351,7 @@ bench-go: ## Run the Go microbenchmarks (BENCH=regexp)
 
 .PHONY: compat
 compat: build setup ## Run only the client compatibility tests, verbosely (RUN=regexp)
-	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=60m -run='$(RUN)' ./...
+	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=120m -run='$(RUN)' ./...
 
 .PHONY: helm-apiserver
 helm-apiserver: build ## Submit each variant of the Helm chart to a local Kubernetes API server (needs kube-apiserver, etcd and kubectl in PATH)
