@@ -38,7 +38,7 @@ func (e *Engine) CreateLogs(ids []kafkaproto.TopicPartition, cfg LogConfig) ([]*
 		logs[i] = l
 		l.mu.Lock()
 		l.setConfig(shared)
-		if l.quarantined != 0 {
+		if l.rare().quarantined != 0 {
 			body = appendControlInt(body, ctlQuarantine, id, -1)
 		}
 		l.mu.Unlock()
@@ -146,7 +146,7 @@ func (e *Engine) Quarantine(id kafkaproto.TopicPartition) error {
 		return nil
 	}
 	l.mu.Lock()
-	already := l.quarantined != 0
+	already := l.rare().quarantined != 0
 	l.mu.Unlock()
 	if already {
 		return nil

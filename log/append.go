@@ -91,7 +91,7 @@ func (l *Log) append(a *Append) (Appended, error) {
 	if err := l.usable(); err != nil {
 		return Appended{}, err
 	}
-	if l.quarantined != 0 {
+	if l.rare().quarantined != 0 {
 		return Appended{}, asStorageError(fmt.Errorf("log %s is quarantined", l.id))
 	}
 	if err := l.load(); err != nil {

@@ -340,7 +340,7 @@ func (e *Engine) Log(id kafkaproto.TopicPartition) (*Log, bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead != nil || l.deleting || l.quarantined != 0 || !l.created {
+	if l.dead != nil || l.deleting || l.rare().quarantined != 0 || !l.created {
 		return nil, false
 	}
 	return l, true
@@ -351,7 +351,7 @@ func (e *Engine) Logs() []kafkaproto.TopicPartition {
 	var ids []tp
 	for _, l := range e.all() {
 		l.mu.Lock()
-		if l.dead == nil && !l.deleting && l.quarantined == 0 && l.created {
+		if l.dead == nil && !l.deleting && l.rare().quarantined == 0 && l.created {
 			ids = append(ids, l.id)
 		}
 		l.mu.Unlock()
@@ -382,7 +382,7 @@ func (e *Engine) Stats() Stats {
 		}
 		s.MemoryEntries += len(l.unsealed.entries)
 		s.Size += payloadBytes(l.unsealed.entries)
-		if l.quarantined != 0 {
+		if l.rare().quarantined != 0 {
 			s.Quarantined = append(s.Quarantined, l.id)
 		}
 		l.mu.Unlock()

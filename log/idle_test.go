@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/invariants"
@@ -55,6 +56,13 @@ func checkIdle(t *testing.T, e *Engine, when string, before costs) {
 	}
 	if now.files > before.files+20 {
 		t.Errorf("%s: %d open files, %d without logs", when, now.files, before.files)
+	}
+}
+
+// TestLogFitsItsSizeClass is the quick form of TestIdleLogMemory. The allocator's next size class is 32 bytes larger.
+func TestLogFitsItsSizeClass(t *testing.T) {
+	if size := unsafe.Sizeof(Log{}); size > 320 {
+		t.Errorf("a Log has %d bytes, want at most 320: move a field to rareState", size)
 	}
 }
 

@@ -28,7 +28,6 @@ type Log struct {
 	offsets
 
 	incarnation uint64
-	quarantined int64 // since when, in ms since 1970; 0 if not quarantined
 	dead        error // set once the log is deleted or closed
 
 	// Offsets below sealed are looked up in the index, and the others in unsealed. The first entry of unsealed cannot
@@ -72,6 +71,7 @@ type rareState struct {
 	cleanable     cleanable                           // see clean_segments.go
 	cleanPauses   int                                 // see PauseCompaction
 	tiered        *Tiered                             // nil unless an object store has part of the log; replaced, never modified
+	quarantined   int64                               // since when, in ms since 1970; 0 if not quarantined
 }
 
 var noRareState rareState
@@ -90,6 +90,13 @@ func (l *Log) mutableRare() *rareState {
 		l.rareState = &rareState{}
 	}
 	return l.rareState
+}
+
+// setQuarantined allocates no rare state for a log that is not quarantined. The lock is held.
+func (l *Log) setQuarantined(since int64) {
+	if since != l.rare().quarantined {
+		l.mutableRare().quarantined = since
+	}
 }
 
 func (e *Engine) newLog(id tp) *Log {

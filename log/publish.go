@@ -242,7 +242,7 @@ func (l *Log) applyControlLocked(h *frameHeader, c *control, replaying bool) err
 	case ctlHigh:
 		l.applyHigh(offset(c.int()))
 	case ctlQuarantine:
-		l.quarantined = max(c.int(), 0)
+		l.setQuarantined(max(c.int(), 0))
 	default:
 		return errUnknownControl
 	}
@@ -382,7 +382,9 @@ func (l *Log) restore(cp *checkpoint) error {
 		return err
 	}
 	l.created = true
-	l.incarnation, l.quarantined, l.highLogged = cp.meta.incarnation, cp.meta.quarantined, cp.meta.high
+	l.incarnation = cp.meta.incarnation
+	l.highLogged = cp.meta.high
+	l.setQuarantined(cp.meta.quarantined)
 	if cp.meta.next < l.written {
 		if err := l.applyTruncate(cp.meta.next); err != nil {
 			return err

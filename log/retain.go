@@ -262,8 +262,8 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 	if l.dead != nil || l.deleting || !l.created {
 		return nil, false
 	}
-	if l.quarantined != 0 {
-		return nil, now.UnixMilli()-l.quarantined >= l.e.opts.QuarantineTime.Milliseconds()
+	if l.rare().quarantined != 0 {
+		return nil, now.UnixMilli()-l.rare().quarantined >= l.e.opts.QuarantineTime.Milliseconds()
 	}
 	if l.state != nil {
 		before := l.state.producers().size()

@@ -131,7 +131,7 @@ func (s *sealer) capture(l *Log) {
 func (l *Log) meta() meta {
 	return meta{
 		incarnation: l.incarnation, start: l.start, next: l.written, high: l.highLogged,
-		checkpoint: l.checkpoint, quarantined: l.quarantined,
+		checkpoint: l.checkpoint, quarantined: l.rare().quarantined,
 	}
 }
 

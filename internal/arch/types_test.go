@@ -42,7 +42,7 @@ var (
 		"controller/quorum.Quorum": 101,
 		"link.Service":             161,
 		"link.source":              121,
-		"log.Log":                  144,
+		"log.Log":                  145,
 		"node.Node":                136,
 		"partition.Partition":      147,
 	}
@@ -56,7 +56,7 @@ var (
 		"controller/quorum.Quorum":  31,
 		"health.NodeStatus":         33,
 		"log.Engine":                31,
-		"log.Log":                   38,
+		"log.Log":                   37,
 		"log.Options":               35,
 		"log.Stats":                 35,
 		"log.writer":                31,
