@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,13 +64,13 @@ func (b bundleService) localFiles(ctx context.Context, req *v1.CollectBundleRequ
 	var files []*v1.BundleFile
 	for name, content := range b.s.o.Diagnose(ctx, time.Duration(req.ProfileSeconds)*time.Second) {
 		if !strings.HasSuffix(name, ".pprof") {
-			content = withoutSecrets(content)
+			content = redactText(content)
 		}
 		files = append(files, &v1.BundleFile{Name: name, Content: content})
 	}
 	slow := &v1.ListSlowRequestsResponse{Requests: b.s.o.SlowRequests()}
 	files = append(files, &v1.BundleFile{Name: "slow-requests.json", Content: api.AppendJSON(nil, slow)})
-	files = append(files, &v1.BundleFile{Name: "metrics.txt", Content: withoutSecrets(b.s.o.Metrics())})
+	files = append(files, &v1.BundleFile{Name: "metrics.txt", Content: redactText(b.s.o.Metrics())})
 	query := &v1.ReadHistoryRequest{StepSeconds: 60, Topics: []string{wildcard}, Groups: []string{wildcard}}
 	for _, m := range historyMetrics {
 		query.Metrics = append(query.Metrics, m.name)
@@ -122,18 +121,7 @@ func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 			errs = append(errs, err)
 			continue
 		}
-		files = append(files, &v1.BundleFile{Name: c.name + ".json", Content: withoutSecrets(text.Bytes())})
+		files = append(files, &v1.BundleFile{Name: c.name + ".json", Content: redactJSON(text.Bytes())})
 	}
 	return files, errs
-}
-
-// Collected data should contain no secrets, because brokers do not return configs of type password. These patterns redact secrets in
-// unexpected places: in URLs, and in unknown properties, which appear in the log.
-var (
-	userOfURL  = regexp.MustCompile(`(://)[^/\s"'@]+@`)
-	secretPair = regexp.MustCompile(`(?i)((?:password|passwd|secret|token|credential|api.?key)[\w.-]*\\?["']?\s*[=:]\s*)(\\?"(?:[^"\\]|\\[^"])*\\?"|[^\s,;&"\]})]+)`)
-)
-
-func withoutSecrets(text []byte) []byte {
-	return secretPair.ReplaceAll(userOfURL.ReplaceAll(text, []byte("${1}[hidden]@")), []byte(`${1}[hidden]`))
 }

@@ -1,0 +1,32 @@
+package rpc
+
+import "testing"
+
+func TestRedactText(t *testing.T) {
+	for text, want := range map[string]string{
+		`url=s3://key:s3cret@bucket a=b`:      `url=s3://[hidden]@bucket a=b`,
+		`my.password=s3cret a=b`:              `my.password=[hidden] a=b`,
+		`password="s3\"cret" a="b"`:           `password=[hidden] a="b"`,
+		`password='s3 cret' a='b'`:            `password=[hidden] a='b'`,
+		`msg="password=\"s3 cret\" a=\"b\";"`: `msg="password=[hidden] a=\"b\";"`,
+		`msg="password=\"s3\\\"cret\";"`:      `msg="password=[hidden];"`,
+	} {
+		if got := redactText([]byte(text)); string(got) != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestRedactJSONKeepsTheStructure(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"apiKey": "s3\"cret", "a": "b"}`:       `{"apiKey": "[hidden]", "a": "b"}`,
+		`{"value": "password=\"s3 cret\";"}`:     `{"value": "password=[hidden];"}`,
+		`["https://me:s3cret@host"]`:             `["https://[hidden]@host"]`,
+		`{"group": "tokens:", "state": "Empty"}`: `{"group": "tokens:", "state": "Empty"}`,
+		`{"password-resets": [0, 1]}`:            `{"password-resets": [0, 1]}`,
+	} {
+		if got := redactJSON([]byte(text)); string(got) != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
