@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/balance"
@@ -154,6 +155,7 @@ func (m *reassigner) start(ctx context.Context) error {
 	}
 	slots = min(slots, inOneStep)
 	var req kadm.AlterPartitionAssignmentsReq
+	var submitted []*PartitionMove
 	for i := range m.list {
 		p := &m.list[i]
 		if p.Result != movePending {
@@ -167,6 +169,7 @@ func (m *reassigner) start(ctx context.Context) error {
 		}
 		req.Assign(p.Topic, p.Partition, p.To)
 		p.Result = moveStarted
+		submitted = append(submitted, p)
 	}
 	if len(req) == 0 {
 		return nil
@@ -176,11 +179,16 @@ func (m *reassigner) start(ctx context.Context) error {
 	defer cancel()
 	responses, err := m.admin.AlterPartitionAssignments(ctx, req)
 	if err != nil {
+		// After a timeout or a lost connection, the moves may have started.
+		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable {
+			for _, p := range submitted {
+				p.Result = movePending
+			}
+		}
 		return fmt.Errorf("move partitions: %w", err)
 	}
-	for i := range m.list {
-		p := &m.list[i]
-		if a, requested := responses[p.Topic][p.Partition]; requested && a.Err != nil {
+	for _, p := range submitted {
+		if a := responses[p.Topic][p.Partition]; a.Err != nil {
 			p.Result = oneLine(a.Err.Error() + ": " + a.ErrMessage)
 		}
 	}

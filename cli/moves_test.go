@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -118,5 +119,22 @@ func TestReassignmentsAreStaggeredAndElectLeadersOnCompletion(t *testing.T) {
 	defer mu.Unlock()
 	if got, want := strings.Join(requests, " "), "move1 move1 move1 move1 move1 elect5 move1 move1 elect2"; got != want {
 		t.Errorf("asked for %s, not %s", got, want)
+	}
+}
+
+func TestRejectedRequestLeavesNoMoveInProgress(t *testing.T) {
+	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, "a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	c.ControlKey(int16(kmsg.AlterPartitionAssignments), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
+		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+		return resp, nil, true
+	})
+	list, err := MovePartitions(t.Context(), Target{Bootstrap: c.ListenAddrs()}, MovePartitionsOptions{Partitions: []PartitionSelection{{Topic: "a"}}, To: []int32{1}})
+	if len(list) != 1 || list[0].Result != movePending || !strings.Contains(fmt.Sprint(err), "0 still in progress, 1 not started") {
+		t.Errorf("got %+v, %v", list, err)
 	}
 }
