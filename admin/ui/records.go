@@ -118,7 +118,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
 		"From and To accept an offset, a timestamp such as `2026-01-31T12:00:00Z`, or an age such as `15m`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
-		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`.",
+		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`. For a dot within a name, write `service\\.name`, here and in a filter.",
 		"`read_committed` omits aborted transactions, and ends at the first open one. Choose it for an export that you will produce again.",
 		"On a delayed topic, times refer to when records became due.",
 	}}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math/big"
 	"strconv"
 	"strings"
@@ -98,9 +99,24 @@ func Fields(paths []string, storedValue []byte, decode Decoder) (texts []*string
 	return texts, undecoded
 }
 
+// fieldNames splits a path at its dots. A dot after a backslash is part of a name.
+func fieldNames(path string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		start := 0
+		for i := range len(path) + 1 {
+			if i == len(path) || path[i] == '.' && !strings.HasSuffix(path[:i], `\`) {
+				if !yield(strings.ReplaceAll(path[start:i], `\.`, ".")) {
+					return
+				}
+				start = i + 1
+			}
+		}
+	}
+}
+
 // fieldOf finds a field such as customer.address.0; nil if it is not there.
 func fieldOf(v any, path string) any {
-	for name := range strings.SplitSeq(path, ".") {
+	for name := range fieldNames(path) {
 		switch in := v.(type) {
 		case map[string]any:
 			var ok bool
@@ -130,7 +146,7 @@ const maxDecodedValue = 32 << 10
 func scanField(value []byte, path string) (field any) {
 	in := json.NewDecoder(bytes.NewReader(value))
 	var raw json.RawMessage
-	for name := range strings.SplitSeq(path, ".") {
+	for name := range fieldNames(path) {
 		open, _ := in.Token()
 		if open != json.Delim('{') && open != json.Delim('[') {
 			return nil
