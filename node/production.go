@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net"
 	"runtime"
+	"slices"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -51,14 +52,21 @@ func (p productionChecker) checkTopicDefaults(result *production.Node) {
 			result.Fail(check, "%s=%d", key, value)
 		}
 	}
+	brokers := len(slices.Collect(p.image().Brokers()))
+	requireReplicas := func(key string) {
+		require(production.Replication, key, production.MinCopies)
+		if value := p.config.Int(key); value > max(brokers, production.MinCopies) { // the monitor reports too few brokers
+			result.Fail(production.Replication, "%s=%d exceeds the number of brokers, %d", key, value, brokers)
+		}
+	}
 	if p.settings.controller { // the active controller applies it
-		require(production.Replication, "default.replication.factor", production.MinCopies)
+		requireReplicas("default.replication.factor")
 	}
 	if p.image().Config(controller.BrokerConfig, "")["min.insync.replicas"] == "" { // the monitor checks a cluster-wide value
 		require(production.MinISR, "min.insync.replicas", 2)
 	}
 	for _, topic := range []string{"offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
-		require(production.Replication, topic+".replication.factor", production.MinCopies)
+		requireReplicas(topic + ".replication.factor")
 	}
 	require(production.MinISR, "transaction.state.log.min.isr", 2)
 	require(production.MinISR, "share.coordinator.state.topic.min.isr", 2)

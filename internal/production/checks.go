@@ -48,9 +48,10 @@ type Check struct {
 var checks = []Check{
 	{
 		Name: Replication, Title: "Replication", Manual: "operations.md#from-one-node-to-three",
-		Requirement: "There are at least 3 brokers. Every topic has at least 3 replicas, and so will new and internal topics.",
-		Why:         "With one replica, a lost disk loses records. With two, a restart either stops writes or leaves a single copy.",
-		Fix: "Run 3 brokers, set `default.replication.factor=3` on all nodes, and remove lower values for internal topics. " +
+		Requirement: "There are at least 3 brokers. Every topic has at least 3 replicas, and so will new and internal topics. " +
+			"No replication factor setting exceeds the number of brokers.",
+		Why: "With one replica, a lost disk loses records. With two, a restart either stops writes or leaves a single copy.",
+		Fix: "Run 3 brokers, set `default.replication.factor=3` on all nodes, and remove other values for internal topics. " +
 			"For existing topics, run `streambus topic alter TOPIC --replication-factor 3`.",
 	},
 	{
