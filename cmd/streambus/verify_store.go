@@ -111,12 +111,13 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 	for _, warning := range v.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
 	}
-	for _, p := range v.Newest {
-		fmt.Fprintf(w, "cluster %s, timeline %s: restorable up to %s (%s ago)\n", p.Cluster, p.Timeline, p.At.Format(time.RFC3339), time.Since(p.At).Round(time.Second))
-	}
-	found := "no problems"
+	found, newest := "no problems", "restorable up to"
 	if n := len(v.Problems); n > 0 {
 		found = fmt.Sprintf("%d problems", n)
+		newest = "the problems may affect the newest restore point,"
+	}
+	for _, p := range v.Newest {
+		fmt.Fprintf(w, "cluster %s, timeline %s: %s %s (%s ago)\n", p.Cluster, p.Timeline, newest, p.At.Format(time.RFC3339), time.Since(p.At).Round(time.Second))
 	}
 	if v.WALObjects > 0 {
 		found += fmt.Sprintf(" in %d WAL objects,", v.WALObjects)

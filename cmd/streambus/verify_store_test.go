@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -22,5 +23,15 @@ func TestBackupVerifyFailsWithoutABackup(t *testing.T) {
 	})
 	if code, out, _ := call(t, "", "backup", "verify", store); code != exitFailed || !strings.Contains(out, "backup.enable=true") {
 		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
+func TestVerifyPromisesNoRestoreBesideProblems(t *testing.T) {
+	for _, problems := range [][]string{nil, {"a chunk is missing"}} {
+		var out strings.Builder
+		v := verifiedStore{Problems: problems, Newest: make([]backup.NewestPoint, 1)}
+		if err := v.WriteTable(&out); err != nil || strings.Contains(out.String(), "restorable") != (problems == nil) {
+			t.Errorf("got %s, %v", &out, err)
+		}
 	}
 }
