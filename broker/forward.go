@@ -61,6 +61,7 @@ func forward(r *request) {
 	defer frame.release()
 	var uploaded <-chan struct{}
 	if req, ok := r.req.(*kmsg.ProduceRequest); ok { // records stay charged to request memory until the response arrives
+		c.diskless.hasProduced = true
 		uploaded = uploadForGateway(r, req)
 	} else {
 		r.releaseFrame()

@@ -24,9 +24,10 @@ import (
 type disklessConn struct {
 	hasUploaded atomic.Bool // see uploadingFrames
 	// On a gateway listener: the validators of the topics that the client has written to since the metadata last changed.
-	validators map[string]partition.Validator
-	imageIndex uint64
-	usesTopics bool // see withoutUnusedBrokers
+	validators  map[string]partition.Validator
+	imageIndex  uint64
+	usesTopics  bool // see withoutUnusedBrokers
+	hasProduced bool // to any topic; see maySeeDisklessBrokers
 	// On a forwarded connection: this node may still be uploading a batch, which a later reference must not overtake.
 	uploading bool
 }

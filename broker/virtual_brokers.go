@@ -64,7 +64,7 @@ func maySeeDisklessBrokers(c *conn, req *kmsg.MetadataRequest) bool {
 		return true
 	}
 	if len(req.Topics) == 0 { // such a request never allows creation
-		return c.diskless.hasUploaded.Load()
+		return c.diskless.hasProduced
 	}
 	return req.AllowAutoTopicCreation
 }

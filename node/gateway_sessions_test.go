@@ -165,6 +165,16 @@ func TestVirtualBrokers(t *testing.T) {
 			if resp := rdkafka.roundTrip(ofProducer).(*kmsg.MetadataResponse); len(resp.Brokers) != want[1][0] {
 				t.Errorf("a producer of librdkafka sees %d brokers", len(resp.Brokers))
 			}
+			// A producer may list all topics on the connection that it uses for ordinary ones.
+			rdkafka = z.dialAs(3, "librdkafka", "2.16.0")
+			ordinary := oneRecordEach(-1, "a", 0)
+			ordinary.Topics[0].Topic = "ordinary"
+			for produced := range 2 {
+				if resp := rdkafka.roundTrip(&kmsg.MetadataRequest{Version: 12}).(*kmsg.MetadataResponse); len(resp.Brokers) != want[produced][0] {
+					t.Errorf("after %d Produce requests, librdkafka lists all topics with %d brokers", produced, len(resp.Brokers))
+				}
+				rdkafka.roundTrip(ordinary)
+			}
 			c := z.dialAs(3, "apache-kafka-java", "4.4.0")
 			for i, topic := range []string{"ordinary", "orders", "ordinary"} {
 				if brokers, leaders := leadersOf(c, topic); [2]int{brokers, leaders} != want[i] {
