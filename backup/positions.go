@@ -71,7 +71,7 @@ func (w *Writer) checkLast(ctx context.Context) error {
 const oldestCheckInterval = 5 * time.Minute
 
 // checkOldest forgets all positions if the store lacks the oldest round that they build on, which a lifecycle rule or a cleanup deletes first.
-// Otherwise no restore point would be complete until the next periodic full copy. Only Verify finds a loss between that round and the last.
+// Otherwise no restore point would be complete until the next periodic full copy. Only Verify finds the loss of a part of it, or of a later round.
 func (w *Writer) checkOldest(ctx context.Context, at kafkaproto.Timestamp) error {
 	if len(w.at) == 0 || at-w.oldestCheckedAt < millis(oldestCheckInterval) {
 		return nil
