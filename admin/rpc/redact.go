@@ -17,7 +17,7 @@ const (
 
 var (
 	userOfURL    = regexp.MustCompile(`(://)[^/\s"'@]+@`)
-	secretPair   = regexp.MustCompile(`(` + secretNamePattern + `\\?["']?\s*[=:]\s*)(` + stringPattern + `|` + escapedStringPattern + `|'[^'\n]*'|[^\s,;&"\]})]+)`)
+	secretPair   = regexp.MustCompile(`(` + secretNamePattern + `\\?["']?\s*[=:]\s*)(` + stringPattern + `|` + escapedStringPattern + `|'[^'\n]*'|"[^"\n]+|[^\s,;&"\]})]+)`)
 	secretMember = regexp.MustCompile(`(` + secretNamePattern + `":\s*)` + stringPattern)
 	jsonString   = regexp.MustCompile(stringPattern)
 )

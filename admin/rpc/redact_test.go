@@ -21,6 +21,7 @@ func TestRedactJSONKeepsTheStructure(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"apiKey": "s3\"cret", "a": "b"}`:       `{"apiKey": "[hidden]", "a": "b"}`,
 		`{"value": "password=\"s3 cret\";"}`:     `{"value": "password=[hidden];"}`,
+		`["password=\"never closed"]`:            `["password=[hidden]"]`,
 		`["https://me:s3cret@host"]`:             `["https://[hidden]@host"]`,
 		`{"group": "tokens:", "state": "Empty"}`: `{"group": "tokens:", "state": "Empty"}`,
 		`{"password-resets": [0, 1]}`:            `{"password-resets": [0, 1]}`,
