@@ -33,6 +33,7 @@ var releases = []earlierRelease{
 	{"0.3.0", "17cd9356", 4, "does not support finalized version"},
 	{"0.4.0", "56cce988", 5, "does not support finalized version"},
 	{"0.5.0", "60d7d946", 6, "does not support finalized version"},
+	{"0.6.0", "5075914f", 7, "does not support finalized version"},
 }
 
 // newestLevel is this release's highest streambus.version.
