@@ -196,8 +196,6 @@ func TestRandomCorruptionNeverShortensAnOnlyReplicaSilently(t *testing.T) {
 
 // TestIOErrorsWhileAcceptingCorruptionLoseNothingMore is TestIOErrorsLoseNothing for a start on a corrupt directory. After each failed
 // operation and a crash, the logs must be what a start without the error makes of them. -log.io-errors=1/1 runs all cases.
-//
-// No synctest bubble: a fatal error of Pebble blocks its goroutines forever (indexLogger).
 func TestIOErrorsWhileAcceptingCorruptionLoseNothingMore(t *testing.T) {
 	t.Parallel()
 	m := newMixedDirectory(t)

@@ -288,10 +288,9 @@ func DumpIndex(fs env.FS, dir string, limit int) ([]IndexKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	var fatal error
-	x, err := openIndex(fs, dir, true, func(err error) { fatal = err })
+	x, err := openIndex(dir, indexOptions(fs, true), nil)
 	if err != nil {
-		return nil, errors.Join(err, fatal, lock.Close())
+		return nil, errors.Join(err, lock.Close())
 	}
 	keys := []IndexKey{}
 	err = x.scan([]byte{0}, []byte{0xff}, func(k, val []byte) (bool, error) {

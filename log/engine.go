@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -197,34 +198,13 @@ func (e *Engine) Close() error {
 	case <-e.failedNow:
 	}
 	e.sync.close()
-	if e.Failed() != nil {
-		e.closeFailed()
-		return e.Failed()
-	}
 	e.wg.Wait()
 	err := e.seal.err()
 	e.closeLogs()
 	e.sync.releaseFiles()
 	e.files.closeAll()
-	return errors.Join(err, e.index.close())
-}
-
-// closeFailed releases the files and the index of a failed engine. After a fatal error of Pebble, the sealer or closing the index may
-// never return (indexLogger). The index then stays open.
-func (e *Engine) closeFailed() {
-	defer e.files.closeAll()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		e.wg.Wait()
-		e.closeLogs()
-		e.sync.releaseFiles()
-		_ = e.index.close() // Close reports the failure
-	}()
-	select {
-	case <-done:
-	case <-e.index.fatal:
-	}
+	err = errors.Join(err, e.index.close())
+	return cmp.Or(e.Failed(), err)
 }
 
 func (e *Engine) closeLogs() {

@@ -307,7 +307,6 @@ func noticed(t *testing.T, w *world, want []kafkaproto.Batch) string {
 	return ""
 }
 
-// No synctest bubble: a fatal error of Pebble blocks its goroutines forever (indexLogger).
 func TestAnIndexThatPebbleCantWriteFailsTheDirectoryWithoutHanging(t *testing.T) {
 	w := newWorld(t)
 	failed := make(chan error, 1)
@@ -333,7 +332,6 @@ func TestAnIndexThatPebbleCantWriteFailsTheDirectoryWithoutHanging(t *testing.T)
 	}
 }
 
-// No synctest bubble: a fatal error of Pebble blocks its goroutines forever (indexLogger).
 func TestAStartOnAFullDiskLeavesTheIndexAlone(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(nil)

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 
@@ -23,7 +22,7 @@ import (
 // deletions, and one for each installed sorted file. Pebble's own WAL is disabled. So the index holds nothing that
 // cannot be derived from the files, and recovery can rebuild it from them. Any other write to Pebble would break that.
 type index struct {
-	db    pebbledb.Handle
+	db    *pebbledb.Handle
 	fs    vfs.FS
 	dir   string
 	table string // path of the first sstable that is ingested next
@@ -31,46 +30,11 @@ type index struct {
 	changes   atomic.Uint32
 	sizes     sizeCache
 	garbage   indexGarbage
-	hasDeltas atomic.Bool     // see engineState
-	fatal     <-chan struct{} // closed after a fatal error of Pebble
-	fatalErr  func() error    // returns that error
-	readers   indexReaders
+	hasDeltas atomic.Bool // see engineState
 }
 
 // errIndexLost means that the index is unusable and must be rebuilt.
 var errIndexLost = errors.New("the index is corrupt")
-
-// indexLogger discards Pebble's messages and handles its fatal errors. Fatalf must not return, because Pebble would
-// continue as if the operation had succeeded. So it fails the engine and blocks the goroutine forever. Code that waits
-// for such a goroutine also waits for the engine's failure.
-type indexLogger struct {
-	fatal func(error)
-	open  *atomic.Bool // set when the index is open; before that, a fatal error only makes openIndex fail
-}
-
-func (indexLogger) Infof(string, ...any)  {}
-func (indexLogger) Errorf(string, ...any) {}
-func (l indexLogger) Fatalf(format string, args ...any) {
-	// %+v would add the stack of each error below the cause.
-	e := indexFatal{text: fmt.Sprintf("index: "+strings.ReplaceAll(format, "%+v", "%v"), args...)}
-	for _, arg := range args {
-		if cause, ok := arg.(error); ok {
-			e.cause = cause
-		}
-	}
-	l.fatal(e)
-	select {}
-}
-
-// indexFatal is a fatal error of Pebble. Pebble formats the cause with %v, so it is stored separately for errors.Is.
-// Otherwise a startup on a full disk would consider the index corrupt and delete it.
-type indexFatal struct {
-	text  string
-	cause error
-}
-
-func (e indexFatal) Error() string { return e.text }
-func (e indexFatal) Unwrap() error { return e.cause }
 
 const (
 	indexCache    = 4 << 20
@@ -84,15 +48,14 @@ const (
 	indexFormat = pebble.FormatValueSeparation
 )
 
-func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
+func indexOptions(f env.FS, readOnly bool) *pebble.Options {
 	o := &pebble.Options{
-		FS: f.VFS(), Logger: indexLogger{fatal, &atomic.Bool{}}, ReadOnly: readOnly,
+		FS: f.VFS(), ReadOnly: readOnly,
 		DisableWAL: true, CacheSize: indexCache, MemTableSize: indexMemTable, MaxOpenFiles: indexFiles,
 		FormatMajorVersion:         indexFormat,
 		LBaseMaxBytes:              indexBaseLevel,
 		CompactionConcurrencyRange: func() (int, int) { return 1, 1 },
 	}
-	o.FS = &indexFS{o.FS, func(err error) { o.Logger.Fatalf("%v", err) }}
 	o.Levels[0].BlockSize = 8 << 10
 	// With statistics, Pebble counts each range deletion as at least a block of the level below, and hurries to compact it. Every new log
 	// start offset would then rewrite the tables of unrelated logs. Without them, only the bytes that were ingested cause compactions,
@@ -101,68 +64,22 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 	// By level, from the base level on. The upper levels consist largely of range deletions: see maxTableDeletions.
 	o.TargetFileSizes = [...]int64{512 << 10, 512 << 10, 512 << 10, 512 << 10, 2 << 20, 8 << 20, 32 << 20}
 	// By default Pebble calls Fatalf when a read finds corruption. With this listener the read only returns an error.
-	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
+	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}, BackgroundError: func(error) {}}
 	o.EnsureDefaults()
 	return o
 }
 
 // openIndex opens the Pebble instance. Errors other than those of the file system wrap errIndexLost.
-func openIndex(f env.FS, dir string, readOnly bool, fatal func(error)) (*index, error) {
-	return openIndexWith(dir, indexOptions(f, readOnly, fatal))
-}
-
-func openIndexWith(dir string, o *pebble.Options) (*index, error) {
-	db, err := openPebble(filepath.Join(dir, indexDir), o)
-	if err != nil {
-		return nil, err
-	}
-	return &index{db: pebbledb.NewHandle(db, o), fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), sizes: sizeCache{bytes: map[tp]int64{}}}, nil
-}
-
-func openPebble(dir string, o *pebble.Options) (db *pebble.DB, err error) {
-	db, err = tryPebble(dir, o)
-	if err == nil {
-		return db, nil
-	}
+// onFailure is that of pebbledb.Owner.
+func openIndex(dir string, o *pebble.Options, onFailure func(error) error) (*index, error) {
+	db, err := pebbledb.Open(filepath.Join(dir, indexDir), o, pebbledb.Owner{ErrClosed: asStorageError(ErrClosed), OnFailure: onFailure})
 	if isDisk(err) {
 		return nil, fmt.Errorf("open the index: %w", err)
 	}
-	return nil, fmt.Errorf("%w: %w", errIndexLost, err)
-}
-
-// tryPebble opens the instance on a new goroutine, because Fatalf blocks that goroutine forever if Pebble finds its
-// files corrupt.
-func tryPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
-	type opened struct {
-		db  *pebble.DB
-		err error
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
 	}
-	done := make(chan opened, 1)
-	outer := o.Logger
-	o.Logger = indexLogger{func(err error) {
-		select {
-		case done <- opened{nil, err}:
-		default:
-		}
-		if l, ok := outer.(indexLogger); ok && l.open != nil && l.open.Load() {
-			l.fatal(err)
-		}
-	}, nil}
-	go func() {
-		defer func() {
-			// Some parts of Pebble's files have no checksum, so corruption there can cause a panic.
-			if r := recover(); r != nil {
-				done <- opened{nil, fmt.Errorf("%w: %v", errIndexLost, r)}
-			}
-		}()
-		db, err := pebbledb.Open(dir, o)
-		done <- opened{db, err}
-	}()
-	r := <-done
-	if l, ok := outer.(indexLogger); ok && l.open != nil && r.err == nil {
-		l.open.Store(true)
-	}
-	return r.db, r.err
+	return &index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), sizes: sizeCache{bytes: map[tp]int64{}}}, nil
 }
 
 // isDisk reports whether an error comes from the disk or its network, from permissions, or from a lack of descriptors
@@ -175,50 +92,28 @@ func isDisk(err error) bool {
 	return isNoSpace(err) || isIO(err) || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-func (x *index) close() error {
-	return x.unlessFatal(func() error {
-		x.readers.close()
-		return pebbledb.DB(x.db).Close()
-	})
-}
+func (x *index) close() error { return x.db.Close() }
 
-// unlessFatal runs a Pebble call that would never return after a fatal error (indexLogger), and returns that error
-// instead of blocking.
-func (x *index) unlessFatal(call func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- call() }()
-	select {
-	case err := <-done:
-		return err
-	case <-x.fatal:
-		return x.fatalErr()
-	}
-}
-
-// sublevels returns the number of overlapping tables in L0, which grows if Pebble's compactions fall behind.
+// sublevels returns the number of overlapping tables in L0, which grows if Pebble's compactions fall behind. It is 0 after a failure.
 func (x *index) sublevels() (n int32) {
-	metrics := make(chan int32, 1)
-	if x.unlessFatal(func() error { metrics <- pebbledb.DB(x.db).Metrics().Levels[0].Sublevels; return nil }) == nil {
-		n = <-metrics
-	}
+	_ = pebbledb.Use(x.db, func(db *pebble.DB) error {
+		n = db.Metrics().Levels[0].Sublevels
+		return nil
+	})
 	return n
 }
 
 // get returns a copy of the value, nil if there is none.
 func (x *index) get(key []byte) ([]byte, error) {
-	if err := x.readers.enter(); err != nil {
-		return nil, err
+	v, err := x.db.Get(key)
+	return v, indexReadError(err)
+}
+
+func indexReadError(err error) error {
+	if err == nil {
+		return nil
 	}
-	defer x.readers.leave()
-	v, closer, err := pebbledb.DB(x.db).Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the index: %w", err)
-	}
-	out := append([]byte{}, v...)
-	return out, closer.Close()
+	return fmt.Errorf("read the index: %w", err)
 }
 
 // engineState returns the zero value for an empty index.
@@ -232,31 +127,18 @@ func (x *index) engineState() (state engineState, err error) {
 
 // scan calls fn with keys and values from lower up to but not including upper, until it returns false.
 func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) error {
-	if err := x.readers.enter(); err != nil {
-		return err
-	}
-	defer x.readers.leave()
-	it, err := pebbledb.DB(x.db).NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		return fmt.Errorf("read the index: %w", err)
-	}
-	for ok := it.First(); ok; ok = it.Next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return errors.Join(err, it.Close())
+	var fnErr error
+	err := pebbledb.Iterate(x.db, &pebble.IterOptions{LowerBound: lower, UpperBound: upper}, func(it *pebble.Iterator) error {
+		for more := it.First(); more; more = more && fnErr == nil && it.Next() {
+			v, err := it.ValueAndErr()
+			if err != nil {
+				return err
+			}
+			more, fnErr = fn(it.Key(), v)
 		}
-		more, err := fn(it.Key(), v)
-		if err != nil {
-			return errors.Join(err, it.Close())
-		}
-		if !more {
-			break
-		}
-	}
-	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return fmt.Errorf("read the index: %w", err)
-	}
-	return nil
+		return it.Error()
+	})
+	return errors.Join(fnErr, indexReadError(err))
 }
 
 // entries calls fn with the entries of a log that overlap [from, upTo), until fn returns false. Each entry is valid
@@ -288,37 +170,30 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 // the entry before it, a rewrite could replace the entries in between, and both would find nothing. Truncate would
 // then remove the whole log.
 func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
-	if err := x.readers.enter(); err != nil {
-		return e, false, err
-	}
-	defer x.readers.leave()
-	it, err := pebbledb.DB(x.db).NewIter(&pebble.IterOptions{LowerBound: logKey(nil, keyEntry, id), UpperBound: afterLog(nil, keyEntry, id)})
-	if err != nil {
-		return e, false, fmt.Errorf("read the index: %w", err)
-	}
-	read := func() error {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return err
+	bounds := &pebble.IterOptions{LowerBound: logKey(nil, keyEntry, id), UpperBound: afterLog(nil, keyEntry, id)}
+	err = pebbledb.Iterate(x.db, bounds, func(it *pebble.Iterator) (err error) {
+		read := func() error {
+			v, err := it.ValueAndErr()
+			if err != nil {
+				return err
+			}
+			_, last, err := decodeOffsetKey(it.Key())
+			if err != nil {
+				return err
+			}
+			return e.decode(last, v)
 		}
-		_, last, err := decodeOffsetKey(it.Key())
-		if err != nil {
-			return err
-		}
-		return e.decode(last, v)
-	}
-	if ok = it.SeekGE(offsetKey(nil, keyEntry, id, max(o, 0))); ok {
-		err = read()
-	}
-	if err == nil && (!ok || e.base >= o) {
-		if ok = it.Prev(); ok {
+		if ok = it.SeekGE(offsetKey(nil, keyEntry, id, max(o, 0))); ok {
 			err = read()
 		}
-	}
-	if err := errors.Join(err, it.Error(), it.Close()); err != nil {
-		return e, false, fmt.Errorf("read the index: %w", err)
-	}
-	return e, ok, nil
+		if err == nil && (!ok || e.base >= o) {
+			if ok = it.Prev(); ok {
+				err = read()
+			}
+		}
+		return errors.Join(err, it.Error())
+	})
+	return e, ok && err == nil, indexReadError(err)
 }
 
 // runs calls fn with the runs of a log that overlap [from, upTo), until fn returns false.

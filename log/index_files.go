@@ -147,23 +147,18 @@ func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error)
 	if err != nil {
 		return nil, err
 	}
-	if err := x.readers.enter(); err != nil {
-		return nil, err
-	}
-	defer x.readers.leave()
-	it, err := pebbledb.DB(x.db).NewIter(nil)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range extents {
-		if n := len(runs); n > 0 && runs[n-1].log == e.log {
-			e.first = max(e.first, runs[n-1].last+1) // extents may overlap
+	err = pebbledb.Iterate(x.db, nil, func(it *pebble.Iterator) (err error) {
+		for _, e := range extents {
+			if n := len(runs); n > 0 && runs[n-1].log == e.log {
+				e.first = max(e.first, runs[n-1].last+1) // extents may overlap
+			}
+			if runs, err = appendRuns(runs, it, e, files); err != nil {
+				break
+			}
 		}
-		if runs, err = appendRuns(runs, it, e, files); err != nil {
-			break
-		}
-	}
-	return runs, errors.Join(err, it.Close())
+		return err
+	})
+	return runs, err
 }
 
 // appendRuns appends the runs that end within an extent and belong to one of the files.

@@ -64,29 +64,25 @@ func (x *index) deletedBytes(w *indexWrite) (n int64) {
 			n += int64(len(v))
 		}
 	}
-	if len(w.dels) == 0 || x.readers.enter() != nil {
+	if len(w.dels) == 0 {
 		return n
 	}
-	defer x.readers.leave()
-	db := pebbledb.DB(x.db)
-	it, err := db.NewIter(&pebble.IterOptions{})
-	if err != nil {
-		return n
-	}
-	defer func() { _ = it.Close() }()
-	for _, d := range w.dels {
-		it.SetBounds(d.start, d.end)
-		ok := it.First()
-		for keys := 0; ok && keys < maxCountedKeys; keys++ {
-			value := it.LazyValue()
-			n += storedKeyBytes + int64(value.Len())
-			ok = it.Next()
+	_ = pebbledb.Iterate(x.db, nil, func(it *pebble.Iterator) error {
+		for _, d := range w.dels {
+			it.SetBounds(d.start, d.end)
+			ok := it.First()
+			for keys := 0; ok && keys < maxCountedKeys; keys++ {
+				value := it.LazyValue()
+				n += storedKeyBytes + int64(value.Len())
+				ok = it.Next()
+			}
+			if ok {
+				rest, _ := pebbledb.DB(x.db).EstimateDiskUsage(it.Key(), d.end)
+				n += int64(rest)
+			}
 		}
-		if ok {
-			rest, _ := db.EstimateDiskUsage(it.Key(), d.end)
-			n += int64(rest)
-		}
-	}
+		return nil
+	})
 	return n
 }
 
@@ -96,11 +92,7 @@ func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
 	if garbage < minIndexGarbage {
 		return nil
 	}
-	if err := x.readers.enter(); err != nil {
-		return err
-	}
-	defer x.readers.leave()
-	db, first, last := pebbledb.DB(x.db), []byte{0}, []byte{0xff}
+	first, last := []byte{0}, []byte{0xff}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -110,7 +102,7 @@ func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
 		case <-ctx.Done():
 		}
 	}()
-	err := x.unlessFatal(func() error {
+	err := pebbledb.Use(x.db, func(db *pebble.DB) error {
 		size, err := db.EstimateDiskUsage(first, last)
 		if err != nil || garbage < int64(size)/indexGarbageDivisor || space < int64(size) {
 			return err
@@ -118,7 +110,7 @@ func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
 		// A failure also resets the count. Otherwise the compaction of a corrupt table would be retried forever, and
 		// would starve other jobs.
 		defer x.garbage.bytes.Add(-garbage)
-		return db.Compact(ctx, first, last, true)
+		return x.db.Compact(ctx, first, last)
 	})
 	if ctx.Err() != nil {
 		x.garbage.bytes.Store(max(garbage, x.garbage.bytes.Load())) // for the next startup

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"iter"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -58,7 +59,7 @@ func (x *index) ingest(w *indexWrite) error {
 	}
 	x.changes.Add(1)
 	defer x.changes.Add(1)
-	if err := x.unlessFatal(func() error { return pebbledb.DB(x.db).Ingest(context.Background(), tables) }); err != nil {
+	if err := pebbledb.Use(x.db, func(db *pebble.DB) error { return db.Ingest(context.Background(), tables) }); err != nil {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard(tables))
 	}
 	x.sizes.apply(w.growth)

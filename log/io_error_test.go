@@ -30,10 +30,8 @@ var flagIOErrors = flag.String("log.io-errors", "", "K/N: divide the cases of th
 //   - once the disk works again, so do all background jobs, and they leave no file behind,
 //   - Verify finds no problem, and a rebuilt index has the same records.
 //
-// By default it runs a sample of the cases. To run all, use -log.io-errors=1/16 up to 16/16: one process would need gigabytes,
-// because Pebble cannot be closed after a fatal error. To repeat one case, use -log.io-errors=1/1 and its name with -run.
-//
-// No synctest bubble: a fatal error of Pebble blocks its goroutines forever (indexLogger).
+// By default it runs a sample of the cases. To run all, use -log.io-errors=1/16 up to 16/16.
+// To repeat one case, use -log.io-errors=1/1 and its name with -run.
 func TestIOErrorsLoseNothing(t *testing.T) {
 	for _, mode := range []WALIO{WALBuffered, WALDirect} {
 		t.Run(mode.String(), func(t *testing.T) { testIOErrors(t, mode) })

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"sync"
 )
 
 // recover opens the index, replays the unsealed files (replay.go), and starts a new WAL file that records where the WAL
@@ -152,22 +151,18 @@ func (e *Engine) rebuildIndex(reason error) error {
 }
 
 func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
-	fatal := make(chan struct{})
-	var once sync.Once
-	o := indexOptions(e.fs, false, func(err error) {
-		e.fail(err)
-		once.Do(func() { close(fatal) })
-	})
+	o := indexOptions(e.fs, false)
 	o.FS = scheduledFS{o.FS, e.background.index}
 	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, e.opts.CopyJobs } // more than one only if they fall behind
 	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
-	x, err := openIndexWith(e.dir, o)
+	x, err := openIndex(e.dir, o, func(cause error) error {
+		e.fail(fmt.Errorf("index: %w", cause))
+		return e.Failed()
+	})
 	if err != nil {
 		return engineState{}, err
 	}
-	x.fatal = fatal
-	x.fatalErr = e.Failed
 	e.index = x
 	state, err := e.loadIndex(ids, sorted)
 	if err != nil && !isDisk(err) && !errors.Is(err, ErrNewerFormat) {

@@ -142,10 +142,9 @@ func (v *verifier) openIndex() (*index, error) {
 	if _, err := v.fs.List(filepath.Join(v.dir, indexDir)); err != nil {
 		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
 	}
-	var fatal error
-	x, err := openIndex(v.fs, v.dir, true, func(err error) { fatal = err })
+	x, err := openIndex(v.dir, indexOptions(v.fs, true), nil)
 	if err != nil {
-		return nil, errors.Join(err, fatal)
+		return nil, err
 	}
 	v.infos = map[uint32]fileInfo{}
 	err = x.scan([]byte{keyFile}, []byte{keyFile + 1}, func(k, val []byte) (bool, error) {
@@ -164,7 +163,7 @@ func (v *verifier) openIndex() (*index, error) {
 		}
 	}
 	if err == nil {
-		err = pebbledb.DB(x.db).CheckLevels(&pebble.CheckLevelsStats{})
+		err = pebbledb.Use(x.db, func(db *pebble.DB) error { return db.CheckLevels(&pebble.CheckLevelsStats{}) })
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", errIndexLost, err), x.close())

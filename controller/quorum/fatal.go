@@ -1,10 +1,7 @@
 package quorum
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 )
 
@@ -15,6 +12,7 @@ type fatal struct {
 	onFatal func(error)
 	log     *slog.Logger
 	done    chan struct{} // closed by the first report
+	cause   error         // set before done is closed
 }
 
 func newFatal(onFatal func(error), log *slog.Logger) *fatal {
@@ -25,6 +23,7 @@ func newFatal(onFatal func(error), log *slog.Logger) *fatal {
 func (f *fatal) report(err error) {
 	f.once.Do(func() {
 		f.log.Error("the raft directory has failed", "error", err)
+		f.cause = err
 		close(f.done)
 		if f.onFatal != nil {
 			f.onFatal(err)
@@ -49,26 +48,14 @@ func (f *fatal) failed() bool {
 	}
 }
 
-// pebbleLogger forwards Pebble's log lines to slog, without the stack traces that Pebble requests with %+v. Pebble
-// calls Fatalf when it cannot write its WAL. Fatalf must not return, because the commit would then report success for
-// data that was not written.
-type pebbleLogger struct {
-	log   *slog.Logger
-	fatal *fatal
-}
-
-func (l pebbleLogger) Infof(format string, args ...any) {
-	l.log.Debug(withoutStacks(format, args))
-}
-
-func (l pebbleLogger) Errorf(format string, args ...any) {
-	l.log.Warn(withoutStacks(format, args))
-}
-
-func (l pebbleLogger) Fatalf(format string, args ...any) {
-	l.fatal.reportAndBlock(errors.New("raft store: " + withoutStacks(format, args)))
-}
-
-func withoutStacks(format string, args []any) string {
-	return fmt.Sprintf(strings.ReplaceAll(format, "%+v", "%v"), args...)
+// unlessFailed runs a call that waits for the Raft library, whose goroutines halt at a fatal error. It then returns that error.
+func (f *fatal) unlessFailed(call func() error) error {
+	result := make(chan error, 1)
+	go func() { result <- call() }()
+	select {
+	case err := <-result:
+		return err
+	case <-f.done:
+		return f.cause
+	}
 }

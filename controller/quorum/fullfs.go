@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -83,16 +82,8 @@ func (f *fullFS) open(op func() (vfs.File, error)) (vfs.File, error) {
 	return &fullFile{File: file, state: f.state}, nil
 }
 
-// Create implements vfs.FS, and syncs the directory entry of a new manifest at once. Pebble syncs the directory only
-// after it has created the marker that points to the manifest, so a crash could keep the marker and lose the manifest.
 func (f *fullFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	file, err := f.open(func() (vfs.File, error) { return f.FS.Create(name, c) })
-	if err == nil && strings.HasPrefix(f.PathBase(name), "MANIFEST-") {
-		if err := syncDir(f.FS, f.PathDir(name)); err != nil {
-			return nil, errors.Join(err, file.Close())
-		}
-	}
-	return file, err
+	return f.open(func() (vfs.File, error) { return f.FS.Create(name, c) })
 }
 
 func (f *fullFS) ReuseForWrite(oldName, newName string, c vfs.DiskWriteCategory) (vfs.File, error) {

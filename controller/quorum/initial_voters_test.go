@@ -312,7 +312,9 @@ func TestBootstrapResumesAfterCrash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.bootstrap(firstConfiguration(nodes, list))
+		if err := s.bootstrap(firstConfiguration(nodes, list)); err != nil {
+			t.Fatal(err)
+		}
 		if err := s.close(); err != nil {
 			t.Fatal(err)
 		}

@@ -212,15 +212,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	if err := q.identities.checkOwnIdentity(); err != nil {
 		return err
 	}
-	var store raftStore = q.store
-	if q.options.wrapStore != nil {
-		store = q.options.wrapStore(store)
-	}
-	var transport raft.Transport = q.transport
-	if q.options.wrapTransport != nil {
-		transport = q.options.wrapTransport(q.transport)
-	}
-	r, err := raft.NewRaft(config, q.fsm, store, store, q.snapshots, transport)
+	r, err := q.newRaft(config)
 	if err != nil {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
@@ -248,10 +240,34 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	return nil
 }
 
+// newRaft starts the Raft library. That reads and writes the store, so it may halt (haltingStore).
+func (q *Quorum) newRaft(config *raft.Config) (*raft.Raft, error) {
+	var store raftStore = haltingStore{q.store, q.fatal}
+	if q.options.wrapStore != nil {
+		store = q.options.wrapStore(store)
+	}
+	var transport raft.Transport = q.transport
+	if q.options.wrapTransport != nil {
+		transport = q.options.wrapTransport(q.transport)
+	}
+	var r *raft.Raft
+	err := q.fatal.unlessFailed(func() (err error) {
+		r, err = raft.NewRaft(config, q.fsm, store, store, q.snapshots, transport)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
 // bootstrap writes the initial Raft configuration into a new directory, if this node is an initial voter. It returns an
 // error for a directory that has lost its metadata.
 func (q *Quorum) bootstrap(ctx context.Context) error {
-	empty := q.store.empty()
+	empty, err := q.store.empty()
+	if err != nil {
+		return err
+	}
 	if hasSnapshot, err := q.snapshots.exists(); err != nil || hasSnapshot && empty {
 		return errors.Join(err, fmt.Errorf("%s has a snapshot but no log", q.options.Dir))
 	}
@@ -264,12 +280,14 @@ func (q *Quorum) bootstrap(ctx context.Context) error {
 	if q.hasRaftState() || len(q.follower.storedAddresses()) > 0 {
 		return nil
 	}
+	if q.fatal.failed() { // the stored addresses are unknown
+		return q.fatal.cause
+	}
 	servers, err := q.bootstrapper.initialMembers(ctx)
 	if err != nil || servers == nil {
 		return err
 	}
-	q.store.bootstrap(raft.Configuration{Servers: servers})
-	return nil
+	return q.store.bootstrap(raft.Configuration{Servers: servers})
 }
 
 // seedAddresses returns the configured addresses of other nodes, to which this node can send a join request.
@@ -321,7 +339,7 @@ func (q *Quorum) diskFull(full bool) {
 }
 
 // Close transfers the leadership if this node has it, stops the quorum on this node, and closes the listener. After a
-// fatal error it returns at once, and leaves the blocked goroutines behind.
+// fatal error it returns at once, and leaves the halted goroutines of Raft behind.
 func (q *Quorum) Close() error {
 	var err error
 	q.once.Do(func() {
@@ -337,15 +355,29 @@ func (q *Quorum) close() error {
 	_ = q.stream.closeListener()
 	q.closeMemberConns()
 	if q.fatal.failed() || q.fs.full() {
-		q.fs.close()
-		go q.feed.close()
-		return q.transport.Close()
+		return q.closeWithoutWaiting()
 	}
-	err := q.raft.Load().Shutdown().Error() // closes the transport, which closes the stream
-	q.feed.close()
-	q.running.Wait()
+	err := q.fatal.unlessFailed(func() error {
+		err := q.raft.Load().Shutdown().Error() // closes the transport, which closes the stream
+		q.feed.close()
+		q.running.Wait()
+		return err
+	})
+	if q.fatal.failed() {
+		return errors.Join(err, q.closeWithoutWaiting())
+	}
 	q.fs.close()
 	return errors.Join(err, q.store.close())
+}
+
+// closeWithoutWaiting closes a quorum whose Raft library cannot shut down.
+func (q *Quorum) closeWithoutWaiting() error {
+	q.fs.close()
+	go q.feed.close()
+	if q.fatal.failed() {
+		go func() { _ = q.store.close() }() // the disk may hang; the failure is already reported
+	}
+	return q.transport.Close()
 }
 
 // StepDown transfers the leadership to another voter, if this node leads. Otherwise the other voters would have to notice first that the

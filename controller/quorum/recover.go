@@ -53,20 +53,14 @@ func Recover(o Options, keep []int32, approve func(Recovery) error) error {
 		return fmt.Errorf("%w: run the command on a surviving voter", err)
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	// After a fatal error the store blocks its caller forever, so the recovery runs in its own goroutine.
-	result := make(chan error, 2)
-	q := &Quorum{options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)), fatal: newFatal(func(err error) { result <- err }, o.Logger)}
+	q := &Quorum{options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)), fatal: newFatal(nil, o.Logger)}
 	q.fsm = newFSM(func(*controller.Image, controller.Changes) {}, q.fatal)
-	q.fs = newFullFS(o.Env.FS.VFS(), func(bool) { q.fatal.report(errDiskFull) })
-	defer q.fs.close()
-	go func() {
-		err := q.openDirectory()
-		if err == nil {
-			err = errors.Join((&recovery{q: q}).run(keep, approve), q.store.close())
-		}
-		result <- err
-	}()
-	return <-result
+	q.fs = newFullFS(o.Env.FS.VFS(), func(bool) {})
+	q.fs.close() // a write to a full disk fails instead of waiting
+	if err := q.openDirectory(); err != nil {
+		return err
+	}
+	return errors.Join((&recovery{q: q}).run(keep, approve), q.store.close())
 }
 
 // recovery holds the Raft state of the stopped node while it is being recovered.
@@ -220,5 +214,8 @@ func (r *recovery) write(image *controller.Image, members raft.Configuration) er
 	if err := (&fsmSnapshot{image: image, fsm: q.fsm}).Persist(sink); err != nil {
 		return err
 	}
-	return errors.Join(q.store.DeleteRange(0, r.index), removeMarker(&q.options, fencedFile), removeMarker(&q.options, reloadFile))
+	if err := q.store.DeleteRange(0, r.index); err != nil {
+		return err
+	}
+	return errors.Join(removeMarker(&q.options, fencedFile), removeMarker(&q.options, reloadFile))
 }

@@ -73,11 +73,15 @@ func (s *inboundConn) status(f frame) frame {
 	if len(f.body) > 0 && !status.HasLeader {
 		_, status.CallerEpoch = q.brokerEpochs(s.caller.NodeID)
 	}
+	if q.fatal.failed() {
+		// The log would look empty. So it would after an error response, which callers take for a release without this request.
+		_ = s.conn.Close()
+	}
 	body, err := json.Marshal(status)
 	return responseFrame(f, 0, body, err)
 }
 
-// lastPosition returns the position of the last entry, or zero if the log is empty.
+// lastPosition returns the position of the last entry, or zero if the log is empty or the store has failed.
 func (s *store) lastPosition() logPosition {
 	var entry raft.Log
 	if last, _ := s.LastIndex(); last == 0 || s.GetLog(last, &entry) != nil {

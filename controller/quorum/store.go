@@ -15,11 +15,10 @@ import (
 )
 
 // store implements raft.LogStore and raft.StableStore on one Pebble instance. docs/format/raft.md specifies the keys
-// and values. Every write is synced before it returns. Any error other than a missing key is fatal, because Raft would
-// panic or ignore it.
+// and values. Every write is synced before it returns. Any error other than a missing key is fatal: it is reported, and all
+// later reads and writes return it.
 type store struct {
-	db    pebbledb.Handle
-	fatal *fatal
+	db *pebbledb.Handle
 	// synced receives the duration of each durable write. It may be nil.
 	synced func(time.Duration)
 	// truncating is called with the first index of a suffix that is about to be deleted. It may be nil.
@@ -29,11 +28,6 @@ type store struct {
 
 	mu          sync.Mutex
 	first, last uint64 // indexes of the log; 0 if it is empty
-
-	// closeMu guards reads against close. Raft's Shutdown does not wait for its metrics goroutine, which reads the log,
-	// and Pebble panics if it is used after Close.
-	closeMu sync.RWMutex
-	closed  bool
 }
 
 // Key prefixes. A log entry's key is 'l' and its index, and a Raft variable's key is 's' and its name.
@@ -58,95 +52,107 @@ const (
 const storeFormat = pebble.FormatWALSyncChunks
 
 func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
-	cache := pebble.NewCache(storeCache)
 	opts := &pebble.Options{
 		FS:                          fs,
-		Cache:                       cache,
+		CacheSize:                   storeCache,
 		MemTableSize:                storeMemTable,
 		MemTableStopWritesThreshold: storeMemTables,
 		MaxOpenFiles:                storeFiles,
 		FormatMajorVersion:          storeFormat,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 1 },
-		Logger:                      pebbleLogger{f.log, f},
 	}
-	db, err := pebbledb.Open(dir, opts)
+	db, err := pebbledb.Open(dir, opts, pebbledb.Owner{Logger: f.log, OnFailure: func(cause error) error {
+		err := fmt.Errorf("raft store: %w", cause)
+		f.report(err)
+		return err
+	}})
 	if err != nil {
-		cache.Unref()
 		return nil, fmt.Errorf("raft store %s: %w", dir, err)
 	}
-	s := &store{db: pebbledb.NewHandle(db, opts), fatal: f}
+	s := &store{db: db}
 	if err := s.loadBounds(); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	return s, nil
 }
 
-func (s *store) close() error {
-	s.closeMu.Lock()
-	s.closed = true
-	s.closeMu.Unlock()
-	err := pebbledb.DB(s.db).Close()
-	pebbledb.Options(s.db).Cache.Unref()
+func (s *store) close() error { return s.db.Close() }
+
+// loadBounds keeps the old bounds if it fails, so that the log does not look empty.
+func (s *store) loadBounds() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var first, last uint64
+	bounds := &pebble.IterOptions{LowerBound: []byte{logPrefix}, UpperBound: []byte{logPrefix + 1}}
+	err := pebbledb.Iterate(s.db, bounds, func(it *pebble.Iterator) error {
+		if it.First() {
+			first = binary.BigEndian.Uint64(it.Key()[1:])
+		}
+		if it.Error() == nil && it.Last() { // Last would reset the error
+			last = binary.BigEndian.Uint64(it.Key()[1:])
+		}
+		return it.Error()
+	})
+	if err == nil {
+		s.first, s.last = first, last
+	}
 	return err
 }
 
-func (s *store) loadBounds() error {
-	it, err := pebbledb.DB(s.db).NewIter(&pebble.IterOptions{LowerBound: []byte{logPrefix}, UpperBound: []byte{logPrefix + 1}})
-	if err != nil {
-		return err
-	}
-	if it.First() {
-		s.first = binary.BigEndian.Uint64(it.Key()[1:])
-	}
-	if it.Error() == nil && it.Last() { // Last would reset the error
-		s.last = binary.BigEndian.Uint64(it.Key()[1:])
-	}
-	return errors.Join(it.Error(), it.Close())
-}
-
 // empty reports whether the store has no keys at all.
-func (s *store) empty() bool {
-	it, err := pebbledb.DB(s.db).NewIter(nil)
-	if err != nil {
-		s.fatal.reportAndBlock(err)
-	}
-	hasKeys := it.First()
-	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		s.fatal.reportAndBlock(err)
-	}
-	return !hasKeys
+func (s *store) empty() (empty bool, err error) {
+	err = pebbledb.Iterate(s.db, nil, func(it *pebble.Iterator) error {
+		empty = !it.First()
+		return it.Error()
+	})
+	return empty, s.failOn(err)
 }
 
 // bootstrap writes the initial configuration of a new quorum atomically. raft.BootstrapCluster does the same in two
 // steps, and a crash between them would leave a directory that has a term but no members, and never gets any.
-func (s *store) bootstrap(c raft.Configuration) {
-	b := pebbledb.DB(s.db).NewBatch()
+func (s *store) bootstrap(c raft.Configuration) error {
 	entry := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
 	// An existing term is kept, because a node that has waited to join may have voted in it.
-	if term, err := s.GetUint64([]byte("CurrentTerm")); err != nil || term == 0 {
-		s.must(b.Set(stableKey([]byte("CurrentTerm")), binary.BigEndian.AppendUint64(nil, 1), nil))
+	term, err := s.GetUint64([]byte("CurrentTerm"))
+	if err != nil && !errors.Is(err, errNotFound) {
+		return err
 	}
-	s.must(b.Set(logKey(1), encodeLog(nil, entry), nil))
-	commitBatch(s, b)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.first, s.last = 1, 1
+	err = commitBatch(s, func(b *pebble.Batch) error {
+		return errors.Join(
+			b.Set(stableKey([]byte("CurrentTerm")), binary.BigEndian.AppendUint64(nil, max(term, 1)), nil),
+			b.Set(logKey(1), encodeLog(nil, entry), nil),
+		)
+	})
+	if err != nil {
+		return err
+	}
+	return s.failOn(s.loadBounds())
 }
 
 // commitBatch is not a method, for the reason given at pebbledb.Handle.
-func commitBatch(s *store, b *pebble.Batch) {
+func commitBatch(s *store, fill func(*pebble.Batch) error) error {
 	start := time.Now()
-	s.must(b.Commit(pebble.Sync))
-	if s.synced != nil {
+	err := pebbledb.Use(s.db, func(db *pebble.DB) error {
+		b := db.NewBatch()
+		err := fill(b)
+		if err == nil {
+			err = b.Commit(pebble.Sync)
+		}
+		return errors.Join(err, b.Close())
+	})
+	if err == nil && s.synced != nil {
 		s.synced(time.Since(start))
 	}
-	s.must(b.Close())
+	return s.failOn(err)
 }
 
-func (s *store) must(err error) {
-	if err != nil {
-		s.fatal.reportAndBlock(fmt.Errorf("raft store: %w", err))
+// failOn fails the store if there is an error. A call after close is no failure: Raft's Shutdown does not wait for its metrics goroutine,
+// which reads the log.
+func (s *store) failOn(err error) error {
+	if err == nil || errors.Is(err, pebble.ErrClosed) {
+		return err
 	}
+	return s.db.Fail(err)
 }
 
 func logKey(index uint64) []byte { return binary.BigEndian.AppendUint64([]byte{logPrefix}, index) }
@@ -169,27 +175,14 @@ func (s *store) LastIndex() (uint64, error) {
 
 // GetLog implements raft.LogStore.
 func (s *store) GetLog(index uint64, l *raft.Log) error {
-	err := s.readLog(index, l)
-	if errors.Is(err, pebble.ErrNotFound) {
+	v, err := s.db.Get(logKey(index))
+	if err != nil {
+		return s.failOn(err)
+	}
+	if v == nil {
 		return raft.ErrLogNotFound
 	}
-	if !errors.Is(err, pebble.ErrClosed) {
-		s.must(err)
-	}
-	return err
-}
-
-func (s *store) readLog(index uint64, l *raft.Log) error {
-	s.closeMu.RLock()
-	defer s.closeMu.RUnlock()
-	if s.closed {
-		return pebble.ErrClosed
-	}
-	v, closer, err := pebbledb.DB(s.db).Get(logKey(index))
-	if err != nil {
-		return err
-	}
-	return errors.Join(decodeLog(v, index, l), closer.Close())
+	return s.failOn(decodeLog(v, index, l))
 }
 
 // StoreLog implements raft.LogStore.
@@ -200,13 +193,19 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
-	b := pebbledb.DB(s.db).NewBatch()
-	var buf []byte
-	for _, l := range logs {
-		buf = encodeLog(buf[:0], l)
-		s.must(b.Set(logKey(l.Index), buf, nil))
+	err := commitBatch(s, func(b *pebble.Batch) error {
+		var buf []byte
+		for _, l := range logs {
+			buf = encodeLog(buf[:0], l)
+			if err := b.Set(logKey(l.Index), buf, nil); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	commitBatch(s, b)
 	if s.configured != nil && slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration }) {
 		s.configured()
 	}
@@ -225,34 +224,25 @@ func (s *store) DeleteRange(low, high uint64) error {
 	if last, _ := s.LastIndex(); high >= last && s.truncating != nil {
 		s.truncating(low)
 	}
-	b := pebbledb.DB(s.db).NewBatch()
-	s.must(b.DeleteRange(logKey(low), logKey(high+1), nil))
-	commitBatch(s, b) // without the lock, so that a stalled disk does not block LastIndex
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.first, s.last = 0, 0
-	s.must(s.loadBounds())
-	return nil
+	// The commit runs without the lock, so that a stalled disk does not block LastIndex.
+	if err := commitBatch(s, func(b *pebble.Batch) error { return b.DeleteRange(logKey(low), logKey(high+1), nil) }); err != nil {
+		return err
+	}
+	return s.failOn(s.loadBounds())
 }
 
 // Set implements raft.StableStore.
 func (s *store) Set(key, value []byte) error {
-	b := pebbledb.DB(s.db).NewBatch()
-	s.must(b.Set(stableKey(key), value, nil))
-	commitBatch(s, b)
-	return nil
+	return commitBatch(s, func(b *pebble.Batch) error { return b.Set(stableKey(key), value, nil) })
 }
 
 // Get implements raft.StableStore. It returns errNotFound for a missing key.
 func (s *store) Get(key []byte) ([]byte, error) {
-	v, closer, err := pebbledb.DB(s.db).Get(stableKey(key))
-	if errors.Is(err, pebble.ErrNotFound) {
+	v, err := s.db.Get(stableKey(key))
+	if err == nil && v == nil {
 		return nil, errNotFound
 	}
-	s.must(err)
-	out := append([]byte(nil), v...)
-	s.must(closer.Close())
-	return out, nil
+	return v, s.failOn(err)
 }
 
 // SetUint64 implements raft.StableStore. It skips the write if the value is unchanged, as the term that Raft stores at
@@ -271,7 +261,7 @@ func (s *store) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(v) != 8 {
-		s.fatal.reportAndBlock(fmt.Errorf("raft store: variable %q has %d bytes", key, len(v)))
+		return 0, s.failOn(fmt.Errorf("variable %q has %d bytes", key, len(v)))
 	}
 	return binary.BigEndian.Uint64(v), nil
 }
@@ -293,7 +283,7 @@ func encodeLog(dst []byte, l *raft.Log) []byte {
 
 // decodeLog decodes an entry into l. It does not retain v.
 func decodeLog(v []byte, index uint64, l *raft.Log) error {
-	errCorrupt := fmt.Errorf("raft store: entry %d is corrupt or has an unsupported version", index)
+	errCorrupt := fmt.Errorf("entry %d is corrupt or has an unsupported version", index)
 	if len(v) < 2 || v[0] != logVersion {
 		return errCorrupt
 	}

@@ -44,7 +44,7 @@ type follower struct {
 // storedAddresses returns the members' addresses from the last view that this directory has stored. It is empty if the
 // node has never been a metadata follower.
 func (f *follower) storedAddresses() []string {
-	text, _ := f.q.store.Get([]byte(followedKey)) // the only error is a missing key
+	text, _ := f.q.store.Get([]byte(followedKey)) // any error but a missing key is fatal
 	return strings.Fields(string(text))
 }
 

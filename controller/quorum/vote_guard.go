@@ -187,7 +187,7 @@ func (g *voteGuard) poll(s raft.Server, v *voterPoll) {
 	rolledBack := false
 	if status.CallerEpoch > 0 && q.store.lastPosition().before(status.Log) {
 		registered, _ := q.brokerEpochs(q.options.NodeID)
-		rolledBack = registered < status.CallerEpoch
+		rolledBack = registered < status.CallerEpoch && !q.fatal.failed()
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -1,10 +1,15 @@
 // Package pebbledb opens the Pebble instances of a node: the index of each log directory, and the Raft store.
+// A fatal error fails the instance, without blocking a caller or ending the process: see failure.go.
 //
 // pebble.Open may start a compaction before its last file operations. If one of those fails, Open frees the caches that the compaction
 // uses, and the compaction's panic ends the process. Open in this package therefore allows no compaction until it has succeeded.
 package pebbledb
 
 import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"math"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -14,25 +19,50 @@ import (
 // too often, because Pebble also waits until the edits name as many tables as the summary. It keeps one earlier MANIFEST.
 const maxManifestBytes = 64 << 10
 
-// Open is pebble.Open, except that a failure leaves no compaction running. The database runs one compaction at a time, and keeps its
-// MANIFEST small.
-func Open(dir string, opts *pebble.Options) (*pebble.DB, error) {
-	s := &scheduler{busy: true}
-	opts = opts.Clone()
-	opts.Experimental.CompactionScheduler = s
-	opts.MaxManifestFileSize = maxManifestBytes
-	db, err := pebble.Open(dir, opts)
+// Owner adapts a database to the component that uses it. All fields are optional.
+type Owner struct {
+	Logger *slog.Logger
+	// ErrClosed is the error of calls after Close. The default is pebble.ErrClosed.
+	ErrClosed error
+	// OnFailure is called once if the database fails after Open, and returns the error for its callers. It may run with Pebble's locks
+	// held, so it must not use the database.
+	OnFailure func(cause error) error
+}
+
+// Open opens a database on opts.FS. The database runs one compaction at a time, and keeps its MANIFEST small.
+func Open(dir string, opts *pebble.Options, owner Owner) (_ *Handle, err error) {
+	f := newFailure()
+	s := &scheduler{failure: f, busy: true}
+	o := opts.Clone()
+	o.FS = &failStopFS{o.FS, f}
+	o.Logger = logger{cmp.Or(owner.Logger, slog.New(slog.DiscardHandler)), f}
+	o.Experimental.CompactionScheduler = s
+	o.MaxManifestFileSize = maxManifestBytes
+	o.L0StopWritesThreshold = math.MaxInt32 // a write must not wait for compactions, which end with a failure
+	defer func() {
+		// Some parts of Pebble's files have no checksum, so corruption there can cause a panic.
+		if r := recover(); r != nil {
+			f.set(fmt.Errorf("corrupt database: %v", r))
+			err = f.err()
+		}
+	}()
+	db, err := pebble.Open(dir, o)
 	if err != nil {
-		return nil, err
+		return nil, f.or(err)
+	}
+	h := &Handle{db: db, options: opts, failure: f, errClosed: cmp.Or(owner.ErrClosed, pebble.ErrClosed)}
+	if err := f.finishOpen(owner.OnFailure); err != nil {
+		return nil, h.Close()
 	}
 	s.Done()
-	return db, nil
+	return h, nil
 }
 
 // scheduler is a pebble.CompactionScheduler with one slot, which Open holds at first. It is also the handle of the running compaction.
 type scheduler struct {
-	db     pebble.DBForCompaction
-	offers sync.WaitGroup // calls to db that Unregister waits for
+	db      pebble.DBForCompaction
+	failure *failure
+	offers  sync.WaitGroup // calls to db that Unregister waits for
 
 	mu      sync.Mutex
 	busy    bool // the slot is taken
@@ -53,7 +83,7 @@ func (s *scheduler) Unregister() {
 func (s *scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy || s.closed {
+	if s.busy || s.closed || s.failure.err() != nil {
 		s.waiting = true
 		return false, nil
 	}
@@ -78,7 +108,7 @@ func (s *scheduler) Done() {
 func (s *scheduler) beginOffer(first bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || !first && !s.waiting {
+	if s.closed || s.failure.err() != nil || !first && !s.waiting {
 		s.busy = false
 		return false
 	}

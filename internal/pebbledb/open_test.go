@@ -3,7 +3,6 @@ package pebbledb
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -13,22 +12,13 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
-// fullFS fails to create the options file, which is one of the last steps of pebble.Open.
+// fullFS fails to rename the options file, which is one of the last steps of pebble.Open.
 type fullFS struct{ vfs.FS }
 
-func (f fullFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	if strings.HasSuffix(name, ".dbtmp") {
-		return nil, syscall.ENOSPC
-	}
-	return f.FS.Create(name, category)
-}
-
-type quietLogger struct{ pebble.Logger }
-
-func (quietLogger) Infof(string, ...any) {}
+func (fullFS) Rename(string, string) error { return syscall.ENOSPC }
 
 func options(fs vfs.FS) *pebble.Options {
-	return &pebble.Options{FS: fs, Logger: quietLogger{pebble.DefaultLogger}, L0CompactionThreshold: 2, L0StopWritesThreshold: 1000}
+	return &pebble.Options{FS: fs, L0CompactionThreshold: 2}
 }
 
 func must(t *testing.T, err error) {
@@ -36,6 +26,13 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func mustOpen(t *testing.T, o *pebble.Options) *Handle {
+	t.Helper()
+	h, err := Open("db", o, Owner{})
+	must(t, err)
+	return h
 }
 
 // flushTables writes n overlapping tables to level 0.
@@ -57,18 +54,16 @@ func TestFailedOpenStartsNoCompaction(t *testing.T) {
 	fs := vfs.NewMem()
 	idle := options(fs)
 	idle.DisableAutomaticCompactions = true
-	db, err := Open("db", idle)
-	must(t, err)
+	db := DB(mustOpen(t, idle))
 	flushTables(t, db, 8)
 	must(t, db.Set([]byte("key"), []byte("last"), pebble.Sync))
 	must(t, db.Close())
 
-	if _, err := Open("db", options(fullFS{fs})); !errors.Is(err, syscall.ENOSPC) {
+	if _, err := Open("db", options(fullFS{fs}), Owner{}); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("Open on a full disk: %v", err)
 	}
 
-	db, err = Open("db", options(fs))
-	must(t, err)
+	db = DB(mustOpen(t, options(fs)))
 	awaitCompaction(t, db)
 	value, closer, err := db.Get([]byte("key"))
 	must(t, err)
@@ -80,8 +75,7 @@ func TestFailedOpenStartsNoCompaction(t *testing.T) {
 }
 
 func TestCompactionsKeepRunning(t *testing.T) {
-	db, err := Open("db", options(vfs.NewMem()))
-	must(t, err)
+	db := DB(mustOpen(t, options(vfs.NewMem())))
 	for range 10 {
 		flushTables(t, db, 10)
 		awaitCompaction(t, db)
