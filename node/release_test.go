@@ -3,7 +3,9 @@ package node
 import (
 	"archive/tar"
 	"compress/gzip"
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -34,6 +36,7 @@ var releaseFixtures = []releaseFixture{
 	{"0.4.0", "56cce988", 5, []string{"plain", "tiered"}},
 	// In the diskless topic, a and b are tiered. The log has references to c and d, which are in WAL objects.
 	{"0.5.0", "60d7d946", 6, []string{"plain", "tiered", "diskless"}},
+	{"0.6.0", "5075914f", 7, []string{"plain", "tiered", "diskless"}},
 }
 
 // keepOffsets keeps the fixtures' committed offset from expiring.
@@ -71,6 +74,48 @@ func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
 		b.start(disk, keepOffsets)
 		b.expectStateOf(f)
 	})
+}
+
+// Release 0.6.0 wrote the fixture: 256 batches of 16 KB to each of three topics in turn. It then deleted one topic, and erased its batches one
+// by one. It also deleted the first 8 records of another. The holes are unpacked as zeros.
+func TestSmallHolesOfEarlierReleaseOpen(t *testing.T) {
+	t.Parallel()
+	for _, rebuild := range []bool{false, true} {
+		t.Run(fmt.Sprint("rebuild=", rebuild), func(t *testing.T) {
+			disk := env.NewMem()
+			err := unpack(disk, "testdata/holes-5075914f.tar.gz")
+			_, noList := disk.Size("data/wal/0000000001.wal.erased")
+			err = errors.Join(err, noList)
+			if rebuild {
+				err = errors.Join(err, disk.RemoveAll("data/index"))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			n := startNode(t, disk)
+			if r := n.dirs[0].engine.Recovery(); r.Rebuilt != rebuild || r.Logs != 2 || n.lost.records {
+				t.Errorf("recovery: %+v, loss: %+v", r, n.lost)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			for topic, next := range map[string]int64{"kept": 0, "trimmed": 8} {
+				consumer := client(t, n, kgo.ConsumeTopics(topic))
+				for next < 256 {
+					fetches := consumer.PollFetches(ctx)
+					if err := fetches.Err(); err != nil {
+						t.Fatalf("%s at %d: %v", topic, next, err)
+					}
+					for _, r := range fetches.Records() {
+						want := fmt.Sprintf("%s %d ", topic, next)
+						if r.Offset != next || string(r.Value) != want+strings.Repeat(".", 16000-len(want)) {
+							t.Fatalf("offset %d has %.20q, want %q", r.Offset, r.Value, want)
+						}
+						next++
+					}
+				}
+			}
+		})
+	}
 }
 
 // An earlier release would report holes as corruption.
