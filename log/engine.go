@@ -2,6 +2,7 @@ package log
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -126,7 +127,11 @@ func DefaultReserve(total uint64) int64 {
 
 // Open opens the engine of a directory, and recovers it after an unclean shutdown. Corruption of synced records is an
 // error that lists the corrupt ranges, unless Options.AcceptCorruption is set. A corrupt index is rebuilt.
-func Open(o Options) (*Engine, error) {
+func Open(o Options) (*Engine, error) { return OpenContext(context.Background(), o) }
+
+// OpenContext is Open, except that it stops between two files when ctx ends, and returns its error. That leaves the directory as a crash
+// would. ctx does not affect an open engine.
+func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
@@ -150,7 +155,7 @@ func Open(o Options) (*Engine, error) {
 	e.sync.init()
 	e.seal.init()
 	e.maintenance.init()
-	if err := e.recover(); err != nil {
+	if err := e.recover(ctx); err != nil {
 		e.files.closeAll()
 		if e.index != nil {
 			err = errors.Join(err, e.index.close())

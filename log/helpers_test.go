@@ -1,6 +1,7 @@
 package log
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"path/filepath"
@@ -96,6 +97,10 @@ func (w *world) env() env.Env { return env.Env{Clock: w.clock, Rand: w.rand, FS:
 const testDir = "/data/one"
 
 func (w *world) tryOpen(change func(*Options)) (*Engine, *Directory, error) {
+	return w.tryOpenContext(context.Background(), change)
+}
+
+func (w *world) tryOpenContext(ctx context.Context, change func(*Options)) (*Engine, *Directory, error) {
 	w.t.Helper()
 	d, err := OpenDirectory(w.env(), testDir, 1)
 	if err != nil {
@@ -105,7 +110,7 @@ func (w *world) tryOpen(change func(*Options)) (*Engine, *Directory, error) {
 	if change != nil {
 		change(&o)
 	}
-	e, err := Open(o)
+	e, err := OpenContext(ctx, o)
 	if err != nil {
 		_ = d.Close()
 		return nil, nil, err

@@ -30,6 +30,9 @@ func (r *replay) readAhead(each func(*frameHeader, *control) error) error {
 	invalid, stopped, passed := slices.Clone(r.invalid), r.stopped, r.missingChecked
 	defer func() { r.invalid, r.stopped, r.missingChecked = invalid, stopped, passed }()
 	for _, s := range r.chain {
+		if err := r.progress.interrupted(); err != nil {
+			return err
+		}
 		if err := r.checkMissingBefore(s.id); err != nil || r.stopped {
 			return err
 		}

@@ -2,6 +2,7 @@ package log
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 
 // recover opens the index, replays the unsealed files (replay.go), and starts a new WAL file that records where the WAL
 // ended.
-func (e *Engine) recover() error {
+func (e *Engine) recover(ctx context.Context) error {
 	began := e.env.Clock.Now()
 	var table *linkTable
 	if d := e.opts.Directory; d.Imported() {
@@ -43,7 +44,7 @@ func (e *Engine) recover() error {
 		return err
 	}
 	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted, table: table}
-	r.progress.reported = began
+	r.progress = replayProgress{reported: began, interrupted: ctx.Err}
 	r.loss.init(e)
 	e.seal.sealed, e.seal.storedNewest = state.sealed, state.newest
 	r.lastSequence, r.maxSequence = state.sequence, state.sequence

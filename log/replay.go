@@ -149,6 +149,9 @@ func (r *replay) run(ids []uint32) error {
 		if err := r.insertRuns(s.id); err != nil {
 			return err
 		}
+		if err := r.progress.interrupted(); err != nil {
+			return err
+		}
 		if err := r.replayFile(s, verified.next()); err != nil {
 			return err
 		}
@@ -173,6 +176,9 @@ func (r *replay) open(ids []uint32) error {
 		if id <= r.state.sealed {
 			r.addSealed(id)
 			continue
+		}
+		if err := r.progress.interrupted(); err != nil {
+			return err
 		}
 		path := filepath.Join(dir, fileName(id))
 		if err := r.makeDurable(path); err != nil {
@@ -288,7 +294,9 @@ func (r *replay) excludeUnlinking() error {
 	if r.state.sealed > 0 || r.neverSorted() {
 		return nil
 	}
-	r.survey()
+	if err := r.survey(); err != nil {
+		return err
+	}
 	unlinking := map[uint32]bool{}
 	if err := r.readAhead(func(_ *frameHeader, c *control) error { noteUnlink(c, unlinking); return nil }); err != nil {
 		return err

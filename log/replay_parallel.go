@@ -83,7 +83,7 @@ func (r *replay) visitIntact(s *scanner, each func(h *frameHeader, payload []byt
 }
 
 // survey sets scanner.surveyed for the intact files of the chain.
-func (r *replay) survey() {
+func (r *replay) survey() error {
 	files := prefetch(r.e, r.chain, func(s *scanner) (offsets []uint32) {
 		intact := r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
 			if h.kind == frameControl && needsReadAhead(payload) {
@@ -96,11 +96,16 @@ func (r *replay) survey() {
 		}
 		return offsets
 	})
+	defer files.close()
 	r.progress.total += len(r.chain)
 	for _, s := range r.chain {
+		if err := r.progress.interrupted(); err != nil {
+			return err
+		}
 		s.surveyed = files.next()
 		r.countFile()
 	}
+	return nil
 }
 
 // needsReadAhead reports whether a control frame has a record that the callers of replay.controls use, or an invalid one.
@@ -157,6 +162,7 @@ func withoutRecords(batches []byte) (out []byte) {
 type replayProgress struct {
 	done, total int
 	reported    time.Time
+	interrupted func() error // checked before each of them; see OpenContext
 }
 
 func (r *replay) countFile() {

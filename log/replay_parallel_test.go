@@ -1,6 +1,8 @@
 package log
 
 import (
+	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -84,6 +86,59 @@ func TestRebuildReportsItsProgress(t *testing.T) {
 		w.fault.Set(env.FaultHooks{})
 		if len(percents) < 5 || !slices.IsSorted(percents) || percents[0] > 25 || percents[len(percents)-1] != 100 {
 			t.Errorf("progress: %v", percents)
+		}
+	})
+}
+
+type checkedContext struct {
+	context.Context
+	check func() error
+}
+
+func (c checkedContext) Err() error { return c.check() }
+
+func TestInterruptedRebuildStopsWithinAFileAndLosesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		original := newWorld(t)
+		e := original.open(rewriting)
+		scattered(t, original, e)
+		mustRewrite(t, e)
+		flush(t, e)
+		want := contents(t, e)
+		for nth := 1; ; nth++ {
+			w := original.crashed(true)
+			checks, unchecked := 0, 0
+			check := func() error {
+				w.clock.Advance(progressInterval)
+				checks++
+				unchecked = 0
+				if checks >= nth {
+					return context.Canceled
+				}
+				return nil
+			}
+			e, _, err := w.tryOpenContext(checkedContext{t.Context(), check}, func(o *Options) {
+				manual(o)
+				o.Events.Recovering = func(string, int, int) {
+					unchecked++
+					w.clock.Advance(progressInterval)
+					if unchecked > 1 || checks >= nth {
+						t.Errorf("a further file was read after check %d", checks)
+					}
+				}
+			})
+			if err == nil && checks < nth && nth > 1 {
+				closeEngine(t, e)
+				return
+			}
+			if !errors.Is(err, context.Canceled) || errors.Is(err, ErrCorrupt) {
+				t.Fatalf("check %d: %v", nth, err)
+			}
+			e = w.open(manual)
+			mustEqual(t, "after an interruption", contents(t, e), want)
+			closeEngine(t, e)
+			inOrder(t, "after an interruption", w)
 		}
 	})
 }

@@ -45,6 +45,9 @@ func (r *replay) openSorted() error {
 		return err
 	}
 	for _, c := range listed {
+		if err := r.progress.interrupted(); err != nil {
+			return err
+		}
 		if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
 			if unlinking, err := r.isUnlinking(c.id); unlinking || err != nil {
 				if err != nil {
@@ -87,6 +90,9 @@ func (r *replay) oldestSourceWAL(id uint32) uint32 {
 // loadNext loads the sorted files that may contain the next runs to insert before the WAL file before.
 func (r *replay) loadNext(before uint32) error {
 	for len(r.toLoad) > 0 && r.toLoad[0].sourceWAL < before && (len(r.toInsert) == 0 || r.toLoad[0].sourceWAL <= r.toInsert[0].sourceWAL) {
+		if err := r.progress.interrupted(); err != nil {
+			return err
+		}
 		next := r.toLoad[0]
 		r.toLoad = r.toLoad[1:]
 		r.e.files.forget(next.id) // addSorted registers it again if it is readable
@@ -231,6 +237,9 @@ func (r *replay) applySorted(c fileEnd) error {
 func (r *replay) insertRuns(before uint32) error {
 	for {
 		if err := r.loadNext(before); err != nil || r.stopped || len(r.toInsert) == 0 || r.toInsert[0].sourceWAL >= before {
+			return err
+		}
+		if err := r.progress.interrupted(); err != nil {
 			return err
 		}
 		p := r.toInsert[0]

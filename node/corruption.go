@@ -138,11 +138,13 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 		n.log.Info("WAL writes", "dir", d.path, "mode", mode.String(), "reason", reason)
 	}
 	o.OnFailed = func(err error) { n.directoryFailed(d, err) }
-	e, err := log.Open(o)
+	e, err := log.OpenContext(n.o.starting, o)
 	n.dirsMu.Lock()
 	d.engine = e
 	n.dirsMu.Unlock()
 	switch {
+	case err != nil && errors.Is(err, n.o.starting.Err()):
+		return err // the directory has not failed
 	case errors.Is(err, log.ErrCorrupt) && repair == nil:
 		d.corruption = err // openCorruptDirectories decides, once the metadata is available
 		return nil

@@ -51,6 +51,9 @@ type Options struct {
 
 	catchUpTimeout time.Duration // zero selects defaultCatchUpTimeout
 	noSocketPairs  bool          // for tests in virtual time, which does not advance while a goroutine waits on a socket
+	// starting is the context of Start, which interrupts the recovery of the logs. It lacks server.max.startup.time.ms, because an index
+	// rebuild that exceeded that limit would start over forever.
+	starting context.Context
 }
 
 // Node is one StreamBus process: a broker, a controller or both.
@@ -120,6 +123,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.starting = ctx
 	o.catchUpTimeout = cmp.Or(o.catchUpTimeout, defaultCatchUpTimeout)
 	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
 	o.Env.Net = set.budget.descriptors.Cluster.Dialer(o.Env.Net)
