@@ -227,3 +227,19 @@ func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, erro
 		return fn(id, &r)
 	})
 }
+
+// holes returns the holes of all logs. A lookup for each log would take quadratic time (index_delete.go).
+func (x *index) holes() (map[tp][]hole, error) {
+	holes := map[tp][]hole{}
+	err := x.scan([]byte{keyHole}, []byte{keyHole + 1}, func(k, v []byte) (bool, error) {
+		var h hole
+		id, last, err := decodeOffsetKey(k)
+		err = errors.Join(err, h.decode(last, v))
+		holes[id] = append(holes[id], h)
+		return true, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return holes, nil
+}

@@ -15,6 +15,8 @@ type indexChange struct {
 	sets  map[byte][]keyValue // by the key's first byte
 	dels  []keyRange
 	arena arena
+	// candidates has the ranges of delExisting, by the key's first byte.
+	candidates map[byte][]keyRange
 	// entries are those of f, in the order of their logs.
 	entries  []logEntries
 	infos    map[uint32]*fileInfo // of the files that change
@@ -32,6 +34,7 @@ type indexChange struct {
 func (s *sealer) newChange() *indexChange {
 	return &indexChange{
 		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, growth: map[tp]int64{}, untiered: map[tp]offset{},
+		candidates: map[byte][]keyRange{},
 	}
 }
 
@@ -94,6 +97,9 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 			return nil, err
 		}
 	}
+	if err := b.resolveDeletions(); err != nil {
+		return nil, err
+	}
 	for _, h := range holes {
 		b.set(offsetKey(nil, keyHole, h.log, h.hole.last), h.hole.encode())
 	}
@@ -133,14 +139,6 @@ func (b *indexChange) del(start, end []byte) {
 	if string(start) < string(end) {
 		b.dels = append(b.dels, keyRange{start, end})
 	}
-}
-
-// delExisting is del for a range that is often empty. Range deletions are costly for all readers (maxTableDeletions).
-func (b *indexChange) delExisting(start, end []byte) error {
-	return b.s.e.index.scan(start, end, func(_, _ []byte) (bool, error) {
-		b.del(start, end)
-		return false, nil
-	})
 }
 
 // setFiles writes the info of each file that changed, and removes the files that were unlinked.
@@ -192,9 +190,7 @@ func (b *indexChange) addCapture(c *capture) error {
 		b.setState(id, c.state, c.delta)
 	}
 	if c.changes.restored {
-		if err := b.delExisting(logKey(nil, keyAborted, id), afterLog(nil, keyAborted, id)); err != nil {
-			return err
-		}
+		b.delExisting(logKey(nil, keyAborted, id), afterLog(nil, keyAborted, id))
 	}
 	for i := range c.aborted {
 		a := &c.aborted[i]
@@ -274,16 +270,12 @@ func (b *indexChange) removeObsoleteKeys(c *capture) error {
 	case ch.deleted:
 		b.deleted[id] = true
 		for _, kind := range logKeyKinds {
-			if err := b.delExisting(logKey(nil, kind, id), afterLog(nil, kind, id)); err != nil {
-				return err
-			}
+			b.delExisting(logKey(nil, kind, id), afterLog(nil, kind, id))
 		}
 		return nil
 	case ch.started:
 		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
-			if err := b.delExisting(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start)); err != nil {
-				return err
-			}
+			b.delExisting(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start))
 		}
 	}
 	if ch.truncated >= 0 {
@@ -356,16 +348,8 @@ func (b *indexChange) write() *indexWrite {
 			w.sets = append(w.sets, kv)
 		}
 	}
-	slices.SortFunc(b.dels, func(a, c keyRange) int { return bytes.Compare(a.start, c.start) })
-	for _, d := range b.dels {
-		if n := len(w.dels); n > 0 && bytes.Compare(d.start, w.dels[n-1].end) <= 0 {
-			if bytes.Compare(d.end, w.dels[n-1].end) > 0 {
-				w.dels[n-1].end = d.end
-			}
-			continue
-		}
-		w.dels = append(w.dels, d)
-	}
+	b.dels = mergeKeyRanges(b.dels)
+	w.dels = b.dels
 	return w
 }
 

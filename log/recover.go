@@ -278,20 +278,15 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 }
 
 func (e *Engine) loadHoles() error {
-	return e.index.scan([]byte{keyHole}, []byte{keyHole + 1}, func(k, v []byte) (bool, error) {
-		id, last, err := decodeOffsetKey(k)
-		if err != nil {
-			return false, err
-		}
-		var h hole
-		if err := h.decode(last, v); err != nil {
-			return false, err
-		}
+	holes, err := e.index.holes()
+	for id, ofLog := range holes {
 		if l := e.logs[id]; l != nil {
-			l.addHole(h)
+			for _, h := range ofLog {
+				l.addHole(h)
+			}
 		}
-		return true, nil
-	})
+	}
+	return err
 }
 
 // startNewFile creates the new active WAL file, whose first frame records where the WAL ended, and makes it durable.

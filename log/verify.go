@@ -73,6 +73,7 @@ type verifier struct {
 	// nothing.
 	rebuilding bool
 	gaps       map[tp]*gapFinder
+	holes      map[tp][]hole // nil until a gapFinder needs them
 	// open is the file that was read last for the digests.
 	open     env.File
 	openFile uint32

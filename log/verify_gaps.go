@@ -121,13 +121,11 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g, x.scan(logKey(nil, keyHole, id), afterLog(nil, keyHole, id), func(k, value []byte) (bool, error) {
-		var h hole
-		_, last, err := decodeOffsetKey(k)
-		err = errors.Join(err, h.decode(last, value))
-		g.holes = append(g.holes, h)
-		return true, err
-	})
+	if v.holes == nil {
+		v.holes, err = x.holes()
+	}
+	g.holes = v.holes[id]
+	return g, err
 }
 
 // skip advances past an entry whose batches are not examined: a linked file, or a frame that was reported as corrupt.
