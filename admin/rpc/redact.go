@@ -7,6 +7,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"regexp"
+
+	"github.com/streambus/streambus/internal/redact"
 )
 
 const (
@@ -16,14 +18,13 @@ const (
 )
 
 var (
-	userOfURL    = regexp.MustCompile(`(://)[^/\s"'@]+@`)
 	secretPair   = regexp.MustCompile(`(` + secretNamePattern + `\\?["']?\s*[=:]\s*)(` + stringPattern + `|` + escapedStringPattern + `|'[^'\n]*'|"[^"\n]+|[^\s,;&"\]})]+)`)
 	secretMember = regexp.MustCompile(`(` + secretNamePattern + `":\s*)` + stringPattern)
 	jsonString   = regexp.MustCompile(stringPattern)
 )
 
 func redactText(text []byte) []byte {
-	return secretPair.ReplaceAll(userOfURL.ReplaceAll(text, []byte("${1}[hidden]@")), []byte(`${1}[hidden]`))
+	return secretPair.ReplaceAll([]byte(redact.URLs(string(text))), []byte(`${1}[hidden]`))
 }
 
 // redactJSON changes only the contents of strings, so a valid document stays valid.

@@ -1,13 +1,13 @@
 package changes
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/redact"
 	"github.com/streambus/streambus/security/audit"
 )
 
@@ -68,9 +68,6 @@ func configNames(resource string, settings []setting) string {
 	return names(all...)
 }
 
-// urlCredentials matches the user name and password in a URL.
-var urlCredentials = regexp.MustCompile(`://[^/\s]*@`)
-
 func (l *List) settings(resource string, code int16, kind kmsg.ConfigResourceType, settings []setting) {
 	for _, s := range settings {
 		value := "=[hidden]"
@@ -78,7 +75,7 @@ func (l *List) settings(resource string, code int16, kind kmsg.ConfigResourceTyp
 		case s.value == nil || s.op == kmsg.IncrementalAlterConfigOpDelete:
 			value = ""
 		case isPublic(kind, s.name, code):
-			value = "=" + strconv.Quote(audit.Truncate(urlCredentials.ReplaceAllLiteralString(*s.value, "://[hidden]@"), maxValueBytes))
+			value = "=" + strconv.Quote(audit.Truncate(redact.URLs(*s.value), maxValueBytes))
 		}
 		l.add(resource, code, "%v %v %s%s", s.op, kind, names(s.name), value)
 	}
