@@ -49,13 +49,18 @@ func (f *fatal) failed() bool {
 }
 
 // unlessFailed runs a call that waits for the Raft library, whose goroutines halt at a fatal error. It then returns that error.
-func (f *fatal) unlessFailed(call func() error) error {
-	result := make(chan error, 1)
-	go func() { result <- call() }()
+func unlessFailed[T any](f *fatal, call func() (T, error)) (T, error) {
+	var value, zero T
+	var err error
+	returned := make(chan struct{})
+	go func() {
+		value, err = call()
+		close(returned)
+	}()
 	select {
-	case err := <-result:
-		return err
+	case <-returned:
+		return value, err
 	case <-f.done:
-		return f.cause
+		return zero, f.cause
 	}
 }

@@ -212,7 +212,15 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	if err := q.identities.checkOwnIdentity(); err != nil {
 		return err
 	}
-	r, err := q.newRaft(config)
+	var store raftStore = haltingStore{q.store, q.fatal}
+	if q.options.wrapStore != nil {
+		store = q.options.wrapStore(store)
+	}
+	var transport raft.Transport = q.transport
+	if q.options.wrapTransport != nil {
+		transport = q.options.wrapTransport(q.transport)
+	}
+	r, err := unlessFailed(q.fatal, func() (*raft.Raft, error) { return raft.NewRaft(config, q.fsm, store, store, q.snapshots, transport) })
 	if err != nil {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
@@ -238,27 +246,6 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		q.transport.campaign(q.id)
 	}
 	return nil
-}
-
-// newRaft starts the Raft library. That reads and writes the store, so it may halt (haltingStore).
-func (q *Quorum) newRaft(config *raft.Config) (*raft.Raft, error) {
-	var store raftStore = haltingStore{q.store, q.fatal}
-	if q.options.wrapStore != nil {
-		store = q.options.wrapStore(store)
-	}
-	var transport raft.Transport = q.transport
-	if q.options.wrapTransport != nil {
-		transport = q.options.wrapTransport(q.transport)
-	}
-	var r *raft.Raft
-	err := q.fatal.unlessFailed(func() (err error) {
-		r, err = raft.NewRaft(config, q.fsm, store, store, q.snapshots, transport)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return r, nil
 }
 
 // bootstrap writes the initial Raft configuration into a new directory, if this node is an initial voter. It returns an
@@ -354,30 +341,25 @@ func (q *Quorum) close() error {
 	// The listener closes first, so that the probes of nodes that lose their connection are refused (isDead).
 	_ = q.stream.closeListener()
 	q.closeMemberConns()
-	if q.fatal.failed() || q.fs.full() {
-		return q.closeWithoutWaiting()
-	}
-	err := q.fatal.unlessFailed(func() error {
-		err := q.raft.Load().Shutdown().Error() // closes the transport, which closes the stream
-		q.feed.close()
-		q.running.Wait()
-		return err
-	})
-	if q.fatal.failed() {
-		return errors.Join(err, q.closeWithoutWaiting())
+	var stopped bool
+	var err error
+	if !q.fatal.failed() && !q.fs.full() {
+		stopped, err = unlessFailed(q.fatal, func() (bool, error) {
+			err := q.raft.Load().Shutdown().Error() // closes the transport, which closes the stream
+			q.feed.close()
+			q.running.Wait()
+			return true, err
+		})
 	}
 	q.fs.close()
-	return errors.Join(err, q.store.close())
-}
-
-// closeWithoutWaiting closes a quorum whose Raft library cannot shut down.
-func (q *Quorum) closeWithoutWaiting() error {
-	q.fs.close()
+	if stopped {
+		return errors.Join(err, q.store.close())
+	}
 	go q.feed.close()
 	if q.fatal.failed() {
 		go func() { _ = q.store.close() }() // the disk may hang; the failure is already reported
 	}
-	return q.transport.Close()
+	return errors.Join(err, q.transport.Close())
 }
 
 // StepDown transfers the leadership to another voter, if this node leads. Otherwise the other voters would have to notice first that the
