@@ -245,7 +245,7 @@ func (m metadataBuilder) partition(topic *controller.Topic, p *controller.Partit
 		leader = controller.NoLeader
 	}
 	out.Partition, out.Leader, out.LeaderEpoch = int32(p.ID), leader, int32(p.LeaderEpoch)
-	out.Replicas, out.ISR, out.OfflineReplicas = p.Replicas, p.ISR, m.offline(p.Replicas)
+	out.Replicas, out.ISR, out.OfflineReplicas = p.Replicas, p.ISR, m.offline(topic, p)
 	if m.version == 0 {
 		out.Replicas, out.ISR = m.online(p.Replicas), m.online(p.ISR)
 	}

@@ -134,7 +134,7 @@ func (p *topicPage) partition(t *controller.Topic, from *controller.Partition) k
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	leader, _ := p.leader(t, from)
 	out.Partition, out.LeaderID, out.LeaderEpoch = int32(from.ID), leader, int32(from.LeaderEpoch)
-	out.Replicas, out.ISR, out.OfflineReplicas = from.Replicas, from.ISR, p.offline(from.Replicas)
+	out.Replicas, out.ISR, out.OfflineReplicas = from.Replicas, from.ISR, p.offline(t, from)
 	out.EligibleLeaderReplicas, out.LastKnownELR = orEmpty(from.ELR), orEmpty(from.LastKnownELR)
 	return out
 }

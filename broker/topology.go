@@ -19,6 +19,8 @@ type topology struct {
 	// alive caches the sorted ids for which isAlive is true; see withAliveCache. If it is nil, isAlive consults the
 	// image.
 	alive []int32
+
+	noneReported bool // withAliveCache has found that no broker reports offline replicas
 }
 
 func (c *conn) topology(image *controller.Image) topology {
@@ -83,6 +85,7 @@ func (t topology) withAliveCache() topology {
 	}
 	slices.Sort(alive)
 	t.alive = alive
+	t.noneReported = !controller.OfflineReplicas{Image: t.image}.Exist()
 	return t
 }
 
@@ -96,11 +99,12 @@ func (t topology) isAlive(id int32) bool {
 	return ok && !b.Fenced && t.reachable(b)
 }
 
-// offline returns the replicas that the client can't reach.
-func (t topology) offline(replicas []int32) []int32 {
+// offline returns the replicas that the client can't reach, or whose broker cannot serve them.
+func (t topology) offline(topic *controller.Topic, p *controller.Partition) []int32 {
 	var out []int32
-	for _, id := range replicas {
-		if !t.isAlive(id) {
+	reported := controller.OfflineReplicas{Image: t.image}
+	for _, id := range p.Replicas {
+		if !t.isAlive(id) || !t.noneReported && reported.Has(topic.ID, p, id) {
 			out = append(out, id)
 		}
 	}

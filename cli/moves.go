@@ -316,7 +316,7 @@ func (m *reassigner) reportStalled(topics kadm.TopicDetails, inProgress []*Parti
 		if d.Leader < 0 {
 			why = "it has no leader"
 		} else if i := slices.IndexFunc(p.To, func(id int32) bool { return slices.Contains(d.OfflineReplicas, id) }); i >= 0 {
-			why = fmt.Sprintf("broker %d is offline", p.To[i])
+			why = fmt.Sprintf("the replica on broker %d is offline", p.To[i])
 		}
 		m.o.Say(fmt.Sprintf("reassignment of %s:%d has stalled for %v: %s", p.Topic, p.Partition, moveStallTimeout, why))
 	}

@@ -184,6 +184,7 @@ func (d *decision) unregisterBroker(c UnregisterBroker) error {
 	delete(d.sessions, c.ID)
 	d.emit(&BrokerUnregistered{ID: c.ID, Epoch: b.Epoch})
 	d.emit(slowReplicaField.replaceAll(d.img, brokerResource(c.ID), nil)...)
+	d.emit(offlineReplicaField.replaceAll(d.img, brokerResource(c.ID), nil)...)
 	// The directory IDs are deleted with the registration, so a successor with an empty disk could not be detected
 	// later. The replicas are therefore treated as lost now.
 	e := d.election()

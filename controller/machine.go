@@ -159,6 +159,8 @@ func (d *decision) decide(c Command) (any, error) {
 		return nil, d.replicasCorrupted(c)
 	case ReportLogs:
 		return nil, c.decide(d)
+	case ReportOfflineReplicas:
+		return nil, c.decide(d)
 	case ReportSlowReplicas:
 		return nil, c.decide(d)
 	case BrokerHeartbeat:

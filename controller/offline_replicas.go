@@ -68,3 +68,58 @@ func (e election) offline(topic kafkaproto.TopicID, p *Partition, broker int32) 
 	l, ok := e.currentReport(topic, p, broker)
 	return ok && l.offline()
 }
+
+// ReportOfflineReplicas lists all offline replicas of a broker, and replaces its previous report. It only informs clients (KIP-112), and
+// affects no election. The broker repeats it while OfflineReplicas.Outdated is true. The result is nil.
+//
+// Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
+type ReportOfflineReplicas struct {
+	BrokerID    int32
+	BrokerEpoch int64
+	Partitions  []kafkaproto.TopicPartition
+}
+
+func (ReportOfflineReplicas) command() {}
+
+func (c ReportOfflineReplicas) decide(d *decision) error {
+	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
+		return err
+	}
+	d.emit(OfflineReplicas{d.img}.changes(c)...)
+	return nil
+}
+
+// OfflineReplicas is a view of the brokers' reports in an image.
+type OfflineReplicas struct{ Image *Image }
+
+// Has reports whether a broker has reported its replica as offline. A report ends with the broker epoch, because the next process may
+// run a release that would never withdraw it.
+func (o OfflineReplicas) Has(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
+	epoch, reported := offlineReplicaField.ofReplica(o.Image, topic, p, broker)
+	if !reported {
+		return false
+	}
+	b, ok := o.Image.Broker(broker)
+	return ok && uint64(b.Epoch) == epoch
+}
+
+// Exist reports cheaply whether any replica may be offline.
+func (o OfflineReplicas) Exist() bool {
+	for range o.Image.ConfigNames(offlineReplicasConfig) {
+		return true
+	}
+	return false
+}
+
+// Outdated reports whether the controller would act on a report.
+func (o OfflineReplicas) Outdated(c ReportOfflineReplicas) bool { return len(o.changes(c)) > 0 }
+
+func (o OfflineReplicas) changes(c ReportOfflineReplicas) []Event {
+	epochs := make(map[string]uint64, len(c.Partitions))
+	for _, id := range c.Partitions {
+		if p, ok := o.Image.Partition(id); ok && slices.Contains(p.Replicas, c.BrokerID) {
+			epochs[replicaKey(id.Topic, p)] = uint64(c.BrokerEpoch)
+		}
+	}
+	return offlineReplicaField.replaceAll(o.Image, brokerResource(c.BrokerID), epochs)
+}

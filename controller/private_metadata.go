@@ -23,15 +23,16 @@ const (
 	lostReplicasConfig ConfigKind = 111
 	recoveryConfig     ConfigKind = 112
 	// PendingRolesConfig is the kind of the records of SetPendingRole. The resource has no name, and its keys are node IDs.
-	PendingRolesConfig  ConfigKind = 113
-	deletedTopicsConfig ConfigKind = 114
-	replicaMarksConfig  ConfigKind = 115
-	writerTokenConfig   ConfigKind = 117
-	restoreConfig       ConfigKind = 119
-	timelineConfig      ConfigKind = 120
-	slowReplicasConfig  ConfigKind = 123
-	disklessConfig      ConfigKind = 124
-	catalogKeysConfig   ConfigKind = 125
+	PendingRolesConfig    ConfigKind = 113
+	deletedTopicsConfig   ConfigKind = 114
+	replicaMarksConfig    ConfigKind = 115
+	writerTokenConfig     ConfigKind = 117
+	restoreConfig         ConfigKind = 119
+	timelineConfig        ConfigKind = 120
+	slowReplicasConfig    ConfigKind = 123
+	disklessConfig        ConfigKind = 124
+	catalogKeysConfig     ConfigKind = 125
+	offlineReplicasConfig ConfigKind = 126
 )
 
 // privateKind is an entry of privateKinds. All fields are required.
@@ -80,6 +81,12 @@ var privateKinds = []privateKind{
 		kind:            slowReplicasConfig,
 		fields:          []anyField{slowReplicaField},
 		onRestore:       dropOnFullRestore,
+		onTopicDeletion: dropReplicaRecords,
+	},
+	{
+		kind:            offlineReplicasConfig,
+		fields:          []anyField{offlineReplicaField},
+		onRestore:       dropOnRestore, // every broker registers and reports again
 		onTopicDeletion: dropReplicaRecords,
 	},
 	{
@@ -133,7 +140,7 @@ var (
 	// Package takeover encodes and checks this snapshot.
 	originField = textField(OriginConfig, "metadata")
 
-	// The resource of these three is brokerResource, and the key is replicaKey.
+	// The resource of these four is brokerResource, and the key is replicaKey.
 	//
 	// An invalid record makes no replica eligible again, but elections still prefer the other replicas (Image.replicaEmpty).
 	lostReplicaField = newField(lostReplicasConfig, "", lostReplicaCodec, lostReplica{invalid: true})
@@ -142,6 +149,8 @@ var (
 	replicaMarkField = newField(replicaMarksConfig, "", enumCodec(markUnclean, markStale, markWitness), markUnclean)
 	// A slow mark is only a preference, so an invalid one is ignored. The broker's next report replaces it.
 	slowReplicaField = newField(slowReplicasConfig, "", slowReplicaCodec, slowReplica{})
+	// The value is the broker epoch in which the replica is offline. No broker has epoch 0.
+	offlineReplicaField = newField(offlineReplicasConfig, "", uintCodec(10), 0)
 
 	recoveryIDField = textField(recoveryConfig, "id")
 	// The resource is fencedVoters, the key is a Raft server ID, and the value is the ID of the recovery that removed

@@ -144,6 +144,7 @@ func TestPrivateFieldsKeepTheirStoredText(t *testing.T) {
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markSlow, 26}, "123 k=slow 26")
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markResigned, 26}, "123 k=resigned 26")
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markReturning, 26}, "123 k=returning 26")
+	pin(t, offlineReplicaField.withKey("k"), 26, "126 k=26")
 	pin(t, catalogKeyField, "00ff", "125 key=00ff")
 	pin(t, catalogKeyExpiresField, 1700000000000, "125 expires=1700000000000")
 }

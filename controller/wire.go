@@ -108,6 +108,7 @@ var commandCodecs = []commandCodec{
 	codecOf[SwapIcebergState, none](func(c *coder, v *SwapIcebergState) { v.code(c) }, nil),
 	codecOf[AdvanceUploadEpoch, none](func(c *coder, v *AdvanceUploadEpoch) { v.code(c) }, nil),
 	codecOf[AddCatalogKey, none](func(c *coder, v *AddCatalogKey) { v.code(c) }, nil),
+	codecOf[ReportOfflineReplicas, none](func(c *coder, v *ReportOfflineReplicas) { (*ReportSlowReplicas)(v).code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -191,6 +192,8 @@ func commandKind(c Command) uint64 {
 		return 38
 	case AddCatalogKey:
 		return 39
+	case ReportOfflineReplicas:
+		return 40
 	}
 	return 0
 }
@@ -201,7 +204,7 @@ func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasCorrupted, BindStore, SwapWriterToken,
 		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas, SwapIcebergState,
-		AdvanceUploadEpoch, AddCatalogKey:
+		AdvanceUploadEpoch, AddCatalogKey, ReportOfflineReplicas:
 		return true
 	}
 	return false

@@ -34,6 +34,7 @@ var exchanges = []struct {
 	{FenceBroker{ID: 3, Epoch: 4}, nil},
 	{ReplicasCorrupted{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
 	{ReportSlowReplicas{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
+	{ReportOfflineReplicas{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
 	{BrokerHeartbeat{ID: 3, Epoch: 4, WantFenced: true, WantShutdown: true}, BrokerHeartbeatResult{Fenced: true, ShutdownAllowed: true}},
 	{UnregisterBroker{ID: 300}, nil},
 	{CreateTopics{Topics: []CreateTopic{

@@ -210,6 +210,7 @@ func (s *applyStep) stopIfDirFailed(p *Partition, part *controller.Partition) bo
 
 // reportLost reports the replicas that cannot be served to the controller.
 func (s *applyStep) reportLost() {
+	defer s.m.proposals.offline.start(s.next)
 	if len(s.lost) == 0 {
 		return
 	}

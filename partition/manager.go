@@ -168,6 +168,7 @@ func NewManager(o Options) *Manager {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.proposals.m, m.fetchers.m, m.corruption.m, m.moves.m = m, m, m, m
 	m.proposals.logs.m = m
+	m.proposals.offline.m = m
 	m.corruption.uncleanStart = o.Unproven
 	m.setThrottles()
 	m.fetchers.resize()
@@ -256,6 +257,7 @@ func (m *Manager) Close() {
 	m.proposals.close()
 	m.corruption.close()
 	m.proposals.logs.close()
+	m.proposals.offline.close()
 	m.proposals.disks.close()
 	m.moves.close()
 	m.applyMu.Lock()

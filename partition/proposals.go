@@ -22,6 +22,7 @@ const proposalBackoff = 50 * time.Millisecond
 // into one command, and has one command in flight at a time. Its goroutine runs only while there are proposals.
 type proposalSender struct {
 	logs     logReporter // reports logs for leader elections
+	offline  offlineReporter
 	disks    diskMonitor // reports replicas on slow disks
 	m        *Manager
 	counters isrCounters

@@ -203,7 +203,7 @@ func (l *process) try(cmd controller.Command, tries int, givenUp func() bool, do
 func toleratesDelay(cmd controller.Command) bool {
 	switch cmd.(type) {
 	case controller.BrokerHeartbeat, controller.UnfenceBroker, controller.AlterPartition, controller.ReplicasCorrupted, controller.ReportLogs,
-		controller.ReportSlowReplicas:
+		controller.ReportSlowReplicas, controller.ReportOfflineReplicas:
 		return true
 	}
 	return false
