@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/tier"
@@ -29,6 +30,8 @@ type Target struct {
 	Broker bool // it has partitions, and is not a controller alone
 	// Dirs are its data directories (log.dirs). They must be empty, or not exist.
 	Dirs []string
+	// MetadataDir is metadata.log.dir, or "". A restore does not write there, but rejects the metadata of an earlier cluster.
+	MetadataDir string
 	// Progress is called with the bytes that have come.
 	Progress func(bytes int64)
 	// Planned, if set, is called with the restore point before any records are copied.
@@ -90,7 +93,7 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	if _, ok := p.image.Broker(o.NodeID); !ok && o.Broker {
 		return Restored{}, fmt.Errorf("cluster %s had no broker %d: set node.id (--node-id) to one of its broker ids", c.Cluster, o.NodeID)
 	}
-	if err := checkEmpty(o.Env.FS, o.Dirs); err != nil && !o.DryRun {
+	if err := checkEmpty(o.Env.FS, metadatadir.All(o.Dirs, o.MetadataDir)); err != nil && !o.DryRun {
 		return Restored{}, err
 	}
 	d, err := timeline.Read(ctx, c.store, c.root)
@@ -212,7 +215,7 @@ func (r *restore) openDirectories() error {
 		}
 		r.engines = append(r.engines, e)
 	}
-	return nil
+	return log.RecordDirectories(r.dirs)
 }
 
 func (r *restore) run(ctx context.Context, p Point) (err error) {

@@ -3,10 +3,10 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/tier/timeline"
 )
@@ -15,15 +15,15 @@ import (
 // found the quorum anew. No log is changed. With dryRun it only checks.
 func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, err error) {
 	dir := o.Dirs[0]
-	names, err := o.Env.FS.List(filepath.Join(dir, "raft"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	holder, err := metadatadir.Find(o.Env.FS, metadatadir.All(o.Dirs, o.MetadataDir))
+	if err != nil {
 		return Restored{}, err
 	}
-	if len(names) > 0 {
-		return Restored{}, fmt.Errorf("%s has metadata: if it is beyond repair, stop all nodes and move the raft directory aside on each", dir)
+	if holder != "" {
+		return Restored{}, fmt.Errorf("%s has metadata: if it is beyond repair, stop all nodes and move the raft directory aside on each", holder)
 	}
 	if _, err := o.Env.FS.ReadFile(filepath.Join(dir, "meta.properties")); err != nil {
-		return Restored{}, fmt.Errorf("%s is not a data directory: %w", dir, err)
+		return Restored{}, fmt.Errorf("%s is not a data directory (if it is a new disk, list another one first in log.dirs): %w", dir, err)
 	}
 	d, err := log.OpenDirectory(o.Env, dir, o.NodeID)
 	if err != nil {

@@ -47,7 +47,8 @@ var (
 	metadataDiverged = &Check{"metadata_diverged", Critical, "The metadata of nodes differs from the active controller's",
 		"The node reloads its metadata by itself. If this lasts, make sure that another voter is the active controller", "MetadataDiverged"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
-		"Repair or replace the disk, then restart the node. Replacing it loses the records that no other replica has; `partition_offline` has the steps that keep the rest", "DiskFailed"}
+		"Repair or mount the disk, then restart the node. If you replace it, first create an empty file named `replaced` in the new log directory. " +
+			"Replacing it loses the records that no other replica has; `partition_offline` has the steps that keep the rest", "DiskFailed"}
 	diskStalled = &Check{"disk_stalled", Critical, "Disks do not complete writes",
 		"Check the disk and its connection. The node resumes when the disk does", "DiskStalled"}
 	diskFull = &Check{"disk_full", Critical, "Disks are full and reject writes",

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -51,6 +53,10 @@ const (
 	// These replace the two versions above after MarkForked.
 	forkedMetaVersion         = 3
 	forkedImportedMetaVersion = 4
+	// movedMetaVersions is added to the version while the directory has metadatadir.NoteMetadataDir. Releases that expect the metadata in
+	// the first log directory would start without it, or under another voter's ID.
+	movedMetaVersions = 4
+	maxMetaVersion    = forkedImportedMetaVersion + movedMetaVersions
 )
 
 // OpenDirectory locks a data directory, and creates it if it does not exist.
@@ -262,6 +268,9 @@ func (m *metaProperties) encode() string {
 	case m.imported:
 		version = importedMetaVersion
 	}
+	if slices.ContainsFunc(m.extra, func(line string) bool { return strings.HasPrefix(line, metadatadir.NoteMetadataDir+"=") }) {
+		version += movedMetaVersions
+	}
 	fmt.Fprintf(&b, "version=%d\nnode.id=%d\ndirectory.id=%s\n", version, m.node, kafkaproto.TopicID(m.directory))
 	if m.cluster != "" {
 		fmt.Fprintf(&b, "cluster.id=%s\n", escape(m.cluster))
@@ -362,8 +371,11 @@ func (m *metaProperties) decodeVersion(text string) error {
 	if err != nil {
 		return fmt.Errorf("%w: version %q", ErrCorrupt, text)
 	}
-	if v > forkedImportedMetaVersion {
-		return fmt.Errorf("%w: version %d, this release supports up to %d", ErrNewerFormat, v, forkedImportedMetaVersion)
+	if v > maxMetaVersion {
+		return fmt.Errorf("%w: version %d, this release supports up to %d", ErrNewerFormat, v, maxMetaVersion)
+	}
+	if v > movedMetaVersions {
+		v -= movedMetaVersions
 	}
 	m.imported = v == importedMetaVersion || v == forkedImportedMetaVersion
 	m.forked = v >= forkedMetaVersion

@@ -3,6 +3,9 @@ package log
 import (
 	"slices"
 	"strings"
+
+	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Notes are additional keys in meta.properties (docs/format/meta.md). They record, for example, which data directories
@@ -37,4 +40,21 @@ func (d *Directory) SetNote(key, value string) error {
 		m.extra = append(m.extra, key+"="+strings.Join(strings.Fields(value), " "))
 	}
 	return d.store(m)
+}
+
+// RecordDirectories stores in each of a new node's directories the IDs of all of them, by which the node notices a missing one.
+func RecordDirectories(dirs []*Directory) error {
+	if len(dirs) == 1 {
+		return nil
+	}
+	var ids []string
+	for _, d := range dirs {
+		ids = append(ids, kafkaproto.TopicID(d.ID()).String())
+	}
+	for _, d := range dirs {
+		if err := d.SetNote(metadatadir.NoteLogDirs, strings.Join(ids, ",")); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/streambus/streambus/config"
 )
@@ -42,6 +43,21 @@ func TestBudgetSizesTheCleaner(t *testing.T) {
 		b, err := readBudget(c)
 		if (err != nil) != (want == 0) || err == nil && b.cleanerBytes(c) != want {
 			t.Errorf("%s: got %d, error %v", settings, b.cleanerBytes(c), err)
+		}
+	}
+}
+
+func TestFlushSchedulerIntervalOnlyShortensTheInterval(t *testing.T) {
+	for settings, want := range map[string]time.Duration{
+		"":                                     0,
+		"log.flush.scheduler.interval.ms=20":   20 * time.Millisecond,
+		"log.flush.scheduler.interval.ms=3000": 0,
+		"log.flush.scheduler.interval.ms=20 log.flush.interval.ms=1000": time.Second,
+	} {
+		cfg, _, err := config.Load(config.Sources{Set: strings.Fields(settings)})
+		noErrors(t, err)
+		if got := flushInterval(cfg); got != want {
+			t.Errorf("%q: the interval is %v, want %v", settings, got, want)
 		}
 	}
 }

@@ -2,9 +2,7 @@ package node
 
 import (
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"path/filepath"
 	"slices"
@@ -56,11 +54,16 @@ func bootstrapUsers(o *Options) (users []controller.ScramSet, err error) {
 
 // formattedUsers returns the users of `kafka-storage format --add-scram`.
 func formattedUsers(o *Options) ([]security.ScramUser, error) {
-	name := filepath.Join(o.Config.List("log.dirs")[0], security.ScramBootstrapFile)
-	data, err := o.Env.FS.ReadFile(name)
-	if errors.Is(err, fs.ErrNotExist) {
+	dirs := o.Config.List("log.dirs")
+	i := slices.IndexFunc(dirs, func(dir string) bool {
+		names, _ := o.Env.FS.List(dir) // an unreadable directory is offline
+		return slices.Contains(names, security.ScramBootstrapFile)
+	})
+	if i < 0 {
 		return nil, nil
 	}
+	name := filepath.Join(dirs[i], security.ScramBootstrapFile)
+	data, err := o.Env.FS.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}

@@ -299,8 +299,8 @@ func TestReplicasOfFailedLogDirLeaveISRAndAreRebuilt(t *testing.T) {
 		})
 		send("three")
 		stopNode(t, nodes[2])
-		left := mem.CrashClone(vfs.CrashCloneCfg{})                                          // the process that failed has left its index open
-		if err := errors.Join(left.RemoveAll("other"), left.MkdirAll("other")); err != nil { // a new disk
+		left := mem.CrashClone(vfs.CrashCloneCfg{}) // the process that failed has left its index open
+		if err := errors.Join(left.RemoveAll("other"), newDisk(left, "other")); err != nil {
 			t.Fatal(err)
 		}
 		back := startNode(t, left, "node.id=2", twoDirs, join)
@@ -368,7 +368,7 @@ func TestReturningLogDirDoesNotOverrideItsReplacement(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		other := spreadAndStop(t, fs)
-		if err := errors.Join(fs.Rename("other", "away"), fs.MkdirAll("other")); err != nil {
+		if err := errors.Join(fs.Rename("other", "away"), newDisk(fs, "other")); err != nil {
 			t.Fatal(err)
 		}
 		n, err := tryNode(t, fs, twoDirs)

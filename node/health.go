@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"runtime/debug"
+	"slices"
 
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
@@ -41,6 +42,9 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
 		IdentityProviders: sasl.MonitorProviders(builders...),
+	}
+	if !slices.Contains(n.layout.Logs, n.layout.Metadata) {
+		s.MetadataDir = n.layout.Metadata.Path
 	}
 	s.Production = productionChecker{
 		config: n.o.Config, settings: &n.settings, image: n.quorum.Image, policy: n.secret.policy, tls: n.listenerSecurity.tls, access: n.http.access,

@@ -165,6 +165,7 @@ func TestHealthOfMissingDirectory(t *testing.T) {
 		}
 		n, o := startOnCall(t, fs, twoDirs)
 		o.finds(fmt.Sprintf("partition_offline orders:%d: replicas [1], waits for broker 1; broker 1 cannot serve it: its log is missing", other[0]))
+		o.finds("disk_failed other/replaced")
 		stopNode(t, n)
 		o.check(fs.RemoveAll("other"))
 		o.check(fs.Rename("away", "other"))

@@ -14,11 +14,23 @@ import (
 // openImport replaces the configured directories with those that `streambus import` has created from them, if there was
 // an import.
 func (n *Node) openImport() error {
-	imported, err := disk.LayoutOf(n.o.Env, n.o.Config).Open()
+	layout := disk.LayoutOf(n.o.Env, n.o.Config)
+	imported, err := layout.Open()
 	if imported != nil {
-		n.kafka.imported, n.settings.dirs, n.settings.metadataDir = imported, imported.Dirs, ""
+		n.kafka.imported = imported
+		n.settings.dirs = imported.Dirs
 	}
+	n.settings.metadataDir = layout.MetadataDir()
 	return err
+}
+
+// hasBootstrapImage reports whether a restore has left metadata in dir, or an import has left any.
+func (n *Node) hasBootstrapImage(dir string) bool {
+	image, _ := backup.ReadImage(n.o.Env.FS, dir) // an unreadable image is of no use
+	if image == nil && n.kafka.imported != nil {
+		image, _ = n.kafka.imported.Image()
+	}
+	return image != nil
 }
 
 // bootstrapImage returns the metadata that a restore or an import has left for bootstrapping the cluster, or nil. For
@@ -30,7 +42,11 @@ func (n *Node) bootstrapImage() (*controller.Image, *quorum.KafkaEnd, error) {
 				"To replace one disk of a node, start with an empty directory in its place", dir)
 		}
 	}
-	image, err := backup.ReadImage(n.o.Env.FS, n.settings.dirs[0])
+	var image *controller.Image
+	var err error
+	if first := n.dirs[0]; first.dir != nil {
+		image, err = backup.ReadImage(n.o.Env.FS, first.path)
+	}
 	if image != nil || err != nil || n.kafka.imported == nil {
 		return image, nil, err
 	}
@@ -45,7 +61,11 @@ func (n *Node) bootstrapImage() (*controller.Image, *quorum.KafkaEnd, error) {
 // removeBootstrapImage records that the cluster has been bootstrapped, so that later startups do not use the image
 // again.
 func (n *Node) removeBootstrapImage() error {
-	if err := backup.RemoveImage(n.o.Env.FS, n.settings.dirs[0]); err != nil || n.kafka.imported == nil {
+	var err error
+	if first := n.dirs[0]; first.dir != nil {
+		err = backup.RemoveImage(n.o.Env.FS, first.path)
+	}
+	if err != nil || n.kafka.imported == nil {
 		return err
 	}
 	return n.kafka.imported.Joined()

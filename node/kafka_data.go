@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/takeover/disk"
 )
 
@@ -67,15 +68,20 @@ func findKafkaData(f env.FS, dir string) string {
 // some, the decision is left to checkMixedDirectories, which knows whether they hold any data.
 func (n *Node) rejectKafkaData() error {
 	f := n.o.Env.FS
-	for _, dir := range append(slices.Clone(n.settings.dirs), n.settings.metadataDir) {
-		found := ""
-		if dir != "" {
-			found = findKafkaData(f, dir)
-		}
+	holder, err := metadatadir.Find(f, n.settings.allDirs())
+	if err != nil {
+		return err
+	}
+	for i, dir := range n.settings.allDirs() {
+		found := findKafkaData(f, dir)
 		if found == "" {
 			continue
 		}
-		if names, err := f.List(filepath.Join(n.settings.dirs[0], "raft")); err == nil && len(names) > 0 {
+		if holder != "" {
+			if i == len(n.settings.dirs) && dir != holder {
+				n.log.Warn("metadata.log.dir belongs to Apache Kafka, so the metadata is not moved", "from", holder, "to", dir)
+				n.settings.metadataDir = ""
+			}
 			n.kafka.mixedDirs = append(n.kafka.mixedDirs, dir)
 			continue
 		}

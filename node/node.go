@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -22,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/multiplex"
+	"github.com/streambus/streambus/node/internal/datadirs"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/node/internal/replicacheck"
@@ -62,7 +62,8 @@ type Node struct {
 	log      *slog.Logger
 	settings settings
 	metrics  *telemetry.Metrics
-	dirs     []*directory
+	layout   *datadirs.Set
+	dirs     []*directory // one for each of layout.Logs
 	// dirsMu must be held to change manager, or a directory's engine, offlineErr or failed, because an engine may fail
 	// during startup.
 	dirsMu           sync.Mutex
@@ -133,7 +134,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
 	n.session.node = n
-	n.disks = stall.Start(o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), append(slices.Clone(set.dirs), n.raftDir())...)
+	n.disks = stall.Start(o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), set.watchedDirs(o.Env.FS)...)
 	n.o.Env.FS = n.disks.FS
 	n.catchUps = coalesce.Group{Go: n.running.Go, Work: func() {
 		ctx, cancel := context.WithTimeout(n.ctx, o.catchUpTimeout)
@@ -151,7 +152,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 
 	// The admin port opens first, and reports the progress of these steps:
 	//
-	//  1. openDirectories locks the data directories and recovers the logs. The quorum needs the first directory's ID, and
+	//  1. openDirectories locks the data directories and recovers the logs. The quorum needs its directory's ID, and
 	//     must not bootstrap empty metadata if the directories hold records.
 	//  2. openQuorum starts or joins the metadata quorum, and waits for the committed metadata.
 	//  3. openCorruptDirectories decides about corrupt directories. It needs the metadata to know which records exist on
@@ -208,17 +209,21 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err != nil {
 		return listenError("the cluster listener", "cluster.listener (--cluster-listen), or the controller's listener in listeners", err)
 	}
-	n.quorum, err = quorum.Open(ctx, quorum.Options{
-		Env: n.o.Env, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.dirs[0].dir.ID(), Listener: l, Channel: n.secret.channel, Users: users,
+	options := quorum.Options{
+		Env: n.o.Env, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.layout.VoterID, Listener: l, Channel: n.secret.channel, Users: users,
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
-		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
+		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.layout.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: n.serveClusterConn, Policy: n.secret.policy,
 		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, NoFastFencing: !n.settings.fastFencing, Timeouts: quorumTimeouts(n.o.Config),
 		DefaultSession:  n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
 		OnBootstrapWait: func() { n.http.setPhase(phase + ": all initial voters must be running to bootstrap the cluster") },
 		OnFatal:         func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
-	})
+	}
+	if n.layout.Rejoin {
+		joinOnly(&options)
+	}
+	n.quorum, err = quorum.Open(ctx, options)
 	if errors.Is(err, quorum.ErrNoState) {
 		err = fmt.Errorf("%s holds records, but there is no metadata in %s: mount it. If other nodes have the metadata, name them in --join and "+
 			"start once with --set unsafe.allow.empty.metadata=true, which keeps the records. If none has, restore it on all nodes with streambus "+
@@ -253,10 +258,22 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		return err
 	}
 	n.quorum.Watch(newOverrideWarnings(n.log, n.o.Config).apply)
-	if err := n.rebuildReplicaDirsNote(); err != nil {
-		return err
-	}
+	n.checkLostDirectories()
 	return n.joinCluster(n.quorum.Image().ClusterID())
+}
+
+// joinOnly lets a node start without metadata, but only as a new member of the cluster that the other nodes have.
+func joinOnly(o *quorum.Options) {
+	for _, v := range o.Voters {
+		if v.NodeID == o.NodeID {
+			o.Advertise = v.Address
+		} else {
+			o.Join = append(o.Join, v.Address)
+		}
+	}
+	o.Voters = nil
+	o.Servers = nil
+	o.MustExist = false
 }
 
 // bind opens the client listeners, but does not accept connections yet. It precedes the registration, which contains
@@ -389,7 +406,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.stores.iceberg = n.startIceberg()
 	n.startDisklessCollector()
 	n.server = broker.NewServer(broker.Options{
-		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, ForkTimeline: n.stores.forkTimeline,
+		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.layout.Metadata.Directory.ClusterID, ForkTimeline: n.stores.forkTimeline,
 		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.markerSender, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchImportRollback().handleRequest, Listeners: n.listenerSecurity.options, CheckListeners: n.listenerSecurity.check,

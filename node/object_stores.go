@@ -113,7 +113,7 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 	if store == nil || !c.Bool("remote.log.storage.system.enable") {
 		return nil
 	}
-	dir := filepath.Join(n.dirs[0].path, "cold")
+	dir := filepath.Join(n.layout.With(cacheDir), cacheDir)
 	cache := n.cacheBytes("remote.log.storage.cache.bytes")
 	binding := n.newStoreBinding()
 	n.bindEventually(ctx, binding)
@@ -122,7 +122,7 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 	var err error
 	n.stores.remoteLogs, err = carrier.New(carrier.Options{
 		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
-		Timeline: own.ID, Ancestors: own.Ancestors, DataDir: n.dirs[0].path, BackedUp: c.Bool("backup.enable"),
+		Timeline: own.ID, Ancestors: own.Ancestors, DataDir: n.layout.With(timeline.SeedDir), BackedUp: c.Bool("backup.enable"),
 		Stale: n.stores.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true, DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 		Limits: storeLimits(c), EvenRate: int64(uploadReadRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
@@ -132,12 +132,15 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 	return err
 }
 
+// cacheDir, in one of the log directories, holds the disk caches of the object store.
+const cacheDir = "cold"
+
 // cacheBytes returns the size of the disk cache that a property configures.
 func (n *Node) cacheBytes(property string) int64 {
 	if bytes := n.o.Config.Int64(property); bytes >= 0 {
 		return bytes
 	}
-	if _, total, err := n.o.Env.FS.Usage(n.dirs[0].path); err == nil {
+	if _, total, err := n.o.Env.FS.Usage(n.layout.With(cacheDir)); err == nil {
 		return min(maxRemoteCacheBytes, int64(total/20))
 	}
 	return maxRemoteCacheBytes

@@ -143,7 +143,7 @@ func (o *dirOutage) recovers(id int32, want ...string) {
 }
 
 func replaceOther(fs env.FS) error {
-	return errors.Join(fs.Rename("other", "away"), fs.MkdirAll("other"))
+	return errors.Join(fs.Rename("other", "away"), newDisk(fs, "other"))
 }
 
 func TestLastInSyncReplicaIsInAFailedLogDir(t *testing.T) {

@@ -34,8 +34,8 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 	n := s.node
 	image := n.quorum.Image()
 	cmd := controller.RegisterBroker{
-		ID: n.settings.nodeID, Rack: n.settings.rack, Directories: onlineDirectoryIDs(n.dirs), Clean: clean, Features: image.FeaturesToRegister(),
-		Previous: &previous,
+		ID: n.settings.nodeID, Rack: n.settings.rack, Directories: onlineDirectoryIDs(n.layout.Metadata.Directory, n.dirs), Clean: clean,
+		Features: image.FeaturesToRegister(), Previous: &previous,
 	}
 	if image.KnowsSites() {
 		cmd.Site = n.quorum.Site()

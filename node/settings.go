@@ -20,7 +20,7 @@ import (
 // settings are the validated values that a node reads from its configuration at startup.
 type settings struct {
 	nodeID             int32
-	dirs               []string // the first holds the metadata too
+	dirs               []string // log.dirs
 	cordoned           []string // the static value of cordoned.log.dirs
 	listeners          []config.Listener
 	interBroker        string // the name of the inter-broker listener
@@ -37,7 +37,7 @@ type settings struct {
 	servers            []string // controller.quorum.bootstrap.servers: nodes that may bootstrap a cluster together
 	ownServer          string   // this node's entry of servers; empty if its listeners match none
 	clusterID          string   // the configured cluster.id; empty accepts any
-	metadataDir        string   // metadata.log.dir, from a configuration that was written for Kafka
+	metadataDir        string   // metadata.log.dir; may be empty
 	broker             bool     // the node hosts partitions
 	controller         bool     // the node is a voter, unless the quorum is full
 	fastFencing        bool
@@ -243,6 +243,9 @@ func cleanerSettings(c *config.Config, b *budget) (interval time.Duration, mapBy
 func flushInterval(c *config.Config) time.Duration {
 	if c.IsSet("log.flush.interval.ms") && c.Origin("log.flush.interval.ms") != config.OriginDefault {
 		return c.Duration("log.flush.interval.ms")
+	}
+	if d := c.Duration("log.flush.scheduler.interval.ms"); d > 0 && d < log.DefaultFlushInterval {
+		return d
 	}
 	return 0
 }

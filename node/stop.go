@@ -152,10 +152,8 @@ func (n *Node) closeHTTP(ctx context.Context) error {
 func (n *Node) closeDirectories() error {
 	n.running.Wait()
 	var errs []error
-	for _, d := range n.dirs {
-		if d.dir != nil {
-			errs = append(errs, d.dir.Close())
-		}
+	if n.layout != nil {
+		errs = append(errs, n.layout.Close())
 	}
 	if n.kafka.imported != nil {
 		n.kafka.imported.Close()

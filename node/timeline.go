@@ -52,14 +52,20 @@ func (n *Node) whileActiveController(name string, delay, interval time.Duration,
 func (n *Node) markDirectories() error {
 	id := n.quorum.Image().Timeline().ID
 	for _, d := range n.partitionDirs() {
-		if id == timeline.Initial || d.Directory == nil || d.Err != nil {
+		if d.Directory == nil || d.Err != nil {
+			continue
+		}
+		if err := timeline.MarkDirectory(n.o.Env.FS, d.Path, id); err != nil { // any of them may be the first at a restore of the metadata
+			n.log.Warn("cannot record the timeline", "dir", d.Path, "error", err)
+		}
+		if id == timeline.Initial {
 			continue
 		}
 		if err := d.Directory.MarkForked(); err != nil {
 			return err
 		}
 	}
-	return timeline.MarkDirectory(n.o.Env.FS, n.dirs[0].path, id)
+	return timeline.MarkDirectory(n.o.Env.FS, n.layout.Metadata.Path, id)
 }
 
 // startGuard starts the writer token guard of the store for tiered storage and backups, or of the Iceberg warehouse.

@@ -2,13 +2,17 @@ package kafkatools
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -27,14 +31,26 @@ func newVoter(c *call) (*kmsg.AddRaftVoterRequest, error) {
 	if !slices.Contains(cfg.List("process.roles"), "controller") {
 		return nil, terse("process.roles did not contain 'controller' in configuration file. Is this a valid controller configuration file?")
 	}
-	meta, err := readMeta(cfg.List("log.dirs")[0])
+	dir, err := metadatadir.Find(env.NewOSFS(), dataDirs(cfg))
+	if err != nil {
+		return nil, err
+	}
+	dir = cmp.Or(dir, cfg.String("metadata.log.dir"), cfg.List("log.dirs")[0])
+	meta, err := readMeta(dir)
+	if err != nil {
+		return nil, err
+	}
+	id, err := metadatadir.VoterID(env.NewOSFS(), dir, meta["directory.id"])
+	if errors.Is(err, fs.ErrPermission) { // only the node's user can read raft/, and the controller rejects a wrong ID
+		id, err = meta["directory.id"], nil
+	}
 	if err != nil {
 		return nil, err
 	}
 	req := kmsg.NewPtrAddRaftVoterRequest()
 	req.VoterID = int32(cfg.Int("node.id"))
-	if req.VoterDirectoryID, err = kafkaproto.ParseTopicID(meta["directory.id"]); err != nil {
-		return nil, terse("No directory id found in %s: start the controller first", cfg.List("log.dirs")[0])
+	if req.VoterDirectoryID, err = kafkaproto.ParseTopicID(id); err != nil {
+		return nil, terse("No directory id found in %s: start the controller first", dir)
 	}
 	named, err := config.ControllerListener(cfg)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/security"
 )
 
@@ -54,7 +55,7 @@ func runStorage(c *call) error {
 		if err != nil {
 			return err
 		}
-		return printStorageInfo(c.Out, cfg.List("log.dirs"))
+		return printStorageInfo(c.Out, dataDirs(cfg))
 	}
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // it never fails
@@ -89,9 +90,13 @@ func (c *call) format() error {
 	if err != nil {
 		return terse("Invalid --add-scram: %v", err)
 	}
-	dirs, err := c.unformatted(cfg.List("log.dirs"), id)
+	dirs, err := c.unformatted(dataDirs(cfg), id)
 	if err != nil {
 		return err
+	}
+	if logDirs := cfg.List("log.dirs"); len(dirs) < len(dataDirs(cfg)) {
+		// An existing node formats its metadata directory itself, with the cluster ID that it has.
+		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !slices.Contains(logDirs, dir) })
 	}
 	if first := cfg.List("log.dirs")[0]; slices.Contains(dirs, first) {
 		if err := storeUsers(first, users); err != nil { // before meta.properties, which marks the directory as formatted
@@ -111,6 +116,10 @@ func (c *call) format() error {
 		fmt.Fprintln(c.Out, "All of the log directories are already formatted.")
 	}
 	return nil
+}
+
+func dataDirs(cfg *config.Config) []string {
+	return metadatadir.All(cfg.List("log.dirs"), cfg.String("metadata.log.dir"))
 }
 
 func loadServerConfig(file string) (*config.Config, error) {

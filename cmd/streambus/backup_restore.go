@@ -133,9 +133,14 @@ func (r *restoring) directories(cfg *config.Config) ([]string, error) {
 }
 
 func (r *restoring) restoreNode(ctx context.Context, url string, catalog *backup.Catalog, point backup.Point, cfg *config.Config, dirs []string) (cli.Printable, error) {
+	metadataDir := cfg.String("metadata.log.dir")
+	if r.metadata {
+		metadataDir = disk.LayoutOf(env.System(), cfg).MetadataDir()
+	}
 	target := backup.Target{
 		Env: env.System(), NodeID: int32(cfg.Int("node.id")), Broker: slices.Contains(cfg.List("process.roles"), "broker"), Dirs: dirs,
-		AcceptGaps: r.acceptGaps, DryRun: r.dry, Warn: func(text string) { fmt.Fprintln(r.a.err, "warning:", text) },
+		MetadataDir: metadataDir,
+		AcceptGaps:  r.acceptGaps, DryRun: r.dry, Warn: func(text string) { fmt.Fprintln(r.a.err, "warning:", text) },
 	}
 	result := &restoredNode{Cluster: catalog.Cluster, Timeline: catalog.Timeline, Node: target.NodeID, dry: r.dry, At: point.At, Gaps: []string{}}
 	if r.metadata {

@@ -30,6 +30,7 @@ var directFileAccess = map[string]string{
 	"telemetry/process.go":          "it only reads /proc",
 	"internal/resources/memory.go":  "it only reads the cgroup's limits",
 	"takeover/disk/files.go":        "it copies permissions, which simulated file systems do not have",
+	"internal/metadatadir/find.go":  "it only compares paths through symbolic links and bind mounts, which simulated file systems do not have",
 	"broker/write_linux.go":         "sendfile and read-ahead on the descriptor that env.File.Fd returns",
 }
 

@@ -43,14 +43,14 @@ var (
 		"link.Service":             161,
 		"link.source":              121,
 		"log.Log":                  145,
-		"node.Node":                136,
+		"node.Node":                130,
 		"partition.Partition":      147,
 	}
 	fieldExceptions = map[string]int{
 		"broker.Options":            32,
 		"broker.Server":             47,
 		"broker.conn":               57,
-		"node.Node":                 31,
+		"node.Node":                 32,
 		"partition.Partition":       31,
 		"controller/quorum.Options": 33,
 		"controller/quorum.Quorum":  31,

@@ -95,10 +95,18 @@ func (im *importer) write() (err error) {
 			return err
 		}
 	}
+	if own := im.ownMetadataDir(); exists(im.fs, own) {
+		if err := im.setAside(own); err != nil {
+			return err
+		}
+	}
 	for i, own := range im.summary.Dirs {
 		if err := im.writeDirectory(im.kafka[i], own+unfinishedSuffix); err != nil {
 			return err
 		}
+	}
+	if err := im.listDirectories(); err != nil {
+		return err
 	}
 	var image bytes.Buffer
 	if err := im.image.WriteSnapshot(&image); err != nil {
@@ -122,14 +130,32 @@ func (im *importer) removeEarlierImport(dir string) error {
 		return nil
 	}
 	if exists(im.fs, filepath.Join(own, servedFile)) {
-		aside := own + ".until-" + im.env.Clock.Now().UTC().Format("20060102T150405")
-		im.note("the directory of an earlier import is now %s: removing it frees disk space, and deletes any records that only StreamBus had", aside)
-		return rename(im.fs, own, aside)
+		return im.setAside(own)
 	}
 	if err := im.fs.RemoveAll(own + unfinishedSuffix); err != nil {
 		return err
 	}
 	return cmp.Or(rename(im.fs, own, own+unfinishedSuffix), im.fs.RemoveAll(own+unfinishedSuffix))
+}
+
+func (im *importer) setAside(own string) error {
+	aside := own + ".until-" + im.env.Clock.Now().UTC().Format("20060102T150405")
+	im.note("the directory of an earlier import is now %s: removing it frees disk space, and deletes any records that only StreamBus had", aside)
+	return rename(im.fs, own, aside)
+}
+
+// listDirectories records all data directories in each of them, so that even the first start notices a disk that is not mounted.
+func (im *importer) listDirectories() error {
+	var dirs []*log.Directory
+	for _, own := range im.summary.Dirs {
+		d, err := log.OpenDirectory(im.env, own+unfinishedSuffix, im.node)
+		if err != nil {
+			return err
+		}
+		defer d.Close()
+		dirs = append(dirs, d)
+	}
+	return log.RecordDirectories(dirs)
 }
 
 func (im *importer) writeDirectory(from *kafkaDir, path string) error {

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/takeover"
 )
 
@@ -32,6 +34,7 @@ type Layout struct {
 	broker      bool
 	dirs        []string // each gets a data directory
 	metadataDir string
+	configured  string // metadata.log.dir as it was given
 	controller  bool
 	voters      int // how many the configuration names
 }
@@ -44,14 +47,41 @@ func LayoutOf(e env.Env, c *config.Config) *Layout {
 	for _, dir := range c.List("log.dirs") {
 		l.dirs = append(l.dirs, kafkaPath(e.FS, dir))
 	}
-	if l.metadataDir = l.dirs[0]; c.String("metadata.log.dir") != "" {
-		l.metadataDir = kafkaPath(e.FS, c.String("metadata.log.dir"))
+	l.configured = c.String("metadata.log.dir")
+	l.metadataDir = l.dirs[0]
+	if l.configured != "" {
+		l.metadataDir = kafkaPath(e.FS, l.configured)
 	}
-	if !l.broker {
+	switch {
+	case l.broker:
+	case ownDir(e.FS, l.dirs[0]) != "": // metadata.log.dir may have been set after the import
+		l.dirs = l.dirs[:1]
+	default:
 		l.dirs = []string{l.metadataDir}
 	}
 	return l
 }
+
+// MetadataDir returns the directory that StreamBus uses for metadata.log.dir, or "" if that is not set. After an import, the configured
+// directory remains Kafka's.
+func (l *Layout) MetadataDir() string {
+	f := l.env.FS
+	if l.configured == "" {
+		return ""
+	}
+	for _, dir := range l.dirs {
+		if metadatadir.Same(dir, l.metadataDir) {
+			return cmp.Or(ownDir(f, dir), l.configured)
+		}
+	}
+	if exists(f, filepath.Join(l.ownMetadataDir(), metaFile)) || slices.ContainsFunc(l.dirs, func(dir string) bool { return ownDir(f, dir) != "" }) {
+		return l.ownMetadataDir()
+	}
+	return l.configured
+}
+
+// ownMetadataDir is the data directory for a metadata.log.dir without partitions. It lies inside, so that it is on the same disk.
+func (l *Layout) ownMetadataDir() string { return l.metadataDir + ownSuffixes[1] }
 
 // kafkaPath returns Kafka's directory, also if the configuration names the data directory that was made of it.
 func kafkaPath(f env.FS, dir string) string {

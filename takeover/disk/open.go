@@ -95,7 +95,7 @@ func (im *Imported) MetadataEnd() (epoch int32, offset int64) { return im.state.
 
 // Image returns Kafka's metadata as this node had it, or nil after Joined.
 func (im *Imported) Image() (*controller.Image, error) {
-	path := filepath.Join(im.Dirs[0], imageFile)
+	path := im.imagePath()
 	data, err := im.layout.env.FS.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -119,5 +119,11 @@ func (im *Imported) Joined() error {
 			}
 		}
 	}
-	return f.RemoveAll(filepath.Join(im.Dirs[0], imageFile))
+	return f.RemoveAll(im.imagePath())
+}
+
+// imagePath does not depend on the order of log.dirs, which may have changed since the import.
+func (im *Imported) imagePath() string {
+	i := slices.IndexFunc(im.own, func(own string) bool { return exists(im.layout.env.FS, filepath.Join(own, imageFile)) })
+	return filepath.Join(im.own[max(i, 0)], imageFile)
 }

@@ -35,6 +35,7 @@ type Sources struct {
 	NodeID       int32
 	Image        func() *controller.Image
 	Dirs         []partition.Dir
+	MetadataDir  string // empty if it is one of Dirs
 	Certificates func() map[string]time.Time
 	// Stalls returns the directories whose writes do not complete. It never blocks.
 	Stalls func() []health.Stall
@@ -205,6 +206,7 @@ func (l *Local) collect() {
 	for i := range s.Dirs {
 		s.addDisk(&status, &s.Dirs[i])
 	}
+	s.addMetadataDisk(&status)
 	expiry := s.Certificates()
 	for _, listener := range slices.Sorted(maps.Keys(expiry)) {
 		status.Certificates = append(status.Certificates, health.Certificate{Listener: listener, ExpiresAt: expiry[listener].UTC()})
@@ -303,6 +305,18 @@ func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {
 		d.State = health.DiskFilling
 	}
 	status.Disks = append(status.Disks, d)
+}
+
+// addMetadataDisk lists a separate metadata.log.dir only while it is filling, because its space is not available to logs.
+func (s *Sources) addMetadataDisk(status *health.NodeStatus) {
+	if s.MetadataDir == "" {
+		return
+	}
+	free, total, err := s.Env.FS.Usage(s.MetadataDir)
+	d := health.Disk{Path: s.MetadataDir, State: health.DiskFilling, FreeBytes: int64(free), TotalBytes: int64(total)}
+	if err == nil && d.Filling(0) {
+		status.Disks = append(status.Disks, d)
+	}
 }
 
 func (s *Sources) addTiering(status *health.NodeStatus) {

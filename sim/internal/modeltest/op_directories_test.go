@@ -130,7 +130,9 @@ func (op *failDirectory) restart(r *run, dir string, start int) {
 	r.must("node stops", ignore(stop(r.node(node), op.Kill && start == 1), syscall.EIO))
 	var err error
 	if op.Empty && start == 1 {
-		r.volumes.beforeNextStart(node, func(fs env.FS) { err = errors.Join(fs.RemoveAll(dir), fs.MkdirAll(dir), fs.SyncDir("/")) })
+		r.volumes.beforeNextStart(node, func(fs env.FS) {
+			err = errors.Join(fs.RemoveAll(dir), fs.MkdirAll(dir), fs.WriteFileAtomic(dir+"/replaced", nil), fs.SyncDir("/"))
+		})
 	}
 	if op.Accept == start {
 		before := r.overrides[node].Swap(&pernode.Overrides{Config: map[string]string{"unsafe.accept.corruption": "true"}})
