@@ -231,6 +231,7 @@ func TestSchemaRejectsInvalidValues(t *testing.T) {
 		"external: {allowUnauthenticated: true, brokers: {enabled: true, host: k}}": "{id}",
 		"external: {brokers: {host: '$(reboot)'}}":                                  "host",
 		"config: {schema.registry.listener: ':8081'}":                               "schemaRegistry.enabled",
+		"config: {metadata.log.dir: /tmp/metadata}":                                 "is not on a volume",
 		"backup: {enabled: true}":                                                   "objectStore.url",
 		"preflight: {enabled: false}":                                               "clusterSecret.secretName",
 		"rack: {enabled: true}":                                                     "serviceAccount",

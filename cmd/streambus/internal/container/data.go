@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/metadatadir"
 )
 
 // location is a place where one of the images keeps its data.
@@ -96,6 +97,9 @@ func (t *translation) checkDataDirs(cfg *config.Config) error {
 			return err
 		}
 	}
+	if err := t.keepMetadataOnVolume(cfg.String("metadata.log.dir"), dirs[0]); err != nil {
+		return err
+	}
 	if len(dirs) > 1 {
 		return nil // the node tolerates the failure of some directories
 	}
@@ -111,6 +115,32 @@ func (t *translation) checkDataDirs(cfg *config.Config) error {
 	return nil
 }
 
+// keepMetadataOnVolume unsets a new metadata.log.dir that would not last as long as the log directory. Release 0.6.0 ignored the property,
+// so such containers exist, and a move would lose their metadata when they are recreated.
+func (t *translation) keepMetadataOnVolume(metadataDir, logDir string) error {
+	const key = "metadata.log.dir"
+	dir, err := filepath.Abs(metadataDir)
+	if err != nil || metadataDir == "" || hasMetadata(dir) {
+		return err
+	}
+	logs, metadata := mountOf(t.mounts, logDir), mountOf(t.mounts, dir)
+	if metadata.persistent || metadata == logs || logs.path == "" {
+		return nil
+	}
+	if _, isFlag := t.flags[key]; isFlag {
+		return fmt.Errorf("%s %s is not on a volume, so the metadata would be lost with the container: mount one there, or unset it", key, dir)
+	}
+	t.warn(key, "it is not on a named volume or bind mount, so the metadata stays in the log directory: mount one at "+dir+", or unset it")
+	t.set(key, "", imageDefault)
+	return nil
+}
+
+// hasMetadata reports whether StreamBus, Kafka or an import has already used a metadata.log.dir.
+func hasMetadata(dir string) bool {
+	signs := []string{metadatadir.Raft(dir), filepath.Join(dir, "__cluster_metadata-0"), filepath.Join(dir, "remote-log-index-cache"), dir + ".streambus"}
+	return slices.ContainsFunc(signs, func(path string) bool { return !missing(path) })
+}
+
 // rejectUnusedVolume fails if there is a persistent data volume. dir is the data directory, which is on none.
 func (t *translation) rejectUnusedVolume(dir string) error {
 	if path := t.get("metadata.log.dir"); mountOf(t.mounts, path).persistent {
@@ -118,7 +148,7 @@ func (t *translation) rejectUnusedVolume(dir string) error {
 		if formatted(dir) {
 			advice = "move the existing data to the volume, and " + advice
 		}
-		return fmt.Errorf("metadata.log.dir has no effect, so the metadata in %s would be lost with the container: %s", dir, advice)
+		return fmt.Errorf("only metadata.log.dir is on a volume, so the data in %s would be lost with the container: %s", dir, advice)
 	}
 	for _, l := range t.locations() {
 		for _, m := range t.mounts {

@@ -192,6 +192,8 @@ func TestDataDirectory(t *testing.T) {
 		"existing data decides":      {volumes: "/bitnami " + standard, files: properties{standard + meta: ""}, want: in(standard)},
 		"bypassed volume":            {env: "KAFKA_LOG_DIRS=~/x", volumes: standard, err: "set KAFKA_LOG_DIRS=~" + standard},
 		"metadata volume only":       {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: "/m", err: "set KAFKA_LOG_DIRS=~/m"},
+		"metadata on its own volume": {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: "/m " + standard, want: properties{"metadata.log.dir": "~/m"}},
+		"metadata outside volumes":   {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: standard, want: properties{"metadata.log.dir": ""}, warning: "metadata stays"},
 		"parent volume":              {volumes: "/var/lib/kafka", want: in(beside)},
 		"parent and standard volume": {volumes: "/var/lib/kafka " + standard, want: in(standard)},
 		"standard volume added":      {volumes: "/var/lib/kafka " + standard, files: properties{beside + meta: ""}, want: in(beside)},

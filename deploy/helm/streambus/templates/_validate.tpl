@@ -88,6 +88,16 @@
 {{- if hasKey $v.config "schema.registry.listener" }}
 {{- fail "replace schema.registry.listener in config with schemaRegistry.enabled, which also creates the Service" }}
 {{- end }}
+{{- with get $v.config "metadata.log.dir" }}
+{{- $dir := printf "%s/" (clean (toString .)) }}
+{{- $mounted := hasPrefix "/var/lib/kafka/data/" $dir }}
+{{- range $v.extraVolumeMounts }}
+{{- $mounted = or $mounted (hasPrefix (printf "%s/" (clean .mountPath)) $dir) }}
+{{- end }}
+{{- if not $mounted }}
+{{- fail "metadata.log.dir in config is not on a volume, so the metadata would be lost with the pod: remove it" }}
+{{- end }}
+{{- end }}
 {{- range $v.topics }}
 {{- if gt (int .replicationFactor) (int (include "streambus.nodeCount" $)) }}
 {{- fail (printf "topic %s: replicationFactor exceeds the number of brokers" .name) }}
