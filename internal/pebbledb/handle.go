@@ -1,6 +1,7 @@
 package pebbledb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -49,7 +50,7 @@ func Iterate(h *Handle, o *pebble.IterOptions, call func(*pebble.Iterator) error
 		if err == nil {
 			err = call(it)
 		}
-		return errors.Join(err, it.Close())
+		return cmp.Or(err, it.Close()) // Close repeats an error of the iterator
 	})
 }
 
