@@ -186,9 +186,14 @@ func (h *users) remove(ctx context.Context, s *session, name string, d deletion)
 	if err := h.revoke(ctx, s, d.Target, name); err != nil {
 		return "", err
 	}
-	deleted := newResource(newObject(h.kinds[0]))
-	deleted.SetName(d.Target)
-	return "", h.removeSecret(ctx, deleted, false)
+	return "", h.removeSecret(ctx, h.deletedResource(d.Target), false)
+}
+
+// deletedResource stands in for a resource of which only the name is known.
+func (h *users) deletedResource(name string) *resource {
+	r := newResource(newObject(h.kinds[0]))
+	r.SetName(name)
+	return r
 }
 
 // revoke removes the credentials, ACLs and quotas of a principal, unless it cannot be that of the resource.
@@ -198,7 +203,7 @@ func (h *users) revoke(ctx context.Context, s *session, resourceName, name strin
 		return nil
 	}
 	if hasCertificates {
-		if err := revokeCertificates(ctx, s, commonName); err != nil {
+		if err := h.revokeCertificates(ctx, s, commonName); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,9 @@ package resources
 // Brokers accept a certificate of the clients CA only while its user has a dynamic config, whose value is the oldest accepted start of
 // validity. A renewal keeps the value, so clients have time to load the new certificate. A new Secret raises it, which revokes all earlier
 // certificates, as a new password would.
+//
+// Deleting the user removes the config. A later user of the type tls-external has no Secret that would raise the value again, so it starts from
+// a second config, which records the revocation. That is stored with the brokers' copy of the CA, so it lasts as long as they trust it.
 
 import (
 	"cmp"
@@ -20,6 +23,7 @@ import (
 
 const (
 	clientCAUserPrefix = "ssl.client.ca.user."
+	revokedSuffix      = "/revoked"    // follows the user's name; no resource has a slash in its name
 	forceRenew         = "force-renew" // an annotation of the user's Secret
 
 	maxCommonName       = 64
@@ -132,7 +136,8 @@ func (h *users) checkIssuer(r *resource, ca *clientca.CA, certificate *x509.Cert
 	return nil
 }
 
-// admitExternal accepts the certificates that the clients CA has signed for a user of the type tls-external, as Strimzi does.
+// admitExternal accepts the certificates that the clients CA has signed for a user of the type tls-external, as Strimzi does. Those that
+// were revoked with an earlier user stay rejected.
 func (h *users) admitExternal(ctx context.Context, s *session, name string) error {
 	if !s.supportsClientCA() {
 		return nil
@@ -140,14 +145,34 @@ func (h *users) admitExternal(ctx context.Context, s *session, name string) erro
 	if ca, err := h.applyCA(ctx, s, false); ca == nil || err != nil {
 		return err
 	}
-	stored, err := s.clusterConfig(ctx, clientCAUserPrefix+name)
+	key := clientCAUserPrefix + name
+	stored, err := s.describeConfigs(ctx, brokerConfigs, "", key, key+revokedSuffix)
 	if err != nil {
 		return err
 	}
-	return s.changeClusterConfig(ctx, clientCAUserPrefix+name, stored, cmp.Or(stored, "0"))
+	return s.changeClusterConfig(ctx, key, stored[key], cmp.Or(stored[key], stored[key+revokedSuffix], "0"))
 }
 
-// revokeCertificates does not read the config first, because an older broker would hide it.
-func revokeCertificates(ctx context.Context, s *session, name string) error {
-	return s.alterConfigs(ctx, brokerConfigs, "", configChange{Name: clientCAUserPrefix + name, Op: deleteConfig})
+// revokeCertificates deletes the user's config even if it seems absent, because an older broker would hide it. The same request records the
+// revocation, unless the user has had only external certificates, which work again if its resource returns.
+func (h *users) revokeCertificates(ctx context.Context, s *session, name string) error {
+	key := clientCAUserPrefix + name
+	stored, err := s.describeConfigs(ctx, brokerConfigs, "", key, key+revokedSuffix)
+	if err != nil {
+		return err
+	}
+	since, _ := strconv.ParseInt(stored[key], 10, 64)
+	revoked, _ := strconv.ParseInt(stored[key+revokedSuffix], 10, 64)
+	changes := []configChange{{Name: key, Op: deleteConfig}}
+	if stored[key] != "" && (since != revoked || h.mayHaveCertificate(ctx, name)) {
+		next := strconv.FormatInt(max(h.now().Unix(), since, revoked)+1, 10)
+		changes = append(changes, configChange{Name: key + revokedSuffix, Op: setConfig, Value: &next})
+	}
+	return s.alterConfigs(ctx, brokerConfigs, "", changes...)
+}
+
+// mayHaveCertificate reports whether a user's own Secret has a certificate. It is true after an error, which must not delay a revocation.
+func (h *users) mayHaveCertificate(ctx context.Context, name string) bool {
+	secret, err := h.readSecret(ctx, name)
+	return err != nil || secret != nil && h.ownsSecret(h.deletedResource(name), secret) && secret.Data[clientca.UserCertificate] != nil
 }

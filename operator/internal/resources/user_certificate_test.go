@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	corev1 "k8s.io/api/core/v1"
@@ -104,6 +105,38 @@ func TestCertificateIsIssuedRenewedAndRevoked(t *testing.T) {
 	f.apply(ownUser, "app", tlsReader, "Ready")
 	f.awaitLogin("the next user with this name", f.secret("app").Data, true)
 	f.awaitLogin("the rejection of its predecessor", replaced, false)
+}
+
+func TestExternalUserRevivesNoRevokedCertificate(t *testing.T) {
+	f := newTLSFixture(t)
+	external := userWith("type: tls-external", readOrders)
+	for _, name := range []string{"plain", "secret-lost", "adopted"} {
+		f.clockOffset = -3 * day
+		req := f.apply(ownUser, name, tlsReader, "Ready")
+		revoked := f.secret(name).Data
+		f.awaitLogin("the first certificate", revoked, true)
+		switch name {
+		case "secret-lost":
+			check(f.api.Delete(f.Context(), f.secret(name)))
+		case "adopted": // as for a Secret from Strimzi
+			must(f.admin.AlterBrokerConfigs(f.Context(), []kadm.AlterConfig{{Name: clientCAUserPrefix + name, Value: new("0")}}))
+		}
+		f.delete(req)
+		f.restart()
+
+		f.clockOffset = -day
+		own := clientca.Data{}
+		ca := must(clientca.Open(f.secret("streambus-users-ca").Data, time.Now()))
+		check(ca.Issue(own, name, time.Now().Add(-2*day), time.Now().Add(day)))
+		for range 2 { // deleting the external user neither revokes its certificate for good, nor forgets the revocation
+			f.apply(ownUser, name, external, "Ready")
+			f.expectNoWrites(req)
+			f.awaitLogin("the external certificate", own, true)
+			f.awaitLogin("the rejection of the revoked certificate", revoked, false)
+			f.delete(req)
+			f.awaitLogin("the rejection of the deleted user", own, false)
+		}
+	}
 }
 
 func TestStrimzisCAIsAdoptedAndRenewed(t *testing.T) {
