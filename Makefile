@@ -325,6 +325,11 @@ bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the par
 	@go build -o bin/ ./bench/compare
 	@exec bin/compare -growth='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
 
+.PHONY: bench-ageing
+bench-ageing: build ## Write five times the capacity of ext4 and XFS disks, and compare the disk operations (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka)
+	@go build -o bin/ ./bench/ageing
+	@exec bin/ageing -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' $(ARGS)
+
 .PHONY: bench-diskless
 bench-diskless: build ## Compare diskless and ordinary topics on three nodes with MinIO (ROWS=regexp, ARGS='-batch=64 -minio=PATH')
 	@go build -o bin/ ./bench/compare
