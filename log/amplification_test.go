@@ -64,8 +64,8 @@ func (f *deviceFile) WriteVAt(bufs [][]byte, off int64) (int, error) {
 	return n, err
 }
 
-func (f *deviceFile) HoleAlignment() (int64, error)    { return env.SparseOf(f.File).HoleAlignment() }
-func (f *deviceFile) Evict() (func(int64) bool, error) { return env.SparseOf(f.File).Evict() }
+func (f *deviceFile) HoleAlignment() (int64, error) { return env.SparseOf(f.File).HoleAlignment() }
+func (f *deviceFile) Evict(off, length int64) error { return env.SparseOf(f.File).Evict(off, length) }
 
 func (f *deviceFile) PunchHole(off, length int64) error {
 	known, _ := f.fs.holes.LoadOrStore(f.Name(), map[int64]bool{})
@@ -117,7 +117,7 @@ func timeLimit(retention time.Duration) LogConfig {
 }
 
 func bulkTopic(cfg LogConfig, perTick int) costTopic {
-	return costTopic{cfg: cfg, partitions: 12, batchBytes: 100_000, perTick: perTick, perSync: 1}
+	return costTopic{cfg: cfg, partitions: 12, batchBytes: 250_000, perTick: perTick, perSync: 1}
 }
 
 // cost has the bytes written and read per byte produced, and the peak of the disk space used per byte that Kafka would retain.
@@ -144,31 +144,35 @@ func costWorkloads() []costWorkload {
 		return bulkTopic(cfg, 6)
 	}
 	medium := func(retention time.Duration, perTick int) costTopic {
-		return costTopic{cfg: timeLimit(retention), partitions: 12, batchBytes: 16 << 10, perTick: perTick, perSync: 6} // a sync has 100 KB, as in bulk
+		return costTopic{cfg: timeLimit(retention), partitions: 12, batchBytes: 16 << 10, perTick: perTick, perSync: 6} // a sync has 100 KB
 	}
 	shortMedium := func(retention time.Duration) costTopic {
 		c := medium(retention, 18)
 		c.cfg.SegmentBytes = 1
 		return c
 	}
-	target := cost{1.2, 0.1, 1.15}
+	target := cost{1.1, 0.05, 1.1}
+	// Batches below the smallest hole are copied, which costs bytes and space to save disk operations (bench/ageing).
+	copied, copiedOften := cost{1.5, 0.4, 1.22}, cost{1.8, 0.75, 1.22}
+	belowHoles := bulk
+	belowHoles.batchBytes = 100_000
 	return []costWorkload{
 		{name: "bulk", topics: []costTopic{bulk}, max: target},
 		{name: "mixed retention", topics: []costTopic{bulkTopic(timeLimit(oneDay), 3), bulkTopic(timeLimit(oneWeek), 3)}, max: target},
 		{name: "bulk beside a compacted topic", topics: []costTopic{bulk, compacted}, max: target},
-		{name: "16 KB", topics: []costTopic{medium(oneWeek, 36)}, max: target},
-		{name: "16 KB with mixed retention", topics: []costTopic{medium(oneDay, 36), medium(oneWeek, 36)}, max: target},
-		{name: "16 KB beside a compacted topic", topics: []costTopic{medium(oneWeek, 36), compacted}, max: target},
-		{name: "small batches", topics: []costTopic{small}, max: cost{2.5, 1.5, 1.15}},
+		{name: "100 KB", topics: []costTopic{belowHoles}, max: copied},
+		{name: "16 KB", topics: []costTopic{medium(oneWeek, 36)}, max: copied},
+		{name: "16 KB with mixed retention", topics: []costTopic{medium(oneDay, 36), medium(oneWeek, 36)}, max: copiedOften},
+		{name: "16 KB beside a compacted topic", topics: []costTopic{medium(oneWeek, 36), compacted}, max: copied},
+		{name: "small batches", topics: []costTopic{small}, max: cost{2.5, 1.5, 1.22}},
 
 		{name: "bulk on a follower", topics: []costTopic{bulk}, follower: true, max: target},
 		{name: "bulk with retention.bytes", topics: []costTopic{bulkTopic(bySize, 6)}, max: target},
 		{name: "bulk with retention below segment.ms", topics: []costTopic{bulkTopic(timeLimit(oneDay), 6)}, max: target},
 		{name: "bulk without an expiry delay", topics: []costTopic{bulk}, strict: true, max: target},
-		{name: "16 KB without an expiry delay", topics: []costTopic{medium(oneWeek, 36)}, strict: true, max: cost{1.45, 0.35, 1.15}},
+		{name: "16 KB without an expiry delay", topics: []costTopic{medium(oneWeek, 36)}, strict: true, max: cost{1.95, 1.05, 1.22}},
 		{name: "an hour beside a week", topics: []costTopic{shortSegments(time.Hour), shortSegments(oneWeek)}, max: target},
-		// The worst case: the remnants alone are an eighth of the live bytes, so some files are copied.
-		{name: "16 KB, an hour beside a week", topics: []costTopic{shortMedium(time.Hour), shortMedium(oneWeek)}, max: cost{1.3, 0.25, 1.15}},
+		{name: "16 KB, an hour beside a week", topics: []costTopic{shortMedium(time.Hour), shortMedium(oneWeek)}, max: copiedOften},
 
 		{name: "copying bulk", topics: []costTopic{bulk}, copies: true, max: cost{1.1, 0.05, 1.4}},
 		{name: "copying mixed retention", topics: []costTopic{bulkTopic(timeLimit(oneDay), 3), bulkTopic(timeLimit(oneWeek), 3)}, copies: true, max: cost{1.3, 0.3, 1.95}},

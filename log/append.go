@@ -19,7 +19,11 @@ import (
 // that are not batches.
 func (l *Log) Append(a Append) (Appended, error) {
 	e := l.e
-	if err := e.flow.admit(&a, a.usesReserve(l)); err != nil {
+	usesReserve := a.usesReserve(l)
+	if !usesReserve && !a.NoWait {
+		e.disk.throttle.wait(e.env.Clock, e.rewrite.stop, len(a.Data))
+	}
+	if err := e.flow.admit(&a, usesReserve); err != nil {
 		if a.Origin == OriginClient && !a.Follower {
 			l.Refused(a.Data)
 		}

@@ -7,8 +7,8 @@ package log
 // file defines what that means for each task:
 //
 //	task        work                                        full speed when
-//	copying     sorting, reclamation, merging               it is behind (backlogGrowth), or a deletion deadline is near
-//	cleaning    compaction by key                           it is behind
+//	copying     sorting, reclamation, merging               it is behind (backlogGrowth, spacePressure), or a deletion deadline is near
+//	cleaning    compaction by key                           it is behind, or reclamation is because of it
 //	sealing     seals, commits of sorted files              the next WAL file is a quarter full
 //	index       Pebble's compactions                        L0 has maxIndexSublevels
 //	removal     unlinking files                             maxRemovalBacklog waits to be freed
@@ -35,6 +35,8 @@ const (
 	// single event, such as the deletion of a large topic, causes much work but no hurry.
 	maxBacklogJump = maxBacklogGrowth / 4
 	maxBacklog     = 256 << 30
+	// Copying is also behind if the dead bytes that it should have freed reach this fraction of the free space above the reserve.
+	headroomPerExcess = 16
 	// A step that takes longer than usualStepTime delays other steps, for example the compaction of an internal topic.
 	usualStepTime     = time.Minute
 	maxStepTime       = 10 * time.Minute
@@ -57,6 +59,8 @@ type background struct {
 	copyGrowth, cleanGrowth backlogGrowth
 	deadlineNear            atomic.Bool  // deleted records are close to Options.DeletionDeadline
 	indexSublevels          atomic.Int32 // as of the last change of the index
+	excessDead              atomic.Int64 // picker.dueBytes as of the last maintenance
+	blockedDead             atomic.Int64 // likewise, those that would be due if no file were postponed
 	removalBacklog          atomic.Int64
 	readDeficit             atomic.Int64 // see backgroundSpan.ReadAt
 }
@@ -68,7 +72,7 @@ func (b *background) init(e *Engine) {
 	b.cleanGrowth = backlogGrowth{clock: clock, jobs: 1}
 	b.scheduler = iosched.New(clock, e.counts.appends.Load)
 	b.copying = b.newTask(b.copyPressure)
-	b.cleaning = b.newTask(b.cleanGrowth.pressure)
+	b.cleaning = b.newTask(b.cleanPressure)
 	b.sealing = b.newTask(b.sealPressure)
 	b.index = b.newTask(func() float64 {
 		return max(float64(b.indexSublevels.Load()-minIndexSublevels)/(maxIndexSublevels-minIndexSublevels), b.jobPressure())
@@ -102,12 +106,20 @@ func (b *background) copyPressure() float64 {
 	if b.deadlineNear.Load() {
 		return iosched.Urgent
 	}
-	return b.copyGrowth.pressure()
+	return max(b.copyGrowth.pressure(), b.spacePressure(b.excessDead.Load()))
+}
+
+func (b *background) cleanPressure() float64 {
+	return max(b.cleanGrowth.pressure(), b.spacePressure(b.blockedDead.Load()))
+}
+
+func (b *background) spacePressure(dead int64) float64 {
+	return min(float64(dead)/float64(max(b.e.disk.headroom.Load()/headroomPerExcess, 1)), 1)
 }
 
 // jobPressure is inherited by the tasks that jobs wait for.
 func (b *background) jobPressure() float64 {
-	return max(b.copyPressure(), b.cleanGrowth.pressure())
+	return max(b.copyPressure(), b.cleanPressure())
 }
 
 // sealPressure rises as the next WAL file fills, because appends block when that is full (flow).

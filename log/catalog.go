@@ -22,15 +22,18 @@ type catalog struct {
 	deleted    fileQueue // with removed records, ranked by the start of their deletion deadline
 	fragmented fileQueue // WAL files with short runs or small frames
 	small      fileQueue // worth copying only together with others
+	scattered  fileQueue // see survey.go
 	postponed  fileQueue // ranked by retryAt
 	// A file with enough dead bytes is in one of these. It counts as expired if all its removed records have merely expired.
 	eraseDeleted deadQueue // in order
 	eraseExpired deadQueue // see expiredRank
 	copyExpired  deadQueue // likewise; files that erasure has left, or cannot change
+	barelyDead   deadQueue // above maxCopyPerFreed, and so copied only on a full disk; ranked like the next
 	reclaimable  deadQueue // all others, ranked by their share of live bytes
 
 	live, dead     int64
 	waitingDead    int64 // the part of dead in files that are postponed, or leave the disk only as a whole
+	postponedDead  int64 // the first of those
 	mostlyDeadLive int64 // live bytes of the reclaimable files that are mostly dead
 	fragmentedLive int64
 }
@@ -57,7 +60,7 @@ type fileLimits struct {
 const (
 	// framesPerRun defines small frames: more than this many make up one run of the target size. By default that is below 8 KiB.
 	framesPerRun = 32
-	// maxCopyPerFreed is the maximum number of live bytes that reclamation copies to free one byte.
+	// maxCopyPerFreed is the maximum number of live bytes that reclamation copies to free one byte, unless the disk is full.
 	maxCopyPerFreed = 15
 	// largeFrameBytes is the mean frame size from which a file is not sorted, however short its runs are. Sorting would
 	// write bulk data twice to save few reads. Full batches of Kafka's default size are above this limit.
@@ -129,6 +132,17 @@ func (c *catalog) put(f *fileInfo) {
 		delete(c.retryAt, f.id)
 		delete(c.mustCopy, f.id)
 	})
+}
+
+// modify changes files without a change of the index. Only the sealer's goroutine may call it.
+func (c *catalog) modify(ids []uint32, change func(*fileInfo)) {
+	for _, id := range ids {
+		if old := c.infos[id]; old != nil {
+			f := *old
+			change(&f)
+			c.put(&f)
+		}
+	}
 }
 
 func (c *catalog) remove(id uint32) {
@@ -218,7 +232,11 @@ func (c *catalog) account(id uint32, sign int64) {
 	}
 	if until, ok := c.retryAt[id]; ok {
 		c.postponed.change(sign, until, id)
+		c.postponedDead += sign * dead
 		return
+	}
+	if f.scattered {
+		c.scattered.change(sign, 0, id)
 	}
 	if c.accountDead(f, dead, sign) && dead > f.live {
 		return
@@ -235,13 +253,16 @@ func (c *catalog) account(id uint32, sign int64) {
 // accountDead accounts for a file in the queue of the job that frees its dead bytes, and reports whether there is one.
 func (c *catalog) accountDead(f *fileInfo, dead, sign int64) bool {
 	unerased := f.unerasedBytes()
-	erase := c.erasable(f) && unerased >= c.limits.deadBytes
+	erase := c.erasable(f) && unerased >= max(c.limits.deadBytes, dead/2) // see erasure.isWorthwhile
 	switch {
 	case erase && f.onlyExpired():
 		c.eraseExpired.change(sign, expiredRank(f.live, unerased), f, unerased)
 	case erase && f.live*maxCopyPerFreed > unerased: // a nearly empty file is cheaper to copy
 		c.eraseDeleted.change(sign, 0, f, unerased)
-	case dead < c.limits.deadBytes || dead*maxCopyPerFreed < f.live:
+	case dead < c.limits.deadBytes:
+		return false
+	case dead*maxCopyPerFreed < f.live:
+		c.barelyDead.change(sign, uint32(100*liveShare(f)), f, dead)
 		return false
 	case f.onlyExpired():
 		c.copyExpired.change(sign, expiredRank(f.live, dead), f, dead)

@@ -10,6 +10,9 @@ import (
 )
 
 // cleaner schedules compaction by key (clean.go) on up to log.cleaner.threads workers. Each works on different logs.
+//
+// A pass keeps reclamation from every file with one of its runs, and that can be all WAL files. So it hurries when dead bytes accumulate
+// (background.go), and the next pass waits until reclamation has caught up, for at most yieldRatio times as long as it took.
 type cleaner struct {
 	e          *Engine
 	started    time.Time // when workers were last started; used by the rewriter's goroutine
@@ -17,8 +20,33 @@ type cleaner struct {
 	backlog    atomic.Int64 // dirty bytes of the logs that were due at the last check
 	iterations sync.RWMutex // read-locked during each iteration of a worker; Engine.Clean excludes them
 
-	mu      sync.Mutex
-	claimed map[tp]offset // logs that are being cleaned, and the end of the runs that the pass may copy
+	mu         sync.Mutex
+	claimed    map[tp]offset // logs that are being cleaned, and the end of the runs that the pass may copy
+	blocking   bool          // reclamation has skipped a file because of a claim
+	yieldUntil time.Time
+}
+
+const yieldRatio = 3
+
+func (c *cleaner) noteBlocking() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.blocking = true
+}
+
+func (c *cleaner) isYielding() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.e.env.Clock.Now().Before(c.yieldUntil)
+}
+
+// stopYielding is called when reclamation has found nothing to do.
+func (c *cleaner) stopYielding() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.claimed) == 0 {
+		c.yieldUntil = time.Time{}
+	}
 }
 
 func (c *cleaner) threads() int64 { return max(c.e.tuned.cleanThreads.Load(), 1) }
@@ -43,7 +71,7 @@ func (c *cleaner) startWorkers() {
 
 func (c *cleaner) work() {
 	defer c.running.Add(-1)
-	for c.e.usable() == nil && c.running.Load() <= c.threads() {
+	for c.e.usable() == nil && c.running.Load() <= c.threads() && !c.isYielding() {
 		c.iterations.RLock()
 		more, err := c.cleanOnce(true)
 		c.iterations.RUnlock()
@@ -93,7 +121,7 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 	if due, err = c.claim(j, due); err != nil || len(due) == 0 {
 		return false, err
 	}
-	defer c.release(due)
+	defer c.release(due, c.e.env.Clock.Now())
 	var tasks []copyTask
 	for i := range due {
 		some, err := j.clean(&due[i])
@@ -145,11 +173,20 @@ func (c *cleaner) claim(j *job, due []dirtyPart) ([]dirtyPart, error) {
 	return due, nil
 }
 
-func (c *cleaner) release(parts []dirtyPart) {
+func (c *cleaner) release(parts []dirtyPart, began time.Time) {
+	now := c.e.env.Clock.Now()
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	for i := range parts {
 		delete(c.claimed, parts[i].l.id)
+	}
+	blocking := c.blocking
+	c.blocking = false
+	if blocking {
+		c.yieldUntil = now.Add(yieldRatio * now.Sub(began))
+	}
+	c.mu.Unlock()
+	if blocking {
+		c.e.rewrite.resumeAll()
 	}
 }
 

@@ -33,7 +33,7 @@ type job struct {
 func newJob(e *Engine, kind jobKind, background bool) *job {
 	j := &job{e: e, kind: kind, background: background}
 	j.window.limit = e.opts.CopyBufferBytes
-	j.loader.gapBudget = initialGapBudget
+	j.loader = frameLoader{gapBudget: initialGapBudget, prefetched: map[position]bool{}}
 	task := e.background.copying
 	if kind == jobClean {
 		j.window.limit /= 4
@@ -91,6 +91,8 @@ func (j *job) rateLimit() int64 {
 func (j *job) floor(class retentionClass) int64 {
 	disk := j.e.Disk()
 	switch {
+	case j.kind == jobClean && j.e.disk.outOfSpace():
+		return disk.Total
 	case j.kind == jobSort || j.kind == jobMerge:
 		return disk.Reserve
 	case j.kind == jobClean && class != classInternal:
@@ -104,6 +106,7 @@ func (j *job) floor(class retentionClass) int64 {
 func (j *job) copy(tasks []copyTask) error {
 	var files []*sortedFile
 	written := int64(0)
+	j.loader.begin(tasks)
 	for len(tasks) > 0 {
 		n, bytes := nextFile(tasks, j.e.opts.SortedFileBytes)
 		if j.kind == jobClean && len(files) > 0 && written+bytes > j.e.opts.SortedFileBytes {

@@ -46,7 +46,7 @@ type frameLoader struct {
 // begin prepares for the windows of some tasks.
 func (l *frameLoader) begin(tasks []copyTask) {
 	l.planned = map[uint32]int64{}
-	l.prefetched = map[position]bool{}
+	clear(l.prefetched)
 	for i := range tasks {
 		for _, s := range tasks[i].sources {
 			l.planned[s.file] += s.bytes
@@ -130,7 +130,10 @@ func (j *job) isScattered(locations []frameLocation, gapLimit position) bool {
 	j.e.seal.mu.Lock()
 	defer j.e.seal.mu.Unlock()
 	info := j.e.seal.catalog.infos[id]
-	return info != nil && info.end/reads <= maxReadGap
+	if j.kind == jobClean { // each compacted log in the file may read it again
+		return info != nil && info.end/reads <= maxReadGap
+	}
+	return info != nil && info.end/reads <= prefetchBytes/2
 }
 
 // frameRead is one read of a file.
@@ -157,16 +160,20 @@ func (w *readWindow) nextRead(locations []frameLocation, gapLimit position) fram
 
 func (w *readWindow) end(p frameLocation) position { return p.at + position(w.frames[p.index].size()) }
 
-// prefetch loads the blocks of a read into the page cache, piece by piece.
+// prefetch loads the blocks of a read into the page cache, piece by piece. A piece that is larger than a block takes the following
+// blocks too, because a job in a hurry must not wait for the disk once for each.
 func (l *frameLoader) prefetch(file env.File, r *frameRead, w *iosched.Worker) {
 	for block := r.begin &^ (prefetchBytes - 1); block < r.end; block += prefetchBytes {
 		if l.prefetched[block] {
 			continue
 		}
-		l.prefetched[block] = true
-		piece := int64(min(w.PieceBytes(), prefetchBytes))
-		for off := block.off(); off < block.off()+prefetchBytes; off += piece {
-			w.Do(func() { env.Prefetch(file, off, piece) })
+		piece := position(w.PieceBytes())
+		end := block
+		for ; end < block+piece && !l.prefetched[end]; end += prefetchBytes {
+			l.prefetched[end] = true
+		}
+		for from := block; from < end; from += piece {
+			w.Do(func() { env.Prefetch(file, from.off(), int64(min(piece, end-from))) })
 		}
 	}
 }

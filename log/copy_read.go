@@ -43,7 +43,9 @@ func (f *windowFrame) size() int { return frameHeaderLen + int(f.length) }
 func (j *job) read(tasks []copyTask, each batchFunc) error {
 	w := &j.window
 	w.reset()
-	j.loader.begin(tasks)
+	if j.kind == jobClean { // its input may exceed the page cache
+		j.loader.begin(tasks)
+	}
 	for i := range tasks {
 		m := &tasks[i]
 		if j.kind != jobClean { // the cleaner has set it

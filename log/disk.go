@@ -50,7 +50,8 @@ type diskMonitor struct {
 	low, full, exhausted atomic.Bool
 	headroom             atomic.Int64 // free space above the reserve
 	allocated            atomic.Int64 // promised to sorted files that are being written
-	mu                   sync.Mutex   // serializes check
+	throttle             spaceThrottle
+	mu                   sync.Mutex // serializes check
 }
 
 // Disk returns the state of the directory's file system.
@@ -99,15 +100,20 @@ func (d *diskMonitor) check() {
 	d.free.Store(int64(min(free, math.MaxInt64)))
 	d.total.Store(int64(min(total, math.MaxInt64)))
 	s := e.Disk()
-	if _, err := e.files.allowSpares(s.Free/2 >= max(s.Reserve, DefaultReserve(total))); err != nil {
+	outOfSpace := d.outOfSpace()
+	if _, err := e.files.allowSpares(!outOfSpace && s.Free/2 >= max(s.Reserve, DefaultReserve(total))); err != nil {
 		e.reportRetriable("remove spare WAL files", err)
 	}
 	headroom := s.Free - s.Reserve
 	d.headroom.Store(headroom)
 	e.flow.limitQueued(headroom)
-	d.low.Store(headroom < max(DefaultReserve(total), s.Total/20))
-	d.set(headroom < 0, s.Free < s.floor(coordinatorFloor), free)
+	d.throttle.update(headroom, e.background.excessDead.Load() > 0 || e.background.blockedDead.Load() > 0)
+	d.low.Store(outOfSpace || headroom < max(DefaultReserve(total), s.Total/20))
+	d.set(outOfSpace || headroom < 0, s.Free < s.floor(coordinatorFloor), free)
 }
+
+// outOfSpace reports Options.OutOfSpace. While it holds, no job may leave more files than it has found.
+func (d *diskMonitor) outOfSpace() bool { return d.e.opts.OutOfSpace != nil && d.e.opts.OutOfSpace() }
 
 func (d *diskMonitor) set(full, exhausted bool, free uint64) {
 	wasExhausted := d.exhausted.Swap(exhausted)
@@ -144,7 +150,7 @@ func (d *diskMonitor) release(bytes int64) { d.allocated.Add(-bytes) }
 
 // admits returns the error that prevents an append, or nil. privileged is the result of usesReserve.
 func (d *diskMonitor) admits(privileged bool) error {
-	if d.full.Load() && (!privileged || d.exhausted.Load()) {
+	if (d.full.Load() || d.outOfSpace()) && (!privileged || d.exhausted.Load()) {
 		return asStorageError(ErrFull)
 	}
 	return d.e.usable()

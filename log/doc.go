@@ -27,7 +27,7 @@
 //	run             The consecutive entries of one log in one file.
 //	seal            To add a full, durable WAL file to the Pebble index.
 //	live, dead      Bytes that are still, or no longer, part of a log. A dead file has no live bytes.
-//	erase           To free dead frames in place, by punching a hole into their file. Its remnants share a block with live frames.
+//	erase           To free dead frames in place, by punching a hole into their file. Remnants are the dead bytes that no hole covers.
 //	sorted file     A file that a background job has written, in which each log is contiguous.
 //	linked file     A segment file that was imported from Apache Kafka by a hard link.
 //	segment         A range of offsets that Kafka would keep in one file. It is computed, not stored.
@@ -72,7 +72,7 @@
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
 //	Rewriting       picker, rewrite*, clean*, copy*, sorted* (the file and its commit)
-//	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*
+//	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_rebuild, doubt
 //	Corruption      check, read_errors, scrub, holes, verify*, dump
 //	Tiered storage  tiered*, store_check

@@ -3,13 +3,13 @@ package log
 // Erasure: freeing dead frames in place
 //
 // Logs share files, so a removal leaves dead frames between live ones. Copying the live ones would cost as much as the whole file.
-// Erasure punches holes instead, and reads no records. For one sealed file, the steps are:
+// Erasure punches holes instead, and reads no live records. For one sealed file, the steps are:
 //
 //  1. Find the dead frames (erase_plan.go).
 //  2. Checkpoint their logs, as before a file is unlinked.
 //  3. Add their ranges to the file's erasure list, durably (erase_list.go). That is the commit point.
-//  4. Make sure that no reader and no socket has them.
-//  5. Punch the holes, sync the file, and store the result in the index (erasureStats).
+//  4. Leave out the bytes that a reader or a socket still has (read_pins.go).
+//  5. Punch the holes (erase_holes.go), sync the file, and store the result in the index (erasureStats).
 //
 // Invariants:
 //
@@ -24,14 +24,15 @@ package log
 //     is deleted, or has a durable checkpoint in a later WAL file.
 //   - A list only grows, and is removed after its file, durably in that order.
 //   - Bytes never change under a reader. Step 4 publishes the list, which makes later lookups of a listed entry fail and be repeated. It
-//     then requires that the file has no earlier reference, and that the kernel can evict the pages which it would clear in place.
+//     then requires that all earlier references are reads of other bytes, and that the kernel can evict the pages which would change.
+//   - Holes are large (minHoleBlocks), so that a write costs the same on an old file system as on a new one. The only exception is a disk
+//     without room for any copy (step.smallHoles).
 //
-// Freeing whole blocks writes no data. The remnants at both ends of a range share a block with live frames, and clearing them rewrites
-// that block with its live bytes unchanged. For frames of 16 KiB that would add a quarter to all writes. So remnants are cleared at the
-// deletion deadline. Unless that is cheap, expired records get a delay (expiry.go), by the end of which their file is usually gone.
+// The listed bytes outside the holes are remnants: small ranges, and the ends of large ones. Only a copy of the file frees their space.
+// At the deletion deadline they are overwritten with zeros, which takes a read and a write each, unless a copy is worth its cost. Where
+// remnants are many, expired records get a delay (expiry.go), by the end of which their file is usually gone.
 //
-// Erasure is an optimization. Whatever it leaves is copied (picker.go): files of small frames, frames that are partly live, and files on
-// which it fails.
+// Erasure is an optimization. Whatever it leaves is copied (picker.go): small ranges, frames that are partly live, and files on which it fails.
 
 import (
 	"cmp"
@@ -47,8 +48,8 @@ const (
 	// largeWriteBytes is the mean size of a file's frames or runs from which remnants are cheap to clear. That reads and writes a block
 	// for each end of a frame, and so takes about as many disk operations as the frame itself.
 	largeWriteBytes = 32 * env.BlockSize
-	// punchesPerPiece is how many holes make one piece of background I/O.
-	punchesPerPiece = 4
+	// maxCopyPerRemnant is how many live bytes are copied at the deadline, rather than overwrite one byte of remnants, which frees nothing.
+	maxCopyPerRemnant = 4
 	// busyRetryDelay is the maximum time after which the erasure of a file that was in use is repeated.
 	busyRetryDelay = 5 * time.Second
 )
@@ -94,14 +95,17 @@ type erasure struct {
 	info           *fileInfo // when it began
 	began          time.Time
 	start          uint32 // of the file's deletion deadline; 0: it has none
-	final          bool   // the deadline is near, and no delay applies any more
+	due            bool   // the deadline is near
+	final          bool   // the same, and no delay applies any more
+	smallHoles     bool   // see step.smallHoles
 	clearsRemnants bool
 
 	old, found erasedRanges
 	logs       map[tp]bool // with frames in found
 	partlyLive map[tp]bool // logs with removed batches in a live frame of the file
 
-	result erasureStats
+	result     erasureStats
+	incomplete bool // readers have kept some bytes
 }
 
 // erase performs a step of erasure. It returns a step that copies the partly live frames which are due.
@@ -113,6 +117,7 @@ func (c *rewriter) erase(s *step, background bool) (step, error) {
 		if x == nil {
 			continue
 		}
+		x.smallHoles = s.smallHoles
 		switch err := x.run(); {
 		case err == nil:
 			done = append(done, x)
@@ -138,6 +143,11 @@ func (c *rewriter) erase(s *step, background bool) (step, error) {
 	if err != nil {
 		return step{}, err
 	}
+	for _, x := range done {
+		if x.incomplete {
+			c.erasureFailed(x, errFileBusy)
+		}
+	}
 	c.e.disk.check()
 	return c.partlyLiveStep(done), nil
 }
@@ -154,10 +164,11 @@ func (c *rewriter) newErasure(j *job, id uint32) *erasure {
 	}
 	x.info, x.start = f, s.catalog.deadlineStart(f)
 	isDue := func(start uint32) bool { return start != 0 && int64(start) <= c.purgeBefore().Unix() }
+	x.due = isDue(x.start)
 	x.final = isDue(s.catalog.limits.deadlineStart(f))
 	// After a deletion, or when space is low, the space is freed first, which is much faster. But a file's records expire at many
 	// times, and clearing all its remnants again at each deadline would cost more than clearing the new ones at once.
-	x.clearsRemnants = isDue(x.start) || f.hasLargeWrites() && f.onlyExpired() && !c.e.disk.low.Load()
+	x.clearsRemnants = x.due || f.hasLargeWrites() && f.onlyExpired() && !c.e.disk.low.Load()
 	return x
 }
 
@@ -193,7 +204,7 @@ func (c *rewriter) erasureFailed(x *erasure, err error) {
 	}
 	urgent := x.start != 0 && int64(x.start) <= c.hurryBefore().Unix() || c.e.disk.low.Load() && !busy
 	// A copy needs more space than a list. And the copy of a file with another link would neither free space nor remove a record.
-	copyHelps := !isNoSpace(err) && !errors.Is(err, env.ErrHardLinked)
+	copyHelps := !env.IsNoSpace(err) && !errors.Is(err, env.ErrHardLinked)
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,49 +241,93 @@ func (x *erasure) run() (err error) {
 	if err := x.findDeadFrames(f); err != nil {
 		return err
 	}
+	return x.eraseFrames(&fileEraser{file: f, handle: h, runner: x.worker, usable: x.e.usable}, block)
+}
+
+// eraseFrames performs steps 2 to 5, and sets the result.
+func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
+	last := x.info.erasure
 	all := x.old.union(x.found)
-	holes, err := x.chooseHoles(all, block)
+	holes := x.holesIn(all, block)
+	if !x.isWorthwhile(holes.bytes() - last.freed) {
+		x.clearsRemnants = false
+		x.result = last
+		x.result.live = x.info.live
+		x.result.smallHoles = false
+		return nil
+	}
+	var punched, remnants erasedRanges
+	resumes := last.listed == x.old.bytes() // the last erasure was complete, and the index has not been rebuilt since
+	if resumes {
+		punched = x.old.largeHoles(block)
+	}
+	switch {
+	case x.clearsRemnants && resumes && !last.hasRemnants:
+		remnants = x.found.minus(holes)
+	case x.clearsRemnants:
+		remnants = all.minus(holes)
+	}
+	if x.prefersCopy(remnants, block) {
+		return errCopyInstead
+	}
+	if err := x.commitList(w.file, all); err != nil {
+		return err
+	}
+	pinned, err := w.file.excludeReaders(all, 1)
 	if err != nil {
 		return err
 	}
-	if len(x.found) > 0 {
-		if err := x.checkpoint(); err != nil {
-			return err
-		}
-		if err := x.e.files.writeErasureList(f, erasureList{x.info.sequence, all}); err != nil {
-			return err
-		}
-		x.worker.Resume()
-	}
-	if len(holes) == 0 {
-		return nil
-	}
-	if err := excludeReaders(f, env.SparseOf(h), all, holes); err != nil {
+	unpinned := all.minus(pinned)
+	holes = x.holesIn(unpinned, block)
+	if err := w.apply(holes.minus(punched), w.punch); err != nil {
 		return err
 	}
-	return x.punch(h, holes)
+	freed := max(holes.minus(w.skipped).bytes(), last.freed)
+	if err := w.apply(remnants.minus(pinned), w.clear); err != nil {
+		return err
+	}
+	x.worker.Do(func() { err = w.handle.SyncData() })
+	if err != nil {
+		return fmt.Errorf("sync %s: %w", w.handle.Name(), err)
+	}
+	x.incomplete = unpinned.bytes() < all.bytes() || len(w.skipped) > 0
+	x.result = erasureStats{live: x.info.live, listed: all.bytes(), hasRemnants: !x.clearsRemnants, smallHoles: x.smallHoles}
+	if x.incomplete {
+		x.result = last
+	}
+	x.result.freed = freed
+	return nil
 }
 
-// chooseHoles returns the ranges to punch, and sets the result.
-func (x *erasure) chooseHoles(all erasedRanges, block int64) (erasedRanges, error) {
-	last := x.info.erasure
-	fresh := all // if the last erasure was interrupted, or the index has been rebuilt since
-	if last.listed == x.old.bytes() {
-		fresh = x.found.widened(all, block)
+func (x *erasure) holesIn(ranges erasedRanges, block int64) erasedRanges {
+	if x.smallHoles {
+		return ranges.wholeBlocks(block)
 	}
-	exact := fresh
-	if last.hasRemnants {
-		exact = all
+	return ranges.largeHoles(block)
+}
+
+// isWorthwhile reports whether to erase a file in which that frees the given bytes. If most dead bytes would stay, the file is going to be
+// copied anyway.
+func (x *erasure) isWorthwhile(freed int64) bool {
+	return x.due || x.smallHoles || freed > 0 && (2*freed >= x.info.deadBytes() || x.e.disk.low.Load())
+}
+
+// prefersCopy reports whether to meet the deadline by copying the file instead of clearing its remnants.
+func (x *erasure) prefersCopy(remnants erasedRanges, block int64) bool {
+	limit := max(maxCopyPerRemnant*remnants.bytes(), 2*block*int64(len(remnants)))
+	return x.final && x.info.live < limit && x.info.live <= x.e.rewrite.picker().reclaimSpace
+}
+
+// commitList performs steps 2 and 3.
+func (x *erasure) commitList(f *file, all erasedRanges) error {
+	if len(x.found) == 0 {
+		return nil
 	}
-	x.result = erasureStats{live: x.info.live, listed: all.bytes(), freed: all.wholeBlocks(block).bytes()}
-	switch {
-	case x.final && 2*block*exact.unalignedEnds(block) > x.info.live: // each of those blocks would be read and written
-		return nil, errCopyInstead
-	case x.clearsRemnants:
-		return exact, nil
+	defer x.worker.Resume()
+	if err := x.checkpoint(); err != nil {
+		return err
 	}
-	x.result.hasRemnants = true
-	return fresh.wholeBlocks(block), nil
+	return x.e.files.writeErasureList(f, erasureList{x.info.sequence, all})
 }
 
 // checkpoint makes the state of the affected logs independent of their frames in the file.
@@ -305,62 +360,28 @@ func (x *erasure) checkpoint() error {
 	return x.e.sync.wait(position(x.e.sync.writtenEnd.Load()))
 }
 
-// excludeReaders fails with errFileBusy if anything may still read the holes. The caller has a reference to the file.
-func excludeReaders(f *file, s env.Sparse, all, holes erasedRanges) error {
-	f.erased.Store(&all)
-	f.hasErasures.Store(true) // the list may be that of an earlier process
-	if f.refs.Load() > 2 {    // those of the table and the caller
-		return errFileBusy
-	}
-	f.releaseMemory()
-	if !f.mayBeLent() {
-		return nil
-	}
-	inUse, err := s.Evict()
-	if err == nil && slices.ContainsFunc(holes, func(r erasedRange) bool { return inUse(r.begin) || inUse(r.end-1) }) {
-		return errFileBusy
-	}
-	return err
-}
-
-func (x *erasure) punch(h env.File, holes erasedRanges) (err error) {
-	for piece := range slices.Chunk(holes, punchesPerPiece) {
-		x.worker.Do(func() {
-			for _, r := range piece {
-				err = errors.Join(err, env.SparseOf(h).PunchHole(r.begin, min(r.end, x.info.end)-r.begin))
-			}
-			if err == nil && !x.result.hasRemnants {
-				err = env.WriteOut(h) // see sortedWriter.write
-			}
-		})
-		if err := errors.Join(err, x.e.usable()); err != nil {
-			return err
-		}
-	}
-	if x.worker.Do(func() { err = h.SyncData() }); err != nil {
-		return fmt.Errorf("sync %s: %w", h.Name(), err)
-	}
-	return nil
-}
-
 // store adds the result to a change of the index.
 func (x *erasure) store(b *indexChange) {
 	info := b.info(x.info.id)
 	if info == nil {
 		return
 	}
-	x.e.counts.erased.Add(x.result.freed - info.erasure.freed)
+	x.e.counts.erased.Add(x.result.freed - x.info.erasure.freed)
 	info.erasure = x.result
+	info.scattered = info.scattered || x.smallHoles
+	if x.incomplete {
+		return
+	}
 	var later uint32 // the earliest time of a removal that this erasure has not seen, or 0 if there was none
 	b.s.mu.Lock()
 	if b.s.catalog.infos[info.id] != x.info {
 		later = uint32(x.began.Unix())
 	}
 	b.s.mu.Unlock()
-	if info.unerasedAt != 0 && (!x.result.hasRemnants || !info.hasLargeWrites()) {
+	if info.unerasedAt != 0 && (x.clearsRemnants || !info.hasLargeWrites()) {
 		info.unerasedAt = later
 	}
-	if x.result.hasRemnants || len(x.partlyLive) > 0 || info.deletedAt == 0 {
+	if !x.clearsRemnants || len(x.partlyLive) > 0 || info.deletedAt == 0 {
 		return
 	}
 	if info.deletedAt = later; later == 0 {

@@ -24,7 +24,7 @@ func copyOut(t *testing.T, e *Engine, id uint32) {
 
 // movedRun puts two logs into one sorted file. The second is then copied to another one, and erased in the first.
 func movedRun(t *testing.T) (f *sharedFile, stays, moved *Log, first, second uint32) {
-	f = &sharedFile{t: t, w: newWorld(t).erasing(env.BlockSize)}
+	f = &sharedFile{t: t, w: newWorld(t).erasing(sectorBytes)}
 	f.e = f.w.open(realBlocks)
 	stays, moved = mustLog(t, f.e, topic(1, 0)), mustLog(t, f.e, topic(2, 0))
 	for range sharedFrames {
@@ -78,7 +78,7 @@ func TestRebuildDoesNotAbortACommittedTransaction(t *testing.T) {
 	for _, how := range []string{"erased", "unlinked"} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &sharedFile{t: t, w: newWorld(t).erasing(map[string]int64{"erased": env.BlockSize}[how])}
+				f := &sharedFile{t: t, w: newWorld(t).erasing(map[string]int64{"erased": sectorBytes}[how])}
 				f.e = f.w.open(realBlocks)
 				l, other := mustLog(t, f.e, topic(1, 0)), mustLog(t, f.e, topic(2, 0))
 				mustAppend(t, l, spec{size: 500_000, pid: 7, txn: true})
@@ -115,7 +115,7 @@ func TestRebuildDoesNotAbortACommittedTransaction(t *testing.T) {
 
 func TestReadChecksEachEntryOfAPinnedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &sharedFile{t: t, w: newWorld(t).erasing(env.BlockSize)}
+		f := &sharedFile{t: t, w: newWorld(t).erasing(sectorBytes)}
 		f.e = f.w.open(realBlocks)
 		l := mustLog(t, f.e, topic(1, 0))
 		for range 4 {
@@ -190,7 +190,7 @@ func TestExpiredRecordsKeepTheirDeadlineAfterAFailedErasure(t *testing.T) {
 		for range 120 {
 			mustAppend(t, f.kept, spec{size: 200_000})
 		}
-		read, err := f.kept.Read(ReadRequest{UpTo: 1, MaxBytes: 1 << 20})
+		read, err := f.removed.Read(ReadRequest{UpTo: 1, MaxBytes: 1 << 20})
 		must(t, err)
 		f.removed.NoteHighWatermark(sharedFrames)
 		f.w.advance(2 * time.Hour)
@@ -210,7 +210,7 @@ func TestExpiredRecordsKeepTheirDeadlineAfterAFailedErasure(t *testing.T) {
 // The copy of a partly live frame does not fit. It must not block the files after it.
 func TestPurgeSkipsACopyThatDoesNotFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &sharedFile{t: t, w: newWorld(t).erasing(env.BlockSize)}
+		f := &sharedFile{t: t, w: newWorld(t).erasing(sectorBytes)}
 		f.e = f.w.open(func(o *Options) { realBlocks(o); o.ReserveBytes = 1 << 20 })
 		l := mustLog(t, f.e, topic(1, 0))
 		for range 150 {

@@ -89,20 +89,20 @@ func (x erasedRanges) wholeBlocks(block int64) (out erasedRanges) {
 	return out
 }
 
-// widened extends the ranges to block boundaries, as far as they stay within the ranges that contain them.
-func (x erasedRanges) widened(within erasedRanges, block int64) (out erasedRanges) {
+// minus returns the bytes that are in none of the other ranges.
+func (x erasedRanges) minus(other erasedRanges) (out erasedRanges) {
 	for _, r := range x {
-		outer, _ := within.find(r.begin)
-		out.add(max(r.begin/block*block, outer.begin), min((r.end+block-1)/block*block, outer.end))
+		for i := max(other.firstAfter(r.begin)-1, 0); i < len(other) && other[i].begin < r.end; i++ {
+			if other[i].begin > r.begin {
+				out.add(r.begin, other[i].begin)
+			}
+			r.begin = max(r.begin, other[i].end)
+		}
+		if r.begin < r.end {
+			out.add(r.begin, r.end)
+		}
 	}
 	return out
-}
-
-func (x erasedRanges) unalignedEnds(block int64) (n int64) {
-	for _, r := range x {
-		n += min(r.begin%block, 1) + min(r.end%block, 1)
-	}
-	return n
 }
 
 type erasureList struct {

@@ -34,7 +34,11 @@ type sharedFile struct {
 	want          map[tp][]modelBatch // the kept log
 }
 
-const sharedFrames = 8
+const (
+	sharedFrames = 8
+	// sectorBytes is a block size with which a frame of 20,000 bytes makes a large hole.
+	sectorBytes = 512
+)
 
 func realBlocks(o *Options) {
 	o.MaintenanceInterval = 1 << 60
@@ -43,7 +47,7 @@ func realBlocks(o *Options) {
 
 // newSharedFile starts each batch of the removed log with "secret", so that remnants have it.
 func newSharedFile(t *testing.T, batchBytes int) *sharedFile {
-	f := &sharedFile{t: t, w: newWorld(t).erasing(env.BlockSize)}
+	f := &sharedFile{t: t, w: newWorld(t).erasing(sectorBytes)}
 	f.e = f.w.open(realBlocks)
 	f.removed = logWith(t, f.e, 1, LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1})
 	f.kept = mustLog(t, f.e, topic(2, 0))
@@ -91,7 +95,7 @@ func TestErasureCopiesNothing(t *testing.T) {
 		f.delete()
 		mustRewrite(t, f.e)
 		s := f.e.Stats()
-		if atLeast := int64(sharedFrames * (20_000 - 2*env.BlockSize)); s.Erased < atLeast || s.Backlog.DeadBytes > sharedFrames*20_000-atLeast {
+		if atLeast := int64(sharedFrames * (20_000 - 2*sectorBytes)); s.Erased < atLeast || s.Backlog.DeadBytes > sharedFrames*20_000-atLeast {
 			t.Errorf("%d bytes are erased and %d dead", s.Erased, s.Backlog.DeadBytes)
 		}
 		if !onDisk(f.w, "secret") {
@@ -423,7 +427,7 @@ func TestFilesThatCannotBeErasedAreCopiedByTheDeadline(t *testing.T) {
 			f.w.fault.Set(env.FaultHooks{PunchHole: func(string) error { return syscall.EIO }})
 		},
 		"stalled reader": func(f *sharedFile) {
-			read, err := f.kept.Read(ReadRequest{UpTo: 1, MaxBytes: 1 << 20})
+			read, err := f.removed.Read(ReadRequest{UpTo: 1, MaxBytes: 1 << 20})
 			must(f.t, err)
 			f.t.Cleanup(read.Release)
 		},
@@ -450,19 +454,11 @@ type linkedFS struct {
 	linked *atomic.Bool
 }
 
-type linkedHandle struct {
-	env.File
-	env.Sparse
-}
-
-func (linkedHandle) HoleAlignment() (int64, error) { return 0, env.ErrHardLinked }
-
 func (f linkedFS) OpenReadWrite(name string) (env.File, error) {
-	h, err := f.FS.OpenReadWrite(name)
-	if err == nil && f.linked.Load() {
-		h = linkedHandle{h, env.SparseOf(h)}
+	if f.linked.Load() {
+		return nil, env.ErrHardLinked
 	}
-	return h, err
+	return f.FS.OpenReadWrite(name)
 }
 
 func TestHardLinkedFileWaitsUntilTheLinkIsRemoved(t *testing.T) {

@@ -205,7 +205,7 @@ func TestPickerLimitsExpiredBytes(t *testing.T) {
 		want    []uint32
 	}{
 		{"erasure below its limit", []int64{1000, 1000, 900}, true, nil},
-		{"erasure above it: the newest, until it is met", []int64{1000, 1000, 850, 850, 850}, true, []uint32{4}},
+		{"erasure above it: the newest, until it is met", []int64{1000, 1000, 900, 900, 900}, true, []uint32{4}},
 		{"erasure: the emptiest first", []int64{1000, 200, 450}, true, []uint32{1, 2}},
 		{"copying below its limit", []int64{1000, 1000, 100, 400}, false, nil},
 		{"copying above it: the emptiest, until it is met", []int64{1000, 200, 450, 450}, false, []uint32{1}},

@@ -1,6 +1,8 @@
 package log
 
 import (
+	"errors"
+
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -12,6 +14,30 @@ const minGradualBytes = 4 << 20
 // and then frees the blocks in steps, so a crash cannot leave a shortened file. It never shortens a file that has another
 // name, such as a hard link in a copy of the directory. Pages that were lent to a socket keep their contents.
 func (t *fileTable) removeGradually(path string) error {
+	return t.removeThen(path, func(h env.File, size int64) {
+		_ = iosched.Shrink(t.background.removal, size, 0, func(size int64) error { return env.TruncateUnlinked(h, size) })
+	})
+}
+
+// removeAroundReads is removeGradually for a file that still has references. It frees the parts that no read needs, because a slow client
+// would otherwise keep all of the file on the disk.
+func (t *fileTable) removeAroundReads(f *file) error {
+	return t.removeThen(f.path, func(h env.File, size int64) {
+		if env.TruncateUnlinked(h, size) != nil { // only checks that no name is left
+			return
+		}
+		block, unsupported := env.SparseOf(h).HoleAlignment()
+		all := erasedRanges{{0, size}}
+		pinned, busy := f.excludeReaders(all, 0)
+		if unsupported == nil && busy == nil {
+			w := fileEraser{file: f, handle: h, runner: t.background.removal, usable: t.background.e.usable}
+			_ = w.apply(all.minus(pinned).largeHoles(block), w.punch) // the last reference frees whatever is left
+		}
+	})
+}
+
+// removeThen removes a file, and if that is large and has no other name, calls free once the removal is durable.
+func (t *fileTable) removeThen(path string, free func(h env.File, size int64)) error {
 	h, err := t.fs.OpenReadWrite(path)
 	if err != nil {
 		return t.removePaths(path)
@@ -24,9 +50,9 @@ func (t *fileTable) removeGradually(path string) error {
 	if _, isReal := h.Fd(); err != nil || !isReal || size < minGradualBytes {
 		return nil
 	}
-	task := t.background.removal
-	if task.Do(func() { err = t.fs.SyncDir(t.dir) }); err == nil {
-		_ = iosched.Shrink(task, size, 0, func(size int64) error { return env.TruncateUnlinked(h, size) })
+	t.background.removal.Do(func() { err = t.fs.SyncDir(t.dir) })
+	if err == nil {
+		free(h, size)
 	}
 	return nil
 }
@@ -38,5 +64,9 @@ func (t *fileTable) trim(f *file, w *iosched.Worker) error {
 	if err != nil {
 		return err
 	}
-	return iosched.Shrink(w, size, min(size, alignUp(f.end)), func(size int64) error { return env.Truncate(t.fs, f.path, size) })
+	err = iosched.Shrink(w, size, min(size, alignUp(f.end)), func(size int64) error { return env.Truncate(t.fs, f.path, size) })
+	if errors.Is(err, env.ErrHardLinked) {
+		return nil
+	}
+	return err
 }

@@ -55,6 +55,7 @@ type file struct {
 	lent        atomic.Int32
 	lentForever atomic.Bool
 	reads       atomic.Int32 // pins by unreleased Reads
+	complete    completeReads
 	// suspectUntil is set after a failed read, in nanoseconds since 1970; see read_errors.go.
 	suspectUntil atomic.Int64
 	// hasErasures is set once this process erases frames of the file. erased has all their ranges, or is nil; see checkNotErased.
@@ -260,6 +261,7 @@ func (t *fileTable) takeHandle(f *file) env.File {
 	h := f.handle
 	f.handle = nil
 	f.erased.Store(nil)
+	f.complete.free()
 	t.open.Remove(f.queued)
 	t.readable.CompareAndDelete(f.id, f)
 	return h

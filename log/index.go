@@ -89,7 +89,7 @@ func isDisk(err error) bool {
 		fs.ErrPermission, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
 		syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, syscall.ETIMEDOUT, syscall.ENOTCONN,
 	}
-	return isNoSpace(err) || isIO(err) || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+	return env.IsNoSpace(err) || isIO(err) || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 func (x *index) close() error { return x.db.Close() }

@@ -24,14 +24,16 @@ type fileStats struct {
 	untieredAt    uint32 // when the first of those expired records also left an object store; 0: none has
 	unerasedAt    uint32 // when the first of those expired since the last erasure; 0: none has
 	erasure       erasureStats
+	scattered     bool // see survey.go; not stored
 }
 
 // erasureStats describes the last complete erasure of a file (erase.go). It is zero if there was none.
 type erasureStats struct {
 	live        int64 // the file's live bytes at that time
 	listed      int64 // size of the ranges in its erasure list
-	freed       int64 // size of the whole blocks in them
+	freed       int64 // size of the holes in them
 	hasRemnants bool  // the other bytes in them may not be cleared
+	smallHoles  bool  // see step.smallHoles; not stored
 }
 
 func (s *fileStats) encode() []byte {

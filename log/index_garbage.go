@@ -78,7 +78,9 @@ func (x *index) deletedBytes(w *indexWrite) (n int64) {
 			}
 			if ok {
 				rest, _ := pebbledb.DB(x.db).EstimateDiskUsage(it.Key(), d.end)
-				n += int64(rest)
+				// That includes the blocks at both ends in each level, of which half the keys stay. Many short ranges would add up.
+				oneEnd, _ := pebbledb.DB(x.db).EstimateDiskUsage(it.Key(), it.Key())
+				n += max(int64(rest)-int64(oneEnd), 0)
 			}
 		}
 		return nil

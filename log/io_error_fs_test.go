@@ -254,8 +254,8 @@ func (f ioErrorFile) Preallocate(off, length int64) error {
 	return f.File.Preallocate(off, length)
 }
 
-func (f ioErrorFile) HoleAlignment() (int64, error)    { return env.SparseOf(f.File).HoleAlignment() }
-func (f ioErrorFile) Evict() (func(int64) bool, error) { return env.SparseOf(f.File).Evict() }
+func (f ioErrorFile) HoleAlignment() (int64, error) { return env.SparseOf(f.File).HoleAlignment() }
+func (f ioErrorFile) Evict(off, length int64) error { return env.SparseOf(f.File).Evict(off, length) }
 
 func (f ioErrorFile) PunchHole(off, length int64) error {
 	if err := f.before("punch", f.Name()); err != nil {

@@ -174,7 +174,7 @@ func (k *linkedFiles) changeChecks(change func(env.File) error) (err error) {
 	k.writing.Lock()
 	defer k.writing.Unlock()
 	path := filepath.Join(k.dir, checksFile)
-	h, err := k.fs.OpenReadWrite(path)
+	h, err := env.OpenUnshared(k.fs, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = k.fs.WriteFileAtomic(path, nil); err == nil {
 			h, err = k.fs.OpenReadWrite(path)

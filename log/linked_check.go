@@ -56,7 +56,7 @@ func (c linkCheck) runFirstCheck(id uint32) ([]linkedChunk, []*CorruptionError, 
 	}
 	// The file passes even on a full disk, or the operator could not finish the import to free space. A later pass
 	// stores the chunks.
-	if err := k.storeChunks(f, chunks); err != nil && !isNoSpace(err) {
+	if err := k.storeChunks(f, chunks); err != nil && !env.IsNoSpace(err) {
 		return nil, nil, err
 	}
 	corrupt, err := c.makeHoles(chunks)

@@ -29,8 +29,8 @@ const (
 	maxStepFiles = 32
 	// The limits of dead bytes in a directory, as ratios to its live bytes. Above maxUnerasedPercent, expired records are erased. Above
 	// maxDeadPercent, files are copied that are mostly live. Without erasure, expired records count only towards maxExpiredPercent.
-	maxUnerasedPercent = 8
-	maxDeadPercent     = 13
+	maxUnerasedPercent = 5
+	maxDeadPercent     = 18
 	maxExpiredPercent  = 80
 )
 
@@ -44,11 +44,15 @@ type step struct {
 	files []*fileInfo
 	bytes int64                  // to copy
 	only  map[uint32]map[tp]bool // unless nil, the logs to copy from each file
+	input int64                  // size of the files
+	// smallHoles lets erasure free every dead block, because the disk has no room for a copy. The file is copied as soon as it has.
+	smallHoles bool
 }
 
 func (s *step) add(f *fileInfo) {
 	s.files = append(s.files, f)
 	s.bytes += f.live
+	s.input += f.allocated()
 }
 
 // picker holds the inputs of a decision.
@@ -57,6 +61,7 @@ type picker struct {
 	stepCount   int       // number of steps so far
 	purgeBefore time.Time // files with deletions up to this time must be rewritten
 	lowSpace    bool
+	full        bool
 	fileBytes   int64 // Options.FileBytes
 	// A step ends at about these sizes.
 	reclaimBytes, sortBytes int64
@@ -114,6 +119,9 @@ func (p *picker) pick() step {
 			s = p.sort()
 		case jobMerge:
 			s = p.merge()
+			if len(s.files) == 0 {
+				s = p.copyFiles(p.catalog.backward(p.catalog.scattered)) // the oldest may expire before their turn
+			}
 		}
 		if len(s.files) > 0 {
 			s.kind = cmp.Or(s.kind, kind)
@@ -125,7 +133,7 @@ func (p *picker) pick() step {
 
 // needsSpace reports whether space is scarce enough to justify copying more bytes than the copy frees.
 func (p *picker) needsSpace() bool {
-	return p.lowSpace || p.excess() > p.catalog.copyExpired.dead
+	return p.lowSpace || p.excess() > p.catalog.copyExpired.dead || p.catalog.erasure && p.excess() > 0
 }
 
 // excess returns by how much the dead bytes that only copying can free exceed maxDeadPercent.
@@ -134,23 +142,78 @@ func (p *picker) excess() int64 {
 	return c.dead - c.waitingDead - c.eraseDeleted.dead - c.eraseExpired.dead - p.freeing - c.live*maxDeadPercent/100
 }
 
-// reclaim erases where it can. Otherwise it copies the emptiest files first: they free the most space for each byte copied.
+// dueBytes returns how many dead bytes are to be freed now by each method.
+func (p *picker) dueBytes() (toErase, toCopy int64) {
+	c := p.catalog
+	toCopy = c.reclaimable.dead + c.copyExpired.dead
+	if !p.lowSpace {
+		toCopy = min(max(p.excess()-c.copyExpired.dead, p.expiredExcess(), 0), toCopy)
+	}
+	return c.eraseDeleted.dead + max(p.unerasedExcess(), 0), toCopy
+}
+
+// reclaim prefers the method for which more bytes wait. If erasure always went first, frequent removals of small ranges would keep it
+// busy with files in which it frees nothing.
 //
 // Retention eventually empties a file with expired records by itself, so both only free its space earlier. They wait until the
 // directory exceeds a limit, and stop when it is met.
-func (p *picker) reclaim() (s step) {
-	c := p.catalog
-	if s = p.erase(c.files(c.eraseDeleted.files), math.MaxInt64); len(s.files) == 0 {
-		s = p.erase(c.backward(c.eraseExpired.files), p.unerasedExcess())
+func (p *picker) reclaim() step {
+	erasing, copying := p.eraseDead(), p.copyEmptiest()
+	toErase, toCopy := p.dueBytes()
+	switch {
+	case len(copying.files) > 0 && (len(erasing.files) == 0 || toCopy > toErase):
+		return copying
+	case len(erasing.files) == 0 && p.lowSpace:
+		return p.lastResort()
 	}
-	if len(s.files) > 0 {
+	return erasing
+}
+
+func (p *picker) eraseDead() step {
+	c := p.catalog
+	if s := p.erase(c.files(c.eraseDeleted.files), math.MaxInt64); len(s.files) > 0 {
 		return s
 	}
+	return p.erase(c.backward(c.eraseExpired.files), p.unerasedExcess())
+}
+
+// copyEmptiest takes the files that free the most space for each byte copied.
+func (p *picker) copyEmptiest() step {
 	deleted, expired := p.copyDeleted(), p.copyExpired()
 	if len(deleted.files) == 0 || len(expired.files) > 0 && liveShare(expired.files[0]) < liveShare(deleted.files[0]) {
 		return expired
 	}
 	return deleted
+}
+
+// lastResort frees space at a cost that only an outage justifies.
+func (p *picker) lastResort() step {
+	c := p.catalog
+	queues := []fileQueue{c.reclaimable.files, c.copyExpired.files}
+	if p.full {
+		queues = append(queues, c.barelyDead.files)
+	}
+	for _, q := range queues {
+		if s := p.copyFiles(c.files(q)); len(s.files) > 0 {
+			return s
+		}
+		for f := range c.files(q) {
+			if c.erasable(f) && (!f.erasure.smallHoles || f.unerasedBytes() > 0) {
+				return step{kind: jobErase, files: []*fileInfo{f}, smallHoles: true}
+			}
+		}
+	}
+	return step{}
+}
+
+func (p *picker) copyFiles(files iter.Seq[*fileInfo]) step {
+	s := step{kind: jobReclaim}
+	for f := range files {
+		if !p.extend(&s, f) {
+			break
+		}
+	}
+	return s
 }
 
 // erase takes files until they have enough bytes to erase.
@@ -242,7 +305,7 @@ func (p *picker) extend(s *step, f *fileInfo) bool {
 	if p.busy[f.id] {
 		return true
 	}
-	if len(s.files) > 0 && s.bytes+f.live > p.reclaimBytes {
+	if len(s.files) > 0 && (s.bytes+f.live > p.reclaimBytes || p.cacheBytes > 0 && s.input+f.allocated() > p.cacheBytes) {
 		return false
 	}
 	if s.bytes+f.live <= p.reclaimSpace {

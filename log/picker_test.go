@@ -58,7 +58,7 @@ func TestPicker(t *testing.T) {
 func TestPickerBesideRunningSteps(t *testing.T) {
 	t.Parallel()
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
-	for id, live := range []int64{1000, 600, 700, 700, 900, 900} { // two reclaimed files meet maxDeadPercent
+	for id, live := range []int64{1000, 600, 700, 700, 800, 900} { // two reclaimed files meet maxDeadPercent
 		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1})
 	}
 	for _, want := range []struct {

@@ -74,6 +74,7 @@ func (l *Log) read(r *ReadRequest) (*Read, error) {
 		return nil, err
 	}
 	c.remember()
+	out.register()
 	return out, nil
 }
 
@@ -124,6 +125,7 @@ func (r *Read) Append(dst []byte) ([]byte, error) {
 // Release releases the files of the spans.
 func (r *Read) Release() {
 	for _, f := range r.files {
+		f.complete.remove(r)
 		f.unpin()
 	}
 	if r.release != nil {

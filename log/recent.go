@@ -43,7 +43,13 @@ func (r *recentData) close() {
 func (f *file) releaseMemory() {
 	if f.direct != nil {
 		f.direct.Release()
-	} else if f.createdByProcess {
+	}
+	f.unmap()
+}
+
+// unmap ends the mapping of a buffered file. Its pages stay in the page cache.
+func (f *file) unmap() {
+	if f.direct == nil && f.createdByProcess {
 		f.table.recent.mappings.Remove(f.id)
 	}
 }

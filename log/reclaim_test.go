@@ -337,3 +337,64 @@ func TestSealFreesTheUnusedTail(t *testing.T) {
 		t.Errorf("%d bytes on disk", size)
 	}
 }
+
+// A compacted log has a run in each WAL file, so a pass keeps all of them from being reclaimed.
+func TestCleanerHurriesAndYieldsWhenItBlocksReclamation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		gate := &cleanerGate{open: make(chan struct{})}
+		cfg := byKey
+		cfg.Replicas = gate
+		compacted, kept, removed := logWith(t, e, 1, cfg), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))
+		for range 10 {
+			write(t, compacted, testTime, "key", strings.Repeat("v", 400))
+			mustAppend(t, kept, spec{size: 2000})
+			mustAppend(t, removed, spec{size: 10_000})
+			must(t, e.sealActive())
+		}
+		e.rewrite.cleaner.startWorkers()
+		testwait.Idle(t, "the pass", func() bool { return gate.waiting.Load() == 1 })
+		must(t, e.DeleteLogs(removed.id))
+		must(t, e.sealActive())
+		mustRewrite(t, e)
+		e.rewrite.measureExcess()
+		e.disk.headroom.Store(100_000)
+		if p := e.background.cleaning.Pressure(); p < 1 {
+			t.Errorf("the pass has the pressure %v", p)
+		}
+		w.advance(time.Second)
+		close(gate.open)
+		testwait.Idle(t, "the end of the pass", func() bool { return e.rewrite.cleaner.running.Load() == 0 })
+		if !e.rewrite.cleaner.isYielding() {
+			t.Error("the next pass may start at once")
+		}
+		mustRewrite(t, e)
+		if e.Stats().Backlog.DeadBytes > 0 || e.rewrite.cleaner.isYielding() {
+			t.Errorf("the space is not freed, or the cleaner still waits: %+v", e.Stats().Backlog)
+		}
+	})
+}
+
+func TestProducersSlowDownOnlyWhileReclamationIsBehind(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := smallFrames(t, 2, withReserve)
+		timeToWrite := func(free uint64) time.Duration {
+			f.e.rewrite.measureExcess()
+			f.setFree(free)
+			began := time.Now() // virtual
+			for range 4 {
+				mustAppend(t, f.kept, spec{size: 256 << 10})
+			}
+			return time.Since(began).Round(time.Second)
+		}
+		const nearlyFull = 24 << 20 // 1 MiB/s lasts for minFillTime
+		plenty, behind := timeToWrite(1<<40), timeToWrite(nearlyFull)
+		mustRewrite(t, f.e)
+		if caughtUp := timeToWrite(nearlyFull); plenty > 0 || behind != time.Second || caughtUp > 0 {
+			t.Errorf("1 MiB takes %v with plenty of space, %v behind reclamation, and %v after it", plenty, behind, caughtUp)
+		}
+	})
+}

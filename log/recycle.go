@@ -56,8 +56,10 @@ func (t *fileTable) retire(id uint32) error {
 	switch {
 	case f == nil:
 		return nil
-	case !unused || f.kind == fileLinked:
-		return errors.Join(t.removePaths(f.path), t.removeErasureList(f.path))
+	case f.kind == fileLinked:
+		return t.removePaths(f.path)
+	case !unused:
+		return errors.Join(t.removeAroundReads(f), t.removeErasureList(f.path))
 	case !t.wantsSpare(f):
 		return errors.Join(t.removeGradually(f.path), t.removeErasureList(f.path))
 	}
@@ -125,6 +127,12 @@ func (t *fileTable) create(f *file) (env.File, error) {
 		return t.fs.Create(f.path)
 	}
 	h, err := t.fs.OpenReadWrite(f.path)
+	if errors.Is(err, env.ErrHardLinked) {
+		if err := t.fs.Remove(f.path); err != nil {
+			return nil, err
+		}
+		return t.fs.Create(f.path)
+	}
 	if err != nil {
 		return nil, err
 	}

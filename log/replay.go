@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -220,6 +221,9 @@ func (r *replay) addSealed(id uint32) {
 // failed sync, the page cache may hold data that never reached the disk.
 func (r *replay) makeDurable(path string) error {
 	h, err := r.e.fs.OpenReadWrite(path)
+	if errors.Is(err, env.ErrHardLinked) {
+		h, err = r.e.fs.Open(path)
+	}
 	if err != nil {
 		return err
 	}

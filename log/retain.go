@@ -71,6 +71,7 @@ func (m *maintenance) run() {
 }
 
 func (m *maintenance) tick() {
+	m.e.rewrite.measureExcess()
 	m.e.disk.check()
 	m.checkCPU()
 	m.e.files.recent.expire()

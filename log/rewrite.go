@@ -47,6 +47,8 @@ const (
 	lowSpaceRetryDelay = time.Second
 	// sortStepFiles is the size of a sorting step, in sorted files.
 	sortStepFiles = 2
+	// sortedPerFreed estimates the space that sorting frees: the headers and index entries of small frames.
+	sortedPerFreed = 8
 )
 
 // rewriter runs reclamation and sorting.
@@ -59,6 +61,7 @@ type rewriter struct {
 
 	enableErasure sync.Once
 
+	compacting fifoLock // held while the index is compacted
 	installing fifoLock // held while sorted files are checked and installed
 
 	planningWaiters atomic.Int32
@@ -70,13 +73,15 @@ type rewriter struct {
 // fifoLock is a mutex that is granted in request order, and may be held while waiting for the clock or the disk.
 type fifoLock chan struct{}
 
-func newFIFOLock() fifoLock { return make(fifoLock, 1) }
-func (l fifoLock) lock()    { l <- struct{}{} }
-func (l fifoLock) unlock()  { <-l }
+func newFIFOLock() fifoLock       { return make(fifoLock, 1) }
+func (l fifoLock) lock()          { l <- struct{}{} }
+func (l fifoLock) unlock()        { <-l }
+func (l fifoLock) isLocked() bool { return len(l) > 0 }
 
 func (c *rewriter) init() {
 	c.stop = make(chan struct{})
 	c.planning = newFIFOLock()
+	c.compacting = newFIFOLock()
 	c.installing = newFIFOLock()
 	c.faults.init(c.e)
 	c.cleaner.e = c.e
@@ -91,6 +96,7 @@ func (c *rewriter) close() {
 func (c *rewriter) run() {
 	timer := c.e.env.Clock.NewTimer(c.e.opts.MaintenanceInterval)
 	defer timer.Stop()
+	layouts := survey{e: c.e}
 	for {
 		select {
 		case <-c.stop:
@@ -99,6 +105,7 @@ func (c *rewriter) run() {
 		}
 		for more := true; more && c.e.usable() == nil; {
 			c.cleaner.startWorkers()
+			c.report("examine the layout of files", layouts.step())
 			var err error
 			more, err = c.round(true)
 			if more && err == nil {
@@ -143,7 +150,7 @@ func (c *rewriter) picker() picker {
 		sortBytes = min(sortBytes, e.opts.PageCacheBytes) // see copy_load.go
 	}
 	return picker{
-		catalog: &e.seal.catalog, lowSpace: disk.Low, purgeBefore: c.purgeBefore(),
+		catalog: &e.seal.catalog, lowSpace: disk.Low, full: disk.Full, purgeBefore: c.purgeBefore(),
 		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
 		reclaimSpace: e.disk.available(disk.floor(reclaimFloor)), sortSpace: e.disk.available(disk.Reserve),
 	}
@@ -195,6 +202,7 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 	results := make(chan result)
 	var running []*step
 	for {
+		c.compactIndex(running, background)
 		for err == nil && c.admits(len(running)) {
 			var s *step
 			if s, err = c.next(running); s == nil {
@@ -218,6 +226,27 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 	}
 }
 
+// compactIndex drops the index's deleted keys if that is due. It can take minutes, so in the background the steps do not wait for it.
+func (c *rewriter) compactIndex(running []*step, background bool) {
+	if c.e.index.garbage.bytes.Load() < minIndexGarbage || background && c.compacting.isLocked() {
+		return
+	}
+	space := c.picker().reclaimSpace
+	for _, s := range running {
+		space -= s.bytes
+	}
+	c.compacting.lock()
+	compact := func() {
+		defer c.compacting.unlock()
+		c.report("compact the index", c.e.index.dropGarbage(space, c.stop))
+	}
+	if background {
+		c.workers.Go(compact)
+	} else {
+		compact()
+	}
+}
+
 // admits reports whether a step may start beside the running ones.
 func (c *rewriter) admits(running int) bool {
 	return running == 0 ||
@@ -229,15 +258,11 @@ func (c *rewriter) next(running []*step) (*step, error) {
 	if err := c.e.seal.retryPending(); err != nil {
 		return nil, err
 	}
-	space := c.picker().reclaimSpace
-	for _, s := range running {
-		space -= s.bytes
-	}
-	c.report("compact the index", c.e.index.dropGarbage(space, c.stop))
 	s, backlog := c.pick(running...)
 	if s.kind == jobNone {
 		if len(running) == 0 {
 			c.e.background.copyGrowth.observe(0, 0)
+			c.cleaner.stopYielding()
 		}
 		return nil, nil
 	}
@@ -298,6 +323,17 @@ func (c *rewriter) resumeAll() {
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
 	c.e.seal.catalog.resume(until)
+}
+
+// measureExcess lets a running step speed up if dead bytes accumulate meanwhile.
+func (c *rewriter) measureExcess() {
+	p := c.picker()
+	c.e.seal.mu.Lock()
+	defer c.e.seal.mu.Unlock()
+	toErase, toCopy := p.dueBytes()
+	_, toSort := p.backlogs()
+	c.e.background.excessDead.Store(toErase + toCopy + toSort/sortedPerFreed)
+	c.e.background.blockedDead.Store(min(p.excess(), 0) + p.catalog.postponedDead)
 }
 
 // addStats fills in the sizes and backlogs.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -95,7 +96,10 @@ func (l *sourceLog) movable(r *sourceRun) bool {
 func (c *rewriter) plan(s step) ([]copyTask, error) {
 	files := map[uint32]*fileInfo{}
 	for _, f := range s.files {
-		files[f.id] = f
+		// The copy of a file that has another name would take space, and free none.
+		if s.kind != jobReclaim || !env.HasOtherName(c.e.fs, c.e.filePath(f.kind, f.id)) {
+			files[f.id] = f
+		}
 	}
 	claimed := c.cleaner.claims() // before the runs are read: a pass that ends in between has replaced them
 	runs, err := c.e.index.runsIn(files)
@@ -114,6 +118,9 @@ func (c *rewriter) plan(s step) ([]copyTask, error) {
 			l = c.sourceLog(r.log)
 			logs[r.log] = l
 		}
+		if s.kind == jobReclaim && r.base < claimed[r.log] {
+			c.cleaner.noteBlocking()
+		}
 		stays := !l.movable(&r) || r.base < claimed[r.log] || c.faults.isUnreadable(r.file, now)
 		pinned[r.file] = pinned[r.file] || stays
 		return stays
@@ -127,7 +134,12 @@ func (c *rewriter) plan(s step) ([]copyTask, error) {
 		return pinned[f.id] // copying the other runs of a pinned file would free nothing
 	})
 	groups := make([]int, len(runs))
-	if s.kind != jobMerge { // a merge must reduce the number of files
+	if c.e.disk.outOfSpace() {
+		for id, l := range logs {
+			l.cfg = &noConfig // one class, and so one file
+			logs[id] = l
+		}
+	} else if s.kind != jobMerge { // a merge must reduce the number of files
 		if groups, err = c.expiryGroups(runs, logs); err != nil {
 			return nil, err
 		}

@@ -284,7 +284,7 @@ func (w *sortedWriter) sync() (err error) {
 // cannot be trusted either.
 func (w *sortedWriter) writeError(operation string, err error) error {
 	err = fmt.Errorf("%s %s: %w", operation, w.out.file.path, err)
-	if !isNoSpace(err) {
+	if !env.IsNoSpace(err) {
 		w.e.fail(err)
 	}
 	return err

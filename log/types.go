@@ -56,6 +56,8 @@ type Options struct {
 	// ReserveBytes is the free disk space below which appends fail. The default is DefaultReserve, and negative means
 	// no reserve.
 	ReserveBytes int64
+	// OutOfSpace reports that the file system lacks space or inodes, whatever its free bytes. The disk then counts as full. It may be nil.
+	OutOfSpace func() bool
 	// ProducerExpiration is the time after which an idle producer expires, like producer.id.expiration.ms.
 	ProducerExpiration time.Duration
 	// MaintenanceInterval is how often the free disk space is checked and dead files are removed (1 s).
@@ -293,12 +295,14 @@ type Read struct {
 	// Limited reports that the limit on spans or open files ended the read before UpTo.
 	Limited bool
 
-	files []*file
+	files  []*file
+	pinned []pinnedSpan
 	// release is set if the spans are of other files, see ReadOf.
 	release func()
 	// Memory for the usual case of one span.
 	span [1]env.Span
 	file [1]*file
+	pin  [1]pinnedSpan
 }
 
 // TimestampOffset is a record found by its time.

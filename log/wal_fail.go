@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"syscall"
-)
 
-func isNoSpace(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
+	"github.com/streambus/streambus/internal/env"
+)
 
 // errReadFailed marks any failure to read bytes that a file has according to its size. Recovery must not mistake such a
 // failure for a torn tail and end the WAL there.
@@ -25,7 +23,7 @@ func isIO(err error) bool {
 // to a new file, because garbage may follow the last valid frame. Any other error fails the engine permanently
 // (Engine.fail).
 func (w *writer) handleWriteError(items []item, plans []framePlan, later []item, cause error) {
-	if !isNoSpace(cause) || w.e.Failed() != nil {
+	if !env.IsNoSpace(cause) || w.e.Failed() != nil {
 		w.e.fail(fmt.Errorf("write the WAL: %w", cause))
 		w.rejectQueued(items, plans, later, w.e.Failed())
 		return

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"math"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -42,6 +43,22 @@ func (w *writer) rotate(reason endReason) error {
 	// built, and nothing may be applied to its log before it is written.
 	w.e.pushHighWatermarks()
 	return nil
+}
+
+// linkCheckInterval saves a busy writer a system call for each write. No check could exclude a link that is made just after it.
+const linkCheckInterval = time.Millisecond
+
+// activeIsHardLinked reports whether the active file must end because it has become part of a copy of the directory.
+func (w *writer) activeIsHardLinked() bool {
+	now := w.e.env.Clock.Now()
+	if now.Sub(w.linksChecked).Abs() < linkCheckInterval {
+		return false
+	}
+	if env.IsHardLinked(w.active.spans.File) {
+		return true
+	}
+	w.linksChecked = now
+	return false
 }
 
 // activate makes f the active file. Its first frame ends at pos.

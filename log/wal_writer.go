@@ -96,6 +96,7 @@ type writer struct {
 	zeroed       int64       // zeros are written from pos up to this position, if it is larger
 	broken       bool        // a write hit a full disk and may have left garbage after pos, so the next frame needs a new file
 	first        []byte      // payload of its first frame; the memory is reused
+	linksChecked time.Time   // when it was last known to have one name
 	recycled     atomic.Bool // the file was a spare (recycle.go)
 
 	sequence     uint64        // of the last frame
@@ -293,7 +294,7 @@ func (w *writer) fit(plans []framePlan) (int, error) {
 			return 0, err
 		}
 	}
-	if w.rotateNow.Swap(false) || w.io.wantsSwitch() {
+	if w.rotateNow.Swap(false) || w.io.wantsSwitch() || w.activeIsHardLinked() {
 		if err := w.rotate(endFull); err != nil {
 			return 0, err
 		}
@@ -354,7 +355,7 @@ func (w *writer) nextStep() int64 {
 func (w *writer) preallocate(f env.File, off, need, step int64) (int64, error) {
 	for {
 		n, err := preallocate(f, off, need, step)
-		if !isNoSpace(err) {
+		if !env.IsNoSpace(err) {
 			return n, err
 		}
 		if removed, _ := w.e.files.allowSpares(false); removed == 0 {
@@ -368,7 +369,7 @@ func (w *writer) preallocate(f env.File, off, need, step int64) (int64, error) {
 func preallocate(f env.File, off, need, step int64) (int64, error) {
 	for {
 		err := f.Preallocate(off, step)
-		if !isNoSpace(err) || step <= need {
+		if !env.IsNoSpace(err) || step <= need {
 			return step, err
 		}
 		step = max(step/2, need)

@@ -90,7 +90,7 @@ func (f *sentFile) PunchHole(off, length int64) error {
 	return env.SparseOf(f.File).PunchHole(off, length)
 }
 
-func (f *sentFile) Evict() (func(int64) bool, error) { return env.SparseOf(f.File).Evict() }
+func (f *sentFile) Evict(off, length int64) error { return env.SparseOf(f.File).Evict(off, length) }
 
 func (s *sentFS) names() (names []string) {
 	s.mu.Lock()

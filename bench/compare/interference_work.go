@@ -40,16 +40,16 @@ func works() []work {
 		prepare: writeSmallFiles(1.7), trigger: writeSmallFiles(0.65),
 		observe: fromMetrics("streambus_log_compacted_bytes_total", "streambus_log_sort_backlog_bytes"),
 	}, {
-		name: "reclaim", title: "erasure of one of two topics, in batches of 16 KB", cold: true,
+		name: "reclaim", title: "reclamation of one of two topics, in batches of 16 KB", cold: true,
 		prepare: fillMixed(16), trigger: configure("retention.ms", "1"),
-		observe: fromMetrics("streambus_log_erased_bytes_total", "streambus_log_reclaim_backlog_bytes"),
+		observe: fromMetrics("streambus_log_compacted_bytes_total", "streambus_log_reclaim_backlog_bytes"),
 	}, {
-		name: "remnants", title: "clearing the remnants of erased batches of 100 KB at their deadline", cold: true,
+		name: "remnants", title: "clearing the remnants of erased batches of 250 KB at their deadline", cold: true,
 		enable:  []string{"log.deletion.deadline.ms=24000"},
-		prepare: fillMixed(100),
+		prepare: fillMixed(250),
 		observe: func(s *scene, ctx context.Context) (float64, bool, error) {
 			read, _, err := s.bytesRead(ctx)
-			return read * 100 / 8, false, err // in bytes of batches: each has two blocks of 4 KiB to read
+			return read * 250 / 8, false, err // in bytes of batches: each has two blocks of 4 KiB to read
 		},
 		trigger: sequence(configure("retention.ms", "1"), func(_ *scene, ctx context.Context) error { return pause(ctx, 11*time.Second) }),
 	}, {

@@ -19,7 +19,7 @@ func (osFS) OpenDirect(name string) (File, error) {
 // preallocated range, and many others accept O_DIRECT without bypassing a cache.
 func SuitsDirectWrites(f FS, dir string) bool {
 	var st unix.Statfs_t
-	return hasPermissions(f) && unix.Statfs(dir, &st) == nil && (st.Type == unix.EXT4_SUPER_MAGIC && isExt4(dir) || st.Type == unix.XFS_SUPER_MAGIC)
+	return IsOS(f) && unix.Statfs(dir, &st) == nil && (st.Type == unix.EXT4_SUPER_MAGIC && isExt4(dir) || st.Type == unix.XFS_SUPER_MAGIC)
 }
 
 // Inode flags. On ext4, a directory has one of them.

@@ -15,7 +15,7 @@ type FS interface {
 
 	// Create creates a file for reading and writing. It fails if the file exists.
 	Create(name string) (File, error)
-	// OpenReadWrite opens an existing file for reading and writing.
+	// OpenReadWrite opens an existing file for reading and writing. It fails with ErrHardLinked if the file has another name.
 	OpenReadWrite(name string) (File, error)
 	// Open opens a file for reading.
 	Open(name string) (File, error)

@@ -17,7 +17,7 @@ func NewOSFS() FS { return osFS{} }
 
 type osFS struct{}
 
-func (osFS) VFS() vfs.FS { return vfs.Default }
+func (osFS) VFS() vfs.FS { return unsharingVFS{vfs.Default} }
 
 func (osFS) Create(name string) (File, error) {
 	return openOS(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
@@ -27,6 +27,9 @@ func (osFS) OpenReadWrite(name string) (File, error) {
 	f, err := openOS(name, os.O_RDWR)
 	if err != nil {
 		return nil, err
+	}
+	if IsHardLinked(f) {
+		return nil, errors.Join(&os.PathError{Op: "open for writing", Path: name, Err: ErrHardLinked}, f.Close())
 	}
 	size, err := f.Size()
 	if err != nil {
@@ -45,6 +48,7 @@ const temporarySuffix = ".tmp"
 
 func (fs osFS) WriteFileAtomic(name string, data []byte) error {
 	tmp := name + temporarySuffix
+	_ = os.Remove(tmp) // a crash may have left one, which may have another name by now
 	if err := writeSynced(tmp, data); err != nil {
 		_ = os.Remove(tmp)
 		return err
@@ -56,7 +60,7 @@ func (fs osFS) WriteFileAtomic(name string, data []byte) error {
 }
 
 func writeSynced(name string, data []byte) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, dataFile)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, dataFile)
 	if err != nil {
 		return err
 	}

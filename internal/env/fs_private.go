@@ -1,6 +1,7 @@
 package env
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -18,24 +19,41 @@ const (
 	privateDir  fs.FileMode = 0o700
 )
 
-// hasPermissions reports whether f is the operating system's file system, or wraps it.
-func hasPermissions(f FS) bool { return vfs.Root(f.VFS()) == vfs.Default }
+// IsOS reports whether f is the operating system's file system, or wraps it.
+func IsOS(f FS) bool { return vfs.Root(f.VFS()) == vfs.Default }
 
 // WritePrivateFile is WriteFileAtomic for a file that only its owner may read.
 func WritePrivateFile(f FS, name string, data []byte) error {
-	if hasPermissions(f) {
-		// WriteFileAtomic truncates its temporary file, which keeps the mode.
-		_ = os.Remove(name + temporarySuffix) // normally there is none
-		if err := os.WriteFile(name+temporarySuffix, nil, privateFile); err != nil {
-			return err
-		}
+	if IsOS(f) {
+		return writePrivate(f, name, data)
 	}
 	return f.WriteFileAtomic(name, data)
 }
 
+func writePrivate(f FS, name string, data []byte) error {
+	tmp := name + temporarySuffix
+	_ = os.Remove(tmp) // normally there is none
+	if err := os.WriteFile(tmp, nil, privateFile); err != nil {
+		return err
+	}
+	file, err := f.OpenReadWrite(tmp)
+	if err == nil {
+		_, err = file.WriteVAt([][]byte{data}, 0)
+		err = errors.Join(err, file.SyncData(), file.Close())
+	}
+	if err == nil {
+		err = f.Rename(tmp, name)
+	}
+	if err != nil {
+		_ = os.Remove(tmp)
+		return err
+	}
+	return f.SyncDir(filepath.Dir(name))
+}
+
 // MakePrivate removes the permissions of group and others from dir, which may be a symbolic link, and from everything in it.
 func MakePrivate(f FS, dir string) error {
-	if !hasPermissions(f) {
+	if !IsOS(f) {
 		return nil
 	}
 	return fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
@@ -53,7 +71,7 @@ func MakePrivate(f FS, dir string) error {
 
 // PrivateVFS is f.VFS() for use below a directory of MakePrivate: new files and directories are private, too.
 func PrivateVFS(f FS) vfs.FS {
-	if !hasPermissions(f) {
+	if !IsOS(f) {
 		return f.VFS()
 	}
 	return privateVFS{f.VFS()}

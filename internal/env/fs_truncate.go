@@ -44,7 +44,12 @@ func TruncateUnlinked(f File, size int64) error {
 	return syscall.Ftruncate(int(fd), size)
 }
 
-func (osFS) Truncate(name string, size int64) error { return os.Truncate(name, size) }
+func (f osFS) Truncate(name string, size int64) error {
+	if HasOtherName(f, name) {
+		return &os.PathError{Op: "truncate", Path: name, Err: ErrHardLinked}
+	}
+	return os.Truncate(name, size)
+}
 
 // Truncate implements Truncater.
 func (f *FaultFS) Truncate(name string, size int64) error { return Truncate(f.inner, name, size) }

@@ -235,8 +235,8 @@ func (f *watchedFile) Close() error {
 	return f.File.Close()
 }
 
-func (f *watchedFile) HoleAlignment() (int64, error)    { return SparseOf(f.File).HoleAlignment() }
-func (f *watchedFile) Evict() (func(int64) bool, error) { return SparseOf(f.File).Evict() }
+func (f *watchedFile) HoleAlignment() (int64, error) { return SparseOf(f.File).HoleAlignment() }
+func (f *watchedFile) Evict(off, length int64) error { return SparseOf(f.File).Evict(off, length) }
 
 func (f *watchedFile) PunchHole(off, length int64) error {
 	defer f.dir.begin().end()

@@ -192,11 +192,12 @@ func dropCache(f *os.File) error {
 	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 }
 
-// prefetch divides the range, because the kernel cuts each call down to the device's read-ahead size, by default 128 KiB.
+// prefetch repeats its call, because the kernel cuts each down to the device's read-ahead or request size, which may be only 128 KiB. Every
+// other call covers two such parts, so that most devices get requests of 256 KiB. The next call then finds its pages already there.
 func prefetch(fd uintptr, off, length int64) {
 	const part = 128 << 10
-	for end := off + length; off < end; off += part {
-		_ = unix.Fadvise(int(fd), off, min(part, end-off), unix.FADV_WILLNEED)
+	for begin, end := off, off+length; off < end; off += part {
+		_ = unix.Fadvise(int(fd), off, min(2*part-(off-begin)%(2*part), end-off), unix.FADV_WILLNEED)
 		if off+part >= end {
 			var last [1]byte
 			_, _ = unix.Pread(int(fd), last[:], end-1)
@@ -219,3 +220,14 @@ const setLock = unix.F_OFD_SETLK
 // Yield lets threads run that wait for this one's processor. The kernel often wakes a thread on a busy processor, where it would wait for the next
 // tick, up to 4 ms: long work that is not urgent calls Yield every few dozen microseconds.
 func Yield() { _, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
+
+// linkCount asks for no timestamps. After a request for those, the next write would have to journal a new one.
+func linkCount(fd uintptr) uint64 {
+	var st unix.Statx_t
+	if unix.Statx(int(fd), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_NLINK, &st) != nil {
+		return linkCountByStat(fd)
+	}
+	return uint64(st.Nlink)
+}
+
+func replaceDescriptor(fd, with uintptr) error { return unix.Dup3(int(with), int(fd), unix.O_CLOEXEC) }

@@ -67,3 +67,12 @@ func AdviseHugePages([]byte) {}
 func PopulatePages([]byte) {}
 
 func sparseOf(File) Sparse { return notSparse{} }
+
+func countExtents(uintptr) int64 { return 0 }
+
+func linkCount(fd uintptr) uint64 { return linkCountByStat(fd) }
+
+func replaceDescriptor(fd, with uintptr) error {
+	defer syscall.CloseOnExec(int(fd))
+	return syscall.Dup2(int(with), int(fd))
+}

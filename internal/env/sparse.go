@@ -7,20 +7,20 @@ import (
 // Sparse frees parts of a file in place. It is not a part of File, because programs outside this module may implement that interface.
 type Sparse interface {
 	// HoleAlignment returns the size of the blocks that PunchHole frees. The error wraps errors.ErrUnsupported if the file system is not
-	// known to free them, and is ErrHardLinked if the file has a second name.
+	// known to free them.
 	HoleAlignment() (int64, error)
 	// PunchHole makes a range within the file read as zeros, and frees the whole blocks in it. That is durable after the next SyncData.
 	//
 	// The kernel clears the cached pages at both ends of the range in place, even if sendfile has queued them in a socket. It caches files
 	// in units of up to 2 MiB, so aligning the range does not prevent that. Use Evict to find such pages.
 	PunchHole(off, length int64) error
-	// Evict drops the file from the page cache. The kernel keeps the pages that are in use, and the result reports whether the page at a
-	// position was one of them.
-	Evict() (inUse func(off int64) bool, err error)
+	// Evict drops the pages of a range from the page cache, and as few others as the kernel allows. If one is in use, it fails with
+	// ErrPagesInUse. Otherwise a change of the range cannot affect bytes that sendfile has queued before.
+	Evict(off, length int64) error
 }
 
-// ErrHardLinked means that a change of the file would also change a copy that was made with hard links.
-var ErrHardLinked = errors.New("the file has another hard link: remove that copy to free its space")
+// ErrPagesInUse is the error of Sparse.Evict.
+var ErrPagesInUse = errors.New("the pages are in use")
 
 // SparseOf returns the Sparse of a file that is open for reading and writing.
 func SparseOf(f File) Sparse {
@@ -33,9 +33,9 @@ func SparseOf(f File) Sparse {
 // notSparse is the Sparse of a file that cannot have holes.
 type notSparse struct{}
 
-func (notSparse) HoleAlignment() (int64, error)    { return 0, errors.ErrUnsupported }
-func (notSparse) PunchHole(int64, int64) error     { return errors.ErrUnsupported }
-func (notSparse) Evict() (func(int64) bool, error) { return nil, errors.ErrUnsupported }
+func (notSparse) HoleAlignment() (int64, error) { return 0, errors.ErrUnsupported }
+func (notSparse) PunchHole(int64, int64) error  { return errors.ErrUnsupported }
+func (notSparse) Evict(int64, int64) error      { return errors.ErrUnsupported }
 
 // SetHoleAlignment sets the HoleAlignment of all files, also in later clones. It is BlockSize at first. With 0, holes are unsupported.
 func (m *MemFS) SetHoleAlignment(bytes int64) { m.holeAlignment.Store(bytes) }
@@ -52,7 +52,7 @@ func (f *memFile) PunchHole(off, length int64) error {
 	return err
 }
 
-func (f *memFile) Evict() (func(int64) bool, error) { return func(int64) bool { return false }, nil }
+func (f *memFile) Evict(int64, int64) error { return nil }
 
 func (f *faultFile) HoleAlignment() (int64, error) { return SparseOf(f.File).HoleAlignment() }
 
@@ -63,4 +63,4 @@ func (f *faultFile) PunchHole(off, length int64) error {
 	return SparseOf(f.File).PunchHole(off, length)
 }
 
-func (f *faultFile) Evict() (func(int64) bool, error) { return SparseOf(f.File).Evict() }
+func (f *faultFile) Evict(off, length int64) error { return SparseOf(f.File).Evict(off, length) }

@@ -3,7 +3,9 @@ package env
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -29,13 +31,10 @@ func (s osSparse) HoleAlignment() (int64, error) {
 	if err := errors.Join(unix.Fstatfs(s.fd, &fs), unix.Fstat(s.fd, &file)); err != nil {
 		return 0, s.pathError("stat", err)
 	}
-	if fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
+	if !writesInPlace(&fs) {
 		return 0, fmt.Errorf("the file system is neither ext4 nor XFS: %w", errors.ErrUnsupported)
 	}
-	if file.Nlink > 1 {
-		return 0, ErrHardLinked
-	}
-	return int64(fs.Bsize), s.PunchHole(file.Size, 1) // changes nothing, but fails where a sandbox or the driver lacks the call
+	return max(int64(fs.Bsize), BlockSize), s.PunchHole(file.Size, 1) // changes nothing, but fails where a sandbox or the driver lacks the call
 }
 
 func (s osSparse) PunchHole(off, length int64) error {
@@ -46,26 +45,62 @@ func (s osSparse) PunchHole(off, length int64) error {
 	}
 }
 
-func (s osSparse) Evict() (func(int64) bool, error) {
-	size, err := s.file.Size()
+// Evict has to work around the page cache's units, called folios, which are aligned and have up to the size of a huge page. The kernel drops
+// only those that lie entirely within a range. So Evict has it split the folios at both ends, and where that fails, widens the range.
+func (s osSparse) Evict(off, length int64) error {
+	page := int64(os.Getpagesize())
+	begin := off &^ (page - 1)
+	end := (off + length + page - 1) &^ (page - 1)
+	mapping, err := unix.Mmap(s.fd, begin, int(end-begin), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.file.DropCache(); err != nil {
-		return nil, err
-	}
-	mapping, err := MapFile(s.file, int(size))
-	if err != nil {
-		return nil, err
+		return s.pathError("mmap", err)
 	}
 	defer Unmap(mapping)
-	page := int64(os.Getpagesize())
-	cached := make([]byte, (size+page-1)/page)
-	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapping[0])), uintptr(size), uintptr(unsafe.Pointer(&cached[0])))
-	if errno != 0 {
-		return nil, s.pathError("mincore", errno)
+	splitFolio(mapping[:page])
+	splitFolio(mapping[end-begin-page:])
+	_ = unix.Madvise(mapping, unix.MADV_DONTNEED) // mapped pages would count as in use
+	for unit := page; mayBeCached(mapping); unit *= 2 {
+		if unit > page*page/8 {
+			return ErrPagesInUse
+		}
+		from := begin &^ (unit - 1)
+		if err := unix.Fadvise(s.fd, from, (end+unit-1)&^(unit-1)-from, unix.FADV_DONTNEED); err != nil {
+			return s.pathError("fadvise", err)
+		}
 	}
-	return func(off int64) bool { return off < size && cached[off/page]&1 != 0 }, nil
+	return nil
+}
+
+// splitFolio tries to separate a cached page from its neighbours. MADV_COLD does that for a folio of which it covers only a mapped part.
+func splitFolio(page []byte) {
+	if mayBeCached(page) && unix.Madvise(page, unix.MADV_RANDOM) == nil && unix.Madvise(page, unix.MADV_POPULATE_READ) == nil {
+		_ = unix.Madvise(page, unix.MADV_COLD)
+	}
+}
+
+// mayBeCached reports whether any page of a mapping is in the page cache, or that is unknown.
+func mayBeCached(mapping []byte) bool {
+	pages := make([]byte, len(mapping)/os.Getpagesize())
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapping[0])), uintptr(len(mapping)), uintptr(unsafe.Pointer(&pages[0])))
+	return errno != 0 || slices.ContainsFunc(pages, func(state byte) bool { return state&1 != 0 })
+}
+
+func writesInPlace(fs *unix.Statfs_t) bool {
+	return fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC
+}
+
+// countExtents returns Layout.Extents.
+func countExtents(fd uintptr) int64 {
+	const fiemap = 0xc020660b // FS_IOC_FIEMAP, which only counts if it gets no room for the extents
+	request := struct {
+		_, length        uint64
+		_, extents, _, _ uint32
+	}{length: math.MaxUint64}
+	var fs unix.Statfs_t
+	if unix.Fstatfs(int(fd), &fs) == nil && writesInPlace(&fs) {
+		_, _, _ = unix.Syscall(unix.SYS_IOCTL, fd, fiemap, uintptr(unsafe.Pointer(&request)))
+	}
+	return int64(request.extents)
 }
 
 func (s osSparse) pathError(op string, err error) error {

@@ -50,16 +50,6 @@ func TestPunchHoleClearsAndFreesOnlyItsRange(t *testing.T) {
 	}
 }
 
-func TestHardLinkedFileHasNoHoles(t *testing.T) {
-	f := sparseFile(t)
-	if err := os.Link(f.Name(), f.Name()+".copy"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := SparseOf(f).HoleAlignment(); !errors.Is(err, ErrHardLinked) {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestEvictFindsPagesInASocket(t *testing.T) {
 	f := sparseFile(t)
 	sockets, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
@@ -74,14 +64,46 @@ func TestEvictFindsPagesInASocket(t *testing.T) {
 	if n, err := unix.Sendfile(sockets[0], int(fd), new(int64(begin)), length); n != length {
 		t.Fatal(n, err)
 	}
-	inUse, err := SparseOf(f).Evict()
-	if err != nil || !inUse(begin) || !inUse(begin+length-1) || inUse(sparseFileBytes-1) {
-		t.Fatalf("the pages in the socket are not the ones in use: %v", err)
+	for off, want := range map[int64]error{begin: ErrPagesInUse, begin + length - 1: ErrPagesInUse, sparseFileBytes - 1: nil} {
+		if err := SparseOf(f).Evict(off, 1); err != want {
+			t.Fatalf("position %d: got %v, want %v", off, err, want)
+		}
 	}
 	if _, err := io.CopyN(io.Discard, receiver, length); err != nil {
 		t.Fatal(err)
 	}
-	if inUse, err = SparseOf(f).Evict(); err != nil || inUse(begin) {
+	if err := SparseOf(f).Evict(begin, length); err != nil {
 		t.Errorf("the pages are in use after they were received: %v", err)
+	}
+}
+
+func TestEvictKeepsTheRestOfTheFile(t *testing.T) {
+	f := sparseFile(t)
+	mapping, err := MapFile(f, sparseFileBytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer Unmap(mapping)
+	const begin, end, hugePage = 5 << 19, 6 << 19, 2 << 20
+	if err := SparseOf(f).Evict(begin, end-begin); err != nil || mayBeCached(mapping[begin:end]) {
+		t.Fatalf("the range is still cached: %v", err)
+	}
+	if !mayBeCached(mapping[:hugePage]) || !mayBeCached(mapping[2*hugePage:]) {
+		t.Error("other parts of the file were evicted")
+	}
+	t.Log("the adjacent pages are cached:", mayBeCached(mapping[hugePage:begin]))
+}
+
+func TestLayoutShowsHoles(t *testing.T) {
+	f := sparseFile(t)
+	const holes, distance = 64, sparseFileBytes / 64
+	for i := range int64(holes) {
+		if err := SparseOf(f).PunchHole(i*distance, distance/2); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l, err := LayoutOf(NewOSFS(), f.Name())
+	if err != nil || l.Extents < holes || l.Allocated < sparseFileBytes/2 || l.Allocated >= sparseFileBytes {
+		t.Errorf("layout %+v, %v", l, err)
 	}
 }

@@ -99,7 +99,7 @@ func Open(e env.Env, name string, logger *slog.Logger) (*Log, error) {
 }
 
 func (l *Log) open() (env.File, error) {
-	f, err := l.e.FS.OpenReadWrite(l.name)
+	f, err := env.OpenUnshared(l.e.FS, l.name)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = l.e.FS.Create(l.name)
 	}

@@ -1,0 +1,100 @@
+package log
+
+// How erasure changes the bytes of a file. erase.go has the invariants.
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/iosched"
+)
+
+const (
+	// minHoleBlocks is the size of the smallest hole: 128 KiB. The file system hands each hole out again, so new files would otherwise
+	// consist of small extents, each of which takes a disk operation. XFS cannot create files once only such extents are free.
+	minHoleBlocks = 32
+	// changesPerPiece is how many holes or remnants make one piece of background I/O.
+	changesPerPiece = 4
+)
+
+// largeHoles returns the holes that may be punched into the ranges.
+func (x erasedRanges) largeHoles(block int64) erasedRanges {
+	minBytes := minHoleBlocks * min(block, env.BlockSize)
+	return slices.DeleteFunc(x.wholeBlocks(block), func(r erasedRange) bool { return r.end-r.begin < minBytes })
+}
+
+// fileEraser changes ranges that no Read refers to. It skips those whose pages a socket still has.
+type fileEraser struct {
+	file    *file
+	handle  env.File
+	runner  iosched.Runner
+	usable  func() error
+	skipped erasedRanges
+	buf     []byte
+}
+
+// apply calls change for each range, as background work.
+func (w *fileEraser) apply(ranges erasedRanges, change func(erasedRange) error) (err error) {
+	var skipped erasedRanges
+	for piece := range slices.Chunk(ranges, changesPerPiece) {
+		w.runner.Do(func() {
+			for _, r := range piece {
+				err = change(r)
+				if errors.Is(err, env.ErrPagesInUse) {
+					skipped.add(r.begin, r.end)
+				} else if err != nil {
+					return
+				}
+			}
+			err = env.WriteOut(w.handle) // see sortedWriter.write
+		})
+		if err := errors.Join(err, w.usable()); err != nil {
+			return err
+		}
+	}
+	w.skipped = w.skipped.union(skipped)
+	return nil
+}
+
+// prepare checks that the bytes of a range belong neither to a socket nor to a copy of the directory.
+func (w *fileEraser) prepare(begin, end int64) error {
+	if env.IsHardLinked(w.handle) {
+		return env.ErrHardLinked
+	}
+	if !w.file.mayBeLent() {
+		return nil
+	}
+	w.file.unmap()
+	return env.SparseOf(w.handle).Evict(begin, end-begin)
+}
+
+func (w *fileEraser) punch(r erasedRange) error {
+	if err := errors.Join(w.prepare(r.begin, r.begin+1), w.prepare(r.end-1, r.end)); err != nil {
+		return err
+	}
+	return env.SparseOf(w.handle).PunchHole(r.begin, r.end-r.begin)
+}
+
+// clear overwrites a remnant with zeros. It leaves out the blocks that read as zeros, because those may be holes.
+func (w *fileEraser) clear(r erasedRange) error {
+	if err := w.prepare(r.begin, r.end); err != nil {
+		return err
+	}
+	w.buf = slices.Grow(w.buf[:0], int(r.end-r.begin))[:r.end-r.begin]
+	env.Prefetch(w.handle, r.begin, r.end-r.begin) // instead of the kernel's read-ahead
+	if err := readFull(w.handle, w.buf, r.begin); err != nil {
+		return err
+	}
+	for off := r.begin; off < r.end; {
+		n := min(env.BlockSize-off%env.BlockSize, r.end-off)
+		if !bytes.Equal(w.buf[off-r.begin:][:n], zeros[:n]) {
+			if _, err := w.handle.WriteVAt([][]byte{zeros[:n]}, off); err != nil {
+				return err
+			}
+		}
+		off += n
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package log
+
+// A fetch response keeps its reads until the client has received it, which can take minutes. Each file therefore knows which of its bytes
+// those reads refer to, so that the others can be freed meanwhile.
+
+import "sync"
+
+// pinnedSpan locates a span of a Read. Callers may modify Read.Spans, so other goroutines cannot use those.
+type pinnedSpan struct{ file, begin, end uint32 }
+
+// completeReads has the reads of a file that Log.Read has returned, with the number of their references.
+type completeReads struct {
+	mu   sync.Mutex
+	refs map[*Read]int32
+}
+
+// register is called when the read has all its spans.
+func (r *Read) register() {
+	r.pinned = r.pin[:]
+	if len(r.Spans) > len(r.pin) {
+		r.pinned = make([]pinnedSpan, len(r.Spans))
+	}
+	for i, s := range r.Spans {
+		r.pinned[i] = pinnedSpan{s.File.(*spanFile).owner.id, uint32(s.Pos), uint32(s.Pos) + uint32(s.Len)}
+	}
+	for _, f := range r.files {
+		f.complete.add(r)
+	}
+}
+
+func (c *completeReads) add(r *Read) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.refs == nil {
+		c.refs = map[*Read]int32{}
+	}
+	c.refs[r]++
+}
+
+// remove must precede the release of the read's references.
+func (c *completeReads) remove(r *Read) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.refs, r)
+}
+
+// free frees the memory of a closed file's map.
+func (c *completeReads) free() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.refs = nil
+}
+
+// excludeReaders makes later lookups of entries in the ranges fail, and returns the bytes that earlier reads still refer to. It fails with
+// errFileBusy if the file has any other reference than theirs, the table's, and the given number of the caller's.
+func (f *file) excludeReaders(ranges erasedRanges, ownRefs int32) (erasedRanges, error) {
+	f.erased.Store(&ranges)
+	f.hasErasures.Store(true)
+	f.complete.mu.Lock()
+	others := f.refs.Load() - 1 - ownRefs
+	var pinned erasedRanges
+	for r, refs := range f.complete.refs {
+		others -= refs
+		for _, s := range r.pinned {
+			if s.file == f.id {
+				pinned = append(pinned, erasedRange{int64(s.begin), int64(s.end)})
+			}
+		}
+	}
+	f.complete.mu.Unlock()
+	if others > 0 {
+		return nil, errFileBusy
+	}
+	return pinned.union(nil), nil
+}
