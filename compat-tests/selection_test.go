@@ -56,6 +56,7 @@ var gateTests = []string{
 	"TestEveryAcknowledgedWriteIsSynced",
 	"TestPowerCutKeepsAcknowledgedRecords/ext4/direct",
 	"TestFullDisk",
+	"TestNodeStartsAndDeletesWithoutFreeSpace",
 	"TestDiskFailureInCluster",
 
 	// Cluster: quorum membership, roles, reassignment and balancing, fetch from follower, gateway listener

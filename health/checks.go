@@ -52,7 +52,7 @@ var (
 	diskStalled = &Check{"disk_stalled", Critical, "Disks do not complete writes",
 		"Check the disk and its connection. The node resumes when the disk does", "DiskStalled"}
 	diskFull = &Check{"disk_full", Critical, "Disks are full and reject writes",
-		"Add space, or delete records by lowering retention or deleting topics. `streambus topic list` shows topic sizes", "DiskFull"}
+		"Add space, or delete records by lowering retention or deleting topics. `streambus topic list` shows topic sizes, and `df -i` whether inodes are left", "DiskFull"}
 	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no working leader",
 		"Start the brokers that hold their replicas, or repair their disks. Only if those are permanently lost, " +
 			"`streambus partition elect TOPIC:PARTITION --type unclean` is the last resort: it elects the most complete running replica, " +

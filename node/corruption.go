@@ -108,6 +108,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 		o.OnlyReplicas = repair.OnlyReplicas
 		o.Refetch = true
 	}
+	o.OutOfSpace = n.ballast.InUse(d.path)
 	o.Events = n.metrics.LogEvents()
 	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full
 	o.Events.Recovered = func(r log.Recovery) {
@@ -138,6 +139,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 		n.log.Info("WAL writes", "dir", d.path, "mode", mode.String(), "reason", reason)
 	}
 	o.OnFailed = func(err error) { n.directoryFailed(d, err) }
+	n.ballast.Rescue(n.o.starting, d.path)
 	e, err := log.OpenContext(n.o.starting, o)
 	n.dirsMu.Lock()
 	d.engine = e
@@ -153,6 +155,10 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 	case err != nil:
 		return n.takeOffline(d, err)
 	}
+	n.running.Go(n.ballast.Keep(n.ctx, d.path, func() (int64, int) {
+		s := e.Stats()
+		return s.Size, s.Logs
+	}))
 	e.SetCleaning(cleanerSettings(n.o.Config, &n.settings.budget))
 	e.SetCleanerThreads(int(n.o.Config.Int64("log.cleaner.threads")))
 	return nil

@@ -83,7 +83,13 @@ func (n *Node) openDirectories(context.Context) error {
 		}
 	}
 	n.log.Info("data directories opened", "dirs", strings.Join(n.settings.dirs, ","), "took", n.o.Env.Clock.Now().Sub(began))
-	return n.layout.MoveMetadata(n.log) // after the engines, which can free space on a full disk
+	if err := n.layout.MoveMetadata(n.log); err != nil { // after the engines, which can free space on a full disk
+		return err
+	}
+	if d := n.layout.Metadata; !slices.Contains(n.layout.Logs, d) {
+		n.running.Go(n.ballast.Keep(n.ctx, d.Path, func() (int64, int) { return 0, 0 }))
+	}
+	return nil
 }
 
 // without removes an ID from a list, in place.

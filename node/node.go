@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/multiplex"
+	"github.com/streambus/streambus/node/internal/ballast"
 	"github.com/streambus/streambus/node/internal/datadirs"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
@@ -82,6 +83,7 @@ type Node struct {
 	lost             dataLoss
 	kafka            kafkaMigration
 	session          brokerSession
+	ballast          *ballast.Set
 	disks            *stall.Detector
 	clients          []net.Listener
 	listenerSecurity listenerSecurity
@@ -134,7 +136,9 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
 	n.session.node = n
-	n.disks = stall.Start(o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), set.watchedDirs(o.Env.FS)...)
+	n.ballast = ballast.New(o.Env, n.log, set.allDirs()...)
+	n.o.Env.FS = n.ballast.FS
+	n.disks = stall.Start(n.o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), set.watchedDirs(o.Env.FS)...)
 	n.o.Env.FS = n.disks.FS
 	n.catchUps = coalesce.Group{Go: n.running.Go, Work: func() {
 		ctx, cancel := context.WithTimeout(n.ctx, o.catchUpTimeout)
@@ -209,8 +213,10 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err != nil {
 		return listenError("the cluster listener", "cluster.listener (--cluster-listen), or the controller's listener in listeners", err)
 	}
+	metadataEnv := n.o.Env
+	metadataEnv.FS = n.ballast.CountedAsFree(metadataEnv.FS)
 	options := quorum.Options{
-		Env: n.o.Env, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.layout.VoterID, Listener: l, Channel: n.secret.channel, Users: users,
+		Env: metadataEnv, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.layout.VoterID, Listener: l, Channel: n.secret.channel, Users: users,
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.layout.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
