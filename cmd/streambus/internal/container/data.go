@@ -75,6 +75,9 @@ func (t *translation) chooseDataDir() error {
 			}
 		}
 	}
+	if dir := t.get("metadata.log.dir"); len(used) > 1 && dir != "" && missing(filepath.Join(dir, "wal")) {
+		used = slices.DeleteFunc(used, func(other string) bool { return metadatadir.Same(other, dir) })
+	}
 	if len(used) > 1 {
 		return fmt.Errorf("%s each contain data: set KAFKA_LOG_DIRS to the one to use", strings.Join(used, " and "))
 	}
@@ -124,7 +127,7 @@ func (t *translation) keepMetadataOnVolume(metadataDir, logDir string) error {
 		return err
 	}
 	logs, metadata := mountOf(t.mounts, logDir), mountOf(t.mounts, dir)
-	if metadata.persistent || metadata == logs || logs.path == "" {
+	if metadata.persistent && (!metadata.emptyDir || logs.emptyDir) || metadata == logs || logs.path == "" {
 		return nil
 	}
 	if _, isFlag := t.flags[key]; isFlag {

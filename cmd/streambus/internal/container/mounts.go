@@ -12,6 +12,7 @@ type mount struct {
 	path string
 	// persistent is false for tmpfs, and for the anonymous volumes that the engine creates for the image's VOLUME paths.
 	persistent bool
+	emptyDir   bool // of Kubernetes, which outlasts the container but not the pod
 }
 
 // generatedName matches the random directory names of anonymous volumes in Docker, Podman and containerd.
@@ -29,7 +30,10 @@ func parseMounts(info string) (mounts []mount) {
 		fsType, _, _ := strings.Cut(after, " ")
 		// Sandboxed runtimes hide a volume's name behind 9p or virtiofs, so it may be anonymous.
 		unnamed := root == "/" && slices.Contains([]string{"tmpfs", "9p", "virtiofs"}, fsType)
-		mounts = append(mounts, mount{strings.ReplaceAll(fields[4], `\040`, " "), !unnamed && !generatedName.MatchString(root)})
+		mounts = append(mounts, mount{
+			path: strings.ReplaceAll(fields[4], `\040`, " "), persistent: !unnamed && !generatedName.MatchString(root),
+			emptyDir: strings.Contains(root, "/kubernetes.io~empty-dir/"),
+		})
 	}
 	return mounts
 }

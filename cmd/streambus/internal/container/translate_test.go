@@ -36,6 +36,7 @@ func (s scenario) translate(t *testing.T, root string) (Plan, error) {
 	for path := range strings.FieldsSeq(s.volumes) {
 		mounts += "3 1 8:1 /docker/volumes/named/_data " + root + path + " rw master:1 - ext4 /dev/sda1 rw\n"
 	}
+	mounts += "4 1 8:1 /kubelet/pods/1/volumes/kubernetes.io~empty-dir/scratch " + root + "/scratch rw - ext4 /dev/sda1 rw\n"
 	environ := strings.Split(strings.ReplaceAll(s.env, "~", root), " | ")
 	return Translate(config.Sources{Environ: environ, Flags: s.flags, Hostname: "self"}, Layout{
 		BindHost: "0.0.0.0", AdvertisedHost: "localhost", Port: "9092", AdminPort: "8080",
@@ -194,6 +195,10 @@ func TestDataDirectory(t *testing.T) {
 		"metadata volume only":       {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: "/m", err: "set KAFKA_LOG_DIRS=~/m"},
 		"metadata on its own volume": {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: "/m " + standard, want: properties{"metadata.log.dir": "~/m"}},
 		"metadata outside volumes":   {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: standard, want: properties{"metadata.log.dir": ""}, warning: "metadata stays"},
+		"metadata on an emptyDir":    {env: "KAFKA_METADATA_LOG_DIR=~/scratch", volumes: standard, want: properties{"metadata.log.dir": ""}, warning: "metadata stays"},
+		"metadata at a data location": {
+			env: "KAFKA_METADATA_LOG_DIR=~" + standard, volumes: "/var/lib/kafka " + standard, files: properties{beside + meta: "", standard + meta: ""}, want: in(beside),
+		},
 		"parent volume":              {volumes: "/var/lib/kafka", want: in(beside)},
 		"parent and standard volume": {volumes: "/var/lib/kafka " + standard, want: in(standard)},
 		"standard volume added":      {volumes: "/var/lib/kafka " + standard, files: properties{beside + meta: ""}, want: in(beside)},

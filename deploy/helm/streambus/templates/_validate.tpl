@@ -91,11 +91,15 @@
 {{- with get $v.config "metadata.log.dir" }}
 {{- $dir := printf "%s/" (clean (toString .)) }}
 {{- $mounted := hasPrefix "/var/lib/kafka/data/" $dir }}
-{{- range $v.extraVolumeMounts }}
-{{- $mounted = or $mounted (hasPrefix (printf "%s/" (clean .mountPath)) $dir) }}
+{{- range $mount := $v.extraVolumeMounts }}
+{{- range $v.extraVolumes }}
+{{- if and (eq .name $mount.name) (hasPrefix (printf "%s/" (clean $mount.mountPath)) $dir) }}
+{{- $mounted = not (or (hasKey . "emptyDir") (hasKey . "ephemeral")) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- if not $mounted }}
-{{- fail "metadata.log.dir in config is not on a volume, so the metadata would be lost with the pod: remove it" }}
+{{- fail "metadata.log.dir in config is not on a persistent volume, so the metadata would be lost with the pod: remove it" }}
 {{- end }}
 {{- end }}
 {{- range $v.topics }}
