@@ -128,3 +128,15 @@ func TestRescueRewritesFilesUntilInodesAreFree(t *testing.T) {
 		}
 	})
 }
+
+func TestHardLinksDoNotKeepTheBlocks(t *testing.T) {
+	dir := t.TempDir()
+	s := New(env.System(), slog.New(slog.DiscardHandler), dir)
+	s.Keep(t.Context(), dir, empty)
+	linked := filepath.Join(dir, "copy")
+	must(t, os.Link(s.dirs[0].file(0), linked))
+	s.dirs[0].remove(s.dirs[0].file(0))
+	if l, err := env.LayoutOf(s.FS, linked); err != nil || l.Allocated >= sizeStep {
+		t.Errorf("layout %+v, %v", l, err)
+	}
+}

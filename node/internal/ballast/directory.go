@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -56,7 +57,12 @@ func (d *directory) giveUpFor(op func() error) error {
 func (d *directory) remove(name string) bool {
 	size, sizeErr := d.fs.Size(name)
 	layout, err := env.LayoutOf(d.fs, name)
-	if sizeErr != nil || err != nil || size > 0 || d.fs.Remove(name) != nil {
+	if sizeErr != nil || err != nil || size > 0 {
+		return false
+	}
+	// In a copy made with hard links, the file would keep its blocks. This frees them, and leaves it as empty as it was.
+	_ = syscall.Truncate(name, 0)
+	if d.fs.Remove(name) != nil {
 		return false
 	}
 	d.held.Add(-layout.Allocated)
@@ -97,7 +103,7 @@ func (d *directory) refill(bytes int64) {
 }
 
 func (d *directory) fill(name string, size int64) error {
-	if env.HasOtherName(d.fs, name) { // removing it later would free nothing
+	if env.HasOtherName(d.fs, name) { // removing it later would free no inode
 		d.remove(name)
 	}
 	open := d.fs.OpenReadWrite
