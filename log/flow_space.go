@@ -15,6 +15,8 @@ const (
 	// minThrottledRate lets a disk fill up, and so show in health, if reclamation makes no progress.
 	minThrottledRate = 1 << 20
 	throttleBurst    = 100 * time.Millisecond
+	// maxThrottleDelay bounds how long an append outlasts the shortage, and keeps a change of leader waiting.
+	maxThrottleDelay = time.Second
 	// maxThrottledRate is beyond any directory's speed. Above it, appends take no lock here.
 	maxThrottledRate = 2 << 30
 )
@@ -44,7 +46,10 @@ func (t *spaceThrottle) wait(clock env.Clock, stop <-chan struct{}, n int) {
 	}
 	clock = env.RunningClock(clock)
 	t.mu.Lock()
-	delay := t.limiter.Take(clock.Now(), int64(n), rate, throttleBurst)
+	now, delay := clock.Now(), maxThrottleDelay
+	if t.limiter.Debt(now) < maxThrottleDelay {
+		delay = min(t.limiter.Take(now, int64(n), rate, throttleBurst), delay)
+	}
 	t.mu.Unlock()
 	if delay < minPause {
 		return

@@ -120,7 +120,7 @@ func (p *picker) pick() step {
 		case jobMerge:
 			s = p.merge()
 			if len(s.files) == 0 {
-				s = p.copyFiles(p.catalog.backward(p.catalog.scattered)) // the oldest may expire before their turn
+				s = p.defragment()
 			}
 		}
 		if len(s.files) > 0 {
@@ -204,6 +204,16 @@ func (p *picker) lastResort() step {
 		}
 	}
 	return step{}
+}
+
+// defragment takes the newest scattered files, because the oldest may expire before their turn. It frees little, so it must not be the
+// reason that producers are rejected.
+func (p *picker) defragment() step {
+	limited := *p
+	if !p.full {
+		limited.reclaimSpace = p.sortSpace
+	}
+	return limited.copyFiles(p.catalog.backward(p.catalog.scattered))
 }
 
 func (p *picker) copyFiles(files iter.Seq[*fileInfo]) step {

@@ -398,3 +398,20 @@ func TestProducersSlowDownOnlyWhileReclamationIsBehind(t *testing.T) {
 		}
 	})
 }
+
+func TestThrottleDelayIsBounded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var throttle spaceThrottle
+		throttle.update(0, true)
+		began := time.Now() // virtual
+		var producers sync.WaitGroup
+		for range 60 {
+			producers.Go(func() { throttle.wait(env.System().Clock, nil, 1<<20) })
+		}
+		producers.Wait()
+		if took, debt := time.Since(began), throttle.limiter.Debt(time.Now()); took != maxThrottleDelay || debt > maxThrottleDelay {
+			t.Errorf("the appends have waited for %v, and left a debt of %v", took, debt)
+		}
+	})
+}
