@@ -37,7 +37,7 @@ var releases = []earlierRelease{
 }
 
 // newestLevel is this release's highest streambus.version.
-const newestLevel = 7
+const newestLevel = 8
 
 func lastRelease() earlierRelease { return releases[len(releases)-1] }
 

@@ -59,7 +59,7 @@ func TestBrokersTakeOnlyWhatCanChangeWhileTheyRun(t *testing.T) {
 		{"num.io.threads", "9", true, ""},
 		{"message.max.bytes", "9", false, ""},
 		{"num.partitions", "5", true, "Cannot update these configs dynamically: [num.partitions]"},
-		{"log.flush.policy", "never", false, "Cannot update these configs dynamically: [log.flush.policy]"},
+		{"log.wal.io", "direct", false, "Cannot update these configs dynamically: [log.wal.io]"},
 		{"ssl.keystore.location", "9", true, "These security configs can be dynamically updated only per-listener using the listener prefix: [ssl.keystore.location]"},
 		{"listener.name.plaintext.ssl.keystore.location", "9", true, ""},
 		{"listener.name.plaintext.ssl.keystore.location", "9", false, "Cannot update these configs at default cluster level, broker id must be specified: [listener.name.plaintext.ssl.keystore.location]"},

@@ -28,6 +28,7 @@ var topicSynonyms = map[string][]string{
 	"file.delete.delay.ms":            {"log.segment.delete.delay.ms"},
 	"flush.messages":                  {"log.flush.interval.messages"},
 	"flush.ms":                        {"log.flush.interval.ms", "log.flush.scheduler.interval.ms"},
+	"flush.policy":                    {"log.flush.policy"},
 	"iceberg.commit.interval.ms":      {"iceberg.commit.interval.ms"},
 	"index.interval.bytes":            {"log.index.interval.bytes"},
 	"local.retention.bytes":           {"log.local.retention.bytes"},

@@ -37,6 +37,7 @@ type TopicConfig struct {
 	MinInSyncReplicas int
 	UncleanElection   bool
 
+	FlushPolicy   string        // FlushMessages, and a FlushInterval of the topic itself, may override it
 	FlushMessages int64         // 1 flushes before every acknowledgement; math.MaxInt64 says nothing
 	FlushInterval time.Duration // the largest says nothing
 

@@ -208,6 +208,7 @@ func typedTopic(values map[string]any) TopicConfig {
 		SampledValidation:           text(MessageValidationKey) == "sampled",
 		MinInSyncReplicas:           int(integer("min.insync.replicas")),
 		UncleanElection:             flag("unclean.leader.election.enable"),
+		FlushPolicy:                 text("flush.policy"),
 		FlushMessages:               integer("flush.messages"), FlushInterval: millis("flush.ms"),
 		DeleteRetention: millis("delete.retention.ms"), MinCompactionLag: millis("min.compaction.lag.ms"),
 		MaxCompactionLag: millis("max.compaction.lag.ms"), MinCleanableDirtyRatio: ratio,

@@ -17,7 +17,10 @@ const DeliveryDelayLevel = 5
 // would replace all configs of the topic, including its retention, with the broker's defaults.
 const messageValidationLevel = 7
 
-// checkGatedConfigs checks that a topic or group may have the delay, Iceberg, diskless and validation configs among keys.
+// FlushPolicyLevel is the first level with the topic config flush.policy, which an earlier release would ignore.
+const FlushPolicyLevel = 8
+
+// checkGatedConfigs checks that a topic or group may have the delay, Iceberg, diskless, validation and flush configs among keys.
 func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) error {
 	for _, key := range slices.Sorted(keys) {
 		var required int16
@@ -25,6 +28,8 @@ func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) er
 			required = DisklessLevel
 		} else if key == config.MessageValidationKey {
 			required = messageValidationLevel
+		} else if key == "flush.policy" {
+			required = FlushPolicyLevel
 		} else if config.DelaysDelivery(key) || config.IsIcebergKey(key) {
 			required = DeliveryDelayLevel
 		}
@@ -33,6 +38,7 @@ func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) er
 		case level < required:
 			return kafkaproto.ErrInvalidConfig.With("%[1]s requires %[2]s %[3]d, but the cluster is at %[4]d. When all nodes run a release "+
 				"that supports it, raise the level: streambus feature upgrade %[2]s=%[3]d", key, StreambusVersion, required, level)
+		case key == "flush.policy": // like flush.ms, it applies to internal topics too
 		case id.Kind == TopicConfig && (kafkaproto.InternalTopic(id.Name) || id.Name == topicconfig.Topic):
 			return kafkaproto.ErrInvalidConfig.With("%s cannot be set on the internal topic %s.", key, id.Name)
 		}

@@ -20,10 +20,11 @@ var contentConfigs = []string{
 	"max.message.bytes", "message.timestamp.type", "compression.type",
 }
 
-// isClusterLocalConfig reports whether a config refers to brokers, to an object store or to the trust in producers. Such configs are not copied.
+// isClusterLocalConfig reports whether a config refers to brokers, their disks, an object store or the trust in producers. Such configs are
+// not copied.
 func isClusterLocalConfig(name string) bool {
 	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") || strings.HasSuffix(name, ".throttled.replicas") ||
-		config.IsIcebergKey(name) || name == config.MessageValidationKey
+		config.IsIcebergKey(name) || name == config.MessageValidationKey || name == "flush.policy"
 }
 
 // readConfigs returns the configs to set on mirrors, by mirror name. It adds the topics whose configs cannot be read or

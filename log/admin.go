@@ -73,7 +73,7 @@ func (e *Engine) writeControl(body []byte) error {
 	if err := e.waitWritten(item{data: body}); err != nil {
 		return err
 	}
-	if e.opts.FlushPolicy != FlushAlways {
+	if e.flushPolicy() != FlushAlways {
 		return nil
 	}
 	return e.sync.wait(position(e.write.publishedEnd.Load()))

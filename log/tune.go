@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 )
@@ -8,6 +9,7 @@ import (
 // tuning holds the options that can change while the engine runs. 0 means the value with which the engine was opened.
 type tuning struct {
 	producerExpiration, flushInterval, cleanInterval, cleanMap, cleanRate, cleanThreads atomic.Int64
+	flushPolicy                                                                         atomic.Int32
 	// lastConfig is the configuration of a log that was set last. Logs with an equal one share it.
 	lastConfig atomic.Pointer[LogConfig]
 }
@@ -29,6 +31,14 @@ func (e *Engine) SetProducerExpiration(d time.Duration) { e.tuned.producerExpira
 
 // SetFlushInterval changes Options.FlushInterval from the next write on.
 func (e *Engine) SetFlushInterval(d time.Duration) { e.tuned.flushInterval.Store(int64(d)) }
+
+// SetFlushPolicy changes Options.FlushPolicy for the engine's own records, such as the creation of a log. Logs change theirs with
+// Log.SetConfig.
+func (e *Engine) SetFlushPolicy(p FlushPolicy) { e.tuned.flushPolicy.Store(int32(p)) }
+
+func (e *Engine) flushPolicy() FlushPolicy {
+	return cmp.Or(FlushPolicy(e.tuned.flushPolicy.Load()), e.opts.FlushPolicy)
+}
 
 func (e *Engine) producerExpiration() time.Duration {
 	if d := e.tuned.producerExpiration.Load(); d > 0 {

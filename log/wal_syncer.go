@@ -446,7 +446,7 @@ func (s *syncer) completeSync(target position, appends, bytes int64) {
 	done := slices.Clone(s.files[:n])
 	s.files = slices.Delete(s.files, 0, n)
 	s.unsynced -= bytes
-	s.markDue = s.markDue || bytes > 0 || s.e.opts.FlushPolicy != FlushNever
+	s.markDue = s.markDue || bytes > 0 || s.e.flushPolicy() != FlushNever
 	if s.e.opts.PaceSyncs {
 		s.pacer.cpuBusy = s.e.background.scheduler.CPUBusy()
 		s.pacer.observe(s.e.env.Clock.Now(), s.lastTook, appends, bytes, s.unsynced+int64(s.e.queue.inlineBytes()))

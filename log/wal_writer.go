@@ -525,7 +525,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 		for j := p.head; j != noItem; j = items[j].next {
 			w.payloads = append(w.payloads, items[j].data)
 			if p.log == nil && !items[j].noSync {
-				w.wantSync = w.wantSync || e.opts.FlushPolicy == FlushAlways
+				w.wantSync = w.wantSync || e.flushPolicy() == FlushAlways
 			}
 		}
 		if p.log != nil {

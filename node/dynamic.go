@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/partition"
 )
 
 // applyDynamicConfig applies the dynamic broker configs of a new image to this node. It must run before
@@ -31,6 +32,7 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 	}
 	for e := range n.engines {
 		e.SetProducerExpiration(n.o.Config.Duration("producer.id.expiration.ms"))
+		e.SetFlushPolicy(partition.FlushPolicy(n.o.Config))
 		e.SetFlushInterval(flushInterval(n.o.Config))
 		e.SetCleaning(cleanerSettings(n.o.Config, &n.settings.budget))
 		e.SetCleanerThreads(int(n.o.Config.Int64("log.cleaner.threads")))

@@ -54,7 +54,7 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 // the controller could elect this broker there.
 //
 // Known data loss makes the whole registration unclean. After a mere crash, the loss is limited to unsynced writes.
-// Under log.flush.policy=always those exist only in topics with their own flush.ms, so the registration lists them, and
+// Under log.flush.policy=always those exist only in topics with their own policy, so the registration lists them, and
 // counts as clean for the other topics.
 func (s *brokerSession) firstRegistration(previous controller.PreviousRun) controller.RegisterBroker {
 	n := s.node

@@ -231,7 +231,7 @@ func (s *applyStep) newSettings(name string) *topicSettings {
 	if len(overrides) == 0 && s.defaults != nil {
 		return s.defaults.named(name)
 	}
-	settings, err := newTopicSettings(name, s.m.config, overrides, FlushPolicy(s.m.config))
+	settings, err := newTopicSettings(name, s.m.config, overrides)
 	if err != nil && s.m.events.BadConfig != nil {
 		s.m.events.BadConfig(name, err)
 	}

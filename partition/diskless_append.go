@@ -100,7 +100,7 @@ type Validator struct {
 
 // NewValidator returns a Validator for a topic's current configs.
 func (m *Manager) NewValidator(topic string, configs map[string]string) Validator {
-	settings, _ := newTopicSettings(topic, m.config, configs, FlushPolicy(m.config)) // replicas use the same fallback, and report the error
+	settings, _ := newTopicSettings(topic, m.config, configs) // replicas use the same fallback, and report the error
 	return Validator{settings, m.env.Clock}
 }
 

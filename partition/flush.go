@@ -1,6 +1,9 @@
 package partition
 
 import (
+	"math"
+	"time"
+
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/log"
 )
@@ -18,14 +21,35 @@ import (
 // follower_report.go. Transaction markers and the records of coordinators are acknowledged like acks=all. acks=0 gets
 // no response.
 //
-// The code checks only replication.Rules.Durable, which is set for the policy "always". A topic uses "always" with
-// flush.messages=1, "interval" with flush.ms, and otherwise the broker's log.flush.policy.
+// The code checks only replication.Rules.Durable, which is set for the policy "always".
 
-// FlushPolicy returns the value of log.flush.policy. The storage engines must be opened with the same policy as the
-// Manager. Under "always", the Manager acknowledges an append when the engine reports it as synced, and only an engine
-// with that policy syncs promptly.
+// topicFlushPolicy returns the name of a topic's policy, and the interval that the topic sets, or 0. The first of these decides:
+//
+//  1. flush.messages=1 selects "always".
+//  2. The topic's own flush.policy.
+//  3. The topic's own flush.ms selects "interval". The broker's log.flush.interval.ms does not, because it is a parameter of that policy.
+//  4. The broker's log.flush.policy.
+func topicFlushPolicy(c *config.TopicConfig, overrides map[string]string) (policy string, interval time.Duration) {
+	_, ownPolicy := overrides["flush.policy"]
+	_, ownInterval := overrides["flush.ms"]
+	switch {
+	case c.FlushMessages == 1:
+		return "always", 0
+	case !ownInterval || c.FlushInterval == math.MaxInt64:
+		return c.FlushPolicy, 0
+	case ownPolicy:
+		return c.FlushPolicy, c.FlushInterval
+	}
+	return "interval", c.FlushInterval
+}
+
+// FlushPolicy returns the storage engines' policy for the current value of log.flush.policy. The Manager gives each log its topic's.
 func FlushPolicy(c *config.Config) log.FlushPolicy {
-	switch c.String("log.flush.policy") {
+	return logFlushPolicy(c.String("log.flush.policy"))
+}
+
+func logFlushPolicy(name string) log.FlushPolicy {
+	switch name {
 	case "interval":
 		return log.FlushInterval
 	case "never":

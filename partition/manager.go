@@ -29,7 +29,7 @@ type Options struct {
 	// Unproven is set if the last process did not close a directory cleanly, so that it may have been restored from an
 	// older snapshot (rollback.go).
 	Unproven bool
-	Config   *config.Config // topic defaults, and the flush policy with which the engines were opened
+	Config   *config.Config // topic defaults, and the settings of replication
 	Events   Events
 	// Verifier verifies transactions with their coordinators. If it is nil, the first batch of each transaction is
 	// rejected with INVALID_TXN_STATE.

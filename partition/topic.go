@@ -3,7 +3,6 @@ package partition
 import (
 	"errors"
 	"maps"
-	"math"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -45,17 +44,16 @@ type topicSettings struct {
 	traffic *traffic
 }
 
-// newTopicSettings returns a topic's settings: its own configs, with the broker's configs and flush policy as defaults.
+// newTopicSettings returns a topic's settings: its own configs, with the broker's configs as defaults.
 // If some of the topic's configs are invalid on this broker, it returns settings without those, and an error.
-func newTopicSettings(name string, broker *config.Config, overrides map[string]string, policy log.FlushPolicy) (*topicSettings, error) {
+func newTopicSettings(name string, broker *config.Config, overrides map[string]string) (*topicSettings, error) {
 	delay := config.DeliveryDelay(overrides)
 	iceberg := config.IcebergOf(overrides)
 	c, err := broker.Topic(overrides)
 	if err != nil {
 		c, overrides = withoutInvalid(broker, overrides)
 	}
-	_, interval := overrides["flush.ms"]
-	t := &topicSettings{name: name, config: c, log: logConfig(c, interval), delay: delay, logAppendTime: c.LogAppendTime || delay > 0, traffic: new(traffic)}
+	t := &topicSettings{name: name, config: c, log: logConfig(c), delay: delay, logAppendTime: c.LogAppendTime || delay > 0, traffic: new(traffic)}
 	t.log.Internal = kafkaproto.InternalTopic(name)
 	if !t.log.Tiered { // local retention loses no record
 		t.log.MinAge = t.minAge()
@@ -67,10 +65,10 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	t.validation = topicconfig.ValidationOf(overrides)
 	t.sampled = c.SampledValidation && err == nil && config.CheckSampledValidation(overrides, &c) == nil
 	t.throttledIn, t.throttledOut = newReplicaNames(c.FollowerThrottledReplicas), newReplicaNames(c.LeaderThrottledReplicas)
-	if t.log.Policy != log.FlushDefault {
-		policy = t.log.Policy
-	}
-	t.rules = replication.Rules{Durable: durable(policy), MinInSync: c.MinInSyncReplicas}
+	policy, interval := topicFlushPolicy(&c, overrides)
+	t.log.Policy = logFlushPolicy(policy)
+	t.log.FlushInterval = interval
+	t.rules = replication.Rules{Durable: durable(t.log.Policy), MinInSync: c.MinInSyncReplicas}
 	if c.CompressionType == "uncompressed" {
 		t.codec = kafkaproto.CodecNone
 	} else {
@@ -107,10 +105,8 @@ func (t *topicSettings) named(name string) *topicSettings {
 	return &other
 }
 
-// logConfig maps a topic's configs to the storage engine's. flush.messages=1 selects the flush policy "always".
-// flush.ms selects "interval" only if the topic itself sets it (interval). Otherwise the broker's
-// log.flush.interval.ms, which is a parameter of one policy, would override the others.
-func logConfig(c config.TopicConfig, interval bool) log.LogConfig {
+// logConfig maps a topic's configs to the storage engine's, except for the flush policy.
+func logConfig(c config.TopicConfig) log.LogConfig {
 	l := log.LogConfig{
 		RetentionTime: c.Retention, RetentionBytes: c.RetentionBytes,
 		Compact: c.CleanupCompact, Delete: c.CleanupDelete,
@@ -125,12 +121,6 @@ func logConfig(c config.TopicConfig, interval bool) log.LogConfig {
 			l.RetentionTime, l.RetentionBytes = c.Tiering.LocalRetention, c.Tiering.LocalRetentionBytes
 			l.SameLimits = l.RetentionTime == c.Retention && l.RetentionBytes == c.RetentionBytes
 		}
-	}
-	switch {
-	case c.FlushMessages == 1:
-		l.Policy = log.FlushAlways
-	case interval && c.FlushInterval < math.MaxInt64:
-		l.Policy, l.FlushInterval = log.FlushInterval, c.FlushInterval
 	}
 	return l
 }

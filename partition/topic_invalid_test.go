@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/log"
 )
 
 func TestInvalidConfigLeavesTheOthersInEffect(t *testing.T) {
@@ -15,7 +14,7 @@ func TestInvalidConfigLeavesTheOthersInEffect(t *testing.T) {
 	}
 	for key, value := range map[string]string{"remote.storage.enable": "true", "of.a.later.release": "1", "segment.bytes": "many"} {
 		overrides := map[string]string{key: value, "retention.ms": "31536000000", "min.insync.replicas": "3", "remote.log.delete.on.disable": "true"}
-		got, err := newTopicSettings("orders", broker, overrides, log.FlushAlways)
+		got, err := newTopicSettings("orders", broker, overrides)
 		if err == nil || got.log.RetentionTime != 365*24*time.Hour || got.rules.MinInSync != 3 || got.log.Tiered {
 			t.Errorf("%s: error %v, log %+v, rules %+v", key, err, got.log, got.rules)
 		}

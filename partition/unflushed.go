@@ -67,13 +67,14 @@ func UnflushedBeforeCrash(broker *config.Config, image *controller.Image, node i
 	return existingTopics(image, topics), true
 }
 
-// isUnflushed reports whether a topic with a replica on the node relaxes the broker's policy "always". Only flush.ms can do that.
+// isUnflushed reports whether a topic with a replica on the node relaxes the broker's policy "always".
 func isUnflushed(broker *config.Config, image *controller.Image, node int32, t *controller.Topic) bool {
 	overrides := image.Config(controller.TopicConfig, t.Name)
-	if _, set := overrides["flush.ms"]; !set || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hasReplica(p, node) }) {
+	own := overrides["flush.ms"] != "" || overrides["flush.policy"] != ""
+	if !own || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hasReplica(p, node) }) {
 		return false
 	}
-	settings, err := newTopicSettings(t.Name, broker, overrides, log.FlushAlways)
+	settings, err := newTopicSettings(t.Name, broker, overrides)
 	return err != nil || !settings.rules.Durable
 }
 

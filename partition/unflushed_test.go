@@ -51,3 +51,13 @@ func TestRegistrationReportsTopicsWhoseFlushIntervalWasRemoved(t *testing.T) {
 		n.expectUnflushed("always", true)
 	})
 }
+
+func TestRegistrationReportsTopicsWithTheirOwnFlushPolicy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		n.topic("durable", 1, "flush.policy", "always")
+		relaxed := n.topic("relaxed", 1, "flush.policy", "never")
+		n.happen(setConfigs("relaxed", "flush.policy", "always")...)
+		n.expectUnflushed("always", true, relaxed)
+	})
+}
