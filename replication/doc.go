@@ -15,6 +15,7 @@
 // Read leader.go first, for the high watermark. Then:
 //
 //   - acks.go decides when an append is acknowledged.
+//   - adaptive.go decides when replication protects a record, so that it counts before it is synced.
 //   - isr.go decides which replicas leave and join the ISR.
 //   - follower.go decides what a follower fetches, and how it handles the response.
 //   - epochs.go finds the offset at which two logs diverge.

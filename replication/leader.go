@@ -33,7 +33,8 @@ func countedOffset(p kafkaproto.Positions, durable bool) kafkaproto.Offset {
 // Rules are the settings of a topic that decide when a record is committed.
 type Rules struct {
 	// Durable is set under the flush policy "always", where a record counts for a replica once it is synced there.
-	// Under "interval" and "never", as in Kafka, it counts once it is in the file.
+	// Under "interval" and "never", as in Kafka, it counts once it is in the file. It is also set under "adaptive",
+	// whose exception is Leader.RelyOn.
 	Durable bool
 	// MinInSync is min.insync.replicas. As in Kafka, a value above the number of replicas means all replicas.
 	MinInSync int
@@ -85,13 +86,18 @@ type Leader struct {
 	highWatermark kafkaproto.Offset // never falls
 	isrEnd        kafkaproto.Offset // the lowest counted offset in the ISR; may fall when the ISR or the rules change
 	replicas      []replica
+
+	// These are for the flush policy "adaptive" (adaptive.go).
+	reliance  *reliance
+	syncUpTo  kafkaproto.Offset // the records below it count only when they are synced
+	appending int32             // transactional appends whose offsets are not known yet
 }
 
 // Lead starts a leader epoch. If the leader is the only member of the ISR and min.insync.replicas allows it, the high
 // watermark starts at the leader's own counted offset. Otherwise it starts at the last high watermark that the replica
 // knew. It advances once all other members have fetched in this epoch, because their positions are unknown until then.
 func Lead(s Start) Leader {
-	l := Leader{self: s.Self, epoch: s.Epoch, epochStart: s.Next, rules: s.Rules}
+	l := Leader{self: s.Self, epoch: s.Epoch, epochStart: s.Next, syncUpTo: s.Next, rules: s.Rules}
 	l.setReplicas(s.Assignment)
 	if s.Own != (Ends{}) {
 		s.Positions = s.Own.buffered()
@@ -216,15 +222,15 @@ func (l *Leader) End() kafkaproto.Offset {
 	return kafkaproto.NoOffset
 }
 
-// Durable reports whether only synced records count, on the leader and on the followers.
-func (l *Leader) Durable() bool { return l.rules.Durable }
+// Durable reports whether only synced records count at present, on the leader and on the followers.
+func (l *Leader) Durable() bool { return l.rules.Durable && (l.reliance == nil || !l.reliance.active) }
 
 // countedEnd returns the counted offset of any replica under the leader's rules.
 func (l *Leader) countedEnd(p kafkaproto.Positions) kafkaproto.Offset {
 	if planted.Is(planted.HighFromWritten) {
 		return kafkaproto.Offset(p.Queued)
 	}
-	return countedOffset(p, l.rules.Durable)
+	return countedOffset(p, l.Durable())
 }
 
 func (l *Leader) find(id int32) *replica {
@@ -276,6 +282,7 @@ func (l *Leader) setReplicas(a Assignment) {
 // Under the flush policy "always", the high watermark advances to 90, or to 100 if replica 3 stops counting. Under
 // "interval" or "never", it advances to 105, or to 115 without replica 3.
 func (l *Leader) advance() bool {
+	l.updateReliance()
 	l.isrEnd = l.lowestEnd(false)
 	to := l.lowestEnd(true)
 	if to <= l.highWatermark || l.underMinInSync() {

@@ -89,6 +89,12 @@ const (
 	OfflineLeaderKept
 	// SuspendedLeaseTrusted: a leader keeps its lease although its connection to the controller has broken.
 	SuspendedLeaseTrusted
+	// FallbackTooLate: under `adaptive`, unsynced records keep counting when the ISR has shrunk to two racks.
+	FallbackTooLate
+	// TransactionUnsynced: under `adaptive`, the batches and markers of transactions count before they are synced.
+	TransactionUnsynced
+	// UnsyncedReplicaTrusted: under `adaptive`, two crashed replicas elect a leader without the third, as under `always`.
+	UnsyncedReplicaTrusted
 	bugs
 )
 
@@ -111,6 +117,7 @@ var names = [bugs]string{
 	"lease required for all writes", "unclean election by assignment order", "complete survivors ignored", "joins the ISR without a fetch",
 	"follower reports its ring", "leader counts its ring", "late marker accepted", "late command accepted",
 	"offline leader kept", "suspended lease trusted",
+	"adaptive falls back too late", "adaptive transaction unsynced", "adaptive replica trusted after a crash",
 }
 
 func (b Bug) String() string { return names[b] }
