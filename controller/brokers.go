@@ -198,3 +198,11 @@ func (img *Image) brokerServes(id int32) bool {
 	b, ok := img.Broker(id)
 	return ok && !b.Fenced
 }
+
+// Rack returns a broker's rack, or "" if it has none or is not registered.
+func (img *Image) Rack(id int32) string {
+	if b, ok := img.Broker(id); ok && b.Rack != nil {
+		return *b.Rack
+	}
+	return ""
+}

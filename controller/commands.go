@@ -54,6 +54,8 @@ type RegisterBroker struct {
 	// Unflushed lists the topics to which Clean does not apply: the broker has crashed, and their configs allow records
 	// to be acknowledged before they are flushed. It requires Previous, and a controller of release 0.5.0 or later.
 	Unflushed []kafkaproto.TopicID
+	// Unsynced is set after a crash under the flush policy "adaptive" (unsynced.go). It requires Previous and FlushPolicyLevel.
+	Unsynced Unsynced
 	// Features are the feature levels that the broker supports (Image.FeaturesToRegister). Nil means those of the first
 	// release.
 	Features []FeatureRange

@@ -17,7 +17,8 @@ const DeliveryDelayLevel = 5
 // would replace all configs of the topic, including its retention, with the broker's defaults.
 const messageValidationLevel = 7
 
-// FlushPolicyLevel is the first level with the topic config flush.policy, which an earlier release would ignore.
+// FlushPolicyLevel is the first level with the topic config flush.policy, which an earlier release would ignore, and at which
+// the policy "adaptive" takes effect. An earlier controller would elect a replica that has lost its unsynced records.
 const FlushPolicyLevel = 8
 
 // checkGatedConfigs checks that a topic or group may have the delay, Iceberg, diskless, validation and flush configs among keys.

@@ -295,6 +295,7 @@ type logComparison struct {
 	stale      bool      // a usable candidate is marked as stale
 	proven     bool      // a candidate needs no comparison, and leads as soon as it is unfenced
 	missing    []int32   // replicas on registered brokers that have no current report, are offline or are not running
+	reliedOn   []int32   // if all trusted candidates may have lost unsynced records, the replicas that may have them
 	lastJoined time.Time // when the latest of the replicas sent its first report
 }
 
@@ -330,6 +331,9 @@ func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) logCompa
 			c.add(l, marks.mark(topic, p, l.broker))
 		}
 	}
+	if !slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return !marks.mark(topic, p, l.broker).unsynced() }) {
+		c.reliedOn = marks.ReliedOn(topic, p)
+	}
 	return c
 }
 
@@ -361,17 +365,22 @@ func (c *logComparison) corroborated() bool {
 // applies:
 //
 //  1. A proven candidate has reported: no. It will lead without a comparison as soon as it is unfenced.
-//  2. The best log is corroborated: yes.
-//  3. The topic allows unclean elections: yes, because it prefers availability to waiting for stopped brokers.
-//  4. All usable candidates are stale: only when every replica has reported, because any of them may have the most
+//  2. The topic allows unclean elections: yes, because it prefers availability to waiting for stopped brokers.
+//  3. A missing replica may be the only one that has synced a committed record (unsynced.go): no.
+//  4. The best log is corroborated: yes.
+//  5. All usable candidates are stale: only when every replica has reported, because any of them may have the most
 //     records.
-//  5. A candidate may lead on its own (trustedAlone): yes.
-//  6. Otherwise only when every candidate has reported. In particular, a sole candidate does not have to wait.
+//  6. A candidate may lead on its own (trustedAlone): yes.
+//  7. Otherwise only when every candidate has reported. In particular, a sole candidate does not have to wait.
 func (c *logComparison) hasEnoughReports(e election, rules topicRules) bool {
 	switch {
 	case c.proven:
 		return false
-	case c.corroborated() || rules.unclean:
+	case rules.unclean:
+		return true
+	case slices.ContainsFunc(c.missing, func(r int32) bool { return slices.Contains(c.reliedOn, r) }):
+		return false
+	case c.corroborated():
 		return true
 	case len(c.trusted) == 0 && c.stale:
 		return len(c.missing) == 0
@@ -433,7 +442,8 @@ func (c *logComparison) bestReplicas() (brokers []int32) {
 			// Two trusted candidates corroborate each other, so a witness then needs the same proof as any other
 			// replica.
 			witness := len(c.trusted) == 1 && slices.Contains(c.witnesses, l.broker)
-			return l.broker != reference.broker && !l.contains(reference) && !l.supersedes(reference, witness)
+			extends := slices.Contains(c.reliedOn, l.broker) && l.extends(reference)
+			return l.broker != reference.broker && !extends && !l.contains(reference) && !l.supersedes(reference, witness)
 		})
 	}
 	winner := slices.MaxFunc(contenders, compareLogs)
@@ -451,7 +461,9 @@ func (c *logComparison) bestReplicas() (brokers []int32) {
 // proveBest makes the best replicas electable. It removes the mark of a candidate, and adds any other replica to the
 // ELR.
 func (c *logComparison) proveBest(d *decision) {
-	for _, r := range c.bestReplicas() {
+	best := c.bestReplicas()
+	c.recordPossibleLoss(d, best)
+	for _, r := range best {
 		if c.isCandidate(r) {
 			d.emit(removeMark(c.topic, c.partition, r))
 			continue

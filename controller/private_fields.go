@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 
@@ -104,13 +103,6 @@ func textCodec[T ~string]() fieldCodec[T] {
 	return fieldCodec[T]{
 		format: func(value T) string { return string(value) },
 		parse:  func(text string) (T, bool) { return T(text), true },
-	}
-}
-
-func enumCodec[T ~string](values ...T) fieldCodec[T] {
-	return fieldCodec[T]{
-		format: func(value T) string { return string(value) },
-		parse:  func(text string) (T, bool) { return T(text), slices.Contains(values, T(text)) },
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 	disklessConfig        ConfigKind = 124
 	catalogKeysConfig     ConfigKind = 125
 	offlineReplicasConfig ConfigKind = 126
+	possibleLossConfig    ConfigKind = 127
 )
 
 // privateKind is an entry of privateKinds. All fields are required.
@@ -131,6 +132,12 @@ var privateKinds = []privateKind{
 		onRestore:       dropOnRestore, // the image may have credentials that were revoked later
 		onTopicDeletion: keepOnDeletion,
 	},
+	{
+		kind:            possibleLossConfig,
+		fields:          []anyField{possibleLossField},
+		onRestore:       dropOnFullRestore,
+		onTopicDeletion: dropTopicResource,
+	},
 }
 
 // The private fields. The last argument of newField is the value to use if the stored text does not parse, which only a
@@ -146,7 +153,7 @@ var (
 	lostReplicaField = newField(lostReplicasConfig, "", lostReplicaCodec, lostReplica{invalid: true})
 	// Ignoring an unknown mark could elect an unproven replica. It is read as markUnclean, so the replica leads only
 	// after a log comparison.
-	replicaMarkField = newField(replicaMarksConfig, "", enumCodec(markUnclean, markStale, markWitness), markUnclean)
+	replicaMarkField = newField(replicaMarksConfig, "", replicaMarkCodec, markUnclean)
 	// A slow mark is only a preference, so an invalid one is ignored. The broker's next report replaces it.
 	slowReplicaField = newField(slowReplicasConfig, "", slowReplicaCodec, slowReplica{})
 	// The value is the broker epoch in which the replica is offline. No broker has epoch 0.
@@ -212,6 +219,9 @@ var (
 	// The resource is the key's ID. With time 0, the key has expired and verifies no token.
 	catalogKeyField        = textField(catalogKeysConfig, "key")
 	catalogKeyExpiresField = newField(catalogKeysConfig, "expires", timestampCodec, 0)
+
+	// The resource is a topic ID, and the key a partition. Only health reads it.
+	possibleLossField = newField(possibleLossConfig, "", possibleLossCodec, PossibleLoss{})
 )
 
 // brokerResource is the name of the resource that has the records of a broker's replicas.

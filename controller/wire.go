@@ -26,8 +26,10 @@ func (c commandCodec) versions(oldest, newest uint64) commandCodec {
 // versionOf returns the version in which a command is sent. For a registration, that is the oldest version with all the
 // fields that are set, because the active controller may run the previous release.
 func versionOf(c Command) uint64 {
-	if r, ok := c.(RegisterBroker); ok && len(r.Unflushed) == 0 {
+	if r, ok := c.(RegisterBroker); ok && len(r.Unsynced.Topics) == 0 {
 		switch {
+		case len(r.Unflushed) > 0:
+			return 4
 		case r.Previous != nil:
 			return 3
 		case r.Site.Address != "":
@@ -66,7 +68,7 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 4),
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 5),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatResult),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),

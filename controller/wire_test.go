@@ -28,6 +28,7 @@ var exchanges = []struct {
 	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerResult{Epoch: 1}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerResult{Epoch: 8}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unflushed: []kafkaproto.TopicID{{6}}}, RegisterBrokerResult{Epoch: 8}},
+	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unsynced: Unsynced{[]kafkaproto.TopicID{{6}}, []int32{1, 2}}}, RegisterBrokerResult{Epoch: 8}},
 	{ReportLogs{BrokerID: 3, BrokerEpoch: 4, Logs: []LogReport{{LeaderEpoch: 5, Start: 1, End: 9, HighWatermark: 7, Epochs: []EpochEnd{{4, 9}}}, {Unusable: true}}}, nil},
 	{PreviewUncleanElections{Partitions: []kafkaproto.TopicPartition{{Partition: 2}}}, []ElectionPreview{{Leader: 3}, {Leader: NoLeader, Pending: true}}},
 	{UnfenceBroker{ID: 3, Epoch: 4}, nil},
@@ -176,7 +177,7 @@ func TestEveryCommandHasAnEncoding(t *testing.T) {
 }
 
 func TestNewerCommandVersionIsUnsupported(t *testing.T) {
-	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 5}, {13, 0}, {0, 0}} {
+	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 6}, {13, 0}, {0, 0}} {
 		if _, err := DecodeCommand(data); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			t.Errorf("%v: %v", data, err)
 		}
@@ -195,6 +196,14 @@ func TestRegistrationWithoutFeaturesUsesVersion0(t *testing.T) {
 func TestOnlyUnflushedTopicsNeedVersion4OfARegistration(t *testing.T) {
 	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Clean: true, Previous: &PreviousRun{}})
 	if err != nil || data[1] != 3 {
+		t.Errorf("% x, %v", data, err)
+	}
+}
+
+// A controller of release 0.6.0 reads registrations up to version 4.
+func TestOnlyUnsyncedTopicsNeedVersion5OfARegistration(t *testing.T) {
+	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Previous: &PreviousRun{}, Unflushed: []kafkaproto.TopicID{{6}}})
+	if err != nil || data[1] != 4 {
 		t.Errorf("% x, %v", data, err)
 	}
 }
