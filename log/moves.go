@@ -114,7 +114,10 @@ func (d *Directory) EndMove(id kafkaproto.TopicPartition) error {
 }
 
 // Flush waits until everything that the engine has written so far is durable, whatever the flush policy.
-func (e *Engine) Flush() error { return e.sync.wait(position(e.write.publishedEnd.Load())) }
+func (e *Engine) Flush() error {
+	// A log's positions advance just before publishedEnd does.
+	return e.sync.wait(position(max(e.sync.writtenEnd.Load(), e.write.publishedEnd.Load())))
+}
 
 // Fail fails the engine, as a failed write would.
 func (e *Engine) Fail(cause error) { e.fail(cause) }

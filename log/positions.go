@@ -34,6 +34,7 @@ package log
 
 import (
 	"math"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -67,3 +68,25 @@ func (l *Log) RequestSync() {
 		l.e.sync.request(position(l.e.sync.writtenEnd.Load()))
 	}
 }
+
+// deferredSyncDelay is how long a sync may be deferred. It is part of the guarantee that docs/durability.md states.
+const deferredSyncDelay = 10 * time.Millisecond
+
+// DeferSyncs makes a log under FlushAlways write its records through to the file, and request their sync within 10 ms instead of at once.
+// Truncations and other changes are still synced before they return. SetConfig, or a call with false, ends that and requests a sync.
+func (l *Log) DeferSyncs(on bool) {
+	l.mu.Lock()
+	ends := !on && l.policy == flushDeferred
+	if ends {
+		l.policy = FlushAlways
+	} else if on && l.policy == FlushAlways {
+		l.policy = flushDeferred
+	}
+	l.mu.Unlock()
+	if ends {
+		l.RequestSync()
+	}
+}
+
+// syncsControls reports whether a log's control records are synced at once.
+func (p FlushPolicy) syncsControls() bool { return p == FlushAlways || p == flushDeferred }

@@ -163,7 +163,7 @@ func (l *Log) pushControl(mustDrain func() bool, record func() ([]byte, error), 
 		l.next = next
 		return nil, err
 	}
-	policy := l.policy == FlushAlways
+	policy := l.policy.syncsControls()
 	return &policy, nil
 }
 

@@ -19,6 +19,8 @@ const (
 	FlushInterval
 	// FlushNever leaves write-back to the operating system. A file is still synced before it is sealed.
 	FlushNever
+	// flushDeferred is FlushAlways after Log.DeferSyncs.
+	flushDeferred
 )
 
 // Defaults of Options.

@@ -594,6 +594,8 @@ func (w *writer) publishData(p *framePlan) {
 		w.hasRecords = w.hasRecords || !kafkaproto.Batch(w.payloads[0]).IsReference()
 	case FlushInterval:
 		w.wantSyncWithin(interval)
+	case flushDeferred:
+		w.wantSyncWithin(deferredSyncDelay)
 	}
 	if policy != FlushAlways {
 		w.otherPolicy = true
@@ -627,7 +629,7 @@ func (w *writer) publishControl(l *Log) {
 		l.ringStart = nothingInRing // after a truncation, the pending sync no longer moves the log's positions
 	}
 	end, truncations, dead := l.written, l.truncations, l.dead != nil
-	w.wantSync = w.wantSync || l.policy == FlushAlways
+	w.wantSync = w.wantSync || l.policy.syncsControls()
 	listener := l.listener
 	l.mu.Unlock()
 	if !dead {
