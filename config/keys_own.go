@@ -76,7 +76,7 @@ var ownKeys = []Key{
 		Doc: "Give diskless.enable=true to the topics that clients create, except internal and compacted ones. Existing topics do not change."},
 	{Name: "log.flush.pacing.enable", Type: Boolean, Default: "true", Meaning: Own,
 		Doc: "While the processors or the disk are near their limit, delay frequent small syncs by up to 1 ms, so that more requests share each."},
-	{Name: "log.flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "interval", "never"}, Update: ClusterWide, Meaning: Own,
+	{Name: "log.flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "adaptive", "interval", "never"}, Update: ClusterWide, Meaning: Own,
 		Doc: "Default of flush.policy, which decides whether acknowledgements wait for syncs."},
 	{Name: "log.format", Type: String, Default: "text", Valid: oneOf{"text", "json"}, Meaning: Own,
 		Doc: "Format of the server log."},

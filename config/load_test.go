@@ -105,7 +105,7 @@ func TestBadValueNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		"num.partitions=many":              {"num.partitions", "value many", "number of type INT"},
 		"delete.topic.enable=yes":          {"delete.topic.enable", "value yes", "true or false"},
 		"log.cleanup.policy=keep":          {"log.cleanup.policy", "value keep", "compact, delete"},
-		"log.flush.policy=sometimes":       {"log.flush.policy", "always, interval, never"},
+		"log.flush.policy=sometimes":       {"log.flush.policy", "always, adaptive, interval, never"},
 		"listeners=PLAINTEXT//x":           {"listeners", "NAME://host:port"},
 		"listeners=PLAINTEXT://:0,[::1]:9": {"duplicate listener PLAINTEXT"},
 		"listeners=PLAINTEXT://:9,A://h:9\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,A:PLAINTEXT": {"port 9"},

@@ -104,6 +104,9 @@ var (
 		"Add space, or raise `log.cleaner.io.max.bytes.per.second` and `log.cleaner.threads`. Check the node's log for errors", "CompactionBacklog"}
 	transactionHanging = &Check{"transaction_hanging", Warning, "Hanging transactions block read_committed consumers",
 		"Confirm with `streambus txn find-hanging`, then run `streambus txn abort`, which discards the transaction's records in that partition", "TransactionHanging"}
+	recordsPossiblyLost = &Check{"records_possibly_lost", Warning, "All replicas of partitions have crashed under the flush policy adaptive",
+		"If three racks lost power together, the last acknowledged records may be lost. Produce them again, and move their groups " +
+			"back to before the failure with `streambus group reset-offsets --to-datetime`. The finding ends after a day", "RecordsPossiblyLost"}
 	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
 		"Find the stuck or slow consumers with `streambus group describe GROUP`; fix them or add more", "GroupBehind"}
 	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing", repairObjectStore, "StoreFails"}
@@ -130,6 +133,8 @@ var (
 
 	syncsSlow = &Check{"syncs_slow", Info, "Writes wait for slow syncs, and no other broker is far faster",
 		"Check the storage that the brokers share, and the load on their disks and processors", ""}
+	adaptiveInactive = &Check{"adaptive_inactive", Info, "Topics have the flush policy adaptive, but wait for every sync",
+		"Set `broker.rack`, give each partition replicas in three racks, and finish any upgrade with `streambus feature upgrade`", ""}
 	scrubLate = &Check{"scrub_late", Info, "The scrubber cannot read all files within a week, so corruption may stay undetected for longer",
 		"Spread the data over more disks or brokers, or accept a longer period with `log.scrub.interval.ms`", ""}
 	recordsLost = &Check{"records_lost", Info, "Consumers skip records whose loss was accepted",
@@ -167,11 +172,11 @@ var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
 	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
-	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
+	transactionHanging, recordsPossiblyLost, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	clockSkew, identityProviderDegraded, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
 	notChecked,
-	syncsSlow, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
+	syncsSlow, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
 	singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 

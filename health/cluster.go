@@ -33,6 +33,10 @@ type Topic struct {
 	Name       string
 	MinISR     int
 	Partitions []Partition
+	// NotAdaptive says why the topic has the flush policy adaptive, but always waits for syncs.
+	NotAdaptive string
+	// PossibleLosses are sorted by partition.
+	PossibleLosses []PossibleLoss
 }
 
 // Partition is the replication state of a partition. During a reassignment, Replicas includes Adding and Removing.
@@ -47,6 +51,8 @@ type Partition struct {
 	Awaited []int32
 	// Slow are the replicas on slow disks, which stay out of the ISR while it can spare them.
 	Slow []int32
+	// ReliedOn are the replicas of a leaderless partition that may have records which its crashed candidates had not synced.
+	ReliedOn []int32
 }
 
 // minISR is capped by the replica count, as it is for producers.

@@ -33,6 +33,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 	fs.checkConsistency(c)
 	fs.checkReassignments(c)
 	fs.checkReplicationFactors(c)
+	fs.checkAdaptiveFlushing(c)
 	fs.checkRestorePoints(c)
 	fs.checkClocks(c)
 	fs.checkIdentityRules(c)

@@ -45,6 +45,13 @@ func TestFindings(t *testing.T) {
 			}
 			n.IdentityProviders[0].Rule = "email"
 		}, "healthy", "identity_rules_differ", ""},
+		"possible loss": {func(c *Cluster, _ *NodeStatus, _ *Partition) {
+			c.Topics[0].PossibleLosses = []PossibleLoss{{At: c.Now.Add(-23 * time.Hour)}}
+		}, "warning", "records_possibly_lost", ""},
+		"old possible loss": {func(c *Cluster, _ *NodeStatus, _ *Partition) {
+			c.Topics[0].PossibleLosses = []PossibleLoss{{At: c.Now.Add(-25 * time.Hour)}}
+		}, "healthy", "", ""},
+		"too few racks":  {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.Topics[0].NotAdaptive = "racks" }, "healthy", "adaptive_inactive", ""},
 		"stale metadata": {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.MetadataStale = true }, "unknown", "not_checked", "not_checked"},
 		"diverged":       {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.ReplicaFaults.MetadataDiverged = true }, "critical", "metadata_diverged", ""},
 		"fenced":         {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Fenced = true }, "warning", "node_not_ready", "would_lose_min_isr"},

@@ -38,6 +38,8 @@ func (p *Partition) unprovenDetail() string {
 	cause := brokerList(crashed) + " crashed while in sync, which looks the same as a restored snapshot"
 	if len(crashed) == 0 {
 		cause = brokerList(running) + " started from an older copy of the disk or discarded corrupt records, and is never trusted"
+	} else if len(p.ReliedOn) > 0 {
+		cause = brokerList(crashed) + " crashed and may lack unsynced records under the flush policy adaptive, so trusting crashed replicas does not apply"
 	}
 	awaited := "the logs of the other replicas"
 	if len(p.Awaited) > 0 {

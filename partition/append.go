@@ -260,7 +260,7 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	// One goroutine appends the uploaded references of all partitions and directories. It must not wait for a disk, nor
 	// for a lock of a marker or a gateway's reference that does.
 	a.NoWait = isReference || p.Diskless()
-	appended, err := l.Append(a)
+	appended, err := p.appendAsLeader(l, a)
 	if err != nil {
 		return appendError(err)
 	}

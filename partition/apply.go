@@ -53,6 +53,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	if !m.applied {
 		m.resumeMoves()
 	}
+	m.reliance.metadataChanged()
 	m.applied = true
 	m.proposals.logs.metadataChanged(c)     // reports the logs of leaderless partitions (log_reports.go)
 	m.proposals.disks.metadataChanged(s, c) // reports replicas on slow disks (slow_disks.go)
@@ -353,6 +354,7 @@ func (s *applyStep) assignRoles() {
 			} else {
 				p.becomeFollower(leaderHint{part.Leader, part.LeaderEpoch}, slices.Contains(part.ISR, s.m.nodeID))
 			}
+			s.m.reliance.update(p, part)
 		}
 	}
 }

@@ -187,6 +187,9 @@ func (n *clusterNode) start() {
 	n.life++
 	r := controller.RegisterBroker{ID: n.id, Clean: n.life == 1 || n.c.policy == "always"}
 	r.Incarnation[0], r.Incarnation[1] = byte(n.id), n.life
+	if n.c.policy == adaptivePolicy {
+		r.Rack = new(string('a' + n.id))
+	}
 	r.Directories = [][16]byte{{byte(n.id)}}
 	r.Listeners = []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: "host", Port: 9092}}
 	n.epoch = n.c.do(r).(controller.RegisterBrokerResult).Epoch

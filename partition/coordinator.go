@@ -70,7 +70,7 @@ func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, 
 		return nil, log.Appended{}, ErrMirror
 	}
 	l := p.log()
-	appended, err := l.Append(log.Append{
+	appended, err := p.appendAsLeader(l, log.Append{
 		Data: r.Records, Epoch: r.Epoch, LogAppendTime: t.logAppendTime, Now: kafkaproto.Timestamp(p.manager.now().UnixMilli()),
 		Origin: log.OriginCoordinator, TransactionVersion: r.TransactionVersion, Inline: r.Inline, Unawaited: r.Unawaited,
 		Done: func(err error) {

@@ -255,7 +255,7 @@ func (fc *fetchCycle) finishAppends(appends []followerAppend) {
 		}
 		local := t.f.p.localLog()
 		bytes += t.bytes
-		durable = durable || t.f.p.topic.Load().rules.Durable
+		durable = durable || t.f.syncsAtOnce()
 		t.f.update(func(rf *replication.Follower) { rf.Appended(local) })
 		if fc.followLogStart(t.f, now) {
 			fc.includeInNext(t.f)
@@ -271,6 +271,9 @@ func (fc *fetchCycle) awaitFlushed(appends []followerAppend, errs []error) {
 		p := t.f.p
 		if errs[i] != nil || !p.topic.Load().rules.Durable {
 			continue
+		}
+		if t.f.relies.Load() {
+			p.log().RequestSync() // without pipelining, a deferred sync could not be reported in time
 		}
 		if timer == nil {
 			timer = fc.m.env.Clock.NewTimer(max(fc.m.replica.wait, time.Millisecond))

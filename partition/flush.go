@@ -14,6 +14,7 @@ import (
 //	policy     acks=1 completes when       acks=all completes, and consumers see the record,
 //	           the leader has the record   when all in-sync replicas have it
 //	always     durable                     durable
+//	adaptive   in the file while replication protects the record, and otherwise durable (adaptive.go)
 //	interval   in the file                 in the file; each log is synced after an interval
 //	never      in the file                 in the file; the operating system decides when to sync, as with Kafka
 //
@@ -21,7 +22,7 @@ import (
 // follower_report.go. Transaction markers and the records of coordinators are acknowledged like acks=all. acks=0 gets
 // no response.
 //
-// The code checks only replication.Rules.Durable, which is set for the policy "always".
+// replication.Rules.Durable is set for "always" and "adaptive", and the logs of both have log.FlushAlways.
 
 // topicFlushPolicy returns the name of a topic's policy, and the interval that the topic sets, or 0. The first of these decides:
 //

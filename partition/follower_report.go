@@ -25,12 +25,15 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
+// syncsAtOnce reports whether the follower's own policy is "always" at present.
+func (f *followerState) syncsAtOnce() bool { return f.p.topic.Load().rules.Durable && !f.relies.Load() }
+
 // countsDurable reports whether records count for this follower only when they are durable. p.mu is held.
-func (f *followerState) countsDurable() bool { return f.syncRequired || f.p.topic.Load().rules.Durable }
+func (f *followerState) countsDurable() bool { return f.syncRequired || f.syncsAtOnce() }
 
 // reportFor returns the report for the fetch next. inFile is the log's current in-file position. p.mu is held.
 func (f *followerState) reportFor(next replication.Fetch, inFile kafkaproto.InFileOffset) kafkaproto.FollowerReport {
-	r := kafkaproto.FollowerReport{Relaxed: !f.p.topic.Load().rules.Durable}
+	r := kafkaproto.FollowerReport{Relaxed: !f.syncsAtOnce()}
 	r.Queued = kafkaproto.QueuedOffset(next.Offset)
 	r.Durable = kafkaproto.DurableOffset(next.FlushedEnd)
 	r.InFile = kafkaproto.InFileOffset(r.Durable)
@@ -45,10 +48,10 @@ func (f *followerState) reportFor(next replication.Fetch, inFile kafkaproto.InFi
 }
 
 // reportIsDue reports whether the leader may be waiting for a new report: the flushed position has advanced since the
-// last one, and either that position counts, or the last report had records that were not yet in the file. p.mu is
-// held.
+// last one, and either that position counts, or the last report had records that were not yet in the file. Under
+// "adaptive", the leader also times each sync. p.mu is held.
 func (f *followerState) reportIsDue(durable kafkaproto.DurableOffset) bool {
-	return durable > f.reported.Durable && (f.countsDurable() || !f.reported.AllInFile())
+	return durable > f.reported.Durable && (f.countsDurable() || f.relies.Load() || !f.reported.AllInFile())
 }
 
 // noteReported records the report of a request that is about to be sent. A relaxed follower does not sync promptly by

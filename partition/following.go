@@ -19,6 +19,7 @@ type followerState struct {
 	metadataLeader leaderHint
 	fetcher        *fetcher    // guarded by Partition.mu
 	inISR          atomic.Bool // according to the metadata; selects the fetcher
+	relies         atomic.Bool // on the ISR to protect unsynced records (adaptive.go); changes under Partition.mu
 
 	// machine decides what to fetch and where to truncate. Only the fetcher drives it, but other goroutines read its
 	// high watermark, so Partition.mu guards it.

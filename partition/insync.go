@@ -108,6 +108,7 @@ func (p *Partition) updateFollowerState(r *ReadRequest, epoch kafkaproto.LeaderE
 	p.mu.Lock()
 	highChanged := false
 	if p.unavailable == nil && p.leader.Epoch() == epoch {
+		p.leader.SetTime(p.manager.now)
 		if highChanged, res.Err = p.recordFetch(r.ReplicaID, r.BrokerEpoch, positions); res.Err == nil {
 			highChanged = p.leader.ReportPositions(r.ReplicaID, positions) || highChanged
 			// A new log start offset wakes the same waiters, because DeleteRecords waits for the low watermark.

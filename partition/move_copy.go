@@ -243,7 +243,9 @@ func (v *move) swapLogs() (bool, error) {
 	p.mu.Lock()
 	p.location.Store(&logLocation{v.log, v.to})
 	p.move = nil
+	relies := p.relies()
 	p.mu.Unlock()
+	v.log.DeferSyncs(relies)
 	v.log.SetListener(p.onLogUpdate)
 	p.manager.shadows[p.id] = from
 	return true, err

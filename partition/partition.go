@@ -240,6 +240,7 @@ func (p *Partition) onLogUpdate() {
 		if failed != nil {
 			p.unavailable, highChanged = failed, true
 		} else {
+			p.leader.SetTime(p.manager.now)
 			highChanged = p.leader.ReportPositions(p.manager.nodeID, positions)
 		}
 	}
@@ -257,6 +258,7 @@ func (p *Partition) onLogUpdate() {
 type notifications struct {
 	p           *Partition
 	highChanged bool
+	sync        bool // the log defers its syncs, but the leader waits for one
 	high        kafkaproto.Offset
 	completed   completionList
 	wake        []*Waiter
@@ -267,6 +269,8 @@ type notifications struct {
 // followers, which wait for new records, a new log start offset or a new leader. p.mu is held.
 func (p *Partition) collectNotifications(highChanged, logChanged bool) notifications {
 	n := notifications{p: p, highChanged: highChanged, high: p.highWatermark(), completed: p.takeCompleted()}
+	n.sync = p.unavailable == nil && p.leader.TakeSyncRequest()
+	logChanged = logChanged || n.sync // the followers must sync too
 	if highChanged || logChanged && p.replicaWaiters > 0 {
 		n.wake = p.disarmWaiters(highChanged, logChanged)
 	}
@@ -275,6 +279,9 @@ func (p *Partition) collectNotifications(highChanged, logChanged bool) notificat
 
 // notify passes the high watermark to the log, completes the appends, and fires the waiters. The caller holds no lock.
 func (n notifications) notify() {
+	if n.sync {
+		n.p.log().RequestSync()
+	}
 	if n.highChanged {
 		n.p.log().NoteHighWatermark(n.high)
 	}

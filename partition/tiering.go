@@ -144,11 +144,15 @@ var errAwaitingTieredStorage = kafkaproto.ErrNotEnoughReplicas.With("the object 
 // Log implements carrier.Source, as do the following methods.
 func (t *tiering) Log() *log.Log { return t.p.log() }
 
-// Stable returns the last stable offset, or 0 if this node no longer leads in t.epoch.
+// Stable returns the last stable offset, or 0 if this node no longer leads in t.epoch. Under the flush policy "adaptive" it stops
+// at the synced records. The others could still be lost, and the store would then have different records at their offsets.
 func (t *tiering) Stable() kafkaproto.Offset {
 	v := t.p.snapshot(kafkaproto.NoLeaderEpoch)
 	if v.err != nil || v.metadataLeader.epoch != t.epoch {
 		return 0
+	}
+	if t.p.topic.Load().rules.Durable {
+		v.high = min(v.high, t.p.log().Ends().Flushed)
 	}
 	return t.p.lastStable(v.high)
 }

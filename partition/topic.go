@@ -24,6 +24,7 @@ type topicSettings struct {
 
 	logAppendTime bool // message.timestamp.type
 	sampled       bool // message.validation; see validate_sample.go
+	adaptive      bool // the flush policy; see adaptive.go
 	writesBlocked bool // during a rollback to Apache Kafka; see errImportRollback
 
 	delay    time.Duration // delivery.delay.ms; see delay.go
@@ -68,6 +69,7 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	policy, interval := topicFlushPolicy(&c, overrides)
 	t.log.Policy = logFlushPolicy(policy)
 	t.log.FlushInterval = interval
+	t.adaptive = policy == adaptivePolicy
 	t.rules = replication.Rules{Durable: durable(t.log.Policy), MinInSync: c.MinInSyncReplicas}
 	if c.CompressionType == "uncompressed" {
 		t.codec = kafkaproto.CodecNone

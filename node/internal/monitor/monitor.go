@@ -159,7 +159,7 @@ func (m *Monitor) collect() {
 	image := m.awaitMetadata(newest)
 	m.addStatuses(statuses, members, image)
 
-	c := fromImage(image, m.o.Config.Int("min.insync.replicas"))
+	c := fromImage(image, m.o.Config)
 	c.Now = m.o.Clock.Now().UTC()
 	c.MetadataStale = image.LastIndex() < newest
 	if quorumErr == nil {
@@ -240,10 +240,10 @@ func addRegistration(n *health.Node, image *controller.Image) {
 }
 
 // fromImage returns a snapshot with the topics and features of an image, and neither nodes nor a controller.
-func fromImage(image *controller.Image, defaultMinISR int) *health.Cluster {
+func fromImage(image *controller.Image, defaults *config.Config) *health.Cluster {
 	const key = "min.insync.replicas"
 	c := &health.Cluster{ID: image.ClusterID(), Controller: health.NoNode, Topics: make([]health.Topic, 0, image.NumTopics())}
-	fallback := cmp.Or(image.Config(controller.BrokerConfig, "")[key], strconv.Itoa(defaultMinISR))
+	fallback := cmp.Or(image.Config(controller.BrokerConfig, "")[key], strconv.Itoa(defaults.Int(key)))
 	for t := range image.Topics() {
 		topic := health.Topic{Name: t.Name, Partitions: make([]health.Partition, len(t.Partitions))}
 		topic.MinISR, _ = strconv.Atoi(cmp.Or(image.Config(controller.TopicConfig, t.Name)[key], fallback)) // validated when it was set
@@ -255,6 +255,7 @@ func fromImage(image *controller.Image, defaultMinISR int) *health.Cluster {
 			topic.Partitions[i].Awaited = unproven.Awaited(p)
 			topic.Partitions[i].Slow = controller.SlowReplicas{Image: image}.Of(t.ID, p)
 		}
+		addAdaptiveFlushing(&topic, t, image, defaults)
 		c.Topics = append(c.Topics, topic)
 	}
 	for _, f := range controller.SupportedFeatures() {

@@ -242,6 +242,13 @@ groups:
           severity: warning
         annotations:
           summary: "Hanging transactions block read_committed consumers. Confirm with streambus txn find-hanging, then run streambus txn abort, which discards the transaction's records in that partition"
+      - alert: StreambusRecordsPossiblyLost
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"records_possibly_lost\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "All replicas of partitions have crashed under the flush policy adaptive. If three racks lost power together, the last acknowledged records may be lost. Produce them again, and move their groups back to before the failure with streambus group reset-offsets --to-datetime. The finding ends after a day"
       - alert: StreambusClockSkew
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"clock_skew\"}) > 0"
         for: 10m
