@@ -36,6 +36,8 @@ type checks struct {
 	leaders            map[leadership]leaderOf
 	txns               transactionChecks
 	queue              queueChecks
+	exposures          []exposure
+	reportedLosses     int       // partitions that have lost an acknowledged record under `adaptive`
 	live               *liveness // nil outside the liveness phase
 }
 
@@ -45,16 +47,17 @@ type partHistory struct {
 	rules topicRules
 	ours  bool // one of the clients' topics
 	// waived is why nothing is promised for this partition any more; empty while the promises hold.
-	waived    string
-	acked     map[kafkaproto.Offset]ackedRecord
-	sent      map[string]bool
-	shown     map[kafkaproto.Offset]record   // to consumers
-	high      kafkaproto.Offset              // the highest that was reported to a client
-	latest    listed                         // of the latest leader epoch
-	committed []record                       // the committed records, indexed by offset
-	compared  map[*process]kafkaproto.Offset // up to where a replica was compared
-	complete  completeReplicas
-	forced    bool // an operator has requested an unclean election
+	waived      string
+	acked       map[kafkaproto.Offset]ackedRecord
+	sent        map[string]bool
+	shown       map[kafkaproto.Offset]record   // to consumers
+	high        kafkaproto.Offset              // the highest that was reported to a client
+	latest      listed                         // of the latest leader epoch
+	committed   []record                       // the committed records, indexed by offset
+	compared    map[*process]kafkaproto.Offset // up to where a replica was compared
+	complete    completeReplicas
+	overwritten bool // an offset that was acknowledged with acks=all was acknowledged again, for another record
+	forced      bool // an operator has requested an unclean election
 }
 
 type ackedRecord struct {
@@ -97,6 +100,10 @@ func (c *checks) part(id kafkaproto.TopicPartition) *partHistory {
 		h = &partHistory{
 			id: id, acked: map[kafkaproto.Offset]ackedRecord{}, sent: map[string]bool{}, shown: map[kafkaproto.Offset]record{},
 			compared: map[*process]kafkaproto.Offset{}, rules: topicRules{policy: c.s.plan.policy, minISR: 1},
+		}
+		// Movers write only transactions, and the other two topics never defer a sync.
+		if h.rules.policy == adaptive && slices.Contains([]kafkaproto.TopicID{c.s.moved, c.s.transactions, c.s.shared}, id.Topic) {
+			h.rules.policy = always
 		}
 		for _, t := range c.s.topics {
 			if t.id == id.Topic {
@@ -141,7 +148,7 @@ func (c *checks) crashed(power bool) {
 	}
 	for _, id := range c.all() {
 		h := c.part(id)
-		if h.rules.policy != always && (c.crashes > 1 || h.rules.minISR < 2) {
+		if (h.rules.policy == interval || h.rules.policy == never) && (c.crashes > 1 || h.rules.minISR < 2) {
 			c.waive(h, "power was lost without a flush")
 		}
 	}
@@ -225,9 +232,14 @@ func (c *checks) acked(id kafkaproto.TopicPartition, p *producer, base kafkaprot
 		}
 		if was, ok := h.acked[at]; !ok || was.acks == 1 {
 			h.acked[at] = ackedRecord{v, p.acks}
+		} else if was.value != v && p.acks != 1 {
+			h.overwritten = true
 		}
 	}
 	c.acks += len(values)
+	if p.acks != 1 {
+		c.s.ackReceived()
+	}
 	if p.acks != 1 && h.waived == "" {
 		for i, v := range values {
 			if r, ok := h.shown[base+kafkaproto.Offset(i)]; ok && r.value != v {

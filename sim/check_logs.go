@@ -210,6 +210,9 @@ func (c *checks) checkEndOf(h *partHistory) {
 		return // its topic was deleted
 	}
 	n := c.s.node(known.Leader)
+	if h.waived == lostThreeRacks && n != nil {
+		c.checkAfterLoss(h, known)
+	}
 	if n == nil || n.process == nil || h.waived != "" {
 		return
 	}

@@ -119,7 +119,7 @@ func (c *transactionChecks) checkLastStable(id kafkaproto.TopicPartition, a, kno
 // waived reports whether a log that transactions depend on may have lost records.
 func (c *transactionChecks) waived() bool {
 	for _, h := range c.s.check.parts {
-		if h.waived != "" && slices.Contains([]kafkaproto.TopicID{c.s.moved, c.s.offsets, c.s.transactions}, h.id.Topic) {
+		if h.waived != "" && h.waived != lostThreeRacks && slices.Contains([]kafkaproto.TopicID{c.s.moved, c.s.offsets, c.s.transactions}, h.id.Topic) {
 			return true
 		}
 	}

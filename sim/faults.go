@@ -46,6 +46,7 @@ type faultMix struct {
 	// The faults with random streams of their own (featureDice).
 	lateRequests int              // periods in which requests between nodes arrive late
 	rejections   int              // periods in which a running node's connections are refused
+	rackCuts     int              // power cuts of several racks, under the flush policy `adaptive`
 	directories  *directoryFaults // nil: each broker has one log directory, which does not fail
 }
 
@@ -112,6 +113,7 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 	for range s.plan.faults.rejections {
 		s.later((dice{s, streamRejections, 0}).between(from, until)-s.now(), "fault", s.rejectRandomNode)
 	}
+	s.scheduleAdaptiveFaults(from, until)
 	if s.plan.powered {
 		s.later(d.between(from+(until-from)/3, until)-s.now(), "power failure", func() {
 			if d.percent(30) {
@@ -183,7 +185,7 @@ func (s *Sim) causeFault(f fault) {
 // or kills the node that receives them. The mover dies too, so its request is not retried: a lost decision is never
 // made again, and the mover's next run aborts the transaction.
 func (s *Sim) dieAtMarkers(from, to *node, m *mover, d dice) {
-	power := s.plan.policy == always && d.percent(30)
+	power := (s.plan.policy == always || s.plan.policy == adaptive) && d.percent(30)
 	if d.percent(60) {
 		s.crash(from, power, d)
 	} else {
@@ -226,6 +228,7 @@ func (s *Sim) pauseFor(n *node, last time.Duration) {
 	}
 	s.note("fault", "node %d is paused for %v", n.id, last)
 	n.pause()
+	n.impair(last)
 	l := n.process
 	s.later(last, "resume", func() {
 		if n.process == l && n.paused {
@@ -307,6 +310,7 @@ func (s *Sim) degrade(f fault, n *node, d dice, last time.Duration) {
 	case faultSlowDisk:
 		s.note("fault", "the disk of node %d is slow by up to %v for %v", n.id, amount, last)
 		n.disk.setSlow(amount)
+		n.impair(last)
 		undo = func() { n.disk.setSlow(0) }
 	case faultSlowVerification: // the transaction may end before its partition hears that it is open
 		s.note("fault", "coordinators take up to %v to verify a transaction, for %v", amount, last)

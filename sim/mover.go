@@ -183,6 +183,7 @@ func (r *moverRun) write(t *transaction) {
 				r.s.check.fail("%s sends batches in sequence, but got %v", r.name, err)
 			}
 		}
+		r.s.transactionalAckReceived()
 		if missing--; missing == 0 {
 			r.end(t, !r.failed && !t.aborts)
 		}

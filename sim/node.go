@@ -41,6 +41,8 @@ type node struct {
 	startCrashes []startCrash    // of its next starts
 	endTimes     []time.Duration // of its earlier processes
 
+	impairedUntil time.Duration // see impair
+
 	lostDirectory bool // one was replaced, and not all of its replicas exist again
 	acceptsLoss   bool // unsafe.accept.corruption
 
@@ -247,6 +249,9 @@ func (l *process) newest() *controller.Image {
 
 // kill ends the process at once. power: the computer loses power too, so that data may be lost that was not synced.
 func (n *node) kill(power bool) {
+	if power {
+		n.s.check.losesPower(n)
+	}
 	l := n.process
 	if l == nil {
 		if power && n.powered {
@@ -281,6 +286,9 @@ func (n *node) loseDisk(power bool) *disk {
 	old := n.disk
 	old.abandon()
 	kept := []int{0, 30, 70, 100}[d.below(4)]
+	if n.s.plan.policy == adaptive && d.percent(80) {
+		kept = 0 // or one of three disks would nearly always keep the last records
+	}
 	n.disk = old.clone(power, kept, d)
 	return old
 }

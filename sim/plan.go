@@ -22,12 +22,13 @@ const (
 	always policy = iota
 	interval
 	never
+	adaptive
 )
 
-func (p policy) String() string { return [...]string{"always", "interval", "never"}[p] }
+func (p policy) String() string { return [...]string{"always", "interval", "never", "adaptive"}[p] }
 
 func (p policy) flush() log.FlushPolicy {
-	return [...]log.FlushPolicy{log.FlushAlways, log.FlushInterval, log.FlushNever}[p]
+	return [...]log.FlushPolicy{log.FlushAlways, log.FlushInterval, log.FlushNever, log.FlushAlways}[p]
 }
 
 // Options choose what a run is like. The zero value leaves everything to the seed.
@@ -37,6 +38,7 @@ type Options struct {
 	Powered  bool          // all nodes lose power at once, with all topics under `always`
 	Tiered   bool          // all topics are tiered, to a store that fails
 	Liveness bool          // an outage follows the random faults, and the nodes outside it must make progress (liveness.go)
+	Adaptive bool          // the brokers have the flush policy `adaptive`, and racks lose power (adaptive.go); ignored with Liveness
 	// Trace gets every line of the event log at once.
 	Trace func(string)
 }
@@ -161,6 +163,9 @@ func makePlan(o Options) plan {
 	}
 	if d := featureDice(o.Seed, streamDirectories); d.percent(25) && p.outage == nil && !p.elastic {
 		p.addDirectoryFaults(d)
+	}
+	if o.Adaptive && !o.Liveness {
+		p.useAdaptive()
 	}
 	return p
 }

@@ -16,6 +16,9 @@ const maxSeedsPerBug = 2000
 // livenessBugs show only while a fault lasts, so their seeds all have a liveness phase.
 var livenessBugs = []planted.Bug{planted.LeaseForAllWrites, planted.UncleanElectionByOrder, planted.SurvivorsIgnored, planted.JoinsWithoutFetch}
 
+// adaptiveBugs need the flush policy `adaptive`.
+var adaptiveBugs = []planted.Bug{planted.FallbackTooLate, planted.TransactionUnsynced, planted.UnsyncedReplicaTrusted}
+
 // A run that finds no bug means something only if the simulator finds planted bugs.
 func TestPlantedBugsAreFound(t *testing.T) {
 	others := slices.DeleteFunc(planted.All(), func(b planted.Bug) bool { return slices.Contains(livenessBugs, b) })
@@ -36,7 +39,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			planted.Choose(b)
 			defer planted.Choose(planted.None)
 			for i := range uint64(maxSeedsPerBug) {
-				o := Options{Seed: 100_000 + i, Liveness: slices.Contains(livenessBugs, b)}
+				o := Options{Seed: 100_000 + i, Liveness: slices.Contains(livenessBugs, b), Adaptive: slices.Contains(adaptiveBugs, b)}
 				r := Run(o)
 				collect()
 				if len(r.Findings) > 0 {

@@ -26,6 +26,7 @@ const (
 	streamProxy
 	streamDirectories
 	streamRejections
+	streamAdaptive
 )
 
 type streamKey struct {

@@ -30,6 +30,7 @@ type Result struct {
 	Stored   int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
+	reportedLosses     int
 	parallelCopies     int64
 	Length             time.Duration
 	// Disturbed is set if a step took so long, in real time, that Go may have preempted a goroutine in the middle of
@@ -84,8 +85,8 @@ func (s *Sim) result(o Options) Result {
 	return Result{
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
-		parallelCopies: s.check.parallelCopies.Load(),
-		Deleted:        s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, rejected: s.check.rejected, survived: s.check.survived, Disturbed: s.slowest >= slice,
+		parallelCopies: s.check.parallelCopies.Load(), reportedLosses: s.check.reportedLosses,
+		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, rejected: s.check.rejected, survived: s.check.survived, Disturbed: s.slowest >= slice,
 	}
 }
 

@@ -60,6 +60,7 @@ type internalTopics struct {
 // armed are faults that wait for the moment when they do the most harm.
 type armed struct {
 	atAck     func(*node)                    // the next acknowledgement
+	afterAck  func()                         // a client has received it
 	atMarkers func(from, to *node, m *mover) // markers that one node sends to another
 	atStable  func(*node)                    // a node reports a last stable offset while its log extends beyond the high watermark
 	// maxVerificationDelay is the longest time that a coordinator takes to verify a transaction for another node.
