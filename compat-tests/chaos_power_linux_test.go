@@ -42,7 +42,7 @@ var powerEvidence = map[string]string{
 
 func TestPowerChaos(t *testing.T) {
 	r := startPowerChaos(t, "always")
-	faults := chooseFaults(t, []fault{
+	r.run([]fault{
 		{"power cut of one", func() { r.outage(1) }},
 		{"power cut of two", func() { r.outage(2) }},
 		{"power cut of all", func() { r.outage(3) }},
@@ -50,6 +50,12 @@ func TestPowerChaos(t *testing.T) {
 		{"power cuts in turn", r.cutInTurn},
 		{"power cut of all, and two return", r.recoverWithTwo},
 	})
+}
+
+// run causes faults until DURATION has passed. None may lose a record.
+func (r *powerChaos) run(all []fault) {
+	t := r.t
+	faults := chooseFaults(t, all)
 	var order []int // every fault occurs once before any is repeated
 	for end := time.Now().Add(runTime(t, 5*time.Minute)); time.Now().Before(end) && r.found.none() && !t.Failed(); order = order[1:] {
 		if len(order) == 0 {
@@ -66,11 +72,17 @@ func TestPowerChaos(t *testing.T) {
 	}
 }
 
-// This is the control of the test above. A cut can happen to follow a sync, so it may take several.
+// This is the control of TestPowerChaos.
 func TestPowerChaosLosesUnflushedRecords(t *testing.T) {
 	r := startPowerChaos(t, "never")
+	r.expectLoss(fault{"power cut of all", func() { r.outage(3) }})
+}
+
+// expectLoss repeats a fault until it loses a record. A cut can happen to follow a sync, so it may take several.
+func (r *powerChaos) expectLoss(f fault) {
+	t := r.t
 	for i := 0; i < 5 && r.found.none(); i++ {
-		r.cause(fault{"power cut of all", func() { r.outage(3) }})
+		r.cause(f)
 	}
 	if !pollUntil(chaosRecovers, func() bool { return strings.Contains(r.found.String(), "lost: ") }) {
 		t.Fatalf("no loss was reported, so these power cuts prove nothing: %v", &r.found)
@@ -140,15 +152,28 @@ func newPowerChaos(t *testing.T) *powerChaos {
 	r := &powerChaos{chaos: newChaos(t), evidence: map[string]int64{}, counters: map[string]int64{}, walModes: []string{"direct", "auto"}}
 	r.seen = &timeline{}
 	r.ns = newMountNamespace(t)
-	r.program = filepath.Join(r.dir, "streambus")
-	binary, err := filepath.Abs(program)
-	noError(t, err)
-	noError(t, os.WriteFile(r.program, fmt.Appendf(nil, "#!/bin/sh\nexec %s '%s' \"$@\"\n", strings.Join(r.ns.prefix(), " "), binary), 0o755))
+	r.program = r.inNamespace("streambus", program)
 	return r
+}
+
+// inNamespace returns a script of that name, which runs a binary in the mount namespace.
+func (r *powerChaos) inNamespace(name, binary string) string {
+	script := filepath.Join(r.dir, name)
+	binary, err := filepath.Abs(binary)
+	noError(r.t, err)
+	noError(r.t, os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh\nexec %s '%s' \"$@\"\n", strings.Join(r.ns.prefix(), " "), binary), 0o755))
+	return script
 }
 
 func startPowerChaos(t *testing.T, flushPolicy string) *powerChaos {
 	r := newPowerChaos(t)
+	r.start(flushPolicy)
+	return r
+}
+
+// start starts the nodes and the load.
+func (r *powerChaos) start(flushPolicy string) {
+	t := r.t
 	if flushPolicy != "always" {
 		r.walModes = []string{"auto"}
 	}
@@ -160,7 +185,6 @@ func startPowerChaos(t *testing.T, flushPolicy string) *powerChaos {
 	r.startOnDisks([]string{"ext4"}, volatileDiskBytes, properties)
 	r.load = startPowerLoad(r.c, &r.found)
 	r.load.awaitProgress("the start", 1)
-	return r
 }
 
 // startOnDisks starts each node on its own volatile disk. The nodes take the file systems in turn.
@@ -190,7 +214,7 @@ func (r *powerChaos) startOnDisks(fileSystems []string, diskBytes int64, propert
 
 // configure chooses the WAL mode of a node's next start. With auto, it changes from buffered to direct writes under load.
 func (r *powerChaos) configure(b *broker) {
-	b.flags = append(slices.Clone(r.flags), "--set", "log.wal.io="+r.walModes[r.rand.IntN(len(r.walModes))])
+	b.flags = append(slices.Clone(r.flags), "--set", "log.wal.io="+r.walModes[r.rand.IntN(len(r.walModes))], "--set", fmt.Sprint("broker.rack=rack", b.id))
 }
 
 // saveData copies the disks and the object store of a failed run out of the namespace.
