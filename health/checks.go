@@ -133,6 +133,10 @@ var (
 
 	syncsSlow = &Check{"syncs_slow", Info, "Writes wait for slow syncs, and no other broker is far faster",
 		"Check the storage that the brokers share, and the load on their disks and processors", ""}
+	syncsDominate = &Check{"syncs_dominate", Info, "Produce requests spend most of their time waiting for syncs",
+		"If clients are too slow, use faster disks or larger batches, which risks nothing, or change `log.flush.policy` or a topic's `flush.policy`. " +
+			"`adaptive` needs replicas in three racks, and can lose the last records if all three lose power together. " +
+			"`interval` and `never`, as in Kafka, can lose records and tear transactions after fewer power failures", ""}
 	adaptiveInactive = &Check{"adaptive_inactive", Info, "Topics have the flush policy adaptive, but wait for every sync",
 		"Set `broker.rack`, give each partition replicas in three racks, and finish any upgrade with `streambus feature upgrade`", ""}
 	scrubLate = &Check{"scrub_late", Info, "The scrubber cannot read all files within a week, so corruption may stay undetected for longer",
@@ -176,7 +180,7 @@ var ClusterChecks = []*Check{
 	clockSkew, identityProviderDegraded, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
 	notChecked,
-	syncsSlow, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
+	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
 	singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 

@@ -103,6 +103,7 @@ type Node struct {
 	Certificates []Certificate `json:"certificates,omitempty"`
 	Backup       *Backup       `json:"backup,omitempty"`
 	Tiering      *Tiering      `json:"tiering,omitempty"`
+	SyncWait     *SyncWait     `json:"syncWait,omitempty"`
 }
 
 func (n *Node) running() bool { return n.State == NodeUp || n.State == NodeUnknown }

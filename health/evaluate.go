@@ -17,6 +17,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkAvailability(n)
 		fs.checkDisks(n)
 		fs.checkSlowDisks(n)
+		fs.checkSyncWait(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkIdentityProviders(n)
 		fs.checkDiskless(n)

@@ -1,6 +1,9 @@
 package health
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // maxPossibleLossAge is how long a possible loss is reported.
 const maxPossibleLossAge = 24 * time.Hour
@@ -30,5 +33,22 @@ func (fs *findings) checkAdaptiveTopic(t *Topic, now time.Time) {
 		if now.Sub(l.At) < maxPossibleLossAge {
 			fs.add(recordsPossiblyLost, t.partitionObject(&Partition{ID: l.Partition}), "resumed at offset %d at %s", l.From, l.At.Format(time.RFC3339))
 		}
+	}
+}
+
+// SyncWait says how long the produce requests that a broker has recently acknowledged waited for its own syncs.
+type SyncWait struct {
+	Percent    int32 `json:"percent"` // of the time from the append to the acknowledgement
+	MeanMicros int64 `json:"meanMicros"`
+}
+
+func (w SyncWait) String() string {
+	return fmt.Sprintf("%d%% of produce time, %.1f ms per write", w.Percent, float64(w.MeanMicros)/1000)
+}
+
+// checkSyncWait needs both thresholds: on a fast disk, syncs are most of a very short time.
+func (fs *findings) checkSyncWait(n *NodeStatus) {
+	if w := n.SyncWait; w != nil && w.Percent >= 50 && w.MeanMicros >= 1000 {
+		fs.add(syncsDominate, n.object(), "%s", w)
 	}
 }

@@ -51,6 +51,9 @@ func TestFindings(t *testing.T) {
 		"old possible loss": {func(c *Cluster, _ *NodeStatus, _ *Partition) {
 			c.Topics[0].PossibleLosses = []PossibleLoss{{At: c.Now.Add(-25 * time.Hour)}}
 		}, "healthy", "", ""},
+		"slow syncs":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.SyncWait = &SyncWait{50, 1000} }, "healthy", "syncs_dominate", ""},
+		"fast syncs":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.SyncWait = &SyncWait{95, 200} }, "healthy", "", ""},
+		"slow network":   {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.SyncWait = &SyncWait{10, 2000} }, "healthy", "", ""},
 		"too few racks":  {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.Topics[0].NotAdaptive = "racks" }, "healthy", "adaptive_inactive", ""},
 		"stale metadata": {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.MetadataStale = true }, "unknown", "not_checked", "not_checked"},
 		"diverged":       {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.ReplicaFaults.MetadataDiverged = true }, "critical", "metadata_diverged", ""},

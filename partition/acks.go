@@ -24,6 +24,7 @@ type pendingAppend struct {
 	done       func(AppendResult)
 	result     AppendResult
 	times      *AppendTimes // nil unless the append is traced
+	timer      appendTimer  // see sync_wait.go
 	logDone    func(error)  // the method value onWritten, allocated once per pooled struct
 
 	inlineLog     *log.Log      // the log that this append's goroutine must write inline, or nil
@@ -54,7 +55,10 @@ func newPendingAppend(p *Partition, r *AppendRequest) *pendingAppend {
 	pd.result, pd.times = emptyResult, r.Times
 	pd.refs.Store(2)
 	if pd.client = r.Client; pd.client {
-		p.topic.Load().traffic.produces.Add(1)
+		count := p.topic.Load().traffic.produces.Add(1)
+		if count%timedAppendInterval == 0 && r.Acks != replication.AcksNone {
+			pd.timer.began = p.manager.elapsed()
+		}
 	}
 	return pd
 }
@@ -152,6 +156,10 @@ func (pd *pendingAppend) complete() {
 	if pd.client && pd.result.Err != nil {
 		pd.p.topic.Load().traffic.failedProduces.Add(1)
 	}
+	if pd.timer.began != 0 && pd.result.Err == nil {
+		now := pd.p.manager.elapsed()
+		pd.p.manager.syncWait.add(now, SyncWait{Appends: 1, Total: now - pd.timer.began, Syncs: pd.timer.syncs})
+	}
 	if pd.done != nil && (pd.acks != replication.AcksNone || pd.result.Err != nil) {
 		pd.done(pd.result)
 	}
@@ -163,7 +171,11 @@ func (pd *pendingAppend) complete() {
 func (p *Partition) completeOrEnqueue(pd *pendingAppend) {
 	p.mu.Lock()
 	if !p.canComplete(pd) {
-		p.acks[ackQueueIndex(pd.acks)].insert(pd)
+		q := &p.acks[ackQueueIndex(pd.acks)]
+		q.insert(pd)
+		if pd.timer.began != 0 {
+			q.startSyncTimer(pd)
+		}
 		p.watchDeadline(pd.deadline)
 		p.mu.Unlock()
 		return
@@ -219,6 +231,7 @@ func (p *Partition) takeCompleted() completionList {
 	var completed completionList
 	for i := range p.acks {
 		q := &p.acks[i]
+		q.checkSyncTimer()
 		for pd := q.first; pd != nil && p.canComplete(pd); pd = q.first {
 			q.remove(pd)
 			completed.add(pd)
@@ -250,6 +263,7 @@ func (p *Partition) expire(now time.Duration) (completed completionList, next ti
 // purgatory.
 type ackQueue struct {
 	first, last *pendingAppend
+	timed       *pendingAppend // waits for the leader's sync; see sync_wait.go
 }
 
 // insert adds an append in offset order. It searches from the tail, where almost all appends other than duplicates
@@ -273,6 +287,9 @@ func (q *ackQueue) insert(pd *pendingAppend) {
 }
 
 func (q *ackQueue) remove(pd *pendingAppend) {
+	if q.timed == pd {
+		q.timed = nil
+	}
 	if pd.prev == nil {
 		q.first = pd.succ
 	} else {

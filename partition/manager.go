@@ -121,6 +121,7 @@ type Manager struct {
 	cancel       context.CancelFunc
 
 	samplingFailures atomic.Uint64 // Summary.SamplingFailures
+	syncWait         syncWaitMeter
 
 	// applyMu serializes Apply and all other changes to the set of replicas. It is acquired before all other locks
 	// except fetchCycle.mu.

@@ -50,10 +50,14 @@ func broker(v *visit) error {
 		uptime = text(formatSeconds(c.health.CheckedAt.AsTime().Sub(n.health.StartedAt.AsTime()).Round(time.Second).Seconds()))
 	}
 	leaders, replicas := n.partitions()
-	v.add("").Stats = []stat{
+	stats := []stat{
 		{"State", n.state()}, {"Roles", n.roles()}, {"Address", orDash(n.description.GetAddress())}, {"Version", orDash(n.health.GetVersion())},
 		{"Uptime", uptime}, {"Leaders", leaders}, {"Replicas", replicas},
 	}
+	if w := n.health.SyncWait; w != nil {
+		stats = append(stats, stat{"Produce time in syncs", text(fmt.Sprintf("%d%%", w.Percent))})
+	}
+	v.add("").Stats = stats
 	v.add("").Findings = findingsOf(onNode(c.health.Findings, id))
 	v.include(logDirectories(n.health), charts, certificates(n.health), restart)
 	v.refreshAll()

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -72,6 +73,16 @@ var derivedFromMetadata = []string{"partition_offline", "under_replicated"}
 func reportFindings(r *health.Report) (list []Finding) {
 	if r.Healthy {
 		list = append(list, Finding{Subject: healthSubject, Severity: OK, What: health.Healthy})
+	}
+	var waits []string
+	for _, n := range r.Nodes {
+		if n.SyncWait != nil {
+			waits = append(waits, fmt.Sprintf("%d%% on broker %d", n.SyncWait.Percent, n.ID))
+		}
+	}
+	if len(waits) > 0 {
+		what := "produce time that waits for syncs: " + named(waits[:min(len(waits), maxNamed)], len(waits))
+		list = append(list, Finding{Subject: healthSubject, Severity: OK, What: what})
 	}
 	for _, f := range r.Findings {
 		if slices.Contains(derivedFromMetadata, f.Check) && len(f.Objects) > 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/replication"
 )
 
@@ -39,4 +40,15 @@ func addAdaptiveFlushing(topic *health.Topic, t *controller.Topic, image *contro
 	case unprotected >= 0:
 		topic.NotAdaptive = fmt.Sprintf("the replicas of partition %d are in fewer than three racks", unprotected)
 	}
+}
+
+// minTimedAppends keeps a few slow syncs on an idle broker from being reported as its share.
+const minTimedAppends = 30
+
+// syncWaitOf returns nil if the sample is too small.
+func syncWaitOf(w partition.SyncWait) *health.SyncWait {
+	if w.Appends < minTimedAppends || w.Total == 0 {
+		return nil
+	}
+	return &health.SyncWait{Percent: int32(100 * w.Syncs.Seconds() / w.Total.Seconds()), MeanMicros: w.Syncs.Microseconds() / int64(w.Appends)}
 }

@@ -217,6 +217,7 @@ func (l *Local) collect() {
 		status.ReplicaFaults.Suspended = s.suspendedPartitions()
 		status.ReplicaFaults.Probation = l.probation()
 		s.addSlowDisks(&status)
+		status.SyncWait = syncWaitOf(s.Partitions.SyncWait())
 		s.addTiering(&status)
 		status.SchemaRegistry.ConfigIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {

@@ -359,7 +359,9 @@ type NodeHealth struct {
 	// Not set if backups are disabled.
 	Backup *BackupStatus `protobuf:"bytes,14,opt,name=backup,proto3" json:"backup,omitempty"`
 	// Not set if tiered storage is disabled.
-	Tiering       *TieringStatus `protobuf:"bytes,15,opt,name=tiering,proto3" json:"tiering,omitempty"`
+	Tiering *TieringStatus `protobuf:"bytes,15,opt,name=tiering,proto3" json:"tiering,omitempty"`
+	// Not set if the broker has acknowledged too few produce requests in the last minutes.
+	SyncWait      *SyncWait `protobuf:"bytes,16,opt,name=sync_wait,json=syncWait,proto3" json:"sync_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -499,6 +501,67 @@ func (x *NodeHealth) GetTiering() *TieringStatus {
 	return nil
 }
 
+func (x *NodeHealth) GetSyncWait() *SyncWait {
+	if x != nil {
+		return x.SyncWait
+	}
+	return nil
+}
+
+// SyncWait says how long recent produce requests have waited for the leader's syncs.
+type SyncWait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of the time from the append to the acknowledgement.
+	Percent       int32 `protobuf:"varint,1,opt,name=percent,proto3" json:"percent,omitempty"`
+	MeanMicros    int64 `protobuf:"varint,2,opt,name=mean_micros,json=meanMicros,proto3" json:"mean_micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncWait) Reset() {
+	*x = SyncWait{}
+	mi := &file_streambus_v1_health_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncWait) ProtoMessage() {}
+
+func (x *SyncWait) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_health_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncWait.ProtoReflect.Descriptor instead.
+func (*SyncWait) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SyncWait) GetPercent() int32 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *SyncWait) GetMeanMicros() int64 {
+	if x != nil {
+		return x.MeanMicros
+	}
+	return 0
+}
+
 type Disk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The log directory.
@@ -517,7 +580,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_streambus_v1_health_proto_msgTypes[5]
+	mi := &file_streambus_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +592,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[5]
+	mi := &file_streambus_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +605,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{5}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Disk) GetPath() string {
@@ -604,7 +667,7 @@ type ListenerCertificate struct {
 
 func (x *ListenerCertificate) Reset() {
 	*x = ListenerCertificate{}
-	mi := &file_streambus_v1_health_proto_msgTypes[6]
+	mi := &file_streambus_v1_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +679,7 @@ func (x *ListenerCertificate) String() string {
 func (*ListenerCertificate) ProtoMessage() {}
 
 func (x *ListenerCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[6]
+	mi := &file_streambus_v1_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +692,7 @@ func (x *ListenerCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerCertificate.ProtoReflect.Descriptor instead.
 func (*ListenerCertificate) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListenerCertificate) GetListener() string {
@@ -663,7 +726,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[7]
+	mi := &file_streambus_v1_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +738,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[7]
+	mi := &file_streambus_v1_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +751,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BackupStatus) GetIntervalMs() int64 {
@@ -740,7 +803,7 @@ type RestorePointStatus struct {
 
 func (x *RestorePointStatus) Reset() {
 	*x = RestorePointStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	mi := &file_streambus_v1_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +815,7 @@ func (x *RestorePointStatus) String() string {
 func (*RestorePointStatus) ProtoMessage() {}
 
 func (x *RestorePointStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	mi := &file_streambus_v1_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +828,7 @@ func (x *RestorePointStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePointStatus.ProtoReflect.Descriptor instead.
 func (*RestorePointStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RestorePointStatus) GetAgeMs() int64 {
@@ -803,7 +866,7 @@ type TieringStatus struct {
 
 func (x *TieringStatus) Reset() {
 	*x = TieringStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[9]
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +878,7 @@ func (x *TieringStatus) String() string {
 func (*TieringStatus) ProtoMessage() {}
 
 func (x *TieringStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[9]
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +891,7 @@ func (x *TieringStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringStatus.ProtoReflect.Descriptor instead.
 func (*TieringStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TieringStatus) GetRemoteBytes() int64 {
@@ -870,7 +933,7 @@ type CheckRestartRequest struct {
 
 func (x *CheckRestartRequest) Reset() {
 	*x = CheckRestartRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -882,7 +945,7 @@ func (x *CheckRestartRequest) String() string {
 func (*CheckRestartRequest) ProtoMessage() {}
 
 func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -895,7 +958,7 @@ func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartRequest.ProtoReflect.Descriptor instead.
 func (*CheckRestartRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckRestartRequest) GetNode() int32 {
@@ -928,7 +991,7 @@ type CheckRestartResponse struct {
 
 func (x *CheckRestartResponse) Reset() {
 	*x = CheckRestartResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1003,7 @@ func (x *CheckRestartResponse) String() string {
 func (*CheckRestartResponse) ProtoMessage() {}
 
 func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1016,7 @@ func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartResponse.ProtoReflect.Descriptor instead.
 func (*CheckRestartResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckRestartResponse) GetNode() int32 {
@@ -999,7 +1062,7 @@ type ListLinksRequest struct {
 
 func (x *ListLinksRequest) Reset() {
 	*x = ListLinksRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1074,7 @@ func (x *ListLinksRequest) String() string {
 func (*ListLinksRequest) ProtoMessage() {}
 
 func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1087,7 @@ func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksRequest.ProtoReflect.Descriptor instead.
 func (*ListLinksRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 type ListLinksResponse struct {
@@ -1036,7 +1099,7 @@ type ListLinksResponse struct {
 
 func (x *ListLinksResponse) Reset() {
 	*x = ListLinksResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1111,7 @@ func (x *ListLinksResponse) String() string {
 func (*ListLinksResponse) ProtoMessage() {}
 
 func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1124,7 @@ func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksResponse.ProtoReflect.Descriptor instead.
 func (*ListLinksResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListLinksResponse) GetLinks() []*Link {
@@ -1091,7 +1154,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_streambus_v1_health_proto_msgTypes[14]
+	mi := &file_streambus_v1_health_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1103,7 +1166,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[14]
+	mi := &file_streambus_v1_health_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1116,7 +1179,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Link) GetName() string {
@@ -1219,7 +1282,7 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x06detail\x18\x05 \x01(\tR\x06detailB\f\n" +
 	"\n" +
 	"_partitionB\a\n" +
-	"\x05_node\"\xba\x04\n" +
+	"\x05_node\"\xef\x04\n" +
 	"\n" +
 	"NodeHealth\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12\x14\n" +
@@ -1238,11 +1301,16 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x05disks\x18\f \x03(\v2\x12.streambus.v1.DiskR\x05disks\x12E\n" +
 	"\fcertificates\x18\r \x03(\v2!.streambus.v1.ListenerCertificateR\fcertificates\x122\n" +
 	"\x06backup\x18\x0e \x01(\v2\x1a.streambus.v1.BackupStatusR\x06backup\x125\n" +
-	"\atiering\x18\x0f \x01(\v2\x1b.streambus.v1.TieringStatusR\atieringB\b\n" +
+	"\atiering\x18\x0f \x01(\v2\x1b.streambus.v1.TieringStatusR\atiering\x123\n" +
+	"\tsync_wait\x18\x10 \x01(\v2\x16.streambus.v1.SyncWaitR\bsyncWaitB\b\n" +
 	"\x06_errorB\n" +
 	"\n" +
 	"\b_versionB\b\n" +
-	"\x06_drain\"\xec\x01\n" +
+	"\x06_drain\"E\n" +
+	"\bSyncWait\x12\x18\n" +
+	"\apercent\x18\x01 \x01(\x05R\apercent\x12\x1f\n" +
+	"\vmean_micros\x18\x02 \x01(\x03R\n" +
+	"meanMicros\"\xec\x01\n" +
 	"\x04Disk\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x19\n" +
@@ -1321,51 +1389,53 @@ func file_streambus_v1_health_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_health_proto_rawDescData
 }
 
-var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_streambus_v1_health_proto_goTypes = []any{
 	(*GetHealthRequest)(nil),      // 0: streambus.v1.GetHealthRequest
 	(*GetHealthResponse)(nil),     // 1: streambus.v1.GetHealthResponse
 	(*HealthFinding)(nil),         // 2: streambus.v1.HealthFinding
 	(*HealthObject)(nil),          // 3: streambus.v1.HealthObject
 	(*NodeHealth)(nil),            // 4: streambus.v1.NodeHealth
-	(*Disk)(nil),                  // 5: streambus.v1.Disk
-	(*ListenerCertificate)(nil),   // 6: streambus.v1.ListenerCertificate
-	(*BackupStatus)(nil),          // 7: streambus.v1.BackupStatus
-	(*RestorePointStatus)(nil),    // 8: streambus.v1.RestorePointStatus
-	(*TieringStatus)(nil),         // 9: streambus.v1.TieringStatus
-	(*CheckRestartRequest)(nil),   // 10: streambus.v1.CheckRestartRequest
-	(*CheckRestartResponse)(nil),  // 11: streambus.v1.CheckRestartResponse
-	(*ListLinksRequest)(nil),      // 12: streambus.v1.ListLinksRequest
-	(*ListLinksResponse)(nil),     // 13: streambus.v1.ListLinksResponse
-	(*Link)(nil),                  // 14: streambus.v1.Link
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*SyncWait)(nil),              // 5: streambus.v1.SyncWait
+	(*Disk)(nil),                  // 6: streambus.v1.Disk
+	(*ListenerCertificate)(nil),   // 7: streambus.v1.ListenerCertificate
+	(*BackupStatus)(nil),          // 8: streambus.v1.BackupStatus
+	(*RestorePointStatus)(nil),    // 9: streambus.v1.RestorePointStatus
+	(*TieringStatus)(nil),         // 10: streambus.v1.TieringStatus
+	(*CheckRestartRequest)(nil),   // 11: streambus.v1.CheckRestartRequest
+	(*CheckRestartResponse)(nil),  // 12: streambus.v1.CheckRestartResponse
+	(*ListLinksRequest)(nil),      // 13: streambus.v1.ListLinksRequest
+	(*ListLinksResponse)(nil),     // 14: streambus.v1.ListLinksResponse
+	(*Link)(nil),                  // 15: streambus.v1.Link
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
 }
 var file_streambus_v1_health_proto_depIdxs = []int32{
-	15, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
+	16, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
 	2,  // 1: streambus.v1.GetHealthResponse.findings:type_name -> streambus.v1.HealthFinding
 	4,  // 2: streambus.v1.GetHealthResponse.nodes:type_name -> streambus.v1.NodeHealth
 	3,  // 3: streambus.v1.HealthFinding.objects:type_name -> streambus.v1.HealthObject
-	15, // 4: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 5: streambus.v1.NodeHealth.disks:type_name -> streambus.v1.Disk
-	6,  // 6: streambus.v1.NodeHealth.certificates:type_name -> streambus.v1.ListenerCertificate
-	7,  // 7: streambus.v1.NodeHealth.backup:type_name -> streambus.v1.BackupStatus
-	9,  // 8: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
-	15, // 9: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
-	15, // 10: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
-	8,  // 11: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
-	2,  // 12: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
-	14, // 13: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
-	0,  // 14: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
-	10, // 15: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
-	12, // 16: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
-	1,  // 17: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
-	11, // 18: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
-	13, // 19: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
-	17, // [17:20] is the sub-list for method output_type
-	14, // [14:17] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	16, // 4: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 5: streambus.v1.NodeHealth.disks:type_name -> streambus.v1.Disk
+	7,  // 6: streambus.v1.NodeHealth.certificates:type_name -> streambus.v1.ListenerCertificate
+	8,  // 7: streambus.v1.NodeHealth.backup:type_name -> streambus.v1.BackupStatus
+	10, // 8: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
+	5,  // 9: streambus.v1.NodeHealth.sync_wait:type_name -> streambus.v1.SyncWait
+	16, // 10: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
+	16, // 11: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
+	9,  // 12: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
+	2,  // 13: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
+	15, // 14: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
+	0,  // 15: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
+	11, // 16: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
+	13, // 17: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
+	1,  // 18: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
+	12, // 19: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
+	14, // 20: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
+	18, // [18:21] is the sub-list for method output_type
+	15, // [15:18] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_health_proto_init() }
@@ -1376,16 +1446,16 @@ func file_streambus_v1_health_proto_init() {
 	file_streambus_v1_health_proto_msgTypes[2].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[3].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[4].OneofWrappers = []any{}
-	file_streambus_v1_health_proto_msgTypes[5].OneofWrappers = []any{}
-	file_streambus_v1_health_proto_msgTypes[7].OneofWrappers = []any{}
+	file_streambus_v1_health_proto_msgTypes[6].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[8].OneofWrappers = []any{}
+	file_streambus_v1_health_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_health_proto_rawDesc), len(file_streambus_v1_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
