@@ -61,7 +61,7 @@ func Find(f env.FS, dirs []string) (string, error) {
 		}
 		if found != "" && !Same(found, dir) {
 			return "", fmt.Errorf("both %s and %s hold metadata: move the outdated one out of its data directory. If their meta.properties "+
-"differ in cluster.id, the node has started without a disk: keep the directory of your cluster, and empty the other", Raft(found), Raft(dir))
+				"differ in cluster.id, the node has started without a disk: keep the directory of your cluster, and empty the other", Raft(found), Raft(dir))
 		}
 		found = dir
 	}
