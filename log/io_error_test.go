@@ -426,7 +426,7 @@ func (r *ioRun) erase() {
 	r.w.erasing(64)
 	r.e.EnableErasure()
 	for range 2 {
-		r.appendBatch(&r.logs[ioKept], spec{size: 3000, pid: 1, seq: int32(r.logs[ioKept].state.model.next)}.batch(r.t), nil)
+		r.appendBatch(&r.logs[ioKept], spec{size: 3000, time: testTime.UnixMilli(), pid: 1, seq: int32(r.logs[ioKept].state.model.next)}.batch(r.t), nil)
 		r.appendBatch(&r.logs[ioDeleted], spec{size: 3000}.batch(r.t), nil)
 	}
 	r.delete(ioDeleted)
