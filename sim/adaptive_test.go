@@ -29,7 +29,7 @@ func TestSimultaneousPowerCutLosesRecordsAndReportsIt(t *testing.T) {
 	t.Error("no run has lost a record")
 }
 
-// A rack is lost for good, and the other two lose power later or with it.
+// A rack is lost permanently, and the other two lose power later or with it.
 func TestAdaptivePartitionsRecoverWithoutALostRack(t *testing.T) {
 	for seed, together := range []bool{false, true} {
 		mustHold(t, scriptedAdaptive(6200+uint64(seed), func(s *Sim) {

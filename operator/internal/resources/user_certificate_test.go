@@ -128,7 +128,7 @@ func TestExternalUserRevivesNoRevokedCertificate(t *testing.T) {
 		own := clientca.Data{}
 		ca := must(clientca.Open(f.secret("streambus-users-ca").Data, time.Now()))
 		check(ca.Issue(own, name, time.Now().Add(-2*day), time.Now().Add(day)))
-		for range 2 { // deleting the external user neither revokes its certificate for good, nor forgets the revocation
+		for range 2 { // deleting the external user neither revokes its certificate permanently, nor forgets the revocation
 			f.apply(ownUser, name, external, "Ready")
 			f.expectNoWrites(req)
 			f.awaitLogin("the external certificate", own, true)
