@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
-func TestChainDetectsForeignChunks(t *testing.T) {
+func TestChainDetectsForeignChunks(t *testing.T) { bubble.Test(t, testChainDetectsForeignChunks) }
+
+func testChainDetectsForeignChunks(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

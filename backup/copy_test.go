@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
@@ -31,7 +32,9 @@ func TestACopyLeavesOutATopicThatIsDeletedMeanwhile(t *testing.T) {
 	}
 }
 
-func TestCopyProtectsTheDestination(t *testing.T) {
+func TestCopyProtectsTheDestination(t *testing.T) { bubble.Test(t, testCopyProtectsTheDestination) }
+
+func testCopyProtectsTheDestination(t *testing.T) {
 	const manifest = "C/log/a/0/" + tier.ManifestName
 	current := (&tier.Manifest{Epoch: 2, Counter: 5}).Encode()
 	for name, c := range map[string]struct {

@@ -42,6 +42,7 @@ func TestFailedReadWaitsForPrefetches(t *testing.T) {
 				},
 			})
 		}()
+		<-prefetching
 		synctest.Wait()
 		if len(result) > 0 {
 			t.Error("eachPiece returned during a prefetch")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/timeline"
@@ -75,8 +76,9 @@ func (s *pointStore) verify() Verified {
 	return v
 }
 
-func TestRoundsWithoutRestorePoints(t *testing.T) {
-	t.Parallel()
+func TestRoundsWithoutRestorePoints(t *testing.T) { bubble.Test(t, testRoundsWithoutRestorePoints) }
+
+func testRoundsWithoutRestorePoints(t *testing.T) {
 	var incomplete piece
 	incomplete.setKind(kindIncomplete)
 	for cause, breakRound := range map[string]func(s *pointStore, day int){
@@ -120,7 +122,10 @@ func TestRoundsWithoutRestorePoints(t *testing.T) {
 }
 
 func TestVerifyFailsWhenRestorePointsStop(t *testing.T) {
-	t.Parallel()
+	bubble.Test(t, testVerifyFailsWhenRestorePointsStop)
+}
+
+func testVerifyFailsWhenRestorePointsStop(t *testing.T) {
 	s := newPointStore(t)
 	s.rounds("C", 1, 3, 1, 2)
 	s.rounds("C", 4, 4, 1)
@@ -134,7 +139,10 @@ func TestVerifyFailsWhenRestorePointsStop(t *testing.T) {
 }
 
 func TestDefaultTimelineIsNeverGuessed(t *testing.T) {
-	t.Parallel()
+	bubble.Test(t, testDefaultTimelineIsNeverGuessed)
+}
+
+func testDefaultTimelineIsNeverGuessed(t *testing.T) {
 	const child, ambiguous = "0123456789abcdef", ""
 	for name, c := range map[string]struct {
 		parentUntil, heartbeat, childUntil, at int // days; the child forks on day 3, and its backup begins on day 5
@@ -167,8 +175,9 @@ func TestDefaultTimelineIsNeverGuessed(t *testing.T) {
 	}
 }
 
-func TestRestoreAsksDuringTakeOver(t *testing.T) {
-	t.Parallel()
+func TestRestoreAsksDuringTakeOver(t *testing.T) { bubble.Test(t, testRestoreAsksDuringTakeOver) }
+
+func testRestoreAsksDuringTakeOver(t *testing.T) {
 	s := newPointStore(t)
 	s.rounds("C", 1, 5, 1, 2)
 	s.check(timeline.Write(t.Context(), s.store, timeline.Descriptor{
@@ -181,8 +190,9 @@ func TestRestoreAsksDuringTakeOver(t *testing.T) {
 	s.check(err)
 }
 
-func TestRetirementIsLocalToAStore(t *testing.T) {
-	t.Parallel()
+func TestRetirementIsLocalToAStore(t *testing.T) { bubble.Test(t, testRetirementIsLocalToAStore) }
+
+func testRetirementIsLocalToAStore(t *testing.T) {
 	first, second := newPointStore(t), newPointStore(t)
 	first.rounds("C", 1, 3, 1, 2)
 	retire := RetireOptions{Timeline: timeline.Initial, SilentSince: time.Now().Add(time.Hour)}

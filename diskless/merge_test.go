@@ -65,7 +65,16 @@ func (n *leaders) writeObject(partitions ...int) {
 			n.t.Fatalf("partition %d is due up to offset %d, error %v", p, due, err)
 		}
 	}
+	for n.merging() { // real rounds are hundreds of times larger, and outlast a merge
+		time.Sleep(10 * time.Millisecond)
+	}
 	synctest.Wait()
+}
+
+func (n *leaders) merging() bool {
+	n.s.merger.mu.Lock()
+	defer n.s.merger.mu.Unlock()
+	return n.s.merger.running
 }
 
 func (n *leaders) writeAll(objects int) {

@@ -248,6 +248,7 @@ func TestOnlyABacklogShortensTheInterval(t *testing.T) {
 	for age, want := range map[time.Duration]time.Duration{interval: interval, time.Second: interval / backlogSpeedup} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
+			c.bucket.SetNetwork(0, 0) // only the interval is measured
 			s := c.service()
 			c.write(s, 0, 1)
 			c.write(s, 1, 2)

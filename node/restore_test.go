@@ -73,6 +73,7 @@ func (b *backupTest) start(disk env.FS, settings ...string) {
 // useMemory moves the backup to a store in memory.
 func (b *backupTest) useMemory() *objstore.Mem {
 	bucket := objstore.NewMem(env.System().Clock)
+	bucket.SetNetwork(0, 0) // these tests run in real time
 	b.store = bucket.Store("", objstore.Options{Env: env.System(), Attempts: 1})
 	b.options.Store = b.store
 	return bucket

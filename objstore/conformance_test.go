@@ -64,7 +64,7 @@ func TestConformance(t *testing.T) {
 	for name, make := range map[string]func(t *testing.T) *Store{
 		"file": func(t *testing.T) *Store { return open(t, "file://"+t.TempDir()) },
 		"mem": func(t *testing.T) *Store {
-			return NewMem(env.System().Clock).Store("pre/fix", Options{Env: env.System()})
+			return instantMem().Store("pre/fix", Options{Env: env.System()})
 		},
 		"s3": func(t *testing.T) *Store { return fakeS3(t, objectLock) },
 		"gs": func(t *testing.T) *Store { return open(t, "gs://bucket/pre/fix?endpoint="+fakeGCS(t)) },

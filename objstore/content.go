@@ -17,13 +17,18 @@ type Content interface {
 
 // checksum hashes the content. The sum goes in a request header, so this is a separate pass before the upload.
 func checksum(h hash.Hash, content Content) ([]byte, error) {
-	if c, ok := content.(interface{ ForChecksum() Content }); ok {
-		content = c.ForChecksum()
-	}
+	content = forChecksum(content)
 	if _, err := io.CopyN(h, io.NewSectionReader(content, 0, content.Size()), content.Size()); err != nil {
 		return nil, permanent(err)
 	}
 	return h.Sum(nil), nil
+}
+
+func forChecksum(content Content) Content {
+	if c, ok := content.(interface{ ForChecksum() Content }); ok {
+		return c.ForChecksum()
+	}
+	return content
 }
 
 // Join returns the parts as one, without copying them: an object's header, spans of log files, and its footer.

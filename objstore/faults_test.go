@@ -40,7 +40,7 @@ type rig struct {
 
 func newRig(faults ...Fault) *rig {
 	r := &rig{clock: &quickClock{Clock: env.System().Clock}}
-	r.Mem = NewMem(env.System().Clock)
+	r.Mem = instantMem()
 	r.SetFaults(func(string, string) (f Fault) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -163,18 +163,18 @@ func TestAFullDiskIsNotTheStoresFault(t *testing.T) {
 }
 
 func TestSlowRequestTimesOut(t *testing.T) {
-	m := NewMem(env.System().Clock)
+	m := instantMem()
 	m.SetFaults(func(string, string) Fault { return Fault{Delay: time.Hour} })
 	s := m.Store("", Options{Env: env.System(), Patience: 5 * time.Millisecond, Attempts: 1})
 	_, err := s.Put(t.Context(), "a", strings.NewReader("x"), Absent)
 	wantError(t, err, ErrUncertain)
-	if err == nil || !strings.Contains(err.Error(), "request timed out after ") || s.gate.limit != 16 {
+	if err == nil || !strings.Contains(err.Error(), "request timed out after ") || s.gate.limit != 32 {
 		t.Errorf("%v, and %d may be in flight", err, s.gate.limit)
 	}
 }
 
 func TestACallEndsWithItsContext(t *testing.T) {
-	m := NewMem(env.System().Clock)
+	m := instantMem()
 	m.SetFaults(func(string, string) Fault { return Fault{Delay: time.Hour} })
 	s := m.Store("", Options{Env: env.System(), MaxInFlight: 1})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -202,7 +202,7 @@ func TestReadsGoFirst(t *testing.T) {
 		go func() {
 			cuts, _ := g.enter(t.Context(), kind)
 			order <- kind
-			g.leave(cuts, false, true)
+			g.leave(kind, cuts, false, true)
 		}()
 		for waiting := 0; waiting <= n; time.Sleep(time.Millisecond) {
 			g.mu.Lock()
@@ -210,7 +210,7 @@ func TestReadsGoFirst(t *testing.T) {
 			g.mu.Unlock()
 		}
 	}
-	g.leave(first, false, true)
+	g.leave(write, first, false, true)
 	if a, b := <-order, <-order; a != read || b != write {
 		t.Error("the write went before the read")
 	}
@@ -222,7 +222,7 @@ func TestProbeRefusesAStoreThatIgnoresConditions(t *testing.T) {
 		"gs":  func(m *Mem) *Store { return open(t, "gs://bucket?endpoint="+serveGCS(t, m)) },
 	} {
 		for ignored, what := range map[int]string{2: "If-None-Match", 4: "If-Match"} {
-			m, puts := NewMem(env.System().Clock), 0
+			m, puts := instantMem(), 0
 			m.SetFaults(func(call, _ string) (f Fault) {
 				if call == "put" {
 					puts++

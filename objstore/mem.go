@@ -24,6 +24,9 @@ type Mem struct {
 	mu      sync.Mutex
 	objects map[string]memObject
 	faults  func(call, name string) Fault
+
+	latency   time.Duration
+	bandwidth int64
 }
 
 type memObject struct {
@@ -32,7 +35,7 @@ type memObject struct {
 	modified time.Time
 }
 
-// Fault is what goes wrong with one request. The zero value is a request that succeeds at once.
+// Fault is what goes wrong with one request. The zero value is a request that succeeds.
 type Fault struct {
 	Delay            time.Duration // before the request is applied
 	Status           int           // of HTTP, answered without carrying it out
@@ -42,9 +45,49 @@ type Fault struct {
 	IgnoresCondition bool          // a put is applied although its condition does not hold
 }
 
-// NewMem returns an empty bucket.
+// The default network resembles that of a cloud's store.
+const (
+	memLatency   = 50 * time.Millisecond
+	memBandwidth = 80 << 20
+)
+
+// NewMem returns an empty bucket. Each request takes 50 ms of the clock's time, and transfers 80 MiB per second, so tests should run in
+// virtual time. With an env.FakeClock, which stands still while its test waits, requests take no time.
 func NewMem(clock env.Clock) *Mem {
-	return &Mem{clock: clock, objects: map[string]memObject{}, faults: func(string, string) Fault { return Fault{} }}
+	m := &Mem{clock: clock, objects: map[string]memObject{}, faults: func(string, string) Fault { return Fault{} }}
+	if env.RunningClock(clock) == clock {
+		m.SetNetwork(memLatency, memBandwidth)
+	}
+	return m
+}
+
+// SetNetwork sets the latency of each request, and the bytes per second of each connection; 0 means no limit.
+func (m *Mem) SetNetwork(latency time.Duration, bandwidth int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.latency = latency
+	m.bandwidth = bandwidth
+}
+
+// memConnection carries a body at the bucket's bandwidth.
+type memConnection struct {
+	ctx  context.Context
+	m    *Mem
+	body io.Reader
+}
+
+func (c memConnection) Read(p []byte) (int, error) {
+	c.m.mu.Lock()
+	bandwidth := c.m.bandwidth
+	c.m.mu.Unlock()
+	if bandwidth == 0 {
+		return c.body.Read(p)
+	}
+	n, err := c.body.Read(p[:min(len(p), 64<<10)])
+	if !env.Sleep(c.ctx, c.m.clock, time.Duration(n)*time.Second/time.Duration(bandwidth)) {
+		return 0, context.Cause(c.ctx)
+	}
+	return n, err
 }
 
 // SetFaults has f decide on the fault of each request from now on: call is put, get, list or delete. f may be called by several goroutines.
@@ -102,10 +145,11 @@ var errBroken = errors.New("connection reset")
 func (m *Mem) begin(ctx context.Context, call, name string) (Fault, error) {
 	m.mu.Lock()
 	faults := m.faults
+	latency := m.latency
 	m.mu.Unlock()
 	f := faults(call, name)
-	if f.Delay > 0 {
-		t := m.clock.NewTimer(f.Delay)
+	if delay := latency + f.Delay; delay > 0 {
+		t := m.clock.NewTimer(delay)
 		defer t.Stop()
 		select {
 		case <-t.C():
@@ -140,7 +184,7 @@ func (m *Mem) change(ctx context.Context, call, name string, do func(f Fault) er
 
 func (m *Mem) put(ctx context.Context, name string, content Content, replaces Version) (v Version, err error) {
 	data := make([]byte, content.Size())
-	if _, err := io.ReadFull(io.NewSectionReader(content, 0, content.Size()), data); err != nil {
+	if _, err := io.ReadFull(memConnection{ctx, m, io.NewSectionReader(content, 0, content.Size())}, data); err != nil {
 		return "", permanent(err)
 	}
 	err = m.change(ctx, "put", name, func(f Fault) error {
@@ -193,7 +237,7 @@ func (m *Mem) get(ctx context.Context, name string, from, length int64, is Versi
 	if f.Cut > 0 && f.Cut < int64(len(data)) {
 		data = data[:f.Cut]
 	}
-	return Object{Size: size, Version: o.version}, io.NopCloser(bytes.NewReader(data)), nil
+	return Object{Size: size, Version: o.version}, io.NopCloser(memConnection{ctx, m, bytes.NewReader(data)}), nil
 }
 
 func (m *Mem) list(ctx context.Context, prefix, token string) ([]Object, string, error) {

@@ -24,6 +24,13 @@ import (
 // The servers here answer as Google's and Azure's documentation says, for the calls that this package makes, from a bucket in memory. The
 // compatibility tests run the same suite on the emulators that others wrote.
 
+// instantMem is for tests of the protocols, which run in real time.
+func instantMem() *Mem {
+	m := NewMem(env.System().Clock)
+	m.SetNetwork(0, 0)
+	return m
+}
+
 func serve(t testing.TB, h http.HandlerFunc) string {
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
@@ -65,7 +72,7 @@ func checkedBody(t testing.TB, r *http.Request, h hash.Hash, header, prefix stri
 	return bytes.NewReader(data)
 }
 
-func fakeGCS(t testing.TB) string { return serveGCS(t, NewMem(env.System().Clock)) }
+func fakeGCS(t testing.TB) string { return serveGCS(t, instantMem()) }
 
 func serveGCS(t testing.TB, m *Mem) string {
 	return serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -118,7 +125,7 @@ func fakeAzure(t testing.TB) string {
 		Blobs   []blob   `xml:"Blobs>Blob"`
 		Next    string   `xml:"NextMarker"`
 	}
-	m := NewMem(env.System().Clock)
+	m := instantMem()
 	return serve(t, func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/bucket"), "/")
 		is := Version(strings.Trim(r.Header.Get("If-Match"), `"`))

@@ -34,10 +34,10 @@ type Object struct {
 // Options of a Store. Only Env is needed.
 type Options struct {
 	Env env.Env // Clock and Rand
-	// MaxInFlight bounds the requests in flight, 32 if 0. A store that is busy gets fewer.
+	// MaxInFlight bounds the requests in flight, 64 if 0. A store that is busy gets fewer.
 	MaxInFlight int
 	// Patience is the base timeout of a request, 15 s if 0. It is extended by the transfer time at LeastSpeed bytes per second,
-	// 256 KiB if 0. A request that times out is retried.
+	// 256 KiB if 0. A request that times out is retried, as is one that makes no progress for a third of Patience.
 	Patience   time.Duration
 	LeastSpeed int64
 	// Attempts is the maximum number of attempts, 8 if 0. The backoff doubles from 0.5 s to 30 s, less up to 50% of jitter.
@@ -84,7 +84,7 @@ type backend interface {
 
 func newStore(name, prefix string, b backend, o Options) *Store {
 	if o.MaxInFlight <= 0 {
-		o.MaxInFlight = 32
+		o.MaxInFlight = 64
 	}
 	if o.Patience <= 0 {
 		o.Patience = 15 * time.Second
@@ -134,8 +134,8 @@ func (s *Store) IsDirectory() bool {
 // version that is named. It is retried after a failure, which the condition makes safe.
 func (s *Store) Put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
 	var v Version
-	err := s.call(ctx, "put", name, write, content.Size(), func(ctx context.Context, _ env.Timer) (n int64, err error) {
-		v, err = s.b.put(ctx, s.prefix+name, content, replaces)
+	err := s.call(ctx, "put", name, write, content.Size(), func(ctx context.Context, watch *watchdog) (n int64, err error) {
+		v, err = s.b.put(ctx, s.prefix+name, watchedContent{content, watch}, replaces)
 		return content.Size(), err
 	})
 	return v, err
@@ -149,7 +149,7 @@ func (s *Store) Get(ctx context.Context, name string, from, length int64, w io.W
 	}
 	out := &output{w: w}
 	var found Object
-	err := s.call(ctx, "get", name, read, max(length, 0), func(ctx context.Context, limit env.Timer) (int64, error) {
+	err := s.call(ctx, "get", name, read, max(length, 0), func(ctx context.Context, watch *watchdog) (int64, error) {
 		before, rest := out.n, length
 		if length >= 0 {
 			rest = length - before
@@ -167,8 +167,8 @@ func (s *Store) Get(ctx context.Context, name string, from, length int64, w io.W
 		if want <= 0 && (from > 0 || length > 0) { // some servers answer with nothing
 			return 0, responseError(http.StatusRequestedRangeNotSatisfiable, "", "")
 		}
-		limit.Reset(s.timeout(want))
-		_, err = io.Copy(out, io.LimitReader(body, want))
+		watch.expect(want)
+		_, err = io.Copy(out, io.LimitReader(watchedBody{body, watch}, want))
 		switch got := out.n - before; {
 		case out.err != nil:
 			return got, permanent(out.err)
@@ -263,7 +263,7 @@ func (s *Store) listFrom(ctx context.Context, prefix, start string) iter.Seq2[Ob
 		for token := start; ; {
 			var page []Object
 			var next string
-			err := s.call(ctx, "list", prefix, read, 0, func(ctx context.Context, _ env.Timer) (_ int64, err error) {
+			err := s.call(ctx, "list", prefix, read, 0, func(ctx context.Context, _ *watchdog) (_ int64, err error) {
 				page, next, err = s.b.list(ctx, s.prefix+prefix, token)
 				return 0, err
 			})
@@ -286,7 +286,7 @@ func (s *Store) listFrom(ctx context.Context, prefix, start string) iter.Seq2[Ob
 
 // Delete deletes an object. It is no error if there is none.
 func (s *Store) Delete(ctx context.Context, name string) error {
-	err := s.call(ctx, "delete", name, write, 0, func(ctx context.Context, _ env.Timer) (int64, error) {
+	err := s.call(ctx, "delete", name, write, 0, func(ctx context.Context, _ *watchdog) (int64, error) {
 		return 0, s.b.delete(ctx, s.prefix+name)
 	})
 	var e *Error
@@ -296,15 +296,8 @@ func (s *Store) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// timeout returns the time limit of a request of that size.
-func (s *Store) timeout(bytes int64) time.Duration {
-	return s.o.Patience + time.Duration(float64(bytes)/float64(s.o.LeastSpeed)*float64(time.Second))
-}
-
-var errTimeout = errors.New("request timed out")
-
-// call sends a request with retries. send receives the attempt's timeout timer, and returns the number of object bytes transferred.
-func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int64, send func(context.Context, env.Timer) (int64, error)) error {
+// call sends a request with retries. send receives the attempt's watchdog, and returns the number of object bytes transferred.
+func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int64, send func(context.Context, *watchdog) (int64, error)) error {
 	uncertain := false
 	failed := func(e *Error) error {
 		e.Store, e.Call, e.Object = s.name, call, name
@@ -316,7 +309,7 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 	}
 	for attempt := 1; ; attempt++ {
 		if s.guard != nil && kind == write {
-			if err := s.guard.permit(ctx); err != nil {
+			if err := s.guard.permit(withBulk(ctx, false)); err != nil { // other writers may wait for its requests
 				denied := &Error{Text: short(err.Error()), cause: ctx.Err()}
 				if e, ok := errors.AsType[*Error](err); !ok || !e.Retriable() {
 					denied.cause = errors.Join(errPermanent, ctx.Err())
@@ -324,7 +317,7 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 				return failed(denied)
 			}
 		}
-		err := s.attempt(ctx, call, kind, bytes, send)
+		err := s.attempt(ctx, attempt, call, kind, bytes, send)
 		if err == nil {
 			return nil
 		}
@@ -342,7 +335,10 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 // errNotSent marks a failure before the request was sent.
 var errNotSent = errors.New("not sent")
 
-func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64, send func(context.Context, env.Timer) (int64, error)) error {
+func (s *Store) attempt(ctx context.Context, attempt int, call string, kind int, bytes int64, send func(context.Context, *watchdog) (int64, error)) error {
+	if isBulk(ctx) {
+		kind = bulk
+	}
 	cuts, err := s.gate.enter(ctx, kind)
 	if err != nil {
 		return &Error{Text: short(err.Error()), cause: errors.Join(errNotSent, err)}
@@ -350,9 +346,10 @@ func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64,
 	began := s.o.Env.Clock.Now()
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	limit := s.o.Env.Clock.AfterFunc(s.timeout(bytes), func() { cancel(errTimeout) })
-	moved, err := send(inner, limit)
-	limit.Stop()
+	watch := &watchdog{s: s, bulk: kind == bulk, stall: s.stallTimeout(attempt), cancel: cancel}
+	watch.expect(bytes)
+	moved, err := send(inner, watch)
+	watch.stop()
 	took := s.o.Env.Clock.Now().Sub(began)
 	var e *Error
 	if err != nil {
@@ -364,7 +361,7 @@ func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64,
 		}
 		err = e
 	}
-	s.gate.leave(cuts, e != nil && ctx.Err() == nil && e.busy(), e == nil)
+	s.gate.leave(kind, cuts, e != nil && ctx.Err() == nil && e.busy(), e == nil)
 	if s.o.Observe != nil {
 		s.o.Observe(Request{Call: call, Bytes: moved, Took: took, Err: err})
 	}

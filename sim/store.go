@@ -35,6 +35,7 @@ func newStore(s *Sim) *store {
 		from := d.between(time.Second, s.plan.length)
 		st.down = [2]time.Duration{from, from + d.between(time.Second, 10*time.Second)}
 	}
+	st.bucket.SetNetwork(0, 0) // fault draws the latency from the seed
 	st.bucket.SetFaults(st.fault)
 	return st
 }

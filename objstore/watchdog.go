@@ -1,0 +1,113 @@
+package objstore
+
+import (
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+var errTimeout = errors.New("request timed out")
+
+// watchdog cancels an attempt that has stalled, or is too slow as a whole.
+type watchdog struct {
+	s      *Store
+	bulk   bool
+	stall  time.Duration // the limit without progress, if that is less than timeout; 0: none
+	cancel func(error)
+
+	mu       sync.Mutex
+	timer    env.Timer // nil after stop
+	timeout  time.Duration
+	deadline time.Time
+	movedAt  time.Time
+}
+
+// stallTimeout returns watchdog.stall for an attempt, counted from 1. A new connection usually cures a stall, so the first limit is short.
+// It doubles, and the last attempt has none, so that a store that is only slow still works. A directory has no connection to replace.
+func (s *Store) stallTimeout(attempt int) time.Duration {
+	if attempt == s.o.Attempts || s.IsDirectory() {
+		return 0
+	}
+	return s.o.Patience / 3 << min(attempt-1, 8)
+}
+
+// expect starts the time limits anew, for a transfer of that size.
+func (w *watchdog) expect(bytes int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timeout = w.s.o.Patience + time.Duration(float64(bytes)/float64(w.s.o.LeastSpeed)*float64(time.Second))
+	w.movedAt = w.s.o.Env.Clock.Now()
+	w.deadline = w.movedAt.Add(w.timeout)
+	if w.timer == nil {
+		w.timer = w.s.o.Env.Clock.AfterFunc(w.left(w.movedAt), w.check)
+	} else {
+		w.timer.Reset(w.left(w.movedAt))
+	}
+}
+
+// left returns the time until the nearest limit. The caller holds mu.
+func (w *watchdog) left(now time.Time) time.Duration {
+	idle := w.timeout
+	if w.stall > 0 {
+		idle = min(idle, w.stall)
+	}
+	return min(w.deadline.Sub(now), w.movedAt.Add(idle).Sub(now))
+}
+
+func (w *watchdog) check() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.timer == nil {
+		return
+	}
+	now := w.s.o.Env.Clock.Now()
+	if w.bulk && w.s.gate.sharedByBulk() { // on a slow link, concurrent transfers would all miss LeastSpeed, and none would ever finish
+		w.deadline = now.Add(w.timeout)
+	}
+	if left := w.left(now); left >= time.Millisecond {
+		w.timer.Reset(left)
+	} else {
+		w.cancel(errTimeout)
+	}
+}
+
+func (w *watchdog) moved() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.movedAt = w.s.o.Env.Clock.Now()
+}
+
+func (w *watchdog) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer.Stop()
+	w.timer = nil
+}
+
+// watchedBody reports the progress of a download.
+type watchedBody struct {
+	io.Reader
+	w *watchdog
+}
+
+func (b watchedBody) Read(p []byte) (int, error) {
+	defer b.w.moved()
+	return b.Reader.Read(p)
+}
+
+// watchedContent reports the progress of an upload.
+type watchedContent struct {
+	Content
+	w *watchdog
+}
+
+func (c watchedContent) ReadAt(p []byte, off int64) (int, error) {
+	defer c.w.moved()
+	return c.Content.ReadAt(p, off)
+}
+
+// ForChecksum is described at Content.
+func (c watchedContent) ForChecksum() Content { return watchedContent{forChecksum(c.Content), c.w} }
