@@ -136,11 +136,11 @@ func (a *azureStore) get(ctx context.Context, name string, from, length int64, i
 	if resp.ContentRange != nil {
 		h.Set("Content-Range", *resp.ContentRange)
 	}
-	sent := int64(0)
+	sent := int64(-1)
 	if resp.ContentLength != nil {
 		sent = *resp.ContentLength
 	}
-	return Object{Size: wholeSize(h, sent), Version: azureVersion(resp.ETag)}, resp.Body, nil
+	return Object{Size: wholeSize(h, from, sent), Version: azureVersion(resp.ETag)}, resp.Body, nil
 }
 
 func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {

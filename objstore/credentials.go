@@ -47,6 +47,13 @@ func (c *credentialCache[T]) current() T {
 	return c.value
 }
 
+// expire makes the next request wait for new credentials.
+func (c *credentialCache[T]) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expiry = time.Time{}
+}
+
 // await returns nil once the cache holds valid credentials.
 func (c *credentialCache[T]) await(ctx context.Context) error {
 	c.mu.Lock()

@@ -77,6 +77,8 @@ func responseError(status int, code, text string) *Error {
 	switch {
 	case status == http.StatusNotFound:
 		e.kind = ErrNotFound
+	case code == "orgPolicyConstraintFailed" || code == "LeaseIdMissing":
+		// GCS and Azure refuse these with 412 too. As a conflict, the refusal would tell the caller that the object exists.
 	case status == http.StatusPreconditionFailed:
 		e.kind = ErrConflict
 	case status == http.StatusRequestedRangeNotSatisfiable:
@@ -122,7 +124,18 @@ func (e *Error) busy() bool {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusRequestTimeout, http.StatusGatewayTimeout:
 		return true
 	}
+	switch e.Code {
+	case "Throttling", "ThrottlingException", "KMS.ThrottlingException", "RequestLimitExceeded", "RequestThrottled", "SlowDown": // S3, often with status 400
+		return true
+	case "OperationTimedOut": // Azure, with status 500: a partition is at its limit
+		return true
+	}
 	return errors.Is(e.cause, errTimeout) || errors.Is(e.cause, context.DeadlineExceeded)
+}
+
+// tokenExpired reports whether S3 or GCS has rejected temporary credentials that the cache considers valid, as after a clock jump.
+func (e *Error) tokenExpired() bool {
+	return e.Code == "ExpiredToken" || e.Code == "ExpiredTokenException" || e.Code == "TokenRefreshRequired" || e.Code == "authError"
 }
 
 // Retriable reports whether the same request may succeed later.
@@ -130,9 +143,9 @@ func (e *Error) Retriable() bool {
 	switch {
 	case e.kind != nil || errors.Is(e.cause, errPermanent):
 		return false
-	case e.busy() || e.Status >= 500 && e.Status != http.StatusNotImplemented:
+	case e.busy() || e.tokenExpired() || e.Status >= 500 && e.Status != http.StatusNotImplemented:
 		return true
-	case e.Code == "BadDigest" || e.Code == "Md5Mismatch": // corrupted in transit
+	case e.Code == "BadDigest" || e.Code == "Md5Mismatch" || e.Code == "invalid" && strings.Contains(e.Text, "calculated CRC32C"): // corrupted in transit
 		return true
 	case e.Code == "RequestTimeout" || e.Code == "IncompleteBody": // S3, with status 400: the upload stalled or was cut off
 		return true

@@ -111,7 +111,14 @@ func (g *gcsStore) send(ctx context.Context, method, path string, query url.Valu
 			code = answer.Error.Errors[0].Reason
 		}
 	}
-	return nil, responseError(resp.StatusCode, code, string(text))
+	e := responseError(resp.StatusCode, code, string(text))
+	if e.kind == ErrNotFound && strings.Contains(e.Text, "bucket does not exist") { // the reason is that of a missing object
+		e.Code = "NoSuchBucket"
+	}
+	if e.tokenExpired() && g.token != nil {
+		g.token.expire()
+	}
+	return nil, e
 }
 
 // decode reads a JSON response.
@@ -164,7 +171,7 @@ func (g *gcsStore) get(ctx context.Context, name string, from, length int64, is 
 	if err != nil {
 		return Object{}, nil, err
 	}
-	return Object{Size: wholeSize(resp.Header, resp.ContentLength), Version: Version(resp.Header.Get("X-Goog-Generation"))}, resp.Body, nil
+	return Object{Size: wholeSize(resp.Header, from, resp.ContentLength), Version: Version(resp.Header.Get("X-Goog-Generation"))}, resp.Body, nil
 }
 
 func (g *gcsStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {

@@ -85,7 +85,11 @@ func (p *probe) expectConflict(ctx context.Context, text string, replaces Versio
 
 func (p *probe) rangeRead(ctx context.Context) error {
 	var text strings.Builder
-	if _, err := p.s.Get(ctx, p.name, 1, 4, &text); err != nil {
+	_, err := p.s.Get(ctx, p.name, 1, 4, &text)
+	if errors.Is(err, errTransformed) {
+		return p.unsupported("a range read failed: %v", errTransformed)
+	}
+	if err != nil {
 		return err
 	}
 	if text.String() != "hird" {

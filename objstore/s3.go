@@ -40,6 +40,9 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 			return nil, err
 		}
 	}
+	if path := strings.Trim(endpoint.Path, "/"); path != "" && path != bucket { // some providers show the endpoint with the bucket
+		return nil, fmt.Errorf("endpoint %q: an S3 endpoint cannot have a path; remove %q", endpoint, endpoint.Path)
+	}
 	lookup := minio.BucketLookupAuto
 	if text := options.Get("path-style"); text != "" {
 		pathStyle, err := strconv.ParseBool(text)
@@ -79,12 +82,16 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 	return &s3Store{c: c, bucket: bucket, credentials: cache, encryption: encryption}, nil
 }
 
-func s3Error(err error) error {
+func (s *s3Store) convertError(err error) error {
 	var r minio.ErrorResponse
 	if !errors.As(err, &r) || r.StatusCode == 0 {
 		return transportError(err)
 	}
-	return responseError(r.StatusCode, r.Code, r.Message)
+	e := responseError(r.StatusCode, r.Code, r.Message)
+	if e.tokenExpired() {
+		s.credentials.expire()
+	}
+	return e
 }
 
 // put sends Content-MD5, which buckets with Object Lock require and which, unlike the newer checksum headers, all S3 servers understand.
@@ -140,7 +147,7 @@ func (s *s3Store) putObject(ctx context.Context, name string, content Content, m
 	body := io.NewSectionReader(content, 0, content.Size())
 	info, err := minio.Core{Client: s.c}.PutObject(ctx, s.bucket, name, body, content.Size(), base64.StdEncoding.EncodeToString(md5Sum), "", o)
 	if err != nil {
-		return "", replaced(s3Error(err), "NoSuchKey")
+		return "", replaced(s.convertError(err), "NoSuchKey")
 	}
 	return Version(info.ETag), nil
 }
@@ -160,9 +167,9 @@ func (s *s3Store) get(ctx context.Context, name string, from, length int64, is V
 	}
 	body, info, header, err := minio.Core{Client: s.c}.GetObject(ctx, s.bucket, name, o)
 	if err != nil {
-		return Object{}, nil, s3Error(err)
+		return Object{}, nil, s.convertError(err)
 	}
-	return Object{Size: wholeSize(header, info.Size), Version: Version(info.ETag)}, body, nil
+	return Object{Size: wholeSize(header, from, info.Size), Version: Version(info.ETag)}, body, nil
 }
 
 // rangeHeader is empty for a whole object.
@@ -176,12 +183,16 @@ func rangeHeader(from, length int64) string {
 	return ""
 }
 
-// wholeSize is the size of an object of which a part was answered (Content-Range: bytes 0-9/100), or else sent.
-func wholeSize(h http.Header, sent int64) int64 {
+// wholeSize returns an object's size from the response to a request for its bytes from from on, which has sent bytes. It returns -1 if
+// the response has no size, or ignores the range.
+func wholeSize(h http.Header, from, sent int64) int64 {
 	if _, total, ok := strings.Cut(h.Get("Content-Range"), "/"); ok {
 		if n, err := strconv.ParseInt(total, 10, 64); err == nil {
 			return n
 		}
+	}
+	if from > 0 && sent != 0 {
+		return -1
 	}
 	return sent
 }
@@ -197,7 +208,7 @@ func (s *s3Store) list(ctx context.Context, prefix, token string) (page []Object
 	defer cancel()
 	for o := range s.c.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: token, MaxKeys: maxPageSize}) {
 		if o.Err != nil {
-			return nil, "", s3Error(o.Err)
+			return nil, "", s.convertError(o.Err)
 		}
 		page = append(page, Object{Name: o.Key, Size: o.Size, Modified: o.LastModified, Archived: o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"})
 		if len(page) == maxPageSize {
@@ -215,7 +226,7 @@ func (s *s3Store) delete(ctx context.Context, name string) error {
 		return err
 	}
 	if err := s.c.RemoveObject(ctx, s.bucket, name, minio.RemoveObjectOptions{}); err != nil {
-		return s3Error(err)
+		return s.convertError(err)
 	}
 	return nil
 }

@@ -159,6 +159,9 @@ func (s *Store) Get(ctx context.Context, name string, from, length int64, w io.W
 			return 0, err
 		}
 		defer body.Close()
+		if o.Size < 0 {
+			return 0, permanent(errTransformed)
+		}
 		found = Object{Name: name, Size: o.Size, Version: o.Version}
 		want := o.Size - from - before
 		if rest >= 0 {
@@ -181,6 +184,8 @@ func (s *Store) Get(ctx context.Context, name string, from, length int64, w io.W
 	})
 	return found, err
 }
+
+var errTransformed = errors.New("the response has no length, or ignores the range: check that no proxy or Content-Encoding transforms the object")
 
 // output counts what a caller's writer has taken, and keeps its error.
 type output struct {
@@ -309,7 +314,7 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 	}
 	for attempt := 1; ; attempt++ {
 		if s.guard != nil && kind == write {
-			if err := s.guard.permit(withBulk(ctx, false)); err != nil { // other writers may wait for its requests
+			if err := s.guard.permit(context.WithValue(ctx, bulkKey{}, false)); err != nil { // other writers may wait for its requests
 				denied := &Error{Text: short(err.Error()), cause: ctx.Err()}
 				if e, ok := errors.AsType[*Error](err); !ok || !e.Retriable() {
 					denied.cause = errors.Join(errPermanent, ctx.Err())

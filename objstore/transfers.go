@@ -35,7 +35,7 @@ type transfer struct {
 // NewTransfers returns Transfers that hold at most maxBytes at a time. A larger transfer runs alone.
 func NewTransfers(ctx context.Context, maxBytes int64) *Transfers {
 	t := &Transfers{maxBytes: maxBytes, ended: make(chan *transfer, maxTransfers)}
-	t.ctx, t.cancel = context.WithCancelCause(withBulk(ctx, true))
+	t.ctx, t.cancel = context.WithCancelCause(Bulk(ctx))
 	return t
 }
 
@@ -119,8 +119,7 @@ func Each[T any](ctx context.Context, items iter.Seq[T], do func(context.Context
 
 type bulkKey struct{}
 
-func withBulk(ctx context.Context, isBulk bool) context.Context {
-	return context.WithValue(ctx, bulkKey{}, isBulk)
-}
+// Bulk returns a context whose requests have the priority of Transfers, for background work that is not a loop.
+func Bulk(ctx context.Context) context.Context { return context.WithValue(ctx, bulkKey{}, true) }
 
 func isBulk(ctx context.Context) bool { return ctx.Value(bulkKey{}) == true }
