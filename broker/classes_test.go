@@ -61,7 +61,7 @@ func TestLightProducerOvertakesAFloodOfTheSamePrincipal(t *testing.T) {
 var shareRows = map[string]string{
 	"ClientResponses": "Responses to clients", "ReplicaResponses": "Responses to followers", "Cleaner": "Log cleaner", "IndexCache": "Index cache",
 	"CopyBuffer": "Reclamation and sorting", "RecentData": "Recent WAL data", "TierCache": "Indexes of tiered data", "Iceberg": "Iceberg topics",
-	"Diskless": "Diskless topics",
+	"Diskless": "Diskless topics", "TierChunks": "Downloaded tiered records", "Backup": "Backup uploads",
 }
 
 // otherMethods are divided among the request classes, or are no shares.
@@ -91,6 +91,7 @@ func TestSharesAddUpToTheDocumentedTotals(t *testing.T) {
 	shares := sharesOf(t, budget)
 	features := map[string]string{
 		"Recent WAL": "Direct writes add", "tiered": "tiered storage", "Iceberg": "Iceberg topics", "gateway": "gateway listeners", "iskless": "diskless topics",
+		"Backup": "backups",
 	}
 	sums := map[string]int64{}
 	for name, bytes := range shares {

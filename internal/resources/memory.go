@@ -80,6 +80,12 @@ func (m Memory) RecentData() int64 { return int64(m) / 8 }
 // TierCache is the share of cached indexes of tiered data.
 func (m Memory) TierCache() int64 { return min(int64(m)/32, 64<<20) }
 
+// TierChunks is the share of downloaded tiered records.
+func (m Memory) TierChunks() int64 { return min(int64(m)/16, 128<<20) }
+
+// Backup is the share of the chunks that a backup is uploading.
+func (m Memory) Backup() int64 { return min(max(int64(m)/8, 16<<20), 256<<20) }
+
 // Iceberg is the share of translating records and merging data files.
 func (m Memory) Iceberg() int64 { return max(int64(m)/8, 16<<20) }
 
