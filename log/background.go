@@ -13,9 +13,10 @@ package log
 //	index       Pebble's compactions                        L0 has maxIndexSublevels
 //	removal     unlinking files                             maxRemovalBacklog waits to be freed
 //	reading     Read.Background: tiers, backup, checks      it reads slower than producers write
+//	zeroing     spares for the next WAL file                the active file fills faster (wal_zeroer.go)
 //	unhurried   scrubbing, the size of zeros ahead          never
 //
-// All but the last also run at full speed when the disk is nearly full, and while a caller waits for Engine.Compact,
+// All but the last two also run at full speed when the disk is nearly full, and while a caller waits for Engine.Compact,
 // Clean or Retain. Copying can use more than one processor: it runs a job for each maxBacklogGrowth by which it is behind,
 // and all of Options.CopyJobs for a near deadline or a waiting caller.
 

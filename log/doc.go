@@ -68,7 +68,7 @@
 //	Writing         append, flow* (back-pressure), wal_*, publish (applies written frames), positions, truncate*, sync_meter
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       state, epochs, producers*, transactions, repair*
-//	Files           frame, control, position (formats), scan, file_table, file_list, recycle
+//	Files           frame, control, position (formats), scan, file_table, file_list, recycle, wal_zeroer
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
 //	Rewriting       picker, rewrite*, clean*, copy*, sorted* (the file and its commit)

@@ -36,6 +36,7 @@ type Engine struct {
 	flow        flow
 	write       writer
 	sync        syncer
+	zeroer      zeroer
 	seal        sealer
 	maintenance maintenance
 
@@ -153,6 +154,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.unlink.init(e)
 	e.rewrite.init()
 	e.sync.init()
+	e.zeroer.init(e)
 	e.seal.init()
 	e.maintenance.init()
 	if err := e.recover(ctx); err != nil {
@@ -172,7 +174,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 func (e *Engine) start() {
 	e.maintenance.retained = e.env.Clock.Now()
 	e.maintenance.pushed = e.maintenance.retained
-	for _, run := range []func(){e.write.run, e.sync.loop, e.sync.loop, e.seal.run, e.maintenance.run, e.maintenance.reads.run} {
+	for _, run := range []func(){e.write.run, e.sync.loop, e.sync.loop, e.zeroer.run, e.seal.run, e.maintenance.run, e.maintenance.reads.run} {
 		e.wg.Add(1)
 		go func() {
 			defer e.wg.Done()

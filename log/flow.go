@@ -44,7 +44,7 @@ type flow struct {
 	maxQueued   atomic.Int64 // limit of inFlight, for the free disk space
 	window      flowWindow   // limit of inFlight + unsynced
 	inFlight    atomic.Int64 // admitted, not yet written
-	unsynced    atomic.Int64 // written with FlushAlways, not yet synced
+	unsynced    atomic.Int64 // written with FlushAlways or flushDeferred, not yet synced
 	unsealed    atomic.Int64 // in files that are not sealed, the active one included
 
 	// congested is set while an append waits, or an allowance is partly used. Otherwise neither admission nor release takes mu.
@@ -197,7 +197,7 @@ func (f *flow) written(n, unsynced int64) {
 	f.wake()
 }
 
-// synced records a sync that covered n bytes of FlushAlways. Only the syncer calls it.
+// synced records a sync that covered n such bytes. Only the syncer calls it.
 func (f *flow) synced(n int64, took time.Duration) {
 	f.window.observe(n, took)
 	f.unsynced.Add(-n)

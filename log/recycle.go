@@ -76,10 +76,32 @@ func (t *fileTable) retire(id uint32) error {
 func (t *fileTable) wantsSpare(f *file) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := &t.spares
-	return f.kind == fileWAL && !f.mayBeLent() && !f.hasErasures.Load() &&
-		f.end <= s.maxSize && !s.noSpace && len(s.ready)+len(s.renamed) < s.max
+	return f.kind == fileWAL && !f.mayBeLent() && !f.hasErasures.Load() && f.end <= t.spares.maxSize && t.spares.hasSpace()
 }
+
+// nextSpareBytes returns the size of the spare that create would take, or 0, and whether another one may be added.
+func (t *fileTable) nextSpareBytes() (size int64, mayAdd bool) {
+	t.mu.Lock()
+	ready, mayAdd := slices.Clone(t.spares.ready), t.spares.hasSpace()
+	t.mu.Unlock()
+	if len(ready) > 0 {
+		size, _ = t.fs.Size(ready[len(ready)-1]) // create may have taken it
+	}
+	return size, mayAdd
+}
+
+// addSpare keeps a file that has never had another name, and reports whether the limits allow that.
+func (t *fileTable) addSpare(path string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.spares.hasSpace() {
+		return false
+	}
+	t.spares.ready = append(t.spares.ready, path)
+	return true
+}
+
+func (s *spares) hasSpace() bool { return !s.noSpace && len(s.ready)+len(s.renamed) < s.max }
 
 // mayBeLent reports whether a socket may have pages of the file.
 func (f *file) mayBeLent() bool {

@@ -129,7 +129,7 @@ func (u *unlinker) sweep(now time.Time) error {
 		return nil
 	}
 	err := u.e.files.removeSpares() // until the next check of the disk
-	if err == nil && (u.newest != 0 || u.e.write.recycled.Load()) {
+	if err == nil && (u.newest != 0 || u.e.write.spareBytes.Load() > 0) {
 		err = u.e.sealActive()
 	}
 	if err == nil {

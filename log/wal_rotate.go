@@ -108,7 +108,7 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 	if f.staleEnd > 0 {
 		w.e.counts.recycled.Add(1)
 	}
-	w.recycled.Store(f.staleEnd > 0)
+	w.spareBytes.Store(f.staleEnd)
 	w.e.files.dropRemoved(removed)
 	return f, pos, nil
 }

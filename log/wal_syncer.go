@@ -56,7 +56,8 @@ type syncer struct {
 	waiters        int           // goroutines in wait
 	dirtyListID    uint64        // identifies the current logs; see Log.dirtyListID
 	unsynced       int64         // unsynced bytes of logs with FlushAlways
-	lastBytes      [2]int64      // such bytes in the last two syncs, newest first
+	deferred       int64         // bytes of logs with flushDeferred, since the last sync began
+	lastBytes      [2]int64      // FlushAlways bytes in the last two syncs, newest first
 	meanBytes      atomic.Int64  // moving average of such bytes per sync
 	lastTook       time.Duration // how long the last sync took
 	markDue        bool          // see markSynced
@@ -105,15 +106,20 @@ func (s *syncer) markDirty(l *Log, end offset, truncations uint32) {
 	s.logs = append(s.logs, dirtyLog{l, end, truncations})
 }
 
-// published advances writer.publishedEnd to p. bytes is the size of the new appends that wait for a sync.
+// published advances writer.publishedEnd to p. bytes is the size of the new appends that wait for a sync, and deferred that of
+// those which only occupy the flow's window until then.
 //
-// A sync reads both under the lock, so it releases from the flow's window exactly the bytes that it covers. If they were counted later,
+// A sync reads all three under the lock, so it releases from the flow's window exactly the bytes that it covers. If they were counted later,
 // a sync for another caller could cover them first, and no further sync would release them.
-func (s *syncer) published(p position, bytes int64) {
+func (s *syncer) published(p position, bytes, deferred int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unsynced += bytes
+	s.deferred += deferred
 	s.e.write.publishedEnd.Store(uint64(p))
+	if s.deferred >= s.e.flow.window.bytes.Load()/2 {
+		s.requestLocked(p) // or appends would wait for the timer
+	}
 }
 
 // request requests a sync up to p.
@@ -336,7 +342,8 @@ func (s *syncer) syncOnce(spare []dirtyLog) ([]dirtyLog, position) {
 	logs, files := s.logs, slices.Clone(s.files)
 	s.logs = spare
 	s.dirtyListID++
-	appends, bytes := s.newAppends(), s.unsynced
+	appends, bytes, deferred := s.newAppends(), s.unsynced, s.deferred
+	s.deferred = 0
 	s.appendsBefore += appends
 	target := position(s.e.write.publishedEnd.Load())
 	s.mu.Unlock()
@@ -344,7 +351,7 @@ func (s *syncer) syncOnce(spare []dirtyLog) ([]dirtyLog, position) {
 		s.e.fail(err)
 		logs, target = nil, 0
 	} else {
-		s.completeSync(target, appends, bytes)
+		s.completeSync(target, appends, bytes, deferred)
 	}
 	s.mu.Lock()
 	return logs, target
@@ -428,8 +435,9 @@ func (s *syncer) sync(files []*file) error {
 }
 
 // completeSync runs after a successful sync. It advances the durable position to target, and wakes the callers of wait.
-// bytes is how much data of logs with FlushAlways the sync has made durable.
-func (s *syncer) completeSync(target position, appends, bytes int64) {
+// bytes is how much data of logs with FlushAlways the sync has made durable, and deferred the same for flushDeferred.
+func (s *syncer) completeSync(target position, appends, bytes, deferred int64) {
+	s.e.zeroer.observe(bytes, s.lastTook)
 	s.lastBytes = [2]int64{bytes, s.lastBytes[0]}
 	if bytes > 0 {
 		s.meanBytes.Store((3*s.meanBytes.Load() + bytes) / 4)
@@ -453,7 +461,7 @@ func (s *syncer) completeSync(target position, appends, bytes int64) {
 	}
 	s.done.Broadcast()
 	s.mu.Unlock()
-	s.e.flow.synced(bytes, s.lastTook)
+	s.e.flow.synced(bytes+deferred, s.lastTook)
 	for _, f := range done {
 		s.e.files.release(f)
 	}

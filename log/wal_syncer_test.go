@@ -117,3 +117,30 @@ func TestASyncThatPrecedesItsRequestReleasesTheWindow(t *testing.T) {
 		must(t, <-admitted)
 	})
 }
+
+func TestDeferredRecordsOccupyTheWindowUntilTheirSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) {
+			o.FlushPolicy = FlushAlways
+			o.FileBytes = 16 * minWindow
+		})
+		l := mustLog(t, e, topic(1, 0))
+		flush(t, e)
+		synctest.Wait()
+		e.flow.window.bytes.Store(minWindow)
+		l.DeferSyncs(true)
+		g := w.syncGate(nil)
+		mustAppend(t, l, spec{size: minWindow})
+		<-g.at // although the clock stands still
+		synctest.Wait()
+		if e.flow.hasCapacity(flowProducer) {
+			t.Error("a whole window is unsynced, and further appends are admitted")
+		}
+		close(g.pass)
+		synctest.Wait()
+		if n := e.flow.unsynced.Load(); n != 0 {
+			t.Errorf("%d bytes occupy the window after their sync", n)
+		}
+	})
+}

@@ -91,13 +91,13 @@ type writer struct {
 
 	// The active file.
 	active       *file
-	pos          int64       // end of its last frame
-	preallocated int64       // disk space is preallocated up to this position
-	zeroed       int64       // zeros are written from pos up to this position, if it is larger
-	broken       bool        // a write hit a full disk and may have left garbage after pos, so the next frame needs a new file
-	first        []byte      // payload of its first frame; the memory is reused
-	linksChecked time.Time   // when it was last known to have one name
-	recycled     atomic.Bool // the file was a spare (recycle.go)
+	pos          int64        // end of its last frame
+	preallocated int64        // disk space is preallocated up to this position
+	zeroed       int64        // zeros are written from pos up to this position, if it is larger
+	broken       bool         // a write hit a full disk and may have left garbage after pos, so the next frame needs a new file
+	first        []byte       // payload of its first frame; the memory is reused
+	linksChecked time.Time    // when it was last known to have one name
+	spareBytes   atomic.Int64 // its size as a spare, or 0 (recycle.go)
 
 	sequence     uint64        // of the last frame
 	publishedEnd atomic.Uint64 // end of the last published frame
@@ -124,6 +124,7 @@ type writer struct {
 	notify      []func()      // listeners to call
 	wantSync    bool          // request a sync
 	unsynced    int64         // bytes of logs with FlushAlways
+	deferred    int64         // bytes of logs with flushDeferred, in the current call of publish
 	syncWithin  time.Duration // request a sync after this time at the latest; 0: none
 	hasRecords  bool          // the unsynced bytes are not all references of diskless topics
 	otherPolicy bool          // the group has data of logs without FlushAlways
@@ -519,6 +520,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 	}
 	e.counts.frames.Add(int64(len(plans)))
 	unsyncedBefore := w.unsynced
+	w.deferred = 0
 	for i := range plans {
 		p := &plans[i]
 		w.payloads = w.payloads[:0]
@@ -541,7 +543,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 	//     appends would stay unacknowledged until some later write caused another sync.
 	//   - It must precede the callbacks below. A goroutine that they wake may wait for a sync up to publishedEnd, and
 	//     relies on that position to include its own frame.
-	e.sync.published(at(w.active.id, w.pos), w.unsynced-unsyncedBefore)
+	e.sync.published(at(w.active.id, w.pos), w.unsynced-unsyncedBefore, w.deferred)
 	released := int64(0)
 	for i := range plans {
 		for j := plans[i].head; j != noItem; j = items[j].next {
@@ -553,7 +555,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 			}
 		}
 	}
-	e.flow.written(released, w.unsynced-unsyncedBefore)
+	e.flow.written(released, w.unsynced-unsyncedBefore+w.deferred)
 	clear(w.payloads)
 	for i, f := range w.notify {
 		f()
@@ -596,6 +598,7 @@ func (w *writer) publishData(p *framePlan) {
 		w.wantSyncWithin(interval)
 	case flushDeferred:
 		w.wantSyncWithin(deferredSyncDelay)
+		w.deferred += int64(p.header.length)
 	}
 	if policy != FlushAlways {
 		w.otherPolicy = true

@@ -1,0 +1,160 @@
+package log
+
+// Zeroed spares
+//
+// A sync that covers new blocks also waits for the file system's journal: on ext4, three writes in a row instead of one. A recycled file
+// avoids that, but a young or growing directory has none. Zeros ahead of the frames (writer.zeroTarget) only make such syncs rarer, and each
+// of them longer. So while producers spend their time in small, slow syncs, a background task fills a spare with zeros for the next WAL
+// file. It is a spare like any other (recycle.go), also if a crash leaves it incomplete.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+const (
+	// Zeros pay for syncs that take at least minZeroedSyncTime, and whose data would take less time than the journal.
+	minZeroedSyncTime  = 500 * time.Microsecond
+	maxZeroedSyncBytes = 128 << 10
+	// A spare is zeroed when zeroerWindow such syncs have taken a quarter of the time.
+	zeroerWindow = 64
+	// minZeroPiece occupies a cloud volume about as long as the smallest operation does.
+	minZeroPiece = 32 << 10
+	// zerosPerByte bounds the waste if files end early.
+	zerosPerByte = 2
+)
+
+type zeroer struct {
+	e      *Engine
+	wanted chan struct{}
+	credit atomic.Int64 // bytes of zeros that may be written
+
+	// Used by the goroutine that syncs.
+	windowStart time.Time
+	syncs       int
+	syncing     time.Duration
+}
+
+func (z *zeroer) init(e *Engine) {
+	z.e = e
+	z.wanted = make(chan struct{}, 1)
+	z.credit.Store(z.maxCredit())
+}
+
+// maxCredit is enough to replace the active file, for the next one, and for two that end early.
+func (z *zeroer) maxCredit() int64 { return 4 * z.e.opts.FileBytes }
+
+// observe records a sync. bytes is the size of the appends that have waited for it.
+func (z *zeroer) observe(bytes int64, took time.Duration) {
+	if z.credit.Load() < z.maxCredit() {
+		z.credit.Add(zerosPerByte * bytes)
+	}
+	if bytes == 0 || bytes > maxZeroedSyncBytes || took < minZeroedSyncTime {
+		return
+	}
+	now := z.e.env.Clock.Now()
+	if z.syncs == 0 {
+		z.windowStart, z.syncing = now.Add(-took), 0
+	}
+	z.syncing += took
+	z.syncs = (z.syncs + 1) % zeroerWindow
+	if z.syncs == 0 && z.syncing >= now.Sub(z.windowStart)/4 {
+		select {
+		case z.wanted <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (z *zeroer) run() {
+	e := z.e
+	if e.opts.WALIO != WALDirect && !env.SuitsDirectWrites(e.fs, e.dir) {
+		return // the file system may not overwrite in place
+	}
+	for {
+		select {
+		case <-e.maintenance.stop:
+			return
+		case <-z.wanted:
+		}
+		if z.credit.Load() >= e.opts.FileBytes && z.needed() {
+			z.addSpare()
+		}
+		if size, _ := e.files.nextSpareBytes(); z.suffices(size) && z.writerAllocates() {
+			e.write.rotateNow.Store(true)
+		}
+	}
+}
+
+// suffices is false for the spare of a file that has ended early.
+func (z *zeroer) suffices(spareBytes int64) bool { return spareBytes >= z.e.opts.FileBytes/4*3 }
+
+func (z *zeroer) writerPos() int64 { return position(z.e.write.publishedEnd.Load()).off() }
+
+// writerAllocates reports whether the active file gets new blocks, and will for much longer.
+func (z *zeroer) writerAllocates() bool {
+	spareBytes := z.e.write.spareBytes.Load()
+	return !z.suffices(spareBytes) && z.writerPos() >= spareBytes
+}
+
+func (z *zeroer) needed() bool {
+	size, mayAdd := z.e.files.nextSpareBytes()
+	return mayAdd && !z.suffices(size) && z.e.usable() == nil && !z.e.disk.low.Load()
+}
+
+func (z *zeroer) addSpare() {
+	e := z.e
+	z.credit.Add(-e.opts.FileBytes)
+	path := filepath.Join(e.files.dir, fmt.Sprintf("zeros-%d-%d%s", e.write.lastFile.Load(), e.env.Clock.Now().UnixNano(), spareSuffix))
+	complete, err := z.write(path)
+	if err != nil || !complete || !e.files.addSpare(path) {
+		err = errors.Join(err, e.files.removeGradually(path))
+	}
+	if err != nil && e.usable() == nil {
+		e.reportRetriable("zero a spare WAL file", err)
+	}
+}
+
+// write bypasses the page cache. Its pieces grow with the syncs, so that it keeps up with the WAL but delays no sync by much.
+func (z *zeroer) write(path string) (complete bool, err error) {
+	e := z.e
+	size := e.opts.FileBytes &^ (env.BlockSize - 1)
+	created, err := e.fs.Create(path)
+	if err != nil {
+		return false, err
+	}
+	if err := cmp.Or(created.Preallocate(0, size), created.Close()); err != nil {
+		return false, err
+	}
+	f, err := e.fs.OpenDirect(path)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	var pos int64
+	task := e.background.scheduler.NewTask(func() float64 {
+		if z.writerAllocates() || z.writerPos() > pos {
+			return 1
+		}
+		return 0
+	})
+	zeros := env.AlignedBuffer(2 * maxZeroedSyncBytes)
+	for pos < size {
+		if !z.needed() {
+			return false, nil
+		}
+		piece := min(max(2*e.sync.meanBytes.Load()&^(env.BlockSize-1), minZeroPiece), int64(len(zeros)), size-pos)
+		task.Do(func() { _, err = f.WriteVAt([][]byte{zeros[:piece]}, pos) })
+		if err != nil {
+			return false, err
+		}
+		pos += piece
+	}
+	return true, f.SyncData()
+}
