@@ -19,10 +19,14 @@ const threeNodes = "-x3"
 
 // startCluster starts a cluster and returns its first node, which owns the others.
 func (subject subject) startCluster(ctx context.Context, s settings) (*running, error) {
-	places, err := clusterPlaces(s.dir, 3)
+	places, err := clusterPlaces(s.dir, s.dir, s.dir)
 	if err != nil {
 		return nil, err
 	}
+	return subject.startClusterAt(ctx, s, places)
+}
+
+func (subject subject) startClusterAt(ctx context.Context, s settings, places []place) (*running, error) {
 	nodes := make([]*running, len(places))
 	errs := make([]error, len(places))
 	var starting sync.WaitGroup
@@ -30,7 +34,7 @@ func (subject subject) startCluster(ctx context.Context, s settings) (*running, 
 		starting.Go(func() { nodes[i], errs[i] = subject.startAt(ctx, s, p) }) // each waits for the quorum
 	}
 	starting.Wait()
-	err = errors.Join(errs...)
+	err := errors.Join(errs...)
 	if nodes = slices.DeleteFunc(nodes, func(n *running) bool { return n == nil }); len(nodes) == 0 {
 		return nil, err
 	}
@@ -45,9 +49,10 @@ func (subject subject) startCluster(ctx context.Context, s settings) (*running, 
 	return first, nil
 }
 
-func clusterPlaces(parent string, n int) (places []place, err error) {
+// clusterPlaces returns a place below each of the directories.
+func clusterPlaces(parents ...string) (places []place, err error) {
 	var voters []string
-	for id := 1; id <= n; id++ {
+	for i, parent := range parents {
 		p, err := newPlace(parent)
 		if err != nil {
 			for _, p := range places {
@@ -55,9 +60,9 @@ func clusterPlaces(parent string, n int) (places []place, err error) {
 			}
 			return nil, err
 		}
-		p.nodeID = id
+		p.nodeID = i + 1
 		places = append(places, p)
-		voters = append(voters, fmt.Sprintf("%d@%s", id, p.address(1)))
+		voters = append(voters, fmt.Sprintf("%d@%s", p.nodeID, p.address(1)))
 	}
 	for i := range places {
 		places[i].voters = strings.Join(voters, ",")

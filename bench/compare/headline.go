@@ -1,6 +1,6 @@
 package main
 
-// The headline: the README's table, the chart and the first tables of docs/benchmarks.md and bench/results.md, generated from saved results.
+// The headline: the chart and the steady state's tables of docs/benchmarks.md and bench/results.md, generated from saved results.
 
 import (
 	"fmt"
@@ -13,12 +13,10 @@ import (
 )
 
 const (
-	headlineBegin = "<!-- begin: make bench-headline -->\n"
-	headlineEnd   = "<!-- end: make bench-headline -->\n"
-	readmePath    = "README.md"
-	manualPath    = "docs/benchmarks.md"
-	detailsPath   = "bench/results.md"
-	chartPath     = "docs/benchmarks.svg"
+	readmePath  = "README.md"
+	manualPath  = "docs/benchmarks.md"
+	detailsPath = "bench/results.md"
+	chartPath   = "docs/benchmarks.svg"
 
 	minHeadlineRounds = 5
 )
@@ -69,30 +67,40 @@ func (h *headline) checkSteadyState() error {
 	return nil
 }
 
-// publishHeadline rewrites the chart and the generated parts of three pages in a checkout. Incomplete results change nothing.
+// publishHeadline rewrites the chart and the generated parts of two pages in a checkout. Incomplete results change nothing.
 func publishHeadline(checkout, results string) (err error) {
 	h := &headline{}
 	if h.outcomes, h.conditions, err = loadResults(results, sustainedRows()); err != nil {
 		return err
 	}
-	files := map[string]string{readmePath: h.summary(), manualPath: h.medians(), detailsPath: h.details(), chartPath: h.chart()}
+	sections, chart := map[string]string{manualPath: h.medians(), detailsPath: h.details()}, h.chart()
 	if len(h.missing) > 0 {
 		return fmt.Errorf("the headline needs rows that were not measured beside Kafka for at least %d rounds: %s", minHeadlineRounds, strings.Join(h.missing, ", "))
 	}
 	if err := h.checkSteadyState(); err != nil {
 		return err
 	}
-	for _, page := range []string{readmePath, manualPath, detailsPath} {
+	if err := replaceSections(checkout, "bench-headline", sections); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(checkout, chartPath), []byte(chart), 0o644)
+}
+
+// replaceSections rewrites the part of each page that a make target generates. If a page lacks it, none changes.
+func replaceSections(checkout, target string, sections map[string]string) error {
+	begin, end := "<!-- begin: make "+target+" -->\n", "<!-- end: make "+target+" -->\n"
+	files := map[string]string{}
+	for page, section := range sections {
 		text, err := os.ReadFile(filepath.Join(checkout, page))
 		if err != nil {
 			return err
 		}
-		before, rest, _ := strings.Cut(string(text), headlineBegin)
-		_, after, ok := strings.Cut(rest, headlineEnd)
+		before, rest, _ := strings.Cut(string(text), begin)
+		_, after, ok := strings.Cut(rest, end)
 		if !ok {
-			return fmt.Errorf("%s has no section from %q to %q", page, headlineBegin, headlineEnd)
+			return fmt.Errorf("%s has no section from %q to %q", page, begin, end)
 		}
-		files[page] = before + headlineBegin + files[page] + headlineEnd + after
+		files[page] = before + begin + section + end + after
 	}
 	for path, text := range files {
 		if err := os.WriteFile(filepath.Join(checkout, path), []byte(text), 0o644); err != nil {
@@ -100,15 +108,6 @@ func publishHeadline(checkout, results string) (err error) {
 		}
 	}
 	return nil
-}
-
-// spread formats the range of a column's ratios over the codecs.
-func (h *headline) spread(name string, column int) string {
-	var ratios []float64
-	for _, codec := range stockCodecs {
-		ratios = append(ratios, h.figure(codec.name, name, column).toKafka[column].Median)
-	}
-	return fmt.Sprintf("%.2fx to %.2fx", slices.Min(ratios), slices.Max(ratios))
 }
 
 // latencies formats the median and the p99 of both sides.
@@ -132,25 +131,6 @@ func (h *headline) method() string {
 		rounds = fmt.Sprint(fewest, " to ", rounds)
 	}
 	return fmt.Sprintf("A ratio divides the medians of %s; parentheses show the range of single rounds.\n%s\n", rounds, h.conditions)
-}
-
-// summary is the README's part.
-func (h *headline) summary() string {
-	var b strings.Builder
-	b.WriteString("| Load | Throughput vs. Kafka | Broker CPU per record vs. Kafka | Produce latency, median / p99 |\n|---|---|---|---|\n")
-	fmt.Fprintf(&b, "| Kafka's `ProducerPerformance`, by codec | %s | %s | |\n", h.spread(recordsSec, ours), h.spread(cpuRecord, ours))
-	fmt.Fprintf(&b, "| The same with the opt-in [sampled validation](docs/validation.md), which checks less than Kafka | %s | %s | |\n",
-		h.spread(recordsSec, sampledColumn), h.spread(cpuRecord, sampledColumn))
-	fmt.Fprintf(&b, "| `ProducerPerformance` with lz4, three nodes and three replicas | %s | %s | |\n",
-		h.ratio("x3-lz4", recordsSec, ours), h.ratio("x3-lz4", cpuRecord, ours))
-	fmt.Fprintf(&b, "| Kafka's `ConsumerPerformance`, by codec | %s | %s | |\n", h.spread(consumedSec, ours), h.spread(cpuConsumed, ours))
-	fmt.Fprintf(&b, "| `ProducerPerformance` at 10,000 records/s | Fixed rate | %s | %s |\n", h.ratio("latency", cpuRecord, ours), h.latencies("latency", 0))
-	fmt.Fprintf(&b, "| Fleet: %s | Fixed rate | %s | %s |\n", fleetTitle, h.ratio("fleet", cpuRequest, ours), h.latencies("fleet", 1))
-	fmt.Fprintf(&b, "| Saturation: StreamBus's load driver replays an lz4 batch | %s, %s records/s | %s | |\n",
-		h.ratio("replay", recordsSec, ours), thousands(h.figure("replay", recordsSec, ours).value[ours].Median), h.ratio("replay", cpuRecord, ours))
-	b.WriteString("\nThis is the steady state: with small segments and short retention, both brokers delete as much as they receive, and StreamBus sorts small\n" +
-		"batches. CPU and latency include that work.\n")
-	return b.String() + h.method()
 }
 
 // medians is the part of docs/benchmarks.md.

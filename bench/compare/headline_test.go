@@ -17,7 +17,11 @@ type headlineFixture struct {
 	outcomes          []outcome
 }
 
-const unpublished = "before\n" + headlineBegin + "outdated\n" + headlineEnd + "after\n"
+const (
+	headlineBegin = "<!-- begin: make bench-headline -->\n"
+	headlineEnd   = "<!-- end: make bench-headline -->\n"
+	unpublished   = "<!-- begin: make bench-everyday -->\n<!-- end: make bench-everyday -->\nbefore\n" + headlineBegin + "outdated\n" + headlineEnd + "after\n"
+)
 
 func newHeadlineFixture(t *testing.T) headlineFixture {
 	f := headlineFixture{checkout: t.TempDir(), results: t.TempDir()}
@@ -54,12 +58,8 @@ func TestHeadlineIsPublishedFromSavedResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	for page, wanted := range map[string][]string{
-		readmePath: {
-			"before\n" + headlineBegin + "|", "0.10x to 0.50x", "checks less than Kafka | 0.05x to 0.25x | 0.05x to 0.25x |",
-			"three replicas | 0.90x (0.90 to 0.90) | 0.90x (0.90 to 0.90)", "6 / 6 ms (Kafka: 10 / 10)",
-			"4 KB | Fixed rate | 0.70x (0.70 to 0.70) | 7.0 / 7.0 ms (Kafka: 10.0 / 10.0)", "of 5 rounds;", "conditions\n" + headlineEnd + "after\n",
-		},
 		manualPath: {
+			"before\n" + headlineBegin + "StreamBus", "of 5 rounds;", "4 KB | 7.0 / 7.0 ms (Kafka: 10.0 / 10.0) | 0.70x (0.70 to 0.70) |",
 			"| Produce, lz4 | 2 | 10 | 2.00 | 10.00 | 0.20x (0.20 to 0.20) |", "| Consume, gzip | 5 | 10 | 5.000 | 10.000 | 0.50x (0.50 to 0.50) |",
 			"| 10,000 records/s | 6 / 6 ms (Kafka: 10 / 10) | 0.60x (0.60 to 0.60) |", "conditions\n\n| Load", headlineEnd + "after\n",
 		},
@@ -88,7 +88,7 @@ func TestHeadlineRatiosAgreeWithItsMedians(t *testing.T) {
 	if got, want := h.details(), "| 15.00 µs (10.00 to 17.00) | 14.00 µs (8.00 to 20.00) | 1.07 (0.75 to 2.00) |"; !strings.Contains(got, want) {
 		t.Errorf("no %q in\n%s", want, got)
 	}
-	if got, want := h.summary(), "| 1.07x (0.75 to 2.00) |"; !strings.Contains(got, want) {
+	if got, want := h.medians(), "| 1.07x (0.75 to 2.00) |"; !strings.Contains(got, want) {
 		t.Errorf("no %q in\n%s", want, got)
 	}
 }

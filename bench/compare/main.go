@@ -6,9 +6,9 @@
 // directory and settings; compare stops it and removes its data. Maven downloads Kafka's jars once, into a cache directory.
 //
 // Read this file first, then subject.go (who is compared), round.go (with what load), report.go (the table); for -targets
-// suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work), headline.go (the README);
+// suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work), headline.go (the manual);
 // for -growth (`make bench-growth`) growth.go; for -diskless (`make bench-diskless`) diskless.go; for -nodes (`make bench-cluster`)
-// many_nodes.go.
+// many_nodes.go; for -everyday (`make bench-everyday`) everyday.go.
 package main
 
 import (
@@ -84,12 +84,14 @@ func main() {
 	flag.StringVar(&s.device, "device", "", "a description of the device of -dir, for the report")
 	flag.StringVar(&s.out, "out", "-", "file for the table; -: standard output")
 	flag.StringVar(&s.results, "results", "", "-targets: a directory in which each row's result is saved")
-	checkout := flag.String("headline", "", "rewrite the README's figures and chart, docs/benchmarks.md and bench/results.md in this checkout from -results, and measure nothing")
+	checkout := flag.String("headline", "", "rewrite the published figures of the sustained rows, or of -everyday, in this checkout from -results, and measure nothing")
 	flag.StringVar(&s.perfDir, "perf", "", "-targets: an existing directory for perf's profiles of StreamBus in each row's last round")
 	s.overrides.addFlags("", "StreamBus")
 	s.beforeOverrides.addFlags("before-", "the baseline, which without -before is the same binary")
 	var diskless disklessPlan
 	diskless.addFlags()
+	var everyday everydayPlan
+	everyday.addFlags()
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "compare: unexpected argument %q\n", flag.Arg(0))
@@ -102,10 +104,14 @@ func main() {
 	switch {
 	case *checkout != "" && (*targets || s.results == ""):
 		err = errors.New("-headline needs -results, and excludes -targets")
+	case *checkout != "" && everyday.rows != "":
+		err = publishEveryday(*checkout, s.results)
 	case *checkout != "":
 		err = publishHeadline(*checkout, s.results)
 	case *ownDisk != "":
-		err = runOnDisk(ctx, disk.Kind(*ownDisk), s.dir)
+		err = runOnDisk(ctx, disk.Kind(*ownDisk), s.dir, everyday)
+	case everyday.rows != "":
+		err = s.everyday(ctx, everyday, plan)
 	case *growth != "":
 		err = s.growth(ctx, *growth, causes)
 	case *nodes != "":
@@ -123,8 +129,8 @@ func main() {
 	}
 }
 
-// runOnDisk runs this program again, with a new file system as its directory.
-func runOnDisk(ctx context.Context, kind disk.Kind, parent string) error {
+// runOnDisk runs this program again, with a new file system as its directory. For -everyday that repeats until each node has one.
+func runOnDisk(ctx context.Context, kind disk.Kind, parent string, everyday everydayPlan) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -133,8 +139,16 @@ func runOnDisk(ctx context.Context, kind disk.Kind, parent string) error {
 	if kind == disk.Cloud {
 		command = append(command, "-size=560000000") // unless given; the disk is too small for WAL files of the default size
 	}
-	return kind.Run(ctx, parent, func(mountPoint string) []string {
-		return slices.Concat(command, os.Args[1:], []string{"-disk=", "-dir=" + mountPoint, "-device=" + kind.Description()})
+	perNode := everyday.rows != ""
+	return kind.Run(ctx, parent, perNode, func(mountPoint string) []string {
+		args := slices.Concat(command, os.Args[1:], []string{"-device=" + kind.Description()})
+		if perNode {
+			args = append(args, "-node-dir="+mountPoint)
+		}
+		if perNode && len(everyday.nodeDirs)+1 < everyday.nodes {
+			return args
+		}
+		return append(args, "-disk=", "-dir="+mountPoint)
 	})
 }
 

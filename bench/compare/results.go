@@ -19,18 +19,21 @@ func resultFile(dir, row string) string { return filepath.Join(dir, row+".json")
 
 // saveResult replaces the row's saved result. After a failure it removes it, so that an older one is not published in its place.
 func saveResult(dir, conditions string, o outcome) error {
-	path := resultFile(dir, o.row.name)
 	if o.err != nil {
-		return ignoreGone(os.Remove(path))
+		return ignoreGone(os.Remove(resultFile(dir, o.row.name)))
 	}
-	text, err := json.MarshalIndent(savedRow{conditions, o.pairs}, "", " ")
+	return saveJSON(dir, o.row.name, savedRow{conditions, o.pairs})
+}
+
+func saveJSON(dir, name string, result any) error {
+	text, err := json.MarshalIndent(result, "", " ")
 	if err != nil {
-		return fmt.Errorf("save %s: %w", o.row.name, err)
+		return fmt.Errorf("save %s: %w", name, err)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(path, text, 0o644)
+	return os.WriteFile(resultFile(dir, name), text, 0o644)
 }
 
 // loadResults returns the saved outcomes of rows, leaving out those without one, and the conditions that all of them must share.

@@ -19,7 +19,7 @@ import (
 var stockLoad []byte
 
 // stockClient runs Kafka's ProducerPerformance and ConsumerPerformance with the clients' default settings.
-type stockClient struct{ *javaLoad }
+type stockClient struct{ *loadProcess }
 
 func (u *suite) stockClient(ctx context.Context) (c stockClient, err error) {
 	if u.stock != nil {

@@ -149,14 +149,13 @@ func kafkaCommand(s settings, p place) *exec.Cmd {
 
 func properties(p place) string { return filepath.Join(p.dir, "server.properties") }
 
-// formatKafka formats the directory. Where extra names a property again, it holds.
-func formatKafka(extra string, more ...string) func(context.Context, settings, place) error {
-	return func(ctx context.Context, s settings, p place) error {
-		quorum, mode := "node.id=1\ncontroller.quorum.bootstrap.servers="+p.address(1), []string{"--standalone"}
-		if p.voters != "" {
-			quorum, mode = fmt.Sprintf("node.id=%d\ncontroller.quorum.voters=%s", p.nodeID, p.voters), nil
-		}
-		text := fmt.Sprintf(`process.roles=broker,controller
+// writeProperties writes a server.properties. Where extra names a property again, it holds.
+func writeProperties(p place, extra string) error {
+	quorum := "node.id=1\ncontroller.quorum.bootstrap.servers=" + p.address(1)
+	if p.voters != "" {
+		quorum = fmt.Sprintf("node.id=%d\ncontroller.quorum.voters=%s", p.nodeID, p.voters)
+	}
+	text := fmt.Sprintf(`process.roles=broker,controller
 %[5]s
 listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s
 advertised.listeners=PLAINTEXT://%[1]s
@@ -168,8 +167,18 @@ transaction.state.log.min.isr=1
 share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 %[4]s`, p.address(0), p.address(1), filepath.Join(p.dir, "data"), extra, quorum)
-		if err := os.WriteFile(properties(p), []byte(text), 0o600); err != nil {
+	return os.WriteFile(properties(p), []byte(text), 0o600)
+}
+
+// formatKafka writes the properties, and formats the directory.
+func formatKafka(extra string, more ...string) func(context.Context, settings, place) error {
+	return func(ctx context.Context, s settings, p place) error {
+		if err := writeProperties(p, extra); err != nil {
 			return err
+		}
+		var mode []string
+		if p.voters == "" {
+			mode = []string{"--standalone"}
 		}
 		args := []string{
 			"-cp", filepath.Join(s.jars, "*"), "kafka.tools.StorageTool", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", properties(p),

@@ -91,8 +91,8 @@ type suite struct {
 	meter  meter                    // of the current round
 	warms  bool                     // the round does not count
 	primed *running                 // the last Kafka that primeKafka has loaded
-	java   *javaLoad                // nil until a row needs it
-	stock  *javaLoad                // likewise
+	java   *loadProcess             // nil until a row needs it
+	stock  *loadProcess             // likewise
 }
 
 // targets runs the rows, and writes the table anew after each of them. The error is about rows that could not be measured, not
@@ -329,7 +329,7 @@ func (u *suite) endAll(failed bool) (err error) {
 			err = errors.Join(err, fmt.Errorf("%s: %w", side, e))
 		}
 	}
-	for _, jvm := range []*javaLoad{u.java, u.stock} {
+	for _, jvm := range []*loadProcess{u.java, u.stock} {
 		if jvm != nil {
 			err = errors.Join(err, jvm.end())
 		}

@@ -1,20 +1,14 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"time"
 
 	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/bench/internal/kafkajars"
 )
 
 // The transaction benchmarks use Kafka's Java client, because its backoff between transactions affects real applications.
@@ -28,72 +22,8 @@ type transactionOptions struct {
 	offsets   bool // each transaction also commits an offset
 }
 
-// javaLoad is a JVM that runs a load for each line of its input.
-type javaLoad struct {
-	cmd   *exec.Cmd
-	dir   string
-	stdin io.WriteCloser
-	lines chan string // closed when the JVM has ended
-}
-
-// startJavaLoad has the JVM compile the load from its source. Its classes are those of Kafka's jars.
-func (s *settings) startJavaLoad(ctx context.Context, name string, code []byte, options ...string) (*javaLoad, error) {
-	if err := kafkajars.Fetch(ctx, s.jars, s.log); err != nil {
-		return nil, err
-	}
-	dir, err := os.MkdirTemp(s.dir, "streambus-load-")
-	if err != nil {
-		return nil, err
-	}
-	source := filepath.Join(dir, name)
-	j := &javaLoad{dir: dir, lines: make(chan string, 1)}
-	j.cmd = exec.Command("java", append(options, "-cp", filepath.Join(s.jars, "*"), source)...)
-	j.cmd.Stderr = s.log
-	out, err := j.cmd.StdoutPipe()
-	if err == nil {
-		j.stdin, err = j.cmd.StdinPipe()
-	}
-	if err == nil {
-		err = os.WriteFile(source, code, 0o600)
-	}
-	if err == nil {
-		err = j.cmd.Start()
-	}
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
-	go func() {
-		defer close(j.lines)
-		for in := bufio.NewScanner(out); in.Scan(); {
-			j.lines <- in.Text()
-		}
-	}()
-	return j, nil
-}
-
-// end kills the JVM, which has nothing to keep.
-func (j *javaLoad) end() error {
-	_ = j.cmd.Process.Kill()
-	for range j.lines {
-	}
-	_ = j.cmd.Wait()
-	return os.RemoveAll(j.dir)
-}
-
-func (j *javaLoad) line(ctx context.Context) (string, error) {
-	select {
-	case <-ctx.Done():
-		return "", ctx.Err()
-	case line, ok := <-j.lines:
-		if !ok {
-			return "", errors.New("the load generator's JVM exited")
-		}
-		return line, nil
-	}
-}
-
 // run puts one load on a topic, and reads the broker's CPU time when measuring begins and ends.
-func (j *javaLoad) run(ctx context.Context, t bench.Target, o transactionOptions, warmUp, duration time.Duration) (*bench.Result, error) {
+func (j *loadProcess) run(ctx context.Context, t bench.Target, o transactionOptions, warmUp, duration time.Duration) (*bench.Result, error) {
 	if _, err := fmt.Fprintln(j.stdin, t.Bootstrap[0], t.Topic, o.producers, o.offsets, warmUp.Milliseconds(), duration.Milliseconds()); err != nil {
 		return nil, err
 	}

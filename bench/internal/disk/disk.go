@@ -54,8 +54,9 @@ exec "$@"
 `
 )
 
-// Run creates a file system below parent, and runs the command line that command returns for its mount point.
-func (k Kind) Run(ctx context.Context, parent string, command func(mountPoint string) []string) (err error) {
+// Run creates a file system below parent, and runs the command line that command returns for its mount point. A small cloud disk takes half
+// the memory.
+func (k Kind) Run(ctx context.Context, parent string, small bool, command func(mountPoint string) []string) (err error) {
 	if k != Journal && k != Cloud {
 		return fmt.Errorf("unknown disk %q (allowed: %s, %s)", k, Journal, Cloud)
 	}
@@ -79,8 +80,11 @@ func (k Kind) Run(ctx context.Context, parent string, command func(mountPoint st
 	cmd := exec.CommandContext(ctx, "unshare", append(args, command(mountPoint)...)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	if k == Cloud {
-		return runWithServer(cmd)
+	switch {
+	case k == Journal:
+		return cmd.Run()
+	case small:
+		return runWithServer(cmd, cloudBytes/2)
 	}
-	return cmd.Run()
+	return runWithServer(cmd, cloudBytes)
 }

@@ -56,14 +56,14 @@ type server struct {
 
 // runWithServer runs a command that mounts descriptor 3, and serves the mount until it is gone. This process stays outside the command's
 // namespace: if it held the last reference to the mount, its exit would wait for its own replies.
-func runWithServer(cmd *exec.Cmd) error {
+func runWithServer(cmd *exec.Cmd, size int) error {
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open /dev/fuse: %w", err)
 	}
 	device := os.NewFile(uintptr(fd), "/dev/fuse")
 	defer device.Close()
-	data, err := unix.Mmap(-1, 0, cloudBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	data, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return fmt.Errorf("allocate the cloud disk: %w", err)
 	}
@@ -142,11 +142,11 @@ func (s *server) step(buffer []byte) error {
 
 func (s *server) handle(request []byte) error {
 	r := reply{request: native.Uint64(request[8:])}
-	in := request[inHeaderBytes:]
+	in, size := request[inHeaderBytes:], uint64(len(s.data))
 	switch op := native.Uint32(request[4:]); op {
 	case opRead, opWrite:
-		offset := min(native.Uint64(in[8:]), cloudBytes)
-		r.body = s.data[offset:min(offset+uint64(native.Uint32(in[16:])), cloudBytes)]
+		offset := min(native.Uint64(in[8:]), size)
+		r.body = s.data[offset:min(offset+uint64(native.Uint32(in[16:])), size)]
 		r.due = s.queue.admit(time.Now(), len(r.body))
 		if op == opWrite {
 			r.body = native.AppendUint64(nil, 0) // fuse_write_out
@@ -158,7 +158,7 @@ func (s *server) handle(request []byte) error {
 		s.mounted.Store(true)
 		r.body = initOut()
 	case opGetattr:
-		r.body = attrOut()
+		r.body = attrOut(size)
 	case opOpen:
 		const directIO = 1
 		r.body = make([]byte, 16) // fuse_open_out
@@ -190,11 +190,11 @@ func initOut() []byte {
 }
 
 // attrOut returns the file's fuse_attr_out.
-func attrOut() []byte {
+func attrOut(size uint64) []byte {
 	b := make([]byte, 104)
 	native.PutUint64(b[0:], 1<<30) // seconds for which it is valid
 	native.PutUint64(b[16:], 1)    // inode
-	native.PutUint64(b[24:], cloudBytes)
+	native.PutUint64(b[24:], size)
 	native.PutUint32(b[76:], unix.S_IFREG|0o600)
 	native.PutUint32(b[80:], 1) // links
 	return b
