@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,7 @@ type pendingAppend struct {
 	acks       int16
 	nextOffset kafkaproto.Offset // the offset after the append's last record
 	deadline   time.Duration     // on the clock of Manager.elapsed
+	records    []byte            // the batches, or their references, while they are valid; see recordRejection
 	release    func()
 	done       func(AppendResult)
 	result     AppendResult
@@ -53,6 +55,7 @@ func newPendingAppend(p *Partition, r *AppendRequest) *pendingAppend {
 	pd.p, pd.acks, pd.release, pd.done, pd.publisher = p, r.Acks, r.Release, r.Done, r.Here
 	pd.deadline = p.manager.elapsed() + max(r.Timeout, 0)
 	pd.result, pd.times = emptyResult, r.Times
+	pd.records = r.Records
 	pd.refs.Store(2)
 	if pd.client = r.Client; pd.client {
 		count := p.topic.Load().traffic.produces.Add(1)
@@ -122,8 +125,19 @@ func (p *Partition) failUnwritten(pd *pendingAppend, err error) {
 	failed.completeAll()
 }
 
-// reject completes an append that the log has not accepted with an error. It also drops the log's reference.
+// recordRejection keeps a producer's later batches from overtaking its retry of this one (log.Log.Refused). reject calls it. A caller that
+// orders batches under a lock must also do so itself, before it releases that lock. The header of a corrupt batch cannot be trusted.
+func (pd *pendingAppend) recordRejection(err error) {
+	code, ok := errors.AsType[*kafkaproto.Error](err)
+	if ok && code.Retriable && pd.client && !errors.Is(err, kafkaproto.ErrCorruptMessage) {
+		pd.p.log().Refused(pd.records)
+	}
+	pd.records = nil
+}
+
+// reject is the only exit for an append that the log has not accepted. It completes it with an error, and drops the log's reference.
 func (pd *pendingAppend) reject(err error) {
+	pd.recordRejection(err)
 	pd.releaseRecords()
 	pd.p.mu.Lock()
 	leader := pd.p.metadataLeader

@@ -109,15 +109,12 @@ func (p *Partition) Append(r AppendRequest) {
 	pd := newPendingAppend(p, &r)
 	now := p.manager.now()
 	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil {
-		if code, ok := errors.AsType[*kafkaproto.Error](err); ok && code.Retriable && r.Client {
-			p.log().Refused(r.Records) // so that the producer's later batches cannot overtake the retry of this one
-		}
 		pd.reject(err)
 		return
 	}
 	t := p.topic.Load()
 	if t.mirror { // reject before contacting a transaction coordinator; appendToLog checks again
-		pd.reject(rejectMirrorWrite(p.log(), r.Records))
+		pd.reject(ErrMirror)
 		return
 	}
 	data, err := t.validateWithSchemas(p, &r, kafkaproto.Timestamp(now.UnixMilli()))
@@ -132,6 +129,7 @@ func (p *Partition) Append(r AppendRequest) {
 		return
 	}
 	if len(data) > 0 && &data[0] != &r.Records[0] {
+		pd.records = data
 		pd.releaseRecords() // the batches were rebuilt in new memory
 	}
 	if t.diskless || r.Reference {
@@ -240,8 +238,8 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	}
 	l := p.log()
 	if p.topic.Load().mirror {
-		if err := rejectMirrorWrite(l, a.Data); !pd.uploaded {
-			return err
+		if !pd.uploaded {
+			return ErrMirror
 		}
 		return errNotLeader // the caller handles ErrMirror only while it still has the records
 	}
@@ -252,7 +250,6 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	isReference := size > 0 && kafkaproto.Batch(a.Data).IsReference()
 	if isReference {
 		if err := p.admitReferences(a.Data); err != nil {
-			l.Refused(a.Data)
 			return err
 		}
 		size = diskless.RecordBytes(a.Data)

@@ -59,13 +59,13 @@ func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendReque
 // appendUploaded continues appendDiskless with the result of the upload.
 func (p *Partition) appendUploaded(pd *pendingAppend, references []byte, r *AppendRequest, err error) {
 	defer p.uploads.Add(-1)
+	pd.records = references
 	if rejection := p.admit(r.Acks, r.CurrentLeaderEpoch); rejection != nil {
 		err = rejection
 	} else if r.Abandoned != nil && r.Abandoned() {
 		err = errAbandoned
 	}
 	if err != nil {
-		p.log().Refused(references)
 		pd.reject(err)
 		return
 	}

@@ -20,13 +20,6 @@ var ErrMirror = kafkaproto.ErrNotLeaderOrFollower.With("the topic is a mirror")
 // ErrMirrorExplained is the non-retriable form of ErrMirror, for a client whose retries could not succeed.
 var ErrMirrorExplained = kafkaproto.ErrPolicyViolation.With("the topic is a mirror and is read-only: write to the source, or see `streambus link --help`")
 
-// rejectMirrorWrite returns ErrMirror, and records the rejection in the log. If the topic becomes writable, the
-// producer's later batches then cannot overtake the rejected ones.
-func rejectMirrorWrite(l *log.Log, records []byte) error {
-	l.Refused(records)
-	return ErrMirror
-}
-
 // withOrigin returns the settings adjusted to the topic's origin, which records whether it is a mirror and when it was
 // promoted.
 func (t *topicSettings) withOrigin(o *controller.Origin) *topicSettings {

@@ -63,11 +63,9 @@ func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now 
 		return data, err
 	}
 	if err := r.Schemas.CatchUp(); err != nil {
-		p.log().Refused(r.Records)
 		return nil, kafkaproto.ErrNotEnoughReplicas.With("cannot validate a schema id: %v", err) // all producers retry this code
 	}
 	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil { // the lease or the ISR may have changed during the wait
-		p.log().Refused(r.Records)
 		return nil, err
 	}
 	r.inspector = r.Schemas.Inspector(t.name, t.validation)

@@ -241,12 +241,12 @@ func (v *verifications) finishVerification(id kafkaproto.ProducerID, u *verifica
 		waiting[0].a.Inline = waiting[0].pd.publisher != nil
 	}
 	errs := make([]error, len(waiting))
-	if kafkaErr := kafkaproto.ErrorForCode(kafkaproto.Code(err)); kafkaErr != nil && kafkaErr.Retriable && len(waiting) > 0 {
-		v.p.log().Refused(waiting[0].a.Data)
-	}
 	for i, b := range waiting {
 		if errs[i] = err; err == nil {
 			errs[i] = v.p.appendToLog(b.pd, b.a)
+		}
+		if errs[i] != nil {
+			b.pd.recordRejection(errs[i])
 		}
 	}
 	// Under version 2, the markers need no token.
