@@ -53,6 +53,8 @@ func (n *Node) serviceHandler(service *extension.Service) func(net.Conn) {
 		return func(c net.Conn) {
 			n.gatewayStreams.Serve(c, func(stream net.Conn, client string) { n.serveClusterConn(stream, gatewayPrefix+client) })
 		}
+	case service == extension.LeaderHandover && n.manager != nil && !n.disks.Stalled(): // a stalled leader would wait in vain
+		return n.manager.ServeHandover
 	case service == extension.NodeKeys:
 		return func(c net.Conn) { n.listenerSecurity.keyRefresher(n).ServeNode(n.ctx, c) }
 	case service == extension.AdminAPI && n.http.server != nil:

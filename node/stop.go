@@ -174,8 +174,8 @@ func ignoreClosed(err error) error {
 const controlledShutdownTimeout = 5 * time.Second
 
 // controlledShutdownRoundTrips extends controlledShutdownTimeout on a slow network. An election and two forwarded
-// commands take about this many round trips.
-const controlledShutdownRoundTrips = 12
+// commands with their handovers take about this many round trips.
+const controlledShutdownRoundTrips = 24
 
 // After leadership has moved, a client that still sends requests to this broker gets an error that makes it find the
 // new leader immediately. If its connection were closed instead, it would first wait for its reconnect backoff. So the

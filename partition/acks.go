@@ -40,6 +40,7 @@ type pendingAppend struct {
 	refs atomic.Int32 // how many of the two events are outstanding
 
 	// p.mu guards the remaining fields.
+	counted    bool // in Partition.appending
 	prev, succ *pendingAppend
 	writeErr   error // set if the log could not write the records
 }
@@ -139,17 +140,24 @@ func (pd *pendingAppend) recordRejection(err error) {
 func (pd *pendingAppend) reject(err error) {
 	pd.recordRejection(err)
 	pd.releaseRecords()
-	pd.p.mu.Lock()
-	leader := pd.p.metadataLeader
-	pd.p.mu.Unlock()
 	pd.result = emptyResult
 	pd.result.Err, pd.result.RecordErrors = err, recordErrors(err)
-	pd.result.LeaderID, pd.result.LeaderEpoch = leader.id, leader.epoch
 	if errorIncludesLogStart(err) {
 		pd.result.LogStart = pd.p.log().Ends().Start
 	}
 	pd.refs.Add(-1)
-	pd.complete()
+	p := pd.p
+	p.mu.Lock()
+	p.endAppend(pd)
+	pd.result.LeaderID, pd.result.LeaderEpoch = p.metadataLeader.id, p.metadataLeader.epoch
+	withhold := err == errPaused && p.pause != nil && p.unavailable == nil
+	if withhold {
+		p.pause.withheld.add(pd)
+	}
+	p.mu.Unlock()
+	if !withhold {
+		pd.complete()
+	}
 }
 
 // errorIncludesLogStart reports whether Kafka's produce response includes the log start offset with this error. It does
@@ -184,6 +192,7 @@ func (pd *pendingAppend) complete() {
 // (takeCompleted), or until its timeout (expire). It corresponds to tryCompleteElseWatch of Kafka's purgatory.
 func (p *Partition) completeOrEnqueue(pd *pendingAppend) {
 	p.mu.Lock()
+	p.endAppend(pd)
 	if !p.canComplete(pd) {
 		q := &p.acks[ackQueueIndex(pd.acks)]
 		q.insert(pd)
@@ -242,7 +251,7 @@ func ackQueueIndex(acks int16) int {
 // takeCompleted removes the appends that can complete from their queues. Each queue is sorted by offset, so the scan
 // stops at the first append that must keep waiting. p.mu is held.
 func (p *Partition) takeCompleted() completionList {
-	var completed completionList
+	completed := p.takeWithheld()
 	for i := range p.acks {
 		q := &p.acks[i]
 		q.checkSyncTimer()
@@ -255,8 +264,12 @@ func (p *Partition) takeCompleted() completionList {
 }
 
 // expire removes the appends that have timed out from their queues. Their records stay in the log and may still be
-// committed. next is the earliest deadline of the remaining appends, or 0 if there are none. p.mu is held.
+// committed. next is the earliest deadline of the remaining appends and the pause, or 0 if there is none. p.mu is held.
 func (p *Partition) expire(now time.Duration) (completed completionList, next time.Duration) {
+	completed = p.takeWithheld()
+	if p.pause != nil {
+		next = p.pause.until
+	}
 	for i := range p.acks {
 		for pd := p.acks[i].first; pd != nil; {
 			succ := pd.succ

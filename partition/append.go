@@ -229,6 +229,9 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	defer p.roleMu.RUnlock()
 	p.mu.Lock()
 	unavailable := p.unavailable
+	if unavailable == nil {
+		unavailable = p.beginAppend(pd)
+	}
 	a.Epoch, pd.writeFailures = p.metadataLeader.epoch, p.writeFailures
 	// Without followers, nothing reads a durable topic's records before their sync, so the write can wait for it.
 	pd.deferToSync = p.isrState == nil && pd.acks != replication.AcksNone && p.leader.Durable()

@@ -195,6 +195,12 @@ func (l *Leader) LowWatermark(own kafkaproto.Offset, alive func(id int32) bool) 
 // HighWatermark returns the high watermark: consumers see the records below it. It never falls within a leader epoch.
 func (l *Leader) HighWatermark() kafkaproto.Offset { return l.highWatermark }
 
+// Replicated reports whether every replica that may be in the ISR has the records below end. Unlike the high watermark, that does not
+// depend on min.insync.replicas.
+func (l *Leader) Replicated(end kafkaproto.Offset) bool {
+	return max(l.highWatermark, l.lowestEnd(true)) >= end
+}
+
 // Epoch returns the leader epoch.
 func (l *Leader) Epoch() kafkaproto.LeaderEpoch { return l.epoch }
 

@@ -73,7 +73,7 @@ type callBatch struct {
 //  1. startBatch executes the queued commands in order. It replays each command's events on the machine's own image at
 //     once, so the next command sees them although they are not committed yet.
 //  2. It proposes all events as one Raft entry, marked with the term and with the index of the image that they were
-//     computed from.
+//     computed from. If they replace partition leaders that are running, those hand over first (handover.go).
 //  3. While the entry is in flight, new commands queue up for the next batch. An idle controller thus adds no delay,
 //     and a busy one shares each disk sync and round trip among many commands.
 //  4. When the entry is committed and applied (fsm.go), finishBatch completes the calls. If it fails, the machine's
@@ -365,10 +365,19 @@ func (d *driver) startBatch(calls []*call, drainQueues bool) {
 	d.unannounced = false
 	data := base.Batch(d.term, b.events).Encode(nil)
 	b.bytes = len(data)
-	b.future = d.q.raft.Load().Apply(data, 0)
+	planned := plannedHandovers(base, d.machine.Image(), b.events)
+	if len(planned) == 0 {
+		b.future = d.q.raft.Load().Apply(data, 0)
+	}
 	b.slow = time.After(slowBatchDelay)
 	d.inFlight = b
 	go func() {
+		if len(planned) > 0 {
+			if !planned.await(d.q) {
+				return
+			}
+			b.future = d.q.raft.Load().Apply(data, 0)
+		}
 		_ = awaitFuture(b.future, d.q.closing) // finishBatch checks the error
 		select {
 		case d.finished <- b:

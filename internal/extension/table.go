@@ -8,7 +8,7 @@
 // Tags and names never change, because nodes of two releases talk to each other during an upgrade. Read table.go first, then call.go.
 // late.go has the rule for a late copy of every other request between nodes. docs/HACKING.md explains how to add a call.
 //
-// The subpackages have the messages of features: aclexplain, backoffpage, consistency, electionpreview, icebergstatus and keyrefresh.
+// The subpackages have the messages of features: aclexplain, backoffpage, consistency, electionpreview, handover, icebergstatus and keyrefresh.
 package extension
 
 import (
@@ -150,7 +150,7 @@ type Service struct {
 }
 
 // Services lists every service.
-var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport, DisklessLookup, GatewayStreams}
+var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport, DisklessLookup, GatewayStreams, LeaderHandover}
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
@@ -169,6 +169,8 @@ var (
 	DisklessLookup = &Service{Name: "diskless lookup", Late: readOnly}
 	// GatewayStreams carries a gateway's forwarded connections for diskless topics (package multiplex).
 	GatewayStreams = &Service{Name: "shared streams", Late: fromClient}
+	// LeaderHandover carries a handover.Request from the active controller to a partition leader that it is about to replace.
+	LeaderHandover = &Service{Name: "leader handover", Late: "Needs each partition's leader epoch. A copy pauses its writes for about 5 seconds."}
 )
 
 // ServiceNamed returns the service with a name, or nil.

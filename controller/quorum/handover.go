@@ -1,0 +1,147 @@
+package quorum
+
+// Leader handover
+//
+// A leader that is replaced while it appends has records that its successor lacks. Those with acks=1 are lost. Those with acks=all fail
+// although some survive, and a producer without idempotence writes them again. So the driver takes three steps for a batch that replaces a
+// running leader:
+//
+//  1. It asks that leader to pause the partitions (partition/handover.go).
+//  2. The leader responds once its ISR has all records, which also completes their produce requests.
+//  3. The driver proposes the batch. When the old leader applies it, it redirects the producers that have been waiting.
+//
+// The invariants are:
+//
+//   - No cause is missed. The partitions are derived from the batch's events, not from its commands.
+//   - After step 2, every batch with acks=1 or acks=all was either acknowledged and is on the successor, or was not appended. The successor
+//     is in the controller's ISR, and the leader waits for every replica that may be in it (replication.Leader.CountToo).
+//   - A handover only delays, and for a limited time. The batch is proposed unchanged whatever the leaders respond, and is in flight
+//     meanwhile, as if the disk were slow. Commands keep their order (late_commands.go), and heartbeats are handled beside it.
+//   - Nothing is stored. If the batch is never committed, the pause expires. If either node runs release 0.6.0, or the time runs out, the
+//     leader changes as in Kafka.
+//   - A batch that fences an active broker is not delayed, because the leaders may be waiting for that very broker.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/handover"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	// maxHandoverWait is how long a leader waits for its followers. Half a session timeout applies if that is less.
+	maxHandoverWait = 2 * time.Second
+	// handoverCommitTime is how much longer its partitions stay paused, for the batch to be committed and applied.
+	handoverCommitTime = 3 * time.Second
+	// handoverMargin and handoverRoundTrips allow for connecting to a leader, and for its response.
+	handoverMargin     = 100 * time.Millisecond
+	handoverRoundTrips = 6
+)
+
+// handovers holds partitions by the broker that is about to lose their leadership.
+type handovers map[int32][]handover.Partition
+
+// plannedHandovers returns the leaderships that running brokers lose through events, which turn base into next. It omits internal topics,
+// because the clients of coordinators can safely retry.
+func plannedHandovers(base, next *controller.Image, events []controller.Event) handovers {
+	planned := handovers{}
+	for _, event := range events {
+		switch e := event.(type) {
+		case *controller.BrokerChanged:
+			if e.Fenced && base.Active(e.ID) {
+				return nil
+			}
+		case *controller.PartitionChanged:
+			id := kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID}
+			old, existed := base.Partition(id)
+			topic, exists := next.TopicByID(e.Topic)
+			if !existed || !exists || topic.Internal || topic.Partitions[id.Partition].Leader == old.Leader || !keepsRunning(base, next, old.Leader) {
+				continue
+			}
+			planned[old.Leader] = append(planned[old.Leader], handover.Partition{
+				Topic: e.Topic[:], Partition: int32(id.Partition), LeaderEpoch: int32(old.LeaderEpoch),
+			})
+		}
+	}
+	return planned
+}
+
+// keepsRunning reports whether a broker serves in base and has not restarted in next. It may be fenced there: that is the last step of a
+// controlled shutdown, which ends its leadership of the partitions without another replica.
+func keepsRunning(base, next *controller.Image, id int32) bool {
+	before, existed := base.Broker(id)
+	after, exists := next.Broker(id)
+	return existed && exists && !before.Fenced && before.Epoch == after.Epoch
+}
+
+// await performs steps 1 and 2 with all leaders at once. It returns false if the quorum is closing.
+func (h handovers) await(q *Quorum) bool {
+	wait := min(maxHandoverWait, q.options.Defaults.Session()/2)
+	network := handoverMargin + handoverRoundTrips*q.RoundTrip()
+	pause := wait + handoverCommitTime + 2*network
+	deadline := time.Now().Add(wait + network)
+	results := make(chan error, len(h))
+	for leader, partitions := range h {
+		req := handover.Request{WaitMillis: wait.Milliseconds(), PauseMillis: pause.Milliseconds(), Partitions: partitions}
+		go func() { results <- requestHandover(q, leader, req, deadline) }()
+	}
+	expired := time.After(time.Until(deadline)) // CallBroker's timeout applies to each step of the handshake
+	var failures error
+	for pending := len(h); pending > 0; pending-- {
+		select {
+		case err := <-results:
+			failures = errors.Join(failures, err)
+		case <-expired:
+			failures = errors.Join(failures, fmt.Errorf("%d leaders did not respond: %w", pending, os.ErrDeadlineExceeded))
+			pending = 0
+		case <-q.closing:
+			return false
+		}
+	}
+	if failures != nil {
+		q.options.Logger.Warn("changing partition leaders without a complete handover", "error", failures)
+	}
+	return true
+}
+
+// requestHandover returns nil if the leader has paused the partitions, and its followers have all their records.
+func requestHandover(q *Quorum, leader int32, req handover.Request, deadline time.Time) error {
+	c, err := dialHandover(q, leader, time.Until(deadline))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	_ = c.SetDeadline(deadline)
+	body, err := json.Marshal(req)
+	if err == nil {
+		_, err = c.Write(body)
+	}
+	var resp handover.Response
+	if err == nil {
+		err = json.NewDecoder(io.LimitReader(c, 4096)).Decode(&resp)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("broker %d did not respond (it may have a stalled disk, or run an older release): %w", leader, err)
+	case resp.Lagging > 0:
+		return fmt.Errorf("the followers of broker %d have not caught up in %d partitions", leader, resp.Lagging)
+	}
+	return nil
+}
+
+func dialHandover(q *Quorum, leader int32, timeout time.Duration) (net.Conn, error) {
+	if leader != q.options.NodeID || q.options.ServeClient == nil {
+		return q.CallBroker(leader, extension.LeaderHandover.Name, timeout)
+	}
+	clientEnd, serverEnd := net.Pipe()
+	go q.options.ServeClient(serverEnd, extension.LeaderHandover.Name)
+	return clientEnd, nil
+}

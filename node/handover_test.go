@@ -1,0 +1,153 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+)
+
+// delayLogs slows down the syncs of a node's logs.
+func (c *stallCluster) delayLogs(id int32, d time.Duration) {
+	delay := func(name string) error {
+		if logFiles(name) {
+			time.Sleep(d)
+		}
+		return nil
+	}
+	c.disks[id].Set(env.FaultHooks{SyncData: delay})
+	c.t.Cleanup(func() { c.disks[id].Set(env.FaultHooks{}) })
+}
+
+// produceUntilRejected appends a record every millisecond, with acks=1 and acks=all in turn. The result waits for the acknowledged values.
+func produceUntilRejected(t *testing.T, p *partition.Partition) (acknowledged func() []string) {
+	ctx, rejected := context.WithCancel(t.Context())
+	var pending sync.WaitGroup
+	var mu sync.Mutex
+	var written []string
+	pending.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			value := fmt.Sprint(i)
+			pending.Add(1)
+			p.Append(partition.AppendRequest{
+				Records: oneRecordEach(0, value, 0).Topics[0].Partitions[0].Records, Acks: int16(1 - i%2*2),
+				Timeout: time.Minute, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: 11,
+				Done: func(r partition.AppendResult) {
+					defer pending.Done()
+					mu.Lock()
+					defer mu.Unlock()
+					if r.Err != nil {
+						rejected()
+						return
+					}
+					written = append(written, value)
+				},
+			})
+			time.Sleep(time.Millisecond)
+		}
+	})
+	time.Sleep(100 * time.Millisecond)
+	return func() []string {
+		pending.Wait()
+		return written
+	}
+}
+
+func TestPlannedLeaderChangeKeepsExactlyTheAcknowledgedRecords(t *testing.T) {
+	t.Parallel()
+	reassign := func(to ...int32) controller.Command {
+		return controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "orders", Replicas: to}}}
+	}
+	drain := controller.ChangeConfigs{Resources: []controller.ChangeConfig{
+		{Kind: controller.BrokerConfig, Set: map[string]*string{"broker.drain.leaders": new("2")}},
+	}}
+	for name, test := range map[string]struct {
+		replicas []int32
+		commands []controller.Command // the leader is stopped if there are none
+		setting  string
+	}{
+		"shutdown of the controller": {replicas: []int32{1, 2, 3}},
+		"shutdown of a broker":       {replicas: []int32{2, 3, 1}},
+		"shutdown under adaptive":    {replicas: []int32{2, 3, 1}, setting: "log.flush.policy=adaptive"},
+		"preferred election":         {replicas: []int32{1, 2, 3}, commands: []controller.Command{reassign(2, 1, 3), controller.ElectLeaders{}}},
+		"automatic election": {
+			replicas: []int32{2, 3, 1}, commands: []controller.Command{reassign(3, 2, 1)}, setting: "leader.imbalance.check.interval.seconds=1",
+		},
+		"removal of the leader": {replicas: []int32{2, 3, 1}, commands: []controller.Command{reassign(3, 1)}},
+		"move to a new replica": {replicas: []int32{2}, commands: []controller.Command{reassign(3)}},
+		"drain":                 {replicas: []int32{2, 3, 1}, commands: []controller.Command{drain}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := startHandoverCluster(t, test.setting, test.replicas)
+				old := test.replicas[0]
+				others := c.others(old)
+				acknowledged := produceUntilRejected(t, leader(t, c.nodes[old], "orders", 0))
+				for _, command := range test.commands {
+					if _, err := others[0].quorum.Submit(t.Context(), command); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if test.commands == nil {
+					stopNode(t, c.nodes[old])
+				}
+				want := acknowledged()
+				await(t, "a new leader", others, func(img *controller.Image) bool { return partitionOf(img, "orders").Leader != old })
+				p := leader(t, c.nodes[partitionOf(others[0].quorum.Image(), "orders").Leader], "orders", 0)
+				testwait.Until(t, "the log is committed", func() bool { return p.Status().HighWatermark == p.Status().End })
+				var got []string
+				for _, value := range values(t, p) {
+					got = append(got, value)
+				}
+				slices.Sort(got)
+				slices.Sort(want)
+				if len(want) == 0 || !slices.Equal(got, want) {
+					t.Errorf("the new leader has %d records, but %d were acknowledged", len(got), len(want))
+				}
+			})
+		})
+	}
+}
+
+func TestShutdownAcknowledgesEveryRecordOfAnUnreplicatedPartition(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := startHandoverCluster(t, "", []int32{2})
+		p := leader(t, c.nodes[2], "orders", 0)
+		acknowledged := produceUntilRejected(t, p)
+		stopNode(t, c.nodes[2])
+		if got, end := len(acknowledged()), p.Status().End; got == 0 || got != int(end) {
+			t.Errorf("%d of %d records were acknowledged", got, end)
+		}
+	})
+}
+
+// startHandoverCluster starts three nodes with the topic orders, whose syncs take long enough that some are always pending.
+func startHandoverCluster(t *testing.T, setting string, replicas []int32) *stallCluster {
+	c := &stallCluster{t: t}
+	var disks [4]env.FS
+	for id := 1; id <= 3; id++ {
+		c.disks[id] = env.NewFaultFS(env.NewMem())
+		disks[id] = c.disks[id]
+	}
+	c.nodes, _ = startThreeOn(t, disks, strings.Fields(setting)...)
+	testwait.Until(t, "three voters", func() bool {
+		state, err := c.nodes[1].quorum.Describe()
+		return err == nil && len(state.Voters) == 3
+	})
+	c.createTopic("orders", replicas...)
+	for id := int32(1); id <= 3; id++ {
+		c.delayLogs(id, 20*time.Millisecond)
+	}
+	return c
+}
