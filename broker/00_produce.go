@@ -433,7 +433,7 @@ func (p *produce) addBroker(image *controller.Image, id int32) {
 func (p *produce) failAcksZero(err error) {
 	p.firstError.CompareAndSwap(nil, &err)
 	if p.pending.Swap(appendFailed) == handlerReturned {
-		go p.r.conn.close(errAcksZeroFailed(err))
+		go p.r.conn.drain(errAcksZeroFailed(err))
 	}
 }
 

@@ -82,7 +82,7 @@ func handleMetadata(s *Server, r *request) {
 	resp.Brokers = m.brokers(s.liveness)
 	if m.isolation.redirects(r.conn) {
 		m.isolation.unlist(resp)
-		defer r.conn.drain()
+		defer r.conn.drain(errRedirected)
 	}
 	r.reply(resp)
 }

@@ -53,7 +53,7 @@ func handleFindCoordinator(s *Server, r *request) {
 	isolation := newIsolation(s.partitions, s.nodeID, true) // an unconfirmed coordinator serves nothing
 	defer func() {
 		if isolation.redirects(r.conn) {
-			r.conn.drain()
+			r.conn.drain(errRedirected)
 		}
 	}()
 	if req.Version < batchedCoordinators {

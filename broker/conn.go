@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
 )
@@ -67,7 +67,7 @@ type conn struct {
 	writing      bool
 	closed       bool
 	draining     bool
-	reason       error
+	drainTimer   env.Timer
 
 	sessionless     atomic.Pointer[fetchSession] // see takeSessionless
 	gatewaySession  atomic.Int32                 // the fetch session of a forwarded connection, which ends with it
@@ -155,7 +155,7 @@ func (c *conn) serve() {
 		}
 		c.receivedFrame = true
 		if !c.dispatch(f) {
-			c.awaitWriter()
+			c.closeGracefully()
 			return
 		}
 		if !c.in.hasBufferedFrame() {
@@ -172,6 +172,9 @@ func (c *conn) serve() {
 func (c *conn) readEnded(err error) {
 	if l := c.sasl.exchange; l != nil && l.started { // some clients disconnect when their OAuth token is rejected
 		c.noteAuthentication(l.mechanism.Name, errAuthAbandoned)
+	}
+	if _, invalid := errors.AsType[*kafkaproto.FrameSizeError](err); invalid {
+		c.drain(err)
 	}
 	c.mu.Lock()
 	draining, closed := c.draining, c.closed
@@ -353,108 +356,6 @@ func (c *conn) startWriterLocked() {
 		c.writing = true
 		go c.write()
 	}
-}
-
-// drain starts a graceful close. Delayed requests complete immediately, and the connection is closed once every request
-// that has been read has its response.
-func (c *conn) drain() {
-	c.mu.Lock()
-	c.draining = true
-	var wakes []func()
-	for r := c.head; r != nil; r = r.next {
-		if !r.done && r.wake != nil {
-			wakes = append(wakes, r.wake)
-		}
-	}
-	c.changed.Broadcast()
-	c.interruptRead() // under the lock, or it could interrupt the later reads of closeGracefully
-	c.mu.Unlock()
-	for _, wake := range wakes {
-		wake()
-	}
-}
-
-// interruptRead makes a blocked read return, so that the reader notices that the connection is ending.
-func (c *conn) interruptRead() { _ = c.nc.SetReadDeadline(time.Unix(1, 0)) }
-
-// gracefulCloseTimeout is how long a drained connection waits for the client to close its side. Most clients do so as
-// soon as they see EOF, but some check a connection only when they next use it.
-const gracefulCloseTimeout = 200 * time.Millisecond
-
-// closeGracefully ends a draining connection, on the reader goroutine. It waits until all responses are written,
-// half-closes the socket so that the client sees EOF after the last one, and discards any further requests.
-//
-// A plain close is not enough. The kernel sends a TCP reset if a socket is closed with unread data, or receives data
-// after the close. Clients treat a reset differently from EOF (kafkajs stopped reconnecting), and their kernel may
-// discard responses that they have not read yet.
-func (c *conn) closeGracefully() {
-	c.awaitWriter()
-	defer c.close(errServerClosed)
-	if c.closeWrite() != nil {
-		return
-	}
-	_ = c.nc.SetReadDeadline(time.Time{})
-	end := c.s.env.Clock.AfterFunc(gracefulCloseTimeout, c.interruptRead)
-	defer end.Stop()
-	for {
-		if _, err := c.nc.Read(c.in.buf); err != nil {
-			return
-		}
-	}
-}
-
-// close closes the connection immediately, drops unwritten responses, and wakes delayed requests. Any goroutine may
-// call it, more than once.
-func (c *conn) close(reason error) {
-	c.mu.Lock()
-	if c.closed {
-		c.mu.Unlock()
-		return
-	}
-	c.closed, c.reason = true, reason
-	// Empty the queue under the lock. A request that completes later sees that the connection is closed, and discards
-	// its own response. If the queue were read outside the lock, a response could be discarded twice.
-	var wakes []func()
-	var completed []*request
-	for r := c.head; r != nil; r = r.next {
-		switch {
-		case r.done:
-			completed = append(completed, r)
-		case r.wake != nil:
-			wakes = append(wakes, r.wake)
-		}
-	}
-	c.head, c.tail = nil, nil
-	c.changed.Broadcast()
-	c.mu.Unlock()
-	c.logClose(reason)
-	c.cancel()
-	c.nc.Close()
-	for _, wake := range wakes {
-		wake()
-	}
-	for _, r := range completed {
-		r.discard()
-	}
-}
-
-func (c *conn) logClose(reason error) {
-	if reason == errPeerClosed || reason == errServerClosed || reason == errIdle || reason == errDiskStalled || reason == errIsolatedGateway {
-		c.s.log.Debug("connection closed", "peer", c.remote, "listener", c.listener, "reason", reason.Error())
-		return
-	}
-	if c.s.events.ConnectionFailed != nil {
-		c.s.events.ConnectionFailed(c.listener, reason)
-	}
-	_, unauthenticated := errors.AsType[unauthenticatedError](reason)
-	if c.authDeadline.Load() != 0 { // an unauthenticated client could flood the log
-		unauthenticated = true
-	}
-	if unauthenticated && !c.s.logLimiter.mayLog(logKey(c.ip, reason), c.s.env.Clock.Now()) {
-		return
-	}
-	c.s.log.Warn("connection closed", "peer", c.remote, "listener", c.listener, "client", c.software,
-		"reason", reason.Error())
 }
 
 // finish releases the connection's resources when its reader exits, and recovers from a panic in the reader.

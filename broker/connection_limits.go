@@ -108,7 +108,7 @@ func (s *Server) isDedicatedInterBroker(listener string) bool {
 func (s *Server) leastRecentlyUsed(except string) *conn {
 	var oldest *conn
 	for c := range s.conns {
-		if c.listener != except && !c.forwarded && (oldest == nil || c.lastActive.Load() < oldest.lastActive.Load()) {
+		if c.listener != except && !c.forwarded && (oldest == nil || c.lastActive.Load() < oldest.lastActive.Load()) && !c.isEnding() {
 			oldest = c
 		}
 	}

@@ -27,7 +27,7 @@ const minHeaderBytes = 8
 //  5. lets a standby cluster proxy or reject the request (standby.go);
 //  6. enqueues the request, and runs its handler.
 //
-// It returns false if the connection must be closed once the earlier responses have been written.
+// It returns false if the connection is draining or closed.
 func (c *conn) dispatch(f *frame) bool {
 	now := c.s.env.Clock.Now()
 	nanos := now.UnixNano()
@@ -46,7 +46,7 @@ func (c *conn) dispatch(f *frame) bool {
 	// response needs only the first minHeaderBytes.
 	if err != nil && (served || len(f.buf) < minHeaderBytes) {
 		f.release()
-		c.reject(fmt.Errorf("bad request header: %w", err))
+		c.drain(fmt.Errorf("bad request header: %w", err))
 		return false
 	}
 	c.clientID = header.ClientID
@@ -66,7 +66,7 @@ func (c *conn) dispatch(f *frame) bool {
 	}
 	if idle > maxRelayDelay && c.relaysChange(entry) {
 		r.releaseFrame()
-		c.reject(errIdle) // the relaying node retries, if its client still waits
+		c.drain(errIdle) // the relaying node retries, if its client still waits
 		return false
 	}
 	var handling fairshare.Lease // memory that an expensive request holds until its handler returns
@@ -75,7 +75,7 @@ func (c *conn) dispatch(f *frame) bool {
 		handling.Release()
 		c.memory.release(r)
 		r.releaseFrame()
-		c.reject(fmt.Errorf("cannot decode %s v%d: %w", r.api.name, header.Version, err))
+		c.drain(fmt.Errorf("cannot decode %s v%d: %w", r.api.name, header.Version, err))
 		return false
 	}
 	if c.forwarded { // a gateway cancels a delayed fetch by sending its next request
@@ -86,6 +86,12 @@ func (c *conn) dispatch(f *frame) bool {
 		// handler blocks.
 		c.in.awaitResponses(r)
 	}
+	if c.credentials.ended.Load() { // while the request was buffered or waiting
+		handling.Release()
+		c.memory.release(r)
+		r.releaseFrame()
+		return false
+	}
 	image := c.s.quorum.Image()
 	if image.Standby() != nil && handledByStandby(r) {
 		return true
@@ -95,16 +101,9 @@ func (c *conn) dispatch(f *frame) bool {
 		return true
 	}
 	if c.sasl.failed != nil {
-		c.reject(c.sasl.failed)
+		c.drain(c.sasl.failed)
 	}
 	return false
-}
-
-// reject closes a connection whose request cannot be given any response. It writes the earlier responses first, so only
-// the reader may call it.
-func (c *conn) reject(err error) {
-	c.awaitWriter()
-	c.close(err)
 }
 
 // handle runs the request's handler, or forwards the request if this is a gateway listener. It checks cluster-level
@@ -164,7 +163,7 @@ func (c *conn) unsupported(r *request, body []byte) bool {
 	resp, respVersion := unsupportedResponse(key, version, body)
 	if resp == nil {
 		r.releaseFrame()
-		c.reject(fmt.Errorf("%w %d (version %d)", errUnknownAPI, key, version))
+		c.drain(fmt.Errorf("%w %d (version %d)", errUnknownAPI, key, version))
 		return false
 	}
 	c.s.log.Debug("unsupported request", "key", key, "version", version, "peer", c.remote)

@@ -545,7 +545,7 @@ func TestJoinMetadataIsCopiedBeforeDrainReleasesFrame(t *testing.T) {
 	}})
 	b.server.env.Rand = drainingRand{b.env.Rand, func() {
 		for c := range b.server.conns {
-			c.drain()
+			c.drain(errServerClosed)
 		}
 		for range 10 {
 			copy(bufferpool.Get(bufferpool.MinBytes), bytes.Repeat([]byte("X"), bufferpool.MinBytes))

@@ -92,7 +92,7 @@ func (c *conn) start() {
 		return
 	}
 	if replaced != nil {
-		replaced.close(errEvictedForBroker)
+		go replaced.drain(errEvictedForBroker)
 	}
 	if s.events.ConnectionOpened != nil {
 		s.events.ConnectionOpened(c.listener)
@@ -193,11 +193,15 @@ func (s *Server) sweep() {
 	s.mu.Unlock()
 	for _, c := range authenticated { // outside the lock: a reloaded trust store has every certificate verified again
 		if err := c.credentials.revoked(now); err != nil {
-			victims = append(victims, victim{c, err})
+			go c.endSession(err)
 		}
 	}
 	for _, v := range victims {
-		v.c.close(v.err)
+		if v.err == errIdle { // a request may have arrived since the check
+			go v.c.drain(v.err)
+		} else {
+			v.c.close(v.err)
+		}
 	}
 }
 

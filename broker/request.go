@@ -41,7 +41,6 @@ type request struct {
 	chunks        []kafkaproto.Chunk
 	size          int    // total bytes of chunks
 	onReleased    func() // called once the response has been written or dropped; may be nil
-	err           error  // if set, the connection is closed instead of responding
 	wake          func() // completes a delayed request early; see beginWait
 	bytesOut      int
 	charged       int // bytes charged to the response pool
@@ -128,10 +127,11 @@ func (r *request) fail(err error) {
 	r.reply(errorResponse(r.req, err))
 }
 
-// closeInsteadOfReply completes the request by closing the connection, after the earlier responses have been written.
+// closeInsteadOfReply completes the request by closing the connection, after the earlier responses have been written. Only the reader may call it.
 func (r *request) closeInsteadOfReply(err error) {
-	r.err = err
-	r.conn.complete(r)
+	r.noReply()
+	r.conn.runInline() // drain may write a response, and so block
+	r.conn.drain(err)
 }
 
 // releaseFrame drops the request's reference to its frame. Handlers of delayed requests call it early, so that they do

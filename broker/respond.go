@@ -78,7 +78,7 @@ func (c *conn) canWriteWithoutBlocking() bool {
 	r := c.head
 	none := c.closed || r == nil || !r.done
 	bytes := math.MaxInt
-	if !none && r.err == nil {
+	if !none {
 		bytes = r.maxSize()
 	}
 	c.mu.Unlock()
@@ -151,7 +151,7 @@ func (r *request) fitsBatch(bytes int) bool { return bytes < writeBatchBytes }
 
 // fitsInlineBatch is fitsBatch for tasks: the whole batch must fit into the socket's send buffer.
 func (r *request) fitsInlineBatch(bytes int) bool {
-	return r.err == nil && r.conn.socket.unread.fits(bytes+r.maxSize())
+	return r.conn.socket.unread.fits(bytes + r.maxSize())
 }
 
 // writeWhile is the writer's loop. It sends batches of responses while mayWrite returns true, and otherwise hands the
@@ -196,7 +196,7 @@ func (c *conn) takeReady(fits func(r *request, bytes int) bool) *request {
 		return nil
 	}
 	first, last, bytes := c.head, c.head, c.head.batchSize()
-	for n := last.next; n != nil && n.done && last.err == nil && fits(n, bytes); n = n.next {
+	for n := last.next; n != nil && n.done && fits(n, bytes); n = n.next {
 		last = n
 		bytes += n.batchSize()
 	}
@@ -345,8 +345,6 @@ func (w *responseWriter) send(batch *request) error {
 // add buffers or writes one response. A request without a response (acks=0) adds nothing.
 func (w *responseWriter) add(r *request) error {
 	switch {
-	case r.err != nil:
-		return r.err
 	case r.chunks != nil:
 		r.bytesOut = r.size
 		w.limit = r.responsePool().bufferAllowance(r.size, len(r.chunks))

@@ -14,6 +14,7 @@ type credentials struct {
 	certificate atomic.Pointer[security.Login]
 	sasl        atomic.Pointer[security.Login]
 	invalid     atomic.Bool // at the previous sweep
+	ended       atomic.Bool // the connection is draining, and starts no further request
 }
 
 func (c *credentials) present() bool { return c.certificate.Load() != nil || c.sasl.Load() != nil }
@@ -39,4 +40,10 @@ func (c *credentials) revoked(now time.Time) error {
 	}
 	c.invalid.Store(false)
 	return nil
+}
+
+// endSession disconnects a client whose credentials were revoked. It still gets the responses to the requests that have been started.
+func (c *conn) endSession(reason error) {
+	c.credentials.ended.Store(true)
+	c.drain(reason)
 }

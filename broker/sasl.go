@@ -96,14 +96,14 @@ func (c *conn) checkAuthenticated(f *frame) (pass, keepOpen bool) {
 	}
 	f.release()
 	if !c.sasl.required {
-		c.reject(errSessionExpired)
+		c.drain(errSessionExpired)
 		return false, false
 	}
 	what := "an invalid request"
 	if entry := c.s.api(key); entry != nil {
 		what = entry.name
 	}
-	c.reject(unauthenticatedError{fmt.Errorf("the client sent %s before SASL authentication: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
+	c.drain(unauthenticatedError{fmt.Errorf("the client sent %s before SASL authentication: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
 	return false, false
 }
 
@@ -234,7 +234,6 @@ func (c *conn) handleRawToken(f *frame) (keepOpen bool) {
 	}
 	if c.sasl.failed != nil {
 		r.closeInsteadOfReply(c.sasl.failed)
-		c.awaitWriter()
 		return false
 	}
 	if token == nil && c.sasl.exchange == nil { // GSSAPI: the client would mistake an empty frame for its next response

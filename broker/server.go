@@ -301,7 +301,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 	s.mu.Unlock()
 	for _, c := range conns {
-		c.drain()
+		c.drain(errServerClosed)
 	}
 	select {
 	case <-s.emptied:

@@ -98,7 +98,7 @@ func handledByStandby(r *request) bool {
 	}
 	if resp == nil {
 		r.noReply()
-		c.drain()
+		c.drain(errRedirected)
 		return true
 	}
 	if produced, ok := resp.(*kmsg.ProduceResponse); ok && r.req.GetVersion() >= firstProduceWithLeaders {
@@ -115,9 +115,9 @@ func recordRejection(r *request, l *controller.Link) {
 	clock := c.s.env.Clock
 	switch closeConn, delay := c.standby.Rejected(clock.Now(), l, standbyClient(r)); {
 	case closeConn && delay > 0:
-		clock.AfterFunc(delay, c.drain)
+		clock.AfterFunc(delay, func() { c.drain(errRedirected) })
 	case closeConn:
-		c.drain()
+		c.drain(errRedirected)
 	}
 }
 

@@ -45,7 +45,7 @@ type Options struct {
 	// GetBuffer and PutBuffer access a buffer pool. A buffer need not be returned.
 	GetBuffer func(n int) []byte
 	PutBuffer func([]byte)
-	// HangUp closes the client's connection.
+	// HangUp closes the client's connection, after its pending responses.
 	HangUp func(error)
 	// Disconnected reports whether the client has closed its connection, which may not have been read to its end yet.
 	Disconnected func() bool
