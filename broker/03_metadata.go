@@ -139,7 +139,7 @@ type metadataBuilder struct {
 func (m metadataBuilder) brokers(l Liveness) []kmsg.MetadataResponseBroker {
 	brokers := []kmsg.MetadataResponseBroker{}
 	for b := range m.advertised() {
-		if address, ok := m.address(b); ok && (!b.Fenced || l != nil && l.JustDied(b.ID)) {
+		if address, ok := m.address(b); ok && (!b.Fenced || b.ID == m.r.conn.s.nodeID && b.ShuttingDown || l != nil && l.JustDied(b.ID)) {
 			out := kmsg.NewMetadataResponseBroker()
 			out.NodeID, out.Host, out.Port, out.Rack = b.ID, address.Host, address.Port, b.Rack
 			brokers = append(brokers, out)

@@ -72,6 +72,7 @@ type conn struct {
 	sessionless     atomic.Pointer[fetchSession] // see takeSessionless
 	gatewaySession  atomic.Int32                 // the fetch session of a forwarded connection, which ends with it
 	hasShareSession atomic.Bool                  // a share session was opened on this connection
+	sendsOffsets    atomic.Bool                  // see stale_coordinator.go
 
 	// These four times are in Unix nanoseconds. The sweeper (listener.go) uses the first three to detect idle and
 	// stalled connections.

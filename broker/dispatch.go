@@ -51,6 +51,7 @@ func (c *conn) dispatch(f *frame) bool {
 	}
 	c.clientID = header.ClientID
 	c.usesLeaders = c.usesLeaders || header.Key == kmsg.Produce.Int16() || header.Key == kmsg.Fetch.Int16()
+	c.noteTransactionStep(kmsg.Key(header.Key))
 	var subject *subject
 	if c.s.authorizer != nil {
 		subject = c.s.authorizer.subject(&c.peer)

@@ -173,7 +173,9 @@ func (s *Server) sweep() {
 	s.node.eviction.check(s, now)
 	pressure := s.memory.responses.takePressure() || s.memory.handlersWait() || s.lowOnSpace()
 	handedOver := takeHandover(s.quorum)
+	image := s.quorum.Image()
 	s.mu.Lock()
+	brokersChanged := s.brokers.recent(image, now)
 	for c := range s.conns {
 		if err := c.overdue(now.UnixNano(), s.limits.idle); err != nil {
 			victims = append(victims, victim{c, err})
@@ -183,6 +185,8 @@ func (s *Server) sweep() {
 			victims = append(victims, victim{c, errDiskStalled})
 		} else if s.memory.blocksOthers(c, now.UnixNano()) {
 			victims = append(victims, victim{c, errBlocksOthers})
+		} else if c.mayAwaitStaleCoordinator(now.UnixNano(), brokersChanged) {
+			go c.drain(errRedirected)
 		} else if c.credentials.present() {
 			authenticated = append(authenticated, c)
 		}
@@ -228,14 +232,18 @@ func (c *conn) overdue(now int64, idle time.Duration) error {
 		}
 		return nil
 	}
-	if now-c.lastActive.Load() <= int64(idle) {
-		return nil
+	if c.idleFor(now, idle) {
+		return errIdle
+	}
+	return nil
+}
+
+// idleFor reports whether the connection has had no request in progress for longer than d.
+func (c *conn) idleFor(now int64, d time.Duration) bool {
+	if now-c.lastActive.Load() <= int64(d) {
+		return false
 	}
 	c.mu.Lock()
-	busy := c.head != nil
-	c.mu.Unlock()
-	if busy {
-		return nil
-	}
-	return errIdle
+	defer c.mu.Unlock()
+	return c.head == nil
 }

@@ -41,6 +41,11 @@ func supportsVirtualBrokers(software, version string) bool {
 	if !isLibrdkafka {
 		return software == "apache-kafka-java" || software == "kgo"
 	}
+	return identifiesBrokersByID(version)
+}
+
+// identifiesBrokersByID reports whether a version of librdkafka is at least 2.10.
+func identifiesBrokersByID(version string) bool {
 	parts := strings.SplitN(strings.TrimPrefix(version, "v")+".", ".", 3)
 	major, _ := strconv.Atoi(parts[0]) // 0 for an unknown format
 	minor, _ := strconv.Atoi(parts[1])

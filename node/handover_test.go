@@ -151,3 +151,19 @@ func startHandoverCluster(t *testing.T, setting string, replicas []int32) *stall
 	}
 	return c
 }
+
+func TestStoppedBrokerIsListedAsLongAsACrashedOne(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t)
+		c := client(t, nodes[1])
+		stopNode(t, nodes[2])
+		if !listsBroker(requestMetadata(t, c, nodes[1]), 2) {
+			t.Error("the broker is not listed after its shutdown")
+		}
+		time.Sleep(nodes[1].settings.defaults.Session())
+		if listsBroker(requestMetadata(t, c, nodes[1]), 2) {
+			t.Error("the broker is still listed after a session timeout")
+		}
+	})
+}

@@ -186,7 +186,7 @@ const (
 )
 
 // controlledShutdown requests that the controller move this broker's leaderships to other replicas and then, as in
-// Kafka, fence the broker, so that Metadata responses no longer list it. It reports whether the controller has done
+// Kafka, fence the broker, so that Metadata responses soon stop listing it. It reports whether the controller has done
 // both. The last active broker sends no request: no other broker can lead, and there may be no controller.
 func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 	n := s.node

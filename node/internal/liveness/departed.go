@@ -8,10 +8,10 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// BrokerChanged is called with a broker's previous and current registration. If an active broker was fenced, it starts
-// the period in which JustDied reports it.
+// BrokerChanged is called with a broker's previous and current registration. If the broker was fenced, after a crash or in a controlled shutdown,
+// it starts the period in which JustDied reports it.
 func (m *Monitor) BrokerChanged(old, b *controller.Broker) {
-	if b == nil || !b.Fenced || !old.Active() {
+	if b == nil || !b.Fenced || old.Fenced {
 		return
 	}
 	m.mu.Lock()
