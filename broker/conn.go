@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -100,7 +101,8 @@ type peer struct {
 	standby          standby.Conn
 	commits          commitRun
 	sampler          partition.Sampler
-	usesLeaders      bool // it has sent Produce or Fetch (isolation.go)
+	lastRequest      time.Time // when it arrived
+	usesLeaders      bool      // it has sent Produce or Fetch (isolation.go)
 
 	software, softwareVersion string                   // from ApiVersions
 	clientID                  *string                  // of the last request

@@ -49,6 +49,8 @@ func (c *conn) dispatch(f *frame) bool {
 		c.drain(fmt.Errorf("bad request header: %w", err))
 		return false
 	}
+	late := c.forwarded && gateway.Timed(header) && now.Sub(c.lastRequest) > gateway.ArrivalWindow
+	c.lastRequest = now
 	c.clientID = header.ClientID
 	c.usesLeaders = c.usesLeaders || header.Key == kmsg.Produce.Int16() || header.Key == kmsg.Fetch.Int16()
 	c.noteTransactionStep(kmsg.Key(header.Key))
@@ -65,9 +67,9 @@ func (c *conn) dispatch(f *frame) bool {
 	if !served {
 		return c.unsupported(r, body)
 	}
-	if idle > maxRelayDelay && c.relaysChange(entry) {
+	if late || idle > maxRelayDelay && c.relaysChange(entry) {
 		r.releaseFrame()
-		c.drain(errIdle) // the relaying node retries, if its client still waits
+		c.drain(errIdle) // the request is retried, if its client still waits
 		return false
 	}
 	var handling fairshare.Lease // memory that an expensive request holds until its handler returns

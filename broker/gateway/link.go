@@ -58,6 +58,7 @@ type link struct {
 	inFlight     []*call
 	writing      bool
 	lastAcksZero time.Time // when the last request with acks=0 was queued
+	lastSent     time.Time // when the last request was written; zero if it gets no response
 	watch        env.Timer // the timer for watchNode; nil while it is not running
 	seenFenced   bool
 	closing      bool
@@ -71,14 +72,19 @@ type call struct {
 	correlation int32
 	resp        kmsg.Response // nil if no response is expected
 	done        func(outcome)
+
+	// These are for a timed call (late.go).
+	queued, sent time.Time
+	probed       bool
 }
 
 // outcome is the result of a call.
 type outcome struct {
-	resp      kmsg.Response
-	frame     *frame // resp points into it; must be released after a Fetch
-	err       error
-	maybeSent bool // with err: the node may have received the request
+	resp       kmsg.Response
+	frame      *frame // resp points into it; must be released after a Fetch
+	err        error
+	maybeSent  bool      // with err: the node may have received the request
+	timedSince time.Time // with err: when the request was sent, if it is timed and has had no response
 }
 
 func newLink(c *Client, key linkKey) *link {
@@ -92,9 +98,13 @@ func newLink(c *Client, key linkKey) *link {
 // references marks the request; see UsesReferences.
 func (l *link) send(clientID *string, req kmsg.Request, references bool, done func(outcome)) {
 	l.correlation++
-	next := &call{correlation: l.correlation &^ referencesBit, resp: req.ResponseKind(), done: done}
+	next := &call{correlation: l.correlation &^ (referencesBit | timedBit), resp: req.ResponseKind(), done: done}
 	if references {
 		next.correlation |= referencesBit
+	}
+	if needsWindow(req.Key()) && l.key.node != l.c.o.NodeID {
+		next.correlation |= timedBit
+		next.queued = l.c.o.Clock.Now()
 	}
 	size := 0
 	if p, ok := req.(*kmsg.ProduceRequest); ok {
@@ -204,10 +214,11 @@ func (l *link) resetIfAbandoned() {
 func (l *link) takeUnsent() (calls []*call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.writing = false; len(l.unsent) == 0 && l.err == nil && !l.closing; {
+	l.writing = false
+	for calls = l.nextCalls(); len(calls) == 0 && l.err == nil && !l.closing; calls = l.nextCalls() {
 		l.changed.Wait()
 	}
-	calls, l.unsent, l.writing = l.unsent, nil, true
+	l.writing = true
 	for _, next := range calls {
 		if next.resp != nil {
 			l.inFlight = append(l.inFlight, next)
@@ -260,6 +271,9 @@ func (l *link) popInFlight() (first *call) {
 		first, l.inFlight[0] = l.inFlight[0], nil
 		l.inFlight = l.inFlight[1:]
 	}
+	if len(l.inFlight) == 0 && len(l.unsent) > 0 {
+		l.changed.Signal() // a timed call may be waiting
+	}
 	return first
 }
 
@@ -307,7 +321,7 @@ func (l *link) fail(err error) {
 			l.c.o.AwaitFencing()
 		}
 		for _, lost := range inFlight {
-			lost.done(outcome{err: err, maybeSent: true})
+			lost.done(outcome{err: err, maybeSent: true, timedSince: lost.sent})
 		}
 		for _, lost := range unsent {
 			lost.done(outcome{err: err})

@@ -247,6 +247,6 @@ func (c *Client) forwardBy(by *route, r Request) {
 				}
 			}
 		}
-		r.Done(Response{Body: d.merge(by.responseLists)})
+		c.afterArrivalWindows(by, d.parts, func() { r.Done(Response{Body: d.merge(by.responseLists)}) })
 	})
 }

@@ -53,15 +53,19 @@ var KafkaRules = []Rule[kmsg.Key]{
 		[]kmsg.Key{
 			kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat,
 			kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupTopologyDescriptionUpdate, kmsg.OffsetCommit, kmsg.ShareFetch, kmsg.ShareAcknowledge,
-			kmsg.InitProducerID, kmsg.AddOffsetsToTxn, kmsg.TxnOffsetCommit, kmsg.EndTxn,
+			kmsg.AddOffsetsToTxn, kmsg.TxnOffsetCommit,
 		},
 		"[Relayed](#relayed-requests). Kafka's member ids, generations, session epochs and producer epochs apply.",
 	},
 	{
 		[]kmsg.Key{
 			kmsg.DeleteRecords, kmsg.DeleteGroups, kmsg.OffsetDelete, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets,
-			kmsg.AlterReplicaLogDirs, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry,
+			kmsg.InitProducerID, kmsg.EndTxn,
 		},
+		"[Relayed](#relayed-requests), with an arrival window.",
+	},
+	{
+		[]kmsg.Key{kmsg.AlterReplicaLogDirs, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry},
 		"[Relayed](#relayed-requests), without a condition.",
 	},
 	{

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/security"
+)
+
+func TestLateDeletionFromAGatewayIsDropped(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g := startGateways(t)
+		front := g.dial(1)
+		front.roundTrip(oneRecordEach(-1, "kept", 1))
+		deletion := &kmsg.DeleteRecordsRequest{TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{
+			{Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: 1, Offset: -1}}},
+		}}
+		p := leader(t, g.nodes[2], "orders", 1)
+
+		nc, err := g.nodes[1].dialGateway(2, security.Client{Principal: security.Anonymous, Address: netip.MustParseAddr("127.0.0.1")}, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		gatewayConn{nc, t}.roundTrip(kmsg.NewPtrApiVersionsRequest())
+		time.Sleep(gateway.ArrivalWindow + time.Millisecond)
+		const timed = 1 << 30
+		_, _ = nc.Write(kmsg.NewRequestFormatter().AppendRequest(nil, deletion, timed))
+		if _, err := nc.Read(make([]byte, 1)); err == nil || p.Status().Start != 0 {
+			t.Errorf("the late request was served: %+v", p.Status())
+		}
+
+		if resp := front.roundTrip(deletion); p.Status().Start != 1 {
+			t.Errorf("a request after the same idle time failed: %+v", resp)
+		}
+	})
+}
