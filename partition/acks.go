@@ -203,6 +203,7 @@ func (p *Partition) completeOrEnqueue(pd *pendingAppend) {
 		p.mu.Unlock()
 		return
 	}
+	pd.stopSyncTimer()
 	p.mu.Unlock()
 	pd.complete()
 }

@@ -260,6 +260,9 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	// One goroutine appends the uploaded references of all partitions and directories. It must not wait for a disk, nor
 	// for a lock of a marker or a gateway's reference that does.
 	a.NoWait = isReference || p.Diskless()
+	if pd.timer.began != 0 {
+		pd.timer.queued = p.manager.elapsed() // back-pressure is a wait for earlier syncs
+	}
 	appended, err := p.appendAsLeader(l, a)
 	if err != nil {
 		return appendError(err)

@@ -58,7 +58,6 @@ func (q *ackQueue) startSyncTimer(pd *pendingAppend) {
 		pd.timer = appendTimer{}
 		return
 	}
-	pd.timer.queued = pd.p.manager.elapsed()
 	q.timed = pd
 	q.checkSyncTimer()
 }
@@ -69,8 +68,13 @@ func (q *ackQueue) checkSyncTimer() {
 	if pd == nil || pd.nextOffset > pd.p.leader.End() {
 		return
 	}
-	if pd.p.leader.Durable() {
+	pd.stopSyncTimer()
+	q.timed = nil
+}
+
+// stopSyncTimer does nothing unless the append is in the sample. p.mu is held.
+func (pd *pendingAppend) stopSyncTimer() {
+	if pd.timer.queued != 0 && pd.p.leader.Durable() {
 		pd.timer.syncs = pd.p.manager.elapsed() - pd.timer.queued
 	}
-	q.timed = nil
 }

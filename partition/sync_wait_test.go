@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,4 +33,34 @@ func TestSyncWaitCountsOnlySyncsThatAcknowledgementsNeed(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSyncWaitIncludesBackPressure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		flooded, p := n.one("flooded"), n.one("t")
+		value := strings.Repeat("v", 1_000_000)
+		release := n.holdSyncs()
+		var stop atomic.Bool
+		go func() {
+			for !stop.Load() {
+				n.send(flooded, replication.AcksNone, batch(value))
+			}
+		}()
+		synctest.Wait()
+		stop.Store(true)
+		p.topic.Load().traffic.produces.Store(timedAppendInterval - 1)
+		sent := make(chan *reply, 1)
+		go func() { sent <- n.send(p, replication.AcksAll, batch(value)) }()
+		synctest.Wait()
+		if len(sent) > 0 {
+			t.Fatal("the disk causes no back-pressure")
+		}
+		n.advance(time.Second)
+		release()
+		(<-sent).waitOK()
+		if got := n.manager.SyncWait(); got != (SyncWait{Appends: 1, Total: time.Second, Syncs: time.Second}) {
+			t.Errorf("%+v", got)
+		}
+	})
 }
