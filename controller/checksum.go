@@ -39,6 +39,9 @@ type hasher struct {
 func (h *hasher) event(e Event) uint64 {
 	h.coder.buf = append(h.coder.buf[:0], byte(e.kind()))
 	h.coder.version = uint64(typeOf(e.kind()).versionAt(checksumLevel))
+	if p, ok := e.(*PartitionChanged); ok && len(p.Partition.Protectors) > 0 {
+		h.coder.version = 1
+	}
 	e.code(&h.coder)
 	return xxh3.Hash(h.coder.buf)
 }

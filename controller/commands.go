@@ -54,8 +54,6 @@ type RegisterBroker struct {
 	// Unflushed lists the topics to which Clean does not apply: the broker has crashed, and their configs allow records
 	// to be acknowledged before they are flushed. It requires Previous, and a controller of release 0.5.0 or later.
 	Unflushed []kafkaproto.TopicID
-	// Unsynced is set after a crash under the flush policy "adaptive" (unsynced.go). It requires Previous and FlushPolicyLevel.
-	Unsynced Unsynced
 	// Features are the feature levels that the broker supports (Image.FeaturesToRegister). Nil means those of the first
 	// release.
 	Features []FeatureRange
@@ -255,6 +253,8 @@ type AlterPartitionRow struct {
 	LeaderEpoch    kafkaproto.LeaderEpoch
 	PartitionEpoch int32
 	ISR            []ISRMember
+	// Protectors replaces Partition.Protectors. It is the current value, the current ISR, or empty.
+	Protectors []int32
 }
 
 // ISRMember is a member of a proposed ISR. Epoch is the broker epoch in its fetch requests, or -1 if the leader does

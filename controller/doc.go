@@ -13,7 +13,7 @@
 //  1. sessions.go and brokers.go: a broker is fenced, registers or shuts down.
 //  2. elect.go: the new leader, ISR and ELR, by Kafka's rules. Its first comment defines the terms.
 //  3. unproven.go and log_comparison.go: a replica that has crashed leads only after the logs have been compared.
-//     unsynced.go adds the rule for the flush policy "adaptive".
+//     protectors.go adds the rule for the flush policy "adaptive".
 //  4. silent_brokers.go and witnesses.go: the ISR does not shrink to brokers that may have failed too.
 //  5. lost_replicas.go and offline_replicas.go: a broker returns with an empty disk, or one of its directories fails.
 //  6. unclean_election.go and elect_leaders.go: unclean and preferred elections.

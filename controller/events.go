@@ -138,6 +138,9 @@ func codePartition(c *coder, p *Partition) {
 	c.ints(&p.LastKnownELR, nil)
 	c.ints(&p.Adding, nil)
 	c.ints(&p.Removing, nil)
+	if c.version >= 1 {
+		c.ints(&p.Protectors, p.ISR)
+	}
 }
 
 func (e *TopicDeleted) code(c *coder) { c.uuid((*[16]byte)(&e.ID)) }

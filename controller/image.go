@@ -74,6 +74,8 @@ type Partition struct {
 	Leader         int32 // NoLeader if there is none
 	LeaderEpoch    kafkaproto.LeaderEpoch
 	PartitionEpoch int32 // increases with every change to the partition
+	// Protectors are the replicas that may count unsynced records under the flush policy "adaptive" (protectors.go).
+	Protectors []int32
 }
 
 // Listener is an address at which a broker serves clients or other brokers.

@@ -58,6 +58,9 @@ func (d *decision) validateAlterPartition(leader int32, row AlterPartitionRow) (
 	case row.PartitionEpoch < p.PartitionEpoch:
 		return nil, nil, kafkaproto.ErrInvalidUpdateVersion
 	}
+	if err := d.checkProtectors(p, row.Protectors); err != nil {
+		return nil, nil, err
+	}
 	return t, p, d.checkISR(p, row.ISR)
 }
 
@@ -97,7 +100,7 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 	for i, m := range row.ISR {
 		isr[i] = m.ID
 	}
-	if slices.Equal(isr, p.ISR) {
+	if slices.Equal(isr, p.ISR) && slices.Equal(row.Protectors, p.Protectors) {
 		return p
 	}
 	n := *p
@@ -105,6 +108,7 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 	if d.img.Features()[EligibleReplicas] > 0 {
 		n.ISR, n.ELR, n.LastKnownELR = updateELR(p, isr, NoLeader, false, rulesOf(d.img, d.defaults, t).minISR)
 	}
+	n.replaceProtectors(row.Protectors)
 	n.PartitionEpoch++
 	next := d.maybeCompleteReassignment(t, &n)
 	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})

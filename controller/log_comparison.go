@@ -331,7 +331,7 @@ func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) logCompa
 			c.add(l, marks.mark(topic, p, l.broker))
 		}
 	}
-	if !slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return !marks.mark(topic, p, l.broker).unsynced() }) {
+	if !slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return !p.isProtector(l.broker) }) {
 		c.reliedOn = marks.ReliedOn(topic, p)
 	}
 	return c
@@ -366,7 +366,7 @@ func (c *logComparison) corroborated() bool {
 //
 //  1. A proven candidate has reported: no. It will lead without a comparison as soon as it is unfenced.
 //  2. The topic allows unclean elections: yes, because it prefers availability to waiting for stopped brokers.
-//  3. A missing replica may be the only one that has synced a committed record (unsynced.go): no.
+//  3. A missing replica may be the only one that has synced a committed record (protectors.go): no.
 //  4. The best log is corroborated: yes.
 //  5. All usable candidates are stale: only when every replica has reported, because any of them may have the most
 //     records.
@@ -470,6 +470,9 @@ func (c *logComparison) proveBest(d *decision) {
 		}
 		next := *c.partition
 		next.ELR = append(slices.Clone(next.ELR), r)
+		if len(next.Protectors) > 0 && !next.isProtector(r) { // it may not have synced the log that it has reported
+			next.Protectors = append(slices.Clone(next.Protectors), r)
+		}
 		next.PartitionEpoch++
 		d.emit(&PartitionChanged{Topic: c.topic, Partition: next})
 	}

@@ -133,7 +133,7 @@ func TestUnprovenReplicaWaitsForAnotherCandidate(t *testing.T) {
 			o.report(2, longLog)
 			o.wantLeader(2)
 			p := o.state()
-			o.do(AlterPartition{2, o.epoch(2), []AlterPartitionRow{{outagePartition, p.LeaderEpoch, p.PartitionEpoch, []ISRMember{{2, -1}, {1, -1}}}}})
+			o.do(AlterPartition{2, o.epoch(2), []AlterPartitionRow{{outagePartition, p.LeaderEpoch, p.PartitionEpoch, []ISRMember{{2, -1}, {1, -1}}, nil}}})
 			o.wantNoMarks()
 		},
 		"unclean election": func(o *outage) {

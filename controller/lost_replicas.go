@@ -129,10 +129,6 @@ func (d *decision) electForRegistration(e election, latest *Broker, c RegisterBr
 	for _, id := range c.Unflushed {
 		unflushed[id] = true
 	}
-	unsynced := make(map[kafkaproto.TopicID]bool, len(c.Unsynced.Topics))
-	for _, id := range c.Unsynced.Topics {
-		unsynced[id] = true
-	}
 	for t := range d.img.Topics() {
 		rules := rulesOf(d.img, d.defaults, t)
 		for _, p := range t.Partitions {
@@ -144,9 +140,6 @@ func (d *decision) electForRegistration(e election, latest *Broker, c RegisterBr
 			e.emptyDisk = replaced && !found
 			e.mayLackRecords = e.emptyDisk || !c.Clean || unflushed[t.ID] // Clean does not imply a clean shutdown
 			e.mark = e.markAtRegistration(t.ID, p, c, latest)
-			if unsynced[t.ID] {
-				e.mark = c.Unsynced.mark(p, e.mark)
-			}
 			var next *Partition
 			switch {
 			case found && record.couldLead():

@@ -142,12 +142,13 @@ func (d *decision) maybeCompleteReassignment(t *Topic, p *Partition) *Partition 
 //   - All added replicas are in the ISR.
 //   - If it lowers the replication factor, all target replicas are in the ISR. Otherwise it could remove the replicas
 //     that are in sync and keep those that lag.
+//   - It removes no protector (protectors.go).
 //   - The partition has a leader afterwards.
 //   - Completing it does not shrink the ISR below min.insync.replicas (capped at the number of target replicas).
 //     Acknowledged records would be on fewer brokers than promised, and produce requests would be rejected. Kafka does
 //     not have this condition.
 func (p *Partition) maybeCompleteReassignment(active func(int32) bool, minISR int) *Partition {
-	if !p.Moving() {
+	if !p.Moving() || p.removesProtector() {
 		return p
 	}
 	targets, before := p.Targets(), len(p.Replicas)-len(p.Adding)
@@ -170,6 +171,7 @@ func (p *Partition) withReplicas(to []int32, active func(int32) bool) *Partition
 	n.Replicas, n.Adding, n.Removing = to, nil, nil
 	removed := func(r int32) bool { return !slices.Contains(to, r) }
 	n.ISR, n.ELR, n.LastKnownELR = removeIf(p.ISR, removed), removeIf(p.ELR, removed), removeIf(p.LastKnownELR, removed)
+	n.Protectors = removeIf(p.Protectors, removed) // an added replica may have won a log comparison
 	if len(to) < len(p.Replicas) {
 		n.LeaderEpoch++
 	}

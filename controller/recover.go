@@ -83,6 +83,7 @@ func (p *Partition) onSurvivors(preferred int32, lost func(int32) bool) (_ *Part
 	n.PartitionEpoch += restoredEpochs
 	n.ISR = removeIf(p.ISR, lost)
 	n.ELR = removeIf(p.ELR, lost)
+	n.Protectors = removeIf(p.Protectors, lost)
 	n.LastKnownELR = nil
 	if len(n.ISR) == 0 {
 		n.ISR = n.ELR

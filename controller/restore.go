@@ -52,6 +52,7 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 			p := e.Partition
 			if o.Directory != nil {
 				p.ISR, p.ELR, p.LastKnownELR, p.Adding, p.Removing = slices.Clone(p.Replicas), nil, nil, nil, nil
+				p.Protectors = nil
 			}
 			p.Leader, p.LeaderEpoch, p.PartitionEpoch = NoLeader, p.LeaderEpoch+kafkaproto.LeaderEpoch(restoredEpochs), p.PartitionEpoch+1
 			events[i] = &PartitionChanged{Topic: e.Topic, Partition: p}

@@ -21,7 +21,7 @@ import (
 //	clean shutdown                    unmarked     immediately
 //	crash, all records flushed        markUnclean  when a second candidate or a witness has reported its log
 //	crash, unflushed records at risk  (leaves ELR) when another candidate returns, or none is left
-//	crash, relying on other replicas  "unsynced"   when those have reported too (unsynced.go)
+//	crash of a protector              markUnclean  when all protectors have reported too (protectors.go)
 //	older than its last registration  markStale    when the other candidates, or else all replicas, have reported
 //	corrupt records were discarded    markStale    likewise
 //
@@ -46,7 +46,15 @@ const (
 	markWitness replicaMark = "witness"
 )
 
-func (m replicaMark) unproven() bool { return m == markUnclean || m == markStale || m.unsynced() }
+func (m replicaMark) unproven() bool { return m == markUnclean || m == markStale }
+
+var replicaMarkCodec = fieldCodec[replicaMark]{
+	format: func(m replicaMark) string { return string(m) },
+	parse: func(text string) (replicaMark, bool) {
+		m := replicaMark(text)
+		return m, m.unproven() || m == markWitness
+	},
+}
 
 // PreviousRun is what a broker's log directories record about the last process that used them.
 type PreviousRun struct {

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -23,10 +24,13 @@ func (c commandCodec) versions(oldest, newest uint64) commandCodec {
 	return c
 }
 
-// versionOf returns the version in which a command is sent. For a registration, that is the oldest version with all the
-// fields that are set, because the active controller may run the previous release.
+// versionOf returns the version in which a command and its result are sent. For a registration and an ISR change, that is the oldest
+// version with all the fields that are set, because the active controller may run the previous release.
 func versionOf(c Command) uint64 {
-	if r, ok := c.(RegisterBroker); ok && len(r.Unsynced.Topics) == 0 {
+	if a, ok := c.(AlterPartition); ok && !slices.ContainsFunc(a.Partitions, func(r AlterPartitionRow) bool { return len(r.Protectors) > 0 }) {
+		return 0
+	}
+	if r, ok := c.(RegisterBroker); ok {
 		switch {
 		case len(r.Unflushed) > 0:
 			return 4
@@ -68,7 +72,7 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 5),
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 4),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatResult),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),
@@ -77,7 +81,7 @@ var commandCodecs = []commandCodec{
 	codecOf(codeCreatePartitions, codeCreatePartitionsResult),
 	codecOf(codeAllocateProducerIDs, codeAllocateProducerIDsResult),
 	codecOf(codeChangeConfigs, codeChangeConfigsResult),
-	codecOf(codeAlterPartition, codeAlterPartitionResult),
+	codecOf(codeAlterPartition, codeAlterPartitionResult).versions(0, 1),
 	codecOf[UpdateFeatures, none](codeUpdateFeatures, nil).versions(1, 1),
 	codecOf(codeElectLeaders, codeElectLeadersResult),
 	codecOf[FenceBroker, none](codeFenceBroker, nil),
@@ -251,14 +255,14 @@ func DecodeCommand(data []byte) (Command, error) {
 
 // EncodeResult appends the encoded result of a command to dst.
 func EncodeResult(dst []byte, to Command, value any) []byte {
-	c := &coder{buf: dst}
+	c := &coder{buf: dst, version: versionOf(to)}
 	commandCodecs[commandKind(to)].result(c, value)
 	return c.buf
 }
 
 // DecodeResult decodes the result of a command that EncodeCommand has accepted. Errors wrap ErrUnreadable.
 func DecodeResult(to Command, data []byte) (any, error) {
-	c := &coder{buf: data, reading: true}
+	c := &coder{buf: data, reading: true, version: versionOf(to)}
 	v := commandCodecs[commandKind(to)].result(c, nil)
 	return v, c.end()
 }

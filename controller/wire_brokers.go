@@ -31,10 +31,6 @@ func codeRegisterBroker(c *coder, v *RegisterBroker) {
 	if c.version >= 4 {
 		sliceOf(c, &v.Unflushed, func(c *coder, id *kafkaproto.TopicID) { c.uuid((*[16]byte)(id)) })
 	}
-	if c.version >= 5 {
-		sliceOf(c, &v.Unsynced.Topics, func(c *coder, id *kafkaproto.TopicID) { c.uuid((*[16]byte)(id)) })
-		sliceOf(c, &v.Unsynced.Brokers, (*coder).int32)
-	}
 }
 
 func codeListeners(c *coder, v *[]Listener) {

@@ -28,7 +28,7 @@ var exchanges = []struct {
 	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerResult{Epoch: 1}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerResult{Epoch: 8}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unflushed: []kafkaproto.TopicID{{6}}}, RegisterBrokerResult{Epoch: 8}},
-	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unsynced: Unsynced{[]kafkaproto.TopicID{{6}}, []int32{1, 2}}}, RegisterBrokerResult{Epoch: 8}},
+	{AlterPartition{Partitions: []AlterPartitionRow{{}, {Protectors: []int32{1, 2, 3}}}}, []AlterPartitionResult{{Partition: &Partition{Protectors: []int32{1, 2, 3}}}}},
 	{ReportLogs{BrokerID: 3, BrokerEpoch: 4, Logs: []LogReport{{LeaderEpoch: 5, Start: 1, End: 9, HighWatermark: 7, Epochs: []EpochEnd{{4, 9}}}, {Unusable: true}}}, nil},
 	{PreviewUncleanElections{Partitions: []kafkaproto.TopicPartition{{Partition: 2}}}, []ElectionPreview{{Leader: 3}, {Leader: NoLeader, Pending: true}}},
 	{UnfenceBroker{ID: 3, Epoch: 4}, nil},
@@ -200,10 +200,10 @@ func TestOnlyUnflushedTopicsNeedVersion4OfARegistration(t *testing.T) {
 	}
 }
 
-// A controller of release 0.6.0 reads registrations up to version 4.
-func TestOnlyUnsyncedTopicsNeedVersion5OfARegistration(t *testing.T) {
-	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Previous: &PreviousRun{}, Unflushed: []kafkaproto.TopicID{{6}}})
-	if err != nil || data[1] != 4 {
+// A controller of release 0.6.0 reads only version 0.
+func TestOnlyProtectorsNeedVersion1OfAlterPartition(t *testing.T) {
+	data, err := EncodeCommand(nil, AlterPartition{Partitions: []AlterPartitionRow{{ISR: []ISRMember{{1, 2}}}}})
+	if err != nil || data[1] != 0 {
 		t.Errorf("% x, %v", data, err)
 	}
 }

@@ -111,6 +111,9 @@ func codeAlterPartition(c *coder, v *AlterPartition) {
 			c.int32(&m.ID)
 			c.int64(&m.Epoch)
 		})
+		if c.version >= 1 {
+			c.ints(&r.Protectors, nil)
+		}
 	})
 }
 

@@ -55,19 +55,16 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 //
 // Known data loss makes the whole registration unclean. After a mere crash, the loss is limited to unsynced writes.
 // Under log.flush.policy=always those exist only in topics with their own policy, so the registration lists them, and
-// counts as clean for the other topics. It lists adaptive topics separately, because their replicas stay candidates.
+// counts as clean for the other topics.
 func (s *brokerSession) firstRegistration(previous controller.PreviousRun) controller.RegisterBroker {
 	n := s.node
 	cmd := s.registration(!n.lost.records, previous)
-	if slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites) {
+	if cmd.Clean && slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites) {
 		var dirs []*log.Directory
 		for _, d := range n.dirs {
 			dirs = append(dirs, d.dir)
 		}
-		cmd.Unsynced = partition.UnsyncedBeforeCrash(n.quorum.Image(), dirs...)
-		if cmd.Clean {
-			cmd.Unflushed, cmd.Clean = partition.UnflushedBeforeCrash(n.o.Config, n.quorum.Image(), cmd.ID, dirs...)
-		}
+		cmd.Unflushed, cmd.Clean = partition.UnflushedBeforeCrash(n.o.Config, n.quorum.Image(), cmd.ID, dirs...)
 	}
 	return cmd
 }

@@ -7,21 +7,17 @@ package partition
 // relaxed reports (follower_report.go). Every other replica of an adaptive topic is exactly one under "always", so the replicas of a
 // partition need not agree.
 //
-// After a crash, the broker must tell the controller where it may lack committed records, and which brokers may have them. The metadata
-// cannot tell, because it may have changed since. So each log directory has a note (adaptive_note.go), and two rules keep it true:
+// A replica relies on its ISR only while the metadata lists that ISR as the partition's protectors (controller/protectors.go). When
+// the ISR or the policy changes, the leader takes these steps:
 //
-//   - A replica begins to rely on its ISR only when the notes of all directories cover its topic and the ISR.
-//   - A note stops covering them only after the replica has stopped relying on them, and the directory has been synced.
-//
-// Apply ends a reliance immediately, and never waits for a note. A timer writes the notes, and then begins the reliances that were waiting.
+//  1. It stops relying, so only synced records count, and the replicas sync at once.
+//  2. When the ISR has synced all committed records, it proposes the ISR as the protectors, or none.
+//  3. When the metadata has that change, it may rely on them.
 
 import (
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
@@ -29,49 +25,54 @@ import (
 
 const adaptivePolicy = "adaptive"
 
-// noteDelay lets a burst of metadata changes share one scan of the replicas, and one update of the notes.
-const noteDelay = 200 * time.Millisecond
-
 // mayRely reports whether the topic's replicas may rely on their ISRs. Some topics stay under "always", because other state depends on
 // their committed records: that of transactions and share groups, schema IDs, a link's switchover, and the deletion of WAL objects.
 func (t *topicSettings) mayRely() bool {
 	return t.adaptive && (!t.log.Internal || t.name == kafkaproto.OffsetsTopic) && !t.registryOwned && !t.mirror && !t.log.References
 }
 
-// relianceKeeper begins and ends the reliance of replicas, and maintains the notes. Manager.applyMu guards its fields.
-type relianceKeeper struct {
-	m       *Manager
-	used    bool         // a topic has been adaptive since the start, or a directory has had a note
-	covered relianceNote // what all notes cover; empty while they are being replaced
-	stored  bool         // the notes equal covered
-	writing bool
-	inDoubt bool      // the last write has failed, so a disk may have another note than Directory.Note returns
-	timer   env.Timer // nil unless run is scheduled
-	wg      sync.WaitGroup
+// protects reports whether the partition's ISR may protect unsynced records. Below FlushPolicyLevel, the controller may run a release
+// that would elect a replica without them.
+func protects(image *controller.Image, part *controller.Partition) bool {
+	return part.Leader != controller.NoLeader && !part.Moving() && replication.Protects(part.ISR, image.Rack) &&
+		image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel
 }
 
-// protects reports whether this node is in an ISR that protects unsynced records. Below FlushPolicyLevel, the controller may run a
-// release that would elect a replica without them.
-func (k *relianceKeeper) protects(image *controller.Image, part *controller.Partition) bool {
-	return part.Leader != controller.NoLeader && slices.Contains(part.ISR, k.m.nodeID) &&
-		image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel &&
-		replication.Protects(part.ISR, image.Rack)
+// keepsProtectors reports whether the protectors should stay as they are, because replacing them would remove one from the ELR. Nothing
+// is committed in that state anyway. A reassignment must not wait for it to end, because it may be the operator's remedy.
+func keepsProtectors(part *controller.Partition) bool {
+	reassigned := part.Moving() && !slices.ContainsFunc(part.Adding, func(r int32) bool { return !slices.Contains(part.ISR, r) })
+	return !reassigned && slices.ContainsFunc(part.ELR, func(r int32) bool { return slices.Contains(part.Protectors, r) })
 }
 
-// update begins or ends the reliance of a replica. It must follow every change of its role, its ISR or its topic's settings.
-func (k *relianceKeeper) update(p *Partition, part *controller.Partition) {
-	t := p.topic.Load()
-	k.used = k.used || t.adaptive
-	if !k.used {
-		return
+// protectorChange is a change of the protectors that is due in one partition epoch. It is never given up within that epoch, because
+// the controller may still receive it.
+type protectorChange struct {
+	partitionEpoch int32
+	to             []int32
+}
+
+// updateReliance begins or ends the reliance of the replica. It must follow every change of the partition or of its topic's settings.
+func (p *Partition) updateReliance(image *controller.Image, part *controller.Partition) {
+	var wanted []int32
+	if p.topic.Load().mayRely() && protects(image, part) {
+		wanted = part.ISR
 	}
-	var members []int32
-	if t.mayRely() && k.covered.covers(p.id.Topic, part.ISR) && k.protects(k.m.image.Load(), part) {
-		members = part.ISR
-	}
-	relies := members != nil
+	current := slices.Equal(wanted, part.Protectors)
+	relies := current && slices.Contains(wanted, p.manager.nodeID)
 	p.log().DeferSyncs(relies)
 	p.mu.Lock()
+	if s := p.isrState; s != nil {
+		if !current && !keepsProtectors(part) {
+			s.protectors = &protectorChange{part.PartitionEpoch, wanted}
+		}
+		// The response to a proposal may be ahead of the metadata.
+		relies = relies && part.PartitionEpoch == s.isr.PartitionEpoch() && !s.protectorsDue()
+	}
+	var members []int32
+	if relies {
+		members = wanted
+	}
 	changed := p.relies() != relies
 	if f := p.follower; f != nil && changed {
 		f.relies.Store(relies)
@@ -79,7 +80,8 @@ func (k *relianceKeeper) update(p *Partition, part *controller.Partition) {
 			f.fetcher.push(f) // its report changes
 		}
 	}
-	highChanged := p.unavailable == nil && p.leader.RelyOn(members, k.m.now())
+	highChanged := p.unavailable == nil && p.leader.RelyOn(members, p.manager.now())
+	p.maybeProposeProtectors()
 	n := p.collectNotifications(highChanged, changed) // followers may have to sync
 	p.mu.Unlock()
 	n.notify()
@@ -90,112 +92,16 @@ func (p *Partition) relies() bool {
 	return p.unavailable == nil && p.leader.Relies() || p.follower != nil && p.follower.relies.Load()
 }
 
-// metadataChanged is called at the end of Apply. The registration has reported the notes of the previous process by then.
-func (k *relianceKeeper) metadataChanged() {
-	if !k.m.applied {
-		k.used = k.used || slices.ContainsFunc(k.m.dirs, func(d *Dir) bool { return d.Directory != nil && d.Directory.Note(noteReliance) != "" })
-	}
-	k.schedule(noteDelay)
+func (s *isrState) protectorsDue() bool {
+	return s.protectors != nil && s.protectors.partitionEpoch == s.isr.PartitionEpoch()
 }
 
-func (k *relianceKeeper) schedule(delay time.Duration) {
-	if k.used && k.timer == nil && !k.writing && k.m.ctx.Err() == nil {
-		k.timer = k.m.env.Clock.AfterFunc(delay, k.run)
+// maybeProposeProtectors must follow each report of positions. p.mu is held.
+func (p *Partition) maybeProposeProtectors() {
+	if s := p.isrState; s != nil && s.protectorsDue() && p.unavailable == nil && s.isr.Pending() == nil && p.leader.Settled() {
+		s.isr.ProposeProtectors(s.protectors.to)
+		p.enqueueProposal()
 	}
-}
-
-// run starts to replace the notes if they are out of date. Both the old and the new note cover every replica that relies on its ISR at
-// this moment, and no other begins to until the new one is stored.
-func (k *relianceKeeper) run() {
-	k.m.applyMu.Lock()
-	defer k.m.applyMu.Unlock()
-	k.timer = nil
-	wanted := k.wanted()
-	if k.m.ctx.Err() != nil || k.stored && wanted.equal(k.covered) {
-		return
-	}
-	k.covered = relianceNote{}
-	k.writing = true
-	inDoubt := k.inDoubt
-	k.wg.Go(func() {
-		known := !inDoubt || k.write(coversAll)
-		k.finish(wanted, known && k.write(wanted.String()))
-	})
-}
-
-// wanted returns the smallest note that covers all replicas which could rely on their ISRs.
-func (k *relianceKeeper) wanted() relianceNote {
-	image := k.m.image.Load()
-	n := relianceNote{except: k.m.config.String("log.flush.policy") == adaptivePolicy}
-	for id, h := range k.m.topics {
-		t, exists := image.TopicByID(id)
-		mayRely := exists && h.settings.mayRely()
-		if mayRely != n.except {
-			n.topics = append(n.topics, id)
-		}
-		if !mayRely {
-			continue
-		}
-		for _, part := range t.Partitions {
-			if !n.hasBrokers(part.ISR) && k.protects(image, part) {
-				n.addBrokers(part.ISR)
-			}
-		}
-	}
-	if len(n.brokers) == 0 {
-		return relianceNote{}
-	}
-	slices.SortFunc(n.topics, compareTopics)
-	return n
-}
-
-// write syncs each directory and replaces its note, and reports whether all have succeeded. A failed directory keeps its note, because it
-// cannot sync. Manager.applyMu is not held.
-func (k *relianceKeeper) write(text string) (ok bool) {
-	ok = true
-	for _, d := range k.m.dirs {
-		if d.Directory == nil || d.Failed() != nil || d.Directory.Note(noteReliance) == text {
-			continue
-		}
-		err := d.Engine.Flush()
-		if err == nil {
-			err = d.Directory.SetNote(noteReliance, text)
-		}
-		k.m.reportRetry("note_flush_policy", err, "dir", d.Path)
-		ok = ok && err == nil
-	}
-	return ok
-}
-
-// finish begins the reliances that have waited for the note n.
-func (k *relianceKeeper) finish(n relianceNote, stored bool) {
-	k.m.applyMu.Lock()
-	defer k.m.applyMu.Unlock()
-	k.writing = false
-	k.stored = stored
-	k.inDoubt = !stored
-	if !stored {
-		k.schedule(retryAfter)
-		return
-	}
-	k.covered = n
-	image := k.m.image.Load()
-	for _, p := range k.m.Partitions() {
-		if part, ok := image.Partition(p.id); ok && p.topic.Load().adaptive {
-			k.update(p, part)
-		}
-	}
-	k.schedule(noteDelay) // the metadata may have changed meanwhile
-}
-
-// close is called after Manager.ctx is cancelled.
-func (k *relianceKeeper) close() {
-	k.m.applyMu.Lock()
-	if k.timer != nil {
-		k.timer.Stop()
-	}
-	k.m.applyMu.Unlock()
-	k.wg.Wait()
 }
 
 // appendAsLeader appends to l, the partition's log, and keeps transactional batches and markers from counting before they are synced. It

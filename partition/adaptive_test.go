@@ -25,7 +25,7 @@ func startAdaptive(t *testing.T, topic string, io log.WALIO, configs ...string) 
 	m.committed = c.mustProduce(m.id, "a") + 1
 	m.leader = c.on(1, m.id)
 	m.follower = c.on(2, m.id)
-	time.Sleep(3 * noteDelay)
+	time.Sleep(600 * time.Millisecond)
 	return m
 }
 
@@ -41,11 +41,11 @@ func (m *mixedPair) holdAllSyncs() (release func()) {
 	}
 }
 
-func (m *mixedPair) wantNote(node int32, brokers ...int32) {
+func (m *mixedPair) wantProtectors(brokers ...int32) {
 	m.t.Helper()
-	u := UnsyncedBeforeCrash(m.image(), nil, m.nodes[node].dir)
-	if !slices.Equal(u.Brokers, brokers) || slices.Contains(u.Topics, m.id.Topic) != (len(brokers) > 0) {
-		m.t.Fatalf("node %d would register with %+v, want the brokers %v", node, u, brokers)
+	time.Sleep(time.Second)
+	if p, _ := m.image().Partition(m.id); !slices.Equal(p.Protectors, brokers) {
+		m.t.Fatalf("the partition is %+v, want the protectors %v", p, brokers)
 	}
 }
 
@@ -68,7 +68,6 @@ func TestAdaptiveCommitsFirstAndSyncsWithinTheBound(t *testing.T) {
 				t.Helper()
 				synctest.Wait()
 				for _, n := range m.nodes[1:] {
-					m.wantNote(n.id, 1, 2, 3)
 					if got := m.on(n.id, m.id).Status(); got.Flushed != want || got.Written != m.committed {
 						t.Fatalf("node %d has %+v, want it flushed up to %d", n.id, got, want)
 					}
@@ -90,7 +89,7 @@ func TestAdaptiveCommitsFirstAndSyncsWithinTheBound(t *testing.T) {
 	}
 }
 
-func TestAdaptiveFallsBackAndWithdrawsItsNoteAfterTheSync(t *testing.T) {
+func TestAdaptiveFallsBackAndClearsItsProtectorsAfterTheSync(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string][2]func(*mixedPair){
 		"member": {
@@ -106,24 +105,15 @@ func TestAdaptiveFallsBackAndWithdrawsItsNoteAfterTheSync(t *testing.T) {
 			m.wantCommittedAtOnce()
 			change[0](m)
 			m.replicate()
-			time.Sleep(3 * noteDelay)
+			m.wantProtectors(1, 2, 3)
 			m.wantUncommitted()
-			m.wantNote(1, 1, 2, 3)
-			m.wantNote(2, 1, 2, 3)
 			release()
 			m.wantCommittedAtOnce()
-			m.wantNote(1)
-			m.wantNote(2)
+			m.wantProtectors()
 
 			change[1](m)
 			m.inSync(m.id, 3)
-			release = m.holdAllSyncs() // this also keeps the notes from being written
-			m.replicate()
-			time.Sleep(noteDelay)
-			synctest.Wait()
-			m.wantUncommitted()
-			release()
-			time.Sleep(3 * noteDelay)
+			m.wantProtectors(1, 2, 3)
 			m.holdAllSyncs()
 			m.replicate()
 			m.wantCommittedAtOnce()
@@ -166,27 +156,70 @@ func TestSomeTopicsNeverDeferSyncs(t *testing.T) {
 	for topic, configs := range map[string][]string{kafkaproto.TransactionsTopic: nil, kafkaproto.ShareGroupsTopic: nil, "t": {"flush.policy", "always"}} {
 		testwait.Run(t, topic, func(t *testing.T) {
 			m := startAdaptive(t, topic, log.WALBuffered, configs...)
-			other := m.topicOn("other", 1, 2, 3)
-			time.Sleep(3 * noteDelay)
+			m.wantProtectors()
 			m.holdAllSyncs()
 			m.replicate()
 			m.wantUncommitted()
-			if got := UnsyncedBeforeCrash(m.image(), m.nodes[1].dir).Topics; !slices.Equal(got, []kafkaproto.TopicID{other}) {
-				t.Errorf("the note covers %v", got)
-			}
 		})
 	}
 }
 
-func TestUnreadableNoteCoversEverything(t *testing.T) {
+func (m *mixedPair) lowerFactor(to ...int32) {
+	m.do(controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "t", Replicas: to}}})
+}
+
+func (m *mixedPair) wantReplicas(count int) {
+	m.t.Helper()
+	time.Sleep(time.Second)
+	if p, _ := m.image().Partition(m.id); len(p.Replicas) != count {
+		m.t.Fatalf("the partition is %+v, want %d replicas", p, count)
+	}
+}
+
+func TestReassignmentWaitsUntilTheRemainingReplicasHaveSynced(t *testing.T) {
+	t.Parallel()
+	for name, slow := range map[string]int{"leader": 1, "follower": 2} {
+		testwait.Run(t, name, func(t *testing.T) {
+			m := startAdaptive(t, "t", log.WALBuffered)
+			release := holdSyncs(t, m.nodes[slow].faults)
+			m.replicate()
+			m.wantCommittedAtOnce()
+			m.lowerFactor(1, 2)
+			m.wantReplicas(3)
+			release()
+			m.wantReplicas(2)
+		})
+	}
+}
+
+func TestProtectorStaysEligibleUntilItIsReassignedAway(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m := startAdaptive(t, "t", log.WALBuffered, "flush.policy", "always")
-		for _, text := range []string{coversAll, "1;some;", "x;only;", "1;only;x"} {
-			if err := m.nodes[1].dir.SetNote(noteReliance, text); err != nil {
-				t.Fatal(err)
-			}
-			m.wantNote(1, 1, 2, 3)
-		}
+		m := startAdaptive(t, "t", log.WALBuffered, "min.insync.replicas", "3")
+		m.do(controller.FenceBroker{ID: 3, Epoch: m.nodes[3].epoch})
+		m.wantProtectors(1, 2, 3)
+		m.lowerFactor(1, 2)
+		m.wantReplicas(2)
+	})
+}
+
+// A proposal to clear the protectors could be on its way when the policy returns.
+func TestLeaderFinishesAChangeOfProtectorsBeforeItReliesAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := startAdaptive(t, "t", log.WALBuffered)
+		release := m.holdAllSyncs()
+		m.replicate()
+		m.wantCommittedAtOnce()
+		m.setFlushConfig("flush.policy", "always")
+		synctest.Wait()
+		m.setFlushConfig()
+		m.replicate()
+		m.wantUncommitted()
+		release()
+		m.wantProtectors(1, 2, 3)
+		m.holdAllSyncs()
+		m.replicate()
+		m.wantCommittedAtOnce()
 	})
 }

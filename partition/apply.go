@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -25,7 +26,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 		return
 	}
 	s := newApplyStep(m, next, c)
-	if c.ConfigsOf(controller.BrokerConfig) {
+	if c.ConfigsOf(controller.BrokerConfig) || c.Features {
 		m.setThrottles()
 		inherited := inheritedSettings(m.config, next)
 		s.defaultsChanged = !slices.Equal(inherited, m.inherited)
@@ -53,16 +54,15 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	if !m.applied {
 		m.resumeMoves()
 	}
-	m.reliance.metadataChanged()
 	m.applied = true
 	m.proposals.logs.metadataChanged(c)     // reports the logs of leaderless partitions (log_reports.go)
 	m.proposals.disks.metadataChanged(s, c) // reports replicas on slow disks (slow_disks.go)
 }
 
-// inheritedSettings returns the dynamic broker configs on which topicSettings depend. Only a change of one of them
+// inheritedSettings returns the dynamic broker configs and the feature on which all topics depend. Only a change of one
 // reconfigures all partitions, which delays elections on a large node. A drain or a throttle does not.
 func inheritedSettings(c *config.Config, image *controller.Image) []string {
-	values := []string{image.BackStep()}
+	values := []string{image.BackStep(), strconv.FormatBool(image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel)}
 	for _, k := range config.Keys() {
 		if k.Scope == config.TopicScope {
 			value, _ := c.TopicDefault(k.Name)
@@ -354,7 +354,7 @@ func (s *applyStep) assignRoles() {
 			} else {
 				p.becomeFollower(leaderHint{part.Leader, part.LeaderEpoch}, slices.Contains(part.ISR, s.m.nodeID))
 			}
-			s.m.reliance.update(p, part)
+			p.updateReliance(s.next, part)
 		}
 	}
 }

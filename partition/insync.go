@@ -25,6 +25,8 @@ type isrState struct {
 	replicas []int32
 	queued   bool // the proposal in flight is in the proposalSender's queue
 
+	protectors *protectorChange // the latest one, or nil (adaptive.go)
+
 	sessions       followerSessions
 	lacksAuthority bool // the leader lacked authority at the last check (authority.go)
 }
@@ -33,6 +35,7 @@ func decidedOf(p *controller.Partition) replication.Decided {
 	return replication.Decided{
 		Assignment:     replication.Assignment{Epoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR},
 		PartitionEpoch: p.PartitionEpoch,
+		Protectors:     p.Protectors,
 	}
 }
 
@@ -115,6 +118,7 @@ func (p *Partition) updateFollowerState(r *ReadRequest, epoch kafkaproto.LeaderE
 			highChanged = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || highChanged
 			p.leader.ReportOffer(r.ReplicaID, r.Offer)
 			highChanged = p.maybePropose() || highChanged
+			p.maybeProposeProtectors()
 			if s := p.isrState; s != nil {
 				s.sessions.set(r.ReplicaID, r.Session)
 				member = slices.Contains(s.isr.Members(), r.ReplicaID)
@@ -196,6 +200,7 @@ func (p *Partition) checkISR(now time.Time) {
 	}
 	highChanged := p.leader.CountToo(p.isrState.isr.CountedToo(p.isrView(now)))
 	highChanged = p.proposeNow(now) || highChanged
+	p.maybeProposeProtectors()
 	p.unlockAndNotify(highChanged)
 }
 

@@ -107,7 +107,6 @@ type Manager struct {
 	peers        Peers
 	lease        func() time.Time
 	authority    authorityChecker
-	reliance     relianceKeeper
 	carrier      *carrier.Carrier
 	diskless     *diskless.Service
 	replica      replicaSettings
@@ -171,7 +170,6 @@ func NewManager(o Options) *Manager {
 	m.proposals.m, m.fetchers.m, m.corruption.m, m.moves.m = m, m, m, m
 	m.proposals.logs.m = m
 	m.proposals.offline.m = m
-	m.reliance.m = m
 	m.corruption.uncleanStart = o.Unproven
 	m.setThrottles()
 	m.fetchers.resize()
@@ -263,7 +261,6 @@ func (m *Manager) Close() {
 	m.proposals.offline.close()
 	m.proposals.disks.close()
 	m.moves.close()
-	m.reliance.close()
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	m.closed = true

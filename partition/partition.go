@@ -244,6 +244,7 @@ func (p *Partition) onLogUpdate() {
 		} else {
 			p.leader.SetTime(p.manager.now)
 			highChanged = p.leader.ReportPositions(p.manager.nodeID, positions)
+			p.maybeProposeProtectors()
 		}
 	}
 	startMoved := start > p.logStart

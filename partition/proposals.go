@@ -92,7 +92,7 @@ func (q *proposalSender) send(rows []partitionProposal) bool {
 	self, _ := q.m.broker(q.m.nodeID)
 	c := controller.AlterPartition{BrokerID: q.m.nodeID, BrokerEpoch: self.Epoch, Partitions: make([]controller.AlterPartitionRow, len(rows))}
 	for i, r := range rows {
-		c.Partitions[i] = controller.AlterPartitionRow{ID: r.p.id, LeaderEpoch: r.LeaderEpoch, PartitionEpoch: r.PartitionEpoch}
+		c.Partitions[i] = controller.AlterPartitionRow{ID: r.p.id, LeaderEpoch: r.LeaderEpoch, PartitionEpoch: r.PartitionEpoch, Protectors: r.Protectors}
 		for _, m := range r.ISR {
 			c.Partitions[i].ISR = append(c.Partitions[i].ISR, controller.ISRMember{ID: m.ID, Epoch: m.Epoch})
 		}

@@ -11,7 +11,7 @@ package partition
 // start. The note is stored before such a policy takes effect. The first Apply replaces it, because the preceding
 // registration has reported it.
 //
-// Here "adaptive" counts as "always". It has a note and an election rule of its own (adaptive.go).
+// Here "adaptive" counts as "always". It has an election rule of its own (controller/protectors.go).
 
 import (
 	"slices"
@@ -83,11 +83,7 @@ func isUnflushed(broker *config.Config, image *controller.Image, node int32, t *
 // notedUnflushed returns the topics in a directory's note. ok is false if the note means all topics, which is the case
 // for any value other than a list of IDs.
 func notedUnflushed(d *log.Directory) (topics []kafkaproto.TopicID, ok bool) {
-	return parseTopicIDs(d.Note(noteUnflushed))
-}
-
-func parseTopicIDs(list string) (topics []kafkaproto.TopicID, ok bool) {
-	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
+	for text := range strings.FieldsFuncSeq(d.Note(noteUnflushed), func(r rune) bool { return r == ',' }) {
 		id, err := kafkaproto.ParseTopicID(text)
 		if err != nil {
 			return nil, false

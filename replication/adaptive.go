@@ -14,18 +14,19 @@ package replication
 //  3. The same holds for the records of earlier leader epochs. Unsynced committed records therefore belong to one epoch, and a replica
 //     that loses them is left with a prefix of the other logs. The longest log is the most complete one.
 //  4. A replica joins the ISR only when it has synced all committed records, as under "always" (followerProgress.hasCommitted).
-//  5. A replica lets an unsynced record count only while its disk has a note of that (partition/adaptive.go).
-//  6. A replica that restarts with such a note leads only after its log has been compared with that of a candidate without one, or with
-//     the logs of all replicas that it has relied on (controller/unsynced.go). So a record survives if any of them has synced it.
+//  5. Unsynced records count only while the maximal ISR equals the partition's protectors, which the controller has committed.
+//  6. The protectors change only when the whole ISR has synced all committed records (Leader.Settled).
+//  7. A protector that has crashed leads only after its log has been compared with that of a candidate that is no protector, or with
+//     the logs of all protectors (controller/protectors.go). So a record survives if any of them has synced it.
 //
-// This file keeps the first three. None depends on how soon a failure is detected: a member that has failed stops the high watermark
-// until it has left the ISR, and the rule is evaluated again before the high watermark moves. For example, with one broker per rack:
+// None depends on a follower's metadata, nor on how soon a failure is detected: a member that has failed stops the high watermark until
+// it has left the ISR, and the rule is evaluated again before the high watermark moves. For example, with one broker per rack:
 //
 //	event                         ISR      in file      flushed      high watermark
 //	100-109 are replicated        [1 2 3]  110 110 110  100 100 100  110
 //	3 fails, 110-119 are written  [1 2 3]  120 120 110  100 100 100  110
 //	3 leaves the ISR              [1 2]    120 120      100 100      110   1 and 2 sync at once
-//	the syncs end                 [1 2]    120 120      120 120      120
+//	the syncs end                 [1 2]    120 120      120 120      120   1 clears the protectors
 
 import (
 	"slices"
@@ -63,7 +64,7 @@ type reliance struct {
 	requested kafkaproto.Offset // the leader's written position when TakeSyncRequest last returned true
 }
 
-// RelyOn lets unsynced records count while all of members, which satisfy Protects, are in the ISR. With nil, only synced records count
+// RelyOn lets unsynced records count while members, which satisfy Protects, are the maximal ISR. With nil, only synced records count
 // again. It reports whether the high watermark advanced.
 func (l *Leader) RelyOn(members []int32, now time.Time) bool {
 	switch {
@@ -79,6 +80,23 @@ func (l *Leader) RelyOn(members []int32, now time.Time) bool {
 
 // Relies reports whether the last call of RelyOn had members.
 func (l *Leader) Relies() bool { return l.reliance != nil }
+
+// Settled reports whether the protectors may change: the leader does not rely on them, and every member of the ISR has reached all
+// records that it or an earlier leader may have committed. Under a durable policy, they have synced them.
+func (l *Leader) Settled() bool {
+	return l.reliance == nil && (l.isrEnd >= max(l.highWatermark, l.epochStart) || planted.Is(planted.ProtectorsReplacedEarly))
+}
+
+// ProposeProtectors marks a proposal as in flight that changes only the protectors. No other may be in flight. The leader must be
+// Settled, and must not call RelyOn with members before the partition epoch has advanced, because the proposal may arrive late.
+//
+// The proposal needs no broker epochs: the registration of a member changes the partition epoch.
+func (s *ISR) ProposeProtectors(protectors []int32) {
+	s.pending = &Proposal{LeaderEpoch: s.decided.Epoch, PartitionEpoch: s.decided.PartitionEpoch, Protectors: protectors}
+	for _, id := range s.decided.ISR {
+		s.pending.ISR = append(s.pending.ISR, ISRMember{id, AnyBrokerEpoch})
+	}
+}
 
 // SetTime must precede ReportPositions. It calls now only if the leader needs the time.
 func (l *Leader) SetTime(now func() time.Time) {
@@ -120,10 +138,11 @@ func (l *Leader) updateReliance() {
 	if r == nil {
 		return
 	}
-	synced, present := l.written(), 0
+	synced, counted, present := l.written(), 0, 0
 	for i := range l.replicas {
 		member := &l.replicas[i]
 		if member.inSync || member.joining {
+			counted++
 			synced = min(synced, kafkaproto.Offset(member.positions.Durable))
 		}
 		if member.inSync && slices.Contains(r.members, member.id) {
@@ -132,7 +151,7 @@ func (l *Leader) updateReliance() {
 	}
 	r.syncs.observe(r.now, l.written(), synced)
 	lagging := r.syncs.took > maxSyncLag || !r.syncs.since.IsZero() && r.now.Sub(r.syncs.since) > maxSyncLag
-	r.active = present == len(r.members) && !lagging && l.appending == 0 && synced >= l.syncUpTo
+	r.active = present == len(r.members) && counted == present && !lagging && l.appending == 0 && synced >= l.syncUpTo
 }
 
 // written returns the leader's own written position.

@@ -92,14 +92,38 @@ func TestLeaderFallsBackWhileSyncsLag(t *testing.T) {
 
 func TestTransactionalRecordsCountOnlyWhenSynced(t *testing.T) {
 	l := newRelyingLeader(t)
-	l.reach(110, 100, 1, 2, 3, 4)
-	l.CountToo([]int32{4})
+	l.reach(110, 100, 1, 2, 3)
 	l.BeginTransactional()
-	l.reach(120, 100, 1, 2, 3, 4)
+	l.reach(120, 100, 1, 2, 3)
 	l.want(110, 100)
 	l.EndTransactional(120)
-	l.reach(130, 120, 1, 2, 3)
+	l.reach(130, 120, 1, 2)
 	l.want(110, 120)
-	l.reach(130, 120, 4)
+	l.reach(130, 120, 3)
 	l.want(130, 130)
+}
+
+// The controller may have added it to the ISR, and would trust it after a crash.
+func TestLeaderFallsBackWhileAnotherReplicaJoins(t *testing.T) {
+	l := newRelyingLeader(t)
+	l.CountToo([]int32{4})
+	l.reach(110, 100, 1, 2, 3, 4)
+	l.want(100, 100)
+	l.CountToo(nil)
+	l.want(110, 110)
+}
+
+func TestProtectorsChangeOnlyWhenCommittedRecordsAreSynced(t *testing.T) {
+	for _, committed := range []kafkaproto.Offset{100, 110} { // by an earlier leader, and by this one
+		l := newRelyingLeader(t)
+		l.reach(committed, committed-1, 1, 2, 3)
+		relying := l.Settled()
+		l.RelyOn(nil, l.now)
+		l.reach(120, committed, 1, 2)
+		unsynced := l.Settled()
+		l.reach(120, committed, 3)
+		if relying || unsynced || !l.Settled() {
+			t.Errorf("offset %d: settled %v, %v, %v", committed, relying, unsynced, l.Settled())
+		}
+	}
 }

@@ -32,12 +32,14 @@ type Proposal struct {
 	PartitionEpoch int32 // the version of the partition state on which the proposal is based
 	ISR            []ISRMember
 	Joins, Leaves  []int32
+	Protectors     []int32 // see adaptive.go
 }
 
 // Decided is the state of a partition as the controller has committed it.
 type Decided struct {
 	Assignment
 	PartitionEpoch int32
+	Protectors     []int32 // see adaptive.go
 }
 
 // View is a snapshot of the inputs for ISR decisions. LeaderEnd is the leader's written position, EpochStart is the
@@ -306,7 +308,7 @@ func (s *ISR) Propose(v View) (Proposal, bool) {
 	if s.pending != nil {
 		return Proposal{}, false
 	}
-	p := Proposal{LeaderEpoch: s.decided.Epoch, PartitionEpoch: s.decided.PartitionEpoch}
+	p := Proposal{LeaderEpoch: s.decided.Epoch, PartitionEpoch: s.decided.PartitionEpoch, Protectors: s.decided.Protectors}
 	excluded := s.excludedSlow(v)
 	for _, id := range s.decided.Replicas {
 		t, inISR := s.find(id), slices.Contains(s.decided.ISR, id)

@@ -207,7 +207,7 @@ func (s *isrScript) lead(t *testing.T, d *datadriven.TestData) {
 		Self: 1, Assignment: a, Rules: s.rules, Own: Ends{s.end, s.end}, Next: offset(t, d, "start", int64(s.end)),
 		KnownHighWatermark: offset(t, d, "high", int64(s.end)),
 	})
-	s.isr = NewISR(1, Decided{a, 1}, s.now)
+	s.isr = NewISR(1, Decided{a, 1, nil}, s.now)
 	s.peers = nil
 	for _, id := range a.Replicas {
 		s.peers = append(s.peers, Peer{ID: id, Epoch: int64(id) * 10, Active: true})
@@ -258,7 +258,7 @@ func (s *isrScript) propose() string {
 }
 
 func (s *isrScript) decide(t *testing.T, d *datadriven.TestData) string {
-	decided := Decided{Assignment{Epoch: 5, Replicas: s.isr.decided.Replicas, ISR: ids(t, d, "isr")}, int32(offset(t, d, "epoch", 0))}
+	decided := Decided{Assignment{Epoch: 5, Replicas: s.isr.decided.Replicas, ISR: ids(t, d, "isr")}, int32(offset(t, d, "epoch", 0)), nil}
 	var err error
 	if d.HasArg("error") {
 		err = errorNamed(t, d)

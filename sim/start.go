@@ -132,9 +132,6 @@ func (l *process) register(previous controller.PreviousRun) {
 	if l.s.plan.policy == adaptive {
 		c.Rack = new(l.n.name())
 	}
-	if !c.Clean && !l.older {
-		c.Unsynced = partition.UnsyncedBeforeCrash(l.newest(), dirs...)
-	}
 	switch {
 	case l.n.lostDirectory:
 		c.Clean = false

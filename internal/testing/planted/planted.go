@@ -95,6 +95,10 @@ const (
 	TransactionUnsynced
 	// UnsyncedReplicaTrusted: under `adaptive`, two crashed replicas elect a leader without the third, as under `always`.
 	UnsyncedReplicaTrusted
+	// ProtectorRemoved: under `adaptive`, a reassignment removes replicas before the others have synced.
+	ProtectorRemoved
+	// ProtectorsReplacedEarly: under `adaptive`, a leader replaces the protectors before its ISR has synced.
+	ProtectorsReplacedEarly
 	bugs
 )
 
@@ -118,6 +122,7 @@ var names = [bugs]string{
 	"follower reports its ring", "leader counts its ring", "late marker accepted", "late command accepted",
 	"offline leader kept", "suspended lease trusted",
 	"adaptive falls back too late", "adaptive transaction unsynced", "adaptive replica trusted after a crash",
+	"adaptive protector removed", "adaptive protectors replaced early",
 }
 
 func (b Bug) String() string { return names[b] }
