@@ -19,20 +19,30 @@ const syncBound = 10*time.Millisecond + 2*(longestStall+usualSync)
 // lostThreeRacks is the reason for which `adaptive` waives the guarantees of a partition.
 const lostThreeRacks = "three racks lost power before they had to sync"
 
-// useAdaptive changes a plan that has no outage.
+// useAdaptive is the last change to a plan.
 func (p *plan) useAdaptive() {
 	d := featureDice(p.seed, streamAdaptive)
 	p.policy = adaptive
-	p.config = makeConfig(d, adaptive)
-	p.faults.directories = nil
-	p.faults.rackCuts = 1 + d.below(3)
-	if d.percent(50) {
+	p.config = withProperty(p.config, "log.flush.policy", adaptive.String())
+	if p.outage == nil && p.faults.directories == nil { // rack cuts would often waive the guarantees that those phases check
+		p.nodes = 3 + 2*d.below(2)
+		if !p.elastic && !p.powered && d.percent(60) {
+			p.faults.shrink = makeUnsyncedShrink(d)
+		} else {
+			p.faults.rackCuts = 1 + d.below(3)
+		}
+	}
+	if d.percent(50) || p.faults.shrink != nil {
 		p.faults.count /= 4 // so that the ISRs are mostly full
 	}
 	for i := range p.topics {
 		t := &p.topics[i]
 		t.rules.unclean = false
 		t.rules.policy = adaptive
+		if t.replicas == 3 {
+			t.replicas += d.below(p.nodes - 2)
+		}
+		t.own = t.own && i > 0
 		if t.own {
 			t.rules.policy = always
 		}
@@ -59,6 +69,16 @@ func (s *Sim) changeFlushPolicy(d dice) {
 			s.note("operator", "flush.policy=%s for %s: %v", to, name, out)
 		}})
 	}
+}
+
+// expectedProtectors returns those of a partition that has recovered, so that a run fails if it keeps waiting for syncs.
+func (s *Sim) expectedProtectors(t *controller.Topic, p *controller.Partition) []int32 {
+	own := s.quorum.image.Config(controller.TopicConfig, t.Name)
+	syncs := own["flush.policy"] == always.String() || own["flush.messages"] == "1" || t.ID == s.transactions || t.ID == s.shared
+	if s.plan.policy != adaptive || syncs || len(p.Replicas) < 3 {
+		return nil
+	}
+	return p.ISR
 }
 
 // cutRacks cuts the power of up to three racks in one or two steps. The first follows an acknowledgement. The second comes just after
@@ -124,7 +144,7 @@ func (c *checks) losesPower(n *node) {
 	}
 	now := c.s.now()
 	cut := exposure{n.id, now - syncBound, now}
-	if n.process == nil || !n.process.serving || now < n.impairedUntil {
+	if n.process == nil || !n.process.serving || now < n.impairedUntil || n.slow() || n.frozen || n.disk.fails(secondDir+"/") {
 		cut.from = 0 // for example, the page cache has the last records of a killed process
 	}
 	c.exposures = append(c.exposures, cut)

@@ -3,11 +3,13 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/controller"
 )
 
 func TestGuaranteesHoldUnderAdaptiveFlushing(t *testing.T) {
 	for seed := range uint64(few(24)) {
-		run(t, Options{Seed: 6000 + seed, Adaptive: true})
+		run(t, Options{Seed: 6000 + seed, Adaptive: true, Liveness: seed%4 == 3})
 	}
 }
 
@@ -57,5 +59,52 @@ func TestAdaptivePartitionsRecoverWithoutALostRack(t *testing.T) {
 				}
 			})
 		}))
+	}
+}
+
+// The absent broker has left the ISR of this partition, but not those of the partitions that the third broker leads.
+func TestAdaptivePartitionRecoversWithoutAReplicaThatWasNotInSync(t *testing.T) {
+	mustHold(t, scriptedAdaptive(6301, func(s *Sim) {
+		id := s.topics[0].partition(0)
+		leader := s.known(id).Leader
+		absent := s.node(leader%3 + 1)
+		if s.quorum.leader.n.id == leader {
+			s.check.fail("choose a seed in which the follower still reaches the controller")
+		}
+		s.later(time.Second, "a follower cannot fetch", func() { s.net.blocked[[2]int32{absent.id, leader}] = true })
+		s.later(9*time.Second, "power cut", func() {
+			absent.lost = true
+			s.powerFailure()
+		})
+		s.later(19*time.Second, "check", func() {
+			losses := controller.UnprovenReplicas{Image: s.quorum.image}.PossibleLosses(id.Topic)
+			if p := s.known(id); p.Leader < 0 || len(losses) > 0 {
+				s.check.fail("%s has leader %d, and the possible losses %v", s.name(id), p.Leader, losses)
+			}
+			absent.lost = false
+			clear(s.net.blocked)
+		})
+	}))
+}
+
+func TestPartitionThatShrinksToUnsyncedReplicasLosesNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas int
+		shrink   unsyncedShrink
+	}{
+		"reassignment":   {3, unsyncedShrink{reassign: true}},
+		"stale metadata": {4, unsyncedShrink{unaware: true, delays: [2]time.Duration{0, sessionTime + time.Second}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(3) {
+				topic := topicPlan{rules: topicRules{policy: adaptive, minISR: 1}}
+				mustHold(t, scripted(6400+seed, adaptive, topic, func(*Sim) {}, func(p *plan) {
+					p.length = time.Second
+					p.nodes = c.replicas
+					p.topics[0].replicas = c.replicas
+					p.faults.shrink = &c.shrink
+				}))
+			}
+		})
 	}
 }

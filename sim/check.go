@@ -127,7 +127,7 @@ func (c *checks) order() []*partHistory {
 
 // waive notes that a partition may lose records from now on, for a reason that its configuration allows.
 func (c *checks) waive(h *partHistory, why string) {
-	if h.waived == "" {
+	if h.waived == "" || h.waived == lostThreeRacks && why != lostThreeRacks { // other reasons waive more
 		h.waived = why
 		c.s.note("check", "%s: %s: records may be lost from here on", c.s.name(h.id), why)
 	}
@@ -170,7 +170,11 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		c.releases(next)
 	}
 	latest := map[kafkaproto.TopicPartition]*controller.Partition{}
+	brokers := registrations(old)
 	for _, e := range events {
+		if r, ok := e.(*controller.BrokerRegistered); ok {
+			brokers[r.Broker.ID] = &r.Broker
+		}
 		change, ok := e.(*controller.PartitionChanged)
 		if !ok {
 			continue
@@ -178,7 +182,7 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		id := kafkaproto.TopicPartition{Topic: change.Topic, Partition: change.Partition.ID}
 		if before, known := old.Partition(id); known {
 			c.changed(id, cmp.Or(latest[id], before), &change.Partition)
-			c.part(id).complete.update(c.s, next, &change.Partition)
+			c.part(id).complete.update(c.s, brokers, &change.Partition)
 			if c.live != nil {
 				c.live.changed(id, cmp.Or(latest[id], before), &change.Partition)
 			}

@@ -16,9 +16,17 @@ import (
 // time under the present controller, which cannot know whether it still does, unless all replicas lost power at the same moment.
 type completeReplicas map[int32]int
 
-// update is called for each change of the partition. image is the metadata after it.
-func (c *completeReplicas) update(s *Sim, image *controller.Image, p *controller.Partition) {
-	leader, ok := image.Broker(p.Leader)
+func registrations(image *controller.Image) map[int32]*controller.Broker {
+	brokers := map[int32]*controller.Broker{}
+	for b := range image.Brokers() {
+		brokers[b.ID] = b
+	}
+	return brokers
+}
+
+// update is called for each change of the partition, with the registrations at that event.
+func (c *completeReplicas) update(s *Sim, brokers map[int32]*controller.Broker, p *controller.Partition) {
+	leader, ok := brokers[p.Leader]
 	if !ok {
 		return
 	}
@@ -34,7 +42,7 @@ func (c *completeReplicas) update(s *Sim, image *controller.Image, p *controller
 		next[r] = (*c)[r] // it may have restarted since it left the ISR
 	}
 	for _, r := range p.ISR {
-		if b, ok := image.Broker(r); ok {
+		if b, ok := brokers[r]; ok {
 			next[r] = processNumber(b)
 		}
 	}
@@ -62,12 +70,15 @@ func (v *liveness) owesLeader(id kafkaproto.TopicPartition, p *controller.Partit
 			complete++
 		}
 	}
+	if slices.ContainsFunc(p.Protectors, func(r int32) bool { return !v.attached(v.s.node(r)) }) {
+		return false // checkISR checks that leaders keep them up to date
+	}
 	return available == len(p.Replicas) || v.s.plan.flushesAll() && complete > 0 && complete >= min(2, len(h.complete))
 }
 
-// flushesAll reports whether every topic has the flush policy `always`. Otherwise a broker that has crashed registers as unclean.
+// flushesAll reports whether every topic has the flush policy `always` or `adaptive`. Otherwise a broker that has crashed registers as unclean.
 func (p *plan) flushesAll() bool {
-	return p.policy == always && !slices.ContainsFunc(p.topics, func(t topicPlan) bool { return t.rules.policy != always })
+	return p.policy == adaptive || p.policy == always && !slices.ContainsFunc(p.topics, func(t topicPlan) bool { return t.rules.policy != always })
 }
 
 // checkUncleanElection checks that the new leader has every acknowledged or committed record that another available replica has. A replica

@@ -127,8 +127,11 @@ func (c *transactionChecks) waived() bool {
 }
 
 // mayHang reports whether a mover's transactions may stay open forever, because their coordinator may have lost their
-// state, or because the unclean election after a directory failure may have lost their markers.
+// state, or because the unclean election after a directory failure or an outage may have lost their markers.
 func (c *transactionChecks) mayHang(m *mover) bool {
+	if why := c.s.check.part(c.s.groupPartition(m.id)).waived; c.s.plan.outage != nil && why != "" && why != lostThreeRacks {
+		return true
+	}
 	return c.s.check.part(m.coordinator()).waived != "" || c.s.plan.faults.directories != nil && c.waived()
 }
 

@@ -34,9 +34,13 @@ func (n *node) config() *config.Config {
 	if !n.acceptsLoss {
 		return n.s.plan.config
 	}
-	set := []string{"unsafe.accept.corruption=true"}
-	for _, e := range n.s.plan.config.Entries() {
-		if e.Origin != config.OriginDefault {
+	return withProperty(n.s.plan.config, "unsafe.accept.corruption", "true")
+}
+
+func withProperty(base *config.Config, name, value string) *config.Config {
+	set := []string{name + "=" + value}
+	for _, e := range base.Entries() {
+		if e.Origin != config.OriginDefault && e.Name != name {
 			set = append(set, e.Name+"="+e.Value)
 		}
 	}

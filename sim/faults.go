@@ -47,6 +47,7 @@ type faultMix struct {
 	lateRequests int              // periods in which requests between nodes arrive late
 	rejections   int              // periods in which a running node's connections are refused
 	rackCuts     int              // power cuts of several racks, under the flush policy `adaptive`
+	shrink       *unsyncedShrink  // follows the random faults, unless it is nil
 	directories  *directoryFaults // nil: each broker has one log directory, which does not fail
 }
 

@@ -75,7 +75,7 @@ func (v *liveness) start() {
 	s.check.live = v
 	for _, id := range s.check.all() {
 		if h := s.check.part(id); h.complete == nil { // it has not changed since its creation
-			h.complete.update(s, s.quorum.image, s.known(id))
+			h.complete.update(s, registrations(s.quorum.image), s.known(id))
 		}
 	}
 	v.tick()
@@ -227,6 +227,8 @@ func (v *liveness) checkISR(id kafkaproto.TopicPartition, p *controller.Partitio
 	for _, r := range p.Replicas {
 		n, member := v.s.node(r), slices.Contains(p.ISR, r)
 		switch {
+		case !member && written && len(p.ELR) == 0 && slices.Contains(p.Protectors, r) && v.count(p, (*node).slow) == 0:
+			v.fail(id, "node %d has left the ISR, and is still a protector", r)
 		case member && written && !v.canFetch(n, leader):
 			v.fail(id, "node %d cannot fetch from the leader, and is in the ISR", r)
 		case !member && v.canFetch(n, leader) && v.attached(n) && !n.slow():

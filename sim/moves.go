@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// movePartition has the controller move a partition to two or three nodes that chance chooses, or cancel its move. Many moves replace one that
+// movePartition has the controller move a partition to two or more nodes that chance chooses, or cancel its move. Many moves replace one that
 // still goes on.
 func (s *Sim) movePartition() {
 	d := dice{s, streamMoves, 1}
@@ -25,7 +25,11 @@ func (s *Sim) movePartition() {
 	t, _ := s.quorum.image.TopicByID(id.Topic)
 	move := controller.Reassignment{Topic: t.Name, Partition: id.Partition}
 	if !t.Partitions[id.Partition].Moving() || d.percent(70) {
-		for factor := 2 + d.below(2); len(move.Replicas) < factor; {
+		maxFactor := 3
+		if s.plan.policy == adaptive {
+			maxFactor = s.plan.nodes
+		}
+		for factor := 2 + d.below(maxFactor-1); len(move.Replicas) < factor; {
 			if r := int32(1 + d.below(len(s.nodes)-1)); !slices.Contains(move.Replicas, r) {
 				move.Replicas = append(move.Replicas, r)
 			}

@@ -286,7 +286,7 @@ func (n *node) loseDisk(power bool) *disk {
 	old := n.disk
 	old.abandon()
 	kept := []int{0, 30, 70, 100}[d.below(4)]
-	if n.s.plan.policy == adaptive && d.percent(80) {
+	if n.s.plan.policy == adaptive && (d.percent(80) || n.slow()) {
 		kept = 0 // or one of three disks would nearly always keep the last records
 	}
 	n.disk = old.clone(power, kept, d)

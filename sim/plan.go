@@ -38,7 +38,7 @@ type Options struct {
 	Powered  bool          // all nodes lose power at once, with all topics under `always`
 	Tiered   bool          // all topics are tiered, to a store that fails
 	Liveness bool          // an outage follows the random faults, and the nodes outside it must make progress (liveness.go)
-	Adaptive bool          // the brokers have the flush policy `adaptive`, and racks lose power (adaptive.go); ignored with Liveness
+	Adaptive bool          // the brokers have the flush policy `adaptive`, and racks lose power (adaptive.go)
 	// Trace gets every line of the event log at once.
 	Trace func(string)
 }
@@ -164,7 +164,7 @@ func makePlan(o Options) plan {
 	if d := featureDice(o.Seed, streamDirectories); d.percent(25) && p.outage == nil && !p.elastic {
 		p.addDirectoryFaults(d)
 	}
-	if o.Adaptive && !o.Liveness {
+	if o.Adaptive {
 		p.useAdaptive()
 	}
 	return p
@@ -175,7 +175,7 @@ func (p *plan) dedicatedControllers() int {
 	switch {
 	case p.outage != nil:
 		return p.outage.controllers
-	case p.faults.directories != nil:
+	case p.faults.directories != nil, p.faults.shrink != nil:
 		return 3
 	}
 	return 0
@@ -271,6 +271,9 @@ func (p *plan) text() string {
 	}
 	if p.faults.directories != nil {
 		fmt.Fprintf(&b, "directory failures: %s\n", p.faults.directories)
+	}
+	if p.faults.shrink != nil {
+		fmt.Fprintf(&b, "shrink to unsynced replicas: %+v\n", *p.faults.shrink)
 	}
 	return b.String()
 }

@@ -17,7 +17,9 @@ const maxSeedsPerBug = 2000
 var livenessBugs = []planted.Bug{planted.LeaseForAllWrites, planted.UncleanElectionByOrder, planted.SurvivorsIgnored, planted.JoinsWithoutFetch}
 
 // adaptiveBugs need the flush policy `adaptive`.
-var adaptiveBugs = []planted.Bug{planted.FallbackTooLate, planted.TransactionUnsynced, planted.UnsyncedReplicaTrusted}
+var adaptiveBugs = []planted.Bug{
+	planted.FallbackTooLate, planted.TransactionUnsynced, planted.UnsyncedReplicaTrusted, planted.ProtectorRemoved, planted.ProtectorsReplacedEarly,
+}
 
 // A run that finds no bug means something only if the simulator finds planted bugs.
 func TestPlantedBugsAreFound(t *testing.T) {
@@ -40,6 +42,9 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			defer planted.Choose(planted.None)
 			for i := range uint64(maxSeedsPerBug) {
 				o := Options{Seed: 100_000 + i, Liveness: slices.Contains(livenessBugs, b), Adaptive: slices.Contains(adaptiveBugs, b)}
+				if (b == planted.ProtectorRemoved || b == planted.ProtectorsReplacedEarly) && makePlan(o).faults.shrink == nil {
+					continue
+				}
 				r := Run(o)
 				collect()
 				if len(r.Findings) > 0 {

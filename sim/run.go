@@ -129,6 +129,9 @@ func (s *Sim) run() {
 	if s.plan.faults.directories != nil {
 		s.plan.faults.directories.run(s)
 	}
+	if s.plan.faults.shrink != nil {
+		s.plan.faults.shrink.run(s)
+	}
 	if s.check.failed() {
 		return
 	}
@@ -298,6 +301,9 @@ func (s *Sim) notRecovered() string {
 			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
 			if len(p.ISR) < len(p.Replicas) || p.Leader < 0 || p.Moving() {
 				return fmt.Sprintf("%s has leader %d, replicas %v, of which %v go, and ISR %v", s.name(id), p.Leader, p.Replicas, p.Removing, p.ISR)
+			}
+			if want := s.expectedProtectors(t, p); !slices.Equal(p.Protectors, want) {
+				return fmt.Sprintf("%s has the protectors %v instead of %v", s.name(id), p.Protectors, want)
 			}
 			if why := s.leftOver(id, p); why != "" {
 				return why

@@ -23,7 +23,7 @@ var (
 	powerFlag = flag.Bool("powered", false, "in every seed of TestManySeeds the power of all nodes fails at once")
 	storeFlag = flag.Bool("tiered", false, "every seed of TestManySeeds has an object store that fails")
 	liveFlag  = flag.Bool("liveness", false, "every seed of TestManySeeds has a liveness phase, instead of every fourth")
-	adaptFlag = flag.Bool("adaptive", false, "every seed of TestManySeeds has the flush policy adaptive, instead of every eighth")
+	adaptFlag = flag.Bool("adaptive", false, "every seed of TestManySeeds has the flush policy adaptive, instead of every seventh")
 )
 
 func TestMain(m *testing.M) {
@@ -166,8 +166,8 @@ func TestManySeeds(t *testing.T) {
 	var acked, faults int
 	for i := range *countFlag {
 		o := Options{Seed: seed + uint64(i), Powered: *powerFlag, Tiered: *storeFlag}
-		o.Liveness = *liveFlag || o.Seed%4 == 0 && !*adaptFlag
-		o.Adaptive = *adaptFlag || o.Seed%8 == 1 && !*powerFlag
+		o.Liveness = *liveFlag || o.Seed%4 == 0
+		o.Adaptive = *adaptFlag || o.Seed%7 == 1 && !*powerFlag
 		if *traceFlag != "" && i == *countFlag-1 {
 			f, err := os.Create(*traceFlag)
 			if err != nil {

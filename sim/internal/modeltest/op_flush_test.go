@@ -61,6 +61,13 @@ func (op *mixFlushPolicies) generate(g *generator) {
 	for _, id := range g.nodes(len(nodeIDs)) {
 		op.Nodes = append(op.Nodes, flushSetup{id, pick(g, "always", "always", "interval", "never"), pick(g, "direct", "direct", "buffered"), !g.oneIn(3)})
 	}
+	if op.WriteMs == 20 { // with slower disks, syncs would often lag too far for this policy
+		for i, n := range op.Nodes {
+			if n.Policy != "never" && (i == 0 || n.Slow) {
+				op.Nodes[i].Policy = "adaptive"
+			}
+		}
+	}
 	for range pick(g, 0, 1, 2, 7, 20) {
 		op.Changes = append(op.Changes, pick(g, "flush.ms", "flush.ms", "flush.messages", ""))
 	}
@@ -117,7 +124,8 @@ func (op *mixFlushPolicies) apply(r *run) {
 func (op *mixFlushPolicies) restartUnderLoad(r *run) {
 	for _, n := range op.Nodes {
 		r.awaitFullISR()
-		r.overrides[n.Node].Store(&pernode.Overrides{Config: map[string]string{"log.flush.policy": n.Policy, "log.wal.io": n.IO}, KeepUnsynced: true})
+		settings := map[string]string{"log.flush.policy": n.Policy, "log.wal.io": n.IO, "broker.rack": fmt.Sprint("rack", n.Node)}
+		r.overrides[n.Node].Store(&pernode.Overrides{Config: settings, KeepUnsynced: true})
 		r.must("node restarts", restart(r.node(n.Node)))
 	}
 	r.awaitFullISR()
