@@ -40,9 +40,6 @@ func (p productionChecker) run() *production.Node {
 		}
 	}
 	p.settings.budget.checkProduction(result)
-	if p.config.String("log.flush.policy") == "adaptive" {
-		result.Fail(production.Preview, "log.flush.policy=adaptive")
-	}
 	if runtime.GOOS == "darwin" {
 		result.Fail(production.Preview, "runs on macOS")
 	}

@@ -143,9 +143,9 @@ var checks = []Check{
 	},
 	{
 		Name: Preview, Title: "Preview features", Manual: "maturity.md",
-		Requirement: "No preview feature is in use: diskless topics, adaptive flushing, macOS.",
+		Requirement: "No preview feature is in use: diskless topics, macOS.",
 		Why:         "A preview feature has never run in its real setting.",
-		Fix:         "Keep production data in topics without `diskless.enable` and the flush policy `adaptive`, and run the nodes on Linux.",
+		Fix:         "Keep production data in topics without `diskless.enable`, and run the nodes on Linux.",
 	},
 }
 

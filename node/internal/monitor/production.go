@@ -184,9 +184,6 @@ func (in *productionInput) checkTopology(r *production.Report) {
 // topicFindings returns at most one finding for each check. It judges a reassignment by its target replicas.
 func (in *productionInput) topicFindings(t health.Topic) map[string]string {
 	findings := map[string]string{}
-	if strings.TrimSpace(in.configs(controller.TopicConfig, t.Name)["flush.policy"]) == "adaptive" {
-		findings[production.Preview] = "flush.policy=adaptive"
-	}
 	if config.IsDiskless(in.configs(controller.TopicConfig, t.Name)) {
 		findings[production.Preview] = "diskless.enable=true"
 	}

@@ -73,7 +73,6 @@ func TestProductionChecks(t *testing.T) {
 		"backups not_checked since the last start":        func() { in.nodes[2].FirstBackupRound = time.Unix(2, 0) },
 		"unsafe_settings failed orders: unclean":          func() { set("unclean.leader.election.enable", "true") },
 		"feature_levels failed level 1":                   func() { in.cluster.Features = []health.Feature{{Level: 1, Max: 2}} },
-		"preview_features failed orders: flush.policy":    func() { set("flush.policy", "adaptive") },
 		"preview_features failed orders: diskless":        func() { set("diskless.enable", "true") },
 	} {
 		in = readyInput()
