@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -168,6 +166,37 @@ func (c *Catalog) image(ctx context.Context, at kafkaproto.Timestamp) (*controll
 	if img, ok := c.images[at]; ok {
 		return img, nil
 	}
+	img, err := c.readImage(ctx, at)
+	if err == nil {
+		c.images[at] = img
+	}
+	return img, err
+}
+
+// prefetchImages caches the images from a time on. It leaves errors to the calls of image.
+func (c *Catalog) prefetchImages(ctx context.Context, from kafkaproto.Timestamp) {
+	reads := objstore.NewTransfers(ctx, 0)
+	for _, at := range slices.Backward(c.metadata) {
+		if at < from || c.images[at] != nil {
+			continue
+		}
+		var img *controller.Image
+		reads.GoInOrder(0, func(ctx context.Context) (err error) {
+			if img, err = c.readImage(ctx, at); unreadable(err) {
+				return nil
+			}
+			return err
+		}, func() error {
+			if img != nil {
+				c.images[at] = img
+			}
+			return nil
+		})
+	}
+	_ = reads.Wait()
+}
+
+func (c *Catalog) readImage(ctx context.Context, at kafkaproto.Timestamp) (*controller.Image, error) {
 	name := c.root + metadataFolder + timeName(at)
 	data, err := c.get(ctx, name, -1)
 	if err != nil {
@@ -177,7 +206,6 @@ func (c *Catalog) image(ctx context.Context, at kafkaproto.Timestamp) (*controll
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	c.images[at] = img
 	return img, nil
 }
 
@@ -187,9 +215,13 @@ func (c *Catalog) get(ctx context.Context, name string, length int64) ([]byte, e
 	return data.Bytes(), err
 }
 
-func (c *Catalog) getFrom(ctx context.Context, name string, from int64) ([]byte, error) {
-	var data bytes.Buffer
-	_, err := c.store.Get(ctx, name, from, -1, &data)
+// complete appends the remainder of a chunk to its head.
+func (c *Catalog) complete(ctx context.Context, id chunkID, head []byte) ([]byte, error) {
+	if int64(len(head)) >= id.size {
+		return head, nil
+	}
+	data := bytes.NewBuffer(append(make([]byte, 0, id.size+bytes.MinRead), head...))
+	_, err := c.store.Get(ctx, id.name, int64(len(head)), -1, data)
 	return data.Bytes(), err
 }
 
@@ -215,7 +247,7 @@ func (c *Catalog) head(ctx context.Context, id chunkID) (chunk []byte, pieces []
 	return chunk, pieces, nil
 }
 
-// readers is how many requests a restore has on their way.
+// readers scales the number of tables that a backward search reads at a time.
 const readers = 32
 
 // table is the head of a chunk.
@@ -238,16 +270,17 @@ func previousOf(chunk []byte) kafkaproto.Timestamp {
 // tables reads the tables of chunks concurrently. It fails only if the store does.
 func (c *Catalog) tables(ctx context.Context, chunks []chunkID) ([]table, error) {
 	out := make([]table, len(chunks))
-	var group errgroup.Group
-	group.SetLimit(readers)
+	reads := objstore.NewTransfers(ctx, 0)
 	for i, id := range chunks {
-		group.Go(func() error {
+		reads.Go(0, func(ctx context.Context) error {
 			chunk, pieces, err := c.head(ctx, id)
 			out[i] = table{pieces: pieces, err: err}
 			if err == nil {
 				out[i].previous = previousOf(chunk)
 			} else if unreadable(err) {
 				c.unreadable.Store(id.name, true)
+			} else {
+				return err
 			}
 			if c.Progress != nil {
 				c.Progress(int64(len(chunk)))
@@ -255,11 +288,8 @@ func (c *Catalog) tables(ctx context.Context, chunks []chunkID) ([]table, error)
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are in out, so that the first in chunk order is returned
-	for _, t := range out {
-		if t.err != nil && !unreadable(t.err) {
-			return nil, t.err
-		}
+	if err := reads.Wait(); err != nil {
+		return nil, err
 	}
 	return out, nil
 }

@@ -80,12 +80,12 @@ const copyBytes = 128 << 10
 
 // grow makes space for n more bytes of data, and for their seal. Unlike append it yields while it copies: the runtime cannot preempt
 // a copy, and one of megabytes into new pages would stall a garbage collection, and with it all requests, for tens of milliseconds.
-func (b *builder) grow(n int) {
+func (b *builder) grow(n, chunkLimit int) {
 	need := len(b.data) + n + sealBytes
 	if need <= cap(b.data) {
 		return
 	}
-	grown := make([]byte, 0, max(need, min(4*cap(b.data), chunkBytes+readBytes)))
+	grown := make([]byte, 0, max(need, min(4*cap(b.data), chunkLimit+readBytes)))
 	for part := range slices.Chunk(b.data, copyBytes) {
 		grown = append(grown, part...)
 		runtime.Gosched()

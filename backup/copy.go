@@ -8,8 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
+	"sync"
 
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -28,12 +31,18 @@ var ErrDestinationNewer = errors.New("the destination has a newer version")
 
 // copying copies what one store has to another.
 type copying struct {
-	ctx      context.Context
 	from, to *objstore.Store
 	there    map[string]int64 // what the other store has, with sizes
-	handled  map[string]bool
-	done     func(bytes int64)
-	found    Copied
+
+	// Only the goroutine of Copy uses these.
+	transfers              *objstore.Transfers // of the current phase
+	handled                map[string]bool
+	manifests, descriptors []objstore.Object
+	roundEnds, markers     []objstore.Object // the last chunks of rounds, and the markers of backups
+
+	mu    sync.Mutex
+	done  func(bytes int64)
+	found Copied
 	// mismatches are reported at the end, so that one corrupt object does not hold up the rest.
 	mismatches []error
 	firstNewer string
@@ -42,40 +51,22 @@ type copying struct {
 // Copy copies the new tiered objects, WAL objects and backups of a store to another one. An object is copied after those that it refers to, so the copy is
 // consistent at any moment. Nothing in the destination is deleted, retired, or replaced with an older version, so a cluster may be using it.
 func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64)) (Copied, error) {
-	c := &copying{ctx: ctx, from: from, to: to, there: map[string]int64{}, handled: map[string]bool{}, done: done}
+	c := &copying{from: from, to: to, there: map[string]int64{}, handled: map[string]bool{}, done: done}
+	// A restore finds a timeline by its descriptor or marker. Until the destination has one, the order of rounds does not matter.
+	phases := []func(context.Context) error{c.copyImmutable, c.copyManifests, c.copyAll(&c.roundEnds), c.copyDescriptors, c.copyAll(&c.markers)}
 	for o, err := range to.List(ctx, "") {
 		if err != nil {
 			return c.found, err
 		}
 		c.there[o.Name] = o.Size
-	}
-	var last []objstore.Object // chunks that end a round, and markers of backups
-	empty := true
-	for o, err := range from.List(ctx, "") {
-		if err != nil {
-			return c.found, err
-		}
-		switch {
-		case path.Base(o.Name) == tier.ManifestName, strings.HasPrefix(o.Name, timeline.Folder), strings.HasPrefix(o.Name, timeline.MarkersFolder):
-			err = c.mutable(o.Name)
-		case strings.HasSuffix(o.Name, lastSuffix), strings.HasPrefix(o.Name, clustersFolder):
-			last = append(last, o)
-		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, metadataFolder), strings.Contains(o.Name, "/"+timeline.WALFolder),
-			strings.Contains(o.Name, "/"+tier.LogFolder): // retired timelines have no manifests
-			err = c.object(o)
-		default:
-			continue
-		}
-		empty = false
-		if err != nil {
-			return c.found, err
+		if strings.HasPrefix(o.Name, timeline.Folder) || strings.HasPrefix(o.Name, clustersFolder) {
+			phases = []func(context.Context) error{c.copyImmutable, c.copyManifests, c.copyDescriptors, c.copyRoundEndsInOrder, c.copyAll(&c.markers)}
 		}
 	}
-	if empty {
-		return c.found, fmt.Errorf("%s has no tiered topics and no backup: check the URL and the order of the arguments", from)
-	}
-	for _, o := range last {
-		if err := c.object(o); err != nil {
+	for _, phase := range phases {
+		c.transfers = objstore.NewTransfers(ctx, resources.CommandTransfers())
+		c.transfers.Fail(phase(ctx))
+		if err := c.transfers.Wait(); err != nil {
 			return c.found, err
 		}
 	}
@@ -85,67 +76,207 @@ func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64))
 	return c.found, errors.Join(c.mismatches...)
 }
 
-// object copies an object that never changes. One that was deleted meanwhile is left out.
-func (c *copying) object(o objstore.Object) error {
-	name := o.Name
-	if c.handled[name] {
-		return nil
-	}
-	c.handled[name] = true
-	if size, ok := c.there[name]; ok {
-		if size != o.Size {
-			c.mismatches = append(c.mismatches, fmt.Errorf("%s has %d bytes in %s and %d in %s: verify both stores, and delete the corrupt object",
-				name, o.Size, c.from, size, c.to))
+// copyImmutable lists the source, copies the objects that need no others, and notes the rest for the later phases.
+func (c *copying) copyImmutable(ctx context.Context) error {
+	empty := true
+	for o, err := range c.from.List(ctx, "") {
+		if err := cmp.Or(err, c.transfers.Err()); err != nil {
+			return err
 		}
-		c.found.Present++
+		switch {
+		case path.Base(o.Name) == tier.ManifestName:
+			c.manifests = append(c.manifests, o)
+		case strings.HasPrefix(o.Name, timeline.Folder), strings.HasPrefix(o.Name, timeline.MarkersFolder):
+			c.descriptors = append(c.descriptors, o)
+		case strings.HasPrefix(o.Name, clustersFolder):
+			c.markers = append(c.markers, o)
+		case strings.HasSuffix(o.Name, lastSuffix):
+			c.roundEnds = append(c.roundEnds, o)
+		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, metadataFolder), strings.Contains(o.Name, "/"+timeline.WALFolder),
+			strings.Contains(o.Name, "/"+tier.LogFolder): // retired timelines have no manifests
+			c.start(o, nil)
+		default:
+			continue
+		}
+		empty = false
+	}
+	if empty {
+		return fmt.Errorf("%s has no tiered topics and no backup: check the URL and the order of the arguments", c.from)
+	}
+	return nil
+}
+
+func (c *copying) copyAll(objects *[]objstore.Object) func(context.Context) error {
+	return func(context.Context) error {
+		for _, o := range *objects {
+			c.start(o, nil)
+		}
 		return nil
 	}
-	data, err := read(c.ctx, c.from, name)
+}
+
+// copyRoundEndsInOrder completes each restore point after the previous one, on which it builds. Only the uploads wait.
+func (c *copying) copyRoundEndsInOrder(context.Context) error {
+	var previous, current pendingCopies
+	var point string
+	for _, o := range c.roundEnds {
+		if at, _, _ := strings.Cut(path.Base(o.Name), "-"); at != point {
+			point = at
+			if len(current) > 0 {
+				previous, current = current, nil
+			}
+		}
+		current = append(current, c.start(o, previous)...)
+	}
+	return nil
+}
+
+// pendingCopies has a channel for each of some copies, which is closed when it has succeeded. A failure cancels the phase.
+type pendingCopies []chan struct{}
+
+func (p pendingCopies) await(ctx context.Context) error {
+	for _, copied := range p {
+		select {
+		case <-copied:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// start starts to copy an object that never changes, unless the destination has it. The upload follows the copies in after.
+func (c *copying) start(o objstore.Object, after pendingCopies) pendingCopies {
+	if c.handled[o.Name] {
+		return nil
+	}
+	c.handled[o.Name] = true
+	if size, ok := c.there[o.Name]; ok {
+		if size != o.Size {
+			c.mismatch(fmt.Errorf("%s has %d bytes in %s and %d in %s: verify both stores, and delete the corrupt object", o.Name, o.Size, c.from, size, c.to))
+		}
+		c.countPresent()
+		return nil
+	}
+	copied := make(chan struct{})
+	c.transfers.Go(o.Size, func(ctx context.Context) error {
+		err := c.object(ctx, o, after)
+		if err == nil {
+			close(copied)
+		}
+		return err
+	})
+	return pendingCopies{copied}
+}
+
+// object copies an object. One that was deleted meanwhile is left out.
+func (c *copying) object(ctx context.Context, o objstore.Object, after pendingCopies) error {
+	data := bytes.NewBuffer(make([]byte, 0, o.Size+bytes.MinRead))
+	_, err := c.from.Get(ctx, o.Name, 0, -1, data)
+	if err := cmp.Or(after.await(ctx), err); err != nil {
+		return ignoreNotFound(err)
+	}
+	_, err = c.to.Put(ctx, o.Name, bytes.NewReader(data.Bytes()), objstore.Absent)
+	if err != nil && !errors.Is(err, objstore.ErrConflict) { // else another copy has just made it
+		return err
+	}
+	c.count(data.Len())
+	return nil
+}
+
+func ignoreNotFound(err error) error {
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	}
-	if err == nil {
-		_, err = c.to.Put(c.ctx, name, bytes.NewReader(data), objstore.Absent)
-	}
-	if errors.Is(err, objstore.ErrConflict) {
-		err = nil // another copy has just made it
-	}
-	c.count(len(data))
 	return err
 }
 
 func (c *copying) count(bytes int) {
-	c.found.Objects, c.found.Bytes = c.found.Objects+1, c.found.Bytes+int64(bytes)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.found.Objects++
+	c.found.Bytes += int64(bytes)
 	c.done(int64(bytes))
 }
 
-// mutable copies a timeline descriptor, or a manifest after the objects that it names. One that was deleted meanwhile is left out.
-func (c *copying) mutable(name string) error {
-	data, err := read(c.ctx, c.from, name)
-	if errors.Is(err, objstore.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	for o, err := range c.from.List(c.ctx, strings.TrimSuffix(name, tier.ManifestName)) {
-		if err == nil && o.Name != name && path.Base(name) == tier.ManifestName {
-			err = c.object(o)
-		}
-		if err != nil {
+func (c *copying) countPresent() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.found.Present++
+}
+
+func (c *copying) mismatch(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mismatches = append(c.mismatches, err)
+}
+
+// copyManifests copies each manifest after the objects that it names, which may be newer than the first listing. One that was deleted
+// meanwhile is left out.
+func (c *copying) copyManifests(ctx context.Context) error {
+	reads := objstore.NewTransfers(ctx, resources.CommandTransfers())
+	for _, m := range c.manifests {
+		var data []byte
+		var objects []objstore.Object
+		reads.GoInOrder(m.Size, func(ctx context.Context) (err error) {
+			data, objects, err = c.readManifest(ctx, m.Name)
 			return err
+		}, func() error {
+			if data == nil {
+				return nil
+			}
+			var pending pendingCopies
+			for _, o := range objects {
+				pending = append(pending, c.start(o, nil)...)
+			}
+			c.transfers.Go(m.Size, func(ctx context.Context) error { return c.mutable(ctx, m.Name, data, pending) })
+			return c.transfers.Err()
+		})
+	}
+	return reads.Wait()
+}
+
+// readManifest reads a manifest, and then lists the other objects of its log. data is nil if there is no manifest.
+func (c *copying) readManifest(ctx context.Context, name string) (data []byte, objects []objstore.Object, err error) {
+	if data, err = read(ctx, c.from, name); err != nil {
+		return nil, nil, ignoreNotFound(err)
+	}
+	for o, err := range c.from.List(ctx, strings.TrimSuffix(name, tier.ManifestName)) {
+		if err != nil {
+			return nil, nil, err
+		}
+		if o.Name != name {
+			objects = append(objects, o)
 		}
 	}
-	if root, ok := strings.CutPrefix(name, timeline.Folder); ok && c.destinationHas(root) {
-		if data, err = withoutRetirement(data); err != nil {
-			c.mismatches = append(c.mismatches, fmt.Errorf("%s in %s: %w", name, c.from, err))
-			return nil
+	return data, objects, nil
+}
+
+func (c *copying) copyDescriptors(ctx context.Context) error {
+	return objstore.Each(ctx, slices.Values(c.descriptors), func(ctx context.Context, o objstore.Object) error {
+		data, err := read(ctx, c.from, o.Name)
+		if err != nil {
+			return ignoreNotFound(err)
 		}
-	}
-	if err := c.replace(name, data); !errors.Is(err, objstore.ErrConflict) {
+		if root, ok := strings.CutPrefix(o.Name, timeline.Folder); ok && c.destinationHas(root) {
+			if data, err = withoutRetirement(data); err != nil {
+				c.mismatch(fmt.Errorf("%s in %s: %w", o.Name, c.from, err))
+				return nil
+			}
+		}
+		return c.mutable(ctx, o.Name, data, nil)
+	})
+}
+
+// mutable writes a manifest or a descriptor after some copies.
+func (c *copying) mutable(ctx context.Context, name string, data []byte, after pendingCopies) error {
+	if err := after.await(ctx); err != nil {
 		return err
 	}
-	return c.replace(name, data) // a cluster or another copy has just written it
+	if err := c.replace(ctx, name, data); !errors.Is(err, objstore.ErrConflict) {
+		return err
+	}
+	return c.replace(ctx, name, data) // a cluster or another copy has just written it
 }
 
 // destinationHas reports whether the destination had a timeline's backup or manifests. Without them, a retired timeline is only the objects
@@ -171,27 +302,29 @@ func withoutRetirement(descriptor []byte) ([]byte, error) {
 }
 
 // replace writes a mutable object, unless the destination has the same or a later version.
-func (c *copying) replace(name string, data []byte) error {
+func (c *copying) replace(ctx context.Context, name string, data []byte) error {
 	var old bytes.Buffer
-	o, err := c.to.Get(c.ctx, name, 0, -1, &old)
+	o, err := c.to.Get(ctx, name, 0, -1, &old)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		o.Version = objstore.Absent
 	case err != nil:
 		return err
 	case bytes.Equal(old.Bytes(), data):
-		c.found.Present++
+		c.countPresent()
 		return nil
 	}
 	if err := checkReplacement(old.Bytes(), data); errors.Is(err, ErrDestinationNewer) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		c.found.Newer++
 		c.firstNewer = cmp.Or(c.firstNewer, name)
 		return nil
 	} else if err != nil {
-		c.mismatches = append(c.mismatches, fmt.Errorf("%s is not copied from %s to %s: %w", name, c.from, c.to, err))
+		c.mismatch(fmt.Errorf("%s is not copied from %s to %s: %w", name, c.from, c.to, err))
 		return nil
 	}
-	if _, err := c.to.Put(c.ctx, name, bytes.NewReader(data), o.Version); err != nil {
+	if _, err := c.to.Put(ctx, name, bytes.NewReader(data), o.Version); err != nil {
 		return err
 	}
 	c.count(len(data))

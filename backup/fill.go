@@ -4,16 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 )
-
-// coming is a chunk that is on its way.
-type coming struct {
-	id     chunkID
-	result chan arrived
-}
 
 // arrived has the pieces of a chunk that are wanted, and its data if there are any.
 type arrived struct {
@@ -21,11 +16,6 @@ type arrived struct {
 	data   []byte
 	err    error
 }
-
-// maxPrefetchMiB is how many MiB of chunks are on their way or wait.
-const maxPrefetchMiB = 128
-
-func (c *chunkID) weight() int { return int(min(c.size>>20+1, maxPrefetchMiB)) }
 
 // needed returns the chunks that may have pieces of some logs, in the order of time, up to a point.
 func (c *Catalog) needed(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestamp) (out []chunkID) {
@@ -101,43 +91,18 @@ func recordIn(gaps *[]string, accept bool) func(error) {
 	}
 }
 
-// eachPiece reads chunks in order, prefetching the next ones. It is not an errgroup, because a chunk counts toward the limit, by its size,
-// until the reader takes it. It returns only after all prefetches have ended, because they call r.wants, which reads the caller's state.
+// eachPiece reads chunks in order, prefetching the next ones. It returns only after all prefetches have ended, because they call r.wants,
+// which reads the caller's state.
 func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, r pieceReader) error {
-	var prefetches sync.WaitGroup
-	defer prefetches.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	order, room := make(chan coming, readers), make(chan struct{}, maxPrefetchMiB)
-	prefetches.Go(func() {
-		defer close(order)
-		for _, id := range chunks {
-			for range id.weight() {
-				select {
-				case room <- struct{}{}:
-				case <-ctx.Done():
-					return
-				}
-			}
-			next := coming{id, make(chan arrived, 1)}
-			prefetches.Go(func() { next.result <- c.fetch(ctx, id, r.wants) })
-			select {
-			case order <- next:
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
-	for next := range order {
-		a := <-next.result
-		for range next.id.weight() {
-			<-room
-		}
-		if err := r.deliver(next.id, a); err != nil {
-			return err
-		}
+	downloads := objstore.NewTransfers(ctx, resources.CommandTransfers())
+	for _, id := range chunks {
+		var a arrived
+		downloads.GoInOrder(id.size, func(ctx context.Context) error {
+			a = c.fetch(ctx, id, r.wants)
+			return nil
+		}, func() error { return r.deliver(id, a) })
 	}
-	return ctx.Err()
+	return downloads.Wait()
 }
 
 // fetch reads a chunk, but no more than its table if nothing else is wanted.
@@ -153,12 +118,8 @@ func (c *Catalog) fetch(ctx context.Context, id chunkID, wants func(chunkID, *pi
 		return arrived{err: err}
 	}
 	slices.SortFunc(all, func(a, b piece) int { return int(a.Position) - int(b.Position) })
-	if int64(len(chunk)) < id.size {
-		rest, err := c.getFrom(ctx, id.name, int64(len(chunk)))
-		if err != nil {
-			return arrived{err: err}
-		}
-		chunk = append(chunk, rest...)
+	if chunk, err = c.complete(ctx, id, chunk); err != nil {
+		return arrived{err: err}
 	}
 	data, err := decodeData(c.key, chunk)
 	return arrived{all, data, err}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -22,7 +23,6 @@ func (p Point) lineage() timeline.Lineage {
 func (c *Catalog) openCarrier(p Point, e env.Env, dir string) (*carrier.Carrier, error) {
 	return carrier.New(carrier.Options{
 		Env: e, Store: c.store, ClusterID: c.Cluster, Timeline: c.Timeline, Ancestors: p.image.Timeline().Ancestors, Dir: dir,
-		Limits: carrier.Limits{Readers: readers},
 	})
 }
 
@@ -54,7 +54,11 @@ func (c *Catalog) hasObject(id kafkaproto.TopicPartition, o tier.Object) bool {
 func (c *Catalog) planTiers(ctx context.Context, pl *plan) error {
 	rounds := map[kafkaproto.Timestamp]bool{}
 	var chunks []chunkID
-	for _, h := range pl.logs {
+	var tiered []kafkaproto.TopicPartition
+	for id, h := range pl.logs {
+		if h.tiered {
+			tiered = append(tiered, id)
+		}
 		if at := h.state.Since; h.tiered && c.rounds[at] != nil && !rounds[at] {
 			rounds[at] = true
 			chunks = append(chunks, c.at(at)...)
@@ -72,20 +76,19 @@ func (c *Catalog) planTiers(ctx context.Context, pl *plan) error {
 		skip:     func(error) {}, // the current manifest may still list the objects
 		progress: c.Progress,
 	})
-	for id, h := range pl.logs {
-		if err == nil && h.tiered {
-			err = c.planTier(ctx, pl.Point, id, h)
-		}
-	}
-	return err
-}
-
-func (c *Catalog) planTier(ctx context.Context, p Point, id kafkaproto.TopicPartition, h *history) error {
-	l := p.lineage()
-	err := c.listTiered(ctx, l)
-	if err != nil {
+	if err != nil || len(tiered) == 0 {
 		return err
 	}
+	lineage := pl.lineage()
+	if err := c.listTiered(ctx, lineage); err != nil {
+		return err
+	}
+	return objstore.Each(ctx, slices.Values(tiered), func(ctx context.Context, id kafkaproto.TopicPartition) error {
+		return c.planTier(ctx, lineage, id, pl.logs[id])
+	})
+}
+
+func (c *Catalog) planTier(ctx context.Context, l timeline.Lineage, id kafkaproto.TopicPartition, h *history) (err error) {
 	m := h.manifest
 	h.manifest = nil
 	pinned := m != nil && m.Next() == h.begin

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -85,6 +86,7 @@ type restoredLog struct {
 	markers map[kafkaproto.ProducerID]kafkaproto.Timestamp // the last ones
 	// untiered has the objects that are yet to be copied to the disk; see cutTier.
 	untiered tier.Manifest
+	scanned  map[tier.Name][]byte // the batches of some of them
 }
 
 // Restore writes the data directories of one node, as they were at a point. All nodes of the cluster are restored from the same point, then started. After an
@@ -230,18 +232,14 @@ func (r *restore) run(ctx context.Context, p Point) (err error) {
 	if err := r.cutTiers(ctx); err != nil {
 		return err
 	}
-	if err := r.eachLog(ctx, r.adopt); err != nil {
+	if err := r.adoptAll(ctx); err != nil {
 		return err
 	}
 	if err := r.fill(ctx); err != nil {
 		return err
 	}
-	return r.eachLog(ctx, r.settle)
-}
-
-func (r *restore) eachLog(ctx context.Context, do func(context.Context, *restoredLog) error) error {
 	for _, id := range slices.SortedFunc(maps.Keys(r.open), kafkaproto.TopicPartition.Compare) {
-		if err := do(ctx, r.open[id]); err != nil {
+		if err := r.settle(ctx, r.open[id]); err != nil {
 			return fmt.Errorf("log %s of %s: %w", id, r.open[id].topic, err)
 		}
 	}
@@ -295,24 +293,43 @@ func newRestoredLog(id kafkaproto.TopicPartition, h *history, image *controller.
 	return l
 }
 
-// adopt makes a log continue after its tiered objects.
-func (r *restore) adopt(ctx context.Context, l *restoredLog) error {
-	if l.manifest == nil {
-		return nil
+// adoptAll makes the logs continue after their tiered objects. Concurrent logs also share their syncs.
+func (r *restore) adoptAll(ctx context.Context) error {
+	skip := recordIn(&r.found.Gaps, r.o.AcceptGaps)
+	adoptions := objstore.NewTransfers(ctx, 0)
+	for _, id := range slices.SortedFunc(maps.Keys(r.open), kafkaproto.TopicPartition.Compare) {
+		l := r.open[id]
+		if l.manifest == nil {
+			continue
+		}
+		var err error
+		adoptions.GoInOrder(0, func(ctx context.Context) error {
+			err = r.adopt(ctx, l)
+			return nil
+		}, func() error {
+			if err != nil {
+				return skipCorrupt(skip, fmt.Errorf("%s: offsets %d to %d: %w", l.name(id), l.start, l.next-1, err))
+			}
+			l.begun = true
+			r.found.Tiered++
+			if objects := l.manifest.Objects; r.o.Progress != nil {
+				r.o.Progress(int64(objects[len(objects)-1].Footer))
+			}
+			return nil
+		})
 	}
+	return adoptions.Wait()
+}
+
+func (r *restore) adopt(ctx context.Context, l *restoredLog) error {
 	s, err := r.carrier.StateOf(ctx, l.manifest)
 	if err != nil {
-		return skipCorrupt(recordIn(&r.found.Gaps, r.o.AcceptGaps), fmt.Errorf("%s: offsets %d to %d: %w", l.name(l.id), l.start, l.next-1, err))
+		return err
 	}
 	if err := r.writeSeed(*l.manifest, s.Epochs); err != nil {
 		return err
 	}
-	if err := log.Carry(l.log).Adopt(s.Tiered, s.Epochs, s.Producers); err != nil {
-		return err
-	}
-	l.begun = true
-	r.found.Tiered++
-	return nil
+	return log.Carry(l.log).Adopt(s.Tiered, s.Epochs, s.Producers)
 }
 
 // writeSeed leaves the manifest with which the log begins in the new timeline.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier"
 )
@@ -39,19 +40,59 @@ func (r *restore) cutTiers(ctx context.Context) error {
 	if err := r.c.findLastPieces(ctx, r.at-finalAfter, recent); err != nil {
 		return err
 	}
-	for id, earlier := range recent {
-		if err := r.cutTier(ctx, r.open[id], earlier); err != nil {
-			return fmt.Errorf("%s: %w", r.open[id].name(id), err)
-		}
+	scans, err := r.scanTiers(ctx, recent)
+	if err != nil {
+		return err
+	}
+	for l, scan := range scans {
+		l.cutTier(scan)
 	}
 	return nil
+}
+
+func (r *restore) newTieredReader(ctx context.Context) tieredReader {
+	return newTieredReader(ctx, r.carrier, recordIn(&r.found.Gaps, r.o.AcceptGaps), r.o.Progress)
+}
+
+// scanTiers scans the objects of some logs. Those that a log's earlier piece, which may be nil, has seen are final.
+func (r *restore) scanTiers(ctx context.Context, logs map[kafkaproto.TopicPartition]*piece) (map[*restoredLog]*transactionScan, error) {
+	scans := map[*restoredLog]*transactionScan{}
+	objects := r.newTieredReader(ctx)
+	room := resources.CommandTransfers() / 2 // for restoredLog.scanned
+	for id, earlier := range logs {
+		l := r.open[id]
+		l.scanned = map[tier.Name][]byte{}
+		scan := &transactionScan{cut: l.manifest.Next(), open: map[kafkaproto.ProducerID]kafkaproto.Offset{}}
+		scans[l] = scan
+		for _, o := range l.manifest.Objects {
+			if earlier != nil && o.Next <= earlier.Tiered && o.Epoch <= earlier.Epoch {
+				continue
+			}
+			objects.read(l.manifest.Log, o, func(batches []byte) error {
+				if err := scan.add(r.outcomes, l, batches); err != nil {
+					return fmt.Errorf("%s: %w", l.name(id), err)
+				}
+				if (len(scan.open) > 0 || scan.cut < o.Next) && int64(o.Size) <= room {
+					room -= int64(o.Size)
+					l.scanned[o.Name] = batches
+				}
+				return nil
+			})
+		}
+	}
+	return scans, objects.Wait()
 }
 
 // findLastPieces sets each entry to a data piece of that log's last round up to a time, if there is one.
 func (c *Catalog) findLastPieces(ctx context.Context, upTo kafkaproto.Timestamp, logs map[kafkaproto.TopicPartition]*piece) error {
 	end, _ := slices.BinarySearch(c.times, upTo+1)
-	for i, left := end-1, len(logs); i >= 0 && left > 0 && c.times[end-1]-c.times[i] <= millis(idlePieceInterval); i-- {
-		tables, err := c.tables(ctx, c.at(c.times[i]))
+	inRange := func(i int) bool { return i >= 0 && c.times[end-1]-c.times[i] <= millis(idlePieceInterval) }
+	for i, left := end-1, len(logs); left > 0 && inRange(i); {
+		var chunks []chunkID
+		for ; inRange(i) && len(chunks) < readers; i-- {
+			chunks = append(chunks, c.at(c.times[i])...)
+		}
+		tables, err := c.tables(ctx, chunks)
 		if err != nil {
 			return err
 		}
@@ -67,23 +108,9 @@ func (c *Catalog) findLastPieces(ctx context.Context, upTo kafkaproto.Timestamp,
 	return nil
 }
 
-// cutTier moves the objects that a log cannot adopt from its manifest to l.untiered. The objects that the earlier piece, which may be nil,
-// has seen are final.
-func (r *restore) cutTier(ctx context.Context, l *restoredLog, earlier *piece) error {
+// cutTier moves the objects that a log cannot adopt from its manifest to l.untiered.
+func (l *restoredLog) cutTier(scan *transactionScan) {
 	objects := l.manifest.Objects
-	scan := transactionScan{cut: l.manifest.Next(), open: map[kafkaproto.ProducerID]kafkaproto.Offset{}}
-	for _, o := range objects {
-		if earlier != nil && o.Next <= earlier.Tiered && o.Epoch <= earlier.Epoch {
-			continue
-		}
-		data, err := r.download(ctx, l.manifest.Log, o)
-		if err == nil {
-			err = scan.add(r.outcomes, l, data)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	for _, first := range scan.open { // their markers are in the pieces
 		scan.cut = min(scan.cut, first)
 	}
@@ -100,7 +127,6 @@ func (r *restore) cutTier(ctx context.Context, l *restoredLog, earlier *piece) e
 			l.markers[m.producer] = m.at
 		}
 	}
-	return nil
 }
 
 // transactionScan finds the first offset of the transactions that a restore may abort.
@@ -144,33 +170,28 @@ func (s *transactionScan) add(o *outcomes, l *restoredLog, data []byte) error {
 	return nil
 }
 
-// download returns an object's batches, or none if it is corrupt and gaps are accepted.
-func (r *restore) download(ctx context.Context, storageID kafkaproto.TopicPartition, o tier.Object) ([]byte, error) {
-	data, err := r.carrier.Batches(ctx, storageID, &o)
-	if err != nil {
-		return nil, skipCorrupt(recordIn(&r.found.Gaps, r.o.AcceptGaps), err)
-	}
-	if r.o.Progress != nil {
-		r.o.Progress(int64(len(data)))
-	}
-	data, _, err = (&history{end: o.Next}).trim(data, 0)
-	return data, err
-}
-
 // appendUntiered writes the objects that cutTier has taken from a log's manifest. It is called as late as possible, before the log's first
 // piece, so that the outcomes of their transactions have been read.
 func (r *restore) appendUntiered(ctx context.Context, l *restoredLog) error {
-	for _, o := range l.untiered.Objects {
-		data, err := r.download(ctx, l.untiered.Log, o)
-		if err != nil {
-			return err
-		}
-		n, err := l.append(r.outcomes, data)
-		if err != nil {
-			return err
-		}
-		r.found.Bytes += int64(n)
-	}
+	left, scanned := l.untiered.Objects, l.scanned
 	l.untiered.Objects = nil
-	return nil
+	l.scanned = nil
+	if len(left) == 0 {
+		return nil
+	}
+	write := func(batches []byte) error {
+		n, err := l.append(r.outcomes, batches)
+		r.found.Bytes += int64(n)
+		return err
+	}
+	for ; len(left) > 0 && scanned[left[0].Name] != nil; left = left[1:] {
+		if err := write(scanned[left[0].Name]); err != nil {
+			return err
+		}
+	}
+	objects := r.newTieredReader(ctx)
+	for _, o := range left {
+		objects.read(l.untiered.Log, o, write)
+	}
+	return objects.Wait()
 }

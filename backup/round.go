@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -23,6 +22,7 @@ type round struct {
 	at        kafkaproto.Timestamp
 	positions map[kafkaproto.TopicPartition]position
 	chunk     builder
+	uploads   uploads
 	link      link
 	hash      tableHash // of the last uploaded chunk
 	names     []string  // of the uploaded chunks
@@ -189,7 +189,7 @@ func (r *round) refreshLog(l led, pos *position, spent func() bool) error {
 func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
 	var cursor log.Cursor
 	for {
-		if len(r.chunk.data) >= chunkBytes {
+		if len(r.chunk.data) >= r.chunkLimit() {
 			if err := r.put(false); err != nil {
 				return err
 			}
@@ -197,7 +197,7 @@ func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
 		start := len(r.chunk.data)
 		var err error
 		paused := false
-		for err == nil && p.Next < l.High && len(r.chunk.data) < chunkBytes && !paused {
+		for err == nil && p.Next < l.High && len(r.chunk.data) < r.chunkLimit() && !paused {
 			err = r.readBatches(l, p, cut, &cursor)
 			paused = spent != nil && spent()
 		}
@@ -242,12 +242,12 @@ const readBytes = 1 << 20
 
 // readBatches appends the batches of one read to the chunk and advances p.Next. After an error both are unchanged.
 func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) error {
-	read, err := l.p.ReadLog(l.Epoch, p.Next, min(chunkBytes-len(r.chunk.data), readBytes), cursor)
+	read, err := l.p.ReadLog(l.Epoch, p.Next, min(r.chunkLimit()-len(r.chunk.data), readBytes), cursor)
 	if err != nil {
 		return err
 	}
 	read.Background()
-	r.chunk.grow(read.Bytes)
+	r.chunk.grow(read.Bytes, r.chunkLimit())
 	data, err := read.AppendVerified(r.chunk.data)
 	read.Release()
 	if err != nil {
@@ -276,40 +276,15 @@ func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) e
 
 // finish adds the round's summary and uploads the last chunk, which marks the round as complete.
 func (r *round) finish(metadata kafkaproto.Timestamp) error {
+	if r.uploads.transfers != nil && len(r.chunk.pieces) > 0 { // these records need not wait for the other uploads
+		if err := r.put(false); err != nil {
+			return err
+		}
+	}
 	s := roundSummary{metadata: metadata, oldest: r.at, retention: millis(r.w.o.Keep)}
 	for _, pos := range r.positions {
 		s.oldest = min(s.oldest, pos.whole, cmp.Or(pos.pinnedAt, r.at))
 	}
 	r.addPiece(r.link.addTo(s.piece()), len(r.chunk.data))
 	return r.put(true)
-}
-
-// put uploads the collected chunk; an error ends the round. Once a chunk is in the store, failures are retried, so that an outage does not restart a long round.
-func (r *round) put(last bool) error {
-	data, err := r.chunk.encode(r.w.o.Key)
-	if err != nil {
-		return err
-	}
-	name := chunkName(r.w.root, r.at, r.w.o.NodeID, len(r.names), last)
-	for {
-		err := r.w.put(r.ctx, name, data)
-		if err == nil {
-			break
-		}
-		if errors.Is(err, errNameTaken) {
-			r.w.distrustUpTo(r.at)
-			return err
-		}
-		if len(r.names) == 0 || !env.Sleep(r.ctx, r.w.o.Env.Clock, r.w.o.Interval) {
-			return err
-		}
-		r.w.failed(err)
-	}
-	r.names = append(r.names, name)
-	r.bytes += data.Size()
-	r.hash = hashTable(r.chunk.pieces)
-	r.link.addChunk(r.hash)
-	r.chunk.pieces = nil
-	r.chunk.data = r.chunk.data[:0]
-	return nil
 }

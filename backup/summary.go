@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -49,6 +50,7 @@ func (c *Catalog) retained(ctx context.Context, newest Point) ([]Point, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.prefetchImages(ctx, newest.timestamp()-cmp.Or(last.retention, newest.timestamp()))
 	var points []Point
 	for _, at := range slices.Backward(c.times) {
 		image, err := c.image(ctx, at)

@@ -97,22 +97,18 @@ func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(parti
 	skip := recordIn(&t.Gaps, t.AcceptGaps)
 	logs := t.plan.logsOf(t.found.ID)
 	readers := newCommittedReaders(t.plan, logs, emit)
+	objects := newTieredReader(ctx, tiered, skip, nil)
 	for id, h := range logs {
 		readers[id].skip = skip
 		if h.manifest == nil {
 			continue
 		}
 		for _, o := range h.manifest.Objects {
-			batches, err := tiered.Batches(ctx, h.manifest.Log, &o)
-			if err != nil {
-				err = skipCorrupt(skip, err)
-			} else {
-				err = readers[id].take(&history{end: o.Next}, batches)
-			}
-			if err != nil {
-				return err
-			}
+			objects.read(h.manifest.Log, o, func(batches []byte) error { return readers[id].take(&history{end: o.Next}, batches) })
 		}
+	}
+	if err := objects.Wait(); err != nil {
+		return err
 	}
 	if err := t.c.readLogs(ctx, t.plan, logs, 0, skip, readers.take); err != nil {
 		return err

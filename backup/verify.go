@@ -11,10 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/streambus/streambus/backup/internal/gc"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -125,18 +124,21 @@ func (c *Catalog) Verify(ctx context.Context, deep bool, read func(bytes int64))
 }
 
 func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64)) *verification {
-	v := &verification{c: c, ctx: ctx, deep: deep, read: read}
+	v := &verification{c: c, ctx: objstore.Bulk(ctx), deep: deep, read: read}
 	if err := v.plans(); errors.Is(err, ErrNoBackup) {
 		v.unrestorable = []string{err.Error()}
 	} else if err != nil && !v.lacksKey(err) {
 		v.problem("%v", err)
 	}
-	var group errgroup.Group
-	group.SetLimit(readers)
+	checks := objstore.NewTransfers(ctx, resources.CommandTransfers())
 	for _, at := range c.times {
 		for _, chunks := range c.rounds[at].nodes {
 			for _, id := range chunks {
-				group.Go(func() error {
+				size := int64(headBytes)
+				if deep {
+					size = id.size
+				}
+				checks.Go(size, func(context.Context) error {
 					if err := v.chunk(id); err != nil && !v.lacksKey(err) {
 						v.problem("%s: %s", id.name, strings.TrimPrefix(err.Error(), id.name+": "))
 					}
@@ -145,8 +147,9 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 			}
 		}
 	}
-	_ = group.Wait() // errors are collected as problems
+	_ = checks.Wait() // errors are collected as problems
 	v.found.Problems = append(v.found.Problems, c.foreignRounds(0, math.MaxInt64)...)
+	c.prefetchImages(ctx, 0)
 	for _, at := range c.metadata {
 		if _, err := c.image(ctx, at); err != nil && !v.lacksKey(err) {
 			v.problem("%v", err)
@@ -197,7 +200,7 @@ func (v *verification) chunk(id chunkID) error {
 		}
 	}
 	if v.deep {
-		if chunk, err = v.c.get(v.ctx, id.name, -1); err == nil {
+		if chunk, err = v.c.complete(v.ctx, id, chunk); err == nil {
 			err = v.pieces(id, chunk, pieces)
 		}
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// Options of a Writer. All but Partitions, DeleteFrom, Key and Events are required.
+// Options of a Writer. All but Partitions, DeleteFrom, Key, MemoryBytes and Events are required.
 type Options struct {
 	Env        env.Env
 	Store      *objstore.Store
@@ -31,6 +31,8 @@ type Options struct {
 	DeleteFrom time.Time     // no round is deleted earlier
 	Key        *Key
 	Events     Events
+	// MemoryBytes limits the chunks in memory, 256 MiB if 0. With less, they are smaller.
+	MemoryBytes int64
 }
 
 // Events tell telemetry what happens. Each may be nil; none may block.
@@ -166,6 +168,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 		return err
 	}
 	r := round{w: w, ctx: ctx, at: at, positions: make(map[kafkaproto.TopicPartition]position, len(all))}
+	defer r.cancelUploads()
 	for w.id == 0 {
 		w.id = w.o.Env.Rand.Uint64()
 	}

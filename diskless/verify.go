@@ -8,27 +8,25 @@ import (
 	"path"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// verifiers limits the downloads of Verify.
-const verifiers = 16
+// assumedObjectBytes is the memory that Verify reserves for a download, whose size it does not know.
+const assumedObjectBytes = 16 << 20
 
 // Verify downloads the named WAL objects, and returns a problem for each that is corrupt or unreadable. It skips other
 // names, and objects that garbage collection has deleted meanwhile. read reports progress, concurrently.
 func Verify(ctx context.Context, s *objstore.Store, names []string, read func(bytes int64)) ([]string, error) {
 	problems := make([]string, len(names))
-	var downloads errgroup.Group
-	downloads.SetLimit(verifiers)
+	downloads := objstore.NewTransfers(ctx, resources.CommandTransfers())
 	for i, name := range names {
 		if _, ok := EpochOf(timeline.WALFolder + path.Base(name)); !ok {
 			continue
 		}
-		downloads.Go(func() error {
+		downloads.Go(assumedObjectBytes, func(ctx context.Context) error {
 			var data bytes.Buffer
 			_, err := s.Get(ctx, name, 0, -1, &data)
 			if err == nil {

@@ -29,7 +29,8 @@ func (n *Node) runBackups() {
 		Env: n.o.Env, Store: n.stores.store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image,
 		Leads:    func() bool { return n.isActiveController() },
 		Interval: c.Duration("backup.interval.ms"), Whole: c.Duration("backup.full.interval.ms"), Keep: c.Duration("backup.retention.ms"), Key: n.stores.backupKey,
-		Events: n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
+		MemoryBytes: n.settings.budget.memory.Backup(),
+		Events:      n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 	}
 	n.running.Go(func() { backup.WatchRestorePoints(n.ctx, o) })
 	backup.NewWriter(o).Run(n.ctx)

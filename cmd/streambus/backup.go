@@ -78,11 +78,26 @@ func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, e
 	if err != nil {
 		return nil, err
 	}
+	if store, err = outlastOutages(ctx, store); err != nil {
+		return nil, err
+	}
 	return backup.OpenTimeline(ctx, store, s.Selection, key)
 }
 
 func openBackupStore(url string) (*objstore.Store, error) {
-	return objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4, MaxInFlight: 64})
+	return objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4})
+}
+
+// outageAttempts take about ten minutes.
+const outageAttempts = 32
+
+// outlastOutages returns a view of a store with which a long command continues after an outage. A store that is unreachable from the start,
+// as with a wrong URL, fails within seconds.
+func outlastOutages(ctx context.Context, s *objstore.Store) (*objstore.Store, error) {
+	if _, err := backup.Clusters(ctx, s); err != nil {
+		return nil, err
+	}
+	return s.Separate(outageAttempts, nil), nil
 }
 
 func newBackupList(a *app) *cobra.Command {
@@ -198,8 +213,11 @@ copied. An object of which the destination has a newer version is skipped, and f
 	return a.show(c, func(ctx context.Context, args []string) (_ cli.Printable, err error) {
 		var stores [2]*objstore.Store
 		for i, url := range args {
-			if stores[i], err = objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4}); err != nil {
+			if stores[i], err = openBackupStore(url); err != nil {
 				return nil, err
+			}
+			if stores[i], err = outlastOutages(ctx, stores[i]); err != nil {
+				return nil, fmt.Errorf("copy: %w", err)
 			}
 		}
 		bar := a.progress("B", 0)

@@ -23,6 +23,9 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	if err != nil {
 		return err
 	}
+	if s, err = outlastOutages(ctx, s); err != nil {
+		return fmt.Errorf("verify: %w", err)
+	}
 	bar := a.progress("B", 0)
 	found, err := carrier.Verify(ctx, s, deep, bar.Add)
 	var chunks backup.Verified

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Memory is a node's memory budget in bytes. Its methods return the components' shares. Each share is a limit, not a reservation.
@@ -132,6 +133,14 @@ func (l Limits) Budget() (budget Memory, source string) {
 	}
 	return DefaultMemory, "default"
 }
+
+// CommandTransfers is the memory for the objects that a command such as a restore is transferring. Garbage can double it.
+func CommandTransfers() int64 { return commandTransfers() }
+
+var commandTransfers = sync.OnceValue(func() int64 {
+	budget, _ := SystemLimits().Budget()
+	return min(int64(budget)/4, 2<<30)
+})
 
 // PageCache returns the memory that a budget leaves to the page cache, or 0 if that is unknown. It assumes at least a quarter of the
 // memory: a node with a larger budget rarely uses all of it.

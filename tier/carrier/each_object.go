@@ -49,6 +49,7 @@ func (c *Carrier) EachObject(ctx context.Context, id kafkaproto.TopicPartition, 
 // Batches downloads an object, verifies its checksums and returns its record batches. They may extend beyond o.Next.
 func (c *Carrier) Batches(ctx context.Context, id kafkaproto.TopicPartition, o *tier.Object) ([]byte, error) {
 	var data bytes.Buffer
+	data.Grow(int(o.Size) + bytes.MinRead)
 	if _, err := c.read(ctx, id, o.Name, 0, -1, &data); err != nil {
 		return nil, err
 	}

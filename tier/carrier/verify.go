@@ -13,8 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -30,14 +29,11 @@ type Verified struct {
 	Problems      []string
 }
 
-// verifiers is the number of logs that are verified concurrently.
-const verifiers = 16
-
 // Verify checks that every log with objects has a manifest, and that every object in a manifest exists with the right
 // size. With deep it also verifies the checksums of all objects. It calls read with the size of each object, to report
 // progress. Verify changes nothing, and may run while the cluster does.
 func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes int64)) (Verified, error) {
-	v := verification{ctx: ctx, s: s, deep: deep, read: read}
+	v := verification{ctx: objstore.Bulk(ctx), s: s, deep: deep, read: read}
 	logs := map[string]map[string]int64{} // object sizes by log prefix and name
 	var archived archivedObjects
 	for o, err := range s.List(ctx, "") {
@@ -59,8 +55,8 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 	}
 	v.found.Problems = archived.problems()
 	timelines := map[string]timeline.Descriptor{}
-	var group errgroup.Group
-	group.SetLimit(verifiers)
+	manifests := objstore.NewTransfers(ctx, 0)
+	v.objects = objstore.NewTransfers(ctx, resources.CommandTransfers())
 	for prefix, sizes := range logs {
 		root := prefix[:strings.LastIndex(prefix, "/"+tier.LogFolder)]
 		d, ok := timelines[root]
@@ -74,21 +70,20 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 		if d.Retired {
 			continue // its descendants check the objects that they reference
 		}
-		group.Go(func() error {
-			v.log(d.Lineage(), prefix[len(root)+1:], sizes)
-			return nil
-		})
+		v.log(manifests, d.Lineage(), prefix[len(root)+1:], sizes)
 	}
-	_ = group.Wait() // errors are collected as problems
+	_ = manifests.Wait() // errors are collected as problems
+	_ = v.objects.Wait()
 	slices.Sort(v.found.Problems)
 	return v.found, ctx.Err()
 }
 
 type verification struct {
-	ctx  context.Context
-	s    *objstore.Store
-	deep bool
-	read func(int64)
+	ctx     context.Context
+	s       *objstore.Store
+	deep    bool
+	read    func(int64)
+	objects *objstore.Transfers
 
 	mu    sync.Mutex
 	found Verified
@@ -100,15 +95,30 @@ func (v *verification) problem(format string, args ...any) {
 	v.found.Problems = append(v.found.Problems, fmt.Sprintf(format, args...))
 }
 
-// log verifies one log. sizes holds the objects that were listed below its prefix.
-func (v *verification) log(l timeline.Lineage, prefix string, sizes map[string]int64) {
+// log starts to verify one log. sizes holds the objects that were listed below its prefix.
+func (v *verification) log(manifests *objstore.Transfers, l timeline.Lineage, prefix string, sizes map[string]int64) {
 	delete(sizes, tier.ManifestName)
+	var m *tier.Manifest
+	var objects []tier.Object
+	manifests.GoInOrder(0, func(context.Context) error {
+		m, objects = v.load(l, prefix, len(sizes))
+		return nil
+	}, func() error {
+		if m != nil {
+			v.startObjects(l, prefix, m, objects, sizes)
+		}
+		return nil
+	})
+}
+
+// load returns a log's manifest and its objects, or nil.
+func (v *verification) load(l timeline.Lineage, prefix string, listed int) (*tier.Manifest, []tier.Object) {
 	m, err := tier.LoadManifest(l.Own().Reader(v.ctx, v.s), prefix)
 	if errors.Is(err, objstore.ErrNotFound) {
-		if len(sizes) > 0 {
-			v.problem("%s/%s%s: it is missing, although %s has %d objects", l[0], prefix, tier.ManifestName, logName(prefix), len(sizes))
+		if listed > 0 {
+			v.problem("%s/%s%s: it is missing, although %s has %d objects", l[0], prefix, tier.ManifestName, logName(prefix), listed)
 		}
-		return
+		return nil, nil
 	}
 	var objects []tier.Object
 	if err == nil {
@@ -116,21 +126,41 @@ func (v *verification) log(l timeline.Lineage, prefix string, sizes map[string]i
 	}
 	if err != nil {
 		v.problem("%s/%s%s: %v", l[0], prefix, tier.ManifestName, err)
-		return
+		return nil, nil
 	}
+	return m, objects
+}
+
+// start runs the check of an object concurrently with others.
+func (v *verification) start(o *tier.Object, check func()) {
+	var bytes int64
+	if v.deep {
+		bytes = int64(o.Size)
+	}
+	v.objects.Go(bytes, func(context.Context) error {
+		check()
+		return nil
+	})
+}
+
+func (v *verification) startObjects(l timeline.Lineage, prefix string, m *tier.Manifest, objects []tier.Object, sizes map[string]int64) {
 	for _, p := range m.Pages {
 		delete(sizes, p.Name.String())
 	}
-	for i := range objects {
-		v.object(l, prefix, &objects[i], sizes)
+	for _, o := range objects {
+		size, listed := sizes[o.Name.String()]
+		delete(sizes, o.Name.String())
+		v.start(&o, func() { v.object(l, prefix, &o, size, listed) })
 	}
 	for _, d := range m.Dropped { // restore points may refer to them
 		if !v.deep || d.Page {
 			continue
 		}
-		if err := v.content(l, prefix+d.Name.String()); err != nil && !errors.Is(err, objstore.ErrNotFound) {
-			v.problem("%s/%s%s: %v", l[0], prefix, d.Name, err)
-		}
+		v.start(&d.Object, func() {
+			if err := v.content(l, prefix, &d.Object); err != nil && !errors.Is(err, objstore.ErrNotFound) {
+				v.problem("%s/%s%s: %v", l[0], prefix, d.Name, err)
+			}
+		})
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -138,10 +168,8 @@ func (v *verification) log(l timeline.Lineage, prefix string, sizes map[string]i
 	v.found.Unnamed += len(sizes)
 }
 
-func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object, sizes map[string]int64) {
+func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object, size int64, listed bool) {
 	name := o.Name.String()
-	size, listed := sizes[name]
-	delete(sizes, name)
 	var err error
 	if !listed { // inherited, or uploaded after the listing
 		var found objstore.Object
@@ -152,7 +180,7 @@ func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object,
 		err = fmt.Errorf("size is %d bytes, expected %d", size, o.Size)
 	}
 	if err == nil && v.deep {
-		err = v.content(l, prefix+name)
+		err = v.content(l, prefix, o)
 	}
 	records := fmt.Sprintf("%s/%s%s: offsets %d to %d of %s", l[0], prefix, name, o.First, o.Next-1, logName(prefix))
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -168,9 +196,10 @@ func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object,
 }
 
 // content downloads an object and verifies all its checksums.
-func (v *verification) content(l timeline.Lineage, name string) error {
+func (v *verification) content(l timeline.Lineage, prefix string, o *tier.Object) error {
 	var data bytes.Buffer
-	if _, _, err := l.Get(v.ctx, v.s, name, 0, -1, &data); err != nil {
+	data.Grow(int(o.Size) + bytes.MinRead)
+	if _, _, err := l.Get(v.ctx, v.s, prefix+o.Name.String(), 0, -1, &data); err != nil {
 		return err
 	}
 	if _, err := tier.DecodeHeader(data.Bytes()); err != nil {
