@@ -18,6 +18,7 @@ type fetchBudget struct {
 	spans     int
 	available int // bytes that count towards min.bytes
 	limited   int // reads that stopped at a limit on spans or open files
+	postponed int // see partition.ReadResult.Postponed
 }
 
 // newFetchBudget divides the available spans evenly among the partitions that had a backlog in the last pass. Those
@@ -34,6 +35,15 @@ func (r *fetchBudget) release() { r.pool.release(r.maxSpans * spanCost) }
 
 func (r *fetchBudget) bytesLeft() int { return max(r.maxBytes-r.bytes, 0) }
 
+// postponedBytes is the room that a postponed partition is expected to take in a response: one chunk of tiered storage.
+const postponedBytes = 1 << 20
+
+// overbooked returns partition.ReadRequest.Overbooked for the next partition.
+func (r *fetchBudget) overbooked() int {
+	room := max((r.bytesLeft()+postponedBytes-1)/postponedBytes, 1) // the first is due next, even if this response is full
+	return max(r.postponed+1-room, 0)
+}
+
 // partitionSpans returns the span limit for the next partition. It is at least one, so that no partition starves.
 func (r *fetchBudget) partitionSpans() int { return max(min(r.fairSpans, r.maxSpans-r.spans), 1) }
 
@@ -46,6 +56,9 @@ func (r *fetchBudget) add(result *partition.ReadResult, maxBytes int) {
 	r.available += bytes
 	if result.More && r.bytes > 0 {
 		r.available += max(maxBytes-bytes, 0) // as in Kafka, which fills the limit with a partial batch
+	}
+	if result.Postponed {
+		r.postponed++
 	}
 	if read.Limited {
 		r.limited++

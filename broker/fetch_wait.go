@@ -291,6 +291,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch, SkipLost: true,
 		ReplicaID: f.replica, Session: f.session.followerSession, BrokerEpoch: f.brokerEpoch, Report: p.report, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
 		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: budget.partitionSpans(), Deferrable: f.replica < 0,
+		Overbooked: budget.overbooked(),
 	})
 	p.gotCorrupt = false
 	if p.result.Err != nil {

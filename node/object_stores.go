@@ -128,6 +128,7 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(c), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
 		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check, Resolver: n.stores.diskless,
+		ChunkMemoryBytes: n.settings.budget.memory.TierChunks(),
 	})
 	return err
 }

@@ -307,6 +307,9 @@ func (fc *fetchCycle) runTruncations(truncations []followerTruncation) {
 	}
 	_ = group.Wait() // each follower handles its own error
 	for _, c := range truncations {
+		if c.action.Do == replication.DoAdopt {
+			fc.removeFromSession(c.f) // during a download, the leader would repeat its error at once
+		}
 		if c.f.retryAt().After(now) {
 			fc.delay(c.f, now)
 		} else {

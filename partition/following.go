@@ -23,8 +23,9 @@ type followerState struct {
 
 	// machine decides what to fetch and where to truncate. Only the fetcher drives it, but other goroutines read its
 	// high watermark, so Partition.mu guards it.
-	machine replication.Follower
-	started bool // machine is initialized; see start
+	machine  replication.Follower
+	started  bool           // machine is initialized; see start
+	download *stateDownload // nil if there is none; guarded by Partition.mu
 	// consumedAt is Manager.elapsed at the last read by a consumer, or 0 if this replica has no consumers (nearest.go).
 	consumedAt time.Duration
 	// reported is the report in the last request. syncRequired is set while the leader's responses require syncs
@@ -80,8 +81,14 @@ func (p *Partition) becomeFollower(leader leaderHint, inISR bool) {
 
 // stop removes the partition from its fetcher. The caller may hold roleMu, but no other lock. f may be nil.
 func (f *followerState) stop() {
-	if f != nil {
-		f.p.manager.fetchers.remove(f)
+	if f == nil {
+		return
+	}
+	f.p.manager.fetchers.remove(f)
+	f.p.mu.Lock()
+	defer f.p.mu.Unlock()
+	if f.download != nil {
+		f.download.cancel()
 	}
 }
 
@@ -109,7 +116,7 @@ func (f *followerState) nextFetch(now time.Time) (next replication.Fetch, report
 	f.reported.Durable = min(f.reported.Durable, positions.Durable) // after a truncation
 	f.machine.Flushed(kafkaproto.Offset(positions.Durable))
 	next, ok = f.machine.Next(now)
-	return next, f.reportFor(next, positions.InFile), ok
+	return next, f.reportFor(next, positions.InFile), ok && !f.download.running()
 }
 
 // start initializes f.machine from the log. It returns false if that is not possible yet, in which case a later event

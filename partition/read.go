@@ -57,6 +57,9 @@ type ReadRequest struct {
 	Deferrable bool
 	// References applies to consumers of diskless topics.
 	References ReferenceMode
+	// Overbooked limits the downloads of a fetch to what it can deliver. It is 0 if the response has room for this
+	// partition beside the earlier ones that are Postponed. Otherwise it is the partition's place in the queue for later responses.
+	Overbooked int
 }
 
 // positions returns the positions of the follower that sent the request.
@@ -91,6 +94,8 @@ type ReadResult struct {
 	SyncRequired bool
 	// More indicates that further records are readable but did not fit.
 	More bool
+	// Postponed indicates that the next records are tiered, and were not cached or did not fit.
+	Postponed bool
 
 	referencedBytes int  // how much larger Read becomes when a gateway resolves its references
 	downloading     bool // the next records are not readable yet

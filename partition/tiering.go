@@ -8,7 +8,6 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -234,7 +233,7 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		location = new(carrier.Location)
 	}
 	read, aborted, err := t.lead.Read(carrier.ReadRequest{
-		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted, Location: location,
+		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted, Location: location, Download: r.download(),
 	})
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // no record exists between this offset and the local log start offset
 		local := *r
@@ -247,12 +246,27 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		res.Err = p.readError(err)
 	case read == nil:
 		res.Read = &log.Read{Next: r.Offset}
+		res.Postponed = true
 	default:
 		res.Read, res.Aborted = read, aborted
+		res.Postponed = read.Bytes == 0
 		if location != nil {
 			res.referTo(*location)
 		}
 	}
+}
+
+// maxOverbooked is the number of partitions that a fetch downloads for later responses.
+const maxOverbooked = 16
+
+func (r *ReadRequest) download() carrier.Download {
+	switch {
+	case r.Overbooked == 0:
+		return carrier.DownloadNow
+	case r.Overbooked <= maxOverbooked:
+		return carrier.DownloadAhead
+	}
+	return carrier.DownloadNothing
 }
 
 var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are only in tiered storage, which is not configured on this node: set remote.log.storage.url")
@@ -309,35 +323,4 @@ func (f *followerState) writeTieredEnd() {
 			return
 		}
 	}
-}
-
-// adoptTieredState executes DoAdopt: it restarts the follower's log at the leader's local log start offset, with the
-// leader epochs and the producer state from tiered storage. It corresponds to Kafka's TierStateMachine.
-func (fc *fetchCycle) adoptTieredState(now time.Time, f *followerState) {
-	c := fc.m.carrier
-	if c == nil {
-		f.backOff(now, errNoStore)
-		return
-	}
-	at, err := fc.listOffset(f, EarliestLocalTimestamp)
-	var s carrier.State
-	if err == nil {
-		s, err = c.StateAt(fc.ctx, f.p.storageID(), at)
-	}
-	if err == nil {
-		err = f.mutateLog(func() error {
-			if ends := f.p.log().Ends(); ends.Next > ends.Local {
-				if err := f.truncateAll(); err != nil { // tiered storage has all of the local records
-					return err
-				}
-			}
-			return log.Carry(f.p.log()).Adopt(s.Tiered, s.Epochs, s.Producers)
-		})
-	}
-	if err != nil {
-		f.backOff(now, err)
-		return
-	}
-	local := f.p.localLog()
-	f.update(func(rf *replication.Follower) { rf.Truncated(local) })
 }

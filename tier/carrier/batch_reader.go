@@ -12,7 +12,7 @@ import (
 
 // batchReader iterates over the record batches in a byte range of a file.
 type batchReader struct {
-	file     env.File
+	file     io.ReaderAt
 	pos      int64 // position of the next batch
 	end      int64
 	whole    bool // next returns whole batches instead of headers

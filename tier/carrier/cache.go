@@ -1,311 +1,194 @@
 package carrier
 
 import (
-	"errors"
+	"container/list"
 	"fmt"
-	"io/fs"
-	"maps"
-	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/tier"
 )
 
-// cache holds the chunks that were downloaded from the store, in memory and on disk.
+// cache holds the chunks that were downloaded from the store, in memory and on disk. Its purpose is that a replay downloads each byte once,
+// however many partitions it reads. It therefore tracks which bytes are unread:
 //
-// Most old records are read only once, so a chunk's first download stays in memory only. A chunk goes to disk if it is
-// downloaded again, or if memory is full of chunks that have not been read yet. Each object has one sparse file there,
-// with each chunk at its position in the object. Readers get spans of these files, just as they do for local segments.
-// A written chunk never changes, and eviction removes whole files, least recently used first.
+//   - Read-ahead stops while unread bytes fill half of the cache. The other half is for the chunks that readers wait for.
+//   - Bytes that were read are evicted first (cache_evict.go). A read usually ends inside a chunk, and a chunk for each of a thousand
+//     partitions may exceed the cache. So such a chunk is trimmed to its unread end.
+//
+// Most old records are read only once, so a chunk's first download stays in memory. A chunk goes to disk if it is downloaded again, or if
+// memory is full of unread bytes. There it has a file of its own, which never changes, so readers get spans of it as of local segments.
 type cache struct {
-	fs      env.FS
-	dir     string
+	fs    env.FS
+	clock env.Clock
+	dir   string
+
+	mu           sync.Mutex
+	memory, disk medium
+	chunks       map[chunkKey]*chunk
+	claimed      map[chunkKey]int64 // the sizes of the chunks that are being downloaded
+	seen         map[chunkKey]bool  // chunks that have been in memory
+	unread       int64              // bytes, including the claimed ones
+	unreadIn     map[string]int64   // the same by object, without zeros
+	expiredAt    time.Time          // of the last call of expire
+	files        uint64             // the number of the last file
+}
+
+// medium is the memory or the disk of a cache.
+type medium struct {
 	maxSize int64
-
-	mu     sync.Mutex
-	files  map[string]*cachedObject
-	bytes  int64          // total size of the chunks on disk
-	recent []*memoryChunk // oldest first
-	tick   uint64
-	puts   uint64 // number of chunks downloaded
-
-	reads   uint64
-	reading map[*cachedObject]uint64 // objects being read, with the value of reads at their last read
+	size    int64
+	chunks  list.List // least recently used first
 }
 
-// memoryChunk is a chunk that is cached in memory. cache.mu guards refs, consumed and evicted.
-type memoryChunk struct {
-	object   *cachedObject
-	index    int
-	buf      *[1 << 20]byte
-	size     int
-	put      uint64 // cache.puts when it was downloaded
-	refs     int    // number of views that use it
-	consumed bool   // a reader has received all of it
-	evicted  bool   // removed from the cache
+type chunkKey struct {
+	object string
+	index  int
 }
 
-func (m *memoryChunk) data() []byte { return m.buf[:m.size] }
+// chunk is a cached chunk, or the end of one.
+type chunk struct {
+	chunkKey
+	from, to int64          // positions in the object
+	data     []byte         // nil on disk
+	buf      *[1 << 20]byte // holds data, if that is from chunkBuffers
+	name     string         // of the file; empty in memory
+	medium   *medium
 
-// free returns the buffer to the pool if the chunk is evicted and no view uses it. The caller holds cache.mu.
-func (m *memoryChunk) free() {
-	if m.evicted && m.refs == 0 {
-		chunkBuffers.Put(m.buf)
-	}
+	// Guarded by cache.mu.
+	element  *list.Element // in medium.chunks; nil after the eviction
+	charge   int64         // its part of medium.size
+	readTo   int64         // the last reader does not need the bytes below
+	usedAt   time.Time
+	refs     int
+	file     env.File // open only while refs is positive
+	trimming bool
 }
-
-// maxFiles is the max number of cached objects. Each has an open file.
-const maxFiles = 1000
 
 const (
-	// maxInMemory is the number of chunks in memory at which eviction starts. Only chunks that are in use or have not
-	// been read yet can exceed it.
-	maxInMemory = 4 * chunksAhead
-	// maxWithUnread is the max number of chunks in memory, including the unread ones. Evicting an unread chunk would
-	// mean downloading it twice, so further chunks go to disk.
-	maxWithUnread = 2 * maxInMemory
-	// abandonedAfter is the number of other downloads, or other reads, after which the cache assumes that a reader has
-	// gone away.
-	abandonedAfter = 1024
+	defaultChunkMemoryBytes = 128 << 20
+	// maxChunks limits the entries of a medium, and of cache.seen.
+	maxChunks = 1 << 15
+	// maxClaimsAhead limits the queue of downloads behind which a reader may have to wait.
+	maxClaimsAhead = 4 * chunksAhead
+	// abandonedAfter is the time without a read after which a chunk counts as read.
+	abandonedAfter = 10 * time.Minute
 )
 
-// cachedObject is the cache entry of one object.
-type cachedObject struct {
-	c    *cache
-	name string // path of the file
-	file env.File
-	// Guarded by cache.mu.
-	onDisk      []bool               // chunks on disk
-	memory      map[int]*memoryChunk // chunks in memory
-	seen        []bool               // chunks that have been in memory before
-	wanted      [2]int               // range of chunks that readers need next
-	downloading []bool               // chunks being downloaded
-	refs        int
-	used        uint64
-	removed     bool
-}
-
-func newCache(files env.FS, dir string, maxSize int64) (*cache, error) {
-	if err := files.RemoveAll(dir); err != nil {
+func newCache(e env.Env, dir string, memoryBytes, diskBytes int64) (*cache, error) {
+	if err := e.FS.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("clear the tiered storage cache: %w", err)
 	}
-	if err := files.MkdirAll(dir); err != nil {
+	if err := e.FS.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("create the tiered storage cache: %w", err)
 	}
-	return &cache{fs: files, dir: dir, maxSize: maxSize, files: map[string]*cachedObject{}, reading: map[*cachedObject]uint64{}}, nil
+	return &cache{
+		fs: e.FS, clock: e.Clock, dir: dir, memory: medium{maxSize: memoryBytes}, disk: medium{maxSize: diskBytes},
+		chunks: map[chunkKey]*chunk{}, claimed: map[chunkKey]int64{}, seen: map[chunkKey]bool{}, unreadIn: map[string]int64{},
+	}, nil
 }
 
-// open returns the entry of an object with that many chunks, and creates it if necessary. The caller releases it.
-func (c *cache) open(object string, chunks int) (*cachedObject, error) {
+// claimNeeded reserves the download of the chunk with a position, unless that is cached or being downloaded. end is where the object's
+// batches end. With ahead, it is subject to the limits of read-ahead. It returns the range of chunks for which the caller must call unclaim.
+func (c *cache) claimNeeded(object string, position, end int64, ahead bool) (from, to int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	obj := c.files[object]
-	if obj == nil {
-		name := filepath.Join(c.dir, strings.ReplaceAll(object, "/", "_"))
-		if err := c.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // a reader may still have the old file open
-			return nil, err
-		}
-		f, err := c.fs.Create(name)
-		if err != nil {
-			return nil, err
-		}
-		obj = &cachedObject{c: c, name: name, file: f, onDisk: make([]bool, chunks), seen: make([]bool, chunks), downloading: make([]bool, chunks), memory: map[int]*memoryChunk{}}
-		c.files[object] = obj
-		for len(c.files) > maxFiles && c.removeOldest(obj) {
-		}
+	key := chunkKey{object, int(position / tier.ChunkSize)}
+	if have := c.chunks[key]; have != nil && have.from <= position || c.claimed[key] > 0 || ahead && !c.hasRoomAhead() {
+		return 0, 0
 	}
-	obj.refs++
-	c.tick++
-	obj.used = c.tick
-	return obj, nil
+	c.claim(key, end)
+	return key.index, key.index + 1
 }
 
-func (obj *cachedObject) release() {
-	obj.c.mu.Lock()
-	defer obj.c.mu.Unlock()
-	if obj.refs--; obj.refs == 0 && obj.removed {
-		_ = obj.file.Close()
+// claimAhead is claimNeeded for the first run of missing chunks in [first, limit), as far as there is room. The run must begin below due,
+// so that requests are large.
+func (c *cache) claimAhead(object string, first, due, limit int, end int64) (from, to int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	missing := func(i int) bool {
+		key := chunkKey{object, i}
+		return int64(i)*tier.ChunkSize < end && c.chunks[key] == nil && c.claimed[key] == 0
 	}
-}
-
-// firstMissing returns the first chunk from i on that is not cached.
-func (obj *cachedObject) firstMissing(i int) int {
-	obj.c.mu.Lock()
-	defer obj.c.mu.Unlock()
-	for i < len(obj.onDisk) && obj.has(i) {
-		i++
+	for from = first; from < due && !missing(from); {
+		from++
 	}
-	return i
-}
-
-// has reports whether a chunk is cached. The caller holds cache.mu.
-func (obj *cachedObject) has(i int) bool { return obj.onDisk[i] || obj.memory[i] != nil }
-
-// want sets the range of chunks to download. If it starts within the previous range, it keeps the remainder of that
-// range; otherwise it replaces it. It reports whether the range has a chunk to claim.
-func (obj *cachedObject) want(from, to int) bool {
-	obj.c.mu.Lock()
-	defer obj.c.mu.Unlock()
-	if from >= obj.wanted[0] && from <= obj.wanted[1] {
-		to = max(to, obj.wanted[1])
-	}
-	obj.wanted = [2]int{from, min(to, len(obj.onDisk))}
-	return obj.firstUnclaimed() < obj.wanted[1]
-}
-
-// claimed reports whether a chunk is cached or being downloaded. The caller holds cache.mu.
-func (obj *cachedObject) claimed(i int) bool { return obj.has(i) || obj.downloading[i] }
-
-// firstUnclaimed returns the first wanted chunk that is not claimed, or the end of the range. The caller holds cache.mu.
-func (obj *cachedObject) firstUnclaimed() int {
-	i := obj.wanted[0]
-	for i < obj.wanted[1] && obj.claimed(i) {
-		i++
-	}
-	return i
-}
-
-// claim reserves the first run of at most maxSize wanted chunks that are neither cached nor being downloaded. If there
-// is none, from equals to. The caller downloads the chunks and then calls unclaim.
-func (obj *cachedObject) claim(maxSize int) (from, to int) {
-	obj.c.mu.Lock()
-	defer obj.c.mu.Unlock()
-	from = obj.firstUnclaimed()
-	for to = from; to < obj.wanted[1] && !obj.claimed(to) && to < from+maxSize; to++ {
-		obj.downloading[to] = true
+	for to = from; from < due && to < min(limit, from+chunksPerRequest) && missing(to) && c.hasRoomAhead(); to++ {
+		c.claim(chunkKey{object, to}, end)
 	}
 	return from, to
 }
 
+// hasRoomAhead reports whether another chunk may be read ahead. Like the following methods, it requires mu.
+func (c *cache) hasRoomAhead() bool {
+	c.expire()
+	return len(c.claimed) < maxClaimsAhead && c.unread+tier.ChunkSize <= c.memory.maxSize/2+c.disk.maxSize/2
+}
+
+func (c *cache) claim(key chunkKey, end int64) {
+	c.claimed[key] = min(tier.ChunkSize, end-int64(key.index)*tier.ChunkSize)
+	c.addUnread(key.object, c.claimed[key])
+}
+
+func (c *cache) endClaim(key chunkKey) {
+	c.addUnread(key.object, -c.claimed[key])
+	delete(c.claimed, key)
+}
+
+func (c *cache) addUnread(object string, bytes int64) {
+	c.unread += bytes
+	c.unreadIn[object] += bytes
+	if c.unreadIn[object] == 0 {
+		delete(c.unreadIn, object)
+	}
+}
+
+// setReadTo records that a chunk is unread from a position on, which may be outside of it.
+func (c *cache) setReadTo(k *chunk, position int64) {
+	if k.element != nil {
+		position = min(max(position, k.from), k.to)
+		c.addUnread(k.object, k.readTo-position)
+		k.readTo = position
+	}
+}
+
+// expire gives up the chunks of readers that have gone away.
+func (c *cache) expire() {
+	now := c.clock.Now()
+	if now.Sub(c.expiredAt) < abandonedAfter/10 {
+		return
+	}
+	c.expiredAt = now
+	for _, k := range c.chunks {
+		if now.Sub(k.usedAt) >= abandonedAfter {
+			c.setReadTo(k, k.to)
+		}
+	}
+}
+
 // unclaim ends the reservation of chunks, whether or not their download succeeded.
-func (obj *cachedObject) unclaim(from, to int) {
-	obj.c.mu.Lock()
-	defer obj.c.mu.Unlock()
-	clear(obj.downloading[from:to])
-}
-
-// put stores a verified chunk in memory or on disk. It takes ownership of buf.
-func (obj *cachedObject) put(i int, buf *[1 << 20]byte, size int) error {
-	if obj.putInMemory(i, buf, size) {
-		return nil
-	}
-	defer chunkBuffers.Put(buf)
-	return obj.write(i, buf[:size])
-}
-
-// putInMemory stores a chunk in memory if this is its first download and there is space. It reports whether it did.
-func (obj *cachedObject) putInMemory(i int, buf *[1 << 20]byte, size int) bool {
-	c := obj.c
+func (c *cache) unclaim(object string, from, to int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.puts++; obj.removed || obj.seen[i] || !c.evictFromMemory() {
-		return false
+	for i := from; i < to; i++ {
+		c.endClaim(chunkKey{object, i})
 	}
-	m := &memoryChunk{object: obj, index: i, buf: buf, size: size, put: c.puts}
-	obj.seen[i], obj.memory[i], c.recent = true, m, append(c.recent, m)
-	return true
 }
 
-// evictFromMemory evicts the oldest chunks that were read or abandoned, down to maxInMemory. It reports whether another
-// chunk fits. The caller holds c.mu.
-func (c *cache) evictFromMemory() bool {
-	tooMany := len(c.recent) + 1 - maxInMemory
-	c.recent = slices.DeleteFunc(c.recent, func(m *memoryChunk) bool {
-		if tooMany <= 0 || !m.consumed && c.puts-m.put < abandonedAfter {
-			return false
-		}
-		tooMany--
-		delete(m.object.memory, m.index)
-		m.evicted = true
-		m.free()
-		return true
-	})
-	return len(c.recent) < maxWithUnread
-}
-
-// recordRead records that a reader has consumed the chunks [first, next). It returns the number of chunks to prefetch
-// for that reader. The number shrinks as readers are added, so that the prefetched chunks of all readers fit in memory.
-func (obj *cachedObject) recordRead(first, next int) (ahead int) {
-	c := obj.c
+// window returns the number of chunks that a reader should have, including its current one. It shrinks as readers are added, so that
+// their chunks fit in memory, or at least in the cache.
+func (c *cache) window() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := first; i < next; i++ {
-		if m := obj.memory[i]; m != nil {
-			m.consumed = true
-		}
-	}
-	// Stop wanting the consumed chunks. Otherwise a late download would fetch them again after their eviction.
-	if first <= obj.wanted[0] && obj.wanted[0] < next {
-		obj.wanted[0] = min(next, obj.wanted[1])
-	}
-	if c.reads++; c.reads%(abandonedAfter/16) == 0 {
-		maps.DeleteFunc(c.reading, func(_ *cachedObject, last uint64) bool { return c.reads-last > abandonedAfter })
-	}
-	c.reading[obj] = c.reads
-	readers := len(c.reading)
-	if next == len(obj.onDisk) {
-		delete(c.reading, obj)
-	}
-	return min(max(maxWithUnread/readers, minAhead), chunksAhead)
-}
-
-// write stores a chunk on disk, and evicts other objects if the cache exceeds its max size.
-func (obj *cachedObject) write(i int, data []byte) error {
-	if _, err := obj.file.WriteVAt([][]byte{data}, int64(i)*tier.ChunkSize); err != nil {
-		return err
-	}
-	c := obj.c
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if obj.removed || obj.onDisk[i] {
-		return nil
-	}
-	obj.onDisk[i] = true
-	for c.bytes += tier.ChunkSize; c.bytes > c.maxSize && c.removeOldest(obj); {
-	}
-	return nil
-}
-
-// removeOldest removes the least recently used object that is not in use, and reports whether there was one. The caller
-// holds c.mu.
-func (c *cache) removeOldest(except *cachedObject) bool {
-	oldest := ""
-	for object, obj := range c.files {
-		if obj != except && obj.refs == 0 && (oldest == "" || obj.used < c.files[oldest].used) {
-			oldest = object
-		}
-	}
-	if oldest == "" {
-		return false
-	}
-	c.remove(oldest)
-	return true
-}
-
-// remove removes an object and its file. The file stays open until its last reader releases it. The caller holds c.mu.
-func (c *cache) remove(object string) {
-	obj := c.files[object]
-	delete(c.files, object)
-	obj.removed = true
-	for _, have := range obj.onDisk {
-		if have {
-			c.bytes -= tier.ChunkSize
-		}
-	}
-	c.bytes = max(c.bytes, 0)
-	_ = c.fs.Remove(obj.name)
-	if obj.refs == 0 {
-		_ = obj.file.Close()
-	}
+	perReader := int64(max(len(c.unreadIn), 1)) * tier.ChunkSize
+	return int(min(max(c.memory.maxSize/perReader, minAhead), chunksAhead, (c.memory.maxSize/2+c.disk.maxSize/2)/perReader))
 }
 
 func (c *cache) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for object := range c.files {
-		c.remove(object)
+	for _, k := range c.chunks {
+		c.evict(k)
 	}
 }

@@ -44,6 +44,8 @@ type Options struct {
 	Limits
 	// IndexCacheBytes is the memory for cached object footers; manifest pages get another quarter of it. Zero selects 64 MiB.
 	IndexCacheBytes int64
+	// ChunkMemoryBytes is the memory for downloaded records. Zero selects 128 MiB.
+	ChunkMemoryBytes int64
 	// EvenRate smooths uploads: it limits the bytes per second that are read for them, with almost no burst. 0 means no
 	// limit. Each byte is counted twice, once when the footer is built and once when it is sent. Many segments complete
 	// at the same time, and uploading them at full speed would leave no CPU for clients.
@@ -79,12 +81,19 @@ type Events struct {
 // reconcileInterval is how often each Lead checks for segments to upload.
 const reconcileInterval = time.Second
 
+// maxInherited is the size of Carrier.inherited.
+const maxInherited = 1000
+
+// maxManifestWorkers is large, because a failover needs the manifests of thousands of logs at once, and their clients wait for them.
+const maxManifestWorkers = 48
+
 // Carrier is a node's remote log manager. It owns the worker pools, rate limits and caches that all tiered logs share.
 type Carrier struct {
 	o                                 Options
 	incarnation                       tier.Incarnation
 	copiers, readers, metadataWorkers pool
 	resolvingCopiers                  pool // see copiersOf
+	manifestWorkers                   pool
 	copyThrottle, readThrottle        throttle
 	smoothThrottle, checksumThrottle  throttle
 	wrongStore                        atomic.Bool // result of the last checkStore
@@ -114,9 +123,10 @@ func New(o Options) (*Carrier, error) {
 	c.footers.maxSize = cmp.Or(o.IndexCacheBytes, defaultIndexCacheBytes)
 	c.pages.maxSize = c.footers.maxSize / 4
 	c.lineage = timeline.LineageOf(o.ClusterID, o.Timeline, o.Ancestors)
-	c.inherited.maxSize = maxFiles
+	c.inherited.maxSize = maxInherited
+	c.manifestWorkers.maxSize = maxManifestWorkers
 	var err error
-	if c.cache, err = newCache(o.Env.FS, o.Dir, o.CacheBytes); err != nil {
+	if c.cache, err = newCache(o.Env, o.Dir, cmp.Or(o.ChunkMemoryBytes, defaultChunkMemoryBytes), o.CacheBytes); err != nil {
 		return nil, err
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -152,7 +162,7 @@ func (c *Carrier) Close() {
 	}
 	c.reconciling.Lock() // waits for a running reconcile
 	defer c.reconciling.Unlock()
-	for _, p := range []*pool{&c.copiers, &c.resolvingCopiers, &c.readers, &c.metadataWorkers} {
+	for _, p := range []*pool{&c.copiers, &c.resolvingCopiers, &c.readers, &c.manifestWorkers, &c.metadataWorkers} {
 		p.close()
 	}
 	c.cache.close()

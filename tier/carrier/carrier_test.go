@@ -288,7 +288,7 @@ func TestUploadsRespectRateLimit(t *testing.T) {
 			t.Fatalf("uploaded only up to offset %d", w.tieredEnd())
 		}
 		// Time passes only while all workers wait, so the test does not depend on the machine's speed.
-		if workers(&w.c.copiers)+workers(&w.c.metadataWorkers) == throttle.Pending() {
+		if workers(&w.c.copiers)+workers(&w.c.manifestWorkers)+workers(&w.c.metadataWorkers) == throttle.Pending() {
 			throttle.Advance(50 * time.Millisecond)
 			w.clock.Advance(50 * time.Millisecond)
 		}
@@ -304,6 +304,7 @@ func TestDeletedTopicsAreSweptAfterAWeek(t *testing.T) {
 	w.eventually("objects are in the store", func() bool { return w.tieredEnd() > 0 })
 	w.lead.Close()
 	w.c.copiers.close() // waits for uploads in flight
+	w.c.manifestWorkers.close()
 	w.c.metadataWorkers.close()
 	objects := len(w.bucket.Names(""))
 	left := func(exists bool) int {
@@ -422,7 +423,7 @@ func TestManyReadersFetchNothingTwice(t *testing.T) {
 	const readers = 20 // each reads one object, and prefetches the next
 	w := newWorld(t)
 	// If the store is faster than the readers, the chunks that do not fit in memory wait on disk.
-	w.c.cache.maxSize = 4 * readers * segmentBytes
+	w.c.cache.disk.maxSize = 4 * readers * segmentBytes
 	w.fill((2*readers + 1) * segmentBytes)
 	var objects []tier.Object
 	w.eventually("all is uploaded", func() bool {

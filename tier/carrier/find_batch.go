@@ -71,22 +71,18 @@ func (l *Lead) skipOlderObjects(q *log.BatchSearch) error {
 }
 
 func (l *Lead) findBatchIn(o *tier.Object, f *tier.Footer, q *log.BatchSearch) (found log.TimestampOffset, ok bool, err error) {
-	cached, err := l.c.cache.open(l.path(o.Name.String()), len(f.Sums))
-	if err != nil {
-		return found, false, err
-	}
-	defer cached.release()
 	buf := headerBuffers.Get().(*[8 << 10]byte)
 	defer headerBuffers.Put(buf)
 	for at, end := range f.PartsOfTime(q.Since, q.From, min(q.UpTo, o.Next)) {
-		v := cached.view(int(at / tier.ChunkSize))
-		r := batchReader{file: v, pos: int64(at), end: min(v.end(), int64(end)), buf: buf[:]}
+		v := l.c.cache.view(l.path(o.Name.String()), int64(at))
+		r := batchReader{file: v, pos: int64(at), end: min(v.end, int64(end)), buf: buf[:]}
 		found, err = firstSelected(&r, q, o)
+		v.continueAt(int64(at))
 		v.release()
 		switch {
 		case err == io.EOF && r.end == int64(end):
 		case (err == io.EOF || err == io.ErrUnexpectedEOF) && r.end < int64(end):
-			if err := l.load(o, f, int(r.end/tier.ChunkSize), 1); err != nil {
+			if err := l.load(o, f, r.end, DownloadNow); err != nil {
 				return found, false, err
 			}
 			return found, false, ErrLoading

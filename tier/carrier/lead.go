@@ -210,20 +210,20 @@ func (l *Lead) execute(m *tier.Machine, actions []tier.Action) {
 	for _, a := range actions {
 		switch a := a.(type) {
 		case tier.ReadManifest:
-			l.runAction(m, &l.c.metadataWorkers, "read the manifest", l.readManifest)
+			l.runAction(m, &l.c.manifestWorkers, "read the manifest", l.readManifest)
 		case tier.ReadPage:
-			l.runAction(m, &l.c.metadataWorkers, "read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
+			l.runAction(m, &l.c.manifestWorkers, "read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
 		case tier.TakeBack:
-			l.runAction(m, &l.c.metadataWorkers, "adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.adopt(a) })
+			l.runAction(m, &l.c.manifestWorkers, "adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.adopt(a) })
 		case tier.PutObject:
 			l.runAction(m, l.c.copiersOf(l.src.Log()), "upload", func() (tier.Input, error) {
 				in, err := l.upload(a)
 				return in, countAttempt(&l.src.Traffic().Copies, &l.src.Traffic().FailedCopies, err)
 			})
 		case tier.PutPage:
-			l.runAction(m, &l.c.metadataWorkers, "write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
+			l.runAction(m, &l.c.manifestWorkers, "write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
 		case tier.WriteManifest:
-			l.runAction(m, &l.c.metadataWorkers, "write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
+			l.runAction(m, &l.c.manifestWorkers, "write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
 		case tier.Tiered:
 			l.recordTiered(m, a.End)
 		case tier.MoveStart:

@@ -12,8 +12,8 @@ import (
 
 // Limits bound the tiered storage work of a node. They can be changed at run time.
 type Limits struct {
-	// Copiers, Readers and Clerks are the sizes of the worker pools for uploads, for downloads, and for manifest
-	// requests and deletions.
+	// Copiers, Readers and Clerks are the sizes of the worker pools for uploads, for downloads, and for listings
+	// and deletions.
 	Copiers, Readers, Clerks int
 	// CopyRate and ReadRate are the upload and download quotas in bytes per second (KIP-956).
 	CopyRate, ReadRate int64

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"strconv"
 	"sync"
 	"time"
 
@@ -24,7 +25,18 @@ type ReadRequest struct {
 	Committed   bool // also return the aborted transactions (read_committed)
 	// Location, unless nil, receives the location of the first batch.
 	Location *Location
+	Download Download
 }
+
+// Download says what a read does if its batches are not cached.
+type Download int8
+
+// A fetch of many partitions downloads only those that its response, or the next one, can hold.
+const (
+	DownloadNow     Download = iota
+	DownloadAhead            // only if the cache has room for read-ahead
+	DownloadNothing          // Source.Arrived is not called either
+)
 
 // Location is a position in an object, whose name is relative to the root of a timeline.
 type Location struct {
@@ -36,15 +48,11 @@ type Location struct {
 // store. If the batches are not cached, it starts a download and returns a nil read without an error. Source.Arrived is
 // called when the read should be retried.
 func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
-	o, f, err := l.find(r.Offset)
+	o, f, err := l.findFor(r.Offset, r.Download)
 	if o == nil || err != nil {
 		return nil, nil, err
 	}
-	cached, err := l.c.cache.open(l.path(o.Name.String()), len(f.Sums))
-	if err != nil {
-		return nil, nil, err
-	}
-	p := readSlice{l: l, o: o, f: f, cached: cached, at: max(r.Offset, o.First), maxSize: int64(r.MaxBytes), minOneBatch: r.MinOneBatch}
+	p := readSlice{l: l, o: o, f: f, download: r.Download, at: max(r.Offset, o.First), maxSize: int64(r.MaxBytes), minOneBatch: r.MinOneBatch}
 	p.upTo = cmp.Or(r.UpTo, math.MaxInt64)
 	if ok, err := p.locate(); !ok || err != nil {
 		p.release()
@@ -55,8 +63,18 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 		r.Offset = o.Next
 		return l.Read(r)
 	}
-	l.prefetch(o, f, cached, int((p.to-1)/tier.ChunkSize), cached.recordRead(p.v.first, p.nextChunk()))
-	spans := p.v.spans(p.from, p.to)
+	spans, err := p.v.spans(p.from, p.to)
+	if err != nil {
+		p.release()
+		return nil, nil, err
+	}
+	if len(spans) == 0 {
+		p.release()
+	} else {
+		p.v.keepBelow(p.to)
+		p.v.continueAt(p.nextPosition())
+		l.prefetch(o, f, int((p.to-1)/tier.ChunkSize))
+	}
 	if r.Location != nil {
 		*r.Location = Location{tier.LogPrefix(l.id) + o.Name.String(), p.from}
 	}
@@ -74,6 +92,10 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 // find returns the object that contains an offset, or else the next one, and its footer. Both are nil while the
 // manifest, a page or the footer is being downloaded.
 func (l *Lead) find(at kafkaproto.Offset) (*tier.Object, *tier.Footer, error) {
+	return l.findFor(at, DownloadNow)
+}
+
+func (l *Lead) findFor(at kafkaproto.Offset, download Download) (*tier.Object, *tier.Footer, error) {
 	if err := l.Err(); err != nil {
 		return nil, nil, err
 	}
@@ -94,6 +116,11 @@ func (l *Lead) find(at kafkaproto.Offset) (*tier.Object, *tier.Footer, error) {
 	}
 	if o == nil {
 		return nil, nil, kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s is not in the store", at, l.id)
+	}
+	if download == DownloadNothing {
+		if _, cached := l.c.footers.get(l.path(o.Name.String())); !cached {
+			return nil, nil, nil
+		}
 	}
 	f, err := cachedOrLoad(l, &l.c.footers, o.Name, o.Next, func() (*tier.Footer, error) { return l.c.footer(l.ctx, l.id, o) })
 	if f == nil {
@@ -120,7 +147,7 @@ type readSlice struct {
 	l           *Lead
 	o           *tier.Object
 	f           *tier.Footer
-	cached      *cachedObject
+	download    Download
 	v           *view // the cached chunks, starting with the one where the scan begins
 	at, upTo    kafkaproto.Offset
 	maxSize     int64
@@ -130,28 +157,25 @@ type readSlice struct {
 	next     kafkaproto.Offset
 }
 
-func (p *readSlice) release() {
-	p.v.release()
-	p.cached.release()
-}
+func (p *readSlice) release() { p.v.release() }
 
-// nextChunk returns the first chunk that the next sequential read needs. That read scans from an index entry, which may
+// nextPosition returns the first byte that the next sequential read needs. That read scans from an index entry, which may
 // be before the end of this slice.
-func (p *readSlice) nextChunk() int {
-	if p.to == int64(p.f.End) {
-		return len(p.f.Sums)
+func (p *readSlice) nextPosition() int64 {
+	if p.next >= p.o.Next {
+		return int64(p.f.End)
 	}
-	return int(int64(p.f.Position(p.next)) / tier.ChunkSize)
+	return int64(p.f.Position(p.next))
 }
 
 // locate sets the slice's bounds to whole batches that are already cached. If the first batch is not cached, it starts
 // a download and returns false.
 func (p *readSlice) locate() (bool, error) {
 	p.from = int64(p.f.Position(p.at))
-	p.v = p.cached.view(int(p.from / tier.ChunkSize))
+	p.v = p.l.c.cache.view(p.l.path(p.o.Name.String()), p.from)
 	buf := headerBuffers.Get().(*[8 << 10]byte)
 	defer headerBuffers.Put(buf)
-	r := batchReader{file: p.v, pos: p.from, end: min(p.v.end(), int64(p.f.End)), buf: buf[:]}
+	r := batchReader{file: p.v, pos: p.from, end: min(p.v.end, int64(p.f.End)), buf: buf[:]}
 	first, err := r.next()
 	for err == nil && first.LastOffset() < p.at {
 		p.from = r.pos
@@ -162,7 +186,8 @@ func (p *readSlice) locate() (bool, error) {
 		return true, nil
 	}
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return false, p.l.load(p.o, p.f, int(r.end/tier.ChunkSize), 1)
+		p.v.continueAt(int64(p.f.Position(p.at)))
+		return false, p.l.load(p.o, p.f, r.end, p.download)
 	}
 	if err != nil {
 		return false, err
@@ -198,83 +223,74 @@ func (p *readSlice) locate() (bool, error) {
 }
 
 // Prefetch sizes, in chunks. A sequential reader has chunksAhead chunks downloaded in advance, in requests of up to
-// chunksPerRequest. With many readers, each gets fewer, but at least minAhead.
+// chunksPerRequest. With many readers, each gets fewer: at least minAhead, if the cache can hold them.
 const (
 	chunksPerRequest = 8
 	chunksAhead      = 2 * chunksPerRequest
 	minAhead         = 4
 )
 
-// prefetch downloads up to count chunks from chunk at on, which a reader has just reached. Near the end of the object
-// it prefetches the next object too.
-func (l *Lead) prefetch(o *tier.Object, f *tier.Footer, cached *cachedObject, at, count int) {
-	if cached.firstMissing(at) < min(at+count/2, len(f.Sums)) {
-		_ = l.load(o, f, at, count) // the read that needs the chunks reports any error
-	}
-	if len(f.Sums)-at > count/2 {
+// prefetch downloads the chunks after chunk at, which a reader has just reached. Near the end of the object it
+// prefetches the next object too.
+func (l *Lead) prefetch(o *tier.Object, f *tier.Footer, at int) {
+	window := l.c.cache.window()
+	if window < 2 {
 		return
 	}
-	next, footer, err := l.find(o.Next)
-	if next == nil || err != nil || next.Next <= o.Next {
-		return
-	}
-	if cached, err := l.c.cache.open(l.path(next.Name.String()), len(footer.Sums)); err == nil {
-		if cached.firstMissing(0) == 0 {
-			_ = l.load(next, footer, 0, count)
+	due := at + window/2 + 1
+	l.loadAhead(o, f, at+1, due, at+window)
+	if chunks := len(f.Sums); due > chunks {
+		if next, footer, _ := l.find(o.Next); next != nil && next.Next > o.Next {
+			l.loadAhead(next, footer, 0, due-chunks, at+window-chunks)
 		}
-		cached.release()
 	}
 }
 
-// load downloads the missing ones of count chunks, starting at chunk from, in the background. If a download of the
-// object is running, that one takes over the range. If one has just failed, load returns its error. A large range uses
-// two concurrent requests, so that the store prepares one response while it sends the other.
-func (l *Lead) load(o *tier.Object, f *tier.Footer, from, count int) error {
-	for _, slot := range []string{"#1", "#2"} {
-		cached, err := l.c.cache.open(l.path(o.Name.String()), len(f.Sums))
-		if err != nil {
-			return err
-		}
-		if !cached.want(from, from+count) {
-			// The download that has claimed the chunks wakes the readers. One without work would wake them at once,
-			// and their retry would start the next.
-			cached.release()
-			return nil
-		}
-		err = l.loads.run(l, l.path(o.Name.String())+slot, offsetRange{o.First, o.Next}, func() error {
-			defer cached.release()
-			return l.fetch(o, f, cached)
-		}, cached.release)
-		if err != nil || count <= chunksPerRequest {
-			return err
-		}
-	}
-	return nil
-}
-
-// fetch downloads wanted chunks until none is left.
-func (l *Lead) fetch(o *tier.Object, f *tier.Footer, cached *cachedObject) error {
+// loadAhead downloads the chunks of cache.claimAhead in the background.
+func (l *Lead) loadAhead(o *tier.Object, f *tier.Footer, first, due, limit int) {
 	for {
-		from, to := cached.claim(chunksPerRequest)
+		from, to := l.c.cache.claimAhead(l.path(o.Name.String()), first, due, limit, int64(f.End))
 		if from == to {
-			return nil
+			return
 		}
-		w := &chunkWriter{l: l, f: f, cached: cached, chunk: from}
+		_ = l.startFetch(o, f, from, to) // the read that needs the chunks reports any error
+		first = to
+	}
+}
+
+// load downloads the chunk with a position in the background. If that has just failed, it returns the error.
+func (l *Lead) load(o *tier.Object, f *tier.Footer, position int64, download Download) error {
+	if download == DownloadNothing {
+		return nil
+	}
+	from, to := l.c.cache.claimNeeded(l.path(o.Name.String()), position, int64(f.End), download == DownloadAhead)
+	if from == to {
+		// The download that has claimed the chunk wakes the readers. One without work would wake them at once, and their
+		// retry would start the next.
+		return nil
+	}
+	return l.startFetch(o, f, from, to)
+}
+
+// startFetch downloads claimed chunks with one request.
+func (l *Lead) startFetch(o *tier.Object, f *tier.Footer, from, to int) error {
+	object := l.path(o.Name.String())
+	unclaim := func() { l.c.cache.unclaim(object, from, to) }
+	return l.loads.run(l, object+"#"+strconv.Itoa(from), offsetRange{o.First, o.Next}, func() error {
+		defer unclaim()
 		begin, end := int64(from)*tier.ChunkSize, min(int64(to)*tier.ChunkSize, int64(f.End))
-		err := l.c.readThrottle.take(l.ctx, end-begin)
-		if err == nil {
-			_, err = l.c.read(l.ctx, l.id, o.Name, begin, end-begin, w)
-			err = errors.Join(err, w.finish())
-			t := l.src.Traffic()
-			if countAttempt(&t.Fetches, &t.FailedFetches, err) == nil {
-				t.FetchedBytes.Add(uint64(end - begin))
-			}
-		}
-		cached.unclaim(from, to)
-		if err != nil {
+		if err := l.c.readThrottle.take(l.ctx, end-begin); err != nil {
 			return err
 		}
-	}
+		w := &chunkWriter{l: l, f: f, object: object, chunk: from}
+		_, err := l.c.read(l.ctx, l.id, o.Name, begin, end-begin, w)
+		err = errors.Join(err, w.finish())
+		t := l.src.Traffic()
+		if err == nil {
+			t.FetchedBytes.Add(uint64(end - begin))
+		}
+		return countAttempt(&t.Fetches, &t.FailedFetches, err)
+	}, unclaim)
 }
 
 // chunkWriter receives an object's bytes, starting at a chunk boundary. It verifies and caches each chunk concurrently
@@ -282,7 +298,7 @@ func (l *Lead) fetch(o *tier.Object, f *tier.Footer, cached *cachedObject) error
 type chunkWriter struct {
 	l      *Lead
 	f      *tier.Footer
-	cached *cachedObject
+	object string
 	chunk  int
 	buf    *[1 << 20]byte // nil between chunks
 	filled int
@@ -326,7 +342,7 @@ func (w *chunkWriter) ReadFrom(r io.Reader) (n int64, err error) {
 func (w *chunkWriter) store(at int, buf *[1 << 20]byte, size int, done chan<- error) {
 	err := w.f.Check(uint32(at)*tier.ChunkSize, buf[:size])
 	if err == nil {
-		err = w.cached.put(at, buf, size)
+		err = w.l.c.cache.put(chunkKey{w.object, at}, buf, size)
 	} else {
 		chunkBuffers.Put(buf)
 	}

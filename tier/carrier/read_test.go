@@ -14,21 +14,17 @@ func TestReadOfAClaimedChunkStartsNoDownload(t *testing.T) {
 	o, f, err := w.lead.find(0)
 	must(t, err)
 	name := w.lead.path(o.Name.String())
-	cached, err := w.c.cache.open(name, len(f.Sums))
-	must(t, err)
-	defer cached.release()
-	cached.want(0, 1)
-	from, to := cached.claim(1)
+	from, to := w.c.cache.claimNeeded(name, 0, int64(f.End), false)
 
 	// An attempt to start a download would return this error. The clock stands still, so it does not expire.
 	w.lead.loads.mu.Lock()
-	w.lead.loads.failed[name+"#1"] = failure{errStarted, w.clock.Now()}
+	w.lead.loads.failed[name+"#0"] = failure{errStarted, w.clock.Now()}
 	w.lead.loads.mu.Unlock()
 	request := ReadRequest{MaxBytes: 1 << 10, MinOneBatch: true}
 	if r, _, err := w.lead.Read(request); r != nil || err != nil {
 		t.Errorf("while the chunk is claimed: got %v, %v, want to wait", r, err)
 	}
-	cached.unclaim(from, to)
+	w.c.cache.unclaim(name, from, to)
 	if _, _, err := w.lead.Read(request); !errors.Is(err, errStarted) {
 		t.Errorf("after the claim has ended: got %v, want a download", err)
 	}

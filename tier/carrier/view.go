@@ -7,78 +7,108 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// view is a contiguous run of an object's cached chunks. It pins them until release.
+// view is a contiguous range of an object's cached bytes. It pins their chunks until release.
 type view struct {
-	env.File // the cache file
-	obj      *cachedObject
-	first    int            // index of the first chunk
-	chunks   []*memoryChunk // a nil element is on disk
+	c      *cache
+	chunks []*chunk
+	end    int64 // the first position that is not cached
 }
 
-// view returns the contiguous run of cached chunks that starts at first.
-func (obj *cachedObject) view(first int) *view {
-	obj.c.mu.Lock()
-	defer obj.c.mu.Unlock()
-	v := &view{File: obj.file, obj: obj, first: first}
-	for i := first; i < len(obj.onDisk) && obj.has(i); i++ {
-		m := obj.memory[i]
-		if m != nil {
-			m.refs++
+// view returns the cached bytes of an object from a position on.
+func (c *cache) view(object string, from int64) *view {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v := &view{c: c, end: from}
+	now := c.clock.Now()
+	for i := int(from / tier.ChunkSize); ; i++ {
+		k := c.chunks[chunkKey{object, i}]
+		if k == nil || k.from > v.end {
+			return v
 		}
-		v.chunks = append(v.chunks, m)
+		k.refs++
+		k.usedAt = now
+		k.medium.chunks.MoveToBack(k.element)
+		v.chunks = append(v.chunks, k)
+		v.end = k.to
 	}
-	return v
 }
 
-func (v *view) release() {
-	v.obj.c.mu.Lock()
-	defer v.obj.c.mu.Unlock()
-	for _, m := range v.chunks {
-		if m != nil {
-			m.refs--
-			m.free()
-		}
+func (v *view) release() { v.keepBelow(0) }
+
+// keepBelow releases the chunks from a position on, so that an unsent response pins only its own.
+func (v *view) keepBelow(position int64) {
+	v.c.mu.Lock()
+	defer v.c.mu.Unlock()
+	for n := len(v.chunks); n > 0 && v.chunks[n-1].from >= position; n-- {
+		v.c.unref(v.chunks[n-1])
+		v.chunks = v.chunks[:n-1]
 	}
-	v.chunks = nil
 }
 
-// end returns the position in the object at which the view's chunks end.
-func (v *view) end() int64 { return int64(v.first+len(v.chunks)) * tier.ChunkSize }
+// continueAt records that the reader needs the view's bytes from a position on, and no earlier ones.
+func (v *view) continueAt(position int64) {
+	v.c.mu.Lock()
+	defer v.c.mu.Unlock()
+	for _, k := range v.chunks {
+		v.c.setReadTo(k, position)
+	}
+}
 
 // ReadAt implements io.ReaderAt across chunks in memory and on disk.
 func (v *view) ReadAt(p []byte, off int64) (n int, err error) {
-	for n < len(p) && err == nil {
-		at := off + int64(n)
-		i := int(at/tier.ChunkSize) - v.first
-		if i < 0 || i >= len(v.chunks) {
-			return n, io.EOF
+	for _, k := range v.chunks {
+		if at := off + int64(n); n < len(p) && k.from <= at && at < k.to {
+			part := p[n:min(len(p), n+int(k.to-at))]
+			if err := v.c.readChunk(k, part, at); err != nil {
+				return n, err
+			}
+			n += len(part)
 		}
-		begin := int(at % tier.ChunkSize)
-		part := p[n:min(len(p), n+tier.ChunkSize-begin)]
-		got := 0
-		if c := v.chunks[i]; c == nil {
-			got, err = v.File.ReadAt(part, at)
-		} else if got = copy(part, c.data()[min(begin, c.size):]); got < len(part) {
-			err = io.EOF // the object's last chunk
-		}
-		n += got
 	}
-	return n, err
+	if n < len(p) {
+		return n, io.EOF
+	}
+	return n, nil
 }
 
-// spans returns the object's bytes [from, to) as spans of memory and of the cache file.
-func (v *view) spans(from, to int64) (out []env.Span) {
-	for from < to {
-		i := int(from/tier.ChunkSize) - v.first
-		end := min(to, int64(v.first+i+1)*tier.ChunkSize)
-		if c := v.chunks[i]; c != nil {
-			out = append(out, env.InMemory(c.data(), from%tier.ChunkSize, int(end-from)))
-		} else if n := len(out); n > 0 && out[n-1].File == v.File {
-			out[n-1].Len += int(end - from)
-		} else {
-			out = append(out, env.Span{File: v.File, Pos: from, Len: int(end - from)})
+// spans returns the object's bytes [from, to) as spans of memory and of files.
+func (v *view) spans(from, to int64) (out []env.Span, err error) {
+	for _, k := range v.chunks {
+		if begin, end := max(from, k.from), min(to, k.to); begin < end {
+			span, err := v.c.span(k, begin, int(end-begin))
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, span)
 		}
-		from = end
 	}
-	return out
+	return out, nil
+}
+
+// span returns a part of a chunk, at a position in the object. It is valid while the caller holds its reference.
+func (c *cache) span(k *chunk, at int64, length int) (env.Span, error) {
+	if k.data != nil {
+		return env.InMemory(k.data, at-k.from, length), nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if k.file == nil {
+		file, err := c.fs.Open(k.name)
+		if err != nil {
+			if k.element != nil {
+				c.evict(k) // so that the next read downloads it
+			}
+			return env.Span{}, err
+		}
+		k.file = file
+	}
+	return env.Span{File: k.file, Pos: at - k.from, Len: length}, nil
+}
+
+func (c *cache) readChunk(k *chunk, p []byte, at int64) error {
+	span, err := c.span(k, at, len(p))
+	if err == nil {
+		_, err = span.File.ReadAt(p, span.Pos)
+	}
+	return err
 }

@@ -1,0 +1,197 @@
+package carrier
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"strconv"
+
+	"github.com/streambus/streambus/tier"
+)
+
+// put stores a verified chunk in memory or on disk. It takes ownership of buf.
+func (c *cache) put(key chunkKey, buf *[1 << 20]byte, size int) error {
+	k := &chunk{chunkKey: key, from: int64(key.index) * tier.ChunkSize}
+	k.to = k.from + int64(size)
+	for _, partial := range c.reserve(k) {
+		c.trim(partial)
+	}
+	var err error
+	switch {
+	case k.medium == &c.disk:
+		err = c.write(k, buf[:size])
+	case size < len(buf):
+		k.data = bytes.Clone(buf[:size])
+	default:
+		k.data = buf[:]
+		k.buf = buf
+	}
+	if k.buf == nil {
+		chunkBuffers.Put(buf)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil {
+		k.setCharge(0)
+		return err
+	}
+	c.endClaim(key)
+	k.usedAt = c.clock.Now()
+	c.insert(k)
+	return nil
+}
+
+// trimmed is a chunk that is to be replaced with its bytes from a position on. It holds a reference.
+type trimmed struct {
+	old  *chunk
+	from int64
+}
+
+// reserve chooses the medium of a new chunk, and makes room there. That is complete when the caller has trimmed the returned chunks.
+func (c *cache) reserve(k *chunk) (partial []trimmed) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expire()
+	if !c.seen[k.chunkKey] {
+		k.medium = &c.memory
+		k.setCharge(k.to - k.from)
+		partial = c.evictRead(&c.memory)
+		if !c.memory.overfull() {
+			if len(c.seen) == maxChunks {
+				clear(c.seen)
+			}
+			c.seen[k.chunkKey] = true
+			return partial
+		}
+		k.setCharge(0)
+	}
+	k.medium = &c.disk
+	k.setCharge(k.to - k.from)
+	partial = append(partial, c.evictRead(&c.disk)...)
+	// The readers need more than the cache holds. The chunk's own object stays, because one batch may span several chunks.
+	for e := c.disk.chunks.Front(); e != nil && c.disk.overfull(); {
+		oldest := e.Value.(*chunk)
+		e = e.Next()
+		if oldest.object != k.object {
+			c.evict(oldest)
+		}
+	}
+	return partial
+}
+
+func (m *medium) overfull() bool { return m.size > m.maxSize }
+
+// setCharge sets the bytes that a chunk takes of its medium. Like evictRead, insert, evict and unref, it requires cache.mu.
+func (k *chunk) setCharge(bytes int64) {
+	if bytes > 0 {
+		bytes = max(bytes, min(k.medium.maxSize/maxChunks, tier.ChunkSize), 4<<10)
+	}
+	k.medium.size += bytes - k.charge
+	k.charge = bytes
+}
+
+// evictRead frees bytes that were read, least recently used first, until the medium is within its limit.
+func (c *cache) evictRead(m *medium) (partial []trimmed) {
+	for e := m.chunks.Front(); e != nil && m.overfull(); {
+		k := e.Value.(*chunk)
+		e = e.Next()
+		switch {
+		case k.readTo == k.to:
+			c.evict(k)
+		case !k.trimming && k.readTo-k.from >= k.charge/4: // less is not worth a copy
+			k.trimming = true
+			k.refs++
+			k.setCharge(k.to - k.readTo)
+			partial = append(partial, trimmed{k, k.readTo})
+		}
+	}
+	return partial
+}
+
+// trim replaces a chunk with its end. If the disk fails, the chunk is only evicted, and its next download reports the error.
+func (c *cache) trim(t trimmed) {
+	k := &chunk{chunkKey: t.old.chunkKey, from: t.from, to: t.old.to, medium: t.old.medium}
+	data := make([]byte, k.to-k.from)
+	err := c.readChunk(t.old, data, k.from)
+	if k.medium == &c.memory {
+		k.data = data
+	} else if err == nil {
+		err = c.write(k, data)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer c.unref(t.old)
+	switch readTo := t.old.readTo; {
+	case t.old.element == nil:
+		c.freeIfUnused(k)
+	case err != nil:
+		c.evict(t.old)
+	default:
+		k.setCharge(k.to - k.from)
+		k.usedAt = t.old.usedAt
+		c.insert(k)
+		c.setReadTo(k, readTo)
+	}
+}
+
+// write creates the file of a new chunk.
+func (c *cache) write(k *chunk, data []byte) error {
+	c.mu.Lock()
+	c.files++
+	name := filepath.Join(c.dir, "chunk-"+strconv.FormatUint(c.files, 10))
+	c.mu.Unlock()
+	f, err := c.fs.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteVAt([][]byte{data}, 0)
+	if err := errors.Join(err, f.Close()); err != nil {
+		_ = c.fs.Remove(name)
+		return err
+	}
+	k.name = name
+	return nil
+}
+
+// insert adds an unread chunk, which replaces any other with its key.
+func (c *cache) insert(k *chunk) {
+	if old := c.chunks[k.chunkKey]; old != nil {
+		c.evict(old)
+	}
+	c.chunks[k.chunkKey] = k
+	k.element = k.medium.chunks.PushBack(k)
+	k.readTo = k.from
+	c.addUnread(k.object, k.to-k.from)
+}
+
+// evict removes a chunk from the cache. Its bytes stay until the last reference ends.
+func (c *cache) evict(k *chunk) {
+	c.setReadTo(k, k.to)
+	k.setCharge(0)
+	k.medium.chunks.Remove(k.element)
+	k.element = nil
+	delete(c.chunks, k.chunkKey)
+	c.freeIfUnused(k)
+}
+
+func (c *cache) unref(k *chunk) {
+	k.refs--
+	c.freeIfUnused(k)
+}
+
+func (c *cache) freeIfUnused(k *chunk) {
+	if k.refs > 0 {
+		return
+	}
+	if k.file != nil {
+		_ = k.file.Close() // it was only read
+		k.file = nil
+	}
+	switch {
+	case k.element != nil:
+	case k.buf != nil:
+		chunkBuffers.Put(k.buf)
+	case k.name != "":
+		_ = c.fs.Remove(k.name) // else the next start does
+	}
+}
