@@ -20,15 +20,19 @@ package broker
 //   - Version 0 returns up to max_num_offsets offsets, newest first. Kafka returns segment base offsets, but StreamBus
 //     has no such segments. It returns the offset that later versions would return, and the log start offset.
 //   - A timestamp lookup in tiered data waits for the object store, up to remote.list.offsets.request.timeout.ms. The
-//     request's own timeout (version 10) is ignored.
+//     request's own timeout (version 10) is ignored. Such lookups run concurrently (KIP-1075). After one has timed out,
+//     those that have not started fail too.
 
 import (
+	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -39,12 +43,17 @@ func handleListOffsets(s *Server, r *request) {
 	for i := range req.Topics {
 		topic := kmsg.NewListOffsetsResponseTopic()
 		topic.Topic = req.Topics[i].Topic
+		topic.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(req.Topics[i].Partitions)) // lookups point into it
 		for j := range req.Topics[i].Partitions {
 			if p := &req.Topics[i].Partitions[j]; !l.alreadyListed(topic.Topic, p.Partition) {
-				topic.Partitions = append(topic.Partitions, l.partition(topic.Topic, p))
+				topic.Partitions = append(topic.Partitions, kmsg.NewListOffsetsResponseTopicPartition())
+				l.start(topic.Topic, p, &topic.Partitions[len(topic.Partitions)-1])
 			}
 		}
 		resp.Topics = append(resp.Topics, topic)
+	}
+	if l.lookups != nil {
+		_ = l.lookups.Wait() // each partition has its own error
 	}
 	r.reply(resp)
 }
@@ -58,6 +67,8 @@ type offsetListing struct {
 	duplicates       map[partitionKey]bool // true for partitions that the request lists more than once
 	listedDuplicates map[partitionKey]bool // duplicates that are already in the response
 	backoffRanges    int                   // in the response so far
+	lookups          *objstore.Transfers   // nil until one may wait for the object store
+	timedOut         atomic.Bool           // one of those has
 }
 
 // alreadyListed reports whether a duplicate partition is already in the response. If not, it records that the caller is
@@ -92,11 +103,55 @@ func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[partitionKey]bool {
 	return seen
 }
 
-func (l *offsetListing) partition(topic string, p *kmsg.ListOffsetsRequestTopicPartition) kmsg.ListOffsetsResponseTopicPartition {
+// start looks up one partition. If that may wait for the object store, out is complete only after l.lookups.Wait. The request has memory
+// for one lookup. Concurrent ones share a limit of the node, and at that limit the request continues on its own goroutine.
+func (l *offsetListing) start(topic string, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
+	query, part, err := l.resolve(partitionKey{name: topic, partition: p.Partition}, p)
+	if err != nil {
+		*out = l.response(part, p, partition.ListResult{}, err)
+		return
+	}
+	if !query.MayWaitForStore(part) {
+		result, err := part.ListOffset(query)
+		*out = l.response(part, p, result, err)
+		return
+	}
+	select {
+	case l.s.memory.storeLookups <- struct{}{}:
+	default:
+		result, err := l.searchStore(part, query)
+		*out = l.response(part, p, result, err)
+		return
+	}
+	if l.lookups == nil {
+		l.lookups = objstore.NewTransfers(context.Background(), 0) // never canceled: each lookup has a timeout, and must release its slot
+	}
+	var result partition.ListResult
+	l.lookups.GoInOrder(0, func(context.Context) error {
+		result, err = l.searchStore(part, query)
+		<-l.s.memory.storeLookups
+		return nil
+	}, func() error {
+		*out = l.response(part, p, result, err)
+		return nil
+	})
+}
+
+func (l *offsetListing) searchStore(part *partition.Partition, query partition.ListRequest) (partition.ListResult, error) {
+	if l.timedOut.Load() {
+		return partition.ListResult{}, kafkaproto.ErrRequestTimedOut
+	}
+	result, err := part.ListOffset(query)
+	if errors.Is(err, kafkaproto.ErrRequestTimedOut) {
+		l.timedOut.Store(true)
+	}
+	return result, err
+}
+
+func (l *offsetListing) response(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, result partition.ListResult, err error) kmsg.ListOffsetsResponseTopicPartition {
 	out := kmsg.NewListOffsetsResponseTopicPartition()
 	out.Partition, out.Offset, out.Timestamp, out.LeaderEpoch = p.Partition, -1, -1, -1
 	out.OldStyleOffsets = []int64{}
-	result, part, err := l.find(partitionKey{name: topic, partition: p.Partition}, p)
 	switch {
 	case errors.Is(err, kafkaproto.ErrOffsetNotAvailable) && l.req.Version < 5:
 		err = kafkaproto.ErrLeaderNotAvailable
@@ -143,7 +198,8 @@ func addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartiti
 	out.UnknownTags.Set(kafkaproto.TagUnread, result)
 }
 
-func (l *offsetListing) find(key partitionKey, p *kmsg.ListOffsetsRequestTopicPartition) (r partition.ListResult, part *partition.Partition, err error) {
+// resolve validates the lookup of one partition.
+func (l *offsetListing) resolve(key partitionKey, p *kmsg.ListOffsetsRequestTopicPartition) (r partition.ListRequest, part *partition.Partition, err error) {
 	if err = l.r.authorize(describeTopic, key.name); err != nil {
 		return r, nil, err
 	}
@@ -160,11 +216,10 @@ func (l *offsetListing) find(key partitionKey, p *kmsg.ListOffsetsRequestTopicPa
 	if l.req.Version < 4 {
 		current = kafkaproto.NoLeaderEpoch
 	}
-	r, err = part.ListOffset(partition.ListRequest{
+	return partition.ListRequest{
 		Timestamp: p.Timestamp, ReadCommitted: l.req.IsolationLevel == 1 && l.req.Version >= 2, CurrentLeaderEpoch: current,
 		Replica: l.req.ReplicaID >= 0, Undelayed: kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagUndelayed),
-	})
-	return r, part, err
+	}, part, nil
 }
 
 // sinceVersion returns the first request version that supports a negative timestamp. For an undefined timestamp, the

@@ -43,8 +43,9 @@ type memoryPools struct {
 	groups       stateLimit
 	transactions stateLimit
 	producers    fairshare.Ceiling
-	maxCost      int64      // of one request; see requestCost
-	patterns     sync.Mutex // held while a request has a compiled regular expression
+	maxCost      int64         // of one request; see requestCost
+	patterns     sync.Mutex    // held while a request has a compiled regular expression
+	storeLookups chan struct{} // has an element for each concurrent lookup; see offsetListing.start
 
 	mu       sync.Mutex
 	accounts map[security.Principal]*account
@@ -69,6 +70,7 @@ func (m *memoryPools) init(s *Server, budget resources.Memory) {
 	m.responses.clients = responsePool{limit: budget.ClientResponses(), maxSpans: maxClientSpans}
 	m.responses.replicas = responsePool{limit: budget.ReplicaResponses(), maxSpans: maxReplicaSpans}
 	m.initStateLimits(s, budget.ClientState())
+	m.storeLookups = make(chan struct{}, budget.Handlers()/lookupCost)
 	m.maxCost = budget.RequestCost()
 	m.accounts = map[security.Principal]*account{}
 }

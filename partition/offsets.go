@@ -93,6 +93,16 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	}
 }
 
+// MayWaitForStore reports whether p.ListOffset(r) may have to read the object store.
+func (r ListRequest) MayWaitForStore(p *Partition) bool {
+	searches := r.Timestamp >= 0 || r.Timestamp == MaxTimestamp || r.Timestamp == LatestTimestamp && p.topic.Load().delay > 0 && !r.Replica
+	if !searches {
+		return false
+	}
+	ends := p.log().Ends()
+	return ends.Start < ends.Local || p.HasReferences()
+}
+
 // findByTime returns the first record below bound whose timestamp is at or after a time.
 func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound kafkaproto.Offset) (ListResult, error) {
 	ends := p.log().Ends()
