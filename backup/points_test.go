@@ -175,9 +175,9 @@ func testDefaultTimelineIsNeverGuessed(t *testing.T) {
 	}
 }
 
-func TestRestoreAsksDuringTakeOver(t *testing.T) { bubble.Test(t, testRestoreAsksDuringTakeOver) }
+func TestRestoreNeedsAChoiceDuringTakeOver(t *testing.T) { bubble.Test(t, testRestoreNeedsAChoiceDuringTakeOver) }
 
-func testRestoreAsksDuringTakeOver(t *testing.T) {
+func testRestoreNeedsAChoiceDuringTakeOver(t *testing.T) {
 	s := newPointStore(t)
 	s.rounds("C", 1, 5, 1, 2)
 	s.check(timeline.Write(t.Context(), s.store, timeline.Descriptor{

@@ -58,7 +58,7 @@ func (r *restore) newTieredReader(ctx context.Context) tieredReader {
 func (r *restore) scanTiers(ctx context.Context, logs map[kafkaproto.TopicPartition]*piece) (map[*restoredLog]*transactionScan, error) {
 	scans := map[*restoredLog]*transactionScan{}
 	objects := r.newTieredReader(ctx)
-	room := resources.CommandTransfers() / 2 // for restoredLog.scanned
+	space := resources.CommandTransfers() / 2 // for restoredLog.scanned
 	for id, earlier := range logs {
 		l := r.open[id]
 		l.scanned = map[tier.Name][]byte{}
@@ -72,8 +72,8 @@ func (r *restore) scanTiers(ctx context.Context, logs map[kafkaproto.TopicPartit
 				if err := scan.add(r.outcomes, l, batches); err != nil {
 					return fmt.Errorf("%s: %w", l.name(id), err)
 				}
-				if (len(scan.open) > 0 || scan.cut < o.Next) && int64(o.Size) <= room {
-					room -= int64(o.Size)
+				if (len(scan.open) > 0 || scan.cut < o.Next) && int64(o.Size) <= space {
+					space -= int64(o.Size)
 					l.scanned[o.Name] = batches
 				}
 				return nil

@@ -18,8 +18,14 @@ const chunksInMemory = 16
 
 func (o *Options) memory() int64 { return cmp.Or(o.MemoryBytes, chunksInMemory*chunkBytes) }
 
-// chunkLimit is the size at which a round uploads a chunk.
-func (r *round) chunkLimit() int { return int(min(r.w.o.memory()/chunksInMemory, chunkBytes)) }
+// chunkLimit is the size at which a round uploads its current chunk. A busy node keeps the first one small, because the others wait for it.
+func (r *round) chunkLimit() int {
+	limit := min(r.w.o.memory()/chunksInMemory, chunkBytes)
+	if len(r.names) == 0 && r.w.lastBytes > limit {
+		limit /= 32
+	}
+	return int(limit)
+}
 
 // uploads are the chunks of a round that are in flight.
 type uploads struct {

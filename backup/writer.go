@@ -59,6 +59,7 @@ type Writer struct {
 	known       bool                 // the cluster's marker is there
 	last        kafkaproto.Timestamp // the last whole round, 0: none
 	lastHash    tableHash            // of its last chunk
+	lastBytes   int64                // its size
 	id          uint64               // see link.writer
 
 	digest     string // controller.ContentDigest of the image that was put last
@@ -196,6 +197,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	w.at = r.positions
 	w.last = at
 	w.lastHash = r.hash
+	w.lastBytes = r.bytes
 	w.written = r.names
 	if r.failures != nil {
 		return r.failures
