@@ -35,13 +35,13 @@ func (r *fetchBudget) release() { r.pool.release(r.maxSpans * spanCost) }
 
 func (r *fetchBudget) bytesLeft() int { return max(r.maxBytes-r.bytes, 0) }
 
-// postponedBytes is the room that a postponed partition is expected to take in a response: one chunk of tiered storage.
+// postponedBytes is the space that a postponed partition is expected to take in a response: one chunk of tiered storage.
 const postponedBytes = 1 << 20
 
 // overbooked returns partition.ReadRequest.Overbooked for the next partition.
 func (r *fetchBudget) overbooked() int {
-	room := max((r.bytesLeft()+postponedBytes-1)/postponedBytes, 1) // the first is due next, even if this response is full
-	return max(r.postponed+1-room, 0)
+	space := max((r.bytesLeft()+postponedBytes-1)/postponedBytes, 1) // the first is due next, even if this response is full
+	return max(r.postponed+1-space, 0)
 }
 
 // partitionSpans returns the span limit for the next partition. It is at least one, so that no partition starves.

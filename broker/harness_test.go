@@ -33,6 +33,7 @@ import (
 	"github.com/streambus/streambus/shares/leader"
 	"github.com/streambus/streambus/shares/letters"
 	"github.com/streambus/streambus/shares/persister"
+	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/txns"
 	"github.com/streambus/streambus/txns/courier"
 )
@@ -63,6 +64,7 @@ type brokerSetup struct {
 	clock     env.Clock
 	events    Events
 	verifier  partition.Verifier
+	carrier   *carrier.Carrier
 	onDisk    bool
 	keepsISR  bool
 	lease     func() time.Time
@@ -138,6 +140,7 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	if set.keepsISR {
 		managing.Quorum = laterQuorum{b}
 	}
+	managing.Carrier = set.carrier
 	managing.Lease = set.lease
 	b.manager = partition.NewManager(managing)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

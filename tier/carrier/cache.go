@@ -95,14 +95,14 @@ func (c *cache) claimNeeded(object string, position, end int64, ahead bool) (fro
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := chunkKey{object, int(position / tier.ChunkSize)}
-	if have := c.chunks[key]; have != nil && have.from <= position || c.claimed[key] > 0 || ahead && !c.hasRoomAhead() {
+	if have := c.chunks[key]; have != nil && have.from <= position || c.claimed[key] > 0 || ahead && !c.hasSpaceAhead() {
 		return 0, 0
 	}
 	c.claim(key, end)
 	return key.index, key.index + 1
 }
 
-// claimAhead is claimNeeded for the first run of missing chunks in [first, limit), as far as there is room. The run must begin below due,
+// claimAhead is claimNeeded for the first run of missing chunks in [first, limit), as far as there is space. The run must begin below due,
 // so that requests are large.
 func (c *cache) claimAhead(object string, first, due, limit int, end int64) (from, to int) {
 	c.mu.Lock()
@@ -114,14 +114,14 @@ func (c *cache) claimAhead(object string, first, due, limit int, end int64) (fro
 	for from = first; from < due && !missing(from); {
 		from++
 	}
-	for to = from; from < due && to < min(limit, from+chunksPerRequest) && missing(to) && c.hasRoomAhead(); to++ {
+	for to = from; from < due && to < min(limit, from+chunksPerRequest) && missing(to) && c.hasSpaceAhead(); to++ {
 		c.claim(chunkKey{object, to}, end)
 	}
 	return from, to
 }
 
-// hasRoomAhead reports whether another chunk may be read ahead. Like the following methods, it requires mu.
-func (c *cache) hasRoomAhead() bool {
+// hasSpaceAhead reports whether another chunk may be read ahead. Like the following methods, it requires mu.
+func (c *cache) hasSpaceAhead() bool {
 	c.expire()
 	return len(c.claimed) < maxClaimsAhead && c.unread+tier.ChunkSize <= c.memory.maxSize/2+c.disk.maxSize/2
 }

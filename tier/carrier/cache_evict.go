@@ -47,7 +47,7 @@ type trimmed struct {
 	from int64
 }
 
-// reserve chooses the medium of a new chunk, and makes room there. That is complete when the caller has trimmed the returned chunks.
+// reserve chooses the medium of a new chunk, and makes space there. That is complete when the caller has trimmed the returned chunks.
 func (c *cache) reserve(k *chunk) (partial []trimmed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

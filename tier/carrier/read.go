@@ -34,7 +34,7 @@ type Download int8
 // A fetch of many partitions downloads only those that its response, or the next one, can hold.
 const (
 	DownloadNow     Download = iota
-	DownloadAhead            // only if the cache has room for read-ahead
+	DownloadAhead            // only if the cache has space for read-ahead
 	DownloadNothing          // Source.Arrived is not called either
 )
 

@@ -1,0 +1,121 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+const tieredPartitions = 100
+
+// startTiered returns a broker whose topic t has one record in each partition, which is only in the bucket.
+func startTiered(t *testing.T, settings ...string) (*testBroker, *objstore.Mem) {
+	t.Parallel()
+	e := env.System()
+	e.FS = env.NewMem()
+	bucket := objstore.NewMem(e.Clock)
+	bucket.SetNetwork(0, 0) // the broker's sockets need real time
+	remote, err := carrier.New(carrier.Options{
+		Env: e, Store: bucket.Store("", objstore.Options{Env: e, Attempts: 1, Patience: time.Hour}), ClusterID: "C", Dir: "cold",
+		RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Hour, RetentionInterval: time.Hour,
+	})
+	must(t, err)
+	t.Cleanup(remote.Close)
+	b := startBroker(t, withConfig(append(settings, "remote.log.storage.system.enable=true")...), func(s *brokerSetup) { s.carrier = remote })
+	b.createTopic("t", tieredPartitions, "remote.storage.enable=true", "local.retention.ms=1", "retention.ms=-1")
+	c := b.dial()
+	for p := range int32(tieredPartitions) {
+		c.mustProduce("t", p, "x")
+	}
+	for p := range int32(tieredPartitions) {
+		testwait.Until(t, "the record leaves the disk", func() bool {
+			must(t, b.engine.Retain())
+			local, err := b.partition("t", p).ListOffset(partition.ListRequest{Timestamp: partition.EarliestLocalTimestamp, CurrentLeaderEpoch: -1})
+			return err == nil && local.Offset == 1
+		})
+	}
+	return b, bucket
+}
+
+// onDownload calls do for each download of tiered records or their index.
+func onDownload(bucket *objstore.Mem, do func() objstore.Fault) {
+	bucket.SetFaults(func(call, name string) objstore.Fault {
+		if call != "get" || strings.HasSuffix(name, "manifest") {
+			return objstore.Fault{}
+		}
+		return do()
+	})
+}
+
+func TestTieredLookupsRunConcurrently(t *testing.T) {
+	b, bucket := startTiered(t)
+	var started atomic.Int32
+	released := make(chan struct{})
+	release := sync.OnceFunc(func() { close(released) })
+	defer release()
+	onDownload(bucket, func() objstore.Fault {
+		started.Add(1)
+		<-released
+		return objstore.Fault{}
+	})
+	c := b.dial()
+	req := listRequest(7, "t", slices.Repeat([]int64{0, partition.LatestTimestamp}, tieredPartitions/2)...)
+	sent := c.send(req)
+	testwait.Until(t, "many lookups wait for the store", func() bool { return started.Load() >= 32 })
+	release()
+	for i, p := range c.receive(sent, req).(*kmsg.ListOffsetsResponse).Topics[0].Partitions {
+		if p.ErrorCode != 0 || p.Partition != int32(i) || p.Offset != int64(i%2) {
+			t.Errorf("partition %d: %+v", i, p)
+		}
+	}
+}
+
+func TestLookupsInAHangingStoreShareOneTimeout(t *testing.T) {
+	b, bucket := startTiered(t, "remote.list.offsets.request.timeout.ms=100")
+	var started atomic.Int32
+	onDownload(bucket, func() objstore.Fault {
+		started.Add(1)
+		return objstore.Fault{Delay: time.Hour}
+	})
+	resp := roundTrip[*kmsg.ListOffsetsResponse](b.dial(), listRequest(7, "t", make([]int64, tieredPartitions)...))
+	succeeded := slices.ContainsFunc(resp.Topics[0].Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode == 0 })
+	if slots := len(b.server.memory.storeLookups); succeeded || started.Load() > tieredPartitions/2 || slots > 0 {
+		t.Errorf("%d lookups waited for the store, and %d slots are taken; any succeeded: %t", started.Load(), slots, succeeded)
+	}
+}
+
+func TestFetchDownloadsOnlyForItsNextResponses(t *testing.T) {
+	b, bucket := startTiered(t)
+	var downloads atomic.Int32
+	onDownload(bucket, func() objstore.Fault {
+		downloads.Add(1)
+		return objstore.Fault{}
+	})
+	c := b.dial()
+	for first := range int32(tieredPartitions) { // each response holds one record
+		req := fetchRequest("t", first, 0)
+		req.MaxBytes = 1
+		req.MaxWaitMillis = 60_000
+		for p := first + 1; p < tieredPartitions; p++ {
+			addFetch(req, "t", kafkaproto.TopicID{}, p, 0)
+		}
+		testwait.Until(t, "the first partition is delivered", func() bool {
+			return len(roundTrip[*kmsg.FetchResponse](c, req).Topics[0].Partitions[0].RecordBatches) > 0
+		})
+		if got := downloads.Load(); got > 2*min(first+20, tieredPartitions) {
+			t.Fatalf("%d downloads for %d records", got, first+1)
+		}
+	}
+}
