@@ -175,7 +175,9 @@ func testDefaultTimelineIsNeverGuessed(t *testing.T) {
 	}
 }
 
-func TestRestoreNeedsAChoiceDuringTakeOver(t *testing.T) { bubble.Test(t, testRestoreNeedsAChoiceDuringTakeOver) }
+func TestRestoreNeedsAChoiceDuringTakeOver(t *testing.T) {
+	bubble.Test(t, testRestoreNeedsAChoiceDuringTakeOver)
+}
 
 func testRestoreNeedsAChoiceDuringTakeOver(t *testing.T) {
 	s := newPointStore(t)

@@ -48,12 +48,7 @@ func TestLargeClusterRestoreTime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	written := time.Now()
-	eventuallyWithin(t, 5*time.Minute, "all is in the backup", func() bool {
-		out, err := exec.Command(c.nodes[0].program, "backup", "list", store, "-o", "json").Output()
-		var found struct{ Newest time.Time }
-		return err == nil && json.Unmarshal(out, &found) == nil && found.Newest.After(written)
-	})
+	awaitRestorePoint(t, c, store)
 	for _, b := range c.nodes {
 		b.kill9()
 		if err := os.RemoveAll(b.dir); err != nil {
@@ -79,6 +74,17 @@ func TestLargeClusterRestoreTime(t *testing.T) {
 	ready := time.Since(began)
 	answerAll(t, c, names)
 	t.Logf("restored after %v, ready after %v, each partition has answered after %v", restored.Round(time.Millisecond), ready.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+}
+
+// awaitRestorePoint waits until the backup has all that was acknowledged so far.
+func awaitRestorePoint(t *testing.T, c *cluster, store string) {
+	t.Helper()
+	written := time.Now()
+	eventuallyWithin(t, 5*time.Minute, "all is in the backup", func() bool {
+		out, err := exec.Command(c.nodes[0].program, "backup", "list", store, "-o", "json").Output()
+		var found struct{ Newest time.Time }
+		return err == nil && json.Unmarshal(out, &found) == nil && found.Newest.After(written)
+	})
 }
 
 func fillTopics(t *testing.T, c *cluster, topics []string, partitions int, bytes int64) {
