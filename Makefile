@@ -341,6 +341,11 @@ bench-ageing: build ## Write five times the capacity of ext4 and XFS disks, and 
 	@go build -o bin/ ./bench/ageing
 	@exec bin/ageing -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' $(ARGS)
 
+.PHONY: bench-transfers
+bench-transfers: build ## Measure seeks, replays, backups and restores on MinIO at 50 ms (ROWS=regexp, ARGS='-scale=0.1 -minio=PATH')
+	@go build -o bin/ ./bench/compare
+	@exec bin/compare -transfers='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
+
 .PHONY: bench-diskless
 bench-diskless: build ## Compare diskless and ordinary topics on three nodes with MinIO (ROWS=regexp, ARGS='-batch=64 -minio=PATH')
 	@go build -o bin/ ./bench/compare

@@ -88,7 +88,7 @@ type disklessPlan struct {
 
 func (p *disklessPlan) addFlags() {
 	flag.StringVar(&p.rows, "diskless", "", "measure diskless topics: a regular expression of the rows ordinary, tiered, direct, gateway and java-*")
-	flag.StringVar(&p.minio, "minio", "minio", "-diskless: the binary of the MinIO server")
+	flag.StringVar(&p.minio, "minio", "minio", "-diskless and -transfers: the binary of the MinIO server")
 	flag.IntVar(&p.batchKiB, "batch", 16, "-diskless: the size of a batch in KiB")
 	flag.Float64Var(&p.rateMB, "rate", 20, "-diskless: the load in MB/s")
 	flag.IntVar(&p.partitions, "partitions", 1000, "-diskless: the partitions of the paced load")
@@ -105,13 +105,7 @@ func (s settings) diskless(ctx context.Context, p disklessPlan, rowTimeout time.
 	if len(rows) == 0 || p.batchKiB <= 0 || p.rateMB <= 0 || p.partitions <= 0 {
 		return errors.New("-diskless must match a row, and -batch, -rate and -partitions must be positive")
 	}
-	if _, err := exec.LookPath(p.minio); err != nil {
-		return fmt.Errorf("%w; install MinIO (conda-forge's minio-server), or name its binary with -minio", err)
-	}
-	if err := s.build(ctx, "streambus", "cmd/streambus", &s.streambus); err != nil {
-		return err
-	}
-	if s.identity, err = newIdentity(s.dir); err != nil {
+	if err := s.prepareForStore(ctx, p.minio); err != nil {
 		return err
 	}
 	results := make([]values, len(rows))

@@ -1,11 +1,13 @@
 package main
 
-// The object store of the diskless benchmark: MinIO behind a proxy that adds latency and counts requests.
+// The object store of the diskless and transfer benchmarks: MinIO behind a proxy that adds latency and counts requests.
 
 import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -22,6 +24,29 @@ const (
 	storeLatency = 50 * time.Millisecond
 	storeKey     = "benchmark" // both the access key and the secret key
 )
+
+// prepareForStore finds MinIO, builds StreamBus, and creates the identity of the proxies, which the caller removes.
+func (s *settings) prepareForStore(ctx context.Context, minio string) (err error) {
+	if _, err := exec.LookPath(minio); err != nil {
+		return fmt.Errorf("%w; install MinIO (conda-forge's minio-server), or name its binary with -minio", err)
+	}
+	if err := s.build(ctx, "streambus", "cmd/streambus", &s.streambus); err != nil {
+		return err
+	}
+	s.identity, err = newIdentity(s.dir)
+	return err
+}
+
+// startStore starts MinIO, and returns the certificate for its proxies.
+func (s settings) startStore(ctx context.Context, minio string) (*running, tls.Certificate, error) {
+	certificate, err := tls.LoadX509KeyPair(s.identity.file, s.identity.file)
+	if err != nil {
+		return nil, certificate, err
+	}
+	s.dir = "/dev/shm" // a real store does not compete for the brokers' disk
+	store, err := s.startMinIO(ctx, minio)
+	return store, certificate, err
+}
 
 // startMinIO starts a server with an empty bucket named "bucket".
 func (s settings) startMinIO(ctx context.Context, binary string) (*running, error) {
@@ -53,6 +78,9 @@ type storeCounts struct {
 	walUploads   int
 	walBytes     int64 // uploaded
 	maxDownloads int   // of one WAL object
+
+	maxInFlight          int
+	uploaded, downloaded int64 // bytes of all bodies
 }
 
 // storeProxy is one node's endpoint. Like a cloud's, it uses TLS.
@@ -62,26 +90,74 @@ type storeProxy struct {
 	mu        sync.Mutex
 	counts    storeCounts
 	downloads map[string]int
+	inFlight  int
+	latency   time.Duration
+	bandwidth float64 // of a connection, in bytes per second; 0: unlimited
 }
 
 func newStoreProxy(backend string, certificate tls.Certificate) *storeProxy {
-	p := &storeProxy{downloads: map[string]int{}}
+	p := &storeProxy{downloads: map[string]int{}, latency: storeLatency}
 	forward := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { // the Host header is signed, so it stays
 			r.Out.URL.Scheme = "http"
 			r.Out.URL.Host = backend
+			if r.Out.Body != nil {
+				r.Out.Body = &meteredBody{ReadCloser: r.Out.Body, p: p, total: &p.counts.uploaded, due: time.Now()}
+			}
+		},
+		ModifyResponse: func(r *http.Response) error {
+			r.Body = &meteredBody{ReadCloser: r.Body, p: p, total: &p.counts.downloaded, due: time.Now()}
+			return nil
 		},
 		Transport:    &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
 	}
 	p.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.count(r)
-		time.Sleep(storeLatency)
+		defer p.addInFlight(-1)
+		time.Sleep(p.addInFlight(1))
 		forward.ServeHTTP(w, r)
 	}))
 	p.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	p.StartTLS()
 	return p
+}
+
+// setNetwork also resets the counts.
+func (p *storeProxy) setNetwork(latency time.Duration, bandwidth float64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.latency = latency
+	p.bandwidth = bandwidth
+	p.counts = storeCounts{}
+}
+
+func (p *storeProxy) addInFlight(n int) (latency time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inFlight += n
+	p.counts.maxInFlight = max(p.counts.maxInFlight, p.inFlight)
+	return p.latency
+}
+
+// meteredBody counts the bytes of a body, and limits their rate.
+type meteredBody struct {
+	io.ReadCloser
+	p     *storeProxy
+	total *int64    // guarded by p.mu
+	due   time.Time // of the bytes so far
+}
+
+func (b *meteredBody) Read(data []byte) (int, error) {
+	n, err := b.ReadCloser.Read(data)
+	b.p.mu.Lock()
+	*b.total += int64(n)
+	if b.p.bandwidth > 0 {
+		b.due = b.due.Add(time.Duration(float64(n) / b.p.bandwidth * float64(time.Second)))
+	}
+	b.p.mu.Unlock()
+	time.Sleep(time.Until(b.due))
+	return n, err
 }
 
 func (p *storeProxy) count(r *http.Request) {
@@ -127,13 +203,7 @@ func (c storeCluster) storeRequests() (n int) {
 
 // onStoreCluster runs work on a new cluster with a new store.
 func (s settings) onStoreCluster(ctx context.Context, minio string, work func(storeCluster) error) (err error) {
-	certificate, err := tls.LoadX509KeyPair(s.identity.file, s.identity.file)
-	if err != nil {
-		return err
-	}
-	inMemory := s // a real store does not compete for the brokers' disk
-	inMemory.dir = "/dev/shm"
-	store, err := inMemory.startMinIO(ctx, minio)
+	store, certificate, err := s.startStore(ctx, minio)
 	if err != nil {
 		return err
 	}
@@ -164,6 +234,10 @@ func (c storeCluster) command(s settings, p place) *exec.Cmd {
 		"--set", "remote.log.storage.system.enable=true",
 		"--set", "remote.log.storage.url=s3://bucket?region=us-east-1&path-style=true&endpoint=" + c.proxies[p.nodeID-1].URL,
 	})
-	cmd.Env = append(os.Environ(), "SSL_CERT_FILE="+s.identity.file, "AWS_ACCESS_KEY_ID="+storeKey, "AWS_SECRET_ACCESS_KEY="+storeKey, "AWS_SESSION_TOKEN=")
+	cmd.Env = s.storeEnvironment()
 	return cmd
+}
+
+func (s settings) storeEnvironment() []string {
+	return append(os.Environ(), "SSL_CERT_FILE="+s.identity.file, "AWS_ACCESS_KEY_ID="+storeKey, "AWS_SECRET_ACCESS_KEY="+storeKey, "AWS_SESSION_TOKEN=")
 }

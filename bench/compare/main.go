@@ -8,7 +8,8 @@
 // Read this file first, then subject.go (who is compared), round.go (with what load), report.go (the table); for -targets
 // suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work), headline.go (the manual);
 // for -growth (`make bench-growth`) growth.go; for -diskless (`make bench-diskless`) diskless.go; for -nodes (`make bench-cluster`)
-// many_nodes.go; for -everyday (`make bench-everyday`) everyday.go.
+// many_nodes.go; for -everyday (`make bench-everyday`) everyday.go;
+// for -transfers (`make bench-transfers`) transfers.go.
 package main
 
 import (
@@ -92,6 +93,8 @@ func main() {
 	diskless.addFlags()
 	var everyday everydayPlan
 	everyday.addFlags()
+	var transfers transferPlan
+	transfers.addFlags()
 	flag.Parse()
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "compare: unexpected argument %q\n", flag.Arg(0))
@@ -118,6 +121,8 @@ func main() {
 		err = s.manyNodes(ctx, *nodes, fullManyNodesPlan)
 	case diskless.rows != "":
 		err = s.diskless(ctx, diskless, plan.rowTimeout)
+	case transfers.rows != "":
+		err = s.transfers(ctx, transfers, diskless.minio, plan.rowTimeout)
 	case *targets:
 		err = s.targets(ctx, plan)
 	default:
