@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier"
@@ -78,7 +78,7 @@ func (h *history) mismatch(id kafkaproto.TopicPartition, image *controller.Image
 		return fmt.Sprintf("records from offset %d on are missing: its leader could not read them", h.end)
 	case !h.current(p):
 		return fmt.Sprintf("records from offset %d on may be missing: its new leader had not backed it up yet", h.end)
-	case h.tiered && strings.EqualFold(image.Config(controller.TopicConfig, h.topic)["remote.storage.enable"], "false"):
+	case h.tiered && config.Canonical(image.Config(controller.TopicConfig, h.topic), "remote.storage.enable") == "false":
 		return fmt.Sprintf("records below offset %d are missing: tiering was being disabled", h.begin)
 	}
 	return ""

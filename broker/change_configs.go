@@ -156,7 +156,7 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		if err != nil {
 			return err
 		}
-		if before[remoteStorageKey] == "true" && next[remoteStorageKey] != "true" && next["remote.log.delete.on.disable"] != "true" && !config.IsDiskless(next) {
+		if disablesTiering(before, next) && config.Canonical(next, "remote.log.delete.on.disable") != "true" {
 			return errKeepsTiered
 		}
 		if _, own := next["cleanup.policy"]; !own && config.IsDiskless(next) && !config.IsDiskless(before) {
@@ -165,7 +165,7 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 			}
 		}
 		checked := pointers(next)
-		if before[config.IcebergModeKey] == next[config.IcebergModeKey] { // a broker without a warehouse must accept other changes
+		if config.Canonical(before, config.IcebergModeKey) == config.Canonical(next, config.IcebergModeKey) { // a broker without a warehouse must accept other changes
 			delete(checked, config.IcebergModeKey)
 		}
 		return s.checkConfigCombination(checked)
@@ -173,6 +173,10 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		return nil
 	}
 	return kafkaproto.ErrInvalidRequest.With("Unknown resource type %d", int8(c.Kind))
+}
+
+func disablesTiering(before, next map[string]string) bool {
+	return config.Canonical(before, remoteStorageKey) == "true" && config.Canonical(next, remoteStorageKey) != "true" && !config.IsDiskless(next)
 }
 
 func pointers(set map[string]string) map[string]*string {

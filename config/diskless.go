@@ -1,16 +1,13 @@
 package config
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // DisklessKey is the config of a diskless topic.
 const DisklessKey = "diskless.enable"
 
 // IsDiskless reports whether a topic's own configs make it diskless. That holds even if its other configs are invalid.
 func IsDiskless(set map[string]string) bool {
-	return strings.EqualFold(strings.TrimSpace(set[DisklessKey]), "true")
+	return Canonical(set, DisklessKey) == "true"
 }
 
 // CheckDiskless checks that a diskless topic's own configs are compatible with it. Each value must be valid by itself.

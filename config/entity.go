@@ -116,8 +116,8 @@ func GroupList(c *Config, set map[string]string, name string) []string {
 
 // GroupText returns the text that a group has for one of its properties: what is set on it, else the default.
 func GroupText(set map[string]string, name string) string {
-	if text, ok := set[name]; ok {
-		return text
+	if _, ok := set[name]; ok {
+		return Canonical(set, name)
 	}
 	k, _ := lookup(GroupScope, name)
 	return k.Default

@@ -49,7 +49,7 @@ func IsIcebergKey(name string) bool { return strings.HasPrefix(name, "iceberg.")
 
 // IcebergModeOf returns the mode among a topic's own configs. It has no broker default.
 func IcebergModeOf(set map[string]string) IcebergMode {
-	switch mode := IcebergMode(strings.TrimSpace(set[IcebergModeKey])); mode {
+	switch mode := IcebergMode(Canonical(set, IcebergModeKey)); mode {
 	case IcebergKeyValue, IcebergSchema, IcebergColumns, IcebergJSON, IcebergText:
 		return mode
 	}
@@ -67,7 +67,7 @@ func IcebergOf(set map[string]string) TopicIceberg {
 	c.PartitionBy, _ = ownValue(TopicScope, set, "iceberg.partition.by").(string)
 	c.RetentionBytes, _ = ownValue(TopicScope, set, "iceberg.retention.bytes").(int64)
 	c.SnapshotRetention = ownMillis(TopicScope, set, "iceberg.snapshot.retention.ms")
-	c.JSONSubject = strings.TrimSpace(set[icebergJSONSubjectKey])
+	c.JSONSubject = Canonical(set, icebergJSONSubjectKey)
 	maxColumns, _ := ownValue(TopicScope, set, icebergJSONMaxColumnsKey).(int64)
 	c.JSONMaxColumns = int(maxColumns)
 	if _, ok := set["iceberg.commit.interval.ms"]; ok {

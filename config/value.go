@@ -38,6 +38,30 @@ func parse(t Type, text string) (parsed any, reason string) {
 	}
 }
 
+// Canonical returns a value among the dynamic configs of a topic, broker or group in its one standard spelling, or "" if it is
+// not set. The metadata stores values as clients have sent them, such as "True" or " 2", so they must not be compared directly.
+// An unknown, invalid or secret value is returned unchanged.
+func Canonical(set map[string]string, name string) string {
+	text, ok := set[name]
+	if !ok {
+		return ""
+	}
+	for _, scope := range [...]Scope{TopicScope, BrokerScope, GroupScope} {
+		k, known := lookup(scope, name)
+		if !known || k.Type == Password {
+			continue
+		}
+		parsed, reason := parse(k.Type, text)
+		if list, ok := parsed.([]string); ok {
+			parsed = distinct(list)
+		}
+		if reason == "" {
+			return format(parsed)
+		}
+	}
+	return text
+}
+
 // javaTrim removes leading and trailing spaces and ASCII control characters, as Java's String.trim does.
 func javaTrim(s string) string {
 	return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })

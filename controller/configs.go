@@ -216,7 +216,7 @@ func (d *decision) checkConfigs(id ConfigResource, current, next map[string]stri
 	case BrokerConfig:
 		// Tools write back all values that they have described, so a single broker accepts the value that is already in
 		// effect.
-		trust, err := strconv.ParseBool(next[TrustCrashedReplicas])
+		trust, err := strconv.ParseBool(config.Canonical(next, TrustCrashedReplicas))
 		if id.Name != "" && err == nil && slices.Contains(changed, TrustCrashedReplicas) && trust != d.defaults.trustsCrashedReplicas(d.img) {
 			return kafkaproto.ErrInvalidConfig.With("%s applies to the whole cluster. Set it as the default of all brokers.", TrustCrashedReplicas)
 		}

@@ -1,10 +1,12 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -155,10 +157,7 @@ func rulesOf(img *Image, d Defaults, t *Topic) topicRules {
 
 // dynamicConfig returns the value that is set on the topic, or else the cluster-wide dynamic default, or else "".
 func dynamicConfig(img *Image, topic, key string) string {
-	if v, ok := img.Config(TopicConfig, topic)[key]; ok {
-		return v
-	}
-	return img.Config(BrokerConfig, "")[key]
+	return cmp.Or(config.Canonical(img.Config(TopicConfig, topic), key), config.Canonical(img.Config(BrokerConfig, ""), key))
 }
 
 // nextState returns the partition with its new leader, ISR and ELR, or nil if nothing changes. It corresponds to

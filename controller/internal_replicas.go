@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
@@ -50,7 +51,7 @@ func (d *decision) raiseInternalMinISR() error {
 		if err := d.applyEmitted(); err != nil {
 			return err
 		}
-		if t, ok := d.img.Topic(name); ok && t.ReplicationFactor() >= want && d.img.Config(TopicConfig, name)[minISRKey] == "1" {
+		if t, ok := d.img.Topic(name); ok && t.ReplicationFactor() >= want && config.Canonical(d.img.Config(TopicConfig, name), minISRKey) == "1" {
 			value := strconv.Itoa(want)
 			d.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, name}, Key: minISRKey, Value: &value})
 		}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -392,7 +393,7 @@ func (c *logComparison) hasEnoughReports(e election, rules topicRules) bool {
 
 // trustsCrashedReplicas returns the cluster-wide dynamic value of TrustCrashedReplicas, or else the static one.
 func (d Defaults) trustsCrashedReplicas(img *Image) bool {
-	if trust, err := strconv.ParseBool(img.Config(BrokerConfig, "")[TrustCrashedReplicas]); err == nil {
+	if trust, err := strconv.ParseBool(config.Canonical(img.Config(BrokerConfig, ""), TrustCrashedReplicas)); err == nil {
 		return trust
 	}
 	return d.TrustCrashedReplicas

@@ -1,8 +1,7 @@
 package controller
 
 import (
-	"strings"
-
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/registry/topicconfig"
 )
@@ -24,7 +23,7 @@ func checkRegistryConfigs(level int16, topic string, configs map[string]string) 
 		return kafkaproto.ErrInvalidConfig.With("%s applies only to the topic %s.", topicconfig.OwnerKey, topicconfig.Topic)
 	case !topicconfig.Compacted(configs):
 		return errRegistryRetention
-	case strings.EqualFold(strings.TrimSpace(configs["unclean.leader.election.enable"]), "true"):
+	case config.Canonical(configs, "unclean.leader.election.enable") == "true":
 		return kafkaproto.ErrInvalidConfig.With("Unclean elections on %s could make the schema registry assign an id twice.", topic)
 	}
 	return nil

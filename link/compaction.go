@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -54,7 +55,7 @@ func (s *source) grantCompaction(ctx context.Context) error {
 		}
 		for name, want := range configs {
 			have := image.Config(controller.TopicConfig, name)
-			if slices.ContainsFunc(compactionConfigs, func(key string) bool { return have[key] != want[key] }) {
+			if slices.ContainsFunc(compactionConfigs, func(key string) bool { return config.Canonical(have, key) != config.Canonical(want, key) }) {
 				continue
 			}
 			for _, g := range grants[name] {

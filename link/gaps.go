@@ -14,9 +14,9 @@ package link
 import (
 	"context"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/link/internal/gapcheck"
@@ -46,11 +46,11 @@ func (g gapLease) covers(now time.Time, retentionMillis int64) bool {
 // deleteRetentionMillis returns the mirror's delete.retention.ms, which follows the source's.
 func (c *copier) deleteRetentionMillis(m *mirror) int64 {
 	const name = "delete.retention.ms"
-	text, ok := c.Quorum.Image().Config(controller.TopicConfig, m.Topic)[name]
-	if !ok {
+	text := config.Canonical(c.Quorum.Image().Config(controller.TopicConfig, m.Topic), name)
+	if text == "" {
 		text, _ = c.Config.TopicDefault(name)
 	}
-	millis, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64) // validated when it was set
+	millis, _ := strconv.ParseInt(text, 10, 64) // validated when it was set
 	return millis
 }
 

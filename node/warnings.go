@@ -69,7 +69,7 @@ func warnOfLowDurability(log *slog.Logger, image *controller.Image, d controller
 		if want < 2 || factor < want {
 			continue
 		}
-		if have, err := strconv.Atoi(image.Config(controller.TopicConfig, t.Name)["min.insync.replicas"]); err == nil && have < want {
+		if have, err := strconv.Atoi(config.Canonical(image.Config(controller.TopicConfig, t.Name), "min.insync.replicas")); err == nil && have < want {
 			log.Warn("internal topic has a lower min.insync.replicas than configured", "topic", t.Name, "configured", want, "effective", have,
 				"fix", fmt.Sprintf("streambus topic alter %s --config min.insync.replicas=%d", t.Name, want))
 		}

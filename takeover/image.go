@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -140,7 +139,7 @@ func checkConfig(r controller.ConfigResource, key, value string) error {
 		return nil
 	case config.IsDiskless(map[string]string{key: value}): // a fork of Kafka, whose log directories lack the records
 		return unsupported("the diskless topic "+r.Name, "migrate with `streambus link create`, which also copies the records in the object store")
-	case key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true"):
+	case key == "remote.storage.enable" && config.Canonical(map[string]string{key: value}, key) == "true":
 		return unsupported("the tiered topic "+r.Name, "migrate with `streambus link create`, which also copies the remote records. "+
 			"Disabling tiering in Kafka (remote.storage.enable=false with remote.log.delete.on.disable=true) allows the import, "+
 			"but permanently deletes the topic's remote data")

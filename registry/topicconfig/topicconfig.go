@@ -25,7 +25,7 @@ const (
 func IsKey(name string) bool { return name == OwnerKey || strings.HasPrefix(name, "confluent.") }
 
 // Owned reports whether a topic's configs reserve it for the built-in registry.
-func Owned(configs map[string]string) bool { return strings.TrimSpace(configs[OwnerKey]) == Owner }
+func Owned(configs map[string]string) bool { return config.Canonical(configs, OwnerKey) == Owner }
 
 // Reserved reports whether a topic is Topic on a node that serves the registry. Control of that topic is control of every subject, so it
 // is never created on demand, and creating or configuring it requires ALTER_CONFIGS on the cluster. The same holds for the name that
@@ -41,7 +41,7 @@ func IsRunningRegistry(protocolType, state string) bool {
 
 // Compacted reports whether a topic's configs exempt it from retention, whatever the broker's defaults are.
 func Compacted(configs map[string]string) bool {
-	return strings.TrimSpace(configs["cleanup.policy"]) == "compact"
+	return config.Canonical(configs, "cleanup.policy") == "compact"
 }
 
 // DropUnusable removes the registry's configs that can't work on a mirror in a cluster at a level of streambus.version. Without a registry
@@ -75,14 +75,14 @@ func (v Validation) Enabled() bool { return v != Validation{} }
 // ValidationOf reads a topic's configs.
 func ValidationOf(configs map[string]string) Validation {
 	return Validation{
-		Key:   strategy(configs["confluent.key.schema.validation"], configs["confluent.key.subject.name.strategy"]),
-		Value: strategy(configs["confluent.value.schema.validation"], configs["confluent.value.subject.name.strategy"]),
+		Key:   strategy(config.Canonical(configs, "confluent.key.schema.validation"), configs["confluent.key.subject.name.strategy"]),
+		Value: strategy(config.Canonical(configs, "confluent.value.schema.validation"), configs["confluent.value.subject.name.strategy"]),
 	}
 }
 
 func strategy(enabled, class string) Strategy {
 	switch {
-	case !strings.EqualFold(strings.TrimSpace(enabled), "true"):
+	case enabled != "true":
 		return Unvalidated
 	case strings.Contains(class, ".TopicRecordNameStrategy"):
 		return TopicRecordName

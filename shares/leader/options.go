@@ -37,7 +37,7 @@ const segmentBytesPerWaitingRecord = 80
 // maxWaiting returns the limit on a share partition's records in backoff.
 func maxWaiting(c *config.Config, image *controller.Image) int {
 	limit := c.Int("group.share.partition.max.backoff.records")
-	if segmentBytes, err := strconv.Atoi(image.Config(controller.TopicConfig, kafkaproto.ShareGroupsTopic)["segment.bytes"]); err == nil {
+	if segmentBytes, err := strconv.Atoi(config.Canonical(image.Config(controller.TopicConfig, kafkaproto.ShareGroupsTopic), "segment.bytes")); err == nil {
 		return min(limit, max(1, segmentBytes/segmentBytesPerWaitingRecord))
 	}
 	return limit

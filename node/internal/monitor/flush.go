@@ -29,8 +29,8 @@ func addAdaptiveFlushing(topic *health.Topic, t *controller.Topic, image *contro
 	}
 
 	own := image.Config(controller.TopicConfig, t.Name)
-	overridden := own["flush.policy"] == "" && (own["flush.ms"] != "" || own["flush.messages"] == "1")
-	if overridden || cmp.Or(own["flush.policy"], defaults.String("log.flush.policy")) != "adaptive" {
+	overridden := config.Canonical(own, "flush.policy") == "" && (own["flush.ms"] != "" || config.Canonical(own, "flush.messages") == "1")
+	if overridden || cmp.Or(config.Canonical(own, "flush.policy"), defaults.String("log.flush.policy")) != "adaptive" {
 		return
 	}
 	unprotected := slices.IndexFunc(t.Partitions, func(p *controller.Partition) bool { return !replication.Protects(p.Replicas, image.Rack) })

@@ -243,10 +243,10 @@ func addRegistration(n *health.Node, image *controller.Image) {
 func fromImage(image *controller.Image, defaults *config.Config) *health.Cluster {
 	const key = "min.insync.replicas"
 	c := &health.Cluster{ID: image.ClusterID(), Controller: health.NoNode, Topics: make([]health.Topic, 0, image.NumTopics())}
-	fallback := cmp.Or(image.Config(controller.BrokerConfig, "")[key], strconv.Itoa(defaults.Int(key)))
+	fallback := cmp.Or(config.Canonical(image.Config(controller.BrokerConfig, ""), key), strconv.Itoa(defaults.Int(key)))
 	for t := range image.Topics() {
 		topic := health.Topic{Name: t.Name, Partitions: make([]health.Partition, len(t.Partitions))}
-		topic.MinISR, _ = strconv.Atoi(cmp.Or(image.Config(controller.TopicConfig, t.Name)[key], fallback)) // validated when it was set
+		topic.MinISR, _ = strconv.Atoi(cmp.Or(config.Canonical(image.Config(controller.TopicConfig, t.Name), key), fallback)) // validated when it was set
 		for i, p := range t.Partitions {
 			topic.Partitions[i] = health.Partition{ID: int32(p.ID), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, Removing: p.Removing}
 			unproven := controller.UnprovenReplicas{Image: image}

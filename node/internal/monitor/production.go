@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -70,7 +69,7 @@ func (in *productionInput) evaluate(mayDescribe func(topic string) bool) *produc
 	if !slices.ContainsFunc(in.cluster.Nodes, func(n health.NodeStatus) bool { return n.Backup != nil }) { // else restore_point_late names the nodes
 		r.Fail(production.Backups, "no responding node has backup.enable=true")
 	}
-	if minISR, err := strconv.Atoi(in.configs(controller.BrokerConfig, "")["min.insync.replicas"]); err == nil && minISR < 2 {
+	if minISR, err := strconv.Atoi(config.Canonical(in.configs(controller.BrokerConfig, ""), "min.insync.replicas")); err == nil && minISR < 2 {
 		r.Fail(production.MinISR, "cluster default: min.insync.replicas=%d", minISR)
 	}
 	for _, t := range in.cluster.Topics {
@@ -187,7 +186,7 @@ func (in *productionInput) topicFindings(t health.Topic) map[string]string {
 	if config.IsDiskless(in.configs(controller.TopicConfig, t.Name)) {
 		findings[production.Preview] = "diskless.enable=true"
 	}
-	if strings.EqualFold(strings.TrimSpace(in.configs(controller.TopicConfig, t.Name)["unclean.leader.election.enable"]), "true") {
+	if config.Canonical(in.configs(controller.TopicConfig, t.Name), "unclean.leader.election.enable") == "true" {
 		findings[production.UnsafeSettings] = "unclean.leader.election.enable=true"
 	}
 	exposed := 0

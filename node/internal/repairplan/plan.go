@@ -70,7 +70,7 @@ func OnlyCopy(image *controller.Image, self int32) func(kafkaproto.TopicPartitio
 		}
 		t, _ := image.TopicByID(id.Topic)
 		configs := image.Config(controller.TopicConfig, t.Name)
-		return !config.IsDiskless(configs) && !strings.EqualFold(strings.TrimSpace(configs["remote.storage.enable"]), "true")
+		return !config.IsDiskless(configs) && config.Canonical(configs, "remote.storage.enable") != "true"
 	}
 }
 
