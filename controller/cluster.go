@@ -3,6 +3,8 @@ package controller
 import (
 	"encoding/base64"
 	"encoding/hex"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // createCluster emits a cluster's initial metadata, or that of a restored image. It returns the cluster ID.
@@ -21,6 +23,8 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 		mintTimeline(d, c)
 		if c.Restored.Timeline().Pending() {
 			d.emit(restoreIDField.set("", hex.EncodeToString(c.ID[:8])))
+		} else if !c.Imported {
+			d.emit(recoveredAtField.set("", kafkaproto.Timestamp(d.now.UnixMilli())))
 		}
 		return c.Restored.ClusterID(), nil
 	}

@@ -62,7 +62,7 @@ var privateKinds = []privateKind{
 	},
 	{
 		kind:            recoveryConfig,
-		fields:          []anyField{recoveryIDField, fencedVoterField},
+		fields:          []anyField{recoveryIDField, recoveredAtField, fencedVoterField},
 		onRestore:       keepOnRestore, // removed voters must stay fenced, and the next recovery ID derives from this one
 		onTopicDeletion: keepOnDeletion,
 	},
@@ -122,7 +122,7 @@ var privateKinds = []privateKind{
 	},
 	{
 		kind:            disklessConfig,
-		fields:          []anyField{uploadEpochField, unreferencedField, unreferencedAtField, deletableField, disabledInField},
+		fields:          []anyField{uploadEpochField, unreferencedField, unreferencedAtField, deletableField, uncleanAtField, disabledInField},
 		onRestore:       keepOnRestore, // nothing is deleted without new reports from the replicas
 		onTopicDeletion: dropTopicResource,
 	},
@@ -160,6 +160,8 @@ var (
 	offlineReplicaField = newField(offlineReplicasConfig, "", uintCodec(10), 0)
 
 	recoveryIDField = textField(recoveryConfig, "id")
+	// With time 0, unreferenced objects are deleted after the usual delay. The same holds for uncleanAtField.
+	recoveredAtField = newField(recoveryConfig, "at", timestampCodec, 0)
 	// The resource is fencedVoters, the key is a Raft server ID, and the value is the ID of the recovery that removed
 	// that voter.
 	fencedVoterField = textField(recoveryConfig, "")
@@ -213,6 +215,7 @@ var (
 	unreferencedField   = newField(disklessConfig, "unreferenced", uintCodec(10), 0)
 	unreferencedAtField = newField(disklessConfig, "unreferenced.at", timestampCodec, 0)
 	deletableField      = newField(disklessConfig, "deletable", uintCodec(10), 0)
+	uncleanAtField      = newField(disklessConfig, "unclean.at", timestampCodec, 0)
 	// The resource is a topic ID. With the highest epoch, the topic's logs are treated as having references for ever.
 	disabledInField = newField(disklessConfig, "disabled.in", uintCodec(10), math.MaxUint32)
 

@@ -21,11 +21,12 @@ func (img *Image) VoterFenced(server string) bool {
 
 // RecoverOptions describe a forced quorum recovery.
 type RecoverOptions struct {
-	ID          string           // unique for each recovery
-	Index       uint64           // LastIndex of the result
-	Survivor    int32            // the node whose metadata is recovered
-	LostVoters  map[int32]string // Raft server IDs by node ID
-	KeptServers []string         // Raft server IDs of the remaining members
+	ID          string               // unique for each recovery
+	Index       uint64               // LastIndex of the result
+	Survivor    int32                // the node whose metadata is recovered
+	LostVoters  map[int32]string     // Raft server IDs by node ID
+	KeptServers []string             // Raft server IDs of the remaining members
+	At          kafkaproto.Timestamp // becomes Rewinds.Metadata
 }
 
 // PartitionLoss is a partition that has no in-sync replica after a recovery.
@@ -53,6 +54,7 @@ func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
 	}
 	events := append(fencedVoterField.replaceAll(base, fencedVoters, fenced),
 		recoveryIDField.set("", o.ID),
+		recoveredAtField.set("", o.At),
 		&BrokerUnregistered{ID: -1, Epoch: img.lastBrokerEpoch + restoredEpochs})
 	var losses []PartitionLoss
 	for t := range base.Topics() {

@@ -24,9 +24,12 @@ func TestRecoveredPartitionsElectTheSurvivor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	after, losses, err := before.Recovered(RecoverOptions{ID: "r", Survivor: 1, LostVoters: map[int32]string{2: "2.b", 3: "3.c"}})
+	after, losses, err := before.Recovered(RecoverOptions{ID: "r", At: 5, Survivor: 1, LostVoters: map[int32]string{2: "2.b", 3: "3.c"}})
 	if err != nil || !slices.Equal(losses, []PartitionLoss{{"t", 2, 1}, {"t", 3, NoLeader}}) {
 		t.Fatalf("%v, %v", losses, err)
+	}
+	if got := RewindsOf(after); got != (Rewinds{Metadata: 5}) {
+		t.Errorf("the rewinds are %+v", got)
 	}
 	m := NewMachine(after, Defaults{})
 	if err := m.Replay(m.Step(time.Unix(1, 0), Input{Command: RegisterBroker{ID: 1, Incarnation: [16]byte{1}}}).Records); err != nil {

@@ -83,7 +83,7 @@ func (r *recovery) run(keep []int32, approve func(Recovery) error) error {
 	image := q.fsm.image.Load()
 	o := controller.RecoverOptions{
 		ID: fmt.Sprintf("%d.%s", recoveryNumber(image.RecoveryID())+1, id), Index: r.index + recoveredIndexes,
-		Survivor: q.options.NodeID, LostVoters: map[int32]string{},
+		Survivor: q.options.NodeID, LostVoters: map[int32]string{}, At: kafkaproto.Timestamp(q.options.Env.Clock.Now().UnixMilli()),
 	}
 	plan := Recovery{ClusterID: image.ClusterID(), Index: r.index, Diverged: q.Diverged()}
 	if plan.Diverged {
