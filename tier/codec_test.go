@@ -188,8 +188,8 @@ func TestCorruptionAndNewerVersionsAreRejected(t *testing.T) {
 			t.Errorf("%s of version 2: %v", name, err)
 		}
 	}
-	if _, err := DecodeManifest(make([]byte, LongestManifest+1)); !errors.Is(err, ErrTooLarge) {
-		t.Errorf("a manifest that is too long: %v", err)
+	if _, err := DecodePage(make([]byte, LongestManifest+1), &PageRef{}); !errors.Is(err, ErrTooLarge) {
+		t.Errorf("a page that is too long: %v", err)
 	}
 }
 

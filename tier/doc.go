@@ -10,6 +10,20 @@
 // RemoteLogManager, drives a Machine for each log that the node leads. It feeds the machine inputs and executes its
 // actions with package objstore. It writes objects with a Builder, and reads them with the help of their Footer.
 //
+// # What may be deleted
+//
+// Absence from the metadata or from a leader's log does not prove that an object is obsolete, because both can go back in time
+// (controller.Rewinds). These invariants hold for tiered objects and for the WAL objects of diskless topics:
+//
+//  1. A log on a running broker's disk keeps its objects, whatever the metadata says about it (partition/stray_references.go,
+//     carrier.Carrier.Protect).
+//  2. Uncommitted records do not displace tiered ones: a leader that is elected alone commits nothing until it has compared its log
+//     with the manifest, or has given up on the store (Machine.compare, partition/store_wait.go).
+//  3. An object that a rewind leaves unreferenced stays for log.quarantine.ms (Config.Quarantine, carrier.Options.KeepUntil, package
+//     diskless/gc). carrier.Salvage reads the tiered ones.
+//  4. Each holder compares the objects that it needs with a listing, uploads again what it still has, and reports the rest (audit.go
+//     in carrier, diskless and backup). An audit never deletes.
+//
 // Read machine.go first, then manifest.go. docs/format describes the bytes.
 //
 // Package timeline gives each history of a cluster its own prefix in the store.

@@ -54,17 +54,21 @@ type (
 		Untiered  int64
 		// View, unless nil, is the result of Machine.View after whose end Untiered was measured.
 		View *Manifest
+		// PageDropped is set once all nodes can read pages of dropped objects (dropped.go).
+		PageDropped bool
 	}
-	// Deleted is the result of Delete.
+	// Deleted is the result of Delete or DeleteDroppedPage.
 	Deleted struct{ Names []Name }
 	// Listed is the result of List. Names are the objects and pages below the log's prefix that are at least a day old
 	// by the store's clock. View is a manifest that Machine.View returned after the listing, and Pages are all its
-	// pages.
+	// pages, including those of dropped objects.
 	Listed struct {
 		Names []Name
 		View  *Manifest
 		Pages []*Page
 	}
+	// ManifestMissing reports that a listing lacks the manifest, so that it must be written again.
+	ManifestMissing struct{}
 	// Tick only advances the time. It is due at Machine.Wake.
 	Tick struct{}
 )
@@ -81,6 +85,7 @@ func (StartMoved) input()       {}
 func (Retain) input()           {}
 func (Deleted) input()          {}
 func (Listed) input()           {}
+func (ManifestMissing) input()  {}
 func (Tick) input()             {}
 
 // Action is an operation that a Machine requests from its driver.
@@ -96,7 +101,7 @@ type (
 	}
 	// TakeBack makes the log adopt the tiered records in [First, Next), before the leader appends its first record.
 	// They were committed, but this replica lacks them. If First is beyond the log end offset, the log restarts there.
-	// Its result is TakenBack.
+	// The log discards its own records from First on. The result is TakenBack.
 	TakeBack struct {
 		First, Next kafkaproto.Offset
 		From        *Manifest // lists the objects that hold the records
@@ -126,6 +131,8 @@ type (
 	MoveStart struct{ To kafkaproto.Offset }
 	// Delete deletes objects that no manifest will reference again. Its result is Deleted.
 	Delete struct{ Names []Name }
+	// DeleteDroppedPage deletes the objects in a page of dropped objects, and then the page. Its result is Deleted, with the page's name.
+	DeleteDroppedPage struct{ Page Dropped }
 	// List lists the log's prefix. Its result is Listed.
 	List struct{}
 	// Stop reports that the machine has stopped, and ignores all further inputs. Err wraps ErrFenced, ErrForeign,
@@ -133,17 +140,18 @@ type (
 	Stop struct{ Err error }
 )
 
-func (ReadManifest) action()  {}
-func (ReadPage) action()      {}
-func (TakeBack) action()      {}
-func (PutObject) action()     {}
-func (PutPage) action()       {}
-func (WriteManifest) action() {}
-func (Tiered) action()        {}
-func (MoveStart) action()     {}
-func (Delete) action()        {}
-func (List) action()          {}
-func (Stop) action()          {}
+func (ReadManifest) action()      {}
+func (ReadPage) action()          {}
+func (TakeBack) action()          {}
+func (PutObject) action()         {}
+func (PutPage) action()           {}
+func (WriteManifest) action()     {}
+func (Tiered) action()            {}
+func (MoveStart) action()         {}
+func (Delete) action()            {}
+func (DeleteDroppedPage) action() {}
+func (List) action()              {}
+func (Stop) action()              {}
 
 // Config is the configuration of a Machine.
 type Config struct {
@@ -164,6 +172,8 @@ type Config struct {
 	MaxAge      time.Duration // segment.ms: the age at which a smaller range is uploaded
 	// DeleteFrom is the earliest time at which a dropped object is deleted.
 	DeleteFrom kafkaproto.Timestamp
+	// Quarantine is log.quarantine.ms. If it is longer than DeleteDelay, it applies to the objects that a truncation drops.
+	Quarantine time.Duration
 }
 
 const (

@@ -61,7 +61,7 @@ var (
 //
 // A new leader first reads the manifest and compares it with its log (see compare). If the manifest continues the log,
 // the additional records were committed, and the log adopts them. If the manifest contradicts the log, which happens
-// after an unclean election, the manifest is truncated.
+// after an unclean election, the log discards its uncommitted end, or else the manifest is truncated.
 type Machine struct {
 	cfg       Config
 	startedAt kafkaproto.Timestamp
@@ -93,6 +93,7 @@ type Machine struct {
 	// are in a stored manifest, and only those may be deleted. Positions below dropsAttempted are in the latest write.
 	dropsDeleted, dropsWritten, dropsAttempted int
 	orphans                                    []Name // objects that no manifest references or will reference
+	paging                                     droppedPaging
 	deleting                                   bool
 	swept, listing                             bool
 }
@@ -175,6 +176,9 @@ func (m *Machine) Step(now kafkaproto.Timestamp, in Input) []Action {
 		m.start = max(m.start, in.Start)
 	case Retain:
 		m.retain = &in
+		m.paging.enabled = in.PageDropped
+	case ManifestMissing:
+		m.dirty = true
 	case Deleted:
 		m.deleted(in.Names)
 	case Listed:
@@ -275,8 +279,10 @@ func (m *Machine) decode(in ManifestRead) (*Manifest, error) {
 //   - If the whole log matches and the manifest is longer, this replica lacks committed records, after an unclean
 //     election or a disk replacement. The log adopts them. That requires that the leader has not been allowed to append
 //     yet, because otherwise it may be assigning the same offsets to new records.
-//   - Otherwise the histories diverge. The leader's log wins, as it does against a follower, and the manifest is
-//     truncated to agreed. If that offset is in a page, the last page is expanded first and compare runs again.
+//     The same applies if the log differs only in records that are uncommitted, or below the manifest's log start offset.
+//   - Otherwise both histories may have committed records. The leader's log wins, as it does against a follower. The manifest is
+//     truncated to agreed, and the objects stay for Config.Quarantine. If that offset is in a page, the last page is expanded first and
+//     compare runs again.
 //
 // For example, let the manifest hold offsets 0-19 of epoch 1. A log with 0-14 of epoch 1 adopts 15-19. A log with 0-14
 // of epoch 1 and 15-24 of epoch 2 truncates the manifest to 15, and uploads its own records from there.
@@ -284,7 +290,7 @@ func (m *Machine) compare(now kafkaproto.Timestamp) {
 	agreed, next := max(m.manifest.Agrees(m.local), m.local.OnDisk), m.manifest.Next()
 	switch {
 	case next <= agreed:
-	case agreed == m.local.End && !m.hasLed:
+	case !m.hasLed && m.manifest.supersedes(m.local, max(agreed, m.manifest.Start)):
 		m.state = adopting
 		m.emit(TakeBack{max(agreed, m.manifest.Start), next, m.manifest.clone()})
 		return
@@ -293,7 +299,7 @@ func (m *Machine) compare(now kafkaproto.Timestamp) {
 		m.readPage(&m.manifest.Pages[len(m.manifest.Pages)-1])
 		return
 	default:
-		m.manifest.truncate(agreed, now)
+		m.manifest.truncate(agreed, after(now, max(m.cfg.Quarantine-m.cfg.DeleteDelay, 0)))
 		m.dirty = true
 	}
 	m.lead()
@@ -347,7 +353,7 @@ func (m *Machine) manifestWritten(now kafkaproto.Timestamp, version string) {
 // a manifest that references them.
 func (m *Machine) startDeleteDelay(now kafkaproto.Timestamp) {
 	for i := max(m.dropsWritten-m.dropsDeleted, 0); i < m.dropsAttempted-m.dropsDeleted; i++ {
-		m.manifest.Dropped[i].At = now
+		m.manifest.Dropped[i].At = max(m.manifest.Dropped[i].At, now)
 	}
 	m.dropsWritten = m.dropsAttempted
 }
@@ -386,6 +392,9 @@ func (m *Machine) objectPut(in ObjectPut) {
 }
 
 func (m *Machine) pagePut(name Name) {
+	if m.droppedPagePut(name) {
+		return
+	}
 	if m.writingPage == nil || name != m.writingPage.Name {
 		m.orphans = append(m.orphans, name)
 		return
@@ -407,6 +416,7 @@ func (m *Machine) advance(now kafkaproto.Timestamp) {
 		m.drop(now)
 		m.startPage()
 	}
+	m.startDroppedPage()
 	m.upload(now)
 	m.sweep(now)
 	m.write(now)
@@ -425,6 +435,7 @@ func (m *Machine) drop(now kafkaproto.Timestamp) {
 	page := m.manifest.trim(now)
 	m.dirty = m.dirty || len(m.manifest.Dropped) > before
 	if page == nil && m.retain != nil && m.readingPage == nil {
+		m.dirty = m.manifest.dateUntimed(now) || m.dirty
 		var to kafkaproto.Offset
 		if to, page = m.manifest.expired(now, m.retain.Retention, m.retain.untiered(m.manifest)); to > m.manifest.Start {
 			m.emit(MoveStart{to})
@@ -478,7 +489,7 @@ func (m *Machine) write(now kafkaproto.Timestamp) {
 		return
 	}
 	for i := max(m.dropsWritten-m.dropsDeleted, 0); i < len(m.manifest.Dropped); i++ {
-		m.manifest.Dropped[i].At = now
+		m.manifest.Dropped[i].At = max(m.manifest.Dropped[i].At, now)
 	}
 	if !planted.Is(planted.NoCounter) {
 		m.manifest.Counter++
@@ -502,7 +513,15 @@ func (m *Machine) delete(now kafkaproto.Timestamp) {
 			m.wakeAt(due)
 			break
 		}
-		names = append(names, m.manifest.Dropped[i].Name)
+		d := m.manifest.Dropped[i]
+		if d.ListsDropped() {
+			if len(names) == 0 {
+				m.deleting = true
+				m.emit(DeleteDroppedPage{d})
+			}
+			break
+		}
+		names = append(names, d.Name)
 	}
 	if len(names) > 0 {
 		m.deleting = true

@@ -15,7 +15,8 @@ const (
 	// maxEpochs is the max number of leader epochs in a manifest. The oldest are discarded, because the search for a
 	// divergence starts at the end.
 	maxEpochs = 10000
-	// LongestManifest is the max size in bytes of a manifest or a page that is accepted for decoding.
+	// LongestManifest is the max size in bytes of a page that is accepted for decoding. A manifest has no limit: it briefly lists
+	// every object of a log after a restore, or when tiering is disabled, and rejecting it would make all of them unreadable.
 	LongestManifest = 64 << 20
 )
 
@@ -26,7 +27,7 @@ type Object struct {
 	Next   kafkaproto.Offset
 	Size   uint32               // size of the whole object
 	Footer uint32               // size of the footer at the object's end
-	Latest kafkaproto.Timestamp // max timestamp of its records, or -1
+	Latest kafkaproto.Timestamp // max timestamp of its records; see dateUntimed if they have none
 }
 
 // Page is an immutable part of a manifest. It lists older objects and is stored separately, so that the manifest stays
@@ -50,7 +51,7 @@ type PageRef struct {
 }
 
 // Dropped is an object or page that has not been part of the log since the time At. It is deleted after
-// Config.DeleteDelay.
+// Config.DeleteDelay. To quarantine an object, At is set to a future time, which every release respects.
 type Dropped struct {
 	Object
 	At kafkaproto.Timestamp
@@ -76,7 +77,7 @@ type Manifest struct {
 	Pages   []PageRef
 	Objects []Object
 	Epochs  []EpochStart // the log's leader epochs, up to Next
-	Dropped []Dropped    // sorted by At
+	Dropped []Dropped    // deleted in this order
 }
 
 // Next returns the tiered end offset, which is the first offset after the last object. It returns 0 if there are no
@@ -252,7 +253,7 @@ func (m *Manifest) Encode() []byte {
 
 // DecodeManifest decodes and validates a manifest. Its time and memory are proportional to len(b).
 func DecodeManifest(b []byte) (*Manifest, error) {
-	r, err := openManifest(b, manifestMagic, "manifest")
+	r, err := open(b, manifestMagic, "manifest")
 	if err != nil {
 		return nil, err
 	}
@@ -279,13 +280,6 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 		return nil, err
 	}
 	return m, m.validate()
-}
-
-func openManifest(b []byte, magic, what string) (*reader, error) {
-	if len(b) > LongestManifest {
-		return nil, fmt.Errorf("%w: a %s of %d bytes; the maximum is %d", ErrTooLarge, what, len(b), LongestManifest)
-	}
-	return open(b, magic, what)
 }
 
 // validate rejects a manifest that no Machine would write, such as one with overlapping ranges.
@@ -324,7 +318,10 @@ func (p *Page) Encode() []byte {
 
 // DecodePage decodes a page, and checks that it matches its manifest entry.
 func DecodePage(b []byte, ref *PageRef) (*Page, error) {
-	r, err := openManifest(b, pageMagic, "page of a manifest")
+	if len(b) > LongestManifest {
+		return nil, fmt.Errorf("%w: a page of %d bytes; the maximum is %d", ErrTooLarge, len(b), LongestManifest)
+	}
+	r, err := open(b, pageMagic, "page of a manifest")
 	if err != nil {
 		return nil, err
 	}
@@ -366,6 +363,9 @@ func (m *Manifest) replaceWithPage(ref PageRef) {
 func (m *Manifest) expandPage(p *Page, name Name, now kafkaproto.Timestamp) {
 	i := slices.IndexFunc(m.Pages, func(r PageRef) bool { return r.Name == name })
 	ref := m.Pages[i]
+	if p.Objects[0].Latest < 0 {
+		dateObjects(p.Objects, ref.Oldest) // see dateUntimed
+	}
 	if i == 0 {
 		m.Old = append(m.Old, p.Objects...)
 	} else {

@@ -100,7 +100,7 @@ func (w *modelled) run(unclean *int) error {
 		case n < 20:
 			w.offer(l)
 		case n == 20:
-			w.step(l, Retain{Retention: Retention{Time: -1, Bytes: int64(w.r.IntN(2000))}, Untiered: 0})
+			w.step(l, Retain{Retention: Retention{Time: -1, Bytes: int64(w.r.IntN(2000))}, PageDropped: true})
 		case n == 21:
 			if to := l.start + kafkaproto.Offset(w.r.IntN(10)); to <= kafkaproto.Offset(l.high) && l == w.leaders[len(w.leaders)-1] && l.m.Ready() {
 				w.moveStart(l, to)
@@ -287,6 +287,9 @@ func (w *modelled) execute(l *modelLeader, faults bool) error {
 	case Delete:
 		w.bucket.delete(a.Names)
 		w.step(l, Deleted(a))
+	case DeleteDroppedPage:
+		w.bucket.delete(append(w.bucket.droppedIn(a.Page), a.Page.Name))
+		w.step(l, Deleted{[]Name{a.Page.Name}})
 	case MoveStart:
 		w.moveStart(l, a.To)
 	case List:
@@ -406,6 +409,9 @@ func (w *modelled) finish() error {
 	}
 	for i := range m.Dropped {
 		named[m.Dropped[i].Name] = true
+		for _, n := range w.bucket.droppedIn(m.Dropped[i]) {
+			named[n] = true
+		}
 	}
 	for _, n := range w.bucket.names() {
 		if !named[n] && n.Epoch < l.epoch {

@@ -58,6 +58,30 @@ func (m *Manifest) trimList(list []Object, now kafkaproto.Timestamp) []Object {
 	return append([]Object(nil), list[n:]...)
 }
 
+// dateUntimed gives the current time to objects whose records have no timestamps, and reports whether there were any. They would otherwise
+// never expire, and keep all later objects too. Kafka uses the segment's modification time, as does an upload that knows it. A page is
+// immutable, so its entry takes the time.
+func (m *Manifest) dateUntimed(now kafkaproto.Timestamp) bool {
+	changed := dateObjects(m.Old, now)
+	for i := range m.Pages {
+		if m.Pages[i].Oldest < 0 {
+			m.Pages[i].Oldest = now
+			changed = true
+		}
+	}
+	return dateObjects(m.Objects, now) || changed
+}
+
+func dateObjects(objects []Object, at kafkaproto.Timestamp) (changed bool) {
+	for i := range objects {
+		if objects[i].Latest < 0 {
+			objects[i].Latest = at
+			changed = true
+		}
+	}
+	return changed
+}
+
 // expired returns the log start offset that retention requires. If the first page must be expanded to continue, it
 // returns that page too. As in Kafka, the oldest object expires if the log still has retention.bytes without it, or if
 // its newest record is older than retention.ms. untiered is the size of the records that have not been uploaded yet.

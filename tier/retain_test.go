@@ -41,3 +41,23 @@ func TestRetentionCountsObjectsOfUnwrittenManifestOnce(t *testing.T) {
 		t.Errorf("the actions are %+v, want only the first object to expire", actions)
 	}
 }
+
+func TestObjectsWithoutTimestampsExpireAfterTheirFirstRetentionCheck(t *testing.T) {
+	untimed := func(first kafkaproto.Offset) Object {
+		return Object{Name: Name{First: first}, Next: first + 1, Size: 100, Latest: kafkaproto.NoTimestamp}
+	}
+	stored := &Manifest{Objects: []Object{untimed(0), untimed(1), untimed(2)}, Epochs: []EpochStart{{}}}
+	page, ref := stored.buildPage(Name{}, 2)
+	stored.replaceWithPage(ref)
+	m, _ := New(0, Config{Objects: 100, DeleteDelay: time.Hour})
+	m.Step(0, ManifestRead{Data: stored.Encode(), Version: "v", Local: Local{End: 3, OnDisk: 3}})
+	retain := Retain{Retention: Retention{Time: time.Minute, Bytes: -1}}
+	m.Step(100_000, retain)
+	if actions := m.Step(159_000, retain); len(actions) > 0 {
+		t.Fatalf("too early: %+v", actions)
+	}
+	m.Step(160_000, retain)
+	if actions := m.Step(160_000, PageRead{ref.Name, page.Encode()}); len(actions) != 1 || actions[0] != (MoveStart{3}) {
+		t.Errorf("the actions are %+v, want all objects to expire", actions)
+	}
+}

@@ -16,8 +16,8 @@ import (
 // script drives a log's leaders and the store. Every command except show and lead accepts epoch=N, which selects an older leader,
 // and at=SECONDS, which advances the time. A log is a list of runs epoch:records. Every record has 10 bytes.
 //
-//	lead epoch=N log=1:10,2:5 [start=n] [incarnation=n]
-//	read                        the manifest is read
+//	lead epoch=N log=1:10,2:5 [start=n] [incarnation=n] [quarantine=seconds]
+//	read [uncommitted=n]        the manifest is read
 //	page                        a page is read
 //	taken                       the log has adopted the tiered records
 //	offer to=n [bytes=n] [since=seconds] [wanted]   bytes defaults to 10 for each record
@@ -131,7 +131,7 @@ func (s *script) lead(t *testing.T, d *datadriven.TestData) string {
 	var first []Action
 	l.m, first = New(s.now, Config{
 		Log: testLog, Incarnation: Incarnation{byte(number(t, d, "incarnation", 1))}, Epoch: l.epoch, ObjectBytes: 100, LeastBytes: 20,
-		Uploads: 2, Objects: 4, MaxAge: time.Minute, DeleteDelay: time.Hour,
+		Uploads: 2, Objects: 4, MaxAge: time.Minute, DeleteDelay: time.Hour, Quarantine: time.Duration(number(t, d, "quarantine", 0)) * time.Second,
 	})
 	return s.act(l, first)
 }
@@ -140,7 +140,9 @@ func (s *script) input(t *testing.T, d *datadriven.TestData, l *scripted) Input 
 	switch d.Cmd {
 	case "read":
 		next[ReadManifest](l)
-		return ManifestRead{s.bucket.manifest, versionOf(s.bucket.manifest), localOf(l.start, l.log)}
+		local := localOf(l.start, l.log)
+		local.Uncommitted = kafkaproto.Offset(number(t, d, "uncommitted", 0))
+		return ManifestRead{s.bucket.manifest, versionOf(s.bucket.manifest), local}
 	case "page":
 		p := next[ReadPage](l)
 		return PageRead{p.Name, s.bucket.pages[p.Name]}
@@ -153,7 +155,7 @@ func (s *script) input(t *testing.T, d *datadriven.TestData, l *scripted) Input 
 		if p.First > kafkaproto.Offset(len(l.log)) {
 			l.log, l.start = make([]kafkaproto.LeaderEpoch, p.First), p.First
 		}
-		l.log = append(l.log, all.records[p.First-all.first:p.Next-all.first]...)
+		l.log = append(l.log[:p.First], all.records[p.First-all.first:p.Next-all.first]...)
 		return TakenBack{}
 	case "offer":
 		o := Offer{First: l.m.Next(), Next: kafkaproto.Offset(number(t, d, "to", 0)), Wanted: d.HasArg("wanted")}

@@ -13,6 +13,22 @@ type Local struct {
 	Start, End kafkaproto.Offset
 	OnDisk     kafkaproto.Offset // local log start offset; lower offsets are only in the store
 	Epochs     []EpochStart      // leader epochs of the log's records
+	// Uncommitted is the number of offsets at the end of the log that the leader can still discard.
+	Uncommitted kafkaproto.Offset
+}
+
+// supersedes reports whether the manifest replaces a log from an offset on. The log must have no records there, or only uncommitted ones
+// that a later leader has overwritten. Records of a later epoch than the manifest's stay even above the known high watermark, which may be
+// stale: their leader has given up on the store, and may have acknowledged them.
+func (m *Manifest) supersedes(l Local, from kafkaproto.Offset) bool {
+	return from >= l.End || from >= l.End-l.Uncommitted && lastEpoch(m.Epochs) > lastEpoch(l.Epochs)
+}
+
+func lastEpoch(epochs []EpochStart) kafkaproto.LeaderEpoch {
+	if len(epochs) == 0 {
+		return kafkaproto.NoLeaderEpoch
+	}
+	return epochs[len(epochs)-1].Epoch
 }
 
 // endOf returns the end offset of epochs[i] in a log that ends at end.
@@ -86,13 +102,12 @@ func (m *Manifest) truncateList(list []Object, to kafkaproto.Offset, now kafkapr
 // add appends an object, and the log's new leader epochs that start before the object's end.
 func (m *Manifest) add(o Object, epochs []EpochStart) {
 	m.Objects = append(m.Objects, o)
-	last := kafkaproto.NoLeaderEpoch
-	if n := len(m.Epochs); n > 0 {
-		last = m.Epochs[n-1].Epoch
-	}
+	last := lastEpoch(m.Epochs)
 	for _, e := range epochs {
 		if e.Epoch > last && e.Start < o.Next {
-			m.Epochs = append(m.Epochs, e)
+			// Readers require rising start offsets. The log's may be lower if it has diverged below its local log start offset.
+			earlier := sort.Search(len(m.Epochs), func(i int) bool { return m.Epochs[i].Start >= e.Start })
+			m.Epochs = append(m.Epochs[:earlier], e)
 		}
 	}
 	if n := len(m.Epochs) - maxEpochs; n > 0 {

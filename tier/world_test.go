@@ -129,3 +129,18 @@ func mustDecode(t testing.TB, b *bucket) *Manifest {
 	}
 	return m
 }
+
+// droppedIn returns the objects in a page of dropped objects, if the entry is one and the page exists.
+func (b *bucket) droppedIn(entry Dropped) (names []Name) {
+	if !entry.ListsDropped() || b.pages[entry.Name] == nil {
+		return nil
+	}
+	dropped, err := DecodeDroppedPage(b.pages[entry.Name], entry)
+	if err != nil {
+		panic(err)
+	}
+	for _, d := range dropped {
+		names = append(names, d.Name)
+	}
+	return names
+}

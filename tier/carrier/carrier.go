@@ -56,6 +56,15 @@ type Options struct {
 	DeleteDelay time.Duration
 	// DeleteFrom, if set, is the earliest time at which a leader deletes a dropped object.
 	DeleteFrom time.Time
+	// Quarantine is log.quarantine.ms (see tier.Config.Quarantine).
+	Quarantine time.Duration
+	// KeepUntil, if set, returns the end of the quarantine that follows a metadata restore or a quorum recovery. The older configs may
+	// drop objects that the lost ones kept, so no dropped object is deleted earlier.
+	KeepUntil func() time.Time
+	// PageDropped, if set, returns tier.Retain.PageDropped.
+	PageDropped func() bool
+	// AuditInterval is the interval between the audits of a log's objects. 0 disables them.
+	AuditInterval time.Duration
 	// RetentionInterval is the interval between retention checks of a log's tiered records.
 	RetentionInterval time.Duration
 	// ReadBack makes a leader download and verify whole objects, not only their footers, before it deletes their local
@@ -170,6 +179,15 @@ func (c *Carrier) Close() {
 
 func (c *Carrier) now() kafkaproto.Timestamp {
 	return kafkaproto.Timestamp(c.o.Env.Clock.Now().UnixMilli())
+}
+
+// deleteFrom returns the earliest time at which a dropped object may be deleted.
+func (c *Carrier) deleteFrom() kafkaproto.Timestamp {
+	from := c.o.DeleteFrom.UnixMilli()
+	if c.o.KeepUntil != nil {
+		from = max(from, c.o.KeepUntil().UnixMilli())
+	}
+	return kafkaproto.Timestamp(from)
 }
 
 // reconcile reconciles every Lead, and resets the timer that calls it.

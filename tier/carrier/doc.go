@@ -11,6 +11,6 @@
 // inherited objects from its ancestors.
 //
 // Read carrier.go first, then lead.go, manifest.go and upload.go for uploads, and read.go for reads. check.go verifies
-// objects before their local records are deleted. forget.go and sweep.go delete whole logs, and foreign.go handles a
-// manifest that a clone of the cluster has written.
+// objects before their local records are deleted, and audit.go periodically. forget.go and sweep.go delete whole logs, and
+// foreign.go handles a manifest that a clone of the cluster has written.
 package carrier

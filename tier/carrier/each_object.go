@@ -18,6 +18,9 @@ func (c *Carrier) EachObject(ctx context.Context, id kafkaproto.TopicPartition, 
 		return err
 	}
 	m, err := tier.DecodeManifest(data)
+	if err == nil {
+		m.Dropped, err = LoadDropped(ctx, c.o.Store, c.lineage, m)
+	}
 	if err != nil {
 		return err
 	}

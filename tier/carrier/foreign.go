@@ -130,6 +130,9 @@ func (l *Lead) ownObjects(local tier.Local, end kafkaproto.Offset) (own []tier.O
 		return nil, err
 	}
 	objects, err := foreign.LoadObjects(l.c.lineage.Reader(l.ctx, l.c.o.Store))
+	if err == nil {
+		foreign.Dropped, err = LoadDropped(l.ctx, l.c.o.Store, l.c.lineage, foreign)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -138,26 +141,41 @@ func (l *Lead) ownObjects(local tier.Local, end kafkaproto.Offset) (own []tier.O
 		objects = append(objects, d.Object)
 	}
 	agreed := foreign.Agrees(local)
+	footers := objstore.NewTransfers(l.ctx, 0)
 	for i, o := range objects {
 		if o.Page || o.First >= end {
 			continue
 		}
-		// The object is dropped, or reaches the point of divergence. It may have been deleted, its entry may have been
-		// truncated, or it may belong to the other history. Its own footer has its original range and leader epochs.
-		if i >= listed || o.Next >= agreed {
-			f, err := l.c.footer(l.ctx, l.id, &o)
-			if errors.Is(err, objstore.ErrNotFound) {
-				continue
-			} else if err != nil {
-				return nil, err
+		footers.GoInOrder(0, func(ctx context.Context) (err error) {
+			if i >= listed || o.Next >= agreed {
+				o.Next, err = l.sharedEnd(ctx, o, local)
 			}
-			o.Next = f.Next
-			o.Next = (&tier.Manifest{Objects: []tier.Object{o}, Epochs: f.Epochs}).Agrees(local)
-		}
-		if o.Next = min(o.Next, end); o.Next > o.First {
-			own = append(own, o)
-		}
+			return err
+		}, func() error {
+			o.Next = min(o.Next, end)
+			if o.Next > o.First {
+				own = append(own, o)
+			}
+			return nil
+		})
+	}
+	if err := footers.Wait(); err != nil {
+		return nil, err
 	}
 	slices.SortStableFunc(own, func(a, b tier.Object) int { return cmp.Compare(a.First, b.First) })
 	return own, nil
+}
+
+// sharedEnd returns the offset up to which an object has the local log's records, if it is dropped or reaches the point of divergence.
+// It may have been deleted, its entry may have been truncated, or it may belong to the other history. Its own footer has its original
+// range and leader epochs.
+func (l *Lead) sharedEnd(ctx context.Context, o tier.Object, local tier.Local) (kafkaproto.Offset, error) {
+	f, err := l.c.footer(ctx, l.id, &o)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return o.First, nil
+	} else if err != nil {
+		return 0, err
+	}
+	o.Next = f.Next
+	return (&tier.Manifest{Objects: []tier.Object{o}, Epochs: f.Epochs}).Agrees(local), nil
 }

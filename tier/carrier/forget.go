@@ -57,6 +57,7 @@ const topicDeleted kafkaproto.LeaderEpoch = math.MaxInt32
 //   - A later leader has written the manifest, so tiering was enabled again. Nothing is deleted.
 //   - The cluster has backups, whose restore points reference the objects. They are only dropped. If the manifest is
 //     missing or unreadable, only the manifest is deleted.
+//   - Tiering was disabled before Options.KeepUntil, perhaps only by older metadata. The objects are only dropped.
 //   - No delay is required, or there is no readable manifest. Everything is deleted now.
 //   - The topic was deleted. Everything is deleted after Options.DeleteDelay, unless the manifest has changed by then.
 //   - Tiering was disabled. The objects are dropped now, so that a later leader starts with an empty manifest, and are
@@ -76,7 +77,7 @@ func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.Leade
 	switch {
 	case err == nil && m.Epoch > since:
 		return nil
-	case err == nil && c.o.BackedUp:
+	case err == nil && (c.o.BackedUp || since != topicDeleted && c.o.KeepUntil != nil && c.o.Env.Clock.Now().Before(c.o.KeepUntil())):
 		return c.dropAll(m, version, since)
 	case c.o.BackedUp:
 		return c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName))
@@ -116,18 +117,10 @@ func (c *Carrier) purge(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpo
 		return err
 	}
 	prefix := c.path(id, "")
-	for o, err := range c.o.Store.List(c.ctx, prefix) {
-		if err != nil {
-			return err
-		}
-		if name, ok := tier.ParseName(strings.TrimPrefix(o.Name, prefix)); !ok || name.Epoch > since {
-			continue
-		}
-		if err := c.o.Store.Delete(c.ctx, o.Name); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.deleteListed(c.ctx, prefix, func(key string) bool {
+		name, ok := tier.ParseName(strings.TrimPrefix(key, prefix))
+		return ok && name.Epoch <= since
+	})
 }
 
 // dropAll drops all objects and pages of a manifest. The next leader deletes them if the log is tiered again; otherwise

@@ -41,6 +41,12 @@ type HeldSource interface {
 	HeldFrom() (from kafkaproto.Offset, maxBytes int64)
 }
 
+// WaitingSource is a Source that may commit nothing until Lead.Ready.
+type WaitingSource interface {
+	// Uncommitted returns tier.Local.Uncommitted. Source.Adopt returns ErrMoved if that has fallen below State.Diverged.
+	Uncommitted() kafkaproto.Offset
+}
+
 // Settings are the tiered storage configs of the log's topic.
 type Settings struct {
 	Copy           bool           // false stops uploads (remote.log.copy.disable)
@@ -93,6 +99,7 @@ type Lead struct {
 	lastRetention time.Time
 	dueFrom       log.Bookmark // where dueRange resumes its search
 	counted       waitingCount
+	audits        auditSchedule
 }
 
 // objectBytes is the max size of an object, unless a single batch is larger. Partitions divide tiered logs into
@@ -124,7 +131,7 @@ func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Le
 func (l *Lead) startMachine() {
 	m, actions := tier.New(l.c.now(), tier.Config{
 		Log: l.id, Incarnation: l.c.incarnation, Epoch: l.epoch, Random: l.c.o.Env.Rand.Uint64(), ObjectBytes: objectBytes, LeastBytes: 1,
-		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, DeleteFrom: kafkaproto.Timestamp(l.c.o.DeleteFrom.UnixMilli()), MaxAge: never,
+		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, DeleteFrom: l.c.deleteFrom(), Quarantine: l.c.o.Quarantine, MaxAge: never,
 	})
 	l.mu.Lock()
 	if l.ctx.Err() != nil {
@@ -233,6 +240,10 @@ func (l *Lead) execute(m *tier.Machine, actions []tier.Action) {
 			})
 		case tier.Delete:
 			l.runAction(m, &l.c.metadataWorkers, "delete", func() (tier.Input, error) { return l.deleteObjects(a) })
+		case tier.DeleteDroppedPage:
+			l.runAction(m, &l.c.metadataWorkers, "delete", func() (tier.Input, error) {
+				return tier.Deleted{Names: []tier.Name{a.Page.Name}}, l.c.deleteDroppedEntry(l.ctx, l.id, a.Page, l.src.Traffic())
+			})
 		case tier.List:
 			l.runAction(m, &l.c.metadataWorkers, "list", l.list)
 		case tier.Stop:
@@ -339,6 +350,7 @@ func (l *Lead) reconcile() {
 		l.step(m, tier.StartMoved{Start: start})
 	}
 	l.recheckUnreadable(view, max(view.Start, l.start))
+	l.auditIfDue(m)
 	s := l.settings.Load()
 	if l.restarted.Swap(false) || s != l.idleSettings {
 		l.idleSettings, l.idleStable = s, 0
@@ -349,7 +361,7 @@ func (l *Lead) reconcile() {
 		if held, ok := l.src.(HeldSource); ok {
 			retention.HeldFrom, retention.HoldBytes = held.HeldFrom()
 		}
-		l.step(m, tier.Retain{Retention: retention, Untiered: l.untieredBytes(view.Next()), View: view})
+		l.step(m, tier.Retain{Retention: retention, Untiered: l.untieredBytes(view.Next()), View: view, PageDropped: l.c.o.PageDropped != nil && l.c.o.PageDropped()})
 		l.expireUntiered(m, retention)
 	}
 	defer l.countWaiting()

@@ -58,6 +58,9 @@ func (l *Lead) readManifest() (tier.Input, error) {
 	if l.unavailable.Swap(nil) != nil {
 		return nil, ErrMoved // uploads that were in flight may have gone to the wrong store
 	}
+	if waiting, ok := l.src.(WaitingSource); ok {
+		local.Uncommitted = waiting.Uncommitted()
+	}
 	l.logEnd.Store(int64(local.End))
 	return tier.ManifestRead{Data: data, Version: string(version), Local: local}, nil
 }

@@ -17,6 +17,7 @@ import (
 type State struct {
 	log.Tiered
 	Behind    kafkaproto.Offset // for Source.Adopt: the log end offset when the manifest was read
+	Diverged  kafkaproto.Offset // for Source.Adopt: the number of offsets before Behind to discard
 	Epochs    []log.EpochStart
 	Producers []log.ProducerState
 }
@@ -90,13 +91,14 @@ func (l *Lead) adopt(a tier.TakeBack) error {
 		return err
 	}
 	s.Behind = kafkaproto.Offset(l.logEnd.Load())
+	s.Diverged = max(s.Behind-a.First, 0)
 	return l.src.Adopt(s)
 }
 
 // get reads an object in the Carrier's own timeline. It returns nil if the object does not exist.
 func (c *Carrier) get(ctx context.Context, id kafkaproto.TopicPartition, name string) ([]byte, objstore.Version, error) {
 	var data bytes.Buffer
-	o, err := c.o.Store.Get(ctx, c.path(id, name), 0, tier.LongestManifest+1, &data)
+	o, err := c.o.Store.Get(ctx, c.path(id, name), 0, -1, &data)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, objstore.Absent, nil
 	}

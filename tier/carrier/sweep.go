@@ -6,7 +6,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,38 +28,87 @@ const goneName = "gone"
 //
 // A topic may seem deleted only because the metadata was lost. Sweep therefore first writes a marker, and deletes the
 // data once the marker is older than log.QuarantineTime, as is done with local logs that the metadata does not list. If
-// Options.DeleteDelay is longer, it applies instead, because a restore may need the topic. If the topic reappears,
+// Options.Quarantine or Options.DeleteDelay, which covers restores, is longer, it applies instead. If the topic reappears,
 // Sweep removes the marker.
 func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) bool) error {
 	now, err := c.storeTime(ctx)
 	if err != nil {
 		return err
 	}
-	prefix := c.lineage[0] + "/log/"
-	last, expired := "", false // the previous object's topic, and whether it has expired
+	prefix := c.lineage[0] + "/" + tier.LogFolder
+	isOld := func(o objstore.Object) bool {
+		return now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.Quarantine, c.o.DeleteDelay)
+	}
+	unmarked := map[string]bool{} // missing topics
+	work := objstore.NewTransfers(ctx, 0)
 	for o, err := range c.o.Store.List(ctx, prefix) {
-		if err != nil {
-			return err
+		work.Fail(err)
+		if work.Err() != nil {
+			break
 		}
 		topic, name, _ := strings.Cut(strings.TrimPrefix(o.Name, prefix), "/")
-		if topic != last {
-			if expired, err = c.isGone(ctx, prefix+topic+"/"+goneName, topic, now, exists); err != nil {
-				return err
+		switch missing := !known(topic, exists); {
+		case missing && name == goneName: // it is listed after the topic's partitions
+			delete(unmarked, topic)
+			if isOld(o) {
+				work.Go(0, func(ctx context.Context) error { return c.deleteTopic(ctx, prefix+topic+"/") })
 			}
-			last = topic
-		}
-		if !expired && path.Base(name) == tier.ManifestName && now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.DeleteDelay) {
-			if err := c.deleteDropped(ctx, o); err != nil {
-				return err
-			}
-		}
-		if expired || name == goneName && known(topic, exists) {
-			if err := c.o.Store.Delete(ctx, o.Name); err != nil {
-				return err
-			}
+		case missing:
+			unmarked[topic] = true
+		case name == goneName:
+			work.Go(0, func(ctx context.Context) error { return c.o.Store.Delete(ctx, o.Name) })
+		case path.Base(name) == tier.ManifestName && isOld(o):
+			work.Go(0, func(ctx context.Context) error { return c.deleteDropped(ctx, o) })
 		}
 	}
-	return nil
+	for _, topic := range slices.Sorted(maps.Keys(unmarked)) {
+		work.Go(0, func(ctx context.Context) error {
+			_, err := c.o.Store.Put(ctx, prefix+topic+"/"+goneName, strings.NewReader("x"), objstore.Absent)
+			if errors.Is(err, objstore.ErrConflict) {
+				return nil
+			}
+			return err
+		})
+	}
+	return work.Wait()
+}
+
+// deleteTopic deletes all objects below a topic's prefix. The marker goes last, so that the next Sweep continues after a failure.
+func (c *Carrier) deleteTopic(ctx context.Context, prefix string) error {
+	if c.now() < c.deleteFrom() {
+		return nil
+	}
+	if err := c.deleteListed(ctx, prefix, func(name string) bool { return name != prefix+goneName }); err != nil {
+		return err
+	}
+	return c.o.Store.Delete(ctx, prefix+goneName)
+}
+
+func (c *Carrier) deleteListed(ctx context.Context, prefix string, matches func(name string) bool) error {
+	deletions := objstore.NewTransfers(ctx, 0)
+	for o, err := range c.o.Store.List(ctx, prefix) {
+		deletions.Fail(err)
+		if deletions.Err() != nil {
+			break
+		}
+		if matches(o.Name) {
+			deletions.Go(0, func(ctx context.Context) error { return c.o.Store.Delete(ctx, o.Name) })
+		}
+	}
+	return deletions.Wait()
+}
+
+// Protect keeps Sweep from deleting topics of which this node has quarantined logs, by removing their markers. It must be repeated within
+// log.QuarantineTime.
+func (c *Carrier) Protect(ctx context.Context, topics []kafkaproto.TopicID) error {
+	return objstore.Each(ctx, slices.Values(topics), func(ctx context.Context, id kafkaproto.TopicID) error {
+		return c.deleteListed(ctx, generationsPrefix(c.lineage[0], id), func(name string) bool { return path.Base(name) == goneName })
+	})
+}
+
+// generationsPrefix returns the prefix that all generations of a topic share (see timeline.StorageID).
+func generationsPrefix(root string, id kafkaproto.TopicID) string {
+	return root + "/" + tier.LogFolder + hex.EncodeToString(id[:8])
 }
 
 // Sweep is Carrier.Sweep for a node without a Carrier, such as a dedicated controller.
@@ -75,13 +126,15 @@ func (c *Carrier) deleteDropped(ctx context.Context, listed objstore.Object) err
 		return err
 	}
 	m, _ := tier.DecodeManifest(data.Bytes()) // Verify reports corrupt manifests
-	if m == nil || m.Next() > 0 || len(m.Dropped) == 0 || int64(c.now()-m.Dropped[len(m.Dropped)-1].At) < c.o.DeleteDelay.Milliseconds() {
+	isRecent := func(d tier.Dropped) bool { return int64(c.now()-d.At) < c.o.DeleteDelay.Milliseconds() }
+	if m == nil || m.Next() > 0 || len(m.Dropped) == 0 || c.now() < c.deleteFrom() || slices.ContainsFunc(m.Dropped, isRecent) {
 		return nil
 	}
-	for _, d := range m.Dropped {
-		if err := c.o.Store.Delete(ctx, c.path(m.Log, d.Name.String())); err != nil {
-			return err
-		}
+	err = objstore.Each(ctx, slices.Values(m.Dropped), func(ctx context.Context, d tier.Dropped) error {
+		return c.deleteDroppedEntry(ctx, m.Log, d, new(Traffic))
+	})
+	if err != nil {
+		return err
 	}
 	m.Dropped = nil // releases inherited objects too; Counter stays, because it identifies a leader's writes
 	_, err = c.o.Store.Put(ctx, listed.Name, bytes.NewReader(m.Encode()), current.Version)
@@ -92,19 +145,6 @@ func known(topic string, exists func(kafkaproto.TopicID) bool) bool {
 	var id kafkaproto.TopicID
 	n, err := hex.Decode(id[:], []byte(topic))
 	return err != nil || n != len(id) || exists(id)
-}
-
-// isGone reports whether a topic has been missing long enough to be deleted. It creates the marker of a missing topic
-// that has none.
-func (c *Carrier) isGone(ctx context.Context, marker, topic string, now time.Time, exists func(kafkaproto.TopicID) bool) (bool, error) {
-	if known(topic, exists) {
-		return false, nil
-	}
-	for o, err := range c.o.Store.List(ctx, marker) {
-		return err == nil && now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.DeleteDelay), err
-	}
-	_, err := c.o.Store.Put(ctx, marker, strings.NewReader("x"), objstore.Absent)
-	return false, err
 }
 
 // storeTime returns the time by the store's clock, against which the ages of objects are measured. It writes and lists

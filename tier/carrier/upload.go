@@ -2,6 +2,7 @@ package carrier
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -55,13 +56,7 @@ func (l *Lead) writeManifest(a tier.WriteManifest) (tier.Input, error) {
 }
 
 func (l *Lead) deleteObjects(a tier.Delete) (tier.Input, error) {
-	for _, n := range a.Names {
-		err := l.c.o.Store.Delete(l.ctx, l.path(n.String()))
-		if countAttempt(&l.src.Traffic().Deletes, &l.src.Traffic().FailedDeletes, err) != nil {
-			return nil, err
-		}
-	}
-	return tier.Deleted(a), nil
+	return tier.Deleted(a), l.c.deleteObjects(l.ctx, l.id, a.Names, l.src.Traffic())
 }
 
 // orphanAge is the min age of an unreferenced object before it counts as an orphan.
@@ -94,14 +89,24 @@ func (l *Lead) list() (tier.Input, error) {
 		return in, nil // a new machine has started, so this result is ignored
 	}
 	in.View = view
+	in.Pages = make([]*tier.Page, len(view.Pages))
+	reads := objstore.NewTransfers(l.ctx, 0)
 	for i := range view.Pages {
-		p, err := l.c.page(l.ctx, l.id, &view.Pages[i])
-		if err != nil {
-			return nil, err
-		}
-		in.Pages = append(in.Pages, p)
+		reads.Go(0, func(ctx context.Context) (err error) {
+			in.Pages[i], err = l.c.page(ctx, l.id, &view.Pages[i])
+			return err
+		})
 	}
-	return in, nil
+	if err := reads.Wait(); err != nil {
+		return nil, err
+	}
+	dropped, err := LoadDropped(l.ctx, l.c.o.Store, l.c.lineage, view)
+	page := &tier.Page{}
+	for _, d := range dropped {
+		page.Objects = append(page.Objects, d.Object)
+	}
+	in.Pages = append(in.Pages, page)
+	return in, err
 }
 
 // upload executes tier.PutObject: it uploads a range of the log as one object.
@@ -124,6 +129,9 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 	if errors.Is(err, objstore.ErrConflict) {
 		o, err = l.describe(a.Name)
 	}
+	if err == nil && o.Latest < 0 {
+		o.Latest = appendTime(lg, a.Next-1)
+	}
 	if planted.Is(planted.NamedTooEarly) {
 		err = nil
 	}
@@ -134,6 +142,16 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 		}
 	}
 	return tier.ObjectPut{Object: o, Epochs: d.epochs}, err
+}
+
+// appendTime returns the time by which local retention judges the segment with an offset, or -1. For records without timestamps, that is
+// when they were appended.
+func appendTime(lg *log.Log, at kafkaproto.Offset) kafkaproto.Timestamp {
+	_, newest, _, err := log.Carry(lg).SegmentEnd(at, new(log.Bookmark))
+	if err != nil || newest <= 0 || log.Carry(lg).HasReferences() { // the segments of references are not those of their records
+		return kafkaproto.NoTimestamp // the next retention check dates the object
+	}
+	return newest
 }
 
 // describe reads the manifest entry of an existing object from the store. An earlier attempt created the object, but

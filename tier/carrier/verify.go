@@ -124,6 +124,9 @@ func (v *verification) load(l timeline.Lineage, prefix string, listed int) (*tie
 	if err == nil {
 		objects, err = m.LoadObjects(l.Reader(v.ctx, v.s))
 	}
+	if err == nil && v.deep {
+		m.Dropped, err = LoadDropped(v.ctx, v.s, l, m)
+	}
 	if err != nil {
 		v.problem("%s/%s%s: %v", l[0], prefix, tier.ManifestName, err)
 		return nil, nil
