@@ -29,7 +29,7 @@ func (e *batchError) Error() string {
 
 func (e *batchError) Unwrap() error { return unavailable(e.cause) }
 
-// Lost is a partition in which a recent read has stopped at a missing or corrupt object.
+// Lost is a partition in which a recent read or the last audit has found a missing or corrupt object.
 type Lost struct {
 	Log kafkaproto.TopicPartition
 	Err error
@@ -37,8 +37,9 @@ type Lost struct {
 }
 
 type lostBatches struct {
-	mu    sync.Mutex
-	byLog map[kafkaproto.TopicPartition]Lost
+	mu      sync.Mutex
+	byLog   map[kafkaproto.TopicPartition]Lost
+	audited []Lost
 }
 
 func isLost(err error) bool {
@@ -67,5 +68,9 @@ func (l *lostBatches) recent(now time.Time) []Lost {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.byLog, func(_ kafkaproto.TopicPartition, lost Lost) bool { return now.Sub(lost.at) >= reportTime })
-	return slices.SortedFunc(maps.Values(l.byLog), func(a, b Lost) int { return a.Log.Compare(b.Log) })
+	all := maps.Clone(l.byLog)
+	for _, lost := range l.audited {
+		all[lost.Log] = lost
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b Lost) int { return a.Log.Compare(b.Log) })
 }

@@ -28,16 +28,21 @@ type logPosition struct {
 	epoch kafkaproto.LeaderEpoch
 }
 
-// Oldest is OldestReferenced. If ctx ends, the next call continues the search.
-func (s *ReferenceSearch) Oldest(ctx context.Context, l *log.Log, end kafkaproto.Offset) (uint32, error) {
+// start returns an offset that no reference precedes.
+func (s *ReferenceSearch) start(l *log.Log) kafkaproto.Offset {
 	from := l.Ends().Local
 	if at := s.inline.Load(); at != nil {
 		if epoch, epochEnd := l.EndOfEpoch(at.epoch); epoch == at.epoch && epochEnd >= at.next {
 			from = max(from, at.next)
 		}
 	}
+	return from
+}
+
+// Oldest is OldestReferenced. If ctx ends, the next call continues the search.
+func (s *ReferenceSearch) Oldest(ctx context.Context, l *log.Log, end kafkaproto.Offset) (uint32, error) {
 	oldest := uint32(math.MaxUint32)
-	for b, err := range l.Batches(from, end) {
+	for b, err := range l.Batches(s.start(l), end) {
 		if errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) { // retention has overtaken the scan
 			return s.Oldest(ctx, l, end)
 		}

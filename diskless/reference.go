@@ -20,8 +20,10 @@ type objectID struct {
 }
 
 func (id objectID) name() string {
-	return fmt.Sprintf("%s%010d-%x", timeline.WALFolder, id.epoch, id.random)
+	return fmt.Sprintf("%s-%x", epochPrefix(id.epoch), id.random)
 }
+
+func epochPrefix(epoch uint32) string { return fmt.Sprintf("%s%010d", timeline.WALFolder, epoch) }
 
 // EpochOf returns the upload epoch in the name of a WAL object, relative to its timeline's root. It returns false for
 // any other name.

@@ -172,6 +172,9 @@ func (g *Segments) backdate(epoch uint32, now time.Time) {
 
 func (g *Segments) closeSegment() {
 	if g.open.bytes > 0 {
+		if g.open.newest < 0 { // in the place of Kafka's modification time
+			g.open.newest = kafkaproto.Timestamp(g.s.o.Env.Clock.Now().UnixMilli())
+		}
 		g.closed = append(g.closed, g.open)
 		g.open.bytes = 0
 	}
@@ -195,7 +198,7 @@ func (g *Segments) Backlog(from kafkaproto.Offset) (closed int, closedBytes, ope
 // Expired returns the end of the leading closed segments whose timestamps are all before a time, or 0.
 func (g *Segments) Expired(before kafkaproto.Timestamp) (end kafkaproto.Offset) {
 	for _, s := range g.closed {
-		if s.newest < 0 || s.newest >= before {
+		if s.newest >= before {
 			break
 		}
 		end = s.end

@@ -346,6 +346,18 @@ func (e *Engine) Logs() []kafkaproto.TopicPartition {
 	return ids
 }
 
+// QuarantinedLogs returns an engine's quarantined logs, in order. They can only be read.
+func QuarantinedLogs(e *Engine) (logs []*Log) {
+	for _, l := range e.all() {
+		l.mu.Lock()
+		if l.dead == nil && !l.deleting && l.rare().quarantined != 0 {
+			logs = append(logs, l)
+		}
+		l.mu.Unlock()
+	}
+	return logs
+}
+
 // HasData reports whether any log exists, including quarantined ones.
 func (e *Engine) HasData() bool {
 	e.mu.RLock()

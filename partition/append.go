@@ -180,7 +180,7 @@ func (p *Partition) admit(acks int16, requestEpoch kafkaproto.LeaderEpoch) error
 	if p.manager.authority.evaluate(p) != replication.Confirmed {
 		return errUnconfirmedLeader
 	}
-	if p.awaitsTiering.Load() || p.tiering.Load().mustWait() {
+	if p.leader.Held() {
 		return errAwaitingTieredStorage
 	}
 	if p.topic.Load().writesBlocked {

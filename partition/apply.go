@@ -22,9 +22,14 @@ import (
 func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
-	if m.closed {
-		return
+	if !m.closed {
+		m.apply(next, c)
 	}
+}
+
+// apply is Apply. applyMu is held.
+func (m *Manager) apply(next *controller.Image, c controller.Changes) {
+	m.reportRetry("diskless_gc", m.referencing.load(m))
 	s := newApplyStep(m, next, c)
 	if c.ConfigsOf(controller.BrokerConfig) || c.Features {
 		m.setThrottles()
@@ -41,6 +46,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	s.resolveDoubts()
 	s.noteUnflushed(c)
 	s.collectChanges(c)
+	m.referencing.save(m)
 	s.open()
 	s.publish()
 	s.assignRoles()
@@ -218,6 +224,7 @@ func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettin
 	if settings.disklessUntil = s.next.DisklessDisabledIn(t.ID); settings.disklessUntil > 0 {
 		settings.log.References = true
 	}
+	settings = s.m.referencing.adjust(t.ID, settings)
 	settings.writesBlocked = s.next.BackStep() != ""
 	if old != nil {
 		settings.traffic = old.settings.traffic

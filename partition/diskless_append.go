@@ -149,6 +149,16 @@ func (m *Manager) OldestUploadEpoch(ctx context.Context, id kafkaproto.TopicPart
 	return oldest, errors.Join(err, checkEpoch())
 }
 
+// AuditedLogs returns the logs that the node leads and that may have references, for diskless.Service.Audit.
+func AuditedLogs(m *Manager) (logs []diskless.AuditedLog) {
+	for _, p := range m.Partitions() {
+		if _, err := p.Epoch(); err == nil && p.HasReferences() {
+			logs = append(logs, diskless.AuditedLog{Log: p.log(), Search: &p.references})
+		}
+	}
+	return logs
+}
+
 // segmentLimits returns when a diskless topic's records move from WAL objects to tiered storage. WAL objects take the
 // place of the local disk, so local retention limits them too.
 func (p *Partition) segmentLimits() diskless.SegmentLimits {

@@ -20,6 +20,7 @@
 //   - ISR changes: insync.go and proposals.go.
 //   - Followers: fetchers.go, fetch_cycle.go, fetch_response.go and following_truncate.go.
 //   - Serving without a controller: authority.go.
+//   - The object store: tiering.go, store_wait.go and stray_references.go.
 //
 // Package internal/slowdisk decides whether a log directory is far slower than its peers.
 package partition

@@ -193,7 +193,7 @@ func (f *followerState) decodeResponse(p *kmsg.FetchResponseTopicPartition) (rep
 		return resp, nil
 	}
 	records, err := appendableBatches(p.RecordBatches, f.sent)
-	if !f.p.HasReferences() && diskless.HasReference(records) { // this replica would send them to consumers
+	if !f.p.topic.Load().acceptsReferences() && diskless.HasReference(records) { // this replica would send them to consumers
 		records, err = nil, kafkaproto.ErrUnknownLeaderEpoch.With("the leader has diskless records, but this node's metadata has an ordinary topic")
 	}
 	resp.Err, resp.Records = err, len(records) > 0

@@ -167,7 +167,7 @@ func (p *Partition) maybePropose() bool {
 // proposeNow queues a proposal if the ISR should change, and reports whether the high watermark advanced. It leaves the
 // leader's ISR unchanged, because only the controller's decision may remove a member. p.mu is held.
 func (p *Partition) proposeNow(now time.Time) bool {
-	if p.awaitsTiering.Load() || p.tiering.Load().waitsAlone() {
+	if p.leader.Held() {
 		return false
 	}
 	s, v := p.isrState, p.isrView(now)

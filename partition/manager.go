@@ -136,6 +136,8 @@ type Manager struct {
 	shadows  map[kafkaproto.TopicPartition]*Dir
 	isrTimer env.Timer // nil without a quorum
 
+	referencing referencingTopics
+
 	// Produce and fetch requests read image and lookup without a lock. The other readers of topics hold mu or applyMu.
 	mu     sync.RWMutex // held, with applyMu, to change the next three fields; no callback runs under it
 	image  atomic.Pointer[controller.Image]

@@ -30,18 +30,17 @@ type Partition struct {
 	location atomic.Pointer[logLocation]
 	topic    atomic.Pointer[topicSettings]
 	tiering  atomic.Pointer[tiering] // nil unless this node leads a tiered partition
-	// awaitsTiering rejects appends between an election and the start of tiering, if tiering.mustWait will do so afterwards.
-	awaitsTiering atomic.Bool
 	// mayLackTombstones is set if the log may have lost markers or tombstones, and has not been in sync since
 	// (rollback.go).
 	mayLackTombstones atomic.Bool
 	compactable       atomic.Int64 // the offset below which a mirror may compact; see CompactionGrant
 
-	uploads       atomic.Int32 // appends that wait for a WAL object
-	references    diskless.ReferenceSearch
-	verifications verifications
-	Gate          DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
-	Hold          TableHold    // keeps records until the Iceberg table has them (hold.go)
+	uploads         atomic.Int32 // appends that wait for a WAL object
+	references      diskless.ReferenceSearch
+	foundReferences atomic.Bool // the result of the last search for stray references
+	verifications   verifications
+	Gate            DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
+	Hold            TableHold    // keeps records until the Iceberg table has them (hold.go)
 
 	roleMu sync.RWMutex
 
@@ -112,10 +111,10 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	}
 	self := p.manager.nodeID
 	p.roleMu.Lock()
-	ends := p.beginEpoch(a.Epoch)
+	wait := p.storeWait(a.Assignment)
+	ends := p.beginEpoch(a.Epoch, wait > 0)
 	positions, _ := p.log().Positions()
 	failed := p.Dir().Failed()
-	p.awaitsTiering.Store(p.storeDeadline(a.Epoch, len(a.ISR), len(a.Replicas)) != 0)
 	p.mu.Lock()
 	known := p.highWatermark()
 	old := p.clearRole()
@@ -123,7 +122,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	p.leader, p.leading, p.writtenEnd = replication.Lead(replication.Start{
 		Self: self, Assignment: a.Assignment, Rules: p.topic.Load().rules,
 		Positions: positions, Next: ends.Next,
-		LogStart: ends.Start, KnownHighWatermark: known,
+		LogStart: ends.Start, KnownHighWatermark: known, Held: wait > 0,
 	}), true, ends.Written
 	p.unavailable = failed
 	p.metadataLeader, p.logStart = leaderHint{self, a.Epoch}, ends.Start
@@ -133,8 +132,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	old.stop()
 	n.notify()
 	p.onLogUpdate() // the previous role may have received a change of the positions since they were read
-	p.updateTiering(len(a.ISR), len(a.Replicas))
-	p.awaitsTiering.Store(false)
+	p.updateTiering(wait)
 }
 
 // updateAssignment applies a change of the replicas or the ISR if this node already leads in that epoch, and otherwise
@@ -191,7 +189,7 @@ func (p *Partition) stepDown(reason error, leader leaderHint, f *followerState) 
 	old.stop()
 	n.notify()
 	p.rejectUnverified(reason)
-	p.updateTiering(0, 0) // stops uploading
+	p.updateTiering(0) // stops uploading
 }
 
 // configure applies new topic settings. The log and the other replicas may apply them earlier or later.
@@ -213,7 +211,7 @@ func (p *Partition) configure(t *topicSettings) {
 	n := p.collectNotifications(highChanged, policyChanged) // followers may have to start syncing (follower_report.go)
 	p.mu.Unlock()
 	n.notify()
-	p.updateTiering(0, 0)
+	p.updateTiering(0)
 }
 
 // onLogUpdate is the storage engine's callback for a change of the log's positions or its start offset, and for a failure
@@ -330,13 +328,14 @@ func storageError(cause error) error {
 }
 
 // beginEpoch records the start offset of a new leader epoch in the log, and returns the log's offsets. For a promoted
-// mirror, it also aborts the copied transactions that are still open. roleMu is held for writing.
-func (p *Partition) beginEpoch(epoch kafkaproto.LeaderEpoch) log.Ends {
+// mirror, it also aborts the copied transactions that are still open, unless the leader is held (store_wait.go). roleMu is held for
+// writing.
+func (p *Partition) beginEpoch(epoch kafkaproto.LeaderEpoch, held bool) log.Ends {
 	t, ends := p.topic.Load(), p.log().Ends()
 	if latest, _ := p.log().LatestEpoch(); latest < epoch && !t.mirror {
 		p.log().AssignEpoch(epoch, ends.Next)
 	}
-	if t.promotedAt == 0 {
+	if t.promotedAt == 0 || held {
 		return ends
 	}
 	p.abortCopied(epoch, t.promotedAt)

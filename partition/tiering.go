@@ -2,7 +2,7 @@ package partition
 
 import (
 	"errors"
-	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -22,27 +22,17 @@ type tiering struct {
 	// segments and stopMerging are nil unless the log may have references. Manager.applyMu guards them.
 	segments    carrier.Segmenter
 	stopMerging func()
-	// deadline is the time until which appends are rejected while the object store has not responded, or 0 if they are
-	// not. See storeTimeout.
-	deadline time.Duration
+	waits       atomic.Bool // the leader is held until lead is ready (store_wait.go)
+	overdue     atomic.Bool // storeTimeout has passed
 }
-
-// storeTimeout is how long a new leader that may lack committed records, as after an unclean election, rejects appends
-// while it waits for the object store. After that, it continues without those records.
-//
-// There is no timeout for the only in-sync replica if its log is empty and has no tiering state. Its disk may have been
-// replaced, and appending at offset 0 would discard everything in the store.
-//
-// Nor is there one for the only in-sync replica of a diskless topic, which cannot be written without the store anyway.
-const storeTimeout = 10 * time.Second
 
 // maxTieredSegmentBytes limits the segment size of tiered logs, because a segment is the unit of upload and deletion.
 const maxTieredSegmentBytes = 64 << 20
 
-// updateTiering starts, reconfigures or stops uploading after a change of leadership or topic settings. isrSize and
-// replicas are the sizes of the ISR and the replica set if this node has just been elected, and otherwise 0.
+// updateTiering starts, reconfigures or stops uploading after a change of leadership or topic settings. wait is the result of
+// storeWait if this node has just been elected, and otherwise 0.
 // Manager.applyMu is held.
-func (p *Partition) updateTiering(isrSize, replicas int) {
+func (p *Partition) updateTiering(wait time.Duration) {
 	c, settings := p.manager.carrier, p.topic.Load().tiering()
 	epoch, err := p.Epoch()
 	wanted := c != nil && err == nil && settings != nil
@@ -56,6 +46,10 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 		p.tiering.Store(nil)
 		old.lead.Close()
 		old.updateSegments(false)
+		if err == nil && old.epoch == epoch { // tiering was disabled
+			old.endWait()
+		}
+		old.waits.Store(false)
 	}
 	if !wanted {
 		if _, ok := log.Carry(p.log()).Tiered(); ok && p.topic.Load().config.Tiering.DeleteOnDisable && settings == nil {
@@ -63,10 +57,11 @@ func (p *Partition) updateTiering(isrSize, replicas int) {
 		}
 		return
 	}
-	t := &tiering{p: p, epoch: epoch, deadline: p.storeDeadline(epoch, isrSize, replicas)}
+	t := &tiering{p: p, epoch: epoch}
 	settings.Segmenter = t.updateSegments(p.HasReferences())
 	t.lead = c.Lead(t, epoch, *settings)
 	p.tiering.Store(t)
+	t.beginWait(wait)
 	t.Arrived() // the store may have responded already
 }
 
@@ -81,22 +76,6 @@ func (t *tiering) updateSegments(wanted bool) carrier.Segmenter {
 		t.segments, t.stopMerging = nil, nil
 	}
 	return t.segments
-}
-
-// storeDeadline returns tiering.deadline for a new leader.
-func (p *Partition) storeDeadline(epoch kafkaproto.LeaderEpoch, isrSize, replicas int) time.Duration {
-	if p.manager.carrier == nil || !p.topic.Load().config.Tiering.Enable {
-		return 0
-	}
-	_, recorded := log.Carry(p.log()).Tiered()
-	empty, alone := epoch > 0 && p.log().Ends().Next == 0, isrSize == 1 && replicas > 1
-	switch {
-	case empty && isrSize == 1 && !recorded, alone && epoch > 0 && p.Diskless():
-		return math.MaxInt64
-	case empty, alone:
-		return p.manager.elapsed() + storeTimeout
-	}
-	return 0
 }
 
 // untier discards the tiered data of a log whose topic is no longer tiered. The leader also deletes the objects.
@@ -128,18 +107,6 @@ func (t *topicSettings) tiering() *carrier.Settings {
 	return s
 }
 
-// mustWait reports whether appends must be rejected, because the object store may have committed records that this
-// replica lacks. New records would take their offsets.
-func (t *tiering) mustWait() bool {
-	return t != nil && t.deadline != 0 && !t.lead.Ready() && t.p.manager.elapsed() < t.deadline
-}
-
-// waitsAlone reports whether the only in-sync replica waits without a timeout. No follower may join the ISR meanwhile: it would lack the same
-// records, and would not wait for the store if it were elected.
-func (t *tiering) waitsAlone() bool { return t.mustWait() && t.deadline == math.MaxInt64 }
-
-var errAwaitingTieredStorage = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
-
 // Log implements carrier.Source, as do the following methods.
 func (t *tiering) Log() *log.Log { return t.p.log() }
 
@@ -166,20 +133,6 @@ func (t *tiering) Tiered(end kafkaproto.Offset) error {
 	return t.mutateLog(func(l *log.Log) error { return log.Carry(l).SetEnd(end) })
 }
 
-// Adopt implements carrier.Source.
-func (t *tiering) Adopt(s carrier.State) error {
-	t.p.roleMu.Lock() // excludes appends
-	defer t.p.roleMu.Unlock()
-	if epoch, err := t.p.Epoch(); err != nil || epoch != t.epoch {
-		return errNotLeader
-	}
-	l := t.p.log()
-	if l.Ends().Next != s.Behind {
-		return carrier.ErrMoved
-	}
-	return log.Carry(l).Adopt(s.Tiered, s.Epochs, s.Producers)
-}
-
 // mutateLog calls do if this node leads in t.epoch, and prevents a change of role meanwhile.
 func (t *tiering) mutateLog(do func(*log.Log) error) error {
 	t.p.roleMu.RLock()
@@ -191,7 +144,12 @@ func (t *tiering) mutateLog(do func(*log.Log) error) error {
 }
 
 // Arrived implements carrier.Source.
-func (t *tiering) Arrived() { downloadWaiter{t.p}.Arrived() }
+func (t *tiering) Arrived() {
+	if t.waits.Load() && t.lead.Ready() {
+		t.endWait()
+	}
+	downloadWaiter{t.p}.Arrived()
+}
 
 // Traffic implements carrier.Source.
 func (t *tiering) Traffic() *carrier.Traffic { return &t.p.topic.Load().traffic.store }

@@ -59,6 +59,8 @@ type Start struct {
 	// LogStart is the log start offset. KnownHighWatermark is the last high watermark that the replica knew, or -1.
 	LogStart           kafkaproto.Offset
 	KnownHighWatermark kafkaproto.Offset
+	// Held keeps the high watermark at the known one until Leader.Release (held.go).
+	Held bool
 
 	// Deprecated: Use Positions.
 	Own Ends
@@ -83,6 +85,7 @@ type Leader struct {
 	epochStart    kafkaproto.Offset
 	rules         Rules
 	isrSize       int32
+	held          bool
 	highWatermark kafkaproto.Offset // never falls
 	isrEnd        kafkaproto.Offset // the lowest counted offset in the ISR; may fall when the ISR or the rules change
 	replicas      []replica
@@ -97,7 +100,7 @@ type Leader struct {
 // watermark starts at the leader's own counted offset. Otherwise it starts at the last high watermark that the replica
 // knew. It advances once all other members have fetched in this epoch, because their positions are unknown until then.
 func Lead(s Start) Leader {
-	l := Leader{self: s.Self, epoch: s.Epoch, epochStart: s.Next, syncUpTo: s.Next, rules: s.Rules}
+	l := Leader{self: s.Self, epoch: s.Epoch, epochStart: s.Next, syncUpTo: s.Next, rules: s.Rules, held: s.Held}
 	l.setReplicas(s.Assignment)
 	if s.Own != (Ends{}) {
 		s.Positions = s.Own.buffered()
@@ -291,7 +294,7 @@ func (l *Leader) advance() bool {
 	l.updateReliance()
 	l.isrEnd = l.lowestEnd(false)
 	to := l.lowestEnd(true)
-	if to <= l.highWatermark || l.underMinInSync() {
+	if to <= l.highWatermark || l.held || l.underMinInSync() {
 		return false
 	}
 	l.highWatermark = to

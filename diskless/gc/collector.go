@@ -6,29 +6,30 @@
 //
 //  1. Take a metadata image with the upload epoch E. Leaders that have this image or a later one accept only references
 //     from epoch E-1 on (diskless.Service.Admit). That includes all future leaders and future partitions.
-//  2. Request a report from every broker with a diskless replica: the oldest epoch that it references or still accepts.
+//  2. Request a report from every broker that is active or has a diskless replica: the oldest epoch that any log on its disks
+//     references, even one that the image does not know as diskless, or that it still accepts.
 //     Followers report too, even outside the ISR, because they may have references that the leader lacks, and may be
-//     elected. So a broker that is down holds deletion back. So does a partition without a leader: only an election shows that a
-//     replica has all committed references, and is not, for example, an empty one whose volume was not mounted.
+//     elected. So a broker that is down holds deletion back (see absentReport). So does a partition without a leader: only an election
+//     shows that a replica has all committed references, and is not, for example, an empty one whose volume was not mounted.
 //  3. Check that each report covers exactly the replicas and leader epochs of the image. Reports are not simultaneous,
 //     but a reference then cannot escape them: a replica that has reported can get it only from the leader of that epoch,
 //     whose report has counted it unless its records were tiered or deleted, or from a later leader, which has reported too.
 //  4. Record the minimum in the metadata, and advance the epoch. Delete the epochs below a minimum that is older than the
 //     delete delay, which protects reads in progress and gives clones time to copy what they have inherited.
+//     The objects from before a rewind (controller.Rewinds) stay for Options.Quarantine: a disk that no broker has now may need them.
 //
 // Nothing depends on the image being the latest, or on there being only one collector. It deletes only in its own
 // timeline, and only while the cluster holds the writer token. Backups contain the records, and need no WAL object.
 package gc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
@@ -40,9 +41,11 @@ import (
 )
 
 const (
-	// concurrency limits the reports and deletions in flight.
+	// concurrency limits the reports in flight.
 	concurrency       = 16
 	fullListingRounds = 30
+	// firstAuditDelay is short, so that health shows stray references soon after a restore of the metadata.
+	firstAuditDelay = 5 * time.Second
 	// maxReferenceAge is far above the time after which references are normally replaced by tiered objects.
 	maxReferenceAge = 3 * time.Hour
 )
@@ -62,7 +65,8 @@ type Options struct {
 
 	Interval    time.Duration
 	DeleteDelay time.Duration
-	DeleteFrom  time.Time // nothing is deleted earlier
+	DeleteFrom  time.Time     // nothing is deleted earlier
+	Quarantine  time.Duration // log.quarantine.ms
 	Failed      func(error)
 }
 
@@ -84,6 +88,9 @@ func New(o Options) *Collector { return &Collector{o: o} }
 
 // Run works until ctx ends. It sends no request until the cluster has had a diskless topic.
 func (c *Collector) Run(ctx context.Context) {
+	var audits sync.WaitGroup
+	defer audits.Wait()
+	audits.Go(func() { c.audit(ctx) })
 	for env.Sleep(ctx, c.o.Clock, c.o.Interval) {
 		image := c.o.Image()
 		state := image.Diskless()
@@ -104,6 +111,20 @@ func (c *Collector) Run(ctx context.Context) {
 		}
 		c.mu.Unlock()
 		if err := c.Err(); err != nil && ctx.Err() == nil {
+			c.o.Failed(err)
+		}
+	}
+}
+
+// audit periodically looks for stray references, and for lost objects. It also does so if the metadata has never had a diskless topic.
+func (c *Collector) audit(ctx context.Context) {
+	for pause := min(c.o.Interval, firstAuditDelay); env.Sleep(ctx, c.o.Clock, pause); pause = c.o.Interval {
+		image := c.o.Image()
+		_, err := partition.FindStrayReferences(ctx, c.o.Partitions, image)
+		if service := c.o.Partitions.Diskless(); service != nil {
+			err = errors.Join(err, service.Audit(ctx, image.Diskless().Unreferenced, partition.AuditedLogs(c.o.Partitions)))
+		}
+		if err != nil && ctx.Err() == nil {
 			c.o.Failed(err)
 		}
 	}
@@ -145,12 +166,17 @@ func (c *Collector) round(ctx context.Context, image *controller.Image) error {
 		return errors.Join(err, submitErr)
 	}
 	if !now.Before(c.o.DeleteFrom) {
-		err = c.deleteBelow(ctx, state.Deletable)
+		err = c.deleteBelow(ctx, state.Deletable, c.quarantinedBefore(image, now))
 	}
-	if age := time.Duration(state.Epoch-oldest.Epoch-1) * c.o.Interval; err == nil && oldest.Holder.Topic != "" && age > maxReferenceAge+2*c.o.Interval {
-		err = &ReplicaError{oldest.Holder, "it still references WAL objects that are about " + age.String() + " old"}
+	switch age := time.Duration(state.Epoch-oldest.Epoch-1) * c.o.Interval; {
+	case err != nil || oldest.absence != nil || age <= maxReferenceAge+2*c.o.Interval:
+		return cmp.Or(err, oldest.absence)
+	case oldest.Stray != "":
+		return errors.New(oldest.Stray)
+	case oldest.Holder.Topic != "":
+		return &ReplicaError{oldest.Holder, "it still references WAL objects that are about " + age.String() + " old"}
 	}
-	return err
+	return nil
 }
 
 // withOldest returns the state after a round that has found no reference below an epoch. The state has room for one
@@ -166,11 +192,21 @@ func withOldest(s controller.DisklessState, oldest uint32, now time.Time, delay 
 	return s
 }
 
+// quarantinedBefore returns the time before which objects must have been written to be in quarantine, or zero. It allows for a
+// difference of one interval between the clocks of the controller and the store.
+func (c *Collector) quarantinedBefore(image *controller.Image, now time.Time) time.Time {
+	rewinds := controller.RewindsOf(image)
+	at := time.UnixMilli(int64(max(rewinds.Metadata, rewinds.DisklessLog)))
+	if now.Sub(at) >= c.o.Quarantine {
+		return time.Time{}
+	}
+	return at.Add(c.o.Interval)
+}
+
 // deleteBelow continues after the last deleted object. Every fullListingRounds it lists from the start, to find uploads that the store has
-// applied late.
-func (c *Collector) deleteBelow(ctx context.Context, below uint32) error {
-	deletions, ctx := errgroup.WithContext(ctx)
-	deletions.SetLimit(concurrency)
+// applied late, and objects whose quarantine has ended.
+func (c *Collector) deleteBelow(ctx context.Context, below uint32, quarantinedBefore time.Time) error {
+	deletions := objstore.NewTransfers(ctx, 0)
 	root := c.o.Root + "/"
 	last, after := c.lastDeleted, c.lastDeleted
 	if c.listings++; c.listings%fullListingRounds == 0 {
@@ -181,12 +217,14 @@ func (c *Collector) deleteBelow(ctx context.Context, below uint32) error {
 			return errors.Join(deletions.Wait(), err)
 		}
 		epoch, ok := diskless.EpochOf(strings.TrimPrefix(o.Name, root))
-		if ok && epoch >= below || ctx.Err() != nil {
+		if ok && epoch >= below || deletions.Err() != nil {
 			break
 		}
 		if ok {
 			last = max(last, o.Name)
-			deletions.Go(func() error { return c.o.Store.Delete(ctx, o.Name) })
+		}
+		if ok && !o.Modified.Before(quarantinedBefore) {
+			deletions.Go(0, func(ctx context.Context) error { return c.o.Store.Delete(ctx, o.Name) })
 		}
 	}
 	if err := deletions.Wait(); err != nil {

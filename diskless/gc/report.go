@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 )
 
 const (
@@ -35,6 +36,10 @@ type report struct {
 	Error  string  `json:"error,omitempty"`
 	// LastUpload lets the collector check that both use the same store.
 	LastUpload string `json:"lastUpload,omitempty"`
+	// Stray takes the place of Holder for a log that the metadata does not know as a diskless replica.
+	Stray string `json:"stray,omitempty"`
+
+	absence error // set by absentReport
 }
 
 // Replica identifies a replica of a diskless partition.
@@ -110,10 +115,49 @@ func (c *Collector) localReport(ctx context.Context) report {
 		r.Digest += replicaDigest(id, p.LeaderEpoch)
 		return errors.Join(err, ctx.Err())
 	})
+	if err == nil {
+		err = c.addStrays(ctx, image, &r)
+	}
 	if err != nil {
 		r.Error = err.Error()
 	}
 	return r
+}
+
+func (c *Collector) addStrays(ctx context.Context, image *controller.Image, r *report) error {
+	strays, err := partition.FindStrayReferences(ctx, c.o.Partitions, image)
+	if err != nil {
+		r.Holder = Replica{}
+	}
+	for _, s := range strays {
+		if s.Oldest < r.Epoch {
+			r.Epoch = s.Oldest
+			r.Holder = Replica{}
+			r.Stray = fmt.Sprintf("log %s on broker %d references old WAL objects, and is quarantined or no longer diskless", s.ID, c.o.NodeID)
+		}
+	}
+	return err
+}
+
+// absentReport stands in for a stopped broker of which no clean election can choose a diskless replica. Its committed references are also
+// on the leaders, or their records are tiered, and it discards the others when it returns. Only an unclean election could make these count,
+// so the broker keeps objects as long as a quarantined log would. An earlier release could return with references that it takes for records.
+func (c *Collector) absentReport(image *controller.Image, broker int32, cause error) (r report, ok bool) {
+	if image.Active(broker) || image.Features()[controller.StreambusVersion] < controller.KeepsObjectsLevel {
+		return r, false
+	}
+	err := eachPartition(image, func(_ kafkaproto.TopicPartition, _ *controller.Topic, p *controller.Partition) error {
+		if slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker) {
+			return cause
+		}
+		return nil
+	})
+	state := image.Diskless()
+	oldest := int64(state.Epoch) - int64(c.o.Quarantine/c.o.Interval) - 1
+	if err != nil || oldest < int64(state.Unreferenced) {
+		return r, false
+	}
+	return report{Epoch: uint32(oldest), absence: fmt.Errorf("WAL objects are kept for log.quarantine.ms: %w", cause)}, true
 }
 
 var errNoLeader = errors.New("the partition has no leader, so no replica is known to be complete")
@@ -121,6 +165,11 @@ var errNoLeader = errors.New("the partition has no leader, so no replica is know
 // gather returns the report with the oldest epoch. It fails unless every diskless replica of the image is accounted for.
 func (c *Collector) gather(ctx context.Context, image *controller.Image) (report, error) {
 	digests := map[int32]uint64{}
+	for b := range image.Brokers() {
+		if b.Active() {
+			digests[b.ID] = 0
+		}
+	}
 	err := eachPartition(image, func(id kafkaproto.TopicPartition, t *controller.Topic, p *controller.Partition) error {
 		if p.Leader == controller.NoLeader {
 			return &ReplicaError{Replica{t.Name, int32(p.ID), p.Replicas[0]}, errNoLeader.Error()}
@@ -139,18 +188,9 @@ func (c *Collector) gather(ctx context.Context, image *controller.Image) (report
 	requests.SetLimit(concurrency)
 	for broker, digest := range digests {
 		requests.Go(func() error {
-			r, err := c.request(ctx, broker)
-			if err == nil && r.Error != "" {
-				return &ReplicaError{r.Holder, r.Error}
-			}
-			if err == nil && r.Digest != digest {
-				err = errors.New("its replicas or their leaders differ from the metadata")
-			}
+			r, err := c.checkedReport(ctx, image, broker, digest)
 			if err != nil {
-				return fmt.Errorf("broker %d has not reported which WAL objects it needs: %w", broker, err)
-			}
-			if err := c.checkSameStore(ctx, image, r.LastUpload); err != nil {
-				return fmt.Errorf("broker %d may use another store than broker %d, which cannot read its last upload: %w", broker, c.o.NodeID, err)
+				return err
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -162,6 +202,30 @@ func (c *Collector) gather(ctx context.Context, image *controller.Image) (report
 	}
 	err = requests.Wait()
 	return oldest, err
+}
+
+func (c *Collector) checkedReport(ctx context.Context, image *controller.Image, broker int32, digest uint64) (report, error) {
+	unreported := func(cause error) error {
+		return fmt.Errorf("broker %d has not reported which WAL objects it needs: %w", broker, cause)
+	}
+	r, err := c.request(ctx, broker)
+	switch {
+	case err != nil:
+		if absent, ok := c.absentReport(image, broker, unreported(err)); ok {
+			return absent, nil
+		}
+		return r, unreported(err)
+	case r.Error != "" && r.Holder.Topic != "":
+		return r, &ReplicaError{r.Holder, r.Error}
+	case r.Error != "":
+		return r, unreported(errors.New(r.Error))
+	case r.Digest != digest:
+		return r, unreported(errors.New("its replicas or their leaders differ from the metadata"))
+	}
+	if err := c.checkSameStore(ctx, image, r.LastUpload); err != nil {
+		return r, fmt.Errorf("broker %d may use another store than broker %d, which cannot read its last upload: %w", broker, c.o.NodeID, err)
+	}
+	return r, nil
 }
 
 // checkSameStore looks for another broker's object, if that is too recent to have been deleted.

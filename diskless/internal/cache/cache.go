@@ -9,7 +9,9 @@ import (
 	"container/list"
 	"errors"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -82,6 +84,13 @@ func (c *Cache[K]) Has(key K) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.entries[key] != nil
+}
+
+// Keys returns the keys of all cached objects.
+func (c *Cache[K]) Keys() []K {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.entries))
 }
 
 // Read fills p from a position in an object, and returns false if the object is not cached. The range must exist.
