@@ -99,6 +99,9 @@ func (c *Catalog) planTier(ctx context.Context, l timeline.Lineage, id kafkaprot
 	if err == nil {
 		objects, err = m.LoadObjects(l.Reader(ctx, c.store))
 	}
+	if err == nil && !pinned {
+		m.Dropped, err = carrier.LoadDropped(ctx, c.store, l, m)
+	}
 	if unreadable(err) {
 		h.missing(id, h.start, h.begin)
 		return nil

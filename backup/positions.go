@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 )
 
 // idlePieceInterval is how long a log without news has no piece. So the last hour of rounds tells of every log how far the store has it.
@@ -55,43 +56,20 @@ func (w *Writer) checkLast(ctx context.Context) error {
 	if w.metadataAt != 0 && w.metadataAt == w.last {
 		names = append(slices.Clip(names), w.root+metadataFolder+timeName(w.metadataAt))
 	}
-	for _, name := range names {
+	err := objstore.Each(ctx, slices.Values(names), func(ctx context.Context, name string) error {
 		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
-		if unreadable(err) {
-			w.startOver(fmt.Errorf("the store has lost the previous backup round; starting a full backup: %w", err))
-			return nil
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// oldestCheckInterval is how often checkOldest sends its one request.
-const oldestCheckInterval = 5 * time.Minute
-
-// checkOldest forgets all positions if the store lacks the oldest round that they build on, which a lifecycle rule or a cleanup deletes first.
-// Otherwise no restore point would be complete until the next periodic full copy. Only Verify finds the loss of a part of it, or of a later round.
-func (w *Writer) checkOldest(ctx context.Context, at kafkaproto.Timestamp) error {
-	if len(w.at) == 0 || at-w.oldestCheckedAt < millis(oldestCheckInterval) {
+		return err
+	})
+	if unreadable(err) {
+		w.startOver(fmt.Errorf("the store has lost the previous backup round; starting a full backup: %w", err))
 		return nil
 	}
-	w.oldestCheckedAt = at
-	oldest := at
-	for _, pos := range w.at {
-		oldest = min(oldest, pos.whole)
-	}
-	for _, err := range w.o.Store.List(ctx, w.root+dataFolder+timeName(oldest)) {
-		return err
-	}
-	w.startOver(fmt.Errorf("the store has lost the backup round of %s; starting a full backup: remove any lifecycle rule that deletes objects",
-		timeOf(oldest).Format(time.RFC3339)))
-	return nil
+	return err
 }
 
 func (w *Writer) startOver(cause error) {
 	w.failed(cause)
-	*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1}
+	*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1, audits: w.audits}
 }
 
 // findLast looks for the node's last round before its start. The next one names it, so that Verify can tell if it is gone.
@@ -154,7 +132,8 @@ func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunk
 		}
 		if generation == l.Generation && epoch >= 0 && p.Next <= l.End && l.p.EpochBelow(p.Next) == epoch {
 			// told is 0, so the log gets a piece in this round: see history.current.
-			w.at[id] = position{epoch: l.Epoch, generation: generation, next: p.Next, tiered: p.Tiered, seen: p.at, whole: p.Since}
+			w.at[id] = position{epoch: l.Epoch, generation: generation, next: p.Next, tiered: p.Tiered, seen: p.at, whole: p.Since, inherited: p.at}
+			w.audits.expect(roundID{p.at, p.node})
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 )
 
 // sweepInterval is how often the active controller deletes expired rounds.
@@ -32,12 +33,17 @@ func (w *Writer) sweep(ctx context.Context) error {
 	}
 	c.dropIncomplete()
 	oldest, err := w.oldestNeeded(ctx, c, expired)
-	for i := 0; err == nil && i < len(chunks) && chunks[i].at < oldest; i++ {
-		err = w.o.Store.Delete(ctx, chunks[i].name)
+	if err != nil {
+		return err
 	}
-	for i := 0; err == nil && i < len(c.metadata) && c.metadata[i] < oldest; i++ {
-		err = w.o.Store.Delete(ctx, w.root+metadataFolder+timeName(c.metadata[i]))
+	var names []string
+	for i := 0; i < len(chunks) && chunks[i].at < oldest; i++ {
+		names = append(names, chunks[i].name)
 	}
+	for i := 0; i < len(c.metadata) && c.metadata[i] < oldest; i++ {
+		names = append(names, w.root+metadataFolder+timeName(c.metadata[i]))
+	}
+	err = objstore.Each(ctx, slices.Values(names), w.o.Store.Delete)
 	if err == nil {
 		w.sweptAt = now
 	}

@@ -47,6 +47,8 @@ type Events struct {
 	RestorePoint func(at time.Time, cause string)
 	// Restorable: the store has the rounds of all brokers for at. The time of RestorePoint is only an upper bound.
 	Restorable func(at time.Time)
+	// Lost: the store has lost an object that the restore point at needs. Later points may need it too, up to the next round.
+	Lost func(at time.Time)
 }
 
 // Writer puts the rounds of one node.
@@ -67,7 +69,7 @@ type Writer struct {
 	metadataAt kafkaproto.Timestamp
 	sweptAt    time.Time
 
-	oldestCheckedAt kafkaproto.Timestamp
+	audits auditor
 }
 
 // position is up to where the store has a log.
@@ -77,6 +79,8 @@ type position struct {
 	seen  kafkaproto.Timestamp // of the last round in which next was the high watermark
 	whole kafkaproto.Timestamp // when the log was last put from its beginning
 	told  kafkaproto.Timestamp // of the last round with a piece of it
+
+	inherited kafkaproto.Timestamp // up to this round, other nodes may have written its pieces
 
 	generation         uint64
 	start, tiered, cut kafkaproto.Offset // of that piece
@@ -98,6 +102,7 @@ func (w *Writer) Run(ctx context.Context) {
 	if f := w.o.Events.Started; f != nil {
 		f(w.o.Env.Clock.Now())
 	}
+	defer w.audits.wait()
 	var took time.Duration
 	for {
 		next := w.next(w.o.Env.Clock.Now(), took)
@@ -159,9 +164,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	if err := w.checkLast(ctx); err != nil {
 		return err
 	}
-	if err := w.checkOldest(ctx, at); err != nil {
-		return err
-	}
+	w.applyAudit()
 	if err := w.findLast(ctx, at); err != nil {
 		return err
 	}
@@ -199,6 +202,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	w.lastHash = r.hash
 	w.lastBytes = r.bytes
 	w.written = r.names
+	w.startAudit(ctx)
 	if r.failures != nil {
 		return r.failures
 	}

@@ -10,11 +10,13 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
 )
 
@@ -88,23 +90,30 @@ type Collected struct {
 func Collect(ctx context.Context, s *objstore.Store, retired timeline.Descriptor, progress func(bytes int64)) (c Collected, err error) {
 	var descendants []*references
 	prefix := retired.Root() + "/"
+	first := true
+	deletions := objstore.NewTransfers(ctx, 0)
 	for o, err := range s.List(ctx, prefix) {
-		if err == nil && c == (Collected{}) {
+		if err == nil && first {
 			descendants, err = descendantsOf(ctx, s, retired)
+			first = false
 		}
-		if err != nil {
-			return c, err
+		deletions.Fail(err)
+		if deletions.Err() != nil {
+			break
 		}
 		name := strings.TrimPrefix(o.Name, prefix)
 		if slices.ContainsFunc(descendants, func(r *references) bool { return r.needs(name) }) {
 			c.Kept++
 			continue
 		}
-		if err := s.Delete(ctx, o.Name); err != nil {
-			return c, err
-		}
-		c.Deleted++
-		progress(o.Size)
+		deletions.GoInOrder(0, func(ctx context.Context) error { return s.Delete(ctx, o.Name) }, func() error {
+			c.Deleted++
+			progress(o.Size)
+			return nil
+		})
+	}
+	if err := deletions.Wait(); err != nil {
+		return c, err
 	}
 	return c, s.Delete(ctx, timeline.BackupsFolder+retired.Root())
 }
@@ -114,6 +123,7 @@ type references struct {
 	topics  map[string]bool // timeline.Descriptor.Tiered
 	logs    map[string]bool // prefixes that have a manifest
 	objects map[string]bool
+	adding  sync.Mutex
 
 	inheritsManifests bool
 	walFrom           *uint32 // timeline.Descriptor.InheritsWALFrom
@@ -164,10 +174,14 @@ func descendantsOf(ctx context.Context, s *objstore.Store, ancestor timeline.Des
 		for _, topic := range d.Tiered {
 			r.topics[topic] = true
 		}
-		for _, prefix := range prefixes {
+		err = objstore.Each(ctx, slices.Values(prefixes), func(ctx context.Context, prefix string) error {
 			if err := r.add(ctx, s, d.Lineage(), prefix); err != nil {
-				return nil, fmt.Errorf("%s/%s%s: %w", root, prefix, tier.ManifestName, err)
+				return fmt.Errorf("%s/%s%s: %w", root, prefix, tier.ManifestName, err)
 			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
 		}
 		all = append(all, r)
 	}
@@ -183,6 +197,12 @@ func (r *references) add(ctx context.Context, s *objstore.Store, l timeline.Line
 	if err != nil {
 		return err
 	}
+	dropped, err := carrier.LoadDropped(ctx, s, l, m)
+	if err != nil {
+		return err
+	}
+	r.adding.Lock()
+	defer r.adding.Unlock()
 	r.logs[prefix] = true
 	for _, o := range objects {
 		r.objects[prefix+o.Name.String()] = true
@@ -190,7 +210,7 @@ func (r *references) add(ctx context.Context, s *objstore.Store, l timeline.Line
 	for _, p := range m.Pages {
 		r.objects[prefix+p.Name.String()] = true
 	}
-	for _, d := range m.Dropped {
+	for _, d := range dropped {
 		r.objects[prefix+d.Name.String()] = true
 	}
 	return nil

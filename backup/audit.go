@@ -1,0 +1,316 @@
+package backup
+
+// Each restore point builds on up to a day of rounds, so one lost object spoils all later points. Every node therefore compares the rounds
+// that its positions build on with a listing, and copies the affected logs again. The active controller also examines the rounds of older
+// restore points, which it can only report.
+//
+// A listing shows a missing chunk by its sequence number. A missing round leaves a gap in time, as does one that a busy or stopped node has
+// left out. The head of the round after a gap tells them apart, because it names its predecessor.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+)
+
+const (
+	// The pause between audits grows with the listing, so that a node sends at most one list request per roundsPerListPage.
+	minRoundsPerAudit = 6
+	roundsPerListPage = 3
+	listPageObjects   = 1000
+	// retainedAuditInterval is how often the active controller audits the rounds of all restore points.
+	retainedAuditInterval = time.Hour
+)
+
+type roundID struct {
+	at   kafkaproto.Timestamp
+	node int32
+}
+
+// lostRound is a round that the store lacks, or lacks a part of. The node's other rounds since after may be lost too.
+type lostRound struct {
+	roundID
+	after kafkaproto.Timestamp
+}
+
+// auditor is a Writer's state between audits. An audit runs in the background, so that a long listing delays no round.
+type auditor struct {
+	running        *audit
+	next, nextFull kafkaproto.Timestamp
+	expected       map[roundID]bool // rounds that were complete, and whose loss may leave no gap before a later round
+	linked         map[roundID]bool // rounds whose predecessor is in expected
+	reported       map[roundID]bool
+}
+
+// audit is one comparison. Its goroutine owns it until done is closed.
+type audit struct {
+	catalog          *Catalog
+	interval         kafkaproto.Timestamp
+	from, needed, to kafkaproto.Timestamp // it lists [from, to], and the writer builds on the rounds from needed on
+	expected, linked map[roundID]bool
+	singles          []string // further objects that a restore needs
+	lastChunk        string   // of the round at to
+
+	done        chan struct{}
+	lost        []lostRound
+	lacksSingle bool
+	objects     int // from needed on
+	err         error
+}
+
+// base returns the oldest round that a position builds on.
+func (p position) base() kafkaproto.Timestamp { return min(p.whole, cmp.Or(p.pinnedAt, p.whole)) }
+
+func (a *auditor) expect(r roundID) {
+	if a.expected == nil {
+		a.expected = map[roundID]bool{}
+	}
+	a.expected[r] = true
+}
+
+// startAudit starts an audit up to the last round, if one is due.
+func (w *Writer) startAudit(ctx context.Context) {
+	s := &w.audits
+	if s.running != nil || w.last < s.next {
+		return
+	}
+	a := &audit{
+		catalog: newCatalog(w.o.Store, w.root, w.o.Key), interval: millis(w.o.Interval), needed: w.last, to: w.last,
+		expected: map[roundID]bool{}, linked: map[roundID]bool{}, lastChunk: w.written[len(w.written)-1], done: make(chan struct{}),
+	}
+	for _, pos := range w.at {
+		a.needed = min(a.needed, pos.base())
+	}
+	a.from = a.needed
+	retained := min(a.needed, max(w.last-millis(w.o.Keep), 0))
+	if w.digest != "" { // this node has backed up the current metadata
+		a.singles = []string{clustersFolder + w.root, w.root + metadataFolder + timeName(w.metadataAt)}
+		if w.last >= s.nextFull {
+			a.from = retained
+			s.nextFull = w.last + millis(retainedAuditInterval)
+		}
+	}
+	for _, rounds := range []map[roundID]bool{s.expected, s.linked, s.reported} {
+		maps.DeleteFunc(rounds, func(r roundID, _ bool) bool { return r.at < retained })
+	}
+	maps.Copy(a.expected, s.expected)
+	maps.Copy(a.linked, s.linked)
+	s.running = a
+	go func() {
+		defer close(a.done)
+		a.err = a.run(ctx)
+	}()
+}
+
+// wait waits for the running audit, whose context has ended.
+func (a *auditor) wait() {
+	if a.running != nil {
+		<-a.running.done
+	}
+}
+
+func (a *audit) run(ctx context.Context) error {
+	c := a.catalog
+	for _, name := range a.singles {
+		_, err := c.get(ctx, name, 1)
+		if err != nil && !unreadable(err) {
+			return err
+		}
+		a.lacksSingle = a.lacksSingle || err != nil
+	}
+	for _, prefix := range a.prefixes() {
+		if err := a.list(ctx, c, prefix); err != nil {
+			return err
+		}
+	}
+	c.dropIncomplete()
+	for _, at := range c.times {
+		if at >= a.needed {
+			a.objects += len(c.at(at))
+		}
+	}
+	if err := a.followGaps(ctx); err != nil {
+		return err
+	}
+	if err := a.findLost(ctx); err != nil || len(a.lost) == 0 && !a.lacksSingle && c.rounds[a.needed] != nil {
+		return err
+	}
+	_, err := c.get(ctx, a.lastChunk, 1) // without that, the store may only be unmounted; checkLast handles both cases
+	return err
+}
+
+// prefixes divides the audited time into prefixes of names, of about a day each. Only S3 can begin a listing at any name.
+func (a *audit) prefixes() (out []string) {
+	const step, digits = 100_000_000, 8
+	if a.to-a.from > 2*step {
+		return []string{""}
+	}
+	for t := a.from - a.from%step; t <= a.to; t += step {
+		name := timeName(t)
+		out = append(out, name[:len(name)-digits])
+	}
+	return out
+}
+
+// list adds the readable chunks of the audited time that have a prefix to a catalog.
+func (a *audit) list(ctx context.Context, c *Catalog, prefix string) error {
+	for o, err := range c.store.ListAfter(ctx, c.root+dataFolder+prefix, c.root+dataFolder+timeName(a.from)) {
+		if err != nil {
+			return err
+		}
+		if id, ok := parseChunk(c.root, o); ok && id.at <= a.to && !o.Archived && o.Size > 0 {
+			c.add(o)
+		}
+	}
+	return nil
+}
+
+// findLost lists each missing round once more, because another node may have completed it during the first listing.
+func (a *audit) findLost(ctx context.Context) error {
+	c := a.catalog
+	listings := objstore.NewTransfers(ctx, 0)
+	for r := range a.expected {
+		swept := r.at < a.needed && (len(c.times) == 0 || r.at < c.times[0]) // under a shorter retention
+		if r.at < a.from || r.at > a.to || swept || c.hasRound(r) {
+			continue
+		}
+		again := newCatalog(c.store, c.root, c.key)
+		listings.GoInOrder(0, func(ctx context.Context) error { return a.list(ctx, again, timeName(r.at)) }, func() error {
+			again.dropIncomplete()
+			if !again.hasRound(r) {
+				a.lost = append(a.lost, lostRound{r, c.roundBefore(r)})
+			}
+			return nil
+		})
+	}
+	return listings.Wait()
+}
+
+// followGaps adds to a.expected the rounds that lack a chunk, the predecessors of the rounds after gaps, and each node's last round.
+func (a *audit) followGaps(ctx context.Context) error {
+	c := a.catalog
+	last := map[int32]kafkaproto.Timestamp{}
+	heads := objstore.NewTransfers(ctx, 0)
+	for _, at := range c.times {
+		for node, chunks := range c.rounds[at].nodes {
+			r := roundID{at, node}
+			if !c.hasRound(r) {
+				a.expected[r] = true
+			}
+			follows := at-last[node] <= a.interval
+			last[node] = at
+			if follows || a.linked[r] {
+				continue
+			}
+			var head []byte
+			heads.GoInOrder(0, func(ctx context.Context) (err error) {
+				head, err = c.get(ctx, chunks[0].name, int64(previousAt+8))
+				return err
+			}, func() error {
+				if len(head) == previousAt+8 && previousOf(head) != 0 {
+					a.expected[roundID{previousOf(head), node}] = true
+				}
+				a.linked[r] = true
+				return nil
+			})
+		}
+	}
+	for node, at := range last {
+		if at < a.to-a.interval { // otherwise its next round names it, or the next audit finds it here
+			a.expected[roundID{at, node}] = true
+		}
+	}
+	return heads.Wait()
+}
+
+// hasRound reports whether all chunks of a round are listed.
+func (c *Catalog) hasRound(r roundID) bool {
+	if c.rounds[r.at] == nil {
+		return false
+	}
+	chunks := c.rounds[r.at].nodes[r.node]
+	return len(chunks) > 0 && chunks[len(chunks)-1].seq < len(chunks)
+}
+
+// roundBefore returns the time of the node's preceding complete round, or 0.
+func (c *Catalog) roundBefore(r roundID) kafkaproto.Timestamp {
+	n, _ := slices.BinarySearch(c.times, r.at)
+	for _, at := range slices.Backward(c.times[:n]) {
+		if c.hasRound(roundID{at, r.node}) {
+			return at
+		}
+	}
+	return 0
+}
+
+// applyAudit makes the next round repair what a finished audit has found.
+func (w *Writer) applyAudit() {
+	s := &w.audits
+	a := s.running
+	if a == nil {
+		return
+	}
+	select {
+	case <-a.done:
+	default:
+		return
+	}
+	s.running = nil
+	s.next = a.to + a.interval*kafkaproto.Timestamp(max(minRoundsPerAudit, roundsPerListPage*(a.objects/listPageObjects+1)))
+	if a.err != nil {
+		if !errors.Is(a.err, context.Canceled) {
+			w.failed(fmt.Errorf("audit of the backup: %w", a.err))
+		}
+		return
+	}
+	maps.Copy(a.expected, s.expected)
+	s.expected = a.expected
+	s.linked = a.linked
+	if a.lacksSingle {
+		w.known = false
+		w.metadataAt = 0
+		w.reportLost(roundID{a.to, w.o.NodeID}, errors.New("the store has lost the backup's metadata or marker; writing it again"))
+	}
+	for _, r := range a.lost {
+		w.reportLost(r.roundID, fmt.Errorf("the store has lost the backup round of node %d at %s; copying the affected partitions again: "+
+			"remove any lifecycle rule that deletes objects", r.node, timeOf(r.at).Format(time.RFC3339)))
+	}
+	for id, pos := range w.at {
+		if a.spoils(pos, w.o.NodeID) {
+			pos.next = kafkaproto.NoOffset // no log continues from there
+			w.at[id] = pos
+		}
+	}
+}
+
+// spoils reports whether a position of the node self may build on a lost round.
+func (a *audit) spoils(pos position, self int32) bool {
+	base := pos.base()
+	if base >= a.from && base <= a.to && a.catalog.rounds[base] == nil {
+		return true
+	}
+	return slices.ContainsFunc(a.lost, func(r lostRound) bool { return r.at >= base && (r.node == self || r.after < pos.inherited) })
+}
+
+// reportLost reports each loss once.
+func (w *Writer) reportLost(r roundID, err error) {
+	s := &w.audits
+	if s.reported[r] {
+		return
+	}
+	if s.reported == nil {
+		s.reported = map[roundID]bool{}
+	}
+	s.reported[r] = true
+	w.failed(err)
+	if f := w.o.Events.Lost; f != nil {
+		f(timeOf(r.at))
+	}
+}
