@@ -5,6 +5,10 @@ import (
 	"time"
 )
 
+var backupObjectsLost = &Check{"backup_objects_lost", Warning, "The object store has lost parts of the backup",
+	"Find what deletes objects, such as a lifecycle rule. The brokers copy their records again, but some earlier restore points stay incomplete: " +
+		"run `streambus backup verify`", ""}
+
 // RestorePoint describes the newest time to which the whole cluster can be restored.
 type RestorePoint struct {
 	AgeMs    int64 `json:"ageMs"`
@@ -23,6 +27,9 @@ func (fs *findings) checkRestorePoints(c *Cluster) {
 		n := &c.Nodes[i]
 		if n.Backup == nil && n.State == NodeUp && !n.stalled() && (n.Broker || n.Voter) {
 			fs.add(restorePointLate, n.object(), "backup.enable is not set, but a restore point needs every broker and the active controller")
+		}
+		if b := n.Backup; b != nil && !b.LostFrom.IsZero() {
+			fs.add(backupObjectsLost, n.object(), "restore points from %s until the repair may be incomplete", b.LostFrom.Format(time.RFC3339))
 		}
 		if b := n.Backup; b != nil && b.RestorePoint != nil && b.RestorePoint.AgeMs > oldest.AgeMs {
 			oldest = *b.RestorePoint

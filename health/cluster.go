@@ -159,6 +159,8 @@ type NodeStatus struct {
 
 // ObjectStores is the state of a node's writes to object stores.
 type ObjectStores struct {
+	// Faults lists partitions whose leader cannot use the store.
+	Faults []PartitionIssue `json:"faults,omitempty"`
 	// TimelineConflict says why the node may not write to the object store.
 	TimelineConflict string         `json:"timelineConflict,omitempty"`
 	IcebergTables    []IcebergTable `json:"icebergTables,omitempty"`
@@ -246,6 +248,8 @@ type Backup struct {
 	LastSuccess time.Time `json:"lastSuccess,omitzero"`
 	AgeMs       int64     `json:"ageMs"` // since LastSuccess, or else since the node started
 	Error       string    `json:"error,omitempty"`
+	// LostFrom is the oldest restore point that needs an object whose loss the node has noticed within the last day.
+	LostFrom time.Time `json:"lostFrom,omitzero"`
 	// RestorePoint is set on the nodes that watch the whole backup.
 	RestorePoint *RestorePoint `json:"restorePoint,omitempty"`
 }

@@ -32,6 +32,9 @@ func (n *Node) runBackups() {
 		MemoryBytes: n.settings.budget.memory.Backup(),
 		Events:      n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 	}
+	if end := quarantineEnd(c, n.quorum.Image()); end.After(o.DeleteFrom) {
+		o.DeleteFrom = end
+	}
 	n.running.Go(func() { backup.WatchRestorePoints(n.ctx, o) })
 	backup.NewWriter(o).Run(n.ctx)
 }

@@ -57,7 +57,7 @@ func (n *Node) startDisklessCollector() {
 		Dial: func(node int32, timeout time.Duration) (net.Conn, error) {
 			return n.quorum.CallBroker(node, extension.DisklessReport.Name, timeout)
 		},
-		Interval: c.Duration("diskless.gc.interval.ms"), DeleteDelay: c.Duration("remote.log.delete.delay.ms"),
+		Interval: c.Duration("diskless.gc.interval.ms"), DeleteDelay: c.Duration("remote.log.delete.delay.ms"), Quarantine: c.Duration("log.quarantine.ms"),
 		DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)), Failed: func(err error) { n.metrics.Retrying("diskless_gc", err) },
 	}
 	if n.stores.diskless != nil {

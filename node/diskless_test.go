@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -297,6 +298,7 @@ func startWithLostObject(t *testing.T) *zones {
 	z := startZones(t, nil)
 	producer := z.via(3)
 	z.produce(producer, 0, 1)
+	z.nodes[3].stores.diskless.Evict(math.MaxUint32) // else it would upload the object again
 	for _, name := range z.walObjects() {
 		z.check(os.Remove(name))
 	}

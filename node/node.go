@@ -411,6 +411,9 @@ func (n *Node) serve(ctx context.Context) error {
 	schemas := n.startRegistry()
 	n.stores.iceberg = n.startIceberg()
 	n.startDisklessCollector()
+	if n.stores.remoteLogs != nil {
+		n.running.Go(n.protectQuarantined)
+	}
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.layout.Metadata.Directory.ClusterID, ForkTimeline: n.stores.forkTimeline,
 		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.markerSender, ShareState: n.groups.state, Deliveries: n.groups.deliveries,

@@ -127,6 +127,11 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 		Limits: storeLimits(c), EvenRate: int64(uploadReadRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(c), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
+		Quarantine: c.Duration("log.quarantine.ms"), KeepUntil: func() time.Time { return quarantineEnd(c, n.quorum.Image()) },
+		AuditInterval: c.Duration("remote.log.audit.interval.ms"),
+		PageDropped: func() bool {
+			return n.quorum.Image().Features()[controller.StreambusVersion] >= controller.KeepsObjectsLevel
+		},
 		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check, Resolver: n.stores.diskless,
 		ChunkMemoryBytes: n.settings.budget.memory.TierChunks(),
 	})

@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/backup"
@@ -13,6 +15,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
@@ -137,6 +140,37 @@ func deletePause(c *config.Config) time.Duration {
 	return min(c.Duration("remote.log.delete.delay.ms"), maxDeletePause)
 }
 
+// quarantineEnd returns the time until which no dropped object is deleted, because the metadata has gone back in time.
+func quarantineEnd(c *config.Config, image *controller.Image) time.Time {
+	at := controller.RewindsOf(image).Metadata
+	if at == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(at)).Add(c.Duration("log.quarantine.ms"))
+}
+
+// protectQuarantined keeps sweepStore from deleting the tiered objects of this broker's quarantined logs, until the node stops.
+func (n *Node) protectQuarantined() {
+	for pause := time.Minute; env.Sleep(n.ctx, n.o.Env.Clock, pause); {
+		topics := map[kafkaproto.TopicID]bool{}
+		for _, d := range n.partitionDirs() {
+			if d.Failed() != nil {
+				continue
+			}
+			for _, l := range log.QuarantinedLogs(d.Engine) {
+				if _, tiered := log.Carry(l).Tiered(); tiered {
+					topics[l.ID().Topic] = true
+				}
+			}
+		}
+		pause = sweepInterval
+		if err := n.stores.remoteLogs.Protect(n.ctx, slices.Collect(maps.Keys(topics))); err != nil && n.ctx.Err() == nil {
+			n.metrics.Retrying("tiered_storage", err)
+			pause = time.Minute
+		}
+	}
+}
+
 // maintainStore starts two tasks of the active controller: updating the heartbeat in the timeline's descriptor, and
 // sweepStore.
 func (n *Node) maintainStore() {
@@ -198,6 +232,9 @@ func (n *Node) sweepStore() error {
 	for _, id := range retired {
 		n.log.Info("retired an inactive ancestor timeline", "timeline", id)
 	}
-	o := carrier.Options{Env: n.o.Env, Store: n.stores.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n.o.Config)}
+	o := carrier.Options{
+		Env: n.o.Env, Store: n.stores.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n.o.Config),
+		Quarantine: n.o.Config.Duration("log.quarantine.ms"), DeleteFrom: quarantineEnd(n.o.Config, image),
+	}
 	return errors.Join(err, carrier.Sweep(n.ctx, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
 }

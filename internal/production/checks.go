@@ -130,8 +130,9 @@ var checks = []Check{
 	},
 	{
 		Name: Backups, Title: "Backups", Manual: "backup.md",
-		Requirement: "Every node has backups enabled, there is a restore point since the last start of a broker, and no round or restore point is late.",
-		Why:         "Replication does not protect against a deleted topic, a faulty application or the loss of the whole cluster.",
+		Requirement: "Every node has backups enabled, there is a restore point since the last start of a broker, no round or restore point is late, " +
+			"and the store has lost no object.",
+		Why: "Replication does not protect against a deleted topic, a faulty application or the loss of the whole cluster.",
 		Fix: "Set `backup.enable=true` and `remote.log.storage.url` on all nodes, with the same `backup.key.file` and the same store, outside the cluster. " +
 			"If a round fails, the node's log has the cause.",
 	},

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -74,12 +75,14 @@ type Local struct {
 
 	progress progress
 
-	backupMu   sync.Mutex
-	backup     health.Backup
-	pointAt    time.Time // the time of the newest restore point; zero unless this node watches them
-	pointCause string
-	firstRound time.Time // see production.Node
-	restorable time.Time
+	backupMu    sync.Mutex
+	backup      health.Backup
+	pointAt     time.Time // the time of the newest restore point; zero unless this node watches them
+	pointCause  string
+	firstRound  time.Time // see production.Node
+	restorable  time.Time
+	lostFrom    time.Time // the oldest restore point that a recently noticed loss affects
+	lostNoticed time.Time
 }
 
 // newLocal returns a Local that reports "starting" until Attach, and "stopping" once ctx has ended.
@@ -119,6 +122,14 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		l.backupMu.Lock()
 		defer l.backupMu.Unlock()
 		l.restorable = at
+	}
+	events.Lost = func(at time.Time) {
+		l.backupMu.Lock()
+		defer l.backupMu.Unlock()
+		if !l.reportsLoss() || at.Before(l.lostFrom) {
+			l.lostFrom = at
+		}
+		l.lostNoticed = cmp.Or(l.backup.LastSuccess, l.started)
 	}
 	events.Failed = func(err error) {
 		next.Failed(err)
@@ -254,12 +265,23 @@ func (l *Local) collect() {
 	l.last.Store(&status)
 }
 
+// lossReportTime is how long rounds must succeed before health no longer reports a lost backup object.
+const lossReportTime = 24 * time.Hour
+
+// reportsLoss is called with backupMu held.
+func (l *Local) reportsLoss() bool {
+	return !l.lostNoticed.IsZero() && l.backup.LastSuccess.Sub(l.lostNoticed) < lossReportTime
+}
+
 func (l *Local) backupStatus(s *Sources) *health.Backup {
 	if !s.Config.Bool("backup.enable") {
 		return nil
 	}
 	l.backupMu.Lock()
 	b := l.backup
+	if l.reportsLoss() {
+		b.LostFrom = l.lostFrom.UTC()
+	}
 	l.backupMu.Unlock()
 	since := b.LastSuccess
 	if since.IsZero() {
@@ -338,6 +360,7 @@ func (s *Sources) addTiering(status *health.NodeStatus) {
 		}
 	}
 	status.Tiering = total
+	status.ObjectStores.Faults = s.storeFaults()
 }
 
 func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {

@@ -53,6 +53,7 @@ var failedByHealth = map[string]string{
 	"disk_failed":         production.DiskHeadroom,
 	"backup_late":         production.Backups,
 	"restore_point_late":  production.Backups,
+	"backup_objects_lost": production.Backups,
 	"timeline_conflict":   production.Backups,
 	"upgrade_unfinished":  production.FeatureLevels,
 }
@@ -82,6 +83,9 @@ func (in *productionInput) evaluate(mayDescribe func(topic string) bool) *produc
 		}
 	}
 	for _, f := range health.Evaluate(in.cluster, health.Options{}).Findings {
+		if f.Check == "tiered_data_unavailable" || f.Check == "diskless_unavailable" || f.Check == "store_unusable" { // their objects name topics
+			r.Fail(production.Backups, "records in the object store are unavailable: see %s in `streambus cluster health`", f.Check)
+		}
 		if check, ok := failedByHealth[f.Check]; ok {
 			for _, o := range f.Objects {
 				r.Fail(check, "%s", o)

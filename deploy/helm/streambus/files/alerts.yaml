@@ -269,7 +269,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Old WAL objects of diskless topics are not being deleted. Start or remove the broker that is named. For a partition, check that it has a leader, and for failing uploads and hanging transactions"
+          summary: "Old WAL objects of diskless topics are not being deleted. Start the broker that is named, or reassign its replicas. A quarantined log keeps WAL objects until it is deleted. For a partition, check that it has a leader, and for failing uploads and hanging transactions"
       - alert: StreambusIcebergCommitFailing
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"iceberg_commit_failing\"}) > 0"
         for: 10m

@@ -1,0 +1,26 @@
+package monitor
+
+import (
+	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/partition"
+)
+
+// maxStoreFaults limits the partitions that a node's status lists with one.
+const maxStoreFaults = 100
+
+var storeFaultDetails = map[partition.StoreFault]string{
+	partition.AwaitsStore: "the only in-sync replica accepts no writes until it has read the partition's manifest. Repair this node's access to the store, " +
+		"or stop the node and elect another replica with `streambus partition elect --type unclean`",
+	partition.LacksDiskless: "the log has diskless records, but the metadata has an ordinary topic. Set diskless.enable=true again",
+	partition.LacksTiering:  "the log has tiered records, but the topic is not tiered. Set remote.storage.enable=true again",
+}
+
+// storeFaults returns the partitions whose leader cannot use the object store, and the remedies.
+func (s *Sources) storeFaults() (issues []health.PartitionIssue) {
+	for _, p := range s.Partitions.Partitions() {
+		if fault := partition.StoreFaultOf(p); fault != partition.NoStoreFault && len(issues) < maxStoreFaults {
+			issues = append(issues, health.PartitionIssue{Topic: p.TopicName(), Partition: int32(p.ID().Partition), Detail: storeFaultDetails[fault]})
+		}
+	}
+	return issues
+}

@@ -1,0 +1,210 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+// startAlone returns zones with only node 1, which has backups and the diskless topic "other".
+func startAlone(t *testing.T, settings ...string) *zones {
+	z := &zones{gateways: gateways{t: t}, store: t.TempDir()}
+	z.settings = append([]string{
+		"remote.log.storage.system.enable=true", "remote.log.storage.url=file://" + z.store, "backup.enable=true", "backup.interval.ms=5000",
+		"log.retention.check.interval.ms=1000", "diskless.gc.interval.ms=1000", "remote.log.delete.delay.ms=1000",
+	}, settings...)
+	z.disks[1] = diskWith(t, oldSecret)
+	z.start(1)
+	z.admin = kadm.NewClient(client(t, z.nodes[1]))
+	z.createAlone("other", "diskless.enable", "true")
+	return z
+}
+
+func (z *zones) createAlone(name string, configs ...string) {
+	set := map[string]*string{}
+	for pair := range slices.Chunk(configs, 2) {
+		set[pair[0]] = &pair[1]
+	}
+	_, err := z.admin.CreateTopic(z.t.Context(), 1, 1, set, name)
+	z.check(err)
+}
+
+// saveMetadata returns a function that restarts node 1 with the current metadata.
+func (z *zones) saveMetadata() (restore func()) {
+	time.Sleep(11 * time.Second)
+	catalog, point := z.newestPoint()
+	return func() {
+		n := z.nodes[1]
+		stopNode(z.t, n)
+		z.check(z.disks[1].VFS().RemoveAll(n.raftDir()))
+		_, err := catalog.RestoreMetadata(point, backup.Target{Env: n.o.Env, NodeID: 1, Dirs: []string{filepath.Dir(n.raftDir())}}, false)
+		z.check(err)
+		z.start(1)
+		z.admin = kadm.NewClient(client(z.t, z.nodes[1]))
+	}
+}
+
+func TestRewindToBeforeASwitchKeepsWALObjects(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startAlone(t, "log.quarantine.ms=1000") // so that only the log protects them
+		z.createAlone("orders")
+		z.createAlone("plain")
+		z.produce(z.direct(), 0, 1)
+		restore := z.saveMetadata()
+		z.check(z.alter("diskless.enable", new("true")))
+		z.produce(z.direct(), 1, 3)
+		restore()
+		z.awaitFinding("store_unusable", "diskless.enable=true")
+		time.Sleep(time.Minute)
+		z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 3)
+		if leader(t, z.nodes[1], "plain", 0).HasReferences() {
+			t.Error("another topic without configs has references too")
+		}
+		z.check(z.alter("diskless.enable", new("true")))
+		z.awaitNoFinding("store_unusable")
+		z.tierAll()
+		z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 3)
+	})
+}
+
+func TestRewindKeepsTheObjectsOfQuarantinedLogs(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		// Without retention checks, the logs outlast the quarantine time, so only they protect their objects.
+		z := startAlone(t, "log.quarantine.ms=5000", "log.retention.check.interval.ms=3600000")
+		restoreEarly := z.saveMetadata()
+		z.createAlone("orders", "diskless.enable", "true", "internal.segment.bytes", "25000")
+		z.produce(z.direct(), 0, 3)
+		restoreLate := z.saveMetadata()
+		restoreEarly()
+		testwait.NoError(t, z.nodes[1].sweepStore)
+		marked := z.stored("log/*/gone")
+		time.Sleep(70 * time.Second)
+		if left := z.stored("log/*/gone"); len(marked) != 1 || len(left) != 0 {
+			t.Errorf("the sweep has marked %q, and %q are still marked", marked, left)
+		}
+		restoreLate()
+		z.expect(z.direct(kgo.ConsumeTopics("orders")), 0, 3)
+	})
+}
+
+func TestRewindKeepsWhatAnOlderRetentionDeletes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startAlone(t, "log.quarantine.ms=60000")
+		z.createAlone("orders", "diskless.enable", "true", "retention.ms", "5000")
+		restore := z.saveMetadata()
+		z.check(z.alter("retention.ms", new("-1")))
+		z.produce(z.direct(), 0, 3)
+		z.settings = append(z.settings, "backup.enable=false")
+		restore()
+		time.Sleep(45 * time.Second)
+		if got := z.salvage("orders"); !slices.Equal(got, []kafkaproto.Offset{0, 1, 2}) || len(z.walObjects()) < 3 {
+			t.Errorf("salvaged the offsets %v; %d WAL objects are left", got, len(z.walObjects()))
+		}
+		time.Sleep(50 * time.Second)
+		if left := append(z.walObjects(), z.stored(tieredObjects)...); len(left) > 0 {
+			t.Errorf("left after the quarantine: %q", left)
+		}
+	})
+}
+
+func (z *zones) salvage(name string) (offsets []kafkaproto.Offset) {
+	topic, _ := z.nodes[1].quorum.Image().Topic(name)
+	s, err := carrier.OpenSalvage(z.t.Context(), z.nodes[1].stores.store, carrier.SalvageOptions{Topic: topic.ID})
+	z.check(err)
+	_, err = s.Read(z.t.Context(), func(_ int32, r kafkaproto.Record) error {
+		offsets = append(offsets, r.Offset)
+		return nil
+	})
+	z.check(err)
+	return offsets
+}
+
+func TestRewindByAnUncleanLeaderWithoutTheStoreCanBeSalvaged(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		_, err := z.nodes[1].quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
+			Name: "pair", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{2, 3}}},
+			Configs: map[string]*string{"remote.storage.enable": new("true"), "min.insync.replicas": new("1"), "internal.segment.bytes": new("25000")},
+		}}})
+		z.check(err)
+		producer := func() *kgo.Client {
+			return client(t, z.nodes[1], kgo.DefaultProduceTopic("pair"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		}
+		z.produce(producer(), 0, 1)
+		stopNode(t, z.nodes[3])
+		z.produce(producer(), 1, 5)
+		time.Sleep(5 * time.Second)
+		stopNode(t, z.nodes[2])
+		z.start(3)
+		z.check(os.Rename(z.store, z.store+".unmounted"))
+		z.elect("pair", "unclean", 3)
+		z.produce(producer(), 1, 2)
+		z.check(os.Rename(z.store+".unmounted", z.store))
+		time.Sleep(time.Minute)
+		if got := z.salvage("pair"); !slices.Equal(got, []kafkaproto.Offset{1, 2, 3}) {
+			t.Errorf("salvaged the offsets %v", got)
+		}
+	})
+}
+
+func TestSoleLeaderWithoutTheStoreHasAFindingAndARemedy(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z, setMounted := startZonesWithMounts(t)
+		z.createOn("pair", 2, 3)
+		z.produce(z.producer("pair"), 0, 2)
+		setMounted(3, false)
+		stopNode(t, z.nodes[2])
+		z.start(2)
+		z.awaitFinding("store_unusable", "--type unclean")
+		stopNode(t, z.nodes[3])
+		if got := controller.RewindsOf(z.nodes[1].quorum.Image()); got != (controller.Rewinds{}) {
+			t.Errorf("after clean elections: %+v", got)
+		}
+		z.elect("pair", "unclean", 2)
+		z.produce(z.producer("pair"), 2, 3)
+		z.expect(z.direct(kgo.ConsumeTopics("pair")), 0, 3)
+		if controller.RewindsOf(z.nodes[1].quorum.Image()).DisklessLog == 0 {
+			t.Error("the unclean election has started no quarantine")
+		}
+	})
+}
+
+// The broker returns with references in an ordinary topic, as it would from a disk snapshot.
+func TestStoppedBrokerKeepsWALObjectsOnlyForTheQuarantineTime(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil, "log.quarantine.ms=30000")
+		z.createOn("pair", 1, 3) // stays diskless
+		z.produce(z.direct(), 0, 3)
+		stopNode(t, z.nodes[3])
+		z.check(z.alter("diskless.enable", new("false")))
+		z.check(z.alter("segment.ms", new("1")))
+		time.Sleep(25 * time.Second)
+		if len(z.walObjects()) < 3 {
+			t.Fatal("WAL objects were deleted early")
+		}
+		z.tierAll()
+		z.awaitOrdinary()
+		z.awaitFinding("diskless_gc_blocked", "broker 3")
+		z.start(3)
+		z.awaitPartition("orders", "broker 3 is in sync", func(p *controller.Partition) bool { return len(p.ISR) == 3 })
+		testwait.Until(t, "its references are gone", func() bool { return !leader(t, z.nodes[3], "orders", 0).HasReferences() })
+		p := leader(t, z.nodes[3], "orders", 0)
+		if l, _ := p.Dir().Engine.Log(p.ID()); l.Ends().Local != 3 {
+			t.Errorf("the ordinary log has references: %+v", l.Ends())
+		}
+		z.expect(z.direct(kgo.ConsumeTopics("orders"), kgo.Rack("zone3")), 0, 3)
+		z.awaitNoFinding("diskless_gc_blocked")
+	})
+}
