@@ -26,7 +26,7 @@ store directly, so the cluster need not be running. A timeline is one history of
 		Example: `  streambus backup list 's3://bucket/prefix?region=eu-west-1'
   streambus backup restore 's3://bucket/prefix?region=eu-west-1' --config server.properties`,
 	}
-	c.AddCommand(newBackupList(a), newBackupRestore(a), newBackupVerify(a), newBackupCopy(a), newBackupRetire(a))
+	c.AddCommand(newBackupList(a), newBackupRestore(a), newBackupVerify(a), newBackupCopy(a), newBackupRetire(a), newBackupSalvage(a))
 	group(c)
 	return c
 }

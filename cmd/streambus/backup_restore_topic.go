@@ -92,12 +92,8 @@ func (r *restoring) writeTopic(ctx context.Context, topic *backup.Topic, result 
 		return err
 	}
 	err = topic.Read(ctx, env.System(), dir, func(partition int32, rec kafkaproto.Record) error {
-		out := cli.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(int64(rec.Timestamp)), Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value)}
-		for _, h := range rec.Headers {
-			out.Headers = append(out.Headers, cli.CopiedHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
-		}
 		progress(int64(len(rec.Key) + len(rec.Value)))
-		return w.Write(ctx, out)
+		return w.Write(ctx, copyRecord(partition, rec))
 	})
 	if err = errors.Join(err, w.Close(ctx)); err != nil {
 		return fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", name, err)
@@ -105,6 +101,14 @@ func (r *restoring) writeTopic(ctx context.Context, topic *backup.Topic, result 
 	result.Records, result.Bytes = w.Written()
 	result.Gaps = append([]string{}, topic.Gaps...)
 	return nil
+}
+
+func copyRecord(partition int32, rec kafkaproto.Record) cli.CopiedRecord {
+	out := cli.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(int64(rec.Timestamp)), Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value)}
+	for _, h := range rec.Headers {
+		out.Headers = append(out.Headers, cli.CopiedHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+	}
+	return out
 }
 
 type restoredTopics []*restoredTopic

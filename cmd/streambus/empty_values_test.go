@@ -117,7 +117,7 @@ var clusterChanges = map[string]string{
 // otherChanges has the arguments of the other modifying commands. They need files, a registry or more nodes, so the test only checks
 // whether they would start.
 var otherChanges = map[string]string{
-	"backup copy": "from to", "backup restore": "url", "backup retire": "url timeline",
+	"backup copy": "from to", "backup restore": "url", "backup salvage": "url topic new", "backup retire": "url timeline",
 	"bench compare": "", "bench e2e": "", "bench groups": "", "bench produce": "", "bench sync-loop": "",
 	"cert create": "name", "cert create-ca": "",
 	"cluster add-voter": "1", "cluster drain": "1", "cluster recover": "", "cluster remove": "1", "cluster remove-voter": "1", "cluster undrain": "1",

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+func newBackupSalvage(a *app) *cobra.Command {
+	var o carrier.SalvageOptions
+	c := &cobra.Command{
+		Use:   "salvage URL TOPIC NEW",
+		Short: "Copy the tiered records that a topic has lost into a new topic",
+		Long: `Copies the tiered records that are no longer part of a topic, but still in the store: those that an unclean election has
+displaced, and those that were deleted recently, as by an older retention after a quorum recovery. It needs no backup.
+The new topic has the same partitions, new offsets and unlimited retention.`,
+		Example: "  streambus backup salvage 's3://bucket/prefix?region=eu-west-1' orders orders-lost --since 3h -b broker1:9092",
+		Args:    takes(3, 3),
+	}
+	a.cluster(c)
+	c.Flags().StringVar(&o.Cluster, "cluster", "", "the cluster's id, if the store has several")
+	c.Flags().StringVar(&o.Timeline, "timeline", "", "the timeline's id, if several have the topic")
+	since := c.Flags().String("since", "", "omit records that were deleted before this time: 2006-01-02T15:04:05Z, or a duration ago such as 3h")
+	replicas := c.Flags().Int16("replication-factor", 0, "the new topic's replication factor (default: the original's)")
+	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
+		store, err := openBackupStore(args[0])
+		if err == nil && *since != "" {
+			o.Since, err = cli.ParseTime(*since, time.Now())
+		}
+		if err != nil {
+			return nil, err
+		}
+		topics, err := cli.DescribeTopics(ctx, a.target(), args[1:2])
+		if err != nil {
+			return nil, err
+		}
+		topic := topics[0]
+		if o.Topic, err = kafkaproto.ParseTopicID(topic.ID); err != nil {
+			return nil, err
+		}
+		salvage, err := carrier.OpenSalvage(ctx, store, o)
+		if err != nil {
+			return nil, err
+		}
+		topic.ReplicationFactor = cmp.Or(int(*replicas), topic.ReplicationFactor)
+		return writeSalvage(ctx, a, salvage, topic, args[2])
+	})
+}
+
+func writeSalvage(ctx context.Context, a *app, salvage *carrier.Salvage, original cli.TopicDescription, name string) (cli.Printable, error) {
+	configs := map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+	w, err := cli.CreateAndFillReplicated(ctx, a.target(), name, len(original.Partitions), int16(original.ReplicationFactor), configs)
+	if err != nil {
+		return nil, err
+	}
+	bar := a.progress("B", 0)
+	defer bar.Done()
+	result := &salvagedTopic{Topic: original.Name, As: name}
+	result.DeletedObjects, err = salvage.Read(ctx, func(partition int32, rec kafkaproto.Record) error {
+		bar.Add(int64(len(rec.Key) + len(rec.Value)))
+		return w.Write(ctx, copyRecord(partition, rec))
+	})
+	if err = errors.Join(err, w.Close(ctx)); err != nil {
+		return nil, fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", name, err)
+	}
+	result.Records, result.Bytes = w.Written()
+	return result, nil
+}
+
+type salvagedTopic struct {
+	Topic          string `json:"topic"`
+	As             string `json:"as"`
+	Records        int64  `json:"records"`
+	Bytes          int64  `json:"bytes"`
+	DeletedObjects int    `json:"deletedObjects"`
+}
+
+// WriteTable prints one line.
+func (s *salvagedTopic) WriteTable(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "%d records (%s) of topic %s are copied to %s; %d objects were already deleted\n",
+		s.Records, cli.FormatBytes(s.Bytes), s.Topic, s.As, s.DeletedObjects)
+	return err
+}
