@@ -29,6 +29,7 @@ const minHeaderBytes = 8
 //
 // It returns false if the connection is draining or closed.
 func (c *conn) dispatch(f *frame) bool {
+	c.awaitResumed(f)
 	now := c.s.env.Clock.Now()
 	nanos := now.UnixNano()
 	idle := time.Duration(nanos - c.lastActive.Swap(nanos))

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -67,5 +68,18 @@ func (i *isolation) unlist(resp *kmsg.MetadataResponse) {
 	resp.Brokers = slices.DeleteFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == i.self })
 	if resp.ControllerID == i.self {
 		resp.ControllerID = resp.Brokers[0].NodeID
+	}
+}
+
+// awaitResumed delays a request while the broker cannot tell a pause of its own process from isolation (partition/resume.go).
+// Followers end that state, so the requests with which they connect and fetch do not wait.
+func (c *conn) awaitResumed(f *frame) {
+	if len(f.buf) < minHeaderBytes {
+		return
+	}
+	switch kmsg.Key(binary.BigEndian.Uint16(f.buf)) {
+	case kmsg.Fetch, kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate:
+	default:
+		c.s.partitions.AwaitResumed(c.ctx)
 	}
 }

@@ -37,7 +37,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerResult, error
 	// The previous incarnation has stopped, and other brokers may have stopped with it. Previous is nil only for a
 	// broker of an older release.
 	if known && c.Previous != nil {
-		d.sessions.suspectCommonFailure(old, d.now, d.sessionTimeout())
+		d.sessions.suspectCommonFailure(old, d.runningTime, d.sessionTimeout())
 	}
 	b := Broker{
 		ID: c.ID, Epoch: d.img.lastBrokerEpoch + 1, Incarnation: c.Incarnation, Rack: c.Rack,
@@ -117,7 +117,7 @@ func (d *decision) fenceBroker(c FenceBroker) error {
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
-	d.sessions.suspectCommonFailure(b, d.now, d.sessionTimeout())
+	d.sessions.suspectCommonFailure(b, d.runningTime, d.sessionTimeout())
 	delete(d.sessions, c.ID)
 	d.fence(b)
 	return nil
@@ -154,6 +154,9 @@ func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatResult, er
 		d.sessions.setWantsFenced(c.ID)
 		d.fence(b)
 	case !b.ShuttingDown:
+		if b.Fenced {
+			d.scheduleReturn()
+		}
 		if err := d.unfence(b); err != nil {
 			return BrokerHeartbeatResult{}, err
 		}

@@ -44,7 +44,7 @@ type election struct {
 	forced bool
 
 	// The controller's in-memory state, which is not replicated.
-	now        time.Time
+	now        time.Time // decision.runningTime
 	sessions   sessionTable
 	alive      map[int32]bool // brokers with an unexpired session (decision.alive)
 	liveness   map[int32]liveness
@@ -73,12 +73,12 @@ func (d *decision) election() election {
 	for b := range d.img.Brokers() {
 		activeBrokers[b.ID] = b.Active()
 		alive[b.ID] = d.alive(b)
-		livenessByBroker[b.ID] = d.sessions.liveness(b.ID, d.now, d.sessionTimeout())
+		livenessByBroker[b.ID] = d.sessions.liveness(b.ID, d.runningTime, d.sessionTimeout())
 	}
 	return election{
 		img: d.img, defaults: d.defaults, activeBrokers: activeBrokers, drained: d.img.avoidedLeaders(),
 		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
-		now:       d.now, sessions: d.sessions, alive: alive, liveness: livenessByBroker, reports: d.reports, departures: &d.departures,
+		now:       d.runningTime, sessions: d.sessions, alive: alive, liveness: livenessByBroker, reports: d.reports, departures: &d.departures,
 		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
 	}
 }

@@ -216,7 +216,7 @@ func (c ReportLogs) decide(d *decision) error {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return err
 	}
-	d.sessions.confirm(c.BrokerID, d.now)
+	d.sessions.confirm(c.BrokerID, d.runningTime)
 	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
 	if err := d.applyEmitted(); err != nil {
 		return err
@@ -234,7 +234,7 @@ func (c ReportLogs) decide(d *decision) error {
 		}
 		seen[l.ID] = true
 		waiting = append(waiting, l.ID)
-		d.reports.add(reportedLog{LogReport: l, broker: c.BrokerID, brokerEpoch: c.BrokerEpoch, since: d.now})
+		d.reports.add(reportedLog{LogReport: l, broker: c.BrokerID, brokerEpoch: c.BrokerEpoch, since: d.runningTime})
 		if len(UnprovenReplicas{d.img}.Of(l.ID.Topic, p)) == 0 {
 			continue
 		}
@@ -419,11 +419,11 @@ func (e election) trustedAlone(p *Partition, rules topicRules, broker int32) boo
 //   - A running broker has not reported yet, so its report should arrive soon. The wait ends after a session timeout,
 //     because brokers of older releases send no reports.
 func (c *logComparison) shouldWait(d *decision, e election) bool {
-	if len(c.missing) > 0 && !c.corroborated() && d.now.Sub(d.activeSince) < coldStartWait {
+	if len(c.missing) > 0 && !c.corroborated() && d.runningTime.Sub(d.activeSince) < coldStartWait {
 		return true
 	}
 	expected := func(r int32) bool { return e.running(r) && !e.offline(c.topic, c.partition, r) }
-	return d.now.Sub(c.lastJoined) < d.sessionTimeout() && slices.ContainsFunc(c.missing, expected)
+	return d.runningTime.Sub(c.lastJoined) < d.sessionTimeout() && slices.ContainsFunc(c.missing, expected)
 }
 
 // bestReplicas returns the replicas with the most complete log: one or more candidates with equal logs, or else one

@@ -15,6 +15,8 @@ type Input struct {
 	Ticket  machine.Ticket
 	Command Command
 	Timer   string
+	// Paused is the total time for which the process has been paused. It does not count towards any wait for a broker.
+	Paused time.Duration
 }
 
 // Machine holds the state of the active controller. That is the image on which it decides, which may be ahead of the
@@ -44,10 +46,10 @@ func (m *Machine) Image() *Image { return m.img }
 // Step does not change the image. The caller must pass the events to Replay before the next Step, or discard the
 // machine.
 func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
-	d := &decision{Machine: m, img: m.img, now: now, level: m.img.level()}
+	d := &decision{Machine: m, img: m.img, now: now, runningTime: now.Add(-in.Paused), level: m.img.level()}
 	if in.Command == nil {
 		switch in.Timer {
-		case rebalanceKey:
+		case rebalanceKey, returnKey:
 			d.rebalanceTimer()
 		case witnessKey:
 			d.emit(d.election().updateWitnesses()...)
@@ -103,6 +105,7 @@ type decision struct {
 	*Machine
 	img         *Image // the machine's image, plus the events that applyEmitted has applied
 	now         time.Time
+	runningTime time.Time // now without the pauses of this process; the clock of sessions, log reports and activeSince
 	events      []Event
 	applied     int // the number of events that are applied to img
 	timers      []machine.Timer

@@ -34,6 +34,7 @@ type script struct {
 	image   *Image // as another node replays it
 	index   uint64
 	now     time.Time
+	paused  time.Duration
 	timers  map[string]time.Time
 	ids     byte // the number of topic IDs generated
 }
@@ -53,6 +54,11 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	case "sleep": // time passes, and no timer fires
 		s.now = s.now.Add(duration(t, d.CmdArgs[0].Key))
 		return ""
+	case "pause": // of the controller's process
+		length := duration(t, d.CmdArgs[0].Key)
+		s.now = s.now.Add(length)
+		s.paused += length
+		return s.advance(t, "0s")
 	case "new-leader":
 		s.machine, s.timers = NewMachine(s.image, s.machine.defaults), map[string]time.Time{}
 		return s.step(t, TakeOver{})
@@ -83,7 +89,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 }
 
 func (s *script) step(t *testing.T, c Command) string {
-	return s.apply(t, s.machine.Step(s.now, Input{Ticket: 7, Command: c}))
+	return s.apply(t, s.machine.Step(s.now, Input{Ticket: 7, Command: c, Paused: s.paused}))
 }
 
 // apply prints a Step's result and applies it as the quorum does.
@@ -161,7 +167,7 @@ func (s *script) advance(t *testing.T, by string) string {
 			s.now = at
 		}
 		delete(s.timers, key)
-		out.WriteString(s.apply(t, s.machine.Step(s.now, Input{Timer: key})))
+		out.WriteString(s.apply(t, s.machine.Step(s.now, Input{Timer: key, Paused: s.paused})))
 	}
 	s.now = end
 	return out.String()

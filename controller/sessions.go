@@ -48,33 +48,33 @@ func (d Defaults) Session() time.Duration {
 
 // renewSession records a heartbeat, or a command that counts as one.
 func (d *decision) renewSession(id int32, epoch int64) {
-	d.sessions[id] = session{epoch: epoch, last: d.now, seen: true, confirmed: d.now}
-	d.setSessionTimer(d.now.Add(d.sessionTimeout()))
+	d.sessions[id] = session{epoch: epoch, last: d.runningTime, seen: true, confirmed: d.runningTime}
+	d.setSessionTimer(d.runningTime.Add(d.sessionTimeout()))
 }
 
-// setSessionTimer sets the timer unless it is already set. If it fires before any session has expired, sessionTimer
-// sets it again.
+// setSessionTimer sets the timer to a running time, unless it is already set. If it fires before any session has expired,
+// as after a pause, sessionTimer sets it again.
 func (d *decision) setSessionTimer(at time.Time) {
 	if !d.sessionTimerSet {
 		d.sessionTimerSet = true
-		d.timers = append(d.timers, machine.Timer{Key: sessionKey, At: at})
+		d.timers = append(d.timers, machine.Timer{Key: sessionKey, At: d.now.Add(at.Sub(d.runningTime))})
 	}
 }
 
 // alive reports whether this incarnation of the broker has contacted this controller within the session timeout.
 func (d *decision) alive(b *Broker) bool {
 	s, ok := d.sessions[b.ID]
-	return ok && s.seen && s.epoch == b.Epoch && d.now.Sub(s.last) < d.sessionTimeout()
+	return ok && s.seen && s.epoch == b.Epoch && d.runningTime.Sub(s.last) < d.sessionTimeout()
 }
 
 // takeOver gives each unfenced broker a full session in which to find the new controller, and starts the periodic
 // timers.
 func (d *decision) takeOver() error {
-	d.activeSince = d.now
+	d.activeSince = d.runningTime
 	for b := range d.img.Brokers() {
 		if !b.Fenced {
-			d.sessions[b.ID] = session{epoch: b.Epoch, last: d.now}
-			d.setSessionTimer(d.now.Add(d.sessionTimeout()))
+			d.sessions[b.ID] = session{epoch: b.Epoch, last: d.runningTime}
+			d.setSessionTimer(d.runningTime.Add(d.sessionTimeout()))
 		}
 	}
 	d.scheduleRebalance()
@@ -84,10 +84,6 @@ func (d *decision) takeOver() error {
 
 // sessionTimer fences the brokers whose sessions have expired, like Kafka's maybeFenceOneStaleBroker, but all in one
 // batch.
-//
-// If a session expired more than half a timeout ago, the timer itself is late: this process was paused or its host
-// suspended, and heartbeats may be waiting unread in its sockets. The broker then gets a new session instead of being
-// fenced.
 func (d *decision) sessionTimer() error {
 	d.sessionTimerSet = false
 	d.emit(d.election().updateWitnesses()...)
@@ -111,12 +107,7 @@ func (d *decision) sessionTimer() error {
 			delete(d.sessions, id)
 			continue
 		}
-		silence := d.now.Sub(s.last)
-		if silence >= timeout+timeout/2 {
-			s.last, silence = d.now, 0
-			d.sessions[id] = s
-		}
-		if silence >= timeout {
+		if d.runningTime.Sub(s.last) >= timeout {
 			delete(d.sessions, id)
 			d.fence(b)
 			if err := d.applyEmitted(); err != nil {

@@ -77,6 +77,8 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 		m.streamsHeartbeat(t, &in)
 	case TxnOffsetCommit:
 		m.commitTxnOffsets(t, &in)
+	case machine.Paused:
+		m.step.Paused += in.For
 	case TimerFired:
 		m.timerFired(in.Key)
 	case Metadata:

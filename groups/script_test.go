@@ -187,6 +187,11 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.options(a)
 	case "advance":
 		s.advance(a.duration("", 0))
+	case "pause":
+		length := a.duration("", 0)
+		s.now = s.now.Add(length)
+		s.take(s.m.Step(s.now, 0, machine.Paused{For: length}))
+		s.advance(0)
 	case "failover":
 		s.failover()
 	case "describe":

@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/multiplex"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/node/internal/ballast"
 	"github.com/streambus/streambus/node/internal/datadirs"
 	"github.com/streambus/streambus/node/internal/liveness"
@@ -84,6 +85,7 @@ type Node struct {
 	kafka            kafkaMigration
 	session          brokerSession
 	ballast          *ballast.Set
+	clock            *pause.Clock // also o.Env.Clock
 	disks            *stall.Detector
 	clients          []net.Listener
 	listenerSecurity listenerSecurity
@@ -136,6 +138,8 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
 	n.session.node = n
+	n.clock = pause.Watch(o.Env.Clock, n.logPause)
+	n.o.Env.Clock = n.clock
 	n.ballast = ballast.New(o.Env, n.log, set.allDirs()...)
 	n.o.Env.FS = n.ballast.FS
 	n.disks = stall.Start(n.o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), set.watchedDirs(o.Env.FS)...)
@@ -189,6 +193,15 @@ func start(ctx context.Context, o Options) (*Node, error) {
 		}
 	}
 	return n, nil
+}
+
+// minLoggedPause keeps the scheduling delays of a busy machine out of the log.
+const minLoggedPause = 2 * time.Second
+
+func (n *Node) logPause(length time.Duration) {
+	if length >= minLoggedPause {
+		n.log.Warn("process was paused", "duration", length.Round(100*time.Millisecond))
+	}
 }
 
 // openQuorum starts this node's member of the metadata quorum, and waits until it has the committed metadata. It then

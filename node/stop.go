@@ -159,6 +159,7 @@ func (n *Node) closeDirectories() error {
 		n.kafka.imported.Close()
 	}
 	n.disks.Close()
+	n.clock.Stop()
 	return errors.Join(errs...)
 }
 

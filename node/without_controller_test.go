@@ -23,9 +23,14 @@ const dedicatedController = 4
 // startWithDedicatedController starts brokers 1 to 3 and a controller. Broker 1 leads the 8 partitions of "orders", which are enough for
 // its followers' fetch sessions to park the idle ones.
 func startWithDedicatedController(t *testing.T, brokerSettings ...string) (nodes [5]*Node, lan *network) {
+	return startWithDedicatedControllerOn(t, env.System().Clock, brokerSettings...)
+}
+
+func startWithDedicatedControllerOn(t *testing.T, clock env.Clock, brokerSettings ...string) (nodes [5]*Node, lan *network) {
 	lan = &network{owner: map[string]int{}, calls: map[*call]bool{}}
 	start := func(id int, settings ...string) {
 		e := bubble.Env(t)
+		e.Clock = clock
 		e.FS, e.Net = env.NewMem(), nodeNetwork{e.Net, lan, id}
 		n, err := tryNodeIn(t, e, append(settings, fmt.Sprintf("node.id=%d", id), "broker.session.timeout.ms=4000", "min.insync.replicas=2",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0")...)

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -41,6 +42,8 @@ type authorityChecker struct {
 	// it. But it is at least three times replica.fetch.wait.max.ms, because an idle follower fetches only once per that
 	// interval from a leader without a lease. fetch_idle.go has the longer wait at a leader with one.
 	contactTimeout time.Duration
+	// confirmedPauses is the total of pause.Read after which the followers have confirmed all leaderships (resume.go).
+	confirmedPauses atomic.Int64
 
 	mu     sync.Mutex // guards timer and closed; no other lock is acquired under it
 	timer  env.Timer
@@ -60,10 +63,10 @@ func contactTimeout(c *config.Config) time.Duration {
 	return max(c.Duration("broker.session.timeout.ms")*3/4, 3*c.Duration("replica.fetch.wait.max.ms"))
 }
 
-// LeaseExpired reports whether the controller may have replaced this broker for missing heartbeats. m is nil on a node
-// without a broker.
+// LeaseExpired reports whether the controller may have replaced this broker for missing heartbeats, so that clients should
+// try another one. It is false while AwaitResumed waits. m is nil on a node without a broker.
 func (m *Manager) LeaseExpired() bool {
-	return m != nil && m.lacksLease() && !m.authority.leaseSuspended()
+	return m != nil && m.lacksLease() && !m.authority.leaseSuspended() && !m.authority.resuming()
 }
 
 // lacksLease reports whether the lease has expired or is suspended.
@@ -134,14 +137,14 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 	return authority
 }
 
-// lacksAuthority reports whether the leader lacks authority, and is cheaper than evaluate. It detects the expiry of
+// lacksAuthority reports whether waiting requests must fail for lack of authority, and is cheaper than evaluate. It detects the expiry of
 // the lease only after the next updateAndUnlock, but a suspension and the return of authority immediately. p.mu is held.
 func (a *authorityChecker) lacksAuthority(p *Partition) bool {
 	s := p.isrState
 	if s == nil || !s.lacksAuthority && !a.leaseSuspended() {
 		return false
 	}
-	lacks := a.evaluate(p) != replication.Confirmed
+	lacks := a.evaluate(p) != replication.Confirmed && !a.resuming()
 	s.lacksAuthority = s.lacksAuthority && lacks // only updateAndUnlock sets it, because that wakes the waiting requests
 	return lacks
 }
@@ -159,8 +162,9 @@ func (a *authorityChecker) updateAndUnlock(p *Partition) (l Leaderships) {
 		return l
 	}
 	was := s.lacksAuthority
-	s.lacksAuthority = a.evaluate(p) != replication.Confirmed
-	if s.lacksAuthority {
+	unconfirmed := a.evaluate(p) != replication.Confirmed
+	s.lacksAuthority = unconfirmed && !a.resuming()
+	if unconfirmed {
 		l.Suspended++
 	} else {
 		l.Confirmed++
@@ -182,6 +186,13 @@ func (a *authorityChecker) updateAll() (total Leaderships) {
 
 // check runs when the lease is due to expire, and then periodically until it is renewed.
 func (a *authorityChecker) check() {
+	if a.resuming() {
+		resumed := a.tryResume()
+		if !resumed {
+			a.checkAfter(authorityCheckInterval)
+			return
+		}
+	}
 	m := a.m
 	l, expired := m.Leaderships()
 	end := m.lease()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -205,6 +206,7 @@ func (l link) Do(_ context.Context, node int32, _ int, req kmsg.Request) (kmsg.R
 // fetchServer is the leader's side of Fetch with sessions, modelled on the broker's.
 type fetchServer struct {
 	n        *clusterNode
+	clock    env.Clock
 	over     chan struct{}
 	once     sync.Once
 	mu       sync.Mutex
@@ -233,8 +235,8 @@ type servedPart struct {
 	start  int64
 }
 
-func newFetchServer(n *clusterNode) *fetchServer {
-	return &fetchServer{n: n, over: make(chan struct{}), sessions: map[int32]*served{}}
+func newFetchServer(n *clusterNode, clock env.Clock) *fetchServer {
+	return &fetchServer{n: n, clock: clock, over: make(chan struct{}), sessions: map[int32]*served{}}
 }
 
 func (s *fetchServer) close() { s.once.Do(func() { close(s.over) }) }
@@ -319,7 +321,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 		}
 		if enough || last {
 			session.sentRecords = countWithRecords(resp.Topics) > 0
-			session.contact.Responding(time.Now())
+			session.contact.Responding(s.clock.Now())
 			return resp
 		}
 		select {

@@ -61,6 +61,7 @@ type clusterNode struct {
 
 	set   []string  // overrides the cluster's properties at the next start
 	walIO log.WALIO // likewise
+	clock env.Clock // likewise, unless it is nil
 
 	frozen       bool // it gets no metadata, but reaches the other brokers
 	leaseExpired atomic.Bool
@@ -199,6 +200,9 @@ func (n *clusterNode) start() {
 	}
 	n.faults = env.NewFaultFS(n.mem)
 	e := env.Env{Clock: env.System().Clock, Rand: env.System().Rand, FS: n.faults}
+	if n.clock != nil {
+		e.Clock = n.clock
+	}
 	if n.dir, err = log.OpenDirectory(e, "data", n.id); err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +211,7 @@ func (n *clusterNode) start() {
 	}
 	n.openCarrier(e)
 	n.outside.Lock()
-	n.alive, n.fetches = true, newFetchServer(n)
+	n.alive, n.fetches = true, newFetchServer(n, e.Clock)
 	n.outside.Unlock()
 	n.c.mu.Lock()
 	n.manager = NewManager(Options{

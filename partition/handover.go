@@ -28,8 +28,8 @@ const (
 	handoverTimeout = 30 * time.Second
 )
 
-// pause is the state of a paused partition. Partition.mu guards it.
-type pause struct {
+// appendPause is the state of a paused partition. Partition.mu guards it.
+type appendPause struct {
 	epoch    kafkaproto.LeaderEpoch // a later epoch ends the pause
 	until    time.Duration          // on the clock of Manager.elapsed
 	withheld completionList
@@ -86,7 +86,7 @@ func (p *Partition) beginPause(epoch kafkaproto.LeaderEpoch, until time.Duration
 		return
 	}
 	if p.pause == nil {
-		p.pause = &pause{}
+		p.pause = &appendPause{}
 	}
 	p.pause.epoch = max(p.pause.epoch, epoch)
 	p.pause.until = max(p.pause.until, until)

@@ -45,7 +45,7 @@ func (p *Partition) startISR(d replication.Decided) {
 		p.isrState = nil
 		return
 	}
-	p.isrState = &isrState{isr: replication.NewISR(p.manager.nodeID, d, p.manager.now()), replicas: d.Replicas}
+	p.isrState = &isrState{isr: replication.NewISR(p.manager.nodeID, d, p.manager.runningTime()), replicas: d.Replicas}
 }
 
 // applyDecision applies the controller's decision on the replicas and the ISR within the leader epoch, and reports
@@ -55,7 +55,7 @@ func (p *Partition) applyDecision(d replication.Decided) bool {
 		p.startISR(d)
 		return p.leader.Assign(d.Assignment)
 	}
-	if !p.isrState.isr.Decide(d, p.manager.now()) {
+	if !p.isrState.isr.Decide(d, p.manager.runningTime()) {
 		return false
 	}
 	p.isrState.replicas = d.Replicas
@@ -68,10 +68,10 @@ func (p *Partition) applyDecision(d replication.Decided) bool {
 func (p *Partition) applyISR() bool {
 	s := p.isrState
 	highChanged := p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: s.isr.Members()})
-	return p.leader.CountToo(s.isr.CountedToo(p.isrView(p.manager.now()))) || highChanged
+	return p.leader.CountToo(s.isr.CountedToo(p.isrView(p.manager.runningTime()))) || highChanged
 }
 
-// isrView returns the inputs for ISR decisions. p.mu is held.
+// isrView returns the inputs for ISR decisions. now is Manager.runningTime, like all times of replication.ISR. p.mu is held.
 func (p *Partition) isrView(now time.Time) replication.View {
 	rules := p.topic.Load().rules
 	return replication.View{
@@ -138,7 +138,7 @@ func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaprot
 	if s == nil {
 		return false, nil
 	}
-	now := p.manager.now()
+	now := p.manager.runningTime()
 	if brokerEpoch <= 0 {
 		brokerEpoch = replication.AnyBrokerEpoch
 	}
@@ -161,7 +161,7 @@ func (p *Partition) maybePropose() bool {
 	if s := p.isrState; s == nil || !s.canChange() || s.isr.Pending() != nil {
 		return false
 	}
-	return p.proposeNow(p.manager.now())
+	return p.proposeNow(p.manager.runningTime())
 }
 
 // proposeNow queues a proposal if the ISR should change, and reports whether the high watermark advanced. It leaves the
@@ -228,7 +228,7 @@ func (p *Partition) handleProposalResult(proposal replication.Proposal, d replic
 		p.mu.Unlock()
 		return
 	}
-	changed, retry := p.isrState.isr.HandleResponse(proposal, d, err, p.manager.now())
+	changed, retry := p.isrState.isr.HandleResponse(proposal, d, err, p.manager.runningTime())
 	highChanged := false
 	if changed {
 		if err == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier/carrier"
 )
@@ -155,7 +156,7 @@ type hostedTopic struct {
 func NewManager(o Options) *Manager {
 	m := &Manager{
 		env: o.Env, nodeID: o.NodeID, dirLost: o.Lost, config: o.Config,
-		events: o.Events, verifier: o.Verifier, started: o.Env.Clock.Now(),
+		events: o.Events, verifier: o.Verifier, started: pause.RunningTime(o.Env.Clock),
 		topics:        make(map[kafkaproto.TopicID]*hostedTopic),
 		preferredDirs: make(map[futureReplica]*Dir), lostLogs: make(map[kafkaproto.TopicPartition]bool), shadows: make(map[kafkaproto.TopicPartition]*Dir),
 	}
@@ -280,5 +281,8 @@ func (m *Manager) Close() {
 
 func (m *Manager) now() time.Time { return m.env.Clock.Now() }
 
-// elapsed returns the monotonic time since the Manager was created, plus 1 ns so that it is never 0.
-func (m *Manager) elapsed() time.Duration { return m.now().Sub(m.started) + 1 }
+// runningTime excludes the pauses of this process. It is the clock of replica lag, but never of a lease or its evidence.
+func (m *Manager) runningTime() time.Time { return pause.RunningTime(m.env.Clock) }
+
+// elapsed returns the running time since the Manager was created, plus 1 ns so that it is never 0.
+func (m *Manager) elapsed() time.Duration { return m.runningTime().Sub(m.started) + 1 }

@@ -61,7 +61,7 @@ type Partition struct {
 	replicaWaiters    int           // how many of the waiters are fetches of followers
 	writeFailures     uint32        // counts the appends that the log accepted but could not write
 	appending         int32         // see beginAppend
-	pause             *pause        // nil unless the leadership is being handed over (handover.go)
+	pause             *appendPause  // nil unless the leadership is being handed over (handover.go)
 	flushing          *flushWaiter  // nil unless an append is traced; see AppendTimes
 	nextDeadline      time.Duration // when expireOverdue is next due; 0 if it is not scheduled
 }

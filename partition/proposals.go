@@ -148,7 +148,7 @@ func (m *Manager) active(id int32) bool {
 // task. applyMu is held.
 func (m *Manager) scheduleISRCheck() {
 	m.isrTimer = m.env.Clock.AfterFunc(max(m.replica.lag/2, time.Millisecond), func() {
-		now := m.now()
+		now := m.runningTime()
 		for _, p := range m.Partitions() {
 			p.checkISR(now)
 		}

@@ -76,14 +76,14 @@ type watchedDir struct {
 }
 
 func (d *watchedDir) SyncBegan(bytes int64) {
-	now := d.monitor.m.now()
+	now := d.monitor.m.runningTime()
 	d.monitor.mu.Lock()
 	defer d.monitor.mu.Unlock()
 	d.meter.Began(now, bytes)
 }
 
 func (d *watchedDir) SyncEnded() {
-	now := d.monitor.m.now()
+	now := d.monitor.m.runningTime()
 	d.monitor.mu.Lock()
 	defer d.monitor.mu.Unlock()
 	if d.meter.Ended(now); d.meter.State(now) != slowdisk.Calm {
@@ -92,7 +92,7 @@ func (d *watchedDir) SyncEnded() {
 }
 
 func (d *watchedDir) probeIfIdle() {
-	now := d.monitor.m.now()
+	now := d.monitor.m.runningTime()
 	d.monitor.mu.Lock()
 	idle := d.meter.NeedsProbe(now)
 	d.monitor.mu.Unlock()
@@ -166,7 +166,7 @@ func (w *diskMonitor) metadataChanged(s *applyStep, c controller.Changes) {
 	if slow.Changed(c) {
 		topics = w.m.topics
 	}
-	now := w.m.now()
+	now := w.m.runningTime()
 	for _, id := range slices.SortedFunc(maps.Keys(topics), compareTopics) {
 		if h := topics[id]; h != nil {
 			for _, p := range h.partitions {
@@ -251,7 +251,7 @@ func (w *diskMonitor) check() (busy, urgent bool) {
 func (w *diskMonitor) checkDir(d *watchedDir, image *controller.Image) (state slowdisk.State, partitions []*Partition, incomplete bool) {
 	status := SlowDisk{Dir: d.dir}
 	w.mu.Lock()
-	state = d.meter.State(w.m.now())
+	state = d.meter.State(w.m.runningTime())
 	w.mu.Unlock()
 	var brokers []int32
 	if state != slowdisk.Calm && d.dir.Failed() == nil {
@@ -266,7 +266,7 @@ func (w *diskMonitor) checkDir(d *watchedDir, image *controller.Image) (state sl
 		status.PeerLatency = medianLatency(peers)
 	}
 
-	now := w.m.now()
+	now := w.m.runningTime()
 	w.mu.Lock()
 	if state != slowdisk.Calm && len(partitions) == 0 {
 		d.meter.Reset(now) // no write waits for these syncs, and probes would only add more

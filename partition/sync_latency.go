@@ -31,7 +31,7 @@ func (m *Manager) SyncLatency() ([]byte, error) {
 			continue
 		}
 		w.mu.Lock()
-		result.Dirs = append(result.Dirs, d.meter.Sample(m.now()))
+		result.Dirs = append(result.Dirs, d.meter.Sample(m.runningTime()))
 		w.mu.Unlock()
 		d.probeIfIdle()
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -46,7 +47,8 @@ func (s *shard) load() {
 // activate installs a loaded machine, starts accepting requests, and processes the notifications that were queued
 // during the load. end is the log end offset that the machine has replayed up to.
 func (s *shard) activate(m Machine, end kafkaproto.Offset, records int, started time.Time) {
-	now := s.host.o.Env.Clock.Now()
+	now, paused := pause.Read(s.host.o.Env.Clock)
+	s.paused = paused
 	s.machine, s.published, s.callers = m, nil, make(map[machine.Ticket]caller)
 	s.logEnd, s.highWatermark = end, kafkaproto.NoOffset
 	s.mu.Lock()

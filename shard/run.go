@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -73,7 +74,10 @@ func (s *shard) iterate(inputs []queued, fire bool) (err error) {
 			s.requeue(inputs[next:])
 		}
 	}()
-	now := s.host.o.Env.Clock.Now()
+	now, paused := pause.Read(s.host.o.Env.Clock)
+	if err := s.stepPaused(now, paused); err != nil {
+		return err
+	}
 	if err := s.stepPublished(now); err != nil {
 		return err
 	}

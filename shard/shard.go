@@ -83,7 +83,8 @@ type shard struct {
 	waiter        *partition.Waiter // nil until the first load
 
 	machine          Machine
-	published        *any // the last value of Host.Publish that the machine has seen
+	published        *any          // the last value of Host.Publish that the machine has seen
+	paused           time.Duration // the total of pause.Read at the last iteration
 	callers          map[machine.Ticket]caller
 	lastRequestID    machine.Ticket
 	currentRequestID machine.Ticket    // the request that the machine is processing; 0 if none

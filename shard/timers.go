@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -136,6 +137,22 @@ func (s *shard) onAlarm() {
 	if run {
 		s.run(handedOver)
 	}
+}
+
+// stepPaused excludes the pauses of the process since the last iteration from the timeouts of the parked replies and of the machine.
+func (s *shard) stepPaused(now time.Time, total time.Duration) error {
+	length := total - s.paused
+	if length == 0 {
+		return nil
+	}
+	s.paused = total
+	s.mu.Lock()
+	for i := range s.parkedReplies {
+		r := &s.parkedReplies[i]
+		r.deadline = r.deadline.Add(length)
+	}
+	s.mu.Unlock()
+	return s.apply(now, s.machine.Step(now, 0, machine.Paused{For: length}))
 }
 
 // fireTimers fails the replies that have timed out, and steps the machine for each timer that is due.

@@ -66,6 +66,7 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 		m.o = in
 	case TopicsDeleted:
 		m.topicsDeleted(in.IDs)
+	case machine.Paused: // no timer here waits for a client
 	case TimerFired:
 		m.timerFired(in.Key)
 	case machine.Outcome:

@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/groups/cluster"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/shard"
@@ -60,6 +61,8 @@ type process struct {
 	alive bool
 	older bool // of the release before
 	clock *nodeClock
+	// watchedClock wraps clock for the product. Its timer ends with the process.
+	watchedClock *pause.Clock
 
 	dirs    []*logDir
 	carrier *carrier.Carrier // nil: there is no object store
@@ -141,6 +144,7 @@ func (n *node) start() {
 	l.imagesCame, l.first = make(chan struct{}, 1), true
 	l.clock = &nodeClock{s: n.s, n: n, process: l, drift: n.drift}
 	l.clock.jump.Store(int64(n.jump))
+	l.watchedClock = pause.Watch(l.clock, func(time.Duration) {})
 	l.image = controller.NewImage()
 	l.received = l.image
 	n.process = l
@@ -157,7 +161,7 @@ func (n *node) name() string { return "node" + string(rune('0'+n.id)) }
 
 // run opens the parts of the product that a process has, and closes them in the end.
 func (l *process) run(d *disk) {
-	e := env.Env{Clock: l.clock, Rand: nodeRand{dice{l.s, streamEnv, l.n.id}}, FS: d}
+	e := env.Env{Clock: l.watchedClock, Rand: nodeRand{dice{l.s, streamEnv, l.n.id}}, FS: d}
 	if err := l.open(e); err != nil {
 		l.s.after(0, &event{process: l, what: "start failed", do: func() {
 			l.startFailed(err)

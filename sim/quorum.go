@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/pause"
 )
 
 // quorum is a model of raft and of package controller/quorum above it: a log of batches, a leader in a term, elections, and
@@ -255,7 +256,8 @@ func (q *quorum) takeOver() {
 // step has the machine decide, and sets its timers on the leader's clock.
 func (q *quorum) step(in controller.Input) machine.Result[controller.Event] {
 	clock := q.leader.clock
-	now := clock.Now()
+	now, paused := pause.Read(q.leader.watchedClock)
+	in.Paused = paused
 	res := q.machine.Step(now, in)
 	for _, t := range res.Timers {
 		if old := q.timers[t.Key]; old != nil {

@@ -52,7 +52,7 @@ func (l *process) openShares(e env.Env) {
 	l.sessions = map[string]int{}
 	l.state = &persister.Persister{Clock: l.clock, NodeID: l.n.id, Image: l.newest, Peers: peers{l}, Partitions: l.manager}
 	o := leader.Options{Options: delivery.Options{MaxDeliveries: shareLimit, MaxInFlight: 200, LockFor: shareLock, Renew: true}, Begin: leader.Begin{Earliest: true}}
-	l.deliveries = &leader.Leader{Clock: l.clock, State: l.state, Options: func(string) leader.Options { return o }}
+	l.deliveries = &leader.Leader{Clock: e.Clock, State: l.state, Options: func(string) leader.Options { return o }}
 	l.shares = shard.NewHost(shard.Options{
 		Env: e, NodeID: l.n.id, Topic: kafkaproto.ShareGroupsTopic, Partitions: l.manager, Lease: l.lease.until,
 		New: func(partition int32, _ kafkaproto.LeaderEpoch) shard.Machine {

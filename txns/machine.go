@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
@@ -32,7 +34,8 @@ type Machine struct {
 	decisions    uint64 // counts the transactions whose markers this machine has sent
 
 	now     time.Time
-	spareID int64 // an unused producer ID left over from an input, or NoProducerID
+	paused  time.Duration // the sum of the machine.Paused inputs
+	spareID int64         // an unused producer ID left over from an input, or NoProducerID
 	res     machine.Result[machine.Record]
 }
 
@@ -66,6 +69,8 @@ func (m *Machine) dispatch(req request) {
 		m.endTxn(req, &in)
 	case machine.Outcome:
 		m.handleMarkerOutcome(in)
+	case machine.Paused:
+		m.paused += in.For
 	case TimerFired:
 		m.timerFired(in.Key)
 	case Describe:
@@ -123,6 +128,9 @@ func (m *Machine) sorted() []*transaction {
 
 // write makes s the state of t, and adds the record for it to the result.
 func (m *Machine) write(t *transaction, s status) {
+	if t.state != kmsg.TransactionStateOngoing {
+		t.pausedBefore = m.paused
+	}
 	t.status = s
 	m.res.Records = append(m.res.Records, record(t.id, &s, m.o.Version))
 }

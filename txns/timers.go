@@ -43,8 +43,10 @@ func (m *Machine) timerFired(key string) {
 }
 
 // deadline returns the time at which an Ongoing transaction is aborted. It counts from the start of the transaction, so
-// neither adding partitions nor a coordinator failover extends it.
-func (t *transaction) deadline() time.Time { return time.UnixMilli(int64(t.startedAt)).Add(t.timeout) }
+// neither adding partitions nor a coordinator failover extends it. A pause of this coordinator does.
+func (m *Machine) deadline(t *transaction) time.Time {
+	return time.UnixMilli(int64(t.startedAt)).Add(t.timeout + m.paused - t.pausedBefore)
+}
 
 // armTimeout ensures that a timer fires no later than the deadline of an Ongoing transaction. Kafka instead scans all
 // transactions periodically.
@@ -56,7 +58,7 @@ func (m *Machine) armTimeout(t *transaction) {
 	if t.state != kmsg.TransactionStateOngoing || t.timeout == math.MaxInt32*time.Millisecond {
 		return // the maximum timeout marks an external two-phase commit, which never times out
 	}
-	if at := t.deadline(); t.timeoutAt.IsZero() || at.Before(t.timeoutAt) {
+	if at := m.deadline(t); t.timeoutAt.IsZero() || at.Before(t.timeoutAt) {
 		t.timeoutAt = at
 		m.setTimer(timeoutKind+t.id, at)
 	}
@@ -67,7 +69,7 @@ func (m *Machine) timeoutFired(t *transaction) {
 	if t.state != kmsg.TransactionStateOngoing {
 		return
 	}
-	if m.now.Before(t.deadline()) {
+	if m.now.Before(m.deadline(t)) {
 		m.armTimeout(t)
 		return
 	}

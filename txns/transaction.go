@@ -51,7 +51,8 @@ type transaction struct {
 	retries        int                           // number of marker retries, for the backoff
 	retryArmed     bool                          // the retry timer is set
 	delayed        []request
-	timeoutAt      time.Time // when the timeout timer fires; zero if it is not set
+	timeoutAt      time.Time     // when the timeout timer fires; zero if it is not set
+	pausedBefore   time.Duration // Machine.paused when the Ongoing transaction began
 }
 
 // markerState is the delivery state of a pending marker.

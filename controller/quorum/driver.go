@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -408,7 +409,8 @@ func (d *driver) addCall(b *callBatch, c *call) {
 }
 
 func (d *driver) step(in controller.Input) machine.Result[controller.Event] {
-	now := d.q.options.Env.Clock.Now()
+	now, paused := pause.Read(d.q.options.Env.Clock)
+	in.Paused = paused
 	result := d.machine.Step(now, in)
 	for _, t := range result.Timers {
 		d.setTimer(t, now)
@@ -420,8 +422,7 @@ func (d *driver) step(in controller.Input) machine.Result[controller.Event] {
 //
 // A sole voter leads as soon as it has started, before the brokers have any connection to it. On a slow network,
 // connecting takes them a whole session timeout. So if no broker has sent a heartbeat when the first sessions end, the
-// driver extends them. That delays no failover, because there is no broker to fail over to. The extension is less than
-// half a session timeout: the machine would interpret a later timer as a pause of this process, and renew the sessions.
+// driver extends them. That delays no failover, because there is no broker to fail over to.
 func (d *driver) timerFired(key string) {
 	now := d.q.options.Env.Clock.Now()
 	session := d.q.options.Defaults.Session()

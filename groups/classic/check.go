@@ -7,8 +7,8 @@ import (
 
 // Check verifies the group's invariants, and calls timer for each timer that the group expects. It is for tests.
 func (g *Group) Check(timer func(key string, at time.Time)) error {
-	timer(joinKind+g.id, g.joinDeadline)
-	timer(syncKind+g.id, g.syncDeadline)
+	timer(joinKind+g.id, g.joinDeadline.TimerAt)
+	timer(syncKind+g.id, g.syncDeadline.TimerAt)
 	for _, mb := range g.order {
 		timer(sessionKey(g.id, mb.id), mb.session.TimerAt)
 		if err := g.checkMember(mb); err != nil {
@@ -73,9 +73,9 @@ func (g *Group) checkState() error {
 		return fmt.Errorf("leader is %q", g.leader)
 	case g.waitingJoins > 0 && g.state != preparingRebalance:
 		return fmt.Errorf("%d JoinGroup requests are still pending", g.waitingJoins)
-	case g.state == preparingRebalance && g.joinDeadline.IsZero():
+	case g.state == preparingRebalance && g.joinDeadline.TimerAt.IsZero():
 		return fmt.Errorf("the join phase has no timeout")
-	case g.pendingSyncs > 0 && g.syncDeadline.IsZero():
+	case g.pendingSyncs > 0 && g.syncDeadline.TimerAt.IsZero():
 		return fmt.Errorf("the sync phase has no timeout")
 	}
 	return nil

@@ -18,8 +18,8 @@ type Group struct {
 	membership
 	o            *Options                    // owned by the machine, which may change them between steps
 	pending      map[string]*machine.Session // member IDs issued with MEMBER_ID_REQUIRED and not yet used
-	joinDeadline time.Time                   // when the join timer fires; zero if it is not set
-	syncDeadline time.Time                   // when members that have not sent SyncGroup are removed
+	joinDeadline machine.Session             // when the join phase ends
+	syncDeadline machine.Session             // when members that have not sent SyncGroup are removed
 	initial      initialRebalance
 }
 

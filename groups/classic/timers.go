@@ -32,13 +32,11 @@ func (g *Group) extendSession(s *machine.Step, mb *member, d time.Duration) {
 func (g *Group) TimerFired(s *machine.Step, key string) {
 	switch kind, _, member, _ := Timers.Parse(key); kind {
 	case joinKind:
-		if due(g.joinDeadline, s.Now) {
-			g.joinDeadline = time.Time{}
+		if g.joinDeadline.HasEnded(s) {
 			g.joinTimeout(s)
 		}
 	case syncKind:
-		if due(g.syncDeadline, s.Now) {
-			g.syncDeadline = time.Time{}
+		if g.syncDeadline.HasEnded(s) {
 			g.syncTimeout(s)
 		}
 	case sessionKind:
@@ -46,28 +44,16 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	}
 }
 
-func due(at, now time.Time) bool { return !at.IsZero() && !now.Before(at) }
-
 func (g *Group) setJoinTimer(s *machine.Step, d time.Duration) {
-	g.joinDeadline = s.Now.Add(d)
-	s.Timer(joinKind+g.id, g.joinDeadline)
+	g.joinDeadline = machine.Session{Key: joinKind + g.id}
+	g.joinDeadline.Extend(s, d)
 }
 
-func (g *Group) clearJoinTimer(s *machine.Step) {
-	if !g.joinDeadline.IsZero() {
-		g.joinDeadline = time.Time{}
-		s.Timer(joinKind+g.id, time.Time{})
-	}
-}
+func (g *Group) clearJoinTimer(s *machine.Step) { g.joinDeadline.Stop(s) }
 
 func (g *Group) setSyncTimer(s *machine.Step, d time.Duration) {
-	g.syncDeadline = s.Now.Add(d)
-	s.Timer(syncKind+g.id, g.syncDeadline)
+	g.syncDeadline = machine.Session{Key: syncKind + g.id}
+	g.syncDeadline.Extend(s, d)
 }
 
-func (g *Group) clearSyncTimer(s *machine.Step) {
-	if !g.syncDeadline.IsZero() {
-		g.syncDeadline = time.Time{}
-		s.Timer(syncKind+g.id, time.Time{})
-	}
-}
+func (g *Group) clearSyncTimer(s *machine.Step) { g.syncDeadline.Stop(s) }

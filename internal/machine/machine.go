@@ -52,6 +52,12 @@ type Outcome struct {
 	Err    error // why delivery failed; the message may still have arrived
 }
 
+// Paused is the input that reports a pause of the process to a coordinator. It precedes the timers that became due during
+// the pause, which must not count towards a client's timeout.
+type Paused struct {
+	For time.Duration
+}
+
 // Result is the output of one Step. R is the machine's record type. The driver writes the Records to the log and passes
 // them to Replay. Only state changes that are expressed as records survive a failover.
 type Result[R any] struct {

@@ -9,11 +9,14 @@ type Session struct {
 	End time.Time // the deadline; zero if the session is not running
 	// TimerAt is when the timer fires, which is never after End. It is zero if no timer is set.
 	TimerAt time.Time
+
+	paused time.Duration // Step.Paused when End was set
 }
 
 // Extend sets the deadline to d from now.
 func (x *Session) Extend(s *Step, d time.Duration) {
 	x.End = s.Now.Add(d)
+	x.paused = s.Paused
 	if x.TimerAt.IsZero() || x.End.Before(x.TimerAt) {
 		x.TimerAt = x.End
 		s.Timer(x.Key, x.End)
@@ -29,12 +32,14 @@ func (x *Session) Stop(s *Step) {
 }
 
 // HasEnded reports whether the session has expired. The machine calls it when the session's timer fires. If the session
-// has been extended, HasEnded sets the timer again.
+// has been extended, or the process was paused, HasEnded sets the timer again.
 func (x *Session) HasEnded(s *Step) bool {
 	if x.TimerAt.IsZero() || s.Now.Before(x.TimerAt) {
 		return false // the timer was canceled or reset while it fired
 	}
 	x.TimerAt = time.Time{}
+	x.End = x.End.Add(s.Paused - x.paused)
+	x.paused = s.Paused
 	if s.Now.Before(x.End) {
 		x.TimerAt = x.End
 		s.Timer(x.Key, x.End)

@@ -6,6 +6,8 @@ import "time"
 // that takes part in the step. A machine reuses one Step for its whole life, calling Begin and End for each input.
 type Step struct {
 	Now time.Time
+	// Paused is the sum of the machine's Paused inputs.
+	Paused time.Duration
 	// BatchBytes is the maximum total size of the keys and values that can be written atomically.
 	BatchBytes int
 	// Result is the output of the step so far.

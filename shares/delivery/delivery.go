@@ -232,6 +232,15 @@ func (d *Delivery) Expire(now time.Time) bool {
 	return d.waiting.expire(now) || changed
 }
 
+// ExtendLocks postpones the expiry of all acquisition locks, after a time in which members could not acknowledge.
+func (d *Delivery) ExtendLocks(by time.Duration) {
+	for i := range d.spans {
+		if s := &d.spans[i]; !s.lockExpiry.IsZero() {
+			s.lockExpiry = s.lockExpiry.Add(by)
+		}
+	}
+}
+
 // NextExpiry returns when Expire must be called next, or zero if no record is acquired or in backoff.
 func (d *Delivery) NextExpiry() (at time.Time) {
 	at = d.waiting.nextDue()

@@ -120,12 +120,15 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		out.WriteString("\n")
 	case "written", "failed":
 		fmt.Fprintln(&out, d.Cmd, s.d.Written(s.now, d.Cmd == "written"))
-	case "advance":
+	case "advance", "pause":
 		after, err := time.ParseDuration(member)
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.now = s.now.Add(after)
+		if d.Cmd == "pause" {
+			s.d.ExtendLocks(after)
+		}
 		s.d.Expire(s.now)
 	case "log-start":
 		s.d.StartMoved(state.Start)

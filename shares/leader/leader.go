@@ -104,17 +104,17 @@ var errNotLoaded = kafkaproto.ErrUnknownTopicOrPartition.With("This server does 
 // Acknowledge applies a member's acknowledgements for one partition. It calls done once, when they are persisted or
 // rejected, possibly before it returns. done must not block.
 func (l *Leader) Acknowledge(k shares.Key, member string, acks []delivery.Ack, done func(error)) {
-	l.acknowledge(k, done, func(d *delivery.Delivery) (int64, error) { return d.Acknowledge(l.Clock.Now(), member, acks) })
+	l.acknowledge(k, done, func(sp *sharePartition) (int64, error) { return sp.d.Acknowledge(sp.now(), member, acks) })
 }
 
 // AcknowledgeAndHandBack is like Acknowledge, for delivery.Delivery.AcknowledgeAndHandBack.
 func (l *Leader) AcknowledgeAndHandBack(k shares.Key, member string, acks []delivery.Ack, done func(error)) {
-	l.acknowledge(k, done, func(d *delivery.Delivery) (int64, error) {
-		return d.AcknowledgeAndHandBack(l.Clock.Now(), member, acks)
+	l.acknowledge(k, done, func(sp *sharePartition) (int64, error) {
+		return sp.d.AcknowledgeAndHandBack(sp.now(), member, acks)
 	})
 }
 
-func (l *Leader) acknowledge(k shares.Key, done func(error), apply func(*delivery.Delivery) (write int64, err error)) {
+func (l *Leader) acknowledge(k shares.Key, done func(error), apply func(*sharePartition) (write int64, err error)) {
 	sp := l.find(k)
 	if sp == nil {
 		done(errNotLoaded)
@@ -126,7 +126,7 @@ func (l *Leader) acknowledge(k shares.Key, done func(error), apply func(*deliver
 		done(errNotLoaded)
 		return
 	}
-	write, err := apply(sp.d)
+	write, err := apply(sp)
 	sp.finish(write, err, done)
 }
 

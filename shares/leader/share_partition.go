@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -42,6 +43,8 @@ type sharePartition struct {
 	expiry      time.Time // when the timer fires; zero if it is not set
 	pausedAt    time.Time // when a fetch last found the backlog full
 	warnedAt    time.Time // when that was last logged
+
+	processPauses time.Duration // the total of pause.Read that the acquisition locks include
 }
 
 // pendingAck is an acknowledgement whose response waits for a write to the share coordinator.
@@ -128,7 +131,7 @@ func (sp *sharePartition) written(err error) {
 		sp.mu.Unlock()
 		return
 	}
-	write := sp.d.Written(sp.l.Clock.Now(), err == nil)
+	write := sp.d.Written(sp.now(), err == nil)
 	var due []pendingAck
 	remaining := sp.pendingAcks[:0]
 	for _, a := range sp.pendingAcks {
@@ -158,6 +161,17 @@ func (sp *sharePartition) sent(l delivery.Letter) {
 	sp.unlock(false)
 }
 
+// now returns the time for a call that sets or expires acquisition locks. It first extends the existing locks by any new
+// pause of this process. mu is held, and the state is loaded.
+func (sp *sharePartition) now() time.Time {
+	now, paused := pause.Read(sp.l.Clock)
+	if paused > sp.processPauses {
+		sp.d.ExtendLocks(paused - sp.processPauses)
+		sp.processPauses = paused
+	}
+	return now
+}
+
 // setTimer arms the timer for the earliest lock expiry or backoff end. It leaves an earlier timer in place, which
 // rearms when it fires.
 func (sp *sharePartition) setTimer() {
@@ -179,7 +193,7 @@ func (sp *sharePartition) expire() {
 		return
 	}
 	sp.expiry = time.Time{}
-	sp.unlock(sp.d.Expire(sp.l.Clock.Now()))
+	sp.unlock(sp.d.Expire(sp.now()))
 }
 
 // close shuts the share partition down, fails its pending acknowledgements with err, and wakes the waiting fetches.

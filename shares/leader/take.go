@@ -65,7 +65,7 @@ func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wa
 	}
 	sp.d.SetOptions(o.Options)
 	backlog, _ := sp.d.Backlog()
-	expired := backlog > 0 && sp.d.Expire(l.Clock.Now()) // a changed backoff may have ended some
+	expired := backlog > 0 && sp.d.Expire(sp.now()) // a changed backoff may have ended some
 	sp.reading = true
 	got, err = sp.acquire(o, w)
 	sp.reading = false
@@ -156,7 +156,7 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 		return got, sp.closeErr
 	}
 	sp.d.StartMoved(read.start)
-	taken, _ := sp.d.TakeMore(sp.l.Clock.Now(), w.from(from, &read), due.taken)
+	taken, _ := sp.d.TakeMore(sp.now(), w.from(from, &read), due.taken)
 	if n := len(taken); n == 0 || taken[n-1].Last < from {
 		read.Release()
 		return got, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/peer"
 )
@@ -29,9 +30,6 @@ const (
 	// Interval is the minimum time between two plans.
 	Interval = 2 * time.Second
 	moveTick = 250 * time.Millisecond // the time between two checks of running moves
-	// maxDelay is how late an iteration may be. A later one means that this process was paused, and may not know of
-	// brokers that have returned.
-	maxDelay = 10 * time.Second
 	// pinTime is how long a partition stays where it was moved, manually or by the balancer. Only a dead broker
 	// overrides that.
 	pinTime = time.Hour
@@ -86,7 +84,7 @@ func New(o Options) *Balancer { return &Balancer{o: o} }
 func (b *Balancer) Watch(next *controller.Image, c controller.Changes) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := b.o.Clock.Now()
+	now := b.now()
 	down := map[int32]time.Time{}
 	for broker := range next.Brokers() {
 		if broker.Fenced {
@@ -123,27 +121,21 @@ func (b *Balancer) recordMoves(t *controller.Topic, now time.Time) {
 
 // Run balances the cluster until ctx ends.
 func (b *Balancer) Run(ctx context.Context) {
-	clock := b.o.Clock
-	t := clock.NewTimer(Interval)
+	t := b.o.Clock.NewTimer(Interval)
 	defer t.Stop()
-	lastIteration := clock.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-t.C():
 		}
-		if clock.Now().Sub(lastIteration) > maxDelay {
-			b.resetDownTimes()
-		}
-		began, mode := clock.Now(), b.o.Config.String("balancer.mode")
+		began, mode := b.now(), b.o.Config.String("balancer.mode")
 		if b.o.Active() && (mode == balanceAll || mode == balanceLeaders) {
 			b.step(ctx, mode)
 		} else {
 			b.plan, b.started = nil, nil
 		}
-		took := clock.Now().Sub(began)
-		lastIteration = clock.Now()
+		took := b.now().Sub(began)
 		if len(b.plan)+len(b.started) > 0 {
 			t.Reset(min(max(moveTick, 10*took), Interval)) // an iteration is slow on a large cluster
 		} else {
@@ -152,18 +144,12 @@ func (b *Balancer) Run(ctx context.Context) {
 	}
 }
 
-// resetDownTimes restarts the downtime of all fenced brokers.
-func (b *Balancer) resetDownTimes() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for id := range b.down {
-		b.down[id] = b.o.Clock.Now()
-	}
-}
+// now excludes the pauses of this process, during which fenced brokers may have returned.
+func (b *Balancer) now() time.Time { return pause.RunningTime(b.o.Clock) }
 
 // step starts the next moves of the plan. If the plan is exhausted, it first makes a new one.
 func (b *Balancer) step(ctx context.Context, mode string) {
-	now, image := b.o.Clock.Now(), b.o.Quorum.Image()
+	now, image := b.now(), b.o.Quorum.Image()
 	b.electPreferred(ctx, image)
 	if dead := b.countDead(now); dead != b.dead { // plan again, because the replicas of dead brokers have priority
 		b.plan, b.dead = nil, dead
@@ -192,7 +178,7 @@ func (b *Balancer) step(ctx context.Context, mode string) {
 		if len(b.plan) == 0 && stable && !sized {
 			b.plan = balance.Leaders(c)
 		}
-		took := b.o.Clock.Now().Sub(now)
+		took := b.now().Sub(now)
 		b.nextPlan = now.Add(max(Interval, planTimeRatio*took))
 	}
 	limit := b.o.Config.Int("balancer.concurrent.moves")

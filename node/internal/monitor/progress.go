@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -35,7 +36,7 @@ func catchingUp(p *controller.Partition, broker int32) bool {
 func (pr *progress) sample(s *Sources) (stalled, hanging []health.PartitionIssue) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	now := s.Env.Clock.Now()
+	now := pause.RunningTime(s.Env.Clock)
 	maxLag := s.Config.Duration("replica.lag.time.max.ms")
 	maxTransaction := s.Config.Duration("transaction.max.timeout.ms")
 	maxTransaction += min(maxTransaction, time.Minute) // time for the coordinator to abort it

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
 )
 
 // The sampling interval is a tenth of the limit, within these bounds.
@@ -59,18 +60,21 @@ func (d *Detector) Close() {
 	d.running.Wait()
 }
 
-// run samples the age of the unfinished writes. It counts timer expirations instead of reading the clock, so a paused
-// process or a clock step adds at most one interval to an age.
+// run samples the age of the unfinished writes, in running time.
 func (d *Detector) run() {
 	var previous time.Duration
+	sampled := pause.RunningTime(d.clock)
 	for env.Sleep(d.ctx, d.clock, d.interval) {
-		d.FS.Advance(d.interval)
+		now := pause.RunningTime(d.clock)
+		passed := now.Sub(sampled)
+		sampled = now
+		d.FS.Advance(passed)
 		if d.limit == 0 {
 			continue
 		}
 		oldest := d.oldest()
 		d.mu.Lock()
-		d.probation.observe(oldest, d.interval)
+		d.probation.observe(oldest, passed)
 		d.mu.Unlock()
 		if oldest > 0 || previous > 0 {
 			select {

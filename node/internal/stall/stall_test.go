@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
 )
 
 const limit = 15 * time.Second
@@ -65,7 +66,9 @@ func TestZeroLimitDisablesDetection(t *testing.T) {
 func TestPausedProcessIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := env.NewFakeClock(time.Now())
-		d, hang := startDetector(t, clock, limit)
+		watched := pause.Watch(clock, func(time.Duration) {})
+		defer watched.Stop()
+		d, hang := startDetector(t, watched, limit)
 		hang()
 		for range 3 {
 			clock.Advance(time.Hour) // the detector does not run meanwhile

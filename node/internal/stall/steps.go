@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/streambus/streambus/internal/pause"
 )
 
 // stalledStepTimeout is how long a step of a shutdown may run while a disk is stalled.
@@ -36,21 +38,23 @@ func (d *Detector) RunSteps(timeout time.Duration, steps []Step) error {
 	return errors.Join(errs...)
 }
 
-// await returns a step's result, or the reason to stop waiting. Like run, it counts timer expirations.
+// await returns a step's result, or the reason to stop waiting. Like run, it counts running time.
 func (d *Detector) await(result <-chan error, timeout time.Duration) (finished bool, err error) {
 	timer := d.clock.NewTimer(d.interval)
 	defer timer.Stop()
-	var stalledFor time.Duration
-	for waited := time.Duration(0); waited < timeout; waited += d.interval {
+	began := pause.RunningTime(d.clock)
+	healthyAt := began
+	for now := began; now.Sub(began) < timeout; {
 		select {
 		case err := <-result:
 			return true, err
 		case <-timer.C():
 			timer.Reset(d.interval)
 		}
+		now = pause.RunningTime(d.clock)
 		if stalls := d.Stalls(); len(stalls) == 0 {
-			stalledFor = 0
-		} else if stalledFor += d.interval; stalledFor >= stalledStepTimeout {
+			healthyAt = now
+		} else if now.Sub(healthyAt) >= stalledStepTimeout {
 			return false, fmt.Errorf("the disk of %s is stalled. The next start recovers as after a crash", stalls[0].Path)
 		}
 	}

@@ -1,0 +1,90 @@
+package node
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
+)
+
+// pausingClock skips time in which nothing runs. A timer that was set before fires late by that much.
+type pausingClock struct {
+	env.Clock
+	skipped atomic.Int64
+}
+
+func (c *pausingClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.skipped.Load())) }
+
+func (c *pausingClock) pause(d time.Duration) {
+	synctest.Wait()
+	c.skipped.Add(int64(d))
+}
+
+func TestPausedClusterKeepsItsLeadersInMetadata(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		clock := &pausingClock{Clock: env.System().Clock}
+		nodes, _ := startWithDedicatedControllerOn(t, clock)
+		c := client(t, nodes[1])
+		produce(t, c, "orders", "one")
+		before := partitionOf(nodes[1].quorum.Image(), "orders")
+		for length := 2 * time.Second; length <= 20*time.Second; length += time.Second {
+			clock.pause(length)
+			if length >= 4*time.Second && nodes[1].quorum.Lease().After(clock.Now()) {
+				t.Fatalf("the lease has outlasted a pause of %v", length)
+			}
+			resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c.SeedBrokers()[0])
+			if err != nil || len(resp.Brokers) != 3 || resp.Topics[0].Partitions[0].Leader != 1 {
+				t.Fatalf("after a pause of %v: %+v, %v", length, resp, err)
+			}
+			time.Sleep(1300 * time.Millisecond)
+		}
+		if after := partitionOf(nodes[1].quorum.Image(), "orders"); after.PartitionEpoch != before.PartitionEpoch {
+			t.Errorf("%+v has become %+v", before, after)
+		}
+	})
+}
+
+// The second transaction begins while the timer of the first is set, so that the coordinator checks its deadline soon after the pause.
+func TestPauseDoesNotCountTowardsTransactionTimeout(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		clock := &pausingClock{Clock: env.System().Clock}
+		nodes, _ := startWithDedicatedControllerOn(t, clock)
+		c := client(t, nodes[1], kgo.TransactionalID("id"), kgo.TransactionTimeout(10*time.Second))
+		begin := func() {
+			if err := c.BeginTransaction(); err != nil {
+				t.Fatal(err)
+			}
+			produce(t, c, "orders", "one")
+		}
+		state := func() string {
+			described, err := kadm.NewClient(c).DescribeTransactions(t.Context(), "id")
+			if err != nil {
+				t.Fatal(err)
+			}
+			return described["id"].State
+		}
+		begin()
+		if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(8 * time.Second)
+		begin()
+		clock.pause(time.Minute)
+		time.Sleep(5 * time.Second)
+		if got := state(); got != "Ongoing" {
+			t.Errorf("after half of its timeout, the transaction is %s", got)
+		}
+		time.Sleep(5 * time.Second)
+		testwait.Until(t, "the transaction times out", func() bool { return state() == "CompleteAbort" })
+	})
+}

@@ -1,0 +1,85 @@
+package partition
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/replication"
+)
+
+// skippingClock skips time in which nothing runs.
+type skippingClock struct {
+	env.Clock
+	skipped atomic.Int64
+}
+
+func (c *skippingClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.skipped.Load())) }
+
+// resumedLeader returns a partition whose leader, node 1, has just resumed from a long pause, and reaches no other node yet.
+// An acks=all append has been waiting since before the pause.
+func resumedLeader(t *testing.T) (c *testCluster, id kafkaproto.TopicPartition, waiting chan error) {
+	c = startCluster(t, "always", "replica.lag.time.max.ms=30000")
+	c.timeout = 30 * time.Second
+	clock := &skippingClock{Clock: env.System().Clock}
+	watched := pause.Watch(clock, func(time.Duration) {})
+	t.Cleanup(watched.Stop)
+	n := c.nodes[1]
+	n.crash(false)
+	n.clock = watched
+	n.start()
+	id = part(c.topicOn("orders", 1, 2, 3), 0)
+	c.mustProduce(id, "one")
+	c.net.isolate(1, true)
+	waiting = make(chan error, 1)
+	go func() { waiting <- c.produceTo(1, id, replication.AcksAll, batch("waits")).Err }()
+	synctest.Wait()
+	clock.skipped.Add(int64(time.Minute))
+	n.leaseExpired.Store(true)
+	time.Sleep(time.Second)
+	return c, id, waiting
+}
+
+func TestResumedLeaderWaitsForItsFollowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, id, waiting := resumedLeader(t)
+		m, p := c.nodes[1].manager, c.on(1, id)
+		if got := c.produceTo(1, id, replication.AcksLeader, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+			t.Errorf("a write without a lease or a follower: %v", got.Err)
+		}
+		if _, err := poll(p, 1); err != nil || m.LeaseExpired() {
+			t.Errorf("clients are sent away: %v", err)
+		}
+		p.checkISR(m.runningTime())
+		if proposal, ok := p.takeProposal(); ok {
+			t.Errorf("the pause counts as lag: %+v", proposal)
+		}
+		c.net.isolate(1, false)
+		m.AwaitResumed(t.Context())
+		if !pause.JustResumed(m.env.Clock) {
+			t.Error("the followers have not ended the wait")
+		}
+		if err := errors.Join(c.produceTo(1, id, replication.AcksLeader, batch("two")).Err, <-waiting); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestResumedLeaderWithoutFollowersBecomesIsolated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, id, waiting := resumedLeader(t)
+		m := c.nodes[1].manager
+		m.AwaitResumed(t.Context())
+		if !m.LeaseExpired() || m.Authority(id) != replication.Isolated {
+			t.Error("clients are not sent away")
+		}
+		if err := <-waiting; !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
+			t.Errorf("the waiting append: %v", err)
+		}
+	})
+}
