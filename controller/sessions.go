@@ -52,6 +52,21 @@ func (d *decision) renewSession(id int32, epoch int64) {
 	d.setSessionTimer(d.runningTime.Add(d.sessionTimeout()))
 }
 
+// RenewedBroker returns the broker whose session a successful command has renewed: by a registration, an unfencing, or
+// a heartbeat that leaves it unfenced.
+func RenewedBroker(c Command, result any) (id int32, ok bool) {
+	switch c := c.(type) {
+	case RegisterBroker:
+		return c.ID, true
+	case UnfenceBroker:
+		return c.ID, true
+	case BrokerHeartbeat:
+		r, ok := result.(BrokerHeartbeatResult)
+		return c.ID, ok && !r.Fenced
+	}
+	return 0, false
+}
+
 // setSessionTimer sets the timer to a running time, unless it is already set. If it fires before any session has expired,
 // as after a pause, sessionTimer sets it again.
 func (d *decision) setSessionTimer(at time.Time) {

@@ -114,9 +114,6 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 	if !suspended && !a.m.lacksLease() {
 		return replication.Confirmed // the suspension has just ended
 	}
-	if suspended && planted.Is(planted.SuspendedLeaseTrusted) {
-		return replication.Confirmed
-	}
 	since := a.m.now().Add(-a.contactTimeout)
 	followed := false
 	authority := s.isr.AuthorityWithoutLease(func(replica int32) replication.Contact {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/lease"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -21,6 +21,7 @@ func (l *process) learnLeader(leader int32, term uint64) {
 		return
 	}
 	l.leader, l.term = leader, term
+	l.publishLease()
 	sent := l.submits
 	l.submits = nil
 	for _, c := range sent {
@@ -158,7 +159,8 @@ func (l *process) try(cmd controller.Command, tries int, givenUp func() bool, do
 		again()
 		return
 	}
-	sent, c := l.clock.Now(), &submitted{term: l.term}
+	attempt := l.lease.Begin(l.clock.Now(), l.leader)
+	c := &submitted{term: l.term}
 	c.finish = func(o outcome) {
 		if c.over || !l.alive {
 			return
@@ -171,7 +173,7 @@ func (l *process) try(cmd controller.Command, tries int, givenUp func() bool, do
 			done(nil, kafkaproto.ErrNotController.With("%w", o.err))
 		default:
 			l.whenSeen(o.index, func() {
-				l.renew(cmd, o, sent)
+				l.renew(attempt, cmd, o)
 				done(o.value, o.err)
 			})
 		}
@@ -220,64 +222,37 @@ func (q *quorum) receive(at *process, cmd controller.Command, reply func(any)) {
 	}
 }
 
-// renew extends the lease, as quorum.renew does.
-func (l *process) renew(cmd controller.Command, o outcome, sent time.Time) {
-	if o.err != nil {
+// renew extends the lease after a command that has renewed the broker's session.
+func (l *process) renew(a lease.Attempt[int32], cmd controller.Command, o outcome) {
+	if id, ok := controller.RenewedBroker(cmd, o.value); o.err != nil || !ok || id != l.n.id {
 		return
 	}
-	switch cmd.(type) {
-	case controller.RegisterBroker, controller.UnfenceBroker:
-	case controller.BrokerHeartbeat:
-		if a, ok := o.value.(controller.BrokerHeartbeatResult); !ok || a.Fenced {
-			return
+	l.lease.Renew(a, l.s.plan.session(), func(voter int32) bool {
+		return l.s.node(voter).process != nil && l.s.net.joined(l.n.id, voter)
+	})
+	l.publishLease()
+}
+
+// disconnected is called when the process sees its connections to a host break. If that is its own, all of them have.
+func (l *process) disconnected(host int32) {
+	for _, voter := range l.s.quorum.voters {
+		if voter != l.n && (host == voter.id || host == l.n.id) {
+			l.lease.Broken(voter.id)
 		}
-	default:
-		return
 	}
-	l.lease.renew(sent, l.s.plan.session())
+	l.publishLease()
 }
 
-// lease is a broker's lease, as quorum.Lease has it. The product's goroutines read it.
-type lease struct {
-	mu        sync.Mutex
-	end       time.Time
-	brokenAt  time.Time // when the connection to the active controller last broke
-	suspended bool      // no heartbeat that was sent since then has been acknowledged
-}
-
-// until returns the zero time if there is no lease.
-func (l *lease) until() time.Time {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.suspended {
-		return time.Time{}
+func (l *process) publishLease() {
+	view := lease.View[int32]{Self: l.n.id, Leader: l.leader}
+	for _, voter := range l.s.quorum.voters {
+		view.Voters = append(view.Voters, voter.id)
 	}
-	return l.end
+	status := l.lease.Status(view)
+	l.leaseStatus.Store(&status)
 }
 
-// isSuspended reports whether the lease is missing only because of a broken connection.
-func (l *lease) isSuspended(now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.suspended && now.Before(l.end)
-}
-
-func (l *lease) renew(sent time.Time, session time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if end := sent.Add(session); end.After(l.end) {
-		l.end = end
-	}
-	l.suspended = l.suspended && sent.Before(l.brokenAt)
-}
-
-// suspend is called when the process sees its connection to the active controller break. The controller may fence the broker at once.
-func (l *lease) suspend(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.brokenAt = now
-	l.suspended = true
-}
+func (l *process) leaseEnd() time.Time { return l.leaseStatus.Load().Until() }
 
 // Submit implements partition.Quorum.
 func (l *process) Submit(ctx context.Context, cmd controller.Command) (any, error) {

@@ -198,8 +198,8 @@ func (n *network) setCut(from, to int32, cut bool) {
 // resetHost breaks the connections of a process that has died while its machine runs. Messages that wait for it are lost at once.
 func (n *network) resetHost(host int32) {
 	for _, other := range n.s.nodes[1:] {
-		if l := other.process; l != nil && l.leader == host && n.delivers(host, other.id) {
-			l.lease.suspend(l.clock.Now())
+		if l := other.process; l != nil && n.delivers(host, other.id) {
+			l.disconnected(host)
 		}
 	}
 	for _, c := range n.order() {

@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/groups/cluster"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/lease"
 	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -84,21 +85,22 @@ type process struct {
 
 // quorumMember is a process's part of the quorum (member_quorum.go).
 type quorumMember struct {
-	leader     int32
-	term       uint64
-	fed        uint64            // index of the last batch that was received
-	seen       uint64            // index of the last batch that was applied
-	image      *controller.Image // at seen
-	watching   bool
-	first      bool
-	lease      lease
-	submits    []*submitted
-	waitSeen   []indexWait
-	waitFed    []indexWait
-	queueMu    sync.Mutex
-	images     []committed
-	received   *controller.Image // of the last of images, or of what was taken out of them
-	imagesCame chan struct{}
+	leader      int32
+	term        uint64
+	fed         uint64            // index of the last batch that was received
+	seen        uint64            // index of the last batch that was applied
+	image       *controller.Image // at seen
+	watching    bool
+	first       bool
+	lease       lease.Lease[int32]
+	leaseStatus atomic.Pointer[lease.Status] // for the product's goroutines
+	submits     []*submitted
+	waitSeen    []indexWait
+	waitFed     []indexWait
+	queueMu     sync.Mutex
+	images      []committed
+	received    *controller.Image // of the last of images, or of what was taken out of them
+	imagesCame  chan struct{}
 }
 
 func (n *node) init(s *Sim) {
@@ -225,14 +227,14 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.courier = l.newMarkerSender()
 	l.manager = partition.NewManager(partition.Options{
 		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Lost: l.n.lostDirectory, Stopped: (&stoppedBrokers{l: l}).stopped,
-		LeaseSuspended: func() bool { return l.lease.isSuspended(l.clock.Now()) },
+		LeaseSuspended: func() bool { return l.clock.Now().Before(l.leaseStatus.Load().SuspendedUntil()) },
 		CPUBusy:        func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
-		Env:            e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: l.n.config(), Quorum: l, Peers: peers{l}, Lease: l.lease.until,
+		Env:            e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: l.n.config(), Quorum: l, Peers: peers{l}, Lease: l.leaseEnd,
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
 	l.openShares(e)
 	l.host = shard.NewHost(shard.Options{
-		Env: e, NodeID: l.n.id, Topic: kafkaproto.OffsetsTopic, Partitions: l.manager, Lease: l.lease.until,
+		Env: e, NodeID: l.n.id, Topic: kafkaproto.OffsetsTopic, Partitions: l.manager, Lease: l.leaseEnd,
 		New:   func(int32, kafkaproto.LeaderEpoch) shard.Machine { return groups.New(s.plan.groupOptions()) },
 		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: l.state,
 	})

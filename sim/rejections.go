@@ -79,9 +79,7 @@ func (n *network) resetConnections(host *node) {
 
 // connectionsReset is called when all connections of a host, which may be the process's own, have been reset.
 func (l *process) connectionsReset(host *node) {
-	if host == l.n || host.id == l.leader {
-		l.lease.suspend(l.clock.Now())
-	}
+	l.disconnected(host.id)
 	if l.fetches == nil {
 		return
 	}

@@ -54,7 +54,7 @@ func (l *process) openShares(e env.Env) {
 	o := leader.Options{Options: delivery.Options{MaxDeliveries: shareLimit, MaxInFlight: 200, LockFor: shareLock, Renew: true}, Begin: leader.Begin{Earliest: true}}
 	l.deliveries = &leader.Leader{Clock: e.Clock, State: l.state, Options: func(string) leader.Options { return o }}
 	l.shares = shard.NewHost(shard.Options{
-		Env: e, NodeID: l.n.id, Topic: kafkaproto.ShareGroupsTopic, Partitions: l.manager, Lease: l.lease.until,
+		Env: e, NodeID: l.n.id, Topic: kafkaproto.ShareGroupsTopic, Partitions: l.manager, Lease: l.leaseEnd,
 		New: func(partition int32, _ kafkaproto.LeaderEpoch) shard.Machine {
 			return shares.New(partition, shareMetadata(l.newest()))
 		},

@@ -49,7 +49,7 @@ func (l *process) openTransactions(e env.Env) {
 		Version: l.s.plan.transactionVersion, MaxTimeout: time.Minute, Expiration: 24 * time.Hour, ExpiryCheck: time.Hour, Patience: 100 * time.Millisecond,
 	}
 	l.txns = shard.NewHost(shard.Options{
-		Env: e, NodeID: l.n.id, Topic: kafkaproto.TransactionsTopic, Partitions: l.manager, Lease: l.lease.until,
+		Env: e, NodeID: l.n.id, Topic: kafkaproto.TransactionsTopic, Partitions: l.manager, Lease: l.leaseEnd,
 		New:   func(_ int32, epoch kafkaproto.LeaderEpoch) shard.Machine { return txns.New(o, int32(epoch)) },
 		Timer: func(key string) any { return txns.TimerFired{Key: key} }, Writes: txns.Writes, Courier: l.courier,
 	})

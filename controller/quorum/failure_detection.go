@@ -30,7 +30,7 @@ import (
 // elections.go).
 //
 // Neither silence nor a refused connection proves that a process is dead: a proxy refuses connections while it restarts.
-// A fenced broker may therefore still be running, and its lease covers both cases (lease.go). That needs the broker to
+// A fenced broker may therefore still be running, and its lease covers both cases (package lease). That needs the broker to
 // see the break too. It does if a proxy closes the connection, but a firewall resets only the side that sends a packet.
 // So a broker whose connections were all reset keeps its session (sawBreak), as every broker does with
 // Options.NoFastFencing. That option also leaves the controller's replacement to the fetch timeout.

@@ -29,7 +29,7 @@ var (
 
 // The real quorum, with hashicorp/raft and all guards, runs in virtual time while messages are lost, delayed, reordered
 // and duplicated, disks stall and nodes lose power. All nodes must commit and apply the same entries, and must keep every
-// acknowledged command. A seed fixes the faults, but not the order of goroutines.
+// acknowledged command. No broker may hold a lease when it is fenced. A seed fixes the faults, but not the order of goroutines.
 func TestSeededFaults(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
 		bubble.Run(t, fmt.Sprint(seed), func(t *testing.T) {
@@ -53,6 +53,7 @@ type faultRun struct {
 	committed map[uint64]uint64      // term of each index that any node has committed
 	images    map[uint64]uint64      // checksum of each image that any node has published
 	acked     []string
+	latest    *controller.Image // the newest that any node has published
 }
 
 type faultHost struct {
@@ -108,6 +109,10 @@ func (r *faultRun) close() {
 func runSeed(t *testing.T, seed uint64) (findings []string) {
 	r := newFaultRun(t, seed)
 	r.bootstrap([]int{3, 3, 3, 5}[r.rng.IntN(4)], func(o *Options) {
+		if seed%3 == 0 { // brokers are fenced because their sessions expire
+			o.NoFastFencing = true
+			o.Defaults.SessionTimeout = 2 * time.Second
+		}
 		if seed%2 == 0 { // the logs are so short that a node that lags needs a snapshot
 			o.configureRaft = func(c *raft.Config) { c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = time.Second, 4, 4 }
 		}
@@ -115,9 +120,12 @@ func runSeed(t *testing.T, seed uint64) (findings []string) {
 	registerAs(t, ready(t, r.hosts[0].q.Load()), 9, 1) // not a member, so it is never found dead
 
 	load, stop := context.WithCancel(t.Context())
-	var background sync.WaitGroup
+	alive, stopBrokers := context.WithCancel(t.Context())
+	var background, brokers sync.WaitGroup
 	for _, h := range r.hosts {
 		background.Go(func() { r.submit(load, h) })
+		epoch := register(t, ready(t, h.q.Load()), 1)
+		brokers.Go(func() { h.sendHeartbeats(alive, epoch) })
 	}
 	r.network.setTurbulent(true)
 	for i := 0; i < 8 && !r.failed(); i++ {
@@ -129,6 +137,8 @@ func runSeed(t *testing.T, seed uint64) (findings []string) {
 	if !r.failed() {
 		r.checkConvergence()
 	}
+	stopBrokers()
+	brokers.Wait()
 	r.close()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -144,7 +154,7 @@ func (r *faultRun) bootstrap(nodes int, change func(*Options)) {
 		r.network.nodes[voters[i].Address] = voters[i].NodeID
 	}
 	var opening sync.WaitGroup
-	for i, v := range voters {
+	for _, v := range voters {
 		h := &faultHost{node: newTestNode(r.t, env.NewMem()), address: v.Address}
 		h.node.id, h.node.voters = v.NodeID, voters
 		h.node.change = func(o *Options) {
@@ -161,6 +171,8 @@ func (r *faultRun) bootstrap(nodes int, change func(*Options)) {
 			change(o)
 		}
 		r.hosts = append(r.hosts, h)
+	}
+	for i, h := range r.hosts {
 		opening.Go(func() { r.open(h, listeners[i]) })
 	}
 	opening.Wait()
@@ -176,6 +188,7 @@ func (r *faultRun) open(h *faultHost, l net.Listener) {
 		if !agree(r, r.images, img.LastIndex(), img.Checksum()) {
 			r.report("node %d has other metadata at index %d", h.node.id, img.LastIndex())
 		}
+		r.checkLeases(img, q.raft.Load().CurrentTerm())
 	})
 	h.q.Store(q)
 }
@@ -214,6 +227,42 @@ func (r *faultRun) submit(ctx context.Context, h *faultHost) {
 			r.mu.Lock()
 			r.acked = append(r.acked, name)
 			r.mu.Unlock()
+		}
+	}
+}
+
+// sendHeartbeats keeps the session of the host's broker alive until ctx ends.
+func (h *faultHost) sendHeartbeats(ctx context.Context, epoch int64) {
+	for env.Sleep(ctx, env.System().Clock, 500*time.Millisecond) {
+		if q := h.q.Load(); q != nil {
+			attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
+			_, _ = q.Submit(attempt, controller.BrokerHeartbeat{ID: h.node.id, Epoch: epoch}) // a failure only lets the lease expire
+			cancel()
+		}
+	}
+}
+
+// checkLeases checks that the brokers that an image fences have no lease when the first node publishes it, in the given term.
+func (r *faultRun) checkLeases(img *controller.Image, term uint64) {
+	r.mu.Lock()
+	previous := r.latest
+	if previous == nil || img.LastIndex() > previous.LastIndex() {
+		r.latest = img
+	}
+	r.mu.Unlock()
+	if previous == nil || img.LastIndex() <= previous.LastIndex() {
+		return
+	}
+	for _, h := range r.hosts {
+		q := h.q.Load()
+		if q == nil || !previous.Active(h.node.id) || img.Active(h.node.id) {
+			continue
+		}
+		if leader, _ := q.leader.watch(); !q.options.NoFastFencing && leader.known && leader.term < term {
+			continue // the limit that package lease describes
+		}
+		if left := time.Until(q.Lease()); left > 0 {
+			r.report("broker %d is fenced at index %d with %v of its lease left", h.node.id, img.LastIndex(), left)
 		}
 	}
 }
@@ -309,10 +358,11 @@ func (r *faultRun) checkConvergence() {
 	for _, h := range r.hosts {
 		q := h.q.Load()
 		err := q.WaitReady(ctx)
-		for i := 0; err == nil || errors.Is(err, kafkaproto.ErrNotController); i++ {
+		for i := 0; err == nil || errors.Is(err, kafkaproto.ErrNotController) || errors.Is(err, kafkaproto.ErrInvalidReplicationFactor); i++ {
 			if err = createTopic(q, ctx, fmt.Sprintf("last%d-%d", h.node.id, i)); err == nil {
 				break
 			}
+			time.Sleep(100 * time.Millisecond) // all brokers may still be fenced
 		}
 		if err != nil {
 			r.report("node %d does not recover: %v", h.node.id, err)

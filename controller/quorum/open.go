@@ -85,7 +85,7 @@ func (q *Quorum) assemble() {
 	q.confirmations = confirmations{q: q}
 	q.inbound = inboundConns{conns: map[*inboundConn]bool{}}
 	q.failures = failureDetector{q: q, endings: map[int32]ending{}}
-	q.lease = lease{q: q, broken: map[raft.ServerID]uint64{}}
+	q.lease = leaseHolder{q: q}
 	q.divergence = divergence{q: q, due: make(chan struct{}, 1)}
 	q.reloader = reloader{q: q}
 	q.identities = identities{q}

@@ -128,7 +128,7 @@ type Quorum struct {
 	confirmations confirmations
 	inbound       inboundConns
 	failures      failureDetector
-	lease         lease
+	lease         leaseHolder
 	divergence    divergence
 	reloader      reloader
 	identities    identities
