@@ -120,9 +120,11 @@ func TestIdleFollowerFetchIsHeld(t *testing.T) {
 			req.UnknownTags.Set(kafkaproto.TagAllReceived, nil)
 			f.mustTimeOut(req)
 		},
-		"not without a lease": func(_ *testing.T, f *idleFollower) {
+		"also without a lease": func(_ *testing.T, f *idleFollower) {
 			f.leaseless.Store(true)
-			f.mustTimeOut(f.idleFetch())
+			response := f.mustHold(f.idleFetch())
+			f.clock.Advance(idleWait)
+			response()
 		},
 	}
 	for name, run := range cases {

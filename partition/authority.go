@@ -39,8 +39,8 @@ type authorityChecker struct {
 	quorumStopped func() bool             // Options.QuorumStopped
 	// contactTimeout is how long a fetch counts as evidence that a follower still follows. It is 3/4 of a session
 	// timeout, so that a leader that loses contact with all other nodes at once stops before the controller replaces
-	// it. But it is at least three times replica.fetch.wait.max.ms, because an idle follower fetches only once per that
-	// interval from a leader without a lease. fetch_idle.go has the longer wait at a leader with one.
+	// it. But it is at least three times replica.fetch.wait.max.ms, because an idle follower fetches at most once per that
+	// interval (fetch_idle.go).
 	contactTimeout time.Duration
 	// confirmedPauses is the total of pause.Read after which the followers have confirmed all leaderships (resume.go).
 	confirmedPauses atomic.Int64

@@ -16,9 +16,11 @@ package partition
 //   - The follower's request timeout is unchanged, and so is its detection of a leader that hangs.
 //
 // Fetches are also the evidence of a leader without a lease (replication.Authority). Older evidence can only make it
-// reject writes, never accept them. To avoid that too, IdleFetchWait holds no fetch without a lease that outlasts it,
-// or on a slow network. A lease can be suspended at any moment, however, so the evidence always stays younger than
-// contactTimeout: a fetch is held for at most two thirds of it.
+// reject writes, never accept them. To avoid that too, the evidence stays younger than contactTimeout: a held fetch
+// and the round trips before and after it take about two thirds of it.
+//
+// The wait does not depend on the lease, and shrinks only gradually with the round-trip time. An overload makes leases
+// expire and round trips slow, and would sustain itself if either multiplied the fetches.
 
 import (
 	"time"
@@ -38,14 +40,13 @@ func marksIdleFetches(c *config.Config) bool {
 // zero if the fetch must not wait for longer than it has requested.
 func (m *Manager) IdleFetchWait(s *FollowerSession) time.Duration {
 	period := min(maxIdleFetchWait, m.authority.contactTimeout*2/3, m.replica.lag/8)
-	now := m.now()
 	followed, open := s.followedUntil()
-	if roundTrip := now.Sub(followed); !open || roundTrip >= period/10 {
+	switch roundTrip := m.now().Sub(followed); {
+	case !open || roundTrip >= period/2:
 		return 0
+	case roundTrip >= period/10:
+		return period - 2*roundTrip
+	default:
+		return period - m.elapsed()%period
 	}
-	wait := period - m.elapsed()%period
-	if m.lease != nil && m.lease().Before(now.Add(wait+period/2)) {
-		return 0
-	}
-	return wait
 }

@@ -31,7 +31,8 @@ func TestHeldFetchesKeepTheirEvidenceFresh(t *testing.T) {
 		{3750 * time.Millisecond, 30 * time.Second, 4500 * time.Millisecond, time.Millisecond, 24},
 		{3750 * time.Millisecond, 30 * time.Second, 4500 * time.Millisecond, 200 * time.Millisecond, 24},
 		{3750 * time.Millisecond, 30 * time.Second, 4500 * time.Millisecond, 1500 * time.Millisecond, 30}, // never held
-		{3750 * time.Millisecond, 30 * time.Second, time.Second, 0, 120},                                  // the lease is running out
+		{3750 * time.Millisecond, 30 * time.Second, -time.Second, 0, 24},                                  // the lease has expired
+		{3750 * time.Millisecond, 30 * time.Second, -time.Second, 500 * time.Millisecond, 30},             // and the follower is overloaded
 		{3750 * time.Millisecond, 8 * time.Second, 4500 * time.Millisecond, 0, 60},
 		{1500 * time.Millisecond, 30 * time.Second, 2 * time.Second, 0, 60},
 	} {
