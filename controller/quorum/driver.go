@@ -31,6 +31,8 @@ type call struct {
 	remote bool
 	done   chan outcome    // buffered for one outcome; nil if there is no caller
 	ctx    context.Context // once it has ended, the command is not executed; may be nil
+	// check runs just before the command is executed, and cancels it with an error. It must not block, and may be nil.
+	check func() error
 }
 
 // outcome is the result of a call.
@@ -392,6 +394,12 @@ func (d *driver) addCall(b *callBatch, c *call) {
 	if c.ctx != nil && c.ctx.Err() != nil {
 		c.finish(nil, errTimeout(c.ctx.Err()))
 		return
+	}
+	if c.check != nil {
+		if err := c.check(); err != nil {
+			c.finish(nil, err)
+			return
+		}
 	}
 	result := d.step(controller.Input{Ticket: machine.Ticket(len(b.calls)), Command: c.command, Timer: c.timer})
 	if err := d.machine.Replay(result.Records); err != nil {

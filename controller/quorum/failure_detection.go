@@ -131,6 +131,8 @@ func (d *failureDetector) isDead(s suspect) bool {
 	return false
 }
 
+var errReconnected = errors.New("the broker has reconnected")
+
 // fenceIfDead fences a broker if it is dead and this node is the active controller.
 //
 // It skips a broker that has not sent its address, since that broker cannot be probed, and one that is unregistered or
@@ -149,7 +151,18 @@ func (d *failureDetector) fenceIfDead(s suspect) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxForwardTimeout)
 	defer cancel()
-	err := q.executeLocal(ctx, newCall(controller.FenceBroker{ID: s.id, Epoch: s.epoch})).err
+	fence := newCall(controller.FenceBroker{ID: s.id, Epoch: s.epoch})
+	// Heartbeats overtake a queued command, so the broker may have renewed its lease by the time that this one is executed.
+	fence.check = func() error {
+		if d.hasPendingHeartbeat(s.id) || d.hasHeartbeatConn(s) {
+			return errReconnected
+		}
+		return nil
+	}
+	err := q.executeLocal(ctx, fence).err
+	if errors.Is(err, errReconnected) {
+		return
+	}
 	if err != nil {
 		q.options.Logger.Warn("cannot fence dead broker", "node", s.id, "error", err)
 		return
@@ -189,6 +202,13 @@ func (d *failureDetector) probeUntilHeartbeat(s suspect) {
 			return
 		}
 	}
+}
+
+// hasPendingHeartbeat reports whether a node waits for the response to a heartbeat.
+func (d *failureDetector) hasPendingHeartbeat(node int32) bool {
+	return slices.ContainsFunc(d.q.inbound.list(), func(s *inboundConn) bool {
+		return s.caller.NodeID == node && s.caller.Purpose == purposeHeartbeat && s.executing.Load() > 0
+	})
 }
 
 // hasHeartbeatConn reports whether a broker has sent a heartbeat with its current epoch over a connection that is still

@@ -126,3 +126,22 @@ func TestNewControllerWaitsForTheSessionOfABrokerThatItCouldNotReach(t *testing.
 		}
 	})
 }
+
+// The command that fences a broker waits behind a slow batch, and the broker's next heartbeat overtakes it.
+func TestBrokerThatRenewsItsLeaseIsNotFencedLate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := openLeasedCluster(t, false)
+		leader := c.leader.q.Load()
+		c.leader.stalled.Store(time.Now().Add(time.Second).UnixNano())
+		go func() { _ = createTopic(leader, t.Context(), "slow") }()
+		synctest.Wait()
+		c.network.set(routeRejecting, true, func(r route) bool { return r == route{c.leader.node.id, c.follower.node.id} })
+		time.Sleep(300 * time.Millisecond)
+		c.network.set(routeOpen, false, touching(c.follower))
+		c.heartbeat(c.follower)
+		time.Sleep(3 * time.Second)
+		if !leader.Image().Active(c.follower.node.id) {
+			t.Error("the broker was fenced after its heartbeat")
+		}
+	})
+}

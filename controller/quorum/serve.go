@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,6 +29,8 @@ type inboundConn struct {
 	clock   inboundClock
 
 	writing sync.Mutex
+	// executing counts the commands without a response. It falls only after a heartbeat has set hasBroker.
+	executing atomic.Int32
 
 	mu        sync.Mutex
 	id        int32 // the broker that sent the last heartbeat; valid if hasBroker is set
@@ -165,6 +168,8 @@ func (s *inboundConn) command(ctx context.Context, f frame) frame {
 	ctx = context.WithValue(requester.With(ctx, client), forwarderKey{}, s.caller.NodeID)
 	ctx, cancel := context.WithTimeout(ctx, min(wait, maxForwardTimeout))
 	defer cancel()
+	s.executing.Add(1)
+	defer s.executing.Add(-1)
 	call := newCall(c)
 	call.remote = true
 	o := s.q.executeLocal(ctx, call)
