@@ -177,7 +177,7 @@ func (p *Partition) admit(acks int16, requestEpoch kafkaproto.LeaderEpoch) error
 	if err := replication.CheckEpoch(requestEpoch, p.metadataLeader.epoch); err != nil {
 		return err
 	}
-	if p.manager.authority.evaluate(p) != replication.Confirmed {
+	if !p.manager.authority.admits(p, acks) {
 		return errUnconfirmedLeader
 	}
 	if p.leader.Held() {

@@ -44,6 +44,8 @@ type authorityChecker struct {
 	contactTimeout time.Duration
 	// confirmedPauses is the total of pause.Read after which the followers have confirmed all leaderships (resume.go).
 	confirmedPauses atomic.Int64
+	// resumeDeadline is the Manager.elapsed at which the resuming ends. It is 0 again once the broker has authority.
+	resumeDeadline atomic.Int64
 
 	mu     sync.Mutex // guards timer and closed; no other lock is acquired under it
 	timer  env.Timer
@@ -192,6 +194,9 @@ func (a *authorityChecker) check() {
 	}
 	m := a.m
 	l, expired := m.Leaderships()
+	if !m.lacksLease() || expired && l.Suspended == 0 {
+		a.resumeDeadline.Store(0)
+	}
 	end := m.lease()
 	a.hadLease = a.hadLease || !end.IsZero()
 	state := leaseState{expired: expired && a.hadLease, suspended: l.Suspended > 0}

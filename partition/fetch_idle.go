@@ -20,7 +20,8 @@ package partition
 // and the round trips before and after it take about two thirds of it.
 //
 // The wait does not depend on the lease, and shrinks only gradually with the round-trip time. An overload makes leases
-// expire and round trips slow, and would sustain itself if either multiplied the fetches.
+// expire and round trips slow, and would sustain itself if either multiplied the fetches. The price is that a leader
+// without a lease rejects writes while an idle follower is late by the remaining third, 1.25 s by default.
 
 import (
 	"time"

@@ -3,12 +3,13 @@ package partition
 // After a pause
 //
 // A process that resumes from a long pause has no lease, and its followers' fetches are too old to count. It may have been
-// replaced, so it must accept no write. But if the whole cluster was paused, it still leads, and acting as an isolated
+// replaced, so it must acknowledge no write on its own. But if the whole cluster was paused, it still leads, and acting as an isolated
 // leader would do harm: producers without idempotence would duplicate the failed appends, and Metadata would omit a
 // healthy broker.
 //
 // So the broker is resuming until it has a lease again, its followers confirm all its leaderships, or the grace of
-// pause.JustResumed ends. Meanwhile, requests wait instead of failing. Which writes it accepts does not change.
+// pause.JustResumed ends. Meanwhile, requests wait instead of failing. A starved process pauses all the time, so further
+// pauses do not prolong that beyond pause.MaxGrace of running time.
 
 import (
 	"context"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/replication"
 )
 
 const resumePollInterval = 25 * time.Millisecond
@@ -26,7 +28,19 @@ func (a *authorityChecker) resuming() bool {
 		return false
 	}
 	_, paused := pause.Read(a.m.env.Clock)
-	return int64(paused) != a.confirmedPauses.Load()
+	if int64(paused) == a.confirmedPauses.Load() {
+		return false
+	}
+	now := a.m.elapsed()
+	a.resumeDeadline.CompareAndSwap(0, int64(now+pause.MaxGrace))
+	return int64(now) < a.resumeDeadline.Load()
+}
+
+// admits reports whether a leader may append. A resuming one may if the result depends on followers, which is safe without
+// authority (replication.Authority). Coordinators need that: their timers and queued inputs do not pass AwaitResumed, and
+// a rejected append would make them reload. p.mu is held.
+func (a *authorityChecker) admits(p *Partition, acks int16) bool {
+	return a.evaluate(p) == replication.Confirmed || acks == replication.AcksAll && len(p.isrState.isr.Members()) > 1 && a.resuming()
 }
 
 // tryResume ends the resuming if the followers confirm all leaderships, and reports whether they do.
@@ -42,11 +56,7 @@ func (a *authorityChecker) tryResume() bool {
 // AwaitResumed waits, for a few seconds at most, while a broker whose process was paused does not know whether it still
 // leads its partitions. Otherwise it is cheap. m is nil on a node without a broker.
 func (m *Manager) AwaitResumed(ctx context.Context) {
-	if m == nil || !m.authority.resuming() {
-		return
-	}
-	end := m.elapsed() + pause.MaxGrace
-	for m.authority.resuming() && m.elapsed() < end {
+	for m != nil && m.authority.resuming() {
 		if !env.Sleep(ctx, m.env.Clock, resumePollInterval) {
 			return
 		}

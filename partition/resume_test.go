@@ -55,6 +55,9 @@ func TestResumedLeaderWaitsForItsFollowers(t *testing.T) {
 		if _, err := poll(p, 1); err != nil || m.LeaseExpired() {
 			t.Errorf("clients are sent away: %v", err)
 		}
+		if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("two"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); err != nil {
+			t.Errorf("a coordinator: %v", err)
+		}
 		p.checkISR(m.runningTime())
 		if proposal, ok := p.takeProposal(); ok {
 			t.Errorf("the pause counts as lag: %+v", proposal)
@@ -74,7 +77,11 @@ func TestResumedLeaderWithoutFollowersBecomesIsolated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, id, waiting := resumedLeader(t)
 		m := c.nodes[1].manager
-		m.AwaitResumed(t.Context())
+		clock := m.env.Clock.(*pause.Clock).Clock.(*skippingClock)
+		for range pause.MaxGrace / time.Second { // further pauses do not prolong the wait
+			clock.skipped.Add(int64(time.Minute))
+			time.Sleep(time.Second)
+		}
 		if !m.LeaseExpired() || m.Authority(id) != replication.Isolated {
 			t.Error("clients are not sent away")
 		}
