@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
 )
 
 // round collects the pieces that one node uploads for one restore point.
@@ -57,6 +58,32 @@ var (
 	errOvertaken = errors.New("compaction has overtaken the backup; the next round copies the whole partition")
 	errRead      = errors.New("read failed")
 )
+
+// addAll calls add for each log. The records of diskless logs may have to come from the store, so their first reads run ahead, and fill the cache.
+func (r *round) addAll(all []led) error {
+	ahead := objstore.NewTransfers(r.ctx, r.w.o.memory()/8)
+	for i := 0; i < len(all) && ahead.Err() == nil; i++ {
+		l := &all[i]
+		add := func() error {
+			if err := r.add(l); err != nil {
+				return fmt.Errorf("%s-%d: %w", l.p.TopicName(), l.p.ID().Partition, err)
+			}
+			return nil
+		}
+		from := max(r.w.at[l.p.ID()].next, l.begin())
+		if !l.p.HasReferences() || from >= l.High {
+			ahead.Fail(add())
+			continue
+		}
+		ahead.GoInOrder(readBytes, func(context.Context) error {
+			if read, err := l.p.ReadLog(l.Epoch, from, readBytes, nil); err == nil { // add reports errors
+				read.Release()
+			}
+			return nil
+		}, add)
+	}
+	return ahead.Wait()
+}
 
 // add adds the data pieces of one log, unless nothing about it has changed.
 func (r *round) add(l *led) error {

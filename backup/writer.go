@@ -178,10 +178,8 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	}
 	r.link = link{writer: w.id, previous: w.lastHash}
 	r.chunk.previous = w.last
-	for i := range all {
-		if err := r.add(&all[i]); err != nil {
-			return fmt.Errorf("%s-%d: %w", all[i].p.TopicName(), all[i].p.ID().Partition, err)
-		}
+	if err := r.addAll(all); err != nil {
+		return err
 	}
 	if err := r.refresh(all); err != nil {
 		return err
