@@ -94,6 +94,9 @@ func (n *Node) openProbed(ctx context.Context, property string, o objstore.Optio
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", property, err)
 	}
+	if path := store.IgnoredEndpointPath(); path != "" {
+		n.log.Warn("the path of the S3 endpoint is ignored: remove it", "property", property, "path", path)
+	}
 	if err := store.Probe(ctx); errors.Is(err, objstore.ErrUnsupported) {
 		return nil, fmt.Errorf("%s: %w", property, err)
 	} else if err != nil {

@@ -68,3 +68,11 @@ func TestDeleteInAMissingGCSBucketFails(t *testing.T) {
 	}))
 	wantError(t, s.Delete(t.Context(), "a"), ErrNotFound)
 }
+
+func TestIgnoredEndpointPathIsReported(t *testing.T) {
+	for path, want := range map[string]string{"/": "", "/bucket": "", "/s3/": "s3"} {
+		if got := open(t, "s3://bucket?endpoint=http://127.0.0.1"+path).IgnoredEndpointPath(); got != want {
+			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
+	}
+}

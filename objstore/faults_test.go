@@ -271,21 +271,20 @@ func TestErrorsHoldNoSecrets(t *testing.T) {
 
 func TestOpenRejectsInvalidURLs(t *testing.T) {
 	for url, want := range map[string]string{
-		"":                               "must be one of azblob, file, gs, s3",
-		"http://user:s3cret@host/":       "URL scheme",
-		"s3://user:s3cret@bucket/":       "must not contain a user",
-		"s3:///prefix":                   "the name of a bucket",
-		"s3://bucket?secret-key=s3cret":  `option "secret-key" is unknown`,
-		"s3://bucket?endpoint=localhost": "endpoint",
-		"s3://bucket?endpoint=http://127.0.0.1/s3": "cannot have a path",
-		"s3://bucket?path-style=perhaps":           "true or false",
-		"s3://bucket/a//b":                         "no part may be empty",
-		"gs://bucket?region=x":                     `option "region"`,
-		"azblob://container":                       "storage account is missing",
-		"file://relative/path":                     "an absolute path",
-		"file:///path?sync=no":                     "unknown",
-		"s3://bucket?region=a&region=b":            "twice",
-		"s3://bucket/%zz?secret-key=s3cret#x":      "not a URL",
+		"":                                    "must be one of azblob, file, gs, s3",
+		"http://user:s3cret@host/":            "URL scheme",
+		"s3://user:s3cret@bucket/":            "must not contain a user",
+		"s3:///prefix":                        "the name of a bucket",
+		"s3://bucket?secret-key=s3cret":       `option "secret-key" is unknown`,
+		"s3://bucket?endpoint=localhost":      "endpoint",
+		"s3://bucket?path-style=perhaps":      "true or false",
+		"s3://bucket/a//b":                    "no part may be empty",
+		"gs://bucket?region=x":                `option "region"`,
+		"azblob://container":                  "storage account is missing",
+		"file://relative/path":                "an absolute path",
+		"file:///path?sync=no":                "unknown",
+		"s3://bucket?region=a&region=b":       "twice",
+		"s3://bucket/%zz?secret-key=s3cret#x": "not a URL",
 	} {
 		_, err := Open(url, Options{Env: env.System()})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {

@@ -80,9 +80,9 @@ func (g *gate) leave(kind, cuts int, busy, ok bool) {
 
 // admit gives the free slots to waiters. The caller holds mu.
 func (g *gate) admit() {
-	for g.inFlight < g.limit {
+	for g.inFlight < g.limit || g.inFlight-g.bulk < max(g.limit/4, 1) { // after a cut, bulk requests may hold more than their part
 		var kind int
-		bulkFits := len(g.waiting[bulk]) > 0 && g.bulk < max(g.limit*3/4, 1)
+		bulkFits := len(g.waiting[bulk]) > 0 && g.inFlight < g.limit && g.bulk < max(g.limit*3/4, 1)
 		switch {
 		case bulkFits && g.bulk == 0 && g.limit > 1:
 			kind = bulk
@@ -104,9 +104,8 @@ func (g *gate) admit() {
 	}
 }
 
-// sharedByBulk reports whether several bulk requests are in flight.
-func (g *gate) sharedByBulk() bool {
+func (g *gate) bulkInFlight() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.bulk > 1
+	return g.bulk
 }

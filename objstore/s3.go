@@ -24,12 +24,13 @@ import (
 
 // s3Store is the backend for Amazon S3 and compatible servers. docs/object-stores.md lists its options and environment variables.
 type s3Store struct {
-	c           *minio.Client
-	bucket      string
-	credentials *credentialCache[credentials.Value]
-	encryption  encrypt.ServerSide // may be nil
-	bareETags   atomic.Bool        // the server needs the ETag in a PUT's If-Match without quotes
-	quotedETags atomic.Bool        // the server has accepted the quoted form, so its conflicts are real
+	c            *minio.Client
+	bucket       string
+	endpointPath string // unused in requests
+	credentials  *credentialCache[credentials.Value]
+	encryption   encrypt.ServerSide // may be nil
+	bareETags    atomic.Bool        // the server needs the ETag in a PUT's If-Match without quotes
+	quotedETags  atomic.Bool        // the server has accepted the quoted form, so its conflicts are real
 }
 
 func openS3(bucket string, options url.Values, clock env.Clock) (backend, error) {
@@ -39,9 +40,6 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 		if endpoint, err = parseEndpoint(e); err != nil {
 			return nil, err
 		}
-	}
-	if path := strings.Trim(endpoint.Path, "/"); path != "" && path != bucket { // some providers show the endpoint with the bucket
-		return nil, fmt.Errorf("endpoint %q: an S3 endpoint cannot have a path; remove %q", endpoint, endpoint.Path)
 	}
 	lookup := minio.BucketLookupAuto
 	if text := options.Get("path-style"); text != "" {
@@ -79,7 +77,7 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 		return nil, err
 	}
 	c.SetS3EnableDualstack(dualstack)
-	return &s3Store{c: c, bucket: bucket, credentials: cache, encryption: encryption}, nil
+	return &s3Store{c: c, bucket: bucket, endpointPath: strings.Trim(endpoint.Path, "/"), credentials: cache, encryption: encryption}, nil
 }
 
 func (s *s3Store) convertError(err error) error {

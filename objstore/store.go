@@ -124,6 +124,15 @@ func (s *Store) Separate(attempts int, observe func(Request)) *Store {
 // String is the store's URL without options: scheme://bucket/prefix.
 func (s *Store) String() string { return s.name }
 
+// IgnoredEndpointPath returns the path of an S3 endpoint, which requests omit, so that the caller can warn of it. It is empty if there is none,
+// or if it is the bucket's name, with which some providers show their endpoints.
+func (s *Store) IgnoredEndpointPath() string {
+	if b, ok := s.b.(*s3Store); ok && b.endpointPath != b.bucket {
+		return b.endpointPath
+	}
+	return ""
+}
+
 // IsDirectory reports whether the store is a directory of a file system.
 func (s *Store) IsDirectory() bool {
 	_, ok := s.b.(*dirStore)

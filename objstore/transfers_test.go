@@ -136,9 +136,35 @@ func TestSlowStoreStillWorks(t *testing.T) {
 			_, err := s.Put(ctx, strconv.Itoa(i), bytes.NewReader(make([]byte, 2<<20)), Absent)
 			return err
 		}
-		if err := Each(t.Context(), slices.Values([]int{1, 2, 3}), upload); err != nil {
+		if err := Each(t.Context(), slices.Values([]int{1, 2, 3, 4, 5, 6, 7, 8}), upload); err != nil {
 			t.Error(err)
 		}
-		wantError(t, Each(t.Context(), slices.Values([]int{4}), upload), errTimeout) // alone, it is too slow
+		wantError(t, Each(t.Context(), slices.Values([]int{9, 10}), upload), errTimeout) // together below LeastSpeed
+	})
+}
+
+func TestReadEntersAfterACut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate(64)
+		for range maxTransfers {
+			_, _ = g.enter(t.Context(), bulk)
+		}
+		g.leave(bulk, 0, true, false)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := g.enter(ctx, read); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestSlowUploadMayDrainItsBuffers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, m *Mem, s *Store) {
+		m.SetNetwork(8*time.Second, 1<<20) // the latency follows the body
+		began := time.Now()
+		put(t, s, "a", string(make([]byte, 4<<20)), Absent)
+		if took := time.Since(began); took != 12*time.Second {
+			t.Errorf("took %v, want one attempt", took)
+		}
 	})
 }

@@ -15,14 +15,16 @@ var errTimeout = errors.New("request timed out")
 type watchdog struct {
 	s      *Store
 	bulk   bool
-	stall  time.Duration // the limit without progress, if that is less than timeout; 0: none
 	cancel func(error)
 
-	mu       sync.Mutex
-	timer    env.Timer // nil after stop
-	timeout  time.Duration
-	deadline time.Time
-	movedAt  time.Time
+	mu      sync.Mutex
+	timer   env.Timer // nil after stop
+	timeout time.Duration
+	stall   time.Duration // the limit without progress, if that is less than timeout; 0: none
+	began   time.Time
+	// sharers is the most bulk requests that have run together with this one. They share LeastSpeed, or on a slow link none would finish.
+	sharers int
+	movedAt time.Time
 }
 
 // stallTimeout returns watchdog.stall for an attempt, counted from 1. A new connection usually cures a stall, so the first limit is short.
@@ -40,7 +42,7 @@ func (w *watchdog) expect(bytes int64) {
 	defer w.mu.Unlock()
 	w.timeout = w.s.o.Patience + time.Duration(float64(bytes)/float64(w.s.o.LeastSpeed)*float64(time.Second))
 	w.movedAt = w.s.o.Env.Clock.Now()
-	w.deadline = w.movedAt.Add(w.timeout)
+	w.began = w.movedAt
 	if w.timer == nil {
 		w.timer = w.s.o.Env.Clock.AfterFunc(w.left(w.movedAt), w.check)
 	} else {
@@ -54,7 +56,8 @@ func (w *watchdog) left(now time.Time) time.Duration {
 	if w.stall > 0 {
 		idle = min(idle, w.stall)
 	}
-	return min(w.deadline.Sub(now), w.movedAt.Add(idle).Sub(now))
+	deadline := w.began.Add(w.timeout + time.Duration(w.sharers)*(w.timeout-w.s.o.Patience))
+	return min(deadline.Sub(now), w.movedAt.Add(idle).Sub(now))
 }
 
 func (w *watchdog) check() {
@@ -64,8 +67,8 @@ func (w *watchdog) check() {
 		return
 	}
 	now := w.s.o.Env.Clock.Now()
-	if w.bulk && w.s.gate.sharedByBulk() { // on a slow link, concurrent transfers would all miss LeastSpeed, and none would ever finish
-		w.deadline = now.Add(w.timeout)
+	if w.bulk {
+		w.sharers = max(w.sharers, w.s.gate.bulkInFlight()-1)
 	}
 	if left := w.left(now); left >= time.Millisecond {
 		w.timer.Reset(left)
@@ -78,6 +81,15 @@ func (w *watchdog) moved() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.movedAt = w.s.o.Env.Clock.Now()
+}
+
+// allRead extends the stall timeout at the end of an upload's content. Socket buffers then drain invisibly, and on a slow link that takes long.
+func (w *watchdog) allRead() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stall > 0 {
+		w.stall += 2 * w.s.o.Env.Clock.Now().Sub(w.began)
+	}
 }
 
 func (w *watchdog) stop() {
@@ -106,6 +118,9 @@ type watchedContent struct {
 
 func (c watchedContent) ReadAt(p []byte, off int64) (int, error) {
 	defer c.w.moved()
+	if off+int64(len(p)) >= c.Size() {
+		c.w.allRead()
+	}
 	return c.Content.ReadAt(p, off)
 }
 
