@@ -182,7 +182,8 @@ func (c *Catalog) prefetchImages(ctx context.Context, from kafkaproto.Timestamp)
 		}
 		var img *controller.Image
 		reads.GoInOrder(0, func(ctx context.Context) (err error) {
-			if img, err = c.readImage(ctx, at); unreadable(err) {
+			img, err = c.readImage(ctx, at)
+			if unreadable(err) {
 				return nil
 			}
 			return err

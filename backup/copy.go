@@ -103,7 +103,23 @@ func (c *copying) copyImmutable(ctx context.Context) error {
 	if empty {
 		return fmt.Errorf("%s has no tiered topics and no backup: check the URL and the order of the arguments", c.from)
 	}
+	c.copyUnlistedChunks()
 	return nil
+}
+
+// copyUnlistedChunks completes the rounds that were running during the listing. Their chunks appear out of order, so a page may have
+// missed one although a later page has the round's end.
+func (c *copying) copyUnlistedChunks() {
+	for _, end := range c.roundEnds {
+		root, _, _ := strings.Cut(end.Name, dataFolder)
+		id, ok := parseChunk(root, end)
+		for seq := 0; ok && seq < id.seq && c.transfers.Err() == nil; seq++ {
+			name := chunkName(root, id.at, id.node, seq, false)
+			if _, present := c.there[name]; !present {
+				c.start(objstore.Object{Name: name, Size: chunkBytes}, nil)
+			}
+		}
+	}
 }
 
 func (c *copying) copyAll(objects *[]objstore.Object) func(context.Context) error {
@@ -238,7 +254,8 @@ func (c *copying) copyManifests(ctx context.Context) error {
 
 // readManifest reads a manifest, and then lists the other objects of its log. data is nil if there is no manifest.
 func (c *copying) readManifest(ctx context.Context, name string) (data []byte, objects []objstore.Object, err error) {
-	if data, err = read(ctx, c.from, name); err != nil {
+	data, err = read(ctx, c.from, name)
+	if err != nil {
 		return nil, nil, ignoreNotFound(err)
 	}
 	for o, err := range c.from.List(ctx, strings.TrimSuffix(name, tier.ManifestName)) {
@@ -259,7 +276,8 @@ func (c *copying) copyDescriptors(ctx context.Context) error {
 			return ignoreNotFound(err)
 		}
 		if root, ok := strings.CutPrefix(o.Name, timeline.Folder); ok && c.destinationHas(root) {
-			if data, err = withoutRetirement(data); err != nil {
+			data, err = withoutRetirement(data)
+			if err != nil {
 				c.mismatch(fmt.Errorf("%s in %s: %w", o.Name, c.from, err))
 				return nil
 			}

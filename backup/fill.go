@@ -118,7 +118,8 @@ func (c *Catalog) fetch(ctx context.Context, id chunkID, wants func(chunkID, *pi
 		return arrived{err: err}
 	}
 	slices.SortFunc(all, func(a, b piece) int { return int(a.Position) - int(b.Position) })
-	if chunk, err = c.complete(ctx, id, chunk); err != nil {
+	chunk, err = c.complete(ctx, id, chunk)
+	if err != nil {
 		return arrived{err: err}
 	}
 	data, err := decodeData(c.key, chunk)

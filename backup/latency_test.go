@@ -137,3 +137,22 @@ func TestCopyAndVerifyDoNotWaitOncePerObject(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyIncludesAChunkThatItsListingHasMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to := newPointStore(t), newPointStore(t)
+		from.writeChunks(3, 10)
+		late := chunkName("C", 1, 0, 1, false)
+		data := from.bucket.Peek(late)
+		from.bucket.Poke(late, nil)
+		from.bucket.SetFaults(func(call, _ string) objstore.Fault {
+			if call == "get" {
+				from.bucket.Poke(late, data)
+			}
+			return objstore.Fault{}
+		})
+		if _, err := Copy(t.Context(), from.store, to.store, func(int64) {}); err != nil || to.bucket.Peek(late) == nil {
+			t.Errorf("copied %q: %v", to.bucket.Names(""), err)
+		}
+	})
+}

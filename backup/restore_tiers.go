@@ -50,15 +50,15 @@ func (r *restore) cutTiers(ctx context.Context) error {
 	return nil
 }
 
-func (r *restore) newTieredReader(ctx context.Context) tieredReader {
-	return newTieredReader(ctx, r.carrier, recordIn(&r.found.Gaps, r.o.AcceptGaps), r.o.Progress)
+func (r *restore) newTieredReader(ctx context.Context, maxBytes int64) tieredReader {
+	return newTieredReader(ctx, maxBytes, r.carrier, recordIn(&r.found.Gaps, r.o.AcceptGaps), r.o.Progress)
 }
 
 // scanTiers scans the objects of some logs. Those that a log's earlier piece, which may be nil, has seen are final.
 func (r *restore) scanTiers(ctx context.Context, logs map[kafkaproto.TopicPartition]*piece) (map[*restoredLog]*transactionScan, error) {
 	scans := map[*restoredLog]*transactionScan{}
-	objects := r.newTieredReader(ctx)
-	space := resources.CommandTransfers() / 2 // for restoredLog.scanned
+	objects := r.newTieredReader(ctx, resources.CommandTransfers())
+	space := resources.CommandTransfers() / 8 // for restoredLog.scanned
 	for id, earlier := range logs {
 		l := r.open[id]
 		l.scanned = map[tier.Name][]byte{}
@@ -189,7 +189,7 @@ func (r *restore) appendUntiered(ctx context.Context, l *restoredLog) error {
 			return err
 		}
 	}
-	objects := r.newTieredReader(ctx)
+	objects := r.newTieredReader(ctx, resources.CommandTransfers()/8) // beside the chunks of fill
 	for _, o := range left {
 		objects.read(l.untiered.Log, o, write)
 	}

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 
-	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -18,8 +17,8 @@ type tieredReader struct {
 	progress func(bytes int64) // may be nil
 }
 
-func newTieredReader(ctx context.Context, c *carrier.Carrier, skip func(error), progress func(int64)) tieredReader {
-	return tieredReader{objstore.NewTransfers(ctx, resources.CommandTransfers()), c, skip, progress}
+func newTieredReader(ctx context.Context, maxBytes int64, c *carrier.Carrier, skip func(error), progress func(int64)) tieredReader {
+	return tieredReader{objstore.NewTransfers(ctx, maxBytes), c, skip, progress}
 }
 
 // read arranges that use receives an object's batches below o.Next, unless it is corrupt.
@@ -36,7 +35,8 @@ func (r tieredReader) read(storageID kafkaproto.TopicPartition, o tier.Object, u
 		if r.progress != nil {
 			r.progress(int64(len(data)))
 		}
-		if data, _, err = (&history{end: o.Next}).trim(data, 0); err != nil {
+		data, _, err = (&history{end: o.Next}).trim(data, 0)
+		if err != nil {
 			return err
 		}
 		return use(data)

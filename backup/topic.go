@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -97,7 +98,7 @@ func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(parti
 	skip := recordIn(&t.Gaps, t.AcceptGaps)
 	logs := t.plan.logsOf(t.found.ID)
 	readers := newCommittedReaders(t.plan, logs, emit)
-	objects := newTieredReader(ctx, tiered, skip, nil)
+	objects := newTieredReader(ctx, resources.CommandTransfers(), tiered, skip, nil)
 	for id, h := range logs {
 		readers[id].skip = skip
 		if h.manifest == nil {

@@ -45,7 +45,8 @@ func (r *round) put(last bool) error {
 	case len(r.names) == 0:
 		err = r.w.put(r.ctx, name, data)
 	case last:
-		if err = r.awaitUploads(); err == nil {
+		err = r.awaitUploads()
+		if err == nil {
 			err = r.putUntilStored(r.ctx, name, data)
 		}
 	default:

@@ -200,7 +200,8 @@ func (v *verification) chunk(id chunkID) error {
 		}
 	}
 	if v.deep {
-		if chunk, err = v.c.complete(v.ctx, id, chunk); err == nil {
+		chunk, err = v.c.complete(v.ctx, id, chunk)
+		if err == nil {
 			err = v.pieces(id, chunk, pieces)
 		}
 		if err != nil {
