@@ -60,7 +60,8 @@ func (k *backupKey) read() (*backup.Key, error) {
 // backupSource are the flags that say which backup is meant.
 type backupSource struct {
 	backup.Selection
-	key backupKey
+	key     backupKey
+	outages *outageWatch // may be nil
 }
 
 func (s *backupSource) add(c *cobra.Command) {
@@ -70,7 +71,7 @@ func (s *backupSource) add(c *cobra.Command) {
 }
 
 func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, error) {
-	store, err := openBackupStore(url)
+	store, err := s.outages.open(ctx, url)
 	if err != nil {
 		return nil, err
 	}
@@ -78,26 +79,11 @@ func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, e
 	if err != nil {
 		return nil, err
 	}
-	if store, err = outlastOutages(ctx, store); err != nil {
-		return nil, err
-	}
 	return backup.OpenTimeline(ctx, store, s.Selection, key)
 }
 
 func openBackupStore(url string) (*objstore.Store, error) {
 	return objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4})
-}
-
-// outageAttempts take about ten minutes.
-const outageAttempts = 32
-
-// outlastOutages returns a view of a store with which a long command continues after an outage. A store that is unreachable from the start,
-// as with a wrong URL, fails within seconds.
-func outlastOutages(ctx context.Context, s *objstore.Store) (*objstore.Store, error) {
-	if _, err := backup.Clusters(ctx, s); err != nil {
-		return nil, err
-	}
-	return s.Separate(outageAttempts, nil), nil
 }
 
 func newBackupList(a *app) *cobra.Command {
@@ -211,12 +197,12 @@ copied. An object of which the destination has a newer version is skipped, and f
 	}
 	moved := c.Flags().Bool("moved", false, "the cluster has moved to the destination, so newer objects are expected there")
 	return a.show(c, func(ctx context.Context, args []string) (_ cli.Printable, err error) {
+		ctx, outages := watchOutages(ctx, a.err)
+		defer outages.cancel(nil)
 		var stores [2]*objstore.Store
 		for i, url := range args {
-			if stores[i], err = openBackupStore(url); err != nil {
-				return nil, err
-			}
-			if stores[i], err = outlastOutages(ctx, stores[i]); err != nil {
+			stores[i], err = outages.open(ctx, url)
+			if err != nil {
 				return nil, fmt.Errorf("copy: %w", err)
 			}
 		}

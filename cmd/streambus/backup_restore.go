@@ -88,6 +88,8 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	}
 	ctx, stop := r.a.job.start()
 	defer stop()
+	ctx, r.src.outages = watchOutages(ctx, r.a.err)
+	defer r.src.outages.cancel(nil)
 	if r.src.key.file == "" {
 		r.src.key.file = cfg.String("backup.key.file")
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,6 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -19,11 +19,10 @@ import (
 
 // verifyStore verifies the tiered topics, diskless topics and backups in an object store.
 func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep, expectBackup bool, f cli.Format) error {
-	s, err := objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4})
+	ctx, outages := watchOutages(ctx, a.err)
+	defer outages.cancel(nil)
+	s, err := outages.open(ctx, url)
 	if err != nil {
-		return err
-	}
-	if s, err = outlastOutages(ctx, s); err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
 	bar := a.progress("B", 0)
@@ -38,7 +37,7 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	}
 	bar.Done()
 	if err != nil {
-		return fmt.Errorf("verify %s: %w", s, err)
+		return fmt.Errorf("verify %s: %w", s, cmp.Or(context.Cause(ctx), err))
 	}
 	v := verifiedStore{
 		Store: s.String(), Logs: found.Logs, Objects: found.Objects, Bytes: found.Bytes, Unnamed: found.Unnamed,
