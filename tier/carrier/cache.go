@@ -57,13 +57,14 @@ type chunk struct {
 	medium   *medium
 
 	// Guarded by cache.mu.
-	element  *list.Element // in medium.chunks; nil after the eviction
-	charge   int64         // its part of medium.size
-	readTo   int64         // the last reader does not need the bytes below
-	usedAt   time.Time
-	refs     int
-	file     env.File // open only while refs is positive
-	trimming bool
+	element    *list.Element // in medium.chunks; nil after the eviction
+	charge     int64         // its part of medium.size
+	readTo     int64         // the last reader does not need the bytes below
+	usedAt     time.Time
+	inLastRead bool // no later read of the object has shown that its bytes were delivered
+	refs       int
+	file       env.File // open only while refs is positive
+	trimming   bool
 }
 
 const (
@@ -72,6 +73,8 @@ const (
 	maxChunks = 1 << 15
 	// maxClaimsAhead limits the queue of downloads behind which a reader may have to wait.
 	maxClaimsAhead = 4 * chunksAhead
+	// repeatWithin covers the usual fetch.max.wait.ms, during which a fetch below its min.bytes discards and repeats its reads.
+	repeatWithin = time.Second
 	// abandonedAfter is the time without a read after which a chunk counts as read.
 	abandonedAfter = 10 * time.Minute
 )

@@ -92,10 +92,13 @@ func (k *chunk) setCharge(bytes int64) {
 
 // evictRead frees bytes that were read, least recently used first, until the medium is within its limit.
 func (c *cache) evictRead(m *medium) (partial []trimmed) {
+	now := c.clock.Now()
+	diskIsLarger := c.disk.maxSize > m.maxSize
 	for e := m.chunks.Front(); e != nil && m.overfull(); {
 		k := e.Value.(*chunk)
 		e = e.Next()
 		switch {
+		case diskIsLarger && k.inLastRead && now.Sub(k.usedAt) < repeatWithin: // the new chunk goes there instead
 		case k.readTo == k.to:
 			c.evict(k)
 		case !k.trimming && k.readTo-k.from >= k.charge/4: // less is not worth a copy

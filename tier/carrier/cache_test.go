@@ -115,3 +115,14 @@ func TestSecondReaderOfATrimmedChunk(t *testing.T) {
 		t.Error("its start was not downloaded again")
 	}
 }
+
+func TestDiscardedReadIsRepeatedFromTheCache(t *testing.T) {
+	w := newWorld(t)
+	w.c.cache.memory.maxSize = 3 << 19
+	objects := w.uploadObjects(2)
+	first, _ := w.readOnce(0, 900_000, DownloadNow)
+	w.readOnce(objects[1].First, 1, DownloadNow)
+	if again, _ := w.readOnce(0, 900_000, DownloadNothing); !bytes.Equal(again, first) {
+		t.Error("the bytes were evicted")
+	}
+}

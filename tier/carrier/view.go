@@ -51,6 +51,18 @@ func (v *view) continueAt(position int64) {
 	defer v.c.mu.Unlock()
 	for _, k := range v.chunks {
 		v.c.setReadTo(k, position)
+		k.inLastRead = true
+	}
+	if len(v.chunks) == 0 {
+		return
+	}
+	for key := v.chunks[0].chunkKey; ; {
+		key.index--
+		k := v.c.chunks[key]
+		if k == nil || !k.inLastRead {
+			return
+		}
+		k.inLastRead = false
 	}
 }
 
