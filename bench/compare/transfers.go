@@ -99,7 +99,8 @@ func (r *transferRun) onNewNode(ctx context.Context, minio string, work func(*tr
 	r.proxy = newStoreProxy(store.place.address(0), certificate)
 	defer r.proxy.Close()
 	r.proxy.setNetwork(0, 0)
-	if r.node, err = r.startNew(ctx, subject{command: func(_ settings, p place) *exec.Cmd { return r.serve(p) }}); err != nil {
+	r.node, err = r.startNew(ctx, subject{command: func(_ settings, p place) *exec.Cmd { return r.serve(p) }})
+	if err != nil {
 		return err
 	}
 	err = work(r, ctx)
