@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// beyondSyncBound is more than 10 ms plus two syncs of an emulated disk on a busy machine.
+// beyondSyncBound is more than 50 ms plus two syncs of an emulated disk on a busy machine.
 const beyondSyncBound = 2 * time.Second
 
 // TestPowerChaosAdaptive begins with the last release, and upgrades it under load.

@@ -70,9 +70,9 @@ func (l *Log) RequestSync() {
 }
 
 // deferredSyncDelay is how long a sync may be deferred. It is part of the guarantee that docs/durability.md states.
-const deferredSyncDelay = 10 * time.Millisecond
+const deferredSyncDelay = 50 * time.Millisecond
 
-// DeferSyncs makes a log under FlushAlways write its records through to the file, and request their sync within 10 ms instead of at once.
+// DeferSyncs makes a log under FlushAlways write its records through to the file, and request their sync within 50 ms instead of at once.
 // Truncations and other changes are still synced before they return. SetConfig, or a call with false, ends that and requests a sync.
 func (l *Log) DeferSyncs(on bool) {
 	l.mu.Lock()

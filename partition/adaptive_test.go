@@ -81,7 +81,7 @@ func TestAdaptiveCommitsFirstAndSyncsWithinTheBound(t *testing.T) {
 				m.replicate()
 				m.wantCommittedAtOnce()
 				wantFlushed(before)
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(50 * time.Millisecond)
 				wantFlushed(m.committed)
 				time.Sleep(time.Second)
 			}

@@ -14,7 +14,7 @@ import (
 // must be intact, replicas must not diverge, and the metadata must report each partition that has lost a record.
 
 // syncBound is how long a record may stay unsynced on a healthy node: the deferral, the sync in progress, and its own.
-const syncBound = 10*time.Millisecond + 2*(longestStall+usualSync)
+const syncBound = 50*time.Millisecond + 2*(longestStall+usualSync)
 
 // lostThreeRacks is the reason for which `adaptive` waives the guarantees of a partition.
 const lostThreeRacks = "three racks lost power before they had to sync"
