@@ -78,7 +78,7 @@ type conn struct {
 	// These four times are in Unix nanoseconds. The sweeper (listener.go) uses the first three to detect idle and
 	// stalled connections.
 	lastActive   atomic.Int64 // last request read or response written
-	readingSince atomic.Int64 // start of the current step of a frame; 0 between frames
+	readingSince atomic.Int64 // last progress of the current frame; 0 between frames
 	sendingSince atomic.Int64 // last progress of the current write; 0 if there is none
 	mutedUntil   atomic.Int64 // end of quota throttling; see quota.go
 

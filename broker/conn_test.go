@@ -408,6 +408,28 @@ func TestIdleAndStalledConnectionsAreClosed(t *testing.T) {
 	waiting.receive(sent, metadataRequest())
 }
 
+func TestSlowButSteadyRequestIsNotClosed(t *testing.T) {
+	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
+	b := startServer(t, nil, withClock(clock), withConfig("connections.max.idle.ms=60000"))
+	c := b.dial()
+	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
+	c.sendRaw(append([]byte{0, 1, 0, 0}, make([]byte, 2*readBufferBytes)...))
+	for range 6 {
+		c.sendRaw(make([]byte, 100))
+		testwait.Until(t, "the progress is noted", func() bool {
+			b.server.mu.Lock()
+			defer b.server.mu.Unlock()
+			for c := range b.server.conns {
+				return c.readingSince.Load() == clock.Now().UnixNano()
+			}
+			return false
+		})
+		advance(t, clock, frameStall/2)
+	}
+	advance(t, clock, frameStall+2*sweepInterval)
+	c.mustBeClosed()
+}
+
 func TestDrainCompletesInFlightRequestsAndCloses(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T, options ...brokerOption) {
 		row, held := heldRow(true)

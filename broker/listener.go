@@ -139,7 +139,7 @@ func (s *Server) logPanic(p any, args ...any) {
 // The sweeper checks all connections once a second, so that no connection needs a timer or a deadline of its own.
 const (
 	sweepInterval = time.Second
-	// frameStall is the timeout for each step of a frame: the first frameStep bytes, and then each doubling.
+	// frameStall is how long a frame may make no progress.
 	frameStall = 30 * time.Second
 	// congestedStall is how long a connection may make no progress while other requests wait for its memory.
 	congestedStall = 5 * time.Second
@@ -240,7 +240,7 @@ func (c *conn) overdue(now int64, idle time.Duration) error {
 
 // idleFor reports whether the connection has had no request in progress for longer than d.
 func (c *conn) idleFor(now int64, d time.Duration) bool {
-	if now-c.lastActive.Load() <= int64(d) {
+	if now-max(c.lastActive.Load(), c.readingSince.Load()) <= int64(d) {
 		return false
 	}
 	c.mu.Lock()

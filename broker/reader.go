@@ -23,8 +23,7 @@ type frameReader struct {
 
 const (
 	readBufferBytes = 8 << 10
-	// frameStep is the size of the first step in which a frame must arrive (see frameStall). It is also the largest
-	// frame that has priority regardless of other requests (priorityPool).
+	// frameStep is the largest frame that has priority regardless of other requests (priorityPool).
 	frameStep = 128 << 10
 	// progressBytes must arrive within congestedStall, or the connection counts as stalled.
 	progressBytes = 64 << 10
@@ -223,12 +222,12 @@ func (fr *frameReader) receive(buf []byte, read int) error {
 	defer c.memory.received.Store(0)
 	for stepEnd := 0; read < len(buf); {
 		now := c.s.env.Clock.Now().UnixNano()
-		c.memory.received.Store(now)
+		c.readingSince.Store(now)
 		if read >= stepEnd {
-			c.readingSince.Store(now)
-			stepEnd = max(2*read, frameStep)
+			c.memory.received.Store(now)
+			stepEnd = read + progressBytes
 		}
-		n, err := io.ReadAtLeast(c.nc, buf[read:], min(len(buf)-read, progressBytes))
+		n, err := io.ReadAtLeast(c.nc, buf[read:], 1)
 		if err != nil {
 			return err
 		}
