@@ -4,6 +4,11 @@ package kafkaproto
 // Producer, sequence, timestamps and the transactional bit stay; a delete horizon is removed, because the base timestamp becomes that
 // of the first record. All records are in memory meanwhile, up to 16 MiB or 16 times the size of b.
 func Rebuild(dst []byte, b Batch, codec Codec) ([]byte, error) {
+	return RebuildWithin(dst, b, codec, 0)
+}
+
+// RebuildWithin is Rebuild with a limit of at least maxBytes, up to MaxDecompressed.
+func RebuildWithin(dst []byte, b Batch, codec Codec, maxBytes int) ([]byte, error) {
 	to := Builder{
 		BaseOffset: b.BaseOffset(), LeaderEpoch: b.PartitionLeaderEpoch(), Codec: codec, TimestampType: b.TimestampType(),
 		ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence(), Transactional: b.IsTransactional(),
@@ -13,7 +18,7 @@ func Rebuild(dst []byte, b Batch, codec Codec) ([]byte, error) {
 		return nil
 	})
 	it.anyOffsets = true
-	it.limit = inMemoryLimit(len(b))
+	it.limit = max(inMemoryLimit(len(b)), min(maxBytes, MaxDecompressed))
 	it.finish = func() (err error) {
 		dst, err = to.AppendBatch(dst)
 		return err

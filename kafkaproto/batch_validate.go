@@ -244,7 +244,7 @@ func (c *recordCheck) packed(b Batch) error {
 	if limit == 0 {
 		limit = MaxDecompressed
 	}
-	w := workspace{maxBuffer: inMemoryLimit(len(b)), strict: true}
+	w := workspace{maxBuffer: max(inMemoryLimit(len(b)), c.opts.MaxBytes), strict: true}
 	if c.opts.Internal {
 		w = workspace{maxBuffer: limit}
 	}
