@@ -257,6 +257,7 @@ type producerTable struct {
 	changed map[kafkaproto.ProducerID]*producer
 	// deltaCost is the total number of producers in all deltas since the base.
 	deltaCost int
+	idle      idleMarks
 }
 
 // get returns a producer for modification. It unpacks a packed producer, and adds an unknown one.
@@ -357,6 +358,8 @@ func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {
 		return
 	}
 	t.changed = nil
+	t.idle.below = min(t.idle.below, to)
+	t.idle.next = min(t.idle.next, to)
 	for s, d := range t.packed.all() {
 		if d.n == 0 || d.batches[d.n-1].last >= to {
 			t.get(s.id) // unpacks it for the next loop
@@ -402,18 +405,22 @@ func (t *producerTable) reopen(c AbortedTxn) {
 // expire removes the producers whose last timestamp is older than before, unless they have an open transaction or a
 // batch in flight.
 func (t *producerTable) expire(before int64) {
+	t.expireIf(func(d producerData) bool { return d.lastTime < before })
+}
+
+func (t *producerTable) expireIf(expired func(producerData) bool) {
 	if t == nil {
 		return
 	}
 	for id, p := range t.byID {
-		if p.inFlight == 0 && p.written.txnStart < 0 && p.written.lastTime < before {
+		if p.inFlight == 0 && p.written.txnStart < 0 && expired(p.written) {
 			t.changed = nil
 			delete(t.byID, id)
 		}
 	}
 	had := t.packed.count
 	for s, d := range t.packed.all() {
-		if d.lastTime < before {
+		if expired(d) {
 			t.packed.remove(s)
 		}
 	}

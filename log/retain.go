@@ -118,7 +118,10 @@ func (e *Engine) Retain() error {
 func (m *maintenance) retain(now time.Time) {
 	var body []byte
 	var expired []tp
+	limit := m.e.opts.ProducerMemoryBytes
+	short := limit > 0 && m.e.Stats().ProducerBytes > limit
 	for _, l := range m.e.all() {
+		l.expireIdleProducers(now, short)
 		start, quarantineOver := m.newStart(l, now)
 		if quarantineOver {
 			expired = append(expired, l.id)
