@@ -76,6 +76,7 @@ type AlteredConfigs struct {
 	Name    string         `json:"name"`
 	DryRun  bool           `json:"dryRun,omitempty"`
 	Changes []ConfigChange `json:"changes"`
+	Warning string         `json:"warning,omitempty"` // names the properties that have no effect
 }
 
 // WriteTable prints a sentence, and one line for each property.
@@ -114,6 +115,13 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 	if err := alterConfigs(ctx, t.requestor(client), o.Resource, o.Changes, o.DryRun); err != nil {
 		return nil, fmt.Errorf("alter configs of %v: %w", o.Resource, err)
 	}
+	var set []string
+	for _, c := range o.Changes {
+		if c.Op != ConfigUnset {
+			set = append(set, c.Name)
+		}
+	}
+	a.Warning = ignoredWarning(o.Resource.kmsgType(), set)
 	return a, nil
 }
 

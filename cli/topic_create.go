@@ -31,6 +31,7 @@ type CreatedTopic struct {
 	ReplicationFactor int16  `json:"replicationFactor,omitempty"` // 0 if the broker does not report it
 	Existed           bool   `json:"existed,omitempty"`
 	DryRun            bool   `json:"dryRun,omitempty"`
+	Warning           string `json:"warning,omitempty"` // names the configs that have no effect
 }
 
 // WriteTable prints one sentence.
@@ -83,6 +84,11 @@ func createdTopic(o CreateTopicOptions, r *kmsg.CreateTopicsResponseTopic) (*Cre
 	if err != nil {
 		return nil, fmt.Errorf("create topic %s: %w", o.Name, err)
 	}
+	names := make([]string, len(o.Configs))
+	for i, pair := range o.Configs {
+		names[i], _, _ = strings.Cut(pair, "=")
+	}
+	c.Warning = ignoredWarning(kmsg.ConfigResourceTypeTopic, names)
 	return c, nil
 }
 

@@ -77,3 +77,6 @@ func LookupDynamic(name string) (*Key, bool) {
 
 // LookupTopic finds a topic property.
 func LookupTopic(name string) (*Key, bool) { return lookup(TopicScope, name) }
+
+// LookupGroup finds a group property.
+func LookupGroup(name string) (*Key, bool) { return lookup(GroupScope, name) }

@@ -140,6 +140,9 @@ func alterConfig(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
+	if response.Warning != nil {
+		plan.Banner = &banner{warn, "No effect", *response.Warning}
+	}
 	plan.Table = &table{Head: head("Name", "Current value", "New value")}
 	for _, c := range response.Changes {
 		before, after := text("–"), text("(default)")

@@ -240,6 +240,9 @@ func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
 func (v *visit) planTopic(request *v1.CreateTopicRequest, created *v1.CreateTopicResponse) {
 	words := append([]string{"topic", "create", positional(request.Topic)}, flags("--partitions", v.get("partitions"), "--replication-factor", v.get("replicas"))...)
 	plan := v.add("")
+	if created.Warning != nil {
+		plan.Banner = &banner{warn, "No effect", *created.Warning}
+	}
 	plan.Table = &table{Head: head("Setting", "Value"), Rows: [][]cell{{text("Name"), text(request.Topic)}}}
 	if created.Partitions != nil {
 		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Partitions"), text(fmt.Sprint(*created.Partitions))})

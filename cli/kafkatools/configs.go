@@ -313,7 +313,10 @@ func alterConfigs(a *admin, e entities, set map[string]string, remove []string) 
 		_, err := cli.DescribeConfigs(c.ctx, t, cli.DescribeConfigsOptions{Kind: kind, Names: splitList(e.names[0]), Default: e.names[0] == ""})
 		return err
 	}
-	_, err := cli.AlterConfigs(c.ctx, t, o)
+	altered, err := cli.AlterConfigs(c.ctx, t, o)
+	if err == nil && altered.Warning != "" {
+		c.warn(c.tool.class, altered.Warning)
+	}
 	return err
 }
 

@@ -187,6 +187,9 @@ func createTopic(c *call, t cli.Target) error {
 	}
 	o.Partitions, o.ReplicationFactor = partitions, int16(replicas)
 	created, err := cli.CreateTopic(c.ctx, t, o)
+	if err == nil && created.Warning != "" {
+		c.warn(c.tool.class, created.Warning)
+	}
 	if err == nil && !created.Existed {
 		fmt.Fprintf(c.Out, "Created topic %s.\n", o.Name)
 	}

@@ -84,6 +84,9 @@ func configChange(a *app, c *cobra.Command, op cli.ConfigOp) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
+		if altered.Warning != "" {
+			a.say("warning: " + altered.Warning)
+		}
 		return altered, nil
 	})
 }

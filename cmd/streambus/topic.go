@@ -47,6 +47,9 @@ func newTopicCreate(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
+		if created.Warning != "" {
+			a.say("warning: " + created.Warning)
+		}
 		return created, nil
 	})
 }

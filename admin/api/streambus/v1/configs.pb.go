@@ -678,11 +678,13 @@ func (x *AlterConfigsRequest) GetDryRun() bool {
 }
 
 type AlterConfigsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	DryRun        bool                   `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	Changes       []*ConfigChange        `protobuf:"bytes,4,rep,name=changes,proto3" json:"changes,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Kind    string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name    string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	DryRun  bool                   `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	Changes []*ConfigChange        `protobuf:"bytes,4,rep,name=changes,proto3" json:"changes,omitempty"`
+	// Names the properties that have no effect.
+	Warning       *string `protobuf:"bytes,5,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -743,6 +745,13 @@ func (x *AlterConfigsResponse) GetChanges() []*ConfigChange {
 		return x.Changes
 	}
 	return nil
+}
+
+func (x *AlterConfigsResponse) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
 }
 
 var File_streambus_v1_configs_proto protoreflect.FileDescriptor
@@ -817,12 +826,15 @@ const file_streambus_v1_configs_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rSubtractEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb8\x01\n" +
 	"\x14AlterConfigsResponse\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x124\n" +
-	"\achanges\x18\x04 \x03(\v2\x1a.streambus.v1.ConfigChangeR\achanges2\xa4\x02\n" +
+	"\achanges\x18\x04 \x03(\v2\x1a.streambus.v1.ConfigChangeR\achanges\x12\x1d\n" +
+	"\awarning\x18\x05 \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
+	"\n" +
+	"\b_warning2\xa4\x02\n" +
 	"\rConfigService\x12c\n" +
 	"\x0fDescribeConfigs\x12$.streambus.v1.DescribeConfigsRequest\x1a%.streambus.v1.DescribeConfigsResponse\"\x03\x90\x02\x01\x12W\n" +
 	"\vDiffConfigs\x12 .streambus.v1.DiffConfigsRequest\x1a!.streambus.v1.DiffConfigsResponse\"\x03\x90\x02\x01\x12U\n" +
@@ -891,6 +903,7 @@ func file_streambus_v1_configs_proto_init() {
 	file_streambus_v1_configs_proto_msgTypes[3].OneofWrappers = []any{}
 	file_streambus_v1_configs_proto_msgTypes[4].OneofWrappers = []any{}
 	file_streambus_v1_configs_proto_msgTypes[7].OneofWrappers = []any{}
+	file_streambus_v1_configs_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

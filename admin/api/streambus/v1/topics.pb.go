@@ -780,8 +780,10 @@ type CreateTopicResponse struct {
 	ReplicationFactor *int32                 `protobuf:"varint,4,opt,name=replication_factor,json=replicationFactor,proto3,oneof" json:"replication_factor,omitempty"`
 	Existed           bool                   `protobuf:"varint,5,opt,name=existed,proto3" json:"existed,omitempty"`
 	DryRun            bool                   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Names the configs that have no effect.
+	Warning       *string `protobuf:"bytes,7,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTopicResponse) Reset() {
@@ -854,6 +856,13 @@ func (x *CreateTopicResponse) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *CreateTopicResponse) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
 }
 
 type AlterTopicRequest struct {
@@ -2140,7 +2149,7 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\adry_run\x18\a \x01(\bR\x06dryRun\x1a:\n" +
 	"\fConfigsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf7\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x02\n" +
 	"\x13CreateTopicResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x13\n" +
 	"\x02id\x18\x02 \x01(\tH\x00R\x02id\x88\x01\x01\x12#\n" +
@@ -2149,10 +2158,13 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"partitions\x88\x01\x01\x122\n" +
 	"\x12replication_factor\x18\x04 \x01(\x05H\x02R\x11replicationFactor\x88\x01\x01\x12\x18\n" +
 	"\aexisted\x18\x05 \x01(\bR\aexisted\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRunB\x05\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\awarning\x18\a \x01(\tH\x03R\awarning\x88\x01\x01B\x05\n" +
 	"\x03_idB\r\n" +
 	"\v_partitionsB\x15\n" +
-	"\x13_replication_factor\"\xbc\x02\n" +
+	"\x13_replication_factorB\n" +
+	"\n" +
+	"\b_warning\"\xbc\x02\n" +
 	"\x11AlterTopicRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
