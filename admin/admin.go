@@ -131,6 +131,7 @@ type Server struct {
 	nodes     *handoffListener // connections of other nodes
 	nodesHTTP *http.Server
 	log       *slog.Logger
+	limiter   *budget.Limiter
 
 	registryHTTP *http.Server // nil: not served
 }
@@ -163,11 +164,11 @@ func New(o Options) *Server {
 		mux.Handle("/", newGuard(&o, o.Login, console))
 	}
 	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandoffListener()}
-	limiter := budget.NewLimiter(limits)
+	s.limiter = budget.NewLimiter(limits)
 	base := fetches.WithBudget(context.Background())
 	protect := func(h *http.Server) {
 		h.BaseContext = func(net.Listener) context.Context { return base }
-		limiter.Protect(h)
+		s.limiter.Protect(h)
 	}
 	protect(s.http)
 	if o.API != nil {
@@ -188,6 +189,18 @@ func New(o Options) *Server {
 		protect(s.registryHTTP)
 	}
 	return s
+}
+
+// LimitUsage returns the used fraction of each limit at which a request is rejected at once, by the name that docs/limits.md gives it.
+func (s *Server) LimitUsage() map[string]float64 {
+	usage := map[string]float64{"http_requests": s.limiter.RequestUsage()}
+	if s.api != nil {
+		usage["http_streams"] = s.api.StreamUsage()
+	}
+	if s.proxy != nil {
+		usage["rest_consumers"] = s.proxy.ConsumerUsage()
+	}
+	return usage
 }
 
 func newHTTP(o Options, handler http.Handler) *http.Server {

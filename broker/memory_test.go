@@ -173,6 +173,9 @@ func TestProducerIDsAreLimited(t *testing.T) {
 		}
 	}
 	wantCode(t, "a new producer", produce(18, 0), kafkaproto.ErrPolicyViolation)
+	if usage := b.server.LimitUsage(); usage["producer_ids"] < 1 || usage["groups"] != 0 {
+		t.Errorf("usage %v", usage)
+	}
 	if code := produce(0, 1); code != 0 {
 		t.Errorf("a known producer: error %d", code)
 	}

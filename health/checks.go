@@ -107,6 +107,9 @@ var (
 	recordsPossiblyLost = &Check{"records_possibly_lost", Warning, "All replicas of partitions have crashed under the flush policy adaptive",
 		"If three racks lost power together, the last acknowledged records may be lost. Produce them again, and move their groups " +
 			"back to before the failure with `streambus group reset-offsets --to-datetime`. The finding ends after a day", "RecordsPossiblyLost"}
+	clientLimitNear = &Check{"client_limit_near", Warning, "Clients are near a limit at which a node rejects new ones",
+		"Make applications reuse their producers, groups and consumers. For Kafka clients, raise `node.memory.bytes`, delete unused groups, " +
+			"or lower `producer.id.expiration.ms` or `transactional.id.expiration.ms`. Spread HTTP clients over more nodes", "ClientLimitNear"}
 	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
 		"Find the stuck or slow consumers with `streambus group describe GROUP`; fix them or add more", "GroupBehind"}
 	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing", repairObjectStore, "StoreFails"}
@@ -176,7 +179,7 @@ var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
 	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
-	transactionHanging, recordsPossiblyLost, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
+	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
 	notChecked,

@@ -150,6 +150,7 @@ type NodeStatus struct {
 	Links               []Link             `json:"links,omitempty"`
 	IdentityProviders   []IdentityProvider `json:"identityProviders,omitempty"`
 	Diskless            Diskless           `json:"diskless,omitzero"`
+	LimitUsage          map[string]float64 `json:"limitUsage,omitempty"` // fractions, by limit
 	// MarshalJSON adds the fields of SchemaRegistry and ObjectStores.
 	SchemaRegistry SchemaRegistry `json:"-"`
 	ObjectStores   ObjectStores   `json:"-"`

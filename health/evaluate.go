@@ -18,6 +18,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkDisks(n)
 		fs.checkSlowDisks(n)
 		fs.checkSyncWait(n)
+		fs.checkLimits(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkIdentityProviders(n)
 		fs.checkDiskless(n)

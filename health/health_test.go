@@ -52,6 +52,8 @@ func TestFindings(t *testing.T) {
 			c.Topics[0].PossibleLosses = []PossibleLoss{{At: c.Now.Add(-25 * time.Hour)}}
 		}, "healthy", "", ""},
 		"slow syncs":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.SyncWait = &SyncWait{50, 1000} }, "healthy", "syncs_dominate", ""},
+		"near a limit":   {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.LimitUsage = map[string]float64{"groups": 0.8} }, "warning", "client_limit_near", ""},
+		"within limits":  {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.LimitUsage = map[string]float64{"groups": 0.7} }, "healthy", "", ""},
 		"fast syncs":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.SyncWait = &SyncWait{95, 200} }, "healthy", "", ""},
 		"slow network":   {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.SyncWait = &SyncWait{10, 2000} }, "healthy", "", ""},
 		"too few racks":  {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.Topics[0].NotAdaptive = "racks" }, "healthy", "adaptive_inactive", ""},

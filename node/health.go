@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"maps"
 	"runtime/debug"
 	"slices"
 
@@ -41,7 +42,7 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
-		IdentityProviders: sasl.MonitorProviders(builders...),
+		IdentityProviders: sasl.MonitorProviders(builders...), LimitUsage: n.limitUsage,
 	}
 	if !slices.Contains(n.layout.Logs, n.layout.Metadata) {
 		s.MetadataDir = n.layout.Metadata.Path
@@ -50,6 +51,7 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		config: n.o.Config, settings: &n.settings, image: n.quorum.Image, policy: n.secret.policy, tls: n.listenerSecurity.tls, access: n.http.access,
 	}.run
 	n.metrics.WatchIdentityProviders(s.IdentityProviders)
+	n.metrics.WatchLimits(s.LimitUsage)
 	if n.settings.broker {
 		s.Lag = n.lagSampler()
 		s.Iceberg = n.stores.iceberg.LocalStatus
@@ -68,4 +70,15 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		}
 		return n.monitor.Recent()
 	})
+}
+
+func (n *Node) limitUsage() map[string]float64 {
+	usage := map[string]float64{}
+	if n.settings.broker {
+		maps.Copy(usage, n.server.LimitUsage())
+	}
+	if n.http.server != nil {
+		maps.Copy(usage, n.http.server.LimitUsage())
+	}
+	return usage
 }

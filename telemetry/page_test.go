@@ -24,6 +24,7 @@ func TestThePageDescribesEveryMetric(t *testing.T) {
 	node := busy(t)
 	node.WatchLinks(func(emit func(string, cli.LinkLag, int64, int)) { emit("old", cli.LinkLag{}, 0, 0) })
 	node.WatchHealth(func() *health.Report { return &health.Report{} })
+	node.WatchLimits(func() map[string]float64 { return map[string]float64{"groups": 0.5} })
 	node.WatchIdentityProviders(func() []health.IdentityProvider {
 		return []health.IdentityProvider{{Kind: "ldap", Name: "ldaps://a", Reason: "tls"}}
 	})

@@ -59,6 +59,20 @@ func (c *consumers) add(key consumerKey, one *consumer) error {
 	return nil
 }
 
+// ConsumerUsage returns the highest fraction of its limit on consumers or on their subscriptions that a principal uses.
+func (s *Server) ConsumerUsage() float64 {
+	usage := s.subscribed.Usage()
+	c := &s.consumers
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	owned := map[security.Principal]int{}
+	for key := range c.all {
+		owned[key.owner]++
+		usage = max(usage, budget.ShareUsage(owned[key.owner], maxConsumers-len(c.all)))
+	}
+	return usage
+}
+
 // remove returns false if there is no such consumer any more.
 func (c *consumers) remove(key consumerKey) bool {
 	c.mu.Lock()

@@ -235,3 +235,6 @@ func (s *Server) intercept(next connect.ServerFunc) connect.ServerFunc {
 		return next(context.WithValue(ctx, producerKey{}, kafka.producer), spec, stream)
 	}
 }
+
+// StreamUsage returns the highest fraction of its limit on streams or on client addresses that a principal uses.
+func (s *Server) StreamUsage() float64 { return max(s.streams.Usage(), s.clients.inUse.Usage()) }

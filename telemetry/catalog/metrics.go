@@ -97,6 +97,8 @@ var Sections = []Section{
 			Meaning: "Connections closed for a protocol error, such as a malformed frame or an unknown request"},
 		{Name: "streambus_memory_budget_bytes", Kind: gauge,
 			Meaning: "Memory budget of the node: `node.memory.bytes`, or the derived value"},
+		{Name: "streambus_client_limit_usage_ratio", Kind: gauge, Labels: []string{"limit"},
+			Meaning: "Used fraction of a [limit on clients](limits.md), for the principal that is closest to it"},
 		{Name: "streambus_request_memory_bytes", Kind: gauge,
 			Meaning: "Memory of requests that are being read or handled"},
 		{Name: "streambus_response_memory_bytes", Kind: gauge,

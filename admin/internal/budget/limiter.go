@@ -71,6 +71,9 @@ func NewLimiter(limits Limits) *Limiter {
 	}
 }
 
+// RequestUsage is Pool.Usage for the admitted requests.
+func (l *Limiter) RequestUsage() float64 { return l.requests.Usage() }
+
 // Protect applies the limits to a server that has its handler and has not started yet.
 func (l *Limiter) Protect(s *http.Server) {
 	next := s.Handler

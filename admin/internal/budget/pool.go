@@ -17,6 +17,9 @@ func WithinShare(held, n, free int) bool {
 	return n <= free && held+n <= free-n+1
 }
 
+// ShareUsage returns the fraction of its share that a principal holds. WithinShare rejects it at about 1.
+func ShareUsage(held, free int) float64 { return min(1, 2*float64(held)/float64(max(1, held+free))) }
+
 // Pool divides a resource among principals by WithinShare. A principal that holds nothing may take three quarters of the free units, so that a
 // large item does not have to wait for an idle pool.
 type Pool struct {
@@ -82,6 +85,16 @@ func (p *Pool) Acquire(ctx context.Context, who security.Principal, n int) bool 
 	p.waiters[who] = slices.Delete(p.waiters[who], i, i+1)
 	p.grantLocked()
 	return false
+}
+
+// Usage returns the highest ShareUsage of any principal.
+func (p *Pool) Usage() (usage float64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, held := range p.held {
+		usage = max(usage, ShareUsage(held, p.free))
+	}
+	return usage
 }
 
 // Waiting reports whether a principal is waiting for units.

@@ -202,3 +202,23 @@ func TestCeilingStopsOnlyThePrincipalsThatKeepAdding(t *testing.T) {
 		t.Errorf("after an expiry the state grew to %d", size)
 	}
 }
+
+func TestLedgerUsageFollowsTheStateWithoutRequests(t *testing.T) {
+	sizes := map[string]int64{"g": 90_000}
+	l := Ledger{Limit: 100_000, Measure: func() (map[string]int64, bool) { return sizes, true }}
+	now := time.Unix(1000, 0)
+	wantAfter := func(d time.Duration, want float64) {
+		t.Helper()
+		now = now.Add(d)
+		l.Refresh(now)
+		if got := l.Usage(); got != want {
+			t.Errorf("usage %v, want %v", got, want)
+		}
+	}
+	wantAfter(0, 0.6) // it has no owner yet
+	l.Admit(now, Growth{Name: "g"})
+	wantAfter(refreshInterval, 0.9)
+	clear(sizes)
+	wantAfter(time.Second, 0.9)
+	wantAfter(refreshInterval, 0)
+}

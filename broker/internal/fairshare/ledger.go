@@ -44,6 +44,8 @@ const (
 	newNameBytes = 1024
 	// remeasureInterval is how long a measurement justifies rejections.
 	remeasureInterval = 2 * time.Second
+	// refreshInterval is how long a measurement serves for monitoring.
+	refreshInterval = 30 * time.Second
 )
 
 // outdated reports whether a new measurement is needed. That is the case when the estimates exceed the remaining
@@ -112,14 +114,40 @@ func (l *Ledger) ownerOf(e *entry, caller security.Principal) *balance {
 	if e != nil && e.owner != nil {
 		return e.owner
 	}
-	if l.owners == nil {
-		l.owners = map[security.Principal]*balance{}
-		l.entries = map[string]*entry{}
-	}
+	l.init()
 	if l.owners[caller] == nil {
 		l.owners[caller] = &balance{}
 	}
 	return l.owners[caller]
+}
+
+func (l *Ledger) init() {
+	if l.owners == nil {
+		l.owners = map[security.Principal]*balance{}
+		l.entries = map[string]*entry{}
+	}
+}
+
+// Refresh measures the state, unless a measurement is recent or in progress.
+func (l *Ledger) Refresh(now time.Time) {
+	if !l.measuring.TryLock() {
+		return
+	}
+	defer l.measuring.Unlock()
+	if now.Sub(l.measuredAt) >= refreshInterval { // measuredAt changes only under both locks
+		l.measure(now)
+	}
+}
+
+// Usage returns the highest measured fraction of a limit: a principal's, or that of all together.
+func (l *Ledger) Usage() float64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var largest int64
+	for _, b := range l.owners {
+		largest = max(largest, b.measured)
+	}
+	return usage(largest, l.total.measured, l.Limit)
 }
 
 // measure replaces the estimates. If the coordinators are unavailable, the previous measurement stays in force.
@@ -127,6 +155,7 @@ func (l *Ledger) measure(now time.Time) {
 	sizes, ok := l.Measure()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.init()
 	l.measuredAt = now
 	l.total = balance{}
 	for _, b := range l.owners {

@@ -11,6 +11,13 @@ type Quota struct {
 
 func totalLimit(perPrincipal int64) int64 { return perPrincipal + perPrincipal/2 }
 
+func usage(own, total, limit int64) float64 {
+	return max(float64(own)/float64(limit), float64(total)/float64(totalLimit(limit)))
+}
+
+// Usage returns the used fraction of the limit that a principal is closer to: its own, or that of all together.
+func (q *Quota) Usage(h *Holder) float64 { return usage(h.bytes.Load(), q.used.Load(), q.Limit) }
+
 // Charge is the memory of one object. The zero value is exempt from all quotas. It is not safe for concurrent use.
 type Charge struct {
 	quota  *Quota

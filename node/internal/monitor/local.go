@@ -48,6 +48,8 @@ type Sources struct {
 	IdentityProviders func() []health.IdentityProvider
 	// Production runs the production checks of this node's configuration. It never blocks, and may be nil.
 	Production func() *production.Node
+	// LimitUsage returns the used fractions of the limits on clients. It may be nil.
+	LimitUsage func() map[string]float64
 	// Diskless is nil on a dedicated controller.
 	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.
@@ -236,6 +238,9 @@ func (l *Local) collect() {
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
 		})
 		s.addGroups(l.ctx, &status)
+	}
+	if s.LimitUsage != nil {
+		status.LimitUsage = s.LimitUsage()
 	}
 	if s.Diskless != nil {
 		status.Diskless = s.Diskless()

@@ -249,6 +249,13 @@ groups:
           severity: warning
         annotations:
           summary: "All replicas of partitions have crashed under the flush policy adaptive. If three racks lost power together, the last acknowledged records may be lost. Produce them again, and move their groups back to before the failure with streambus group reset-offsets --to-datetime. The finding ends after a day"
+      - alert: StreambusClientLimitNear
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"client_limit_near\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Clients are near a limit at which a node rejects new ones. Make applications reuse their producers, groups and consumers. For Kafka clients, raise node.memory.bytes, delete unused groups, or lower producer.id.expiration.ms or transactional.id.expiration.ms. Spread HTTP clients over more nodes"
       - alert: StreambusClockSkew
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"clock_skew\"}) > 0"
         for: 10m
