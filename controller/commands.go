@@ -253,7 +253,7 @@ type AlterPartitionRow struct {
 	LeaderEpoch    kafkaproto.LeaderEpoch
 	PartitionEpoch int32
 	ISR            []ISRMember
-	// Protectors replaces Partition.Protectors. It is the current value, the current ISR, or empty.
+	// Protectors replaces Partition.Protectors. It is the current ISR, or a subset of the current value.
 	Protectors []int32
 }
 

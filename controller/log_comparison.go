@@ -334,6 +334,7 @@ func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) logCompa
 	}
 	if !slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return !p.isProtector(l.broker) }) {
 		c.reliedOn = marks.ReliedOn(topic, p)
+		c.awaitUnreadable(e.img, corrupt)
 	}
 	return c
 }

@@ -34,7 +34,7 @@ func (p *Partition) isProtector(broker int32) bool { return slices.Contains(p.Pr
 
 // checkProtectors checks those of a proposal. A reassignment allows no new ones, because it could not remove them when it is cancelled.
 func (d *decision) checkProtectors(p *Partition, proposed []int32) error {
-	if len(proposed) == 0 || slices.Equal(proposed, p.Protectors) {
+	if len(minus(proposed, p.Protectors)) == 0 {
 		return nil
 	}
 	if d.level < FlushPolicyLevel || p.Moving() || !slices.Equal(proposed, p.ISR) {
@@ -63,6 +63,23 @@ func (u UnprovenReplicas) ReliedOn(topic kafkaproto.TopicID, p *Partition) []int
 		return nil
 	}
 	return removeIf(p.Replicas, func(r int32) bool { return !p.isProtector(r) && !slices.Contains(p.candidates(), r) })
+}
+
+// awaitUnreadable counts a protector as missing if it may have the last records but cannot lead with them: its directories are absent,
+// or its log is the longest and has corrupt ranges. Only an operator may give those records up.
+func (c *logComparison) awaitUnreadable(img *Image, corrupt []reportedLog) {
+	for _, r := range c.reliedOn {
+		if _, registered := img.Broker(r); registered && img.replicaEmpty(c.topic, c.partition, r) {
+			c.missing = append(c.missing, r)
+		}
+	}
+	best := c.bestReplicas()
+	for _, l := range corrupt {
+		shorter := func(other reportedLog) bool { return slices.Contains(best, other.broker) && l.extends(other) }
+		if slices.Contains(c.reliedOn, l.broker) && slices.ContainsFunc(c.usable, shorter) {
+			c.missing = append(c.missing, l.broker)
+		}
+	}
 }
 
 // extends is contains for another log that may have lost its end. Retention runs on each replica by itself, so a lower log start offset

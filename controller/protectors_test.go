@@ -198,3 +198,30 @@ func TestRetentionDoesNotDisqualifyTheLogWithTheLastRecords(t *testing.T) {
 func TestStoredFormOfAPossibleLoss(t *testing.T) {
 	pin(t, possibleLossField.withKey("4"), PossibleLoss{At: time.UnixMilli(5).UTC(), From: 6}, "127 4=5 6")
 }
+
+func TestUnreadableProtectorIsAwaited(t *testing.T) {
+	for name, c := range map[string]struct {
+		directory byte
+		log       LogReport
+		leader    int32
+	}{
+		"not mounted":           {9, LogReport{}, NoLeader},
+		"corrupt and longer":    {3, LogReport{Unusable: true, End: 200, Epochs: []EpochEnd{longLog}}, NoLeader},
+		"corrupt and no longer": {3, LogReport{Unusable: true, End: 100, Epochs: []EpochEnd{shortLog}}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newProtected(t, minISR2)
+			o.fence(3, 2, 1)
+			o.startUnclean(1, 2)
+			o.do(RegisterBroker{ID: 3, Incarnation: [16]byte{99}, Directories: [][16]byte{{c.directory}}, Clean: true, Previous: &PreviousRun{}})
+			c.log.ID = outagePartition
+			c.log.LeaderEpoch = o.state().LeaderEpoch
+			o.do(ReportLogs{BrokerID: 3, BrokerEpoch: o.epoch(3), Logs: []LogReport{c.log}})
+			o.report(1, shortLog)
+			o.report(2, shortLog)
+			o.wantLeader(c.leader)
+			o.do(ElectLeaders{Unclean: true})
+			o.wantLeader(1)
+		})
+	}
+}

@@ -38,11 +38,21 @@ func protects(image *controller.Image, part *controller.Partition) bool {
 		image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel
 }
 
-// keepsProtectors reports whether the protectors should stay as they are, because replacing them would remove one from the ELR. Nothing
-// is committed in that state anyway. A reassignment must not wait for it to end, because it may be the operator's remedy.
-func keepsProtectors(part *controller.Partition) bool {
-	reassigned := part.Moving() && !slices.ContainsFunc(part.Adding, func(r int32) bool { return !slices.Contains(part.ISR, r) })
-	return !reassigned && slices.ContainsFunc(part.ELR, func(r int32) bool { return slices.Contains(part.Protectors, r) })
+// nextProtectors returns the protectors to propose. They are the wanted ones, unless that would remove a protector from the ELR. Nothing
+// is committed in that state anyway, so only those go that are no longer eligible, or that a reassignment waits to remove.
+func nextProtectors(part *controller.Partition, wanted []int32) []int32 {
+	required := part.Adding
+	if len(part.Removing) > len(part.Adding) {
+		required = part.Targets()
+	}
+	reassigned := !slices.ContainsFunc(required, func(r int32) bool { return !slices.Contains(part.ISR, r) })
+	kept := slices.DeleteFunc(slices.Clone(part.Protectors), func(r int32) bool {
+		return !isEligible(part, r) || reassigned && slices.Contains(part.Removing, r)
+	})
+	if slices.ContainsFunc(kept, func(r int32) bool { return slices.Contains(part.ELR, r) }) {
+		return kept
+	}
+	return wanted
 }
 
 // protectorChange is a change of the protectors that is due in one partition epoch. It is never given up within that epoch, because
@@ -58,13 +68,12 @@ func (p *Partition) updateReliance(image *controller.Image, part *controller.Par
 	if p.topic.Load().mayRely() && protects(image, part) {
 		wanted = part.ISR
 	}
-	current := slices.Equal(wanted, part.Protectors)
-	relies := current && slices.Contains(wanted, p.manager.nodeID)
+	relies := slices.Equal(wanted, part.Protectors) && slices.Contains(wanted, p.manager.nodeID)
 	p.log().DeferSyncs(relies)
 	p.mu.Lock()
 	if s := p.isrState; s != nil {
-		if !current && !keepsProtectors(part) {
-			s.protectors = &protectorChange{part.PartitionEpoch, wanted}
+		if next := nextProtectors(part, wanted); !slices.Equal(next, part.Protectors) {
+			s.protectors = &protectorChange{part.PartitionEpoch, next}
 		}
 		// The response to a proposal may be ahead of the metadata.
 		relies = relies && part.PartitionEpoch == s.isr.PartitionEpoch() && !s.protectorsDue()

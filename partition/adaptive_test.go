@@ -223,3 +223,30 @@ func TestLeaderFinishesAChangeOfProtectorsBeforeItReliesAgain(t *testing.T) {
 		m.wantCommittedAtOnce()
 	})
 }
+
+func TestEligibleProtectorsAreKept(t *testing.T) {
+	type ids = []int32
+	for name, c := range map[string]struct{ adding, removing, want ids }{
+		"no reassignment":         {want: ids{1, 2}},
+		"it waits for a target":   {removing: ids{3}, want: ids{1, 2}},
+		"it waits for an added":   {adding: ids{4}, removing: ids{2}, want: ids{1, 2}},
+		"it waits for protectors": {removing: ids{2, 3}},
+	} {
+		p := &controller.Partition{
+			Replicas: append(ids{1, 2, 3}, c.adding...), ISR: ids{1}, ELR: ids{2}, Protectors: ids{1, 2, 3}, Adding: c.adding, Removing: c.removing,
+		}
+		if got := nextProtectors(p, nil); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestLostProtectorIsRecreatedOnlyAfterTheLeaderHasDroppedIt(t *testing.T) {
+	m := &Manager{nodeID: 3}
+	p := &controller.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1}, ELR: []int32{2}, Protectors: []int32{1, 2, 3}}
+	before := m.mayRecreate(p)
+	p.Protectors = nextProtectors(p, nil)
+	if before || !m.mayRecreate(p) {
+		t.Errorf("before: %v; with the protectors %v: %v", before, p.Protectors, m.mayRecreate(p))
+	}
+}

@@ -121,14 +121,15 @@ func (m *Manager) movedInLostHistory(id kafkaproto.TopicPartition) bool {
 
 // mayRecreate reports whether an empty log may replace this node's lost replica. It must not while a clean election could
 // choose this node, because the other replicas would truncate their logs to match it. The replica therefore stays offline
-// until its directory returns or another replica leads, if necessary after an unclean election.
+// until its directory returns or another replica leads, if necessary after an unclean election. The same holds for a
+// protector, whose empty log would end an election's wait for its records.
 //
 // unsafe.accept.corruption overrides this only for a partition without other replicas, where no log can be truncated.
 func (m *Manager) mayRecreate(p *controller.Partition) bool {
 	if len(p.Replicas) == 1 && m.config.Bool("unsafe.accept.corruption") {
 		return true
 	}
-	return !isEligible(p, m.nodeID) && !slices.Contains(p.LastKnownELR, m.nodeID)
+	return !isEligible(p, m.nodeID) && !slices.Contains(p.LastKnownELR, m.nodeID) && !slices.Contains(p.Protectors, m.nodeID)
 }
 
 // dirForNewLog returns the directory that a client has chosen for the replica (AlterReplicaLogDirs) or, as in Kafka,

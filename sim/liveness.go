@@ -227,7 +227,7 @@ func (v *liveness) checkISR(id kafkaproto.TopicPartition, p *controller.Partitio
 	for _, r := range p.Replicas {
 		n, member := v.s.node(r), slices.Contains(p.ISR, r)
 		switch {
-		case !member && written && len(p.ELR) == 0 && slices.Contains(p.Protectors, r) && v.count(p, (*node).slow) == 0:
+		case !member && written && !slices.Contains(p.ELR, r) && slices.Contains(p.Protectors, r) && v.count(p, (*node).slow) == 0:
 			v.fail(id, "node %d has left the ISR, and is still a protector", r)
 		case member && written && !v.canFetch(n, leader):
 			v.fail(id, "node %d cannot fetch from the leader, and is in the ISR", r)
