@@ -2,26 +2,40 @@ package log
 
 import "time"
 
-// Kafka keeps every producer for producer.id.expiration.ms, whatever memory that takes. Here that memory is limited, so above
-// Options.ProducerMemoryBytes idle producers expire early, before new ones have to be rejected.
+// Kafka keeps every producer for producer.id.expiration.ms, whatever memory that takes. Here that memory is limited, so while
+// Options.ProducerMemoryShort holds, idle producers expire early, before new ones have to be rejected.
 //
-// An expired producer can continue, but a retry of its last batches would be appended again. So idleness is measured by offsets on the
-// broker's clock, and not by timestamps, which the client chooses. Transactional producers stay, because their epochs fence zombies.
+// A retry of an expired producer's last batches would be appended again, and some clients, such as franz-go, retry without a limit. So
+// only the time counts in which the partition commits records, when a retry would succeed too. It is measured by offsets on the broker's
+// clock, and not by timestamps, which the client chooses. Transactional producers stay, because their epochs fence zombies.
 
-// minProducerIdleTime is far above the delivery timeouts that clients have by default: two minutes in Java, and five in librdkafka.
-const minProducerIdleTime = time.Hour
+const (
+	minProducerIdleTime = time.Hour
+	// maxIdleStep limits how much of the time between two checks counts, because the partition may have been unavailable for most of it.
+	maxIdleStep = 10 * time.Minute
+)
 
 // idleMarks date the offsets of a log. They are not stored, so after a restart all producers count as active.
 type idleMarks struct {
-	below  offset // the batches below it are at least minProducerIdleTime old
-	next   offset // the log's end at nextAt
-	nextAt time.Time
+	below offset        // the batches below it have been committed for minProducerIdleTime
+	next  offset        // an earlier high watermark, which replaces below
+	age   time.Duration // of next
+
+	checkedAt time.Time
+	high      offset // at checkedAt
 }
 
-func (m *idleMarks) advance(now time.Time, end offset) {
-	if m.nextAt.IsZero() || now.Sub(m.nextAt) >= minProducerIdleTime {
-		*m = idleMarks{below: m.next, next: end, nextAt: now}
+func (m *idleMarks) advance(now time.Time, high offset) {
+	if m.checkedAt.IsZero() {
+		m.next = high
+	} else if high > m.high {
+		m.age += min(now.Sub(m.checkedAt), maxIdleStep)
 	}
+	if m.age >= minProducerIdleTime {
+		*m = idleMarks{below: m.next, next: high}
+	}
+	m.checkedAt = now
+	m.high = high
 }
 
 func (m *idleMarks) isIdle(d producerData) bool {
@@ -36,7 +50,7 @@ func (l *Log) expireIdleProducers(now time.Time, short bool) {
 		return
 	}
 	t := l.state.table
-	t.idle.advance(now, l.written)
+	t.idle.advance(now, min(l.high, l.written))
 	if !short {
 		return
 	}

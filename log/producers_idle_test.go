@@ -7,24 +7,27 @@ import (
 )
 
 func TestIdleProducersExpireEarlyOnlyWhenMemoryIsShort(t *testing.T) {
-	for limit, want := range map[int64]int{1: 1, 1 << 20: 2, 0: 2} {
+	for _, short := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			e := w.open(func(o *Options) { o.ProducerMemoryBytes = limit })
+			e := w.open(func(o *Options) { o.ProducerMemoryShort = func() bool { return short } })
 			l := mustLog(t, e, topic(1, 0))
-			wantAfter := func(d time.Duration, want int) {
+			wantAfter := func(d time.Duration, known bool) {
 				t.Helper()
 				w.advance(d)
-				if err := e.Retain(); err != nil || len(l.Producers()) != want {
-					t.Fatalf("limit %d: producers %+v, want %d; %v", limit, l.Producers(), want, err)
+				if err := e.Retain(); err != nil || (len(l.Producers()) == 1) != known {
+					t.Fatalf("short %v: producers %+v; %v", short, l.Producers(), err)
 				}
 			}
-			old := testTime.Add(-5 * time.Hour).UnixMilli()
-			mustAppend(t, l, spec{pid: 5, time: old})
-			wantAfter(0, 1)
-			wantAfter(minProducerIdleTime-time.Minute, 1)
-			mustAppend(t, l, spec{pid: 6, time: old})
-			wantAfter(time.Minute, want)
+			l.NoteHighWatermark(mustAppend(t, l, spec{pid: 5, time: testTime.Add(-5 * time.Hour).UnixMilli()}).Last + 1)
+			for range 8 { // nothing is committed, so the producer may be retrying
+				mustAppend(t, l, spec{})
+				wantAfter(maxIdleStep, true)
+			}
+			for idle := maxIdleStep; idle <= minProducerIdleTime; idle += maxIdleStep {
+				l.NoteHighWatermark(mustAppend(t, l, spec{}).Last + 1)
+				wantAfter(maxIdleStep, !short || idle < minProducerIdleTime)
+			}
 		})
 	}
 }

@@ -118,8 +118,7 @@ func (e *Engine) Retain() error {
 func (m *maintenance) retain(now time.Time) {
 	var body []byte
 	var expired []tp
-	limit := m.e.opts.ProducerMemoryBytes
-	short := limit > 0 && m.e.Stats().ProducerBytes > limit
+	short := m.e.opts.ProducerMemoryShort != nil && m.e.opts.ProducerMemoryShort()
 	for _, l := range m.e.all() {
 		l.expireIdleProducers(now, short)
 		start, quarantineOver := m.newStart(l, now)

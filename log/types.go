@@ -62,8 +62,8 @@ type Options struct {
 	OutOfSpace func() bool
 	// ProducerExpiration is the time after which an idle producer expires, like producer.id.expiration.ms.
 	ProducerExpiration time.Duration
-	// ProducerMemoryBytes is the size of producer state above which idle producers expire early (producers_idle.go). 0 means never.
-	ProducerMemoryBytes int64
+	// ProducerMemoryShort reports that idle producers should expire early (producers_idle.go). It may be nil.
+	ProducerMemoryShort func() bool
 	// MaintenanceInterval is how often the free disk space is checked and dead files are removed (1 s).
 	MaintenanceInterval time.Duration
 	// RetentionInterval is how often retention runs, as log.retention.check.interval.ms (5 min).

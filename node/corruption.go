@@ -108,6 +108,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 		o.OnlyReplicas = repair.OnlyReplicas
 		o.Refetch = true
 	}
+	o.ProducerMemoryShort = n.producerMemoryShort
 	o.OutOfSpace = n.ballast.InUse(d.path)
 	o.Events = n.metrics.LogEvents()
 	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full

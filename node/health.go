@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"maps"
 	"runtime/debug"
 	"slices"
 
@@ -70,15 +69,4 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		}
 		return n.monitor.Recent()
 	})
-}
-
-func (n *Node) limitUsage() map[string]float64 {
-	usage := map[string]float64{}
-	if n.settings.broker {
-		maps.Copy(usage, n.server.LimitUsage())
-	}
-	if n.http.server != nil {
-		maps.Copy(usage, n.http.server.LimitUsage())
-	}
-	return usage
 }

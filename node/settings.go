@@ -202,7 +202,6 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		QuarantineTime:     c.Duration("log.quarantine.ms"),
 		AcceptCorruption:   c.Bool("unsafe.accept.corruption"),
 	}
-	o.ProducerMemoryBytes = b.memory.ClientState() * 2 / 3 / b.dirs // below the threshold of client_limit_near
 	if o.UnsealedMaxBytes == 0 && o.FlushPolicy == log.FlushAlways {
 		o.UnsealedMaxBytes = b.memory.UnsealedBytes(runtime.GOMAXPROCS(0), b.dirs, log.DefaultUnsealedAlways)
 	}
