@@ -122,6 +122,9 @@ func (m *memoryPools) admit(r *request, shape kafkaproto.RequestShape, handling 
 		return fmt.Errorf("%d bytes with %d array elements need about %d bytes of memory, and the limit is %d: split the request, or raise node.memory.bytes",
 			r.bytesIn, shape.Elements, cost, m.maxCost)
 	}
+	if cost > freeCost {
+		m.largestCost.add(r.received, cost)
+	}
 	free := int64(freeCost)
 	switch {
 	// No response size is predicted for these. DescribeCluster carries private calls, which may wait for admin requests

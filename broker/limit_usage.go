@@ -17,6 +17,7 @@ func (s *Server) LimitUsage() map[string]float64 {
 		"groups":            m.groups.ledger.Usage(),
 		"transactional_ids": m.transactions.ledger.Usage(),
 		"producer_ids":      float64(m.producers.Measure()) / float64(m.producers.Limit),
+		"request_size":      float64(m.largestCost.add(s.env.Clock.Now(), 0)) / float64(m.maxCost),
 		"sessions":          max(m.quotaUsage(clientSessions), m.quotaUsage(followerSessions)),
 	}
 }
@@ -46,4 +47,24 @@ func (m *memoryPools) quotaUsage(id quotaID) (usage float64) {
 		usage = max(usage, m.quotas[id].Usage(&a.quotas[id]))
 	}
 	return usage
+}
+
+const peakLifetime = 10 * time.Minute
+
+// recentPeak keeps the highest value for peakLifetime.
+type recentPeak struct {
+	mu    sync.Mutex
+	value int64
+	at    time.Time
+}
+
+// add returns the peak.
+func (p *recentPeak) add(now time.Time, value int64) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if value >= p.value || now.Sub(p.at) > peakLifetime {
+		p.value = value
+		p.at = now
+	}
+	return p.value
 }

@@ -43,7 +43,8 @@ type memoryPools struct {
 	groups       stateLimit
 	transactions stateLimit
 	producers    fairshare.Ceiling
-	maxCost      int64         // of one request; see requestCost
+	maxCost      int64 // of one request; see requestCost
+	largestCost  recentPeak
 	patterns     sync.Mutex    // held while a request has a compiled regular expression
 	storeLookups chan struct{} // has an element for each concurrent lookup; see offsetListing.start
 
@@ -83,6 +84,7 @@ type connMemory struct {
 	handlerBytes int64               // what the latest request took from a handler pool; reader only
 	leases       atomic.Int32        // requests that hold memory of a handler pool until their response is sent
 	received     atomic.Int64        // last progress of a frame that is waiting for its client, in Unix nanoseconds; 0 if there is none
+	doubled      atomic.Int64        // likewise, when the received part of that frame last doubled
 }
 
 // accountOf returns the account of the connection's current principal. Only the reader may call it.
@@ -147,7 +149,9 @@ func (a *account) unused() bool {
 // blocksOthers reports whether a connection has stalled while it holds memory that other requests are waiting for.
 func (m *memoryPools) blocksOthers(c *conn, now int64) bool {
 	stalled := func(since int64) bool { return since != 0 && now-since > int64(congestedStall) }
-	if stalled(c.memory.received.Load()) && m.pools[c.framePool()].Congested() {
+	doubled := c.memory.doubled.Load()
+	slow := doubled != 0 && now-doubled > int64(frameStall) // a large frame could otherwise keep its memory for hours
+	if (slow || stalled(c.memory.received.Load())) && m.pools[c.framePool()].Congested() {
 		return true
 	}
 	return c.memory.leases.Load() > 0 && stalled(c.sendingSince.Load()) && m.handlersWait()

@@ -23,7 +23,7 @@ type frameReader struct {
 
 const (
 	readBufferBytes = 8 << 10
-	// frameStep is the largest frame that has priority regardless of other requests (priorityPool).
+	// frameStep is the first step of connMemory.doubled, and the largest frame that has priority regardless of other requests (priorityPool).
 	frameStep = 128 << 10
 	// progressBytes must arrive within congestedStall, or the connection counts as stalled.
 	progressBytes = 64 << 10
@@ -220,12 +220,17 @@ func (fr *frameReader) receive(buf []byte, read int) error {
 	}
 	c := fr.c
 	defer c.memory.received.Store(0)
-	for stepEnd := 0; read < len(buf); {
+	defer c.memory.doubled.Store(0)
+	for stepEnd, twice := 0, 0; read < len(buf); {
 		now := c.s.env.Clock.Now().UnixNano()
 		c.readingSince.Store(now)
 		if read >= stepEnd {
 			c.memory.received.Store(now)
 			stepEnd = read + progressBytes
+		}
+		if read >= twice {
+			c.memory.doubled.Store(now)
+			twice = max(2*read, frameStep)
 		}
 		n, err := io.ReadAtLeast(c.nc, buf[read:], 1)
 		if err != nil {

@@ -43,6 +43,10 @@ func (t *topicSettings) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]
 		if err != nil {
 			return nil, err
 		}
+		if len(batch) == len(r.Records) { // a rebuilt batch may be large, so it is not copied again
+			rebuilt = checked
+			break
+		}
 		if &checked[0] != &batch[0] && rebuilt == nil {
 			rebuilt = append(make([]byte, 0, len(r.Records)), r.Records[:at]...)
 		}
