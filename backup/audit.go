@@ -44,8 +44,9 @@ type lostRound struct {
 type auditor struct {
 	running        *audit
 	next, nextFull kafkaproto.Timestamp
-	expected       map[roundID]bool // rounds that were complete, and whose loss may leave no gap before a later round
-	linked         map[roundID]bool // rounds whose predecessor is in expected
+	oldestSeen     kafkaproto.Timestamp // the oldest round that an audit has listed
+	expected       map[roundID]bool     // rounds that were complete, and whose loss may leave no gap before a later round
+	linked         map[roundID]bool     // rounds whose predecessor is in expected
 	reported       map[roundID]bool
 }
 
@@ -54,6 +55,7 @@ type audit struct {
 	catalog          *Catalog
 	interval         kafkaproto.Timestamp
 	from, needed, to kafkaproto.Timestamp // it lists [from, to], and the writer builds on the rounds from needed on
+	oldestSeen       kafkaproto.Timestamp
 	expected, linked map[roundID]bool
 	singles          []string // further objects that a restore needs
 	lastChunk        string   // of the round at to
@@ -89,6 +91,7 @@ func (w *Writer) startAudit(ctx context.Context) {
 		a.needed = min(a.needed, pos.base())
 	}
 	a.from = a.needed
+	a.oldestSeen = min(a.needed, cmp.Or(s.oldestSeen, a.needed))
 	retained := min(a.needed, max(w.last-millis(w.o.Keep), 0))
 	if w.digest != "" { // this node has backed up the current metadata
 		a.singles = []string{clustersFolder + w.root, w.root + metadataFolder + timeName(w.metadataAt)}
@@ -132,6 +135,7 @@ func (a *audit) run(ctx context.Context) error {
 	}
 	c.dropIncomplete()
 	for _, at := range c.times {
+		a.oldestSeen = min(a.oldestSeen, at)
 		if at >= a.needed {
 			a.objects += len(c.at(at))
 		}
@@ -177,7 +181,7 @@ func (a *audit) findLost(ctx context.Context) error {
 	c := a.catalog
 	listings := objstore.NewTransfers(ctx, 0)
 	for r := range a.expected {
-		swept := r.at < a.needed && (len(c.times) == 0 || r.at < c.times[0]) // under a shorter retention
+		swept := r.at < a.oldestSeen // before this process began, the retention may have been shorter
 		if r.at < a.from || r.at > a.to || swept || c.hasRound(r) {
 			continue
 		}
@@ -273,6 +277,7 @@ func (w *Writer) applyAudit() {
 	maps.Copy(a.expected, s.expected)
 	s.expected = a.expected
 	s.linked = a.linked
+	s.oldestSeen = a.oldestSeen
 	if a.lacksSingle {
 		w.known = false
 		w.metadataAt = 0

@@ -69,6 +69,8 @@ func (w *Writer) checkLast(ctx context.Context) error {
 
 func (w *Writer) startOver(cause error) {
 	w.failed(cause)
+	w.audits.expect(roundID{w.last, w.o.NodeID}) // an audit reports it, unless the store was only unmounted
+	w.audits.nextFull = 0
 	*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1, audits: w.audits}
 }
 

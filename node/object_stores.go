@@ -122,6 +122,8 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 	n.bindEventually(ctx, binding)
 	n.openDiskless(dir, binding.Check)
 	own := n.quorum.Image().Timeline()
+	events := n.metrics.TierEvents()
+	events.LostDropped = n.monitor.Local.BackupObjectLost
 	var err error
 	n.stores.remoteLogs, err = carrier.New(carrier.Options{
 		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
@@ -135,7 +137,7 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 		PageDropped: func() bool {
 			return n.quorum.Image().Features()[controller.StreambusVersion] >= controller.KeepsObjectsLevel
 		},
-		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: binding.Check, Resolver: n.stores.diskless,
+		ReadBack: c.Bool("remote.log.storage.read.back"), Events: events, CheckStore: binding.Check, Resolver: n.stores.diskless,
 		ChunkMemoryBytes: n.settings.budget.memory.TierChunks(),
 	})
 	return err

@@ -121,7 +121,7 @@ func TestRewindKeepsWhatAnOlderRetentionDeletes(t *testing.T) {
 
 func (z *zones) salvage(name string) (offsets []kafkaproto.Offset) {
 	topic, _ := z.nodes[1].quorum.Image().Topic(name)
-	s, err := carrier.OpenSalvage(z.t.Context(), z.nodes[1].stores.store, carrier.SalvageOptions{Topic: topic.ID})
+	s, err := carrier.OpenSalvage(z.t.Context(), z.nodes[1].stores.store, carrier.SalvageOptions{Topic: topic.ID, Partitions: 1})
 	z.check(err)
 	_, err = s.Read(z.t.Context(), func(_ int32, r kafkaproto.Record) error {
 		offsets = append(offsets, r.Offset)

@@ -135,3 +135,21 @@ func (z *zones) newestPoint() (*backup.Catalog, backup.Point) {
 	z.check(err)
 	return catalog, point
 }
+
+func TestAuditReportsWhatOnlyOlderRestorePointsNeed(t *testing.T) {
+	for name, pattern := range map[string]string{"expired tiered objects": tieredObjects, "all rounds": "backup/data/*"} {
+		bubble.Run(t, name, func(t *testing.T) {
+			z := startAlone(t, "remote.log.audit.interval.ms=2000")
+			z.createAlone("orders", "remote.storage.enable", "true", "retention.ms", "5000", "local.retention.ms", "1000")
+			z.produce(z.direct(), 0, 1)
+			time.Sleep(22 * time.Second)
+			if got := z.finding("backup_objects_lost"); got != "" {
+				t.Fatalf("before any loss: %s", got)
+			}
+			for _, name := range z.stored(pattern) {
+				z.check(os.Remove(name))
+			}
+			z.awaitFinding("backup_objects_lost", "may be incomplete")
+		})
+	}
+}

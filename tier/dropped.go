@@ -15,6 +15,17 @@ const maxDroppedPageSpan = time.Hour
 // ListsDropped reports whether the entry is that of a page of dropped objects. Its Footer is then their number.
 func (d Dropped) ListsDropped() bool { return d.Page && d.Footer > 0 }
 
+// CountDropped returns the number of entries in Dropped and in its pages.
+func (m *Manifest) CountDropped() int {
+	n := len(m.Dropped)
+	for _, d := range m.Dropped {
+		if d.ListsDropped() {
+			n += int(d.Footer)
+		}
+	}
+	return n
+}
+
 // DecodeDroppedPage decodes a page of dropped objects, and checks that it matches its entry.
 func DecodeDroppedPage(b []byte, entry Dropped) ([]Dropped, error) {
 	page, err := DecodeManifest(b)

@@ -249,6 +249,9 @@ func (m *Machine) manifestRead(now kafkaproto.Timestamp, in ManifestRead) {
 		m.manifest, m.dirty, m.writingPage, m.readingPage = stored.clone(), false, nil, nil
 		m.manifest.Counter = max(counter, stored.Counter)
 		m.dropsDeleted, m.dropsWritten = 0, len(stored.Dropped)
+		for i, d := range stored.Dropped { // the operator may have shortened the quarantine
+			m.manifest.Dropped[i].At = min(d.At, m.quarantinedAt(now))
+		}
 		m.compare(now)
 	}
 }
@@ -289,8 +292,14 @@ func (m *Machine) decode(in ManifestRead) (*Manifest, error) {
 func (m *Machine) compare(now kafkaproto.Timestamp) {
 	agreed, next := max(m.manifest.Agrees(m.local), m.local.OnDisk), m.manifest.Next()
 	switch {
+	case next == 0:
+		for _, e := range m.local.Epochs {
+			if e.Epoch > m.epoch { // an earlier leader's log start offset does not apply to these records
+				m.manifest.Start = min(m.manifest.Start, max(e.Start, m.local.OnDisk, m.local.Start))
+			}
+		}
 	case next <= agreed:
-	case !m.hasLed && m.manifest.supersedes(m.local, max(agreed, m.manifest.Start)):
+	case !m.hasLed && m.manifest.supersedes(m.local, agreed):
 		m.state = adopting
 		m.emit(TakeBack{max(agreed, m.manifest.Start), next, m.manifest.clone()})
 		return
@@ -299,10 +308,28 @@ func (m *Machine) compare(now kafkaproto.Timestamp) {
 		m.readPage(&m.manifest.Pages[len(m.manifest.Pages)-1])
 		return
 	default:
-		m.manifest.truncate(agreed, after(now, max(m.cfg.Quarantine-m.cfg.DeleteDelay, 0)))
-		m.dirty = true
+		m.displace(now, agreed)
 	}
 	m.lead()
+}
+
+// displace truncates the manifest, and quarantines the records that it loses.
+func (m *Machine) displace(now kafkaproto.Timestamp, from kafkaproto.Offset) {
+	at, before := m.quarantinedAt(now), len(m.manifest.Dropped)
+	m.manifest.truncate(from, at)
+	m.manifest.Start = min(m.manifest.Start, from) // the other history's would delete the log's own records
+	if at > now && len(m.manifest.Dropped) == before {
+		// They are all in a shortened object. Deletion is in order, so an entry without an object keeps that one once it is dropped.
+		name := m.newName(from)
+		name.Page = true
+		m.manifest.Dropped = append(m.manifest.Dropped, Dropped{Object{Name: name}, at})
+	}
+	m.dirty = true
+}
+
+// quarantinedAt returns Dropped.At for an object that is quarantined now.
+func (m *Machine) quarantinedAt(now kafkaproto.Timestamp) kafkaproto.Timestamp {
+	return after(now, max(m.cfg.Quarantine-m.cfg.DeleteDelay, 0))
 }
 
 // lead enters the leading state, initially or after the machine has switched to a former leader's manifest. It keeps

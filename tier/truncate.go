@@ -17,11 +17,13 @@ type Local struct {
 	Uncommitted kafkaproto.Offset
 }
 
-// supersedes reports whether the manifest replaces a log from an offset on. The log must have no records there, or only uncommitted ones
-// that a later leader has overwritten. Records of a later epoch than the manifest's stay even above the known high watermark, which may be
-// stale: their leader has given up on the store, and may have acknowledged them.
-func (m *Manifest) supersedes(l Local, from kafkaproto.Offset) bool {
-	return from >= l.End || from >= l.End-l.Uncommitted && lastEpoch(m.Epochs) > lastEpoch(l.Epochs)
+// supersedes reports whether the manifest replaces a log from the offset agreed on. The log must have no records there, or only
+// uncommitted or expired ones that a later leader has overwritten.
+//
+// Records of a later epoch than the manifest's stay even above the known high watermark, which may be stale:
+// their leader has given up on the store, and may have acknowledged them.
+func (m *Manifest) supersedes(l Local, agreed kafkaproto.Offset) bool {
+	return agreed >= l.End || max(agreed, m.Start) >= l.End-l.Uncommitted && lastEpoch(m.Epochs) > lastEpoch(l.Epochs)
 }
 
 func lastEpoch(epochs []EpochStart) kafkaproto.LeaderEpoch {

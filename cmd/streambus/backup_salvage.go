@@ -29,6 +29,7 @@ The new topic has the same partitions, new offsets and unlimited retention.`,
 	a.cluster(c)
 	c.Flags().StringVar(&o.Cluster, "cluster", "", "the cluster's id, if the store has several")
 	c.Flags().StringVar(&o.Timeline, "timeline", "", "the timeline's id, if several have the topic")
+	byID := c.Flags().Bool("by-id", false, "TOPIC is the id of a topic that the metadata has lost: copy all its tiered records")
 	since := c.Flags().String("since", "", "omit records that were deleted before this time: 2006-01-02T15:04:05Z, or a duration ago such as 3h")
 	replicas := c.Flags().Int16("replication-factor", 0, "the new topic's replication factor (default: the original's)")
 	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
@@ -39,11 +40,15 @@ The new topic has the same partitions, new offsets and unlimited retention.`,
 		if err != nil {
 			return nil, err
 		}
-		topics, err := cli.DescribeTopics(ctx, a.target(), args[1:2])
-		if err != nil {
-			return nil, err
+		topic := cli.TopicDescription{Name: args[1], ID: args[1], ReplicationFactor: -1}
+		if !*byID {
+			topics, err := cli.DescribeTopics(ctx, a.target(), args[1:2])
+			if err != nil {
+				return nil, err
+			}
+			topic = topics[0]
 		}
-		topic := topics[0]
+		o.Partitions = len(topic.Partitions)
 		if o.Topic, err = kafkaproto.ParseTopicID(topic.ID); err != nil {
 			return nil, err
 		}
@@ -58,13 +63,13 @@ The new topic has the same partitions, new offsets and unlimited retention.`,
 
 func writeSalvage(ctx context.Context, a *app, salvage *carrier.Salvage, original cli.TopicDescription, name string) (cli.Printable, error) {
 	configs := map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
-	w, err := cli.CreateAndFillReplicated(ctx, a.target(), name, len(original.Partitions), int16(original.ReplicationFactor), configs)
+	w, err := cli.CreateAndFillReplicated(ctx, a.target(), name, max(salvage.Partitions, 1), int16(original.ReplicationFactor), configs)
 	if err != nil {
 		return nil, err
 	}
 	bar := a.progress("B", 0)
 	defer bar.Done()
-	result := &salvagedTopic{Topic: original.Name, As: name}
+	result := &salvagedTopic{Topic: original.Name, As: name, OmittedObjects: salvage.Omitted}
 	result.DeletedObjects, err = salvage.Read(ctx, func(partition int32, rec kafkaproto.Record) error {
 		bar.Add(int64(len(rec.Key) + len(rec.Value)))
 		return w.Write(ctx, copyRecord(partition, rec))
@@ -82,11 +87,12 @@ type salvagedTopic struct {
 	Records        int64  `json:"records"`
 	Bytes          int64  `json:"bytes"`
 	DeletedObjects int    `json:"deletedObjects"`
+	OmittedObjects int    `json:"omittedObjects"`
 }
 
 // WriteTable prints one line.
 func (s *salvagedTopic) WriteTable(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%d records (%s) of topic %s are copied to %s; %d objects were already deleted\n",
-		s.Records, cli.FormatBytes(s.Bytes), s.Topic, s.As, s.DeletedObjects)
+	_, err := fmt.Fprintf(w, "%d records (%s) of topic %s are copied to %s; %d objects were already deleted, and %d omitted by --since\n",
+		s.Records, cli.FormatBytes(s.Bytes), s.Topic, s.As, s.DeletedObjects, s.OmittedObjects)
 	return err
 }

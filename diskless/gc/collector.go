@@ -166,7 +166,7 @@ func (c *Collector) round(ctx context.Context, image *controller.Image) error {
 		return errors.Join(err, submitErr)
 	}
 	if !now.Before(c.o.DeleteFrom) {
-		err = c.deleteBelow(ctx, state.Deletable, c.quarantinedBefore(image, now))
+		err = c.deleteBelow(ctx, state.Deletable, controller.RewindsOf(image))
 	}
 	switch age := time.Duration(state.Epoch-oldest.Epoch-1) * c.o.Interval; {
 	case err != nil || oldest.absence != nil || age <= maxReferenceAge+2*c.o.Interval:
@@ -192,20 +192,19 @@ func withOldest(s controller.DisklessState, oldest uint32, now time.Time, delay 
 	return s
 }
 
-// quarantinedBefore returns the time before which objects must have been written to be in quarantine, or zero. It allows for a
-// difference of one interval between the clocks of the controller and the store.
-func (c *Collector) quarantinedBefore(image *controller.Image, now time.Time) time.Time {
-	rewinds := controller.RewindsOf(image)
-	at := time.UnixMilli(int64(max(rewinds.Metadata, rewinds.DisklessLog)))
-	if now.Sub(at) >= c.o.Quarantine {
-		return time.Time{}
+// quarantined reports whether a rewind keeps an object. It allows for a difference of one interval between the clocks of the controller and
+// the store. Unclean elections can recur without an operator, so one does not renew the quarantine of much older objects.
+func (c *Collector) quarantined(rewinds controller.Rewinds, written time.Time) bool {
+	keeps := func(rewind time.Time) bool {
+		return c.o.Clock.Now().Sub(rewind) < c.o.Quarantine && written.Before(rewind.Add(c.o.Interval))
 	}
-	return at.Add(c.o.Interval)
+	election := time.UnixMilli(int64(rewinds.DisklessLog))
+	return keeps(time.UnixMilli(int64(rewinds.Metadata))) || keeps(election) && election.Sub(written) < c.o.Quarantine
 }
 
 // deleteBelow continues after the last deleted object. Every fullListingRounds it lists from the start, to find uploads that the store has
 // applied late, and objects whose quarantine has ended.
-func (c *Collector) deleteBelow(ctx context.Context, below uint32, quarantinedBefore time.Time) error {
+func (c *Collector) deleteBelow(ctx context.Context, below uint32, rewinds controller.Rewinds) error {
 	deletions := objstore.NewTransfers(ctx, 0)
 	root := c.o.Root + "/"
 	last, after := c.lastDeleted, c.lastDeleted
@@ -223,7 +222,7 @@ func (c *Collector) deleteBelow(ctx context.Context, below uint32, quarantinedBe
 		if ok {
 			last = max(last, o.Name)
 		}
-		if ok && !o.Modified.Before(quarantinedBefore) {
+		if ok && !c.quarantined(rewinds, o.Modified) {
 			deletions.Go(0, func(ctx context.Context) error { return c.o.Store.Delete(ctx, o.Name) })
 		}
 	}

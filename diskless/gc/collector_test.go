@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestEpochIsDeletableAfterOneToTwoDelays(t *testing.T) {
@@ -32,6 +34,17 @@ func TestEpochIsDeletableAfterOneToTwoDelays(t *testing.T) {
 		state = withOldest(state, oldest, time.Unix(int64(round), 0), delay*time.Second)
 		if state.Deletable > minSince(delay) || state.Deletable < minSince(2*delay) {
 			t.Fatalf("round %d: %+v after %v", round, state, history[max(round-2*delay, 0):])
+		}
+	}
+}
+
+func TestUncleanElectionKeepsOnlyTheObjectsOfThePrecedingQuarantineTime(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
+	rewinds := controller.Rewinds{DisklessLog: kafkaproto.Timestamp(day(10).UnixMilli())}
+	for days, want := range map[[2]int]bool{{9, 16}: true, {9, 17}: false, {11, 12}: false, {2, 12}: false} {
+		c := New(Options{Clock: env.NewFakeClock(day(days[1])), Interval: time.Minute, Quarantine: 7 * 24 * time.Hour})
+		if got := c.quarantined(rewinds, day(days[0])); got != want {
+			t.Errorf("an object of day %d on day %d: %v", days[0], days[1], got)
 		}
 	}
 }

@@ -13,12 +13,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
 
-// auditSchedule spreads the audits of a node's logs over Options.AuditInterval.
+// maxFirstAuditDelay spreads the audits of a node's logs. It is short, because a new leader does not know what the last one has found.
+const maxFirstAuditDelay = 15 * time.Minute
+
 type auditSchedule struct {
+	since   kafkaproto.Timestamp // set before the first audit
 	next    time.Time
 	running atomic.Bool
 }
@@ -30,7 +34,8 @@ func (l *Lead) auditIfDue(m *tier.Machine) {
 		return
 	}
 	if l.audits.next.IsZero() {
-		l.audits.next = now.Add(time.Duration(l.c.o.Env.Rand.Uint64() % uint64(interval)))
+		l.audits.next = now.Add(time.Duration(l.c.o.Env.Rand.Uint64() % uint64(min(interval, maxFirstAuditDelay))))
+		l.audits.since = l.c.now()
 	}
 	if now.Before(l.audits.next) || !l.audits.running.CompareAndSwap(false, true) {
 		return
@@ -46,11 +51,14 @@ func (l *Lead) auditIfDue(m *tier.Machine) {
 // audit takes the manifest before the listing, so all its objects were uploaded by then.
 func (l *Lead) audit() (tier.Input, error) {
 	view := l.view.Load()
-	if view == nil || view.Next() == 0 {
+	if view == nil || view.Next() == 0 && len(view.Dropped) == 0 {
 		return tier.Tick{}, nil
 	}
 	sizes, err := l.listSizes()
 	if err != nil {
+		return nil, err
+	}
+	if err := l.auditDropped(view, sizes); err != nil {
 		return nil, err
 	}
 	objects := slices.Concat(view.Old, view.Objects)
@@ -83,6 +91,40 @@ func (l *Lead) audit() (tier.Input, error) {
 		return tier.ManifestMissing{}, nil
 	}
 	return tier.Tick{}, nil
+}
+
+// auditDropped reports a missing dropped object that is not due for deletion, because older restore points or a quarantine need it. A former
+// leader with a shorter delay may have deleted the first entries without writing the manifest, so those count only after one that exists.
+func (l *Lead) auditDropped(view *tier.Manifest, sizes map[string]int64) error {
+	dropped, fault := LoadDropped(l.ctx, l.c.o.Store, l.c.lineage, view)
+	if fault != nil && !errors.Is(fault, tier.ErrCorrupt) {
+		return fault
+	}
+	keptFrom := l.c.o.Env.Clock.Now()
+	if l.c.o.BackedUp {
+		keptFrom = keptFrom.Add(-l.c.o.DeleteDelay)
+	}
+	known := l.audits.since // no entry from this time on was deleted by another leader
+	for _, d := range dropped {
+		if _, listed := sizes[d.Name.String()]; listed {
+			known = min(known, d.At+1)
+		} else if d.Size > 0 && d.At >= known && int64(d.At) > keptFrom.UnixMilli() {
+			fault = fmt.Errorf("%s is missing, which older restore points or a quarantine need", l.path(d.Name.String()))
+		}
+	}
+	if fault == nil {
+		return nil
+	}
+	if err := l.c.checkStore(l.ctx); err != nil {
+		return err
+	}
+	if f := l.c.o.Events.Failed; f != nil {
+		f(l.src.Log().ID(), "audit", fault)
+	}
+	if f := l.c.o.Events.LostDropped; f != nil {
+		f(keptFrom)
+	}
+	return nil
 }
 
 // listSizes returns the sizes of the log's readable objects, including inherited ones, by their names below its prefix.

@@ -85,6 +85,8 @@ type Events struct {
 	Uploaded func(id kafkaproto.TopicPartition, bytes int64)
 	// Replaced is called when a lost or corrupt object has been uploaded again. why describes the fault.
 	Replaced func(id kafkaproto.TopicPartition, why error)
+	// LostDropped is called when the store lacks a dropped object that restore points from a time on may need.
+	LostDropped func(from time.Time)
 }
 
 // reconcileInterval is how often each Lead checks for segments to upload.

@@ -13,7 +13,8 @@ import (
 )
 
 // LoadDropped returns a manifest's dropped objects, including those in pages. Some may have been deleted already. A missing page has
-// been deleted with its objects, which a manifest records only with its next write.
+// normally been deleted with its objects, which a manifest records only with its next write. It may also be lost, so a caller that deletes
+// unlisted objects must compare the result with Manifest.CountDropped.
 func LoadDropped(ctx context.Context, s *objstore.Store, l timeline.Lineage, m *tier.Manifest) ([]tier.Dropped, error) {
 	var paged []tier.Dropped
 	reads := objstore.NewTransfers(ctx, 0)

@@ -23,13 +23,18 @@ const salvageBytes = 256 << 20
 type SalvageOptions struct {
 	Cluster, Timeline string
 	Topic             kafkaproto.TopicID
-	// Since omits the objects that were dropped earlier, unless they are still quarantined.
+	// Partitions is the number of the topic's partitions in the metadata. All tiered records of any others are salvaged.
+	Partitions int
+	// Since omits the objects that were dropped earlier.
 	Since time.Time
 }
 
 // Salvage is the tiered records of a topic that are no longer part of its logs, but still in the store: those that an unclean election
 // has displaced, and those that were deleted recently. It only reads the store.
 type Salvage struct {
+	Partitions int // includes those that only the store has
+	Omitted    int // objects from before SalvageOptions.Since
+
 	store   *objstore.Store
 	lineage timeline.Lineage
 	parts   []salvagedPart
@@ -37,9 +42,10 @@ type Salvage struct {
 
 // salvagedPart is the records of an object from an offset on.
 type salvagedPart struct {
-	log    kafkaproto.TopicPartition
-	object tier.Object
-	from   kafkaproto.Offset
+	log     kafkaproto.TopicPartition
+	object  tier.Object
+	from    kafkaproto.Offset
+	omitted bool
 }
 
 // OpenSalvage reads a topic's manifests.
@@ -52,15 +58,22 @@ func OpenSalvage(ctx context.Context, store *objstore.Store, o SalvageOptions) (
 	if err != nil {
 		return nil, err
 	}
-	s := &Salvage{store: store, lineage: d.Lineage()}
+	s := &Salvage{Partitions: o.Partitions, store: store, lineage: d.Lineage()}
 	reads := objstore.NewTransfers(ctx, 0)
 	for _, prefix := range prefixes {
 		var parts []salvagedPart
 		reads.GoInOrder(0, func(ctx context.Context) (err error) {
-			parts, err = s.partsOf(ctx, prefix, kafkaproto.Timestamp(o.Since.UnixMilli()))
+			parts, err = s.partsOf(ctx, prefix, o)
 			return err
 		}, func() error {
-			s.parts = append(s.parts, parts...)
+			for _, part := range parts {
+				s.Partitions = max(s.Partitions, int(part.log.Partition)+1)
+				if part.omitted {
+					s.Omitted++
+				} else {
+					s.parts = append(s.parts, part)
+				}
+			}
 			return nil
 		})
 	}
@@ -97,7 +110,7 @@ func findManifests(ctx context.Context, store *objstore.Store, o SalvageOptions)
 }
 
 // partsOf returns a log's dropped objects, and the ends of those that a truncation has shortened, in offset order.
-func (s *Salvage) partsOf(ctx context.Context, prefix string, since kafkaproto.Timestamp) (parts []salvagedPart, err error) {
+func (s *Salvage) partsOf(ctx context.Context, prefix string, options SalvageOptions) (parts []salvagedPart, err error) {
 	m, err := tier.LoadManifest(s.lineage.Own().Reader(ctx, s.store), prefix)
 	if err != nil {
 		return nil, err
@@ -107,11 +120,18 @@ func (s *Salvage) partsOf(ctx context.Context, prefix string, since kafkaproto.T
 		return nil, err
 	}
 	for i, o := range objects {
+		if int(m.Log.Partition) >= options.Partitions {
+			parts = append(parts, salvagedPart{log: m.Log, object: o, from: o.First})
+			continue
+		}
 		if i+1 < len(objects) && objects[i+1].Epoch == o.Epoch { // only a new leader truncates
 			continue
 		}
 		var data bytes.Buffer
-		if _, _, err := s.lineage.Get(ctx, s.store, prefix+o.Name.String(), 0, tier.HeaderSize, &data); err != nil {
+		_, _, err := s.lineage.Get(ctx, s.store, prefix+o.Name.String(), 0, tier.HeaderSize, &data)
+		if errors.Is(err, objstore.ErrNotFound) { // the audit reports it
+			continue
+		} else if err != nil {
 			return nil, err
 		}
 		header, err := tier.DecodeHeader(data.Bytes())
@@ -119,13 +139,13 @@ func (s *Salvage) partsOf(ctx context.Context, prefix string, since kafkaproto.T
 			return nil, fmt.Errorf("%s%s: %w", prefix, o.Name, err)
 		}
 		if header.Next > o.Next {
-			parts = append(parts, salvagedPart{m.Log, o, o.Next})
+			parts = append(parts, salvagedPart{log: m.Log, object: o, from: o.Next})
 		}
 	}
 	dropped, err := LoadDropped(ctx, s.store, s.lineage, m)
 	for _, d := range dropped {
-		if !d.Page && d.At >= since {
-			parts = append(parts, salvagedPart{m.Log, d.Object, d.First})
+		if !d.Page {
+			parts = append(parts, salvagedPart{log: m.Log, object: d.Object, from: d.First, omitted: int64(d.At) < options.Since.UnixMilli()})
 		}
 	}
 	slices.SortStableFunc(parts, func(a, b salvagedPart) int { return cmp.Compare(a.from, b.from) })

@@ -101,6 +101,9 @@ func (l *Lead) list() (tier.Input, error) {
 		return nil, err
 	}
 	dropped, err := LoadDropped(l.ctx, l.c.o.Store, l.c.lineage, view)
+	if errors.Is(err, tier.ErrCorrupt) || err == nil && len(dropped) < view.CountDropped() {
+		return tier.Listed{View: view}, nil // the objects of that page would look like orphans
+	}
 	page := &tier.Page{}
 	for _, d := range dropped {
 		page.Objects = append(page.Objects, d.Object)

@@ -121,7 +121,7 @@ func Collect(ctx context.Context, s *objstore.Store, retired timeline.Descriptor
 // references are the tiered and WAL objects that one timeline needs. Names are relative to a root.
 type references struct {
 	topics  map[string]bool // timeline.Descriptor.Tiered
-	logs    map[string]bool // prefixes that have a manifest
+	logs    map[string]bool // prefixes that have a complete manifest
 	objects map[string]bool
 	adding  sync.Mutex
 
@@ -203,7 +203,7 @@ func (r *references) add(ctx context.Context, s *objstore.Store, l timeline.Line
 	}
 	r.adding.Lock()
 	defer r.adding.Unlock()
-	r.logs[prefix] = true
+	r.logs[prefix] = len(dropped) == m.CountDropped()
 	for _, o := range objects {
 		r.objects[prefix+o.Name.String()] = true
 	}

@@ -125,14 +125,7 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		defer l.backupMu.Unlock()
 		l.restorable = at
 	}
-	events.Lost = func(at time.Time) {
-		l.backupMu.Lock()
-		defer l.backupMu.Unlock()
-		if !l.reportsLoss() || at.Before(l.lostFrom) {
-			l.lostFrom = at
-		}
-		l.lostNoticed = cmp.Or(l.backup.LastSuccess, l.started)
-	}
+	events.Lost = l.BackupObjectLost
 	events.Failed = func(err error) {
 		next.Failed(err)
 		l.backupMu.Lock()
@@ -268,6 +261,16 @@ func (l *Local) collect() {
 	}
 	status.MetadataIndex = s.Image().LastIndex()
 	l.last.Store(&status)
+}
+
+// BackupObjectLost records that the store has lost an object that restore points from a time on may need.
+func (l *Local) BackupObjectLost(from time.Time) {
+	l.backupMu.Lock()
+	defer l.backupMu.Unlock()
+	if !l.reportsLoss() || from.Before(l.lostFrom) {
+		l.lostFrom = from
+	}
+	l.lostNoticed = cmp.Or(l.backup.LastSuccess, l.started)
 }
 
 // lossReportTime is how long rounds must succeed before health no longer reports a lost backup object.

@@ -10,7 +10,7 @@ const maxStoreFaults = 100
 
 var storeFaultDetails = map[partition.StoreFault]string{
 	partition.AwaitsStore: "the only in-sync replica accepts no writes until it has read the partition's manifest. Repair this node's access to the store, " +
-		"or stop the node and elect another replica with `streambus partition elect --type unclean`",
+		"or stop the node and elect another replica with `streambus partition elect TOPIC:PARTITION --type unclean`",
 	partition.LacksDiskless: "the log has diskless records, but the metadata has an ordinary topic. Set diskless.enable=true again",
 	partition.LacksTiering:  "the log has tiered records, but the topic is not tiered. Set remote.storage.enable=true again",
 }
