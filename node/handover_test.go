@@ -167,3 +167,26 @@ func TestStoppedBrokerIsListedAsLongAsACrashedOne(t *testing.T) {
 		}
 	})
 }
+
+func TestStuckHandoverEndsAtItsLimitOrAtACrash(t *testing.T) {
+	t.Parallel()
+	for crash, want := range map[bool]time.Duration{false: 2 * time.Second, true: time.Second} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startHandoverCluster(t, "log.dir.stall.timeout.ms=0", []int32{2, 1, 3})
+			c.delayLogs(3, 3*time.Second)
+			acknowledged := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
+			q := c.nodes[1].quorum
+			if crash {
+				time.AfterFunc(want, func() {
+					_, _ = q.Submit(t.Context(), controller.FenceBroker{ID: 3, Epoch: c.nodes[3].session.epoch.Load()})
+				})
+			}
+			start := time.Now()
+			_, err := q.Submit(t.Context(), controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "orders", Replicas: []int32{1, 3}}}})
+			if took := time.Since(start); err != nil || took.Truncate(time.Second) != want {
+				t.Errorf("crash: %v: the leader changed after %v: %v", crash, took, err)
+			}
+			acknowledged()
+		})
+	}
+}

@@ -252,7 +252,7 @@ func ackQueueIndex(acks int16) int {
 // takeCompleted removes the appends that can complete from their queues. Each queue is sorted by offset, so the scan
 // stops at the first append that must keep waiting. p.mu is held.
 func (p *Partition) takeCompleted() completionList {
-	completed := p.takeWithheld()
+	completed := p.takeWithheld(false)
 	for i := range p.acks {
 		q := &p.acks[i]
 		q.checkSyncTimer()
@@ -267,7 +267,7 @@ func (p *Partition) takeCompleted() completionList {
 // expire removes the appends that have timed out from their queues. Their records stay in the log and may still be
 // committed. next is the earliest deadline of the remaining appends and the pause, or 0 if there is none. p.mu is held.
 func (p *Partition) expire(now time.Duration) (completed completionList, next time.Duration) {
-	completed = p.takeWithheld()
+	completed = p.takeWithheld(p.pause != nil && p.pause.until <= now)
 	if p.pause != nil {
 		next = p.pause.until
 	}

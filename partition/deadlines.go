@@ -97,12 +97,16 @@ func (p *Partition) expireOverdue(at, now time.Duration) {
 		return
 	}
 	p.nextDeadline = 0
+	pauseExpired := p.pause != nil && p.pause.until <= now && p.unavailable == nil
 	expired, next := p.expire(now)
 	if next != 0 {
 		p.watchDeadline(next)
 	}
 	p.mu.Unlock()
 	expired.completeAll()
+	if pauseExpired {
+		p.manager.reportRetry("leader_handover", errPauseExpired, p.logAttrs()...)
+	}
 }
 
 // deadlineHeap implements heap.Interface, ordered by time.

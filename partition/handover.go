@@ -10,6 +10,7 @@ package partition
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"time"
@@ -21,6 +22,8 @@ import (
 )
 
 var errPaused error = kafkaproto.ErrNotLeaderOrFollower.With("the leadership is being handed over")
+
+var errPauseExpired = errors.New("no new leader was announced in time, so this broker accepts writes again")
 
 const (
 	handoverPollInterval = time.Millisecond
@@ -81,8 +84,8 @@ func (m *Manager) handOver(req handover.Request) (resp handover.Response) {
 // beginPause starts or extends a pause, unless its epoch has ended. This node may not know yet that it leads in that epoch.
 func (p *Partition) beginPause(epoch kafkaproto.LeaderEpoch, until time.Duration) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	if p.metadataLeader.epoch > epoch {
+		p.mu.Unlock()
 		return
 	}
 	if p.pause == nil {
@@ -91,6 +94,9 @@ func (p *Partition) beginPause(epoch kafkaproto.LeaderEpoch, until time.Duration
 	p.pause.epoch = max(p.pause.epoch, epoch)
 	p.pause.until = max(p.pause.until, until)
 	p.watchDeadline(p.pause.until)
+	n := p.collectNotifications(false, true) // throttled fetches may read now
+	p.mu.Unlock()
+	n.notify()
 }
 
 // awaitWhilePaused polls done, under p.mu, for as long as p is a paused leader. It returns false if the deadline comes first.
@@ -109,13 +115,13 @@ func (p *Partition) awaitWhilePaused(deadline time.Duration, done func() bool) b
 	}
 }
 
-// takeWithheld ends the pause if its epoch or its time is over. It returns the rejected appends that need wait no longer. p.mu is held.
-func (p *Partition) takeWithheld() (rejected completionList) {
+// takeWithheld ends the pause if it has expired or its epoch is over. It returns the rejected appends that need wait no longer. p.mu is held.
+func (p *Partition) takeWithheld(expired bool) (rejected completionList) {
 	s := p.pause
 	if s == nil {
 		return rejected
 	}
-	if p.metadataLeader.epoch > s.epoch || p.manager.elapsed() >= s.until {
+	if p.metadataLeader.epoch > s.epoch || expired {
 		p.pause = nil
 	} else if p.unavailable == nil {
 		return rejected

@@ -90,3 +90,15 @@ func TestPauseDoesNotOutliveItsEpoch(t *testing.T) {
 		n.send(p, -1, batch("after a late copy")).waitOK()
 	})
 }
+
+func TestHandoverIsNotThrottled(t *testing.T) {
+	n := startNode(t, "always")
+	p := n.one("orders", "leader.replication.throttled.replicas", "*")
+	n.manager.throttles.outgoing.set(0)
+	joining := &ReadRequest{ReplicaID: 2}
+	before, _ := p.throttleFollower(joining)
+	n.manager.handOver(handoverOf(p))
+	if during, _ := p.throttleFollower(joining); !before || during {
+		t.Errorf("the follower waits before the handover: %v; during it: %v", before, during)
+	}
+}

@@ -66,6 +66,8 @@ type callBatch struct {
 	started time.Time
 	bytes   int
 	slow    <-chan time.Time // fires after slowBatchDelay; nil from then on
+
+	handsOver bool // it is proposed only after a handover
 }
 
 // driver runs the controller's state machine while this node is the Raft leader, and proposes its events in batches.
@@ -106,6 +108,7 @@ type driver struct {
 	calls      chan *call            // commands
 	heartbeats chan *call            // broker heartbeats, which overtake other commands
 	observed   chan raft.Observation // the leader may have changed
+	crashed    chan struct{}         // see interruptHandover
 }
 
 // slowBatchDelay is how long heartbeats wait for the batch in flight. Waiting lets their senders catch up with that
@@ -127,6 +130,7 @@ func newDriver(q *Quorum) *driver {
 		calls:      make(chan *call, maxQueuedCalls),
 		heartbeats: make(chan *call, maxQueuedCalls),
 		observed:   make(chan raft.Observation, 16),
+		crashed:    make(chan struct{}, 1),
 	}
 }
 
@@ -306,6 +310,9 @@ func (d *driver) decideHeartbeat(c *call) {
 		d.decide(c)
 		return
 	}
+	if d.queueShutdown(c) {
+		return
+	}
 	committed := d.q.fsm.image.Load()
 	if !d.leading || !changesNothing(c.command, committed) || !changesNothing(c.command, d.machine.Image()) {
 		c.finish(nil, errRetry)
@@ -345,6 +352,10 @@ func (d *driver) decideTimer() {
 func (d *driver) startBatch(calls []*call, drainQueues bool) {
 	b := &callBatch{started: d.q.options.Env.Clock.Now()}
 	base := d.machine.Image()
+	select {
+	case <-d.crashed: // that command is in this batch or an earlier one
+	default:
+	}
 	// Heartbeats come first, so that a session timer in calls cannot fence a broker whose heartbeat is already queued.
 	for drainQueues && len(d.heartbeats) > 0 && len(b.calls) < maxQueuedCalls {
 		d.addCall(b, <-d.heartbeats)
@@ -369,14 +380,15 @@ func (d *driver) startBatch(calls []*call, drainQueues bool) {
 	data := base.Batch(d.term, b.events).Encode(nil)
 	b.bytes = len(data)
 	planned := plannedHandovers(base, d.machine.Image(), b.events)
-	if len(planned) == 0 {
+	b.handsOver = len(planned) > 0
+	if !b.handsOver {
 		b.future = d.q.raft.Load().Apply(data, 0)
 	}
 	b.slow = time.After(slowBatchDelay)
 	d.inFlight = b
 	go func() {
-		if len(planned) > 0 {
-			if !planned.await(d.q) {
+		if b.handsOver {
+			if !planned.await(d.q, len(b.events)) {
 				return
 			}
 			b.future = d.q.raft.Load().Apply(data, 0)

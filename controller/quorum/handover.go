@@ -19,7 +19,8 @@ package quorum
 //     meanwhile, as if the disk were slow. Commands keep their order (late_commands.go), and heartbeats are handled beside it.
 //   - Nothing is stored. If the batch is never committed, the pause expires. If either node runs release 0.6.0, or the time runs out, the
 //     leader changes as in Kafka.
-//   - A batch that fences an active broker is not delayed, because the leaders may be waiting for that very broker.
+//   - A batch that fences an active broker is not delayed, because the leaders may be waiting for that very broker. For the same
+//     reason, the detection of a crash ends the wait.
 
 import (
 	"encoding/json"
@@ -39,8 +40,9 @@ import (
 const (
 	// maxHandoverWait is how long a leader waits for its followers. Half a session timeout applies if that is less.
 	maxHandoverWait = 2 * time.Second
-	// handoverCommitTime is how much longer its partitions stay paused, for the batch to be committed and applied.
-	handoverCommitTime = 3 * time.Second
+	// handoverCommitTime and handoverTimePerEvent are how much longer its partitions stay paused, for the batch to be committed and applied.
+	handoverCommitTime   = 3 * time.Second
+	handoverTimePerEvent = 200 * time.Microsecond
 	// handoverMargin and handoverRoundTrips allow for connecting to a leader, and for its response.
 	handoverMargin     = 100 * time.Millisecond
 	handoverRoundTrips = 6
@@ -83,10 +85,10 @@ func keepsRunning(base, next *controller.Image, id int32) bool {
 }
 
 // await performs steps 1 and 2 with all leaders at once. It returns false if the quorum is closing.
-func (h handovers) await(q *Quorum) bool {
+func (h handovers) await(q *Quorum, events int) bool {
 	wait := min(maxHandoverWait, q.options.Defaults.Session()/2)
 	network := handoverMargin + handoverRoundTrips*q.RoundTrip()
-	pause := wait + handoverCommitTime + 2*network
+	pause := wait + handoverCommitTime + time.Duration(events)*handoverTimePerEvent + 2*network
 	deadline := time.Now().Add(wait + network)
 	results := make(chan error, len(h))
 	for leader, partitions := range h {
@@ -102,6 +104,9 @@ func (h handovers) await(q *Quorum) bool {
 		case <-expired:
 			failures = errors.Join(failures, fmt.Errorf("%d leaders did not respond: %w", pending, os.ErrDeadlineExceeded))
 			pending = 0
+		case <-q.driver.crashed:
+			failures = errors.Join(failures, errors.New("a broker has failed meanwhile"))
+			pending = 0
 		case <-q.closing:
 			return false
 		}
@@ -110,6 +115,30 @@ func (h handovers) await(q *Quorum) bool {
 		q.options.Logger.Warn("changing partition leaders without a complete handover", "error", failures)
 	}
 	return true
+}
+
+// interruptHandover is called for each command that has been queued. It ends the current wait if the command fences an active broker.
+func (d *driver) interruptHandover(c controller.Command) {
+	if fence, ok := c.(controller.FenceBroker); ok && d.q.LatestImage().Active(fence.ID) {
+		select {
+		case d.crashed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// queueShutdown keeps a request for a controlled shutdown for the batch after a handover, and reports whether it did. A retry would have no
+// place in a queue, so consecutive handovers could starve it.
+func (d *driver) queueShutdown(c *call) bool {
+	if h, ok := c.command.(controller.BrokerHeartbeat); !ok || !h.WantShutdown || !d.leading || !d.inFlight.handsOver {
+		return false
+	}
+	select {
+	case d.calls <- c:
+		return true
+	default:
+		return false
+	}
 }
 
 // requestHandover returns nil if the leader has paused the partitions, and its followers have all their records.
