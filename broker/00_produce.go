@@ -191,14 +191,32 @@ func (p *produce) prepareResponse() {
 // findLeader returns the local replica to append to. It may still be a follower, in which case Append rejects the
 // records. If this node does not know the partition or does not lead it, its metadata may be older than the producer's.
 // It therefore catches up with the controller, at most once per request, and looks again.
+//
+// After a change of leader, a connection can have thousands of misdirected requests, and each catch-up may take 100 ms. So one that
+// confirms the rejection holds for misdirectedTime.
 func (p *produce) findLeader(key partitionKey) (*partition.Partition, error) {
 	part, err := p.s.findPartition(p.image, key)
 	if p.imageIsCurrent || p.s.node.catchUp == nil || err == nil && leads(part) {
 		return part, err
 	}
+	c := p.r.conn
+	if isMisdirected(part, err) && p.r.received.Sub(c.misdirected) < misdirectedTime {
+		return part, err
+	}
 	p.s.node.catchUp(p.s.ctx)
 	p.image, p.imageIsCurrent = p.s.quorum.Image(), true
-	return p.s.findPartition(p.image, key)
+	part, err = p.s.findPartition(p.image, key)
+	if isMisdirected(part, err) {
+		c.misdirected = p.s.env.Clock.Now()
+	}
+	return part, err
+}
+
+const misdirectedTime = time.Second
+
+// isMisdirected reports whether findPartition has found a partition that this node does not lead.
+func isMisdirected(part *partition.Partition, err error) bool {
+	return err == nil && !leads(part) || errors.Is(err, kafkaproto.ErrNotLeaderOrFollower)
 }
 
 // leads reports whether this node is the partition's leader.

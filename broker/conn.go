@@ -102,6 +102,7 @@ type peer struct {
 	commits          commitRun
 	sampler          partition.Sampler
 	lastRequest      time.Time // when it arrived
+	misdirected      time.Time // see produce.findLeader
 	usesLeaders      bool      // it has sent Produce or Fetch (isolation.go)
 
 	software, softwareVersion string                   // from ApiVersions

@@ -190,3 +190,23 @@ func TestStuckHandoverEndsAtItsLimitOrAtACrash(t *testing.T) {
 		})
 	}
 }
+
+func TestMisdirectedRequestsDoNotEachWaitForTheController(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, leader, others := startThreeWithTopic(t, "orders")
+		topic, _ := leader.quorum.Image().Topic("orders")
+		follower := client(t, leader).Broker(int(others[0].settings.nodeID))
+		emptyProduce(t, follower, topic.ID)
+		defer pauseMetadata(t, leader, others[0])()
+		start := time.Now()
+		for range 50 {
+			if code, _ := emptyProduce(t, follower, topic.ID); code != kafkaproto.ErrNotLeaderOrFollower.Num {
+				t.Fatalf("error %d", code)
+			}
+		}
+		if took := time.Since(start); took > 2*defaultCatchUpTimeout {
+			t.Errorf("the rejections took %v", took)
+		}
+	})
+}
