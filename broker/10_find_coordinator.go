@@ -49,6 +49,9 @@ type coordinator struct {
 
 func handleFindCoordinator(s *Server, r *request) {
 	req := r.req.(*kmsg.FindCoordinatorRequest)
+	if req.CoordinatorType == transactionCoordinator {
+		r.conn.awaitCoordinatorQueryInterval()
+	}
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	isolation := newIsolation(s.partitions, s.nodeID, true) // an unconfirmed coordinator serves nothing
 	defer func() {

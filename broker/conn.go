@@ -92,6 +92,7 @@ type peer struct {
 	remote   string
 	ip       string
 	address  netip.Addr // ip, parsed
+	opened   time.Time
 
 	preauthenticated bool                // opened by ServeKnown
 	forwarded        bool                // opened by ServeKnown for a gateway
@@ -136,7 +137,8 @@ func newConn(s *Server, nc net.Conn, listener, ip string) *conn {
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.in.init(c)
 	c.writeTask = c.writeReady
-	c.lastActive.Store(s.env.Clock.Now().UnixNano())
+	c.opened = s.env.Clock.Now()
+	c.lastActive.Store(c.opened.UnixNano())
 	if sc, ok := nc.(syscall.Conn); ok {
 		c.raw, _ = sc.SyscallConn()
 	}

@@ -173,9 +173,7 @@ func (s *Server) sweep() {
 	s.node.eviction.check(s, now)
 	pressure := s.memory.responses.takePressure() || s.memory.handlersWait() || s.lowOnSpace()
 	handedOver := takeHandover(s.quorum)
-	image := s.quorum.Image()
 	s.mu.Lock()
-	brokersChanged := s.brokers.recent(image, now)
 	for c := range s.conns {
 		if err := c.overdue(now.UnixNano(), s.limits.idle); err != nil {
 			victims = append(victims, victim{c, err})
@@ -185,7 +183,7 @@ func (s *Server) sweep() {
 			victims = append(victims, victim{c, errDiskStalled})
 		} else if s.memory.blocksOthers(c, now.UnixNano()) {
 			victims = append(victims, victim{c, errBlocksOthers})
-		} else if c.mayAwaitStaleCoordinator(now.UnixNano(), brokersChanged) {
+		} else if c.mayAwaitStaleCoordinator(now.UnixNano()) {
 			go c.drain(errRedirected)
 		} else if c.credentials.present() {
 			authenticated = append(authenticated, c)

@@ -201,7 +201,6 @@ type connections struct {
 	rate        connectionRate // shared by all client listeners
 	emptied     chan struct{}  // closed when the last connection ends during a drain
 	draining    bool
-	brokers     brokerChanges
 	closed      bool
 	sweeper     env.Timer
 	running     sync.WaitGroup // accept loops and connections

@@ -6,56 +6,52 @@ package broker
 // connections opens or closes.
 //
 // So the broker closes a connection on which such a client falls silent between AddOffsetsToTxn and EndTxn. That connection serves only the
-// transaction coordinator, and the transaction continues on the next one. An application that is merely slow reconnects needlessly, so a
-// regular listener does this only while a cache entry from before a change of the brokers may exist.
+// transaction coordinator, and the transaction continues on the next one. An application that is merely slow reconnects needlessly.
 
 import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 )
 
 const (
-	staleCoordinatorSilence = 2 * time.Second
-	// coordinatorCacheTime is the default of librdkafka's metadata.max.age.ms.
-	coordinatorCacheTime = 15 * time.Minute
+	staleCoordinatorSilence  = 2 * time.Second
+	coordinatorQueryInterval = time.Second
 )
 
 // noteTransactionStep is called by the reader for every request.
 func (c *conn) noteTransactionStep(key kmsg.Key) {
 	switch key {
 	case kmsg.AddOffsetsToTxn:
-		version, isLibrdkafka := librdkafkaVersion(c.software, c.softwareVersion)
-		c.sendsOffsets.Store(isLibrdkafka && identifiesBrokersByID(version))
+		c.sendsOffsets.Store(c.cachesStaleCoordinators())
 	case kmsg.EndTxn, kmsg.InitProducerID:
 		c.sendsOffsets.Store(false)
 	}
 }
 
 // mayAwaitStaleCoordinator reports whether the connection should be closed. now is in Unix nanoseconds.
-func (c *conn) mayAwaitStaleCoordinator(now int64, brokersChanged bool) bool {
-	return c.sendsOffsets.Load() && (brokersChanged || c.options.Gateway != nil) && c.idleFor(now, staleCoordinatorSilence)
+func (c *conn) mayAwaitStaleCoordinator(now int64) bool {
+	return c.sendsOffsets.Load() && c.idleFor(now, staleCoordinatorSilence)
 }
 
-// brokerChanges tracks when the set of unfenced broker registrations last changed. Server.mu guards it.
-type brokerChanges struct {
-	epochs int64 // their sum
-	last   time.Time
+// awaitCoordinatorQueryInterval delays the lookup of a transaction coordinator on a gateway's new connection.
+//
+// A client that loses its connections just after AddOffsetsToTxn has none left to be closed, and looks for the group's coordinator at most
+// once per coordinatorQueryInterval. Its first attempt finds no broker. Its last chance is when it connects to the transaction coordinator
+// again, so that must not happen within the interval.
+func (c *conn) awaitCoordinatorQueryInterval() {
+	if c.options.Gateway == nil || !c.cachesStaleCoordinators() {
+		return
+	}
+	clock := c.s.env.Clock
+	if left := c.opened.Add(coordinatorQueryInterval).Sub(clock.Now()); left > 0 {
+		env.Sleep(c.ctx, clock, left)
+	}
 }
 
-// recent reports whether that was within coordinatorCacheTime. The first call counts as a change.
-func (b *brokerChanges) recent(image *controller.Image, now time.Time) bool {
-	var epochs int64
-	for broker := range image.Brokers() {
-		if !broker.Fenced {
-			epochs += broker.Epoch
-		}
-	}
-	if epochs != b.epochs {
-		b.epochs = epochs
-		b.last = now
-	}
-	return now.Sub(b.last) < coordinatorCacheTime
+func (c *conn) cachesStaleCoordinators() bool {
+	version, isLibrdkafka := librdkafkaVersion(c.software, c.softwareVersion)
+	return isLibrdkafka && identifiesBrokersByID(version)
 }

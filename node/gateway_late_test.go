@@ -40,3 +40,20 @@ func TestLateDeletionFromAGatewayIsDropped(t *testing.T) {
 		}
 	})
 }
+
+func TestGatewayDelaysOnlyLibrdkafkasFirstTransactionCoordinator(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g := startGateways(t)
+		for software, want := range map[string]time.Duration{"librdkafka": time.Second, "kgo": 0} {
+			start := time.Now()
+			c := g.dial(1)
+			c.roundTrip(&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "2.16.0"})
+			for range 2 {
+				c.roundTrip(&kmsg.FindCoordinatorRequest{Version: 2, CoordinatorType: 1, CoordinatorKey: "id"})
+			}
+			if took := time.Since(start); took.Truncate(time.Second) != want {
+				t.Errorf("%s waited %v", software, took)
+			}
+		}
+	})
+}
