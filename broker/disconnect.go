@@ -9,6 +9,8 @@ package broker
 import (
 	"errors"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // drainTimeout limits how long a client can keep a draining connection open. Server.Drain has its own limit.
@@ -26,7 +28,7 @@ func (c *conn) drain(reason error) {
 	}
 	c.draining = true
 	if reason != errServerClosed {
-		c.drainTimer = c.s.env.Clock.AfterFunc(drainTimeout, func() { c.close(reason) })
+		c.drainTimer = c.s.env.Clock.AfterFunc(drainTimeout, func() { c.drainTimedOut(reason) })
 	}
 	var wakes []func()
 	for r := c.head; r != nil; r = r.next {
@@ -40,6 +42,19 @@ func (c *conn) drain(reason error) {
 	c.logClose(reason)
 	for _, wake := range wakes {
 		wake()
+	}
+}
+
+// drainTimedOut closes the connection, unless the delay is the broker's: a produce request waits for its acks, within its own timeout.
+func (c *conn) drainTimedOut(reason error) {
+	c.mu.Lock()
+	awaitsAcks := c.head != nil && !c.head.done && c.head.api.key == kmsg.Produce.Int16()
+	if awaitsAcks {
+		c.drainTimer.Reset(drainTimeout)
+	}
+	c.mu.Unlock()
+	if !awaitsAcks {
+		c.close(reason)
 	}
 }
 

@@ -71,3 +71,17 @@ func TestDrainingConnectionClosesAfterATimeout(t *testing.T) {
 	clock.Advance(drainTimeout)
 	c.mustBeClosed()
 }
+
+func TestDrainingConnectionWaitsForAcks(t *testing.T) {
+	row, held := heldRow(true)
+	row.key = kmsg.Produce.Int16()
+	c := startServer(t, []api{row}).dial()
+	req := produceRequest("orders", 0, batchOf("slow"))
+	id := c.send(req)
+	r := <-held
+	r.conn.drain(errIdle)
+	r.conn.drainTimedOut(errIdle)
+	r.reply(req.ResponseKind())
+	c.receive(id, req)
+	c.mustBeClosed()
+}

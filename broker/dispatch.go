@@ -50,7 +50,7 @@ func (c *conn) dispatch(f *frame) bool {
 		c.drain(fmt.Errorf("bad request header: %w", err))
 		return false
 	}
-	late := c.forwarded && gateway.Timed(header) && now.Sub(c.lastRequest) > gateway.ArrivalWindow
+	previous := c.lastRequest
 	c.lastRequest = now
 	c.clientID = header.ClientID
 	c.usesLeaders = c.usesLeaders || header.Key == kmsg.Produce.Int16() || header.Key == kmsg.Fetch.Int16()
@@ -68,9 +68,9 @@ func (c *conn) dispatch(f *frame) bool {
 	if !served {
 		return c.unsupported(r, body)
 	}
-	if late || idle > maxRelayDelay && c.relaysChange(entry) {
+	if idle > maxRelayDelay && c.relaysChange(entry) {
 		r.releaseFrame()
-		c.drain(errIdle) // the request is retried, if its client still waits
+		c.drain(errIdle) // the relaying node retries, if its client still waits
 		return false
 	}
 	var handling fairshare.Lease // memory that an expensive request holds until its handler returns
@@ -90,7 +90,11 @@ func (c *conn) dispatch(f *frame) bool {
 		// handler blocks.
 		c.in.awaitResponses(r)
 	}
-	if c.credentials.ended.Load() { // while the request was buffered or waiting
+	late := c.forwarded && gateway.Timed(header) && c.s.env.Clock.Now().Sub(previous) > gateway.ArrivalWindow
+	if late {
+		c.drain(errIdle)
+	}
+	if late || c.credentials.ended.Load() { // checked last, because the request may have waited
 		handling.Release()
 		c.memory.release(r)
 		r.releaseFrame()
