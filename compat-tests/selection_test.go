@@ -66,6 +66,9 @@ var gateTests = []string{
 	"TestConsumersReadFromTheirOwnRack",
 	"TestEveryClientFailsOverBehindGateway",
 
+	// Restarts, elections, moves, credential changes and a pause, under clients with default settings
+	"TestRoutineOperations",
+
 	// Rolling upgrade and rollback, stored data of the last release
 	"TestUpgradeAndRollbackUnderLoad",
 	"TestDataDirectoriesOpenInBothReleases",

@@ -20,13 +20,14 @@ func (f *franz) openTxn(ctx context.Context, id string, timeout time.Duration) (
 		client.Close()
 		return nil, err
 	}
-	return &franzTxn{f, client, id}, nil
+	return &franzTxn{f, client, id, map[string][16]byte{}}, nil
 }
 
 type franzTxn struct {
-	lib    *franz
-	client *kgo.Client
-	id     string
+	lib      *franz
+	client   *kgo.Client
+	id       string
+	topicIDs map[string][16]byte
 }
 
 func (t *franzTxn) begin() error { return t.client.BeginTransaction() }
@@ -75,12 +76,15 @@ func (t *franzTxn) topics(ctx context.Context, offsets []committedOffset) ([]kms
 	}
 	var topics []kmsg.TxnOffsetCommitRequestTopic
 	for _, o := range offsets {
-		listed, err := adm.ListTopics(ctx, o.topic)
-		if err != nil {
-			return nil, err
+		if _, known := t.topicIDs[o.topic]; !known {
+			listed, err := adm.ListTopics(ctx, o.topic)
+			if err != nil {
+				return nil, err
+			}
+			t.topicIDs[o.topic] = listed[o.topic].ID
 		}
 		topic := kmsg.NewTxnOffsetCommitRequestTopic()
-		topic.Topic, topic.TopicID = o.topic, listed[o.topic].ID
+		topic.Topic, topic.TopicID = o.topic, t.topicIDs[o.topic]
 		p := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		p.Partition, p.Offset = o.partition, o.offset
 		topic.Partitions = append(topic.Partitions, p)

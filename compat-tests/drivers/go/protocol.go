@@ -35,6 +35,7 @@ type request struct {
 	Configs        map[string]string `json:"configs"`
 	Codec          string            `json:"codec"`
 	Idempotent     *bool             `json:"idempotent"`
+	AcksOne        bool              `json:"acks_one"`
 	Records        []record          `json:"records"`
 	Path           string            `json:"path"`
 	From           json.RawMessage   `json:"from"`
@@ -212,6 +213,8 @@ func do(ctx context.Context, lib library, req *request) (fields, error) {
 	case "produce":
 		offsets, err := lib.produce(ctx, producing{req.Topic, req.Codec, req.Idempotent}, req.Records)
 		return fields{"offsets": offsets}, err
+	case "send":
+		return nil, doSend(ctx, lib, req)
 	case "produce_file":
 		n, err := produceFile(ctx, lib, req)
 		return fields{"count": n}, err

@@ -278,6 +278,15 @@ class Driver extends Base {
     }
   }
 
+  async send ({ topic, records }) {
+    if (!this.defaultProducer) {
+      const producer = this.kafka.producer()
+      await producer.connect()
+      this.defaultProducer = producer
+    }
+    await this.defaultProducer.send({ topic, messages: records.map(r => ({ key: decode(r.key), value: decode(r.value) })) })
+  }
+
   async produce_file ({ topic, path, codec, partition }) {
     const values = lines(path)
     await this.producing(codec, null, Partitioners.DefaultPartitioner, async send => {

@@ -269,6 +269,11 @@ class Driver extends Base {
     }
   }
 
+  async send ({ topic, records }) {
+    this.defaultProducer ??= new kafka.Producer(this.options)
+    await this.defaultProducer.send({ messages: records.map(r => ({ topic, key: decode(r.key), value: decode(r.value) })) })
+  }
+
   async produce_file ({ topic, path, codec, partition }) {
     const values = lines(path)
     await this.producing(codec, null, async send => {

@@ -174,6 +174,16 @@ class Driver(base.Driver):
 
         return {"offsets": self.loop.run(work())}
 
+    def op_send(self, topic, records):
+        async def work():
+            if self.default_producer is None:
+                producer = aiokafka.AIOKafkaProducer(bootstrap_servers=self.bootstrap)
+                await producer.start()
+                self.default_producer = producer
+            await send(self.default_producer, topic, records)
+
+        self.loop.run(work())
+
     def op_produce_file(self, topic, path, codec="none", partition=None):
         async def work():
             producer = await self.producer(codec, None)

@@ -232,6 +232,7 @@ class Driver:
         self.membership = None
         self.txns = {}
         self.last_txn = 0
+        self.default_producer = None
 
     def version(self):
         raise NotImplementedError

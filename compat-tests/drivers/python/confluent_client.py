@@ -190,6 +190,11 @@ class Driver(base.Driver):
         producer = self.producer(codec, idempotent)
         return {"offsets": send(producer, topic, records)}
 
+    def op_send(self, topic, records, acks_one=False):
+        if self.default_producer is None:
+            self.default_producer = ck.Producer(self.config(acks=1 if acks_one else None))
+        send(self.default_producer, topic, records)
+
     def op_produce_file(self, topic, path, codec="none", partition=None):
         producer = self.producer(codec, None)
         fields = {} if partition is None else {"partition": partition}

@@ -41,6 +41,7 @@ def send(producer, topic, records):
 class Txn(base.Txn):
     def __init__(self, config, transactional_id, timeout_ms):
         self.config = config
+        self.groups = {}  # the metadata of each group
         self.producer = ck.Producer({**config, "transactional.id": transactional_id, "transaction.timeout.ms": timeout_ms})
         self.producer.init_transactions(base.TIMEOUT_S)
 
@@ -51,12 +52,12 @@ class Txn(base.Txn):
         return send(self.producer, topic, records)
 
     def add_offsets(self, group, offsets):
-        consumer = ck.Consumer({**self.config, "group.id": group})
-        try:
-            self.producer.send_offsets_to_transaction(
-                [ck.TopicPartition(t, p, o) for t, p, o in offsets], consumer.consumer_group_metadata(), base.TIMEOUT_S)
-        finally:
+        if group not in self.groups:
+            consumer = ck.Consumer({**self.config, "group.id": group})
+            self.groups[group] = consumer.consumer_group_metadata()
             consumer.close()
+        self.producer.send_offsets_to_transaction(
+            [ck.TopicPartition(t, p, o) for t, p, o in offsets], self.groups[group], base.TIMEOUT_S)
 
     def commit(self):
         self.producer.commit_transaction(base.TIMEOUT_S)

@@ -157,6 +157,11 @@ class Driver(base.Driver):
         finally:
             producer.close(10)
 
+    def op_send(self, topic, records):
+        if self.default_producer is None:
+            self.default_producer = kafka.KafkaProducer(bootstrap_servers=self.bootstrap)
+        send(self.default_producer, topic, records)
+
     def op_produce_file(self, topic, path, codec="none", partition=None):
         producer = self.producer(codec, None)
         count, failures = 0, []

@@ -138,6 +138,9 @@ public final class Driver {
                 return none();
             case "produce":
                 return one("offsets", Producing.records(this, r));
+            case "send":
+                Producing.sendWithDefaults(this, r);
+                return none();
             case "produce_file":
                 return one("count", Producing.file(this, r));
             case "open_reader":

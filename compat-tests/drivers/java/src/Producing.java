@@ -19,6 +19,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** The ops that produce. */
 final class Producing {
+    private static KafkaProducer<byte[], byte[]> defaultProducer;
+
     private Producing() {
     }
 
@@ -41,6 +43,17 @@ final class Producing {
         try (KafkaProducer<byte[], byte[]> producer = producer(driver, r)) {
             return send(producer, r);
         }
+    }
+
+    static void sendWithDefaults(Driver driver, Request r) throws Exception {
+        if (defaultProducer == null) {
+            Properties p = driver.properties();
+            if (Boolean.TRUE.equals(r.get("acks_one"))) {
+                p.put("acks", "1");
+            }
+            defaultProducer = new KafkaProducer<>(p, new ByteArraySerializer(), new ByteArraySerializer());
+        }
+        send(defaultProducer, r);
     }
 
     static List<Object> send(KafkaProducer<byte[], byte[]> producer, Request r) throws Exception {
