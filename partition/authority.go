@@ -44,8 +44,7 @@ type authorityChecker struct {
 	contactTimeout time.Duration
 	// confirmedPauses is the total of pause.Read after which the followers have confirmed all leaderships (resume.go).
 	confirmedPauses atomic.Int64
-	// resumeDeadline is the Manager.elapsed at which the resuming ends. It is 0 again once the broker has authority.
-	resumeDeadline atomic.Int64
+	resumeLimit     atomic.Pointer[resumeLimit] // nil again once check finds that the broker has authority
 
 	mu     sync.Mutex // guards timer and closed; no other lock is acquired under it
 	timer  env.Timer
@@ -195,7 +194,7 @@ func (a *authorityChecker) check() {
 	m := a.m
 	l, expired := m.Leaderships()
 	if !m.lacksLease() || expired && l.Suspended == 0 {
-		a.resumeDeadline.Store(0)
+		a.resumeLimit.Store(nil)
 	}
 	end := m.lease()
 	a.hadLease = a.hadLease || !end.IsZero()

@@ -32,8 +32,19 @@ func (a *authorityChecker) resuming() bool {
 		return false
 	}
 	now := a.m.elapsed()
-	a.resumeDeadline.CompareAndSwap(0, int64(now+pause.MaxGrace))
-	return int64(now) < a.resumeDeadline.Load()
+	leaseEnd := a.m.lease()
+	limit := a.resumeLimit.Load()
+	if limit == nil || leaseEnd.After(limit.leaseEnd) {
+		limit = &resumeLimit{leaseEnd: leaseEnd, deadline: now + pause.MaxGrace}
+		a.resumeLimit.Store(limit)
+	}
+	return now < limit.deadline
+}
+
+// resumeLimit bounds the resuming after one loss of the lease.
+type resumeLimit struct {
+	leaseEnd time.Time     // a later one shows that the lease was renewed in between
+	deadline time.Duration // on the clock of Manager.elapsed
 }
 
 // admits reports whether a leader may append. A resuming one may if the result depends on followers, which is safe without
