@@ -83,10 +83,13 @@ func (c *logComparison) awaitUnreadable(img *Image, corrupt []reportedLog) {
 }
 
 // extends is contains for another log that may have lost its end. Retention runs on each replica by itself, so a lower log start offset
-// must not disqualify the only log with the last records. If the other log has no record to compare with, l must have committed up to it.
+// must not disqualify the only log with the last records.
+//
+// If the other log has no record left to compare with, the longer one wins, because its high watermark proves nothing after a crash. It
+// can have diverged only if a later leader has committed records and failed before it could replace the protectors. Those are deleted.
 func (l reportedLog) extends(other reportedLog) bool {
 	l.Start = max(l.Start, other.Start)
-	return l.End > other.End && l.contains(other) && (other.Start < other.End || l.HighWatermark >= other.End)
+	return l.End > other.End && l.contains(other)
 }
 
 // PossibleLoss records the latest election of a partition in which every candidate had crashed with unsynced records. No replica can

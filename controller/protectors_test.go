@@ -177,7 +177,7 @@ func TestRetentionDoesNotDisqualifyTheLogWithTheLastRecords(t *testing.T) {
 		"same history": {LogReport{Start: 50, End: 100, Epochs: []EpochEnd{shortLog}}, LogReport{End: 200, Epochs: []EpochEnd{longLog}}, 3},
 		"diverged":     {LogReport{Start: 50, End: 100, Epochs: []EpochEnd{{1, 100}}}, LogReport{End: 200, Epochs: []EpochEnd{longLog}}, 1},
 		"all expired":  {LogReport{Start: 100, End: 100}, LogReport{End: 200, HighWatermark: 100, Epochs: []EpochEnd{longLog}}, 3},
-		"uncommitted":  {LogReport{Start: 100, End: 100}, LogReport{End: 200, HighWatermark: 99, Epochs: []EpochEnd{longLog}}, 1},
+		"after a kill": {LogReport{Start: 100, End: 100}, LogReport{End: 200, HighWatermark: 99, Epochs: []EpochEnd{longLog}}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := newProtected(t, minISR2)
