@@ -79,15 +79,30 @@ func (t *fileTable) wantsSpare(f *file) bool {
 	return f.kind == fileWAL && !f.mayBeLent() && !f.hasErasures.Load() && f.end <= t.spares.maxSize && t.spares.hasSpace()
 }
 
-// nextSpareBytes returns the size of the spare that create would take, or 0, and whether another one may be added.
-func (t *fileTable) nextSpareBytes() (size int64, mayAdd bool) {
+// preferSpare makes create take a spare of at least that size next, and reports whether there is one.
+func (t *fileTable) preferSpare(minBytes int64) bool {
 	t.mu.Lock()
-	ready, mayAdd := slices.Clone(t.spares.ready), t.spares.hasSpace()
+	ready := slices.Clone(t.spares.ready)
 	t.mu.Unlock()
-	if len(ready) > 0 {
-		size, _ = t.fs.Size(ready[len(ready)-1]) // create may have taken it
+	for _, path := range slices.Backward(ready) {
+		if size, _ := t.fs.Size(path); size < minBytes { // create may have taken it
+			continue
+		}
+		t.mu.Lock()
+		i := slices.Index(t.spares.ready, path)
+		if i >= 0 {
+			t.spares.ready = append(slices.Delete(t.spares.ready, i, i+1), path)
+		}
+		t.mu.Unlock()
+		return i >= 0
 	}
-	return size, mayAdd
+	return false
+}
+
+func (t *fileTable) mayAddSpare() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.spares.hasSpace()
 }
 
 // addSpare keeps a file that has never had another name, and reports whether the limits allow that.

@@ -36,6 +36,7 @@ type zeroer struct {
 	credit atomic.Int64 // bytes of zeros that may be written
 
 	// Used by the goroutine that syncs.
+	appended    int64 // counters.appendedBytes at the previous sync
 	windowStart time.Time
 	syncs       int
 	syncing     time.Duration
@@ -55,7 +56,9 @@ func (z *zeroer) observe(bytes int64, took time.Duration) {
 	if z.credit.Load() < z.maxCredit() {
 		z.credit.Add(zerosPerByte * bytes)
 	}
-	if bytes == 0 || bytes > maxZeroedSyncBytes || took < minZeroedSyncTime {
+	before := z.appended
+	z.appended = z.e.counts.appendedBytes.Load() // under all flush policies
+	if bytes == 0 || max(bytes, z.appended-before) > maxZeroedSyncBytes || took < minZeroedSyncTime {
 		return
 	}
 	now := z.e.env.Clock.Now()
@@ -83,42 +86,50 @@ func (z *zeroer) run() {
 			return
 		case <-z.wanted:
 		}
-		if z.credit.Load() >= e.opts.FileBytes && z.needed() {
-			z.addSpare()
+		ready := e.files.preferSpare(z.minSpareBytes())
+		if !ready && z.affordable() && z.allowed() {
+			ready = z.addSpare()
 		}
-		if size, _ := e.files.nextSpareBytes(); z.suffices(size) && z.writerAllocates() {
+		if ready && z.writerAllocates() {
 			e.write.rotateNow.Store(true)
 		}
 	}
 }
 
-// suffices is false for the spare of a file that has ended early.
-func (z *zeroer) suffices(spareBytes int64) bool { return spareBytes >= z.e.opts.FileBytes/4*3 }
+// minSpareBytes excludes the spares of files that have ended early.
+func (z *zeroer) minSpareBytes() int64 { return z.e.opts.FileBytes / 4 * 3 }
 
 func (z *zeroer) writerPos() int64 { return position(z.e.write.publishedEnd.Load()).off() }
 
 // writerAllocates reports whether the active file gets new blocks, and will for much longer.
 func (z *zeroer) writerAllocates() bool {
 	spareBytes := z.e.write.spareBytes.Load()
-	return !z.suffices(spareBytes) && z.writerPos() >= spareBytes
+	return spareBytes < z.minSpareBytes() && z.writerPos() >= spareBytes
 }
 
-func (z *zeroer) needed() bool {
-	size, mayAdd := z.e.files.nextSpareBytes()
-	return mayAdd && !z.suffices(size) && z.e.usable() == nil && !z.e.disk.low.Load()
+// affordable reports whether there is credit for a spare, and so much free space that diskMonitor.check would keep it.
+func (z *zeroer) affordable() bool {
+	disk, size := z.e.Disk(), z.e.opts.FileBytes
+	return z.credit.Load() >= size && (disk.Free-2*size)/2 >= max(disk.Reserve, DefaultReserve(uint64(disk.Total)))
 }
 
-func (z *zeroer) addSpare() {
+func (z *zeroer) allowed() bool {
+	return z.e.files.mayAddSpare() && z.e.usable() == nil && !z.e.disk.low.Load()
+}
+
+func (z *zeroer) addSpare() (added bool) {
 	e := z.e
 	z.credit.Add(-e.opts.FileBytes)
 	path := filepath.Join(e.files.dir, fmt.Sprintf("zeros-%d-%d%s", e.write.lastFile.Load(), e.env.Clock.Now().UnixNano(), spareSuffix))
 	complete, err := z.write(path)
-	if err != nil || !complete || !e.files.addSpare(path) {
+	added = err == nil && complete && e.files.addSpare(path)
+	if !added {
 		err = errors.Join(err, e.files.removeGradually(path))
 	}
 	if err != nil && e.usable() == nil {
 		e.reportRetriable("zero a spare WAL file", err)
 	}
+	return added
 }
 
 // write bypasses the page cache. Its pieces grow with the syncs, so that it keeps up with the WAL but delays no sync by much.
@@ -146,7 +157,7 @@ func (z *zeroer) write(path string) (complete bool, err error) {
 	})
 	zeros := env.AlignedBuffer(2 * maxZeroedSyncBytes)
 	for pos < size {
-		if !z.needed() {
+		if !z.allowed() {
 			return false, nil
 		}
 		piece := min(max(2*e.sync.meanBytes.Load()&^(env.BlockSize-1), minZeroPiece), int64(len(zeros)), size-pos)
