@@ -321,7 +321,7 @@ bench-headline: ## Measure the steady state's CPU and latency, and rewrite their
 	@bin/compare -headline=. -results=bin/results/headline
 
 # $(call everyday,NAME,FLAGS) measures one kind of cluster.
-everyday = bin/compare -everyday='$(or $(ROWS),.)' -streambus='$(BIN)' -results=bin/results/everyday/$(1) -pairs=3 -duration=1.2s -kafka-warm-up=50s -warm-up=30s $(2) $(ARGS)
+everyday = bin/compare -everyday='$(or $(ROWS),.)' -streambus='$(BIN)' $(if $(ROWS),,-results=bin/results/everyday/$(1)) -pairs=3 -duration=1.2s -kafka-warm-up=50s -warm-up=30s $(2) $(ARGS)
 
 .PHONY: bench-everyday
 bench-everyday: build ## Compare the flush policies with Kafka on three nodes, and rewrite the README's figures unless ROWS=regexp is set (Linux, root)

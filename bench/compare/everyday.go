@@ -93,7 +93,7 @@ func (s settings) everyday(ctx context.Context, e everydayPlan, p plan) (err err
 	if err := s.provide(ctx); err != nil {
 		return err
 	}
-	results, err := resumeEveryday(s.results, e.conditions(s))
+	results, err := resumeEveryday(s.results, e.conditions(s, p))
 	if err != nil {
 		return err
 	}
@@ -124,9 +124,9 @@ func (s settings) everyday(ctx context.Context, e everydayPlan, p plan) (err err
 	})
 }
 
-func (e everydayPlan) conditions(s settings) string {
-	text := fmt.Sprintf("%s with as many replicas and racks, and a round trip of %g ms between them.\n%s",
-		count(e.nodes, "node"), e.roundTrip.Seconds()*1e3, machine(e.nodeDirs[0], s.device))
+func (e everydayPlan) conditions(s settings, p plan) string {
+	text := fmt.Sprintf("%s with as many replicas and racks, and a round trip of %g ms between them. Medians of %s of %s; Kafka %s warms up for %s.\n%s",
+		count(e.nodes, "node"), e.roundTrip.Seconds()*1e3, count(p.pairs, "round"), s.duration, kafkaVersion, time.Duration(e.nodes)*p.kafkaWarmUp, machine(e.nodeDirs[0], s.device))
 	if o := s.overrides.String(); o != "" {
 		text += " StreamBus ran with `" + o + "`."
 	}
@@ -159,11 +159,13 @@ func (u *everydayRun) measureSide(ctx context.Context, side string, chosen []wor
 	} else if len(u.clients) == 0 {
 		warmUp = u.warmUp
 	}
+	u.warms = true
 	for i, began := 0, time.Now(); time.Since(began) < warmUp; i++ {
 		if _, err := u.workloadRounds(ctx, side, chosen[i%len(chosen)], 2); err != nil {
 			return nil, fmt.Errorf("warm-up: %w", err)
 		}
 	}
+	u.warms = false
 	results := sideResults{}
 	for _, w := range chosen {
 		rounds, err := u.workloadRounds(ctx, side, w, 1+u.plan.pairs)

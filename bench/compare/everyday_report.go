@@ -70,13 +70,21 @@ func (r everydayResults) cell(side string, w workload) string {
 	case len(r.Sides[side][w.name()]) == 0:
 		return "-"
 	case w.client == ownDriver:
-		return fmt.Sprintf("%.1f / %.1f ms", r.median(side, w, p50), r.median(side, w, p99))
+		return r.latency(side, w, p50) + " / " + r.latency(side, w, p99) + " ms"
 	case side == onKafka || kafka == 0:
 		return thousands(rate) + "/s"
 	case rate < kafka:
 		return fmt.Sprintf("**%.2fx**", rate/kafka)
 	}
 	return fmt.Sprintf("%.2fx", rate/kafka)
+}
+
+func (r everydayResults) latency(side string, w workload, figure string) string {
+	millis := r.median(side, w, figure)
+	if kafka := r.median(onKafka, w, figure); kafka > 0 && millis > kafka {
+		return fmt.Sprintf("**%.1f**", millis)
+	}
+	return fmt.Sprintf("%.1f", millis)
 }
 
 // table has one line for the consecutive workloads that differ only in their client.
@@ -113,6 +121,7 @@ func (r everydayResults) misses(rows []workload) string {
 		}
 		adaptive := r.median(onAdaptive, w, recordsSec)
 		check("`adaptive` as fast as Kafka", r.median(onKafka, w, recordsSec), adaptive)
+		check("median of `adaptive` as low as Kafka's", r.median(onAdaptive, w, p50), r.median(onKafka, w, p50))
 		check("`adaptive` at 90% of `never`", 0.9*r.median(onNever, w, recordsSec), adaptive)
 		check("p99 of `adaptive` under 5 ms", r.median(onAdaptive, w, p99), 5)
 		if unsynced := r.median(onNever, w, p50); unsynced > 0 {

@@ -52,14 +52,15 @@ var workloads = []workload{
 	{librdkafka, "acks-1", "Send and wait with `acks=1`", 1, "wait", "linger.ms=0 acks=1"},
 	{java, "commit", "Commit each record", 1, "commit", commitProperties},
 	{librdkafka, "commit", "Commit each record", 1, "commit", commitProperties},
-	{ownDriver, "steady", "2,000 requests/s: median / p99", 1, "", ""},
+	{ownDriver, "steady", "2,000 raw requests/s: median / p99", 1, "", ""},
 	{java, "replay", "Replay batches of 1 KB", 48, "replay", "fetch.max.wait.ms=1"},
 }
 
 // replayedRecords of 500 bytes are in the topic of a replay, two in each batch.
 const replayedRecords = 60_000
 
-// workloadRounds runs a workload that often, on a new topic.
+// workloadRounds runs a workload that often, on a new topic. Deleting it would end StreamBus's WAL file, so it stays, except after a warm-up
+// and after each round that could fill the disk.
 func (u *everydayRun) workloadRounds(ctx context.Context, side string, w workload, n int) (rounds []values, err error) {
 	b := u.pool[side]
 	u.count++
@@ -67,7 +68,7 @@ func (u *everydayRun) workloadRounds(ctx context.Context, side string, w workloa
 	if _, err := b.load(ctx, t.Topic, t.Partitions, w.createTopic); err != nil {
 		return nil, err
 	}
-	for range n {
+	for len(rounds) == 0 || len(rounds) < n && w.load != "stream" {
 		var v values
 		if w.client == ownDriver {
 			v, err = steadyLatency(ctx, b, t.Topic, 2*u.duration)
@@ -79,10 +80,14 @@ func (u *everydayRun) workloadRounds(ctx context.Context, side string, w workloa
 		}
 		rounds = append(rounds, v)
 	}
-	if w.load != "stream" { // only those write enough to fill the disk
-		return rounds, nil
+	if w.load == "stream" || u.warms {
+		err = u.remove(ctx, side, t.Topic)
 	}
-	return rounds, u.remove(ctx, side, t.Topic)
+	if err != nil || len(rounds) == n {
+		return rounds, err
+	}
+	rest, err := u.workloadRounds(ctx, side, w, n-len(rounds))
+	return append(rounds, rest...), err
 }
 
 func (w workload) createTopic(ctx context.Context, t bench.Target) (*bench.Result, error) {
