@@ -112,6 +112,7 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 	n.PartitionEpoch++
 	next := d.maybeCompleteReassignment(t, &n)
 	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+	d.forgetLostProtectors(t.ID, p, next)
 	return next
 }
 

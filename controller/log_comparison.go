@@ -297,6 +297,7 @@ type logComparison struct {
 	proven     bool      // a candidate needs no comparison, and leads as soon as it is unfenced
 	missing    []int32   // replicas on registered brokers that have no current report, are offline or are not running
 	reliedOn   []int32   // if all trusted candidates may have lost unsynced records, the replicas that may have them
+	unreadable bool      // one of those has reported, but cannot lead with them
 	lastJoined time.Time // when the latest of the replicas sent its first report
 }
 
@@ -368,7 +369,7 @@ func (c *logComparison) corroborated() bool {
 //
 //  1. A proven candidate has reported: no. It will lead without a comparison as soon as it is unfenced.
 //  2. The topic allows unclean elections: yes, because it prefers availability to waiting for stopped brokers.
-//  3. A missing replica may be the only one that has synced a committed record (protectors.go): no.
+//  3. A missing or unreadable replica may be the only one that has synced a committed record (protectors.go): no.
 //  4. The best log is corroborated: yes.
 //  5. All usable candidates are stale: only when every replica has reported, because any of them may have the most
 //     records.
@@ -380,7 +381,7 @@ func (c *logComparison) hasEnoughReports(e election, rules topicRules) bool {
 		return false
 	case rules.unclean:
 		return true
-	case slices.ContainsFunc(c.missing, func(r int32) bool { return slices.Contains(c.reliedOn, r) }):
+	case c.unreadable, slices.ContainsFunc(c.missing, func(r int32) bool { return slices.Contains(c.reliedOn, r) }):
 		return false
 	case c.corroborated():
 		return true
@@ -444,7 +445,7 @@ func (c *logComparison) bestReplicas() (brokers []int32) {
 			// Two trusted candidates corroborate each other, so a witness then needs the same proof as any other
 			// replica.
 			witness := len(c.trusted) == 1 && slices.Contains(c.witnesses, l.broker)
-			extends := slices.Contains(c.reliedOn, l.broker) && l.extends(reference)
+			extends := c.extendsCandidates(l, reference)
 			return l.broker != reference.broker && !extends && !l.contains(reference) && !l.supersedes(reference, witness)
 		})
 	}

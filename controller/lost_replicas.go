@@ -24,6 +24,9 @@ import (
 // eligible, last leader, directory A}. If it registers with A while the epoch is still 7, it is a candidate again.
 // After an unclean election the epoch is 8, and A returns as an ordinary out-of-sync replica.
 //
+// A protector (protectors.go) is recorded even if its partition still has a leader, which may have lost power and the records that only
+// the protector has synced. That record lasts until the leader drops the protector, or adds it to the ISR.
+//
 // The records are private metadata (lostReplicaField), so this protection needs no new level of streambus.version.
 
 // lostReplica records a replica of an offline partition whose log directories are missing.
@@ -34,6 +37,9 @@ type lostReplica struct {
 	directories []string // the IDs of the missing directories
 	invalid     bool     // the stored record does not parse, so the other fields are unknown
 }
+
+// whileProtector is the leaderEpoch of a record that is valid in every epoch.
+const whileProtector = kafkaproto.NoLeaderEpoch
 
 func (l lostReplica) couldLead() bool { return l.eligible || l.lastLeader }
 
@@ -61,7 +67,7 @@ func restoreLostReplicas(r restoreInput) (events []Event) {
 		records := r.img.Config(r.kind, broker)
 		for _, key := range slices.Sorted(maps.Keys(records)) {
 			field := lostReplicaField.withKey(key)
-			if l := field.in(records); !l.invalid {
+			if l := field.in(records); !l.invalid && l.leaderEpoch != whileProtector {
 				l.leaderEpoch += restoredEpochs
 				events = append(events, field.set(broker, l))
 			}
@@ -86,11 +92,24 @@ func (l lostReplica) foundIn(directories [][16]byte) bool {
 
 // lostReplica returns the record of the broker's replica, and reports whether there is one that is still valid.
 func (img *Image) lostReplica(topic kafkaproto.TopicID, p *Partition, broker int32) (lostReplica, bool) {
-	if p.Leader != NoLeader {
+	if p.Leader != NoLeader && !p.isProtector(broker) {
 		return lostReplica{}, false
 	}
 	l, ok := lostReplicaField.ofReplica(img, topic, p, broker)
-	return l, ok && !l.invalid && l.leaderEpoch == p.LeaderEpoch
+	if l.leaderEpoch == whileProtector {
+		return l, p.isProtector(broker) && !slices.Contains(p.candidates(), broker)
+	}
+	return l, ok && !l.invalid && p.Leader == NoLeader && l.leaderEpoch == p.LeaderEpoch
+}
+
+// forgetLostProtectors removes the records that a leader's change of a partition ends.
+func (d *decision) forgetLostProtectors(topic kafkaproto.TopicID, before, after *Partition) {
+	for _, r := range before.Protectors {
+		l, _ := lostReplicaField.ofReplica(d.img, topic, before, r)
+		if l.leaderEpoch == whileProtector && (!after.isProtector(r) || slices.Contains(after.ISR, r)) {
+			d.emit(lostReplicaField.withKey(replicaKey(topic, before)).remove(brokerResource(r)))
+		}
+	}
 }
 
 // ReplicaLost reports whether a partition is offline and the broker's replica, which could lead it, is in a missing log
@@ -165,6 +184,8 @@ func (d *decision) electForRegistration(e election, latest *Broker, c RegisterBr
 					lastLeader:  p.Leader == broker || slices.Contains(p.LastKnownELR, broker),
 					directories: directoryNames(before),
 				}
+			} else if e.emptyDisk && next.isProtector(broker) {
+				records[replicaKey(t.ID, p)] = lostReplica{leaderEpoch: whileProtector, directories: directoryNames(before)}
 			}
 		}
 	}

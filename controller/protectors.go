@@ -65,19 +65,19 @@ func (u UnprovenReplicas) ReliedOn(topic kafkaproto.TopicID, p *Partition) []int
 	return removeIf(p.Replicas, func(r int32) bool { return !p.isProtector(r) && !slices.Contains(p.candidates(), r) })
 }
 
-// awaitUnreadable counts a protector as missing if it may have the last records but cannot lead with them: its directories are absent,
+// awaitUnreadable notes whether a protector may have the last records but cannot lead with them: its directories are absent,
 // or its log is the longest and has corrupt ranges. Only an operator may give those records up.
 func (c *logComparison) awaitUnreadable(img *Image, corrupt []reportedLog) {
 	for _, r := range c.reliedOn {
 		if _, registered := img.Broker(r); registered && img.replicaEmpty(c.topic, c.partition, r) {
-			c.missing = append(c.missing, r)
+			c.unreadable = true
 		}
 	}
 	best := c.bestReplicas()
 	for _, l := range corrupt {
 		shorter := func(other reportedLog) bool { return slices.Contains(best, other.broker) && l.extends(other) }
 		if slices.Contains(c.reliedOn, l.broker) && slices.ContainsFunc(c.usable, shorter) {
-			c.missing = append(c.missing, l.broker)
+			c.unreadable = true
 		}
 	}
 }
@@ -86,10 +86,20 @@ func (c *logComparison) awaitUnreadable(img *Image, corrupt []reportedLog) {
 // must not disqualify the only log with the last records.
 //
 // If the other log has no record left to compare with, the longer one wins, because its high watermark proves nothing after a crash. It
-// can have diverged only if a later leader has committed records and failed before it could replace the protectors. Those are deleted.
+// can have diverged only if a later leader has committed records and failed before it could replace the protectors. Those have
+// then expired on the candidates (extendsCandidates).
 func (l reportedLog) extends(other reportedLog) bool {
 	l.Start = max(l.Start, other.Start)
 	return l.End > other.End && l.contains(other)
+}
+
+// extendsCandidates reports whether a protector's log extends that of the best candidate. If all its records have expired, the other
+// candidates that end at the same offset stand in for it.
+func (c *logComparison) extendsCandidates(l, best reportedLog) bool {
+	contradicts := func(other reportedLog) bool {
+		return best.Start == best.End && other.End == best.End && !l.extends(other)
+	}
+	return slices.Contains(c.reliedOn, l.broker) && l.extends(best) && !slices.ContainsFunc(c.trusted, contradicts)
 }
 
 // PossibleLoss records the latest election of a partition in which every candidate had crashed with unsynced records. No replica can

@@ -225,3 +225,67 @@ func TestUnreadableProtectorIsAwaited(t *testing.T) {
 		})
 	}
 }
+
+// startUnmounted registers broker 3 with another directory.
+func (o *outage) startUnmounted() {
+	o.starts++
+	o.do(RegisterBroker{ID: 3, Incarnation: [16]byte{o.starts}, Directories: [][16]byte{{9}}, Clean: true, Previous: &PreviousRun{}})
+	o.do(UnfenceBroker{ID: 3, Epoch: o.epoch(3)})
+}
+
+func (o *outage) reportLog(id int32, l LogReport) {
+	l.ID, l.LeaderEpoch = outagePartition, o.state().LeaderEpoch
+	o.do(ReportLogs{BrokerID: id, BrokerEpoch: o.epoch(id), Logs: []LogReport{l}})
+}
+
+func TestProtectorWhoseDiskIsAbsentBeforeTheOthersAreFencedIsAwaited(t *testing.T) {
+	for _, rejoins := range []bool{false, true} {
+		o := newProtected(t, minISR2)
+		o.fence(3)
+		o.startUnmounted()
+		if rejoins {
+			o.propose([]int32{1, 2, 3}, 1, 2, 3)
+		}
+		o.fence(3)
+		o.startUnmounted()
+		o.fence(2, 1)
+		o.startUnclean(1, 2)
+		o.reportLog(3, LogReport{})
+		o.report(1, shortLog)
+		o.report(2, shortLog)
+		if rejoins {
+			o.wantLeader(1)
+			continue
+		}
+		o.wantLeader(NoLeader)
+		o.fence(3)
+		o.startUnclean(3)
+		o.report(3, longLog)
+		o.wantLeader(3)
+	}
+}
+
+func TestForcedElectionAvoidsACorruptProtector(t *testing.T) {
+	o := newProtected(t, minISR2)
+	o.fence(3, 2, 1)
+	o.startUnclean(1, 2, 3)
+	o.reportLog(1, LogReport{Unusable: true, End: 200, Epochs: []EpochEnd{longLog}})
+	o.report(2, shortLog)
+	o.report(3, shortLog)
+	o.wantLeader(NoLeader)
+	o.do(ElectLeaders{Unclean: true})
+	o.wantLeader(2)
+}
+
+func TestAnExpiredLogDoesNotHideADivergence(t *testing.T) {
+	o := newProtected(t, minISR2)
+	o.fence(3, 2, 1)
+	o.startUnclean(1, 2)
+	o.startClean(3)
+	o.reportLog(1, LogReport{Start: 100, End: 100})
+	o.reportLog(2, LogReport{Start: 50, End: 100, Epochs: []EpochEnd{{1, 100}}})
+	o.report(3, longLog)
+	if leader := o.state().Leader; leader != 1 && leader != 2 {
+		t.Errorf("the leader is %d", leader)
+	}
+}
