@@ -41,11 +41,14 @@ func protects(image *controller.Image, part *controller.Partition) bool {
 // nextProtectors returns the protectors to propose. They are the wanted ones, unless that would remove a protector from the ELR. Nothing
 // is committed in that state anyway, so only those go that are no longer eligible, or that a reassignment waits to remove.
 func nextProtectors(part *controller.Partition, wanted []int32) []int32 {
-	required := part.Adding
-	if len(part.Removing) > len(part.Adding) {
-		required = part.Targets()
+	if len(part.Protectors) == 0 {
+		return wanted
 	}
-	reassigned := !slices.ContainsFunc(required, func(r int32) bool { return !slices.Contains(part.ISR, r) })
+	shrinks := len(part.Removing) > len(part.Adding)
+	awaited := func(r int32) bool {
+		return (shrinks || slices.Contains(part.Adding, r)) && !slices.Contains(part.ISR, r)
+	}
+	reassigned := !slices.ContainsFunc(part.Targets(), awaited)
 	kept := slices.DeleteFunc(slices.Clone(part.Protectors), func(r int32) bool {
 		return !isEligible(part, r) || reassigned && slices.Contains(part.Removing, r)
 	})

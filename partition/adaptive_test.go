@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -230,10 +231,11 @@ func TestEligibleProtectorsAreKept(t *testing.T) {
 		"no reassignment":         {want: ids{1, 2}},
 		"it waits for a target":   {removing: ids{3}, want: ids{1, 2}},
 		"it waits for an added":   {adding: ids{4}, removing: ids{2}, want: ids{1, 2}},
+		"it replaces another":     {adding: ids{1, 4}, removing: ids{2, 4}},
 		"it waits for protectors": {removing: ids{2, 3}},
 	} {
 		p := &controller.Partition{
-			Replicas: append(ids{1, 2, 3}, c.adding...), ISR: ids{1}, ELR: ids{2}, Protectors: ids{1, 2, 3}, Adding: c.adding, Removing: c.removing,
+			Replicas: slices.Compact(slices.Sorted(slices.Values(append(ids{1, 2, 3}, c.adding...)))), ISR: ids{1}, ELR: ids{2}, Protectors: ids{1, 2, 3}, Adding: c.adding, Removing: c.removing,
 		}
 		if got := nextProtectors(p, nil); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
@@ -249,4 +251,23 @@ func TestLostProtectorIsRecreatedOnlyAfterTheLeaderHasDroppedIt(t *testing.T) {
 	if before || !m.mayRecreate(p) {
 		t.Errorf("before: %v; with the protectors %v: %v", before, p.Protectors, m.mayRecreate(p))
 	}
+}
+
+func TestCorruptProtectorTruncatesOnlyAfterTheOthersHaveSynced(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startAdaptive(t, "t", log.WALBuffered)
+		release := m.holdAllSyncs()
+		m.replicate()
+		m.wantCommittedAtOnce()
+		follower := m.on(3, m.id)
+		repair := &refetch{0, make(chan struct{})}
+		m.nodes[3].manager.corruption.refetches.Store(follower, repair)
+		m.do(controller.ReplicasCorrupted{BrokerID: 3, BrokerEpoch: m.nodes[3].epoch, Partitions: []kafkaproto.TopicPartition{m.id}})
+		synctest.Wait()
+		if follower.log().Ends().Next == 0 {
+			t.Error("a protector has truncated its log")
+		}
+		release()
+		<-repair.truncated
+	})
 }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -137,6 +138,10 @@ func (f *followerState) start() bool {
 	if hole, truncated, ok := p.manager.corruption.firstCorrupt(p); ok {
 		if p.manager.eligible(p.id) {
 			p.manager.corruption.add(p, hole) // the controller will begin a new leader epoch
+			return false
+		}
+		if part, ok := p.manager.image.Load().Partition(p.id); ok && slices.Contains(part.Protectors, p.manager.nodeID) {
+			p.manager.env.Clock.AfterFunc(retryAfter, p.onLogUpdate) // until the leader drops it, only it may have synced the last records
 			return false
 		}
 		truncation, err := f.planTruncation(hole)
