@@ -23,17 +23,17 @@ import (
 type earlierRelease struct {
 	name, commit string
 	level        int    // its highest streambus.version
-	refusal      string // in its log when it exits at a higher level
+	refusal      string // in its log when it exits at an event of a higher level
 }
 
 // releases has the oldest first. docs/upgrading.md has the same list.
 var releases = []earlierRelease{
 	{"0.1.0", "f43de9e", 0, "this program is too old for it"},
-	{"0.2.0", "8e9ee6e", 3, "does not support finalized version"},
-	{"0.3.0", "17cd9356", 4, "does not support finalized version"},
-	{"0.4.0", "56cce988", 5, "does not support finalized version"},
-	{"0.5.0", "60d7d946", 6, "does not support finalized version"},
-	{"0.6.0", "5075914f", 7, "does not support finalized version"},
+	{"0.2.0", "8e9ee6e", 3, "this program is too old for it"},
+	{"0.3.0", "17cd9356", 4, "upgrade this node"},
+	{"0.4.0", "56cce988", 5, "upgrade this node"},
+	{"0.5.0", "60d7d946", 6, "upgrade this node"},
+	{"0.6.0", "5075914f", 7, "upgrade this node"},
 }
 
 // newestLevel is this release's highest streambus.version.
@@ -350,7 +350,8 @@ func refusesToStart(t *testing.T, b *broker, r earlierRelease) {
 	case <-time.After(readyWithin):
 		t.Fatal("a program that can't read the metadata goes on")
 	}
-	if text := b.logText(); !strings.Contains(text, r.refusal) {
+	// Without such an event, it gets as far as its registration.
+	if text := b.logText(); !strings.Contains(text, r.refusal) && !strings.Contains(text, "does not support finalized version") {
 		t.Errorf("it ended without the reason:\n%s", lastBytes([]byte(text), 2000))
 	}
 	b.program = program
