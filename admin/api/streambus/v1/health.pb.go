@@ -719,7 +719,9 @@ type BackupStatus struct {
 	// Why the last round failed.
 	Error *string `protobuf:"bytes,4,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	// Set on the active controller and on the live broker with the lowest id.
-	RestorePoint  *RestorePointStatus `protobuf:"bytes,5,opt,name=restore_point,json=restorePoint,proto3" json:"restore_point,omitempty"`
+	RestorePoint *RestorePointStatus `protobuf:"bytes,5,opt,name=restore_point,json=restorePoint,proto3" json:"restore_point,omitempty"`
+	// The oldest restore point that needs an object whose loss the node has noticed within the last day.
+	LostFrom      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=lost_from,json=lostFrom,proto3" json:"lost_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -785,6 +787,13 @@ func (x *BackupStatus) GetError() string {
 func (x *BackupStatus) GetRestorePoint() *RestorePointStatus {
 	if x != nil {
 		return x.RestorePoint
+	}
+	return nil
+}
+
+func (x *BackupStatus) GetLostFrom() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LostFrom
 	}
 	return nil
 }
@@ -1325,14 +1334,15 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x13ListenerCertificate\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xf1\x01\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xaa\x02\n" +
 	"\fBackupStatus\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12=\n" +
 	"\flast_success\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vlastSuccess\x12\x15\n" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x19\n" +
 	"\x05error\x18\x04 \x01(\tH\x00R\x05error\x88\x01\x01\x12E\n" +
-	"\rrestore_point\x18\x05 \x01(\v2 .streambus.v1.RestorePointStatusR\frestorePointB\b\n" +
+	"\rrestore_point\x18\x05 \x01(\v2 .streambus.v1.RestorePointStatusR\frestorePoint\x127\n" +
+	"\tlost_from\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostFromB\b\n" +
 	"\x06_error\"n\n" +
 	"\x12RestorePointStatus\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x1c\n" +
@@ -1423,19 +1433,20 @@ var file_streambus_v1_health_proto_depIdxs = []int32{
 	16, // 10: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
 	16, // 11: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
 	9,  // 12: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
-	2,  // 13: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
-	15, // 14: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
-	0,  // 15: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
-	11, // 16: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
-	13, // 17: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
-	1,  // 18: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
-	12, // 19: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
-	14, // 20: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
-	18, // [18:21] is the sub-list for method output_type
-	15, // [15:18] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	16, // 13: streambus.v1.BackupStatus.lost_from:type_name -> google.protobuf.Timestamp
+	2,  // 14: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
+	15, // 15: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
+	0,  // 16: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
+	11, // 17: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
+	13, // 18: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
+	1,  // 19: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
+	12, // 20: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
+	14, // 21: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
+	19, // [19:22] is the sub-list for method output_type
+	16, // [16:19] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_health_proto_init() }
