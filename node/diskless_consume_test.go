@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"testing"
@@ -24,6 +25,7 @@ func TestConsumeUntilEndReportsLostObjectAfterAbortedRecords(t *testing.T) {
 		z.produce(producer, 0, 1)
 		kept := z.walObjects()
 		z.produce(z.via(3), 1, 2)
+		z.nodes[3].stores.diskless.Evict(math.MaxUint32) // else it would upload the object again
 		for _, name := range z.walObjects() {
 			if !slices.Contains(kept, name) {
 				z.check(os.Remove(name))

@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -137,10 +138,9 @@ func target(t testing.TB, n *Node) cli.Target {
 // leader finds a partition that the node leads.
 func leader(t testing.TB, n *Node, topic string, id kafkaproto.PartitionID) *partition.Partition {
 	t.Helper()
-	tp, ok := n.quorum.Image().Topic(topic)
-	if !ok {
-		t.Fatalf("topic %s is not there", topic)
-	}
+	// A node opens the replicas before it publishes the image.
+	testwait.Until(t, "topic "+topic, func() bool { return partitionOf(n.quorum.Image(), topic) != nil })
+	tp, _ := n.quorum.Image().Topic(topic)
 	p, err := n.manager.Partition(kafkaproto.TopicPartition{Topic: tp.ID, Partition: id})
 	if err != nil {
 		t.Fatal(err)
