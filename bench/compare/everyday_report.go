@@ -63,12 +63,17 @@ func (r everydayResults) method() string {
 	return fmt.Sprintf("%s A sync takes %.2f ms.\n", r.Conditions, r.SyncMillis)
 }
 
+// maxSteadyMillis is the median above which the latency at a fixed rate only reflects the length of the round.
+const maxSteadyMillis = 100
+
 // cell formats a latency, or a rate. StreamBus's rates are relative to Kafka's, if that was measured, and bold where Kafka wins.
 func (r everydayResults) cell(side string, w workload) string {
 	rate, kafka := r.median(side, w, recordsSec), r.median(onKafka, w, recordsSec)
 	switch {
 	case len(r.Sides[side][w.name()]) == 0:
 		return "-"
+	case r.median(side, w, p50) > maxSteadyMillis:
+		return "Falls behind"
 	case w.client == ownDriver:
 		return r.latency(side, w, p50) + " / " + r.latency(side, w, p99) + " ms"
 	case side == onKafka || kafka == 0:

@@ -52,7 +52,7 @@ var workloads = []workload{
 	{librdkafka, "acks-1", "Send and wait with `acks=1`", 1, "wait", "linger.ms=0 acks=1"},
 	{java, "commit", "Commit each record", 1, "commit", commitProperties},
 	{librdkafka, "commit", "Commit each record", 1, "commit", commitProperties},
-	{ownDriver, "steady", "2,000 raw requests/s: median / p99", 1, "", ""},
+	{ownDriver, "steady", "2,000 raw requests/s on one connection: median / p99", 1, "", ""},
 	{java, "replay", "Replay batches of 1 KB", 48, "replay", "fetch.max.wait.ms=1"},
 }
 
