@@ -139,7 +139,7 @@ type metadataBuilder struct {
 func (m metadataBuilder) brokers(l Liveness) []kmsg.MetadataResponseBroker {
 	brokers := []kmsg.MetadataResponseBroker{}
 	for b := range m.advertised() {
-		if address, ok := m.address(b); ok && (!b.Fenced || b.ID == m.r.conn.s.nodeID && b.ShuttingDown || l != nil && l.JustDied(b.ID)) {
+		if address, ok := m.address(b); ok && (!b.Fenced || m.listsFenced(b, l)) {
 			out := kmsg.NewMetadataResponseBroker()
 			out.NodeID, out.Host, out.Port, out.Rack = b.ID, address.Host, address.Port, b.Rack
 			brokers = append(brokers, out)
@@ -258,4 +258,14 @@ func (m metadataBuilder) partition(topic *controller.Topic, p *controller.Partit
 		out.ErrorCode = kafkaproto.ErrReplicaNotAvailable.Num
 	}
 	return out
+}
+
+// listsFenced reports whether a fenced broker is still listed. After a controlled shutdown that is so only for the clients that need it,
+// because requests of others would fail at its closed port.
+func (m metadataBuilder) listsFenced(b *controller.Broker, l Liveness) bool {
+	c := m.r.conn
+	if b.ShuttingDown && !c.cachesStaleCoordinators() {
+		return false
+	}
+	return b.ShuttingDown && b.ID == c.s.nodeID || l != nil && l.JustDied(b.ID)
 }

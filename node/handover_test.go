@@ -152,12 +152,15 @@ func startHandoverCluster(t *testing.T, setting string, replicas []int32) *stall
 	return c
 }
 
-func TestStoppedBrokerIsListedAsLongAsACrashedOne(t *testing.T) {
+func TestStoppedBrokerIsListedOnlyForLibrdkafka(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t)
-		c := client(t, nodes[1])
+		c := client(t, nodes[1], kgo.SoftwareNameAndVersion("librdkafka", "2.16.0"))
 		stopNode(t, nodes[2])
+		if listsBroker(requestMetadata(t, client(t, nodes[1]), nodes[1]), 2) {
+			t.Error("another client is sent to the stopped broker")
+		}
 		if !listsBroker(requestMetadata(t, c, nodes[1]), 2) {
 			t.Error("the broker is not listed after its shutdown")
 		}
