@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -19,14 +18,13 @@ const kafka4, kafka3 = "4.4.0", "3.9.1"
 // kafkaWithin bounds a start of Apache Kafka on a busy machine.
 const kafkaWithin = 5 * time.Minute
 
-var jarsOfKafka3 = sync.OnceValues(func() (string, error) { return fetchJars("java/kafka-3.9.xml") })
-
 // site is one machine, on which Apache Kafka and StreamBus run by turns with one server.properties and two log.dirs.
 type site struct {
 	t          *testing.T
 	version    string
 	work       string
 	dirs       []string
+	zooKeeper  string // its address; "" with KRaft
 	kafka, bus *broker
 }
 
@@ -56,6 +54,58 @@ func newSites(t *testing.T, version string, nodes int, properties ...string) (al
 		runClient(t, "", s.java("kafka.tools.StorageTool", "format", "-t", "S2Fma2EgdG8gU3RyZWFtQg", "-c", s.bus.properties)...)
 	}
 	return all
+}
+
+// newZooKeeperSites starts a ZooKeeper, and prepares the brokers of a Kafka that uses it.
+func newZooKeeperSites(t *testing.T, version string, nodes int, properties ...string) (all []*site) {
+	t.Helper()
+	keeper := prepareBroker(t, 0)
+	for id := 1; id <= nodes; id++ {
+		s := prepareSite(t, version, id)
+		s.zooKeeper = keeper.addr
+		s.configure(nodes, fmt.Sprint("broker.id=", id), "listeners=PLAINTEXT://"+s.bus.addr, "cluster.listener="+s.bus.cluster,
+			"zookeeper.connect="+keeper.addr, "zookeeper.connection.timeout.ms=200000", "zookeeper.session.timeout.ms=60000")
+		s.addProperties(properties...)
+		all = append(all, s)
+	}
+	host, port, _ := strings.Cut(keeper.addr, ":")
+	settings := fmt.Appendf(nil, "dataDir=%s\nclientPortAddress=%s\nclientPort=%s\nforceSync=no\npreAllocSize=1024\n", keeper.dir, host, port)
+	noError(t, os.WriteFile(keeper.dir+".cfg", settings, 0o644))
+	keeper.kafka = all[0].java("org.apache.zookeeper.server.ZooKeeperServerMain", keeper.dir+".cfg")
+	keeper.admin = ""
+	keeper.exec()
+	return all
+}
+
+// addProperties appends to the server.properties, in which the last value of a property counts.
+func (s *site) addProperties(properties ...string) {
+	s.t.Helper()
+	text, err := os.ReadFile(s.bus.properties)
+	noError(s.t, err)
+	noError(s.t, os.WriteFile(s.bus.properties, fmt.Appendln(text, strings.Join(properties, "\n")), 0o644))
+}
+
+// authorizer returns the property that enables ACLs.
+func (s *site) authorizer() string {
+	if s.zooKeeper != "" {
+		return "authorizer.class.name=kafka.security.authorizer.AclAuthorizer"
+	}
+	return "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+}
+
+// toolCommand is the command line of a script of this site's Kafka. Releases have moved the classes.
+func (s *site) toolCommand(script string, args ...string) []string {
+	class := map[string]string{"kafka-topics.sh": "TopicCommand", "kafka-acls.sh": "AclCommand", "kafka-configs.sh": "ConfigCommand"}[script]
+	if class == "TopicCommand" && s.version >= "3.7" || class == "AclCommand" && s.version >= "4.0" {
+		return s.java("org.apache.kafka.tools."+class, args...)
+	}
+	return s.java("kafka.admin."+class, args...)
+}
+
+// runTool runs a script of this site's Kafka, and returns its output.
+func (s *site) runTool(script string, args ...string) string {
+	s.t.Helper()
+	return string(runClient(s.t, "", s.toolCommand(script, args...)...))
 }
 
 func (s *site) asKRaft(voters string) []string {
@@ -91,8 +141,8 @@ auto.create.topics.enable=false
 func (s *site) java(class string, args ...string) []string {
 	s.t.Helper()
 	command := javaArgs(s.t, "512m", class, args...)
-	if s.version == kafka3 {
-		dir, err := jarsOfKafka3()
+	if s.version != kafka4 {
+		dir, err := fetchJars("java/kafka-release.xml", "-Dkafka.version="+s.version)
 		if err != nil {
 			leaveOut(s.t, "%v", err)
 		}

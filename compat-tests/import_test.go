@@ -33,7 +33,7 @@ func importAndGoBack(t *testing.T, version string) {
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,SASL_PLAINTEXT://%s", s.bus.addr, logins),
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-512",
 		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
+		s.authorizer(), "super.users=User:ANONYMOUS",
 		"group.share.min.heartbeat.interval.ms=100", "group.share.heartbeat.interval.ms=200",
 		"group.consumer.min.heartbeat.interval.ms=100", "group.consumer.heartbeat.interval.ms=200",
 		"metadata.log.max.record.bytes.between.snapshots=3000")...)
@@ -304,13 +304,7 @@ func TestKafkaWithZooKeeperIsImported(t *testing.T) {
 	if !full {
 		t.Skip("make compat-full does it")
 	}
-	s, keeper := prepareSite(t, kafka3, 7), prepareBroker(t, 0)
-	host, port, _ := strings.Cut(keeper.addr, ":")
-	noError(t, os.WriteFile(keeper.dir+".cfg", fmt.Appendf(nil, "dataDir=%s\nclientPortAddress=%s\nclientPort=%s\n", keeper.dir, host, port), 0o644))
-	keeper.kafka, keeper.admin = s.java("org.apache.zookeeper.server.ZooKeeperServerMain", keeper.dir+".cfg"), ""
-	keeper.exec()
-	s.configure(1, "broker.id=7", "listeners=PLAINTEXT://"+s.bus.addr, "zookeeper.connect="+keeper.addr, "zookeeper.connection.timeout.ms=200000",
-		"inter.broker.protocol.version=2.8", "cluster.listener="+s.bus.cluster)
+	s := newZooKeeperSites(t, kafka3, 1, "inter.broker.protocol.version=2.8")[0]
 	x := startTools(t, s.bus)
 	startKafka(s)
 	createTopic(t, s.bus, "old", 1, "message.format.version", "0.9.0", "segment.ms", "20")
@@ -334,7 +328,7 @@ func TestKafkaWithZooKeeperIsImported(t *testing.T) {
 			"kcat", "-q", "-b", s.bus.addr, "-C", "-e", "-t", "old", "-f", `%o %k %s\n`)), "\n")
 	}
 	before := view()
-	noError(t, os.WriteFile(s.work+"/topics.txt", []byte(x.run(t, tool("TopicCommand --describe"))), 0o644))
+	noError(t, os.WriteFile(s.work+"/topics.txt", []byte(s.runTool("kafka-topics.sh", "--bootstrap-server", s.bus.addr, "--describe")), 0o644))
 	s.kafka.stop()
 	s.refuses("import server.properties", "Kafka with ZooKeeper")
 	if out := s.followManual("Kafka with ZooKeeper"); !strings.Contains(out, "old-0 has segments from before Kafka 0.11") {

@@ -15,11 +15,12 @@ import (
 
 var jars = sync.OnceValues(func() (string, error) { return fetchJars("java/pom.xml") })
 
-func fetchJars(pomFile string) (string, error) {
+func fetchJars(pomFile string, mavenFlags ...string) (string, error) {
 	pom, err := os.ReadFile(pomFile)
 	if err != nil {
 		return "", err
 	}
+	pom = append(pom, strings.Join(mavenFlags, " ")...)
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = ".cache"
@@ -33,6 +34,7 @@ func fetchJars(pomFile string) (string, error) {
 		return dir, nil
 	}
 	mvn := exec.Command("mvn", "-q", "-B", "-f", pomFile, "dependency:copy-dependencies", "-DoutputDirectory="+dir)
+	mvn.Args = append(mvn.Args, mavenFlags...)
 	if out, err := mvn.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("fetching Apache Kafka's jars: %w\n%s", err, out)
 	}
