@@ -15,16 +15,14 @@ import (
 const describedEpoch = 1 << 24
 
 // ReadDescribedTopics makes the metadata of a Kafka with ZooKeeper from what `kafka-topics --describe` has printed, in 2.8 or newer. That has
-// topics, their configs and their partitions, and no ACLs, users or quotas.
+// topics, their configs and their partitions. AddListedACLs and AddDescribedConfigs add the rest.
 func ReadDescribedTopics(text string) (*Metadata, error) {
 	m := NewMetadata()
 	m.features[controller.MetadataVersion] = 21 // 3.9-IV0, the last one with ZooKeeper
 	var current *topic
 	missing := 0 // of its partitions
-	for i, line := range strings.Split(text, "\n") {
-		var err error
+	err := forEachLine(text, func(line string) (err error) {
 		switch f := describedFields(line); {
-		case strings.TrimSpace(line) == "":
 		case f["PartitionCount"] != "" && missing == 0:
 			if missing, err = strconv.Atoi(f["PartitionCount"]); err == nil {
 				current, err = m.addDescribedTopic(f)
@@ -33,14 +31,15 @@ func ReadDescribedTopics(text string) (*Metadata, error) {
 			missing--
 			err = m.addDescribedPartition(current, f)
 		default:
-			err = errors.New("unexpected line in the output of kafka-topics --describe")
+			err = errors.New("unexpected line: save only the standard output of kafka-topics --describe")
 		}
-		if err != nil {
-			return nil, damaged("line %d: %v", i+1, err)
-		}
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	if current == nil || missing != 0 {
-		return nil, damaged("the output of kafka-topics --describe is truncated")
+		return nil, damaged("the output of kafka-topics --describe is truncated: save it again")
 	}
 	return m, nil
 }
@@ -59,8 +58,8 @@ var describedConfig = regexp.MustCompile(`(?:^|,)([a-z0-9.]+)=`)
 
 func (m *Metadata) addDescribedTopic(f map[string]string) (*topic, error) {
 	id, err := kafkaproto.ParseTopicID(f["TopicId"])
-	if err != nil {
-		return nil, fmt.Errorf("topic %s has no TopicId, which requires Kafka 2.8 or later", f["Topic"])
+	if err != nil || id == (kafkaproto.TopicID{}) {
+		return nil, fmt.Errorf("topic %s has no TopicId: run Kafka with inter.broker.protocol.version=2.8 or later, and describe the topics with its own tool", f["Topic"])
 	}
 	configs, values := map[string]string{}, describedConfig.Split(f["Configs"], -1)
 	for i, key := range describedConfig.FindAllStringSubmatch(f["Configs"], -1) {

@@ -21,4 +21,7 @@ func unsupported(what, remedy string) error {
 	return fmt.Errorf("%s %w: %s", what, ErrUnsupported, remedy)
 }
 
-const useNewerRelease = "use a newer release of StreamBus"
+const (
+	useNewerRelease = "use a newer release of StreamBus"
+	changeInKafka   = "change or delete it in Kafka first"
+)

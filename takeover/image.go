@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,18 +21,19 @@ var KafkaDirectory = [16]byte([]byte("Apache Kafka log"))
 // like a restart of all nodes: each registration raises the epochs of what that broker leads.
 //
 // Producer ids begin at a multiple of 2^40 that random chooses, so that Kafka, started again, gives none of them out twice.
-// leftOut names configs that have no meaning any more, or that need a broker setting. Errors are ErrUnsupported or ErrDamaged.
+// leftOut names configs that have no meaning any more, or that need a broker setting. The error is ErrDamaged, or joins an
+// ErrUnsupported for each obstacle. Then img may be the image without those, which is only good for further checks.
 func (m *Metadata) Image(clusterID string, random uint32) (img *controller.Image, leftOut []string, err error) {
 	if m.migrating {
 		return nil, nil, unsupported("an unfinished migration from ZooKeeper", "finish it with Kafka 3.9")
 	}
-	features, featuresErr := m.featureEvents()
-	topics, topicsErr := m.topicEvents()
-	configs, leftOut, configsErr := m.configEvents()
-	security, securityErr := m.securityEvents()
-	if err := cmp.Or(featuresErr, topicsErr, configsErr, securityErr); err != nil {
+	topics, err := m.topicEvents()
+	if err != nil {
 		return nil, nil, err
 	}
+	features, featureErrs := m.featureEvents()
+	configs, leftOut, configErrs := m.configEvents()
+	security, securityErrs := m.securityEvents()
 	cluster := []controller.Event{
 		&controller.ClusterCreated{ClusterID: clusterID},
 		&controller.ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: (m.producers>>40 + 1 + int64(random>>11)) << 40},
@@ -40,14 +42,14 @@ func (m *Metadata) Image(clusterID string, random uint32) (img *controller.Image
 	if err != nil {
 		return nil, nil, damaged("%v", err)
 	}
-	return img, leftOut, nil
+	return img, leftOut, errors.Join(slices.Concat(featureErrs, configErrs, securityErrs, m.rejected)...)
 }
 
 // featureEvents keeps Kafka's levels, so that coordinators write no records that it could not read after a rollback.
-func (m *Metadata) featureEvents() (events []controller.Event, err error) {
+func (m *Metadata) featureEvents() (events []controller.Event, rejected []error) {
 	const upgrade = "raise it in Kafka first: kafka-features upgrade"
 	if m.features[controller.MetadataVersion] == 0 {
-		return nil, unsupported("metadata without a metadata.version", "start Kafka 3.3 or newer on it once")
+		return nil, []error{unsupported("metadata without a metadata.version", "start Kafka 3.3 or newer on it once")}
 	}
 	levels, supported := maps.Clone(m.features), map[string]controller.FeatureRange{}
 	for _, f := range controller.SupportedFeatures() {
@@ -58,14 +60,15 @@ func (m *Metadata) featureEvents() (events []controller.Event, err error) {
 	for _, name := range slices.Sorted(maps.Keys(levels)) {
 		switch what := fmt.Sprintf("the feature %s=%d", name, levels[name]); {
 		case levels[name] < supported[name].Min:
-			return nil, unsupported(what, upgrade)
+			rejected = append(rejected, unsupported(what, upgrade))
 		case levels[name] > supported[name].Max:
-			return nil, unsupported(what, "lower it in Kafka first, or "+useNewerRelease)
+			rejected = append(rejected, unsupported(what, "lower it in Kafka first, or "+useNewerRelease))
+		default:
+			// Kafka's epoch of features is an offset of its log, and running clients ignore lower epochs than they have seen.
+			events = append(events, &controller.FeatureChanged{Name: name, Level: levels[name], Epoch: int64(m.End) + 1})
 		}
-		// Kafka's epoch of features is an offset of its log, and running clients ignore lower epochs than they have seen.
-		events = append(events, &controller.FeatureChanged{Name: name, Level: levels[name], Epoch: int64(m.End) + 1})
 	}
-	return events, nil
+	return events, rejected
 }
 
 func (m *Metadata) brokerEvents() (events []controller.Event) {
@@ -104,7 +107,7 @@ var configEntities = map[controller.ConfigKind]string{
 	controller.TopicConfig: "topics", controller.BrokerConfig: "brokers", controller.GroupConfig: "groups", controller.ClientMetricsConfig: "client-metrics",
 }
 
-func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, err error) {
+func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, rejected []error) {
 	inOrder := func(a, b controller.ConfigResource) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 	}
@@ -119,7 +122,8 @@ func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, 
 			}
 			value := m.configs[r][key]
 			if err := checkConfig(r, key, value); err != nil {
-				return nil, nil, err
+				rejected = append(rejected, err)
+				continue
 			}
 			if r.Kind == controller.TopicConfig && key == config.DisklessKey {
 				leftOut = append(leftOut, fmt.Sprintf("%s=%s of topic %s is skipped: imported topics are never diskless", key, value, r.Name))
@@ -128,7 +132,7 @@ func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, 
 			events = append(events, &controller.ConfigChanged{Resource: r, Key: key, Value: &value})
 		}
 	}
-	return events, leftOut, nil
+	return events, leftOut, rejected
 }
 
 func checkConfig(r controller.ConfigResource, key, value string) error {
@@ -145,7 +149,7 @@ func checkConfig(r controller.ConfigResource, key, value string) error {
 			"but permanently deletes the topic's remote data")
 	}
 	if err := config.ValidateTopic(key, value); err != nil {
-		return unsupported(fmt.Sprintf("%s of topic %s (%v)", key, r.Name, err), "change or delete it in Kafka first")
+		return unsupported(fmt.Sprintf("%s of topic %s (%v)", key, r.Name, err), changeInKafka)
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ type Metadata struct {
 	security  []controller.Event // about ACLs, users, tokens and quotas, in the order of their records
 	producers int64              // the next producer id
 	migrating bool               // from ZooKeeper
+	rejected  []error            // unsupported entries in the output of Kafka's tools
 
 	inTransaction bool     // KIP-868
 	pending       [][]byte // the records of that transaction, which count when it ends

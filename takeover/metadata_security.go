@@ -90,7 +90,7 @@ func readQuota(r *reader) controller.Event {
 
 // securityEvents returns the last event about each ACL, credential and token that exists, and all about quotas. What was removed is left
 // out, so that an ACL which is refused here does no harm once it is deleted in Kafka.
-func (m *Metadata) securityEvents() (events []controller.Event, err error) {
+func (m *Metadata) securityEvents() (events []controller.Event, rejected []error) {
 	last := map[any]int{}
 	for i, e := range m.security {
 		subject, _ := subjectOf(e)
@@ -102,12 +102,13 @@ func (m *Metadata) securityEvents() (events []controller.Event, err error) {
 		}
 		if added, ok := e.(*controller.ACLAdded); ok {
 			if err := added.ACL.Validate(); err != nil {
-				return nil, unsupported(fmt.Sprintf("the ACL %v (%v)", &added.ACL, err), "delete it in Kafka first")
+				rejected = append(rejected, unsupported(fmt.Sprintf("the ACL %v (%v)", &added.ACL, err), "delete it in Kafka first"))
+				continue
 			}
 		}
 		events = append(events, e)
 	}
-	return events, nil
+	return events, rejected
 }
 
 // subjectOf returns a value that is equal for events about the same thing, and whether that thing exists after the event.
