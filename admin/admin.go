@@ -72,6 +72,8 @@ type Options struct {
 	RESTLogin func(*http.Request) (rpc.User, error)
 	// KnownHost reports whether a name other than localhost is allowed in the Host header.
 	KnownHost func(name string) bool
+	// AllowedOrigins are the origins whose pages may call the API, but not the console.
+	AllowedOrigins []string
 	// Refused is called for each request that is rejected because of its "host" or "origin".
 	Refused func(reason string)
 	// Schemas is an external registry for the console and the REST proxy. nil: they use the built-in one, if it is enabled.
@@ -153,7 +155,7 @@ func New(o Options) *Server {
 		calls := http.NewServeMux()
 		calls.Handle("/v1/", rest.New(o.API.Server))
 		connecthttp.Mount(calls, o.API.Server, callOptions...)
-		g := newGuard(&o, o.Login, calls)
+		g := allowOrigins(o.AllowedOrigins, newGuard(&o, o.Login, calls))
 		mux.Handle("/v1/", g)
 		for spec := range o.API.Specs() {
 			mux.Handle(spec.Procedure, g)

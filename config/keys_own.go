@@ -2,6 +2,8 @@ package config
 
 // ownKeys are StreamBus's own; Kafka has none of these names.
 var ownKeys = []Key{
+	{Name: "admin.allowed.origins", Type: List, Default: "", Valid: origins{}, Meaning: Own,
+		Doc: "Origins whose pages may call the admin API from a browser (CORS), such as https://app.example.com. Empty: none."},
 	{Name: "admin.hosts", Type: List, Default: "", Meaning: Own,
 		Doc: "Host headers that the admin API accepts, besides localhost, IP addresses and the brokers' advertised names. *: any."},
 	{Name: "admin.listener", Type: String, Default: "127.0.0.1:8080", Meaning: Own,

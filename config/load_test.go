@@ -125,6 +125,8 @@ func TestBadValueNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		"group.consumer.max.session.timeout.ms=44999":                                              {"group.consumer.max.session.timeout.ms must be greater than or equal to group.consumer.min.session.timeout.ms"},
 		"group.streams.max.heartbeat.interval.ms=90000\ngroup.streams.heartbeat.interval.ms=45000": {"group.streams.heartbeat.interval.ms must be less than group.streams.session.timeout.ms"},
 		"group.consumer.assignors=range,org.acme.Mine":                                             {"unknown assignor org.acme.Mine", "uniform or range"},
+		"admin.allowed.origins=*":                                                                  {"admin.allowed.origins", "wildcard"},
+		"admin.allowed.origins=https://a.example/":                                                 {"admin.allowed.origins", "path"},
 		"admin.listener=here":                                                                      {"admin.listener", "host:port"},
 		"schema.registry.url=registry:8081":                                                        {"schema.registry.url", "http://host:port"},
 		"schema.registry.url=http://a:8081,http://me:hidden-word@b:8081":                           {"schema.registry.url", "schema.registry.basic.auth.user.info"},

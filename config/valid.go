@@ -2,6 +2,7 @@ package config
 
 import (
 	"math"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -85,6 +86,22 @@ func (principals) Check(p any) string {
 }
 
 func (principals) String() string { return "[type:name;type:name...]" }
+
+// origins allows lists of web origins, written as browsers send them. Any other spelling would never match.
+type origins struct{}
+
+func (origins) Check(p any) string {
+	for _, s := range p.([]string) {
+		u, err := url.Parse(s)
+		if err != nil || u.Hostname() == "" || s != strings.ToLower(u.Scheme+"://"+u.Host) || strings.Contains(s, "*") ||
+			u.Scheme == "http" && u.Port() == "80" || u.Scheme == "https" && u.Port() == "443" {
+			return "expected an origin such as https://app.example.com, in lower case and without a wildcard, default port or path, but got " + s
+		}
+	}
+	return ""
+}
+
+func (origins) String() string { return "scheme://host[:port]" }
 
 // brokerIDs allows lists of broker ids, each at most once.
 type brokerIDs struct{}
