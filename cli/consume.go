@@ -26,6 +26,9 @@ type ConsumeOptions struct {
 	Ranges        map[int32]OffsetRange // if not empty, exactly these offsets; overrides the fields above
 	// Began is called once, with the range to read in each partition. It may raise the starts. nil: not called.
 	Began func(map[int32]OffsetRange)
+	// CompareTimes, if not nil, is called before Began if End is a time. The sink must then itself omit the records whose timestamps are
+	// outside [start, end), in epoch milliseconds.
+	CompareTimes func(start, end int64)
 
 	Output        Format // Text (by Template), Table, JSON or YAML
 	Template      string // see RecordFormat
@@ -86,12 +89,13 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 		return ConsumeSummary{}, err
 	}
 	listCtx, cancel := context.WithTimeout(ctx, t.timeout())
-	spans, err := resolve(listCtx, client, o)
+	spans, times, err := resolve(listCtx, client, o)
 	cancel()
 	done()
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
+	o.selectTimes(times)
 	resolved := maps.Clone(spans)
 	if o.Began != nil {
 		ranges := make(map[int32]OffsetRange, len(spans))

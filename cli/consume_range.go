@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 // OffsetRange is a part of a partition: from Start up to, not including, End.
@@ -96,13 +99,44 @@ func ParseEnd(s string, now time.Time) (End, error) {
 	return End{time: t}, nil
 }
 
+// timeRange returns the timestamps to select if o ends at a time. Producers choose timestamps, so a record of that range can follow any
+// number of later ones, and the partitions must be read to their ends. A delayed topic is the exception: its times are due times, which
+// only the broker knows, and which increase with the offsets.
+func timeRange(ctx context.Context, client *kgo.Client, o ConsumeOptions, ends map[int32]kadm.ListedOffset) *timetext.Range {
+	if o.End.time.IsZero() || len(o.Ranges) > 0 {
+		return nil
+	}
+	times := &timetext.Range{Start: max(o.Start.time.UnixMilli(), 0), End: max(o.End.time.UnixMilli()+1, 0)}
+	available := map[topicPartition]struct{}{}
+	for p, end := range ends {
+		if end.Err == nil {
+			available[topicPartition{o.Topic, p}] = struct{}{}
+		}
+	}
+	queryWaiting(ctx, client, "", available, func(struct{}, int64, *WaitingRecords) { times = nil })
+	return times
+}
+
+// selectTimes adds a time range to the filter, unless the caller compares timestamps itself.
+func (o *ConsumeOptions) selectTimes(times *timetext.Range) {
+	switch filter := o.Filter; {
+	case times == nil:
+	case o.CompareTimes != nil:
+		o.CompareTimes(times.Start, times.End)
+	default:
+		o.Filter = func(r *kgo.Record) bool {
+			return times.Contains(r.Timestamp.UnixMilli()) && (filter == nil || filter(r))
+		}
+	}
+}
+
 // limit returns the end offsets of the partitions, lowered to e where that is earlier.
 func (e End) limit(ctx context.Context, admin *kadm.Client, o ConsumeOptions, ends kadm.ListedOffsets) (kadm.ListedOffsets, error) {
 	var later kadm.ListedOffsets
 	if !e.time.IsZero() {
 		var err error
 		later, err = listOffsets(ctx, o, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-			return admin.ListOffsetsAfterMilli(ctx, e.time.UnixMilli()+1, topics...)
+			return admin.ListOffsetsAfterMilli(ctx, max(e.time.UnixMilli()+1, 0), topics...)
 		})
 		if err != nil {
 			return nil, fmt.Errorf("find %s: %w", e.time.Format(time.RFC3339), err)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 // startKind determines how a Start is interpreted.
@@ -95,12 +97,12 @@ func ParsePartitions(lists []string) ([]int32, error) {
 // span is the offset range that consume reads in one partition: from start up to, not including, end.
 type span struct{ start, end int64 }
 
-// resolve fetches the start and end offset of each partition, and converts o.Start to offsets.
-func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int32]span, error) {
+// resolve returns the offsets to read in each partition, and the timestamps that select records among them.
+func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int32]span, *timetext.Range, error) {
 	admin := kadm.NewClient(client)
 	starts, err := listOffsets(ctx, o, admin.ListStartOffsets)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	list := admin.ListEndOffsets
 	if o.ReadCommitted {
@@ -108,22 +110,32 @@ func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int
 	}
 	ends, err := listOffsets(ctx, o, list)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	allowWaitingStart(ctx, client, o, ends[o.Topic])
-	if ends, err = o.End.limit(ctx, admin, o, ends); err != nil {
-		return nil, err
-	}
-	var times kadm.ListedOffsets
-	if o.Start.kind == fromTime {
-		times, err = listOffsets(ctx, o, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-			return admin.ListOffsetsAfterMilli(ctx, o.Start.time.UnixMilli(), topics...)
-		})
-		if err != nil {
-			return nil, fmt.Errorf("find %s: %w", o.Start.time.Format(time.RFC3339), err)
+	times := timeRange(ctx, client, o, ends[o.Topic])
+	logEnds := maps.Clone(ends[o.Topic])
+	if times == nil || o.Start.kind == fromEnd { // -N counts back from the first later record
+		if ends, err = o.End.limit(ctx, admin, o, ends); err != nil {
+			return nil, nil, err
 		}
 	}
-	return spans(o, starts, ends, times)
+	var firsts kadm.ListedOffsets
+	if o.Start.kind == fromTime {
+		firsts, err = listOffsets(ctx, o, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+			return admin.ListOffsetsAfterMilli(ctx, max(o.Start.time.UnixMilli(), 0), topics...) // negative values have special meanings
+		})
+		if err != nil {
+			return nil, nil, fmt.Errorf("find %s: %w", o.Start.time.Format(time.RFC3339), err)
+		}
+	}
+	all, err := spans(o, starts, ends, firsts)
+	if times != nil {
+		for p, s := range all {
+			all[p] = span{s.start, logEnds[p].Offset}
+		}
+	}
+	return all, times, err
 }
 
 // listOffsets lists the offsets of a topic. It ignores errors, such as a missing leader, in partitions that are not selected.

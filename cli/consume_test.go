@@ -62,6 +62,18 @@ func TestConsumeStartsAtRequestedPosition(t *testing.T) {
 	}
 }
 
+func TestConsumeUntilTimeComparesEachRecord(t *testing.T) {
+	target := fake(t, kfake.SeedTopics(1, "a"))
+	numbered(t, target, "a", 0, 10)
+	numbered(t, target, "a", 0, 10)
+	o := NewConsumeOptions("a")
+	o.Start = Start{kind: fromTime, time: time.UnixMilli(1003)}
+	o.End = End{time: time.UnixMilli(1004)}
+	if got := consume(t, target, o); got != "3\n4\n3\n4\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestConsumeReadsSelectedPartitions(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(4, "a"))
 	for p := range 4 {

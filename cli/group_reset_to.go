@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 // ResetTo specifies where to move offsets. Exactly one field is set, as on the command line.
@@ -62,7 +64,7 @@ func (to ResetTo) scenario(now time.Time, oneGroup bool, groups []string) (s res
 		s.number, err = parseNumber("shift-by", to.ShiftBy)
 	}
 	if is(to.Datetime != "", resetToTime) {
-		s.time, err = parseResetTime(to.Datetime)
+		s.time, err = parseResetTime(to.Datetime, now)
 	}
 	if is(to.Duration != "", resetToTime) {
 		var d time.Duration
@@ -90,56 +92,20 @@ func parseNumber(flag, s string) (int64, error) {
 	return n, nil
 }
 
-// parseResetTime reads milliseconds or a time. A time without a zone is UTC, as in Kafka's tool.
-func parseResetTime(s string) (time.Time, error) {
-	if ms, err := strconv.ParseInt(s, 10, 64); err == nil && ms >= 0 {
-		return time.UnixMilli(ms), nil
-	}
-	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05.999999999Z0700", "2006-01-02T15:04:05.999999999Z07"} {
-		if t, err := time.Parse(layout, s); err == nil {
-			return t, nil
-		}
-	}
-	for _, layout := range timeLayouts {
-		if t, err := time.ParseInLocation(layout, s, time.UTC); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, usagef("%q is neither a time such as 2026-01-31T12:00:00.000 nor milliseconds", s)
-}
+// parseResetTime reads a time or a duration ago. A time without a zone is UTC, as in Kafka's tool.
+func parseResetTime(s string, now time.Time) (time.Time, error) { return ParseTime(s, now.UTC()) }
 
-// parseISODuration reads PnDTnHnMnS as java.time.Duration does, and Go's form as 15m. The error is a UsageError.
+// parseISODuration reads a duration ago. A negative one lies in the future, and so skips all records: it is accepted only in the form of
+// Kafka's tool, PnDTnHnMnS. The error is a UsageError.
 func parseISODuration(s string) (time.Duration, error) {
-	if d, err := time.ParseDuration(s); err == nil {
-		return d, nil
+	d, err := timetext.ParseDuration(s)
+	if err != nil {
+		return 0, &UsageError{err}
 	}
-	wrong := usagef("duration %q is neither PnDTnHnMnS (P1DT12H, PT15M) nor a value such as 15m", s)
-	rest, negative := strings.CutPrefix(strings.ToUpper(s), "-")
-	rest, ok := strings.CutPrefix(rest, "P")
-	date, clock, timed := strings.Cut(rest, "T")
-	if !ok || rest == "" || timed && clock == "" {
-		return 0, wrong
+	if d < 0 && !strings.ContainsAny(s, "Pp") {
+		return 0, usagef("%q is negative: write a duration ago without a sign, such as 15m", s)
 	}
-	var total time.Duration
-	if date != "" {
-		days, isDays := strings.CutSuffix(date, "D")
-		n, err := strconv.ParseInt(days, 10, 32)
-		if !isDays || err != nil || n > 100_000 || n < -100_000 {
-			return 0, wrong
-		}
-		total = time.Duration(n) * 24 * time.Hour
-	}
-	if clock != "" {
-		d, err := time.ParseDuration(strings.ToLower(clock))
-		if err != nil || strings.ContainsAny(clock, "NU") || strings.Contains(clock, "MS") {
-			return 0, wrong
-		}
-		total += d
-	}
-	if negative {
-		total = -total
-	}
-	return total, nil
+	return d, nil
 }
 
 func openResetFile(path, group string) (map[string]map[topicPartition]int64, error) {

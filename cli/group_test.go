@@ -286,7 +286,7 @@ func TestDurationsAreThoseOfJava(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want %v", s, got, err, want)
 		}
 	}
-	for _, s := range []string{"", "P", "PT", "P1H", "1D", "PT1D", "P1DT", "PT1", "PT1MS", "PT5US", "P99999999D", "P1MT1M"} {
+	for _, s := range []string{"", "P", "PT", "P1H", "1D", "PT1D", "P1DT", "PT1", "PT1MS", "PT5US", "P99999999D", "P1MT1M", "-15m"} {
 		if got, err := parseISODuration(s); !isUsage(err) {
 			t.Errorf("%q: got %v, %v, want a usage error", s, got, err)
 		}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
-	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
@@ -103,7 +101,6 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 // resetTo determines which of Kafka's offset reset options a string specifies.
 func resetTo(to string) (r cli.ResetTo, err error) {
 	_, notNumber := strconv.ParseInt(to, 10, 64)
-	_, notDuration := time.ParseDuration(to)
 	switch {
 	case to == "":
 		return r, invalid("to: specify one of earliest, latest, current, an offset, +N, -N, a time or a duration ago")
@@ -117,8 +114,6 @@ func resetTo(to string) (r cli.ResetTo, err error) {
 		r.ShiftBy = to
 	case notNumber == nil:
 		r.Offset = to
-	case notDuration == nil, strings.HasPrefix(to, "P"):
-		r.Duration = to
 	default:
 		r.Datetime = to
 	}

@@ -125,11 +125,11 @@ type window struct {
 func (w *window) end() time.Time { return w.from.Add(w.step * time.Duration(w.points)) }
 
 func windowOf(req *v1.ReadHistoryRequest, now time.Time) (w window, err error) {
-	from, err := cli.ParseTime(cmp.Or(req.From, fineHistory.String()), now)
+	from, err := cli.ParseTime(cmp.Or(req.From, fineHistory.String()), now.UTC())
 	if err != nil {
 		return w, invalid("from: %w", err)
 	}
-	to, err := cli.ParseTime(cmp.Or(req.To, "0s"), now)
+	to, err := cli.ParseTime(cmp.Or(req.To, "0s"), now.UTC())
 	if err != nil {
 		return w, invalid("to: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/internal/recordfilter"
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 // progressInterval is how often a read stream reports its progress.
@@ -63,10 +64,10 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	}
 	o := cli.NewConsumeOptions(req.Topic)
 	o.Partitions, o.UntilEnd, o.ReadCommitted = selection[0].Partitions, !req.Follow, req.ReadCommitted
-	if err := setReadRange(req, &o); err != nil {
+	r := &readStream{ctx: ctx, out: out, filter: filter, maxMatches: req.Count, lastProgress: time.Now()}
+	if err := r.setRange(req, &o); err != nil {
 		return err
 	}
-	r := &readStream{ctx: ctx, out: out, filter: filter, maxMatches: req.Count, lastProgress: time.Now()}
 	if len(filter) > 0 && s.s.NewDecoder != nil {
 		decode := s.s.NewDecoder(ctx)
 		r.decode = func(key bool) ([][]byte, error) { return decode(r.current, key) }
@@ -80,7 +81,7 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 		if req.Announce {
 			_ = r.sendProgress(false) // if this fails, so will the next send
 		}
-		if len(filter) > 0 && !req.Follow && !req.ReadCommitted {
+		if (len(filter) > 0 || r.times != nil) && !req.Follow && !req.ReadCommitted {
 			r.skim(target(ctx).Client, req.Topic)
 		}
 	}
@@ -103,22 +104,28 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	return r.sendProgress(true)
 }
 
-// setReadRange sets the requested offsets in o.
-func setReadRange(req *v1.ReadRequest, o *cli.ConsumeOptions) (err error) {
+// setRange sets the requested offsets in o. The stream compares timestamps itself, so that its progress includes the records that it omits.
+func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ConsumeOptions) error {
 	switch {
 	case len(req.Ranges) > 0 && (len(req.Partitions) > 0 || req.From != "" || req.Until != ""):
 		return invalid("ranges: cannot be combined with partitions, from or until")
 	case req.Follow && req.Until != "":
 		return invalid("until: cannot be combined with follow")
 	}
-	if o.Ranges, err = cli.ParseRanges(req.Ranges); err != nil {
+	offsets, times, err := timetext.CutRange(req.Ranges)
+	if err != nil {
+		return invalid("ranges: %v", err)
+	}
+	r.times = times
+	o.CompareTimes = func(start, end int64) { r.times = &timetext.Range{Start: start, End: end} }
+	if o.Ranges, err = cli.ParseRanges(offsets); err != nil {
 		return invalid("ranges: %v", err)
 	}
 	if o.Start, err = startOf(req.From); err != nil {
 		return err
 	}
 	if req.Until != "" {
-		if o.End, err = cli.ParseEnd(req.Until, time.Now()); err != nil {
+		if o.End, err = cli.ParseEnd(req.Until, time.Now().UTC()); err != nil {
 			return invalid("until: %v", err)
 		}
 	}
@@ -130,6 +137,7 @@ type readStream struct {
 	ctx        context.Context
 	out        readSender
 	filter     recordfilter.Filter
+	times      *timetext.Range
 	decode     recordfilter.Decoder // of current, so that no closure is allocated per record; may be nil
 	current    *kgo.Record
 	maxMatches int64 // 0: no limit
@@ -146,7 +154,7 @@ type readStream struct {
 // Record implements cli.RecordSink.
 func (r *readStream) Record(record *kgo.Record) error {
 	matched := true
-	if len(r.filter) > 0 {
+	if len(r.filter) > 0 || r.times != nil {
 		var undecoded error
 		matched, undecoded = r.match(record)
 		if r.ctx.Err() != nil { // without a match, no failing write would end the search
@@ -183,6 +191,9 @@ type RecordDecoder func(r *kgo.Record, key bool) ([][]byte, error)
 
 // match returns an error beside the result if that depends on data that could not be decoded.
 func (r *readStream) match(record *kgo.Record) (bool, error) {
+	if inRange := r.times.Contains(record.Timestamp.UnixMilli()); !inRange || len(r.filter) == 0 {
+		return inRange, nil
+	}
 	r.current = record
 	matched, err := recordfilter.Match(r.filter, record.Key, record.Value, record.Headers, r.decode)
 	r.current = nil
@@ -256,7 +267,7 @@ func (r *readStream) sendProgress(done bool) error {
 	}
 	r.noteLast()
 	r.lastProgress = time.Now()
-	progress := &v1.ReadProgress{Looked: r.scanned, Found: r.found, Done: done, Remaining: cli.FormatRanges(r.remaining), Skipped: r.skip}
+	progress := &v1.ReadProgress{Looked: r.scanned, Found: r.found, Done: done, Remaining: r.times.AppendTo(cli.FormatRanges(r.remaining)), Skipped: r.skip}
 	if r.undecoded > 0 {
 		progress.Undecoded = new(r.undecoded)
 		progress.DecodeError = new(r.decodeError)

@@ -122,6 +122,7 @@ func (s *skimmer) pass(b kafkaproto.Batch, span *cli.OffsetRange) error {
 				s.record.Headers = append(s.record.Headers, kgo.RecordHeader(h))
 			}
 			s.record.Offset = int64(r.Offset)
+			s.record.Timestamp = time.UnixMilli(int64(r.Timestamp))
 			matched, undecoded := s.stream.match(&s.record)
 			if matched {
 				return errMatch

@@ -6,6 +6,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 type transactionService struct{ s *Server }
@@ -22,7 +23,7 @@ func duration(field, text string, otherwise time.Duration) (time.Duration, error
 	if text == "" {
 		return otherwise, nil
 	}
-	d, err := time.ParseDuration(text)
+	d, err := timetext.ParseDuration(text)
 	if err != nil || d < 0 {
 		return 0, invalid("%s: %.40q is not a duration such as 15m", field, text)
 	}

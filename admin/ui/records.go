@@ -79,7 +79,7 @@ func records(v *visit) error {
 		}}
 	}
 	older, newer := s.neighbours(t)
-	found.Table.Older, found.Table.Newer = v.rangesURL(older, true), v.rangesURL(newer, false)
+	found.Table.Older, found.Table.Newer = v.rangesURL(s, older, true), v.rangesURL(s, newer, false)
 	if s.backward && v.get("at") != "" {
 		found.Table.Newest = buildURL(topicPage(name, ""), "filter", request.Filter, "columns", v.get("columns"), "isolation", v.get("isolation"))
 	}
@@ -142,7 +142,7 @@ func emptyResultText(query url.Values, t *v1.TopicDescription, may allowed) stri
 
 func (v *visit) searchStatus(s *search, t *v1.TopicDescription, request *v1.ReadRequest) *searchStatus {
 	next, _ := json.Marshal(s.next(t, request.Partitions))
-	end := &searchStatus{Text: s.summary(0, 0), Share: s.percentScanned(0), At: encodeRanges(s.remaining), Next: string(next)}
+	end := &searchStatus{Text: s.summary(0, 0), Share: s.percentScanned(0), At: s.encodeRanges(s.remaining), Next: string(next)}
 	end.counts = s.total(counts{})
 	end.Warning = s.warning(0)
 	end.Export = link{"Export all matches", buildURL("/v1/topics"+segment(t.Name)+"/records", readQuery(request)...)}
@@ -159,7 +159,7 @@ func (v *visit) searchStatus(s *search, t *v1.TopicDescription, request *v1.Read
 		end.Text += fmt.Sprintf("; showing the newest %d", s.maxRecords)
 	}
 	if !s.done {
-		end.Runs, end.On = !s.full, v.rangesURL(s.remaining, s.backward)
+		end.Runs, end.On = !s.full, v.rangesURL(s, s.remaining, s.backward)
 	}
 	return end
 }

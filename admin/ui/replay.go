@@ -198,7 +198,7 @@ func planReplay(v *visit) error {
 		v.r.Form.Del(name)
 	}
 	if r.selected == nil {
-		v.r.Form.Set("at", strings.Join(cli.FormatRanges(p.initial), ","))
+		v.r.Form.Set("at", strings.Join(p.times.AppendTo(cli.FormatRanges(p.initial)), ","))
 	}
 	v.r.Form["target"] = nil
 	for target := range known {
@@ -332,7 +332,7 @@ func (r *replayRun) resumeURL() string {
 	if r.selected != nil {
 		return ""
 	}
-	at := encodeRanges(r.remaining)
+	at := r.encodeRanges(r.remaining)
 	if at == "" {
 		return ""
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/recordfilter"
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 const (
@@ -44,9 +45,10 @@ type search struct {
 	records       []row
 	scanned       int64
 	found         int64
-	initial       ranges // the ranges at the start of the search
-	remaining     ranges // the ranges not yet scanned
-	offsets       int64  // number of remaining offsets at the last progress message
+	initial       ranges          // the ranges at the start of the search
+	remaining     ranges          // the ranges not yet scanned
+	times         *timetext.Range // selects records within the ranges
+	offsets       int64           // number of remaining offsets at the last progress message
 	done          bool
 	full          bool // there may be more
 	shown         int  // records that runBackward has found
@@ -127,8 +129,9 @@ func (s *search) updated() error {
 }
 
 func (s *search) applyProgress(p *v1.ReadProgress) {
-	left, err := cli.ParseRanges(p.Remaining)
-	if err != nil {
+	offsets, times, timesErr := timetext.CutRange(p.Remaining)
+	left, err := cli.ParseRanges(offsets)
+	if err != nil || timesErr != nil {
 		return // unreachable: the API formatted these ranges
 	}
 	s.scanned, s.offsets, s.done, s.remaining = p.Looked, p.RemainingOffsets, p.Done, left
@@ -137,6 +140,7 @@ func (s *search) applyProgress(p *v1.ReadProgress) {
 	s.gap = cmp.Or(s.gap, p.Skipped)
 	if s.initial == nil {
 		s.initial = maps.Clone(left)
+		s.times = times
 	}
 }
 
@@ -226,10 +230,10 @@ func (s *search) percentScanned(before int64) int {
 func (s *search) summary(before, found int64) string {
 	scanned, whole := s.scanProgress()
 	found += s.found
-	switch filter := s.readRequest.GetFilter(); {
-	case filter == "" && s.backward && !s.done:
+	switch all := s.readRequest.GetFilter() == "" && s.times == nil; {
+	case all && s.backward && !s.done:
 		return fmt.Sprintf("Newest %s of %s", grouped(found), plural(int(before+whole), "record"))
-	case filter == "":
+	case all:
 		return plural(int(found), "record")
 	}
 	return fmt.Sprintf("Scanned %s, matched %s", formatProgress(before+scanned, before+whole), grouped(found))
@@ -296,8 +300,8 @@ func (s *search) neighbours(t *v1.TopicDescription) (older, newer ranges) {
 }
 
 // rangesURL returns the URL of this page for other offset ranges, or "" if there are none or too many for a URL.
-func (v *visit) rangesURL(of ranges, backward bool) string {
-	list, newest := encodeRanges(of), ""
+func (v *visit) rangesURL(s *search, of ranges, backward bool) string {
+	list, newest := s.encodeRanges(of), ""
 	if list == "" {
 		return ""
 	}
@@ -308,8 +312,8 @@ func (v *visit) rangesURL(of ranges, backward bool) string {
 }
 
 // encodeRanges formats ranges for a URL. It returns "" if they are too long.
-func encodeRanges(of ranges) string {
-	list := strings.Join(cli.FormatRanges(of), ",")
+func (s *search) encodeRanges(of ranges) string {
+	list := strings.Join(s.times.AppendTo(cli.FormatRanges(of)), ",")
 	if len(list) > maxRangesBytes {
 		return ""
 	}

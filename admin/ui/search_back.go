@@ -32,7 +32,7 @@ func (v *visit) runBackward(ctx context.Context, s *search, t *v1.TopicDescripti
 		}
 		part := &search{maxValueBytes: s.maxValueBytes, maxRecords: max(maxWindowMatches, len(s.remaining)), remaining: ranges{}, columns: s.columns}
 		part.request = &v1.ReadRequest{
-			Topic: request.Topic, Filter: request.Filter, ReadCommitted: request.ReadCommitted, Ranges: cli.FormatRanges(window), Announce: true,
+			Topic: request.Topic, Filter: request.Filter, ReadCommitted: request.ReadCommitted, Ranges: s.times.AppendTo(cli.FormatRanges(window)), Announce: true,
 		}
 		began := time.Now()
 		err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, part)
@@ -72,6 +72,7 @@ func (v *visit) beginBackward(ctx context.Context, s *search, t *v1.TopicDescrip
 			return err
 		}
 		s.initial = whole.initial
+		s.times = whole.times
 	} else {
 		s.initial = ranges{}
 		for _, p := range t.Partitions {

@@ -91,7 +91,7 @@ func (s *search) update(ctx context.Context, state string, follows bool, before 
 	if !s.backward {
 		s.sortAndTrim()
 	}
-	u := update{Text: s.summary(before.Looked, before.Found), Share: s.percentScanned(before.Looked), At: encodeRanges(s.remaining), State: state, Below: s.backward && !follows}
+	u := update{Text: s.summary(before.Looked, before.Found), Share: s.percentScanned(before.Looked), At: s.encodeRanges(s.remaining), State: state, Below: s.backward && !follows}
 	u.counts = s.total(before)
 	u.Warning = s.warning(before.Undecoded)
 	if follows {

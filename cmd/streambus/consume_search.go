@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/admin/ui"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/recordfilter"
+	"github.com/streambus/streambus/internal/timetext"
 	"github.com/streambus/streambus/registry/client"
 )
 
@@ -32,7 +33,7 @@ func addSearchFlags(c *cobra.Command) *recordSearch {
 	s := &recordSearch{registry: addRegistryFlags(c)}
 	f := c.Flags()
 	f.StringVar(&s.filter, "filter", "", "print only the records that match these terms; see above")
-	f.StringVar(&s.until, "until", "", "stop after this offset or time: RFC 3339, or a duration ago such as 15m")
+	f.StringVar(&s.until, "until", "", "omit the records after this offset or time: RFC 3339, or a duration ago such as 15m")
 	f.StringSliceVar(&s.ranges, "range", nil, "read only these offsets, PARTITION:FIRST-END with END excluded, such as 0:100-150")
 	return s
 }
@@ -46,7 +47,15 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 			return err
 		}
 	}
-	if o.Ranges, err = cli.ParseRanges(s.ranges); err != nil {
+	offsets, times, err := timetext.CutRange(s.ranges)
+	if err != nil {
+		return usage(c, err)
+	}
+	inRange := func(r *kgo.Record) bool { return times.Contains(r.Timestamp.UnixMilli()) }
+	if times != nil {
+		o.Filter = inRange
+	}
+	if o.Ranges, err = cli.ParseRanges(offsets); err != nil {
 		return err
 	}
 	if c.Flags().Changed("until") {
@@ -72,6 +81,9 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 	}
 	decode = ui.WithSchemalessFormats(decode)
 	o.Filter = func(r *kgo.Record) bool {
+		if !inRange(r) {
+			return false
+		}
 		matched, err := recordfilter.Match(filter, r.Key, r.Value, r.Headers, func(key bool) ([][]byte, error) { return decode(r, key) })
 		if ctx.Err() != nil {
 			return false

@@ -137,6 +137,7 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
 	group(root)
 	addVersionFlag(a, root)
 	addCommandAliases(root)
+	extendDurationFlags(root)
 	rejectEmptyValues(root)
 	return root
 }
