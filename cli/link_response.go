@@ -13,10 +13,11 @@ type LinkAnswer wire.LinkResponse
 
 // The parts of a LinkAnswer.
 type (
-	LinkStatus    = wire.LinkStatus
-	LinkLag       = wire.LinkLag
-	LinkGroup     = wire.LinkGroup
-	LinkPartition = wire.LinkPartition
+	LinkStatus       = wire.LinkStatus
+	LinkLag          = wire.LinkLag
+	LinkGroup        = wire.LinkGroup
+	LinkPartition    = wire.LinkPartition
+	LinkSwitchStatus = wire.LinkSwitchStatus
 )
 
 // States of a mirror's partition.
@@ -72,7 +73,17 @@ func writeLinkStatus(l *LinkStatus, w io.Writer) error {
 	if err := writeLines(w, "problem: ", l.Problems); err != nil {
 		return err
 	}
-	return writeLines(w, "event: ", l.Events)
+	if err := writeLines(w, "event: ", l.Events); err != nil || l.Switch == nil {
+		return err
+	}
+	remaining := l.Switch.Remaining
+	if len(remaining) == 0 {
+		remaining = []string{"nothing remains"}
+	}
+	if err := writeLines(w, "before a switch: ", remaining); err != nil {
+		return err
+	}
+	return writeLines(w, "note: ", l.Switch.Notes)
 }
 
 func writeLines(w io.Writer, prefix string, lines []string) error {

@@ -216,7 +216,7 @@ func TestWaitingRecordsInToolsAndLinks(t *testing.T) {
 
 	expect(mirror, "link create l --from "+b.addr, true, "")
 	shows(mirror, "topic describe jobs -o json", `"records": 2`)
-	expect(mirror, "link switch l", true, "")
+	expect(mirror, "link switch l --idle 1s", true, "")
 	expect(mirror, "topic describe jobs -o json", true, `"end": 0, "waiting": { "records": 2`)
 
 	expect(b, "topic delete-records jobs --offset 0:1", true, "")

@@ -75,7 +75,7 @@ func TestMigrationFromApacheKafka(t *testing.T) {
 	}
 	_, section, _ := strings.Cut(string(page), "## Migrate\n")
 	blocks := strings.Split(strings.NewReplacer("kafka:9092", kafka.addr, "streambus:9092", b.addr, "streambus link", program+" link",
-		"newest.checkpoint", "$(ls "+kafka.dir+"/__cluster_metadata-0/*.checkpoint | tail -1)").Replace(section), "```\n")
+		"/var/lib/kafka/data", kafka.dir).Replace(section), "```\n")
 	runBlock := func(n int) string {
 		out, err := exec.Command("bash", "-euc", blocks[2*n+1]).CombinedOutput()
 		if err != nil {
@@ -89,9 +89,11 @@ func TestMigrationFromApacheKafka(t *testing.T) {
 	mustAt(t, b, "topic delete tried")
 	refusedAt(t, b, "link create kafka --from "+kafka.addr+" --back "+b.addr, "--back needs a source that supports cluster links")
 	refusedAt(t, kafka, "link describe", "does not support links")
-	t.Log(runBlock(0))
+	if out := runBlock(0); !strings.Contains(out, "difference: the disk's sync time is") {
+		t.Errorf("the dry run names no differences:\n%s", out)
+	}
 	refusedAt(t, b, "link users ../docs/link.md", "link.md")
-	eventually(t, "a snapshot has the user", func() bool { return strings.Contains(runBlock(1), "alice can authenticate with SCRAM-SHA-512") })
+	eventually(t, "the metadata log has the user", func() bool { return strings.Contains(runBlock(1), "alice can authenticate with SCRAM-SHA-512") })
 	if w, err := secured.logIn(secured.encrypted[0], "alice"); err != nil {
 		t.Errorf("Kafka's user can't log in: %v", err)
 	} else {
@@ -113,6 +115,13 @@ func TestMigrationFromApacheKafka(t *testing.T) {
 		t.Errorf("the open transaction is not named:\n%s", out)
 	}
 	awaitSame(t, kafka, b, "", "busy", 1)
+	writeWords(t, kafka, "busy", 1, "late", 3)
+	refusedAt(t, b, "link delete kafka", "late writes")
+	mustAt(t, b, "link save kafka")
+	if got := firstWords(t, b, "busy.lost", 1); got != "map[late:3]" {
+		t.Errorf("busy.lost has %s", got)
+	}
+	runBlock(3)
 	kafka.kill9()
 
 	for range 5 {

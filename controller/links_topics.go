@@ -16,7 +16,7 @@ const (
 
 // MirrorTopics creates the mirror topics of a following link, and adds partitions and raises leader epochs in existing
 // ones. The result is []MirrorTopicResult, in the order of Topics. The whole command fails with INVALID_UPDATE_VERSION
-// if the link is not following.
+// if the link is not following, unless it is for a single topic of lost records.
 type MirrorTopics struct {
 	Link   string
 	Topics []MirrorTopic
@@ -67,7 +67,8 @@ func codeMirrorTopicsResult(c *coder, v *[]MirrorTopicResult) {
 
 func (d *decision) mirrorTopics(c MirrorTopics) ([]MirrorTopicResult, error) {
 	l := d.img.Link(c.Link)
-	if l == nil || l.State != LinkFollowing {
+	onlyLost := len(c.Topics) == 1 && c.Topics[0].Origin.Lost
+	if l == nil || l.State != LinkFollowing && !onlyLost {
 		return nil, kafkaproto.ErrInvalidUpdateVersion.With("link %s is not following its source", c.Link)
 	}
 	ring, results := newRing(d.img, c.Seed), make([]MirrorTopicResult, len(c.Topics))

@@ -116,6 +116,8 @@ var (
 	backupLate    = &Check{"backup_late", Warning, "Backups are late or failing", repairObjectStore, "BackupLate"}
 	linkLagging   = &Check{"link_lagging", Warning, "Cluster links are lagging or stalled",
 		"Run `streambus link describe` for the cause, and check the source cluster", "LinkBehind"}
+	linkLateWrites = &Check{"link_late_writes", Warning, "The source of a link has received records after the switch",
+		"Move the producers of the topics in `streambus link describe` to this cluster, then run `streambus link save`", "LinkBehind"}
 	restorePointLate = &Check{"restore_point_late", Warning, "The backup gets no new restore points",
 		"Set `backup.enable` on every node, with the same store, interval and key. A full copy delays restore points until it ends", "BackupLate"}
 	certificateExpiring = &Check{"certificate_expiring", Warning, "Certificates expire soon", renewCertificate, "CertificateExpires"}
@@ -179,7 +181,7 @@ var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
 	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
-	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
+	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
 	notChecked,

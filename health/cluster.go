@@ -277,6 +277,8 @@ type Link struct {
 	Lag      time.Duration `json:"lag"`
 	Stalled  int           `json:"stalled"`
 	Problems int           `json:"problems"`
+	// LateWrites is set if the source has received records after a switch. It is one of the Problems.
+	LateWrites bool `json:"late_writes,omitempty"`
 }
 
 func (c *Cluster) nodesByID() map[int32]*NodeStatus {

@@ -55,6 +55,8 @@ type mirror struct {
 	retryAt    time.Time
 	failures   int
 	sourceEnd  kafkaproto.Offset
+	idleSince  time.Time // when sourceEnd was first seen
+	grew       bool      // sourceEnd has changed since it was first known
 	completeAt time.Time // the mirror has everything that the source had committed by then
 	caughtUp   bool      // if set, a fetch response that omits the mirror advances completeAt
 	missing    string    // see describeMissing
@@ -69,6 +71,15 @@ type mirror struct {
 	unverified  bool // the mirror needs verification before the next append
 	verified    bool // the mirror has just passed verification, so the next comparison is skipped
 	saved       savedTail
+}
+
+// setSourceEnd records the source's high watermark. The caller holds copier.mu.
+func (m *mirror) setSourceEnd(end int64, now time.Time) {
+	if kafkaproto.Offset(end) != m.sourceEnd {
+		m.grew = m.sourceEnd != kafkaproto.NoOffset
+		m.sourceEnd = kafkaproto.Offset(end)
+		m.idleSince = now
+	}
 }
 
 var (

@@ -19,59 +19,73 @@ import (
 // source that cannot reach this cluster has time to report that.
 const connectTimeout = 8 * time.Second
 
-// create serves `link create`. It checks everything that the link needs at the source before it changes anything.
+// create serves `link create`.
 func (s *Service) create(ctx context.Context, r *request) (any, error) {
 	old := s.Quorum.Image().Link(r.Name)
 	if old != nil && !r.Force {
-		return nil, fmt.Errorf("link %s exists: use --replace to change its settings or credentials", r.Name)
+		return nil, fmt.Errorf("link %s exists: change its settings or credentials with `link alter`", r.Name)
 	}
-	src, err := s.connect(ctx, r, old)
+	return s.configure(ctx, r, old)
+}
+
+// configure stores a link with the settings of a request. old is the existing link, or nil. It checks everything that
+// the link needs before it changes anything, and reports all objections together.
+func (s *Service) configure(ctx context.Context, r *request, old *controller.Link) (any, error) {
+	mode, err := requestedMode(r, old)
+	if err != nil {
+		return nil, err
+	}
+	src, err := s.connect(ctx, r, old, mode)
 	if err != nil {
 		return nil, err
 	}
 	defer src.close()
 	l := &src.opened
-	l.Standby, l.Paired = src.copiesEverything() && !src.Readable, l.Paired || r.Back != nil
-	if old == nil {
-		l.State = controller.LinkFollowing
-	}
 	if err := src.checkMode(old); err != nil {
 		return nil, err
 	}
-	if err := s.alter(ctx, controller.AlterLink{Link: *l, ValidateOnly: true}); err != nil {
-		return nil, err
+	f := &findings{}
+	if old == nil {
+		l.State = controller.LinkFollowing
+	} else {
+		f.notes = describeChanges(old, l)
 	}
+	f.object(s.alter(ctx, controller.AlterLink{Link: *l, ValidateOnly: true}))
 	p := &plan{}
-	if l.State == controller.LinkFollowing {
-		if p, err = src.checkSource(ctx, old == nil); err != nil {
-			return nil, err
-		}
+	headline := fmt.Sprintf("link %s has the new settings", l.Name)
+	if l.State == controller.LinkFollowing && l.Peer != s.Quorum.Image().ClusterID() {
+		p = src.checkSource(ctx, old == nil, r.DryRun, f)
+		src.checkExclusions(ctx, r, f)
+		src.noteScope(f)
+		headline = fmt.Sprintf("link %s (%s) copies %d topics of cluster %s", l.Name, mode, p.selected, l.Peer)
+	}
+	if err := f.err(); err != nil {
+		return nil, err
 	}
 	if r.Back != nil {
 		if err := src.requestPairing(ctx, r, old == nil || !old.Paired); err != nil {
 			return nil, err
 		}
 	}
-	notes := []string{fmt.Sprintf("link %s (%s) copies %d topics of cluster %s", l.Name, modeOf(l), p.selected, l.Peer)}
-	if l.State != controller.LinkFollowing {
-		notes[0] = fmt.Sprintf("link %s has the new settings", l.Name)
-	} else if p.selected == 0 {
-		notes = append(notes, "no matching topic is visible to the link's user, who needs Read and DescribeConfigs on them")
-	}
+	notes := append([]string{headline}, f.notes...)
 	if r.DryRun {
 		return commandResponse(r, notes...), nil
 	}
 	if err := s.alter(ctx, controller.AlterLink{Link: *l}); err != nil {
 		return nil, err
 	}
-	return commandResponse(r, append(notes, lines(src.applyTopics(ctx, p))...)...), nil
+	notes = append(notes, lines(src.applyTopics(ctx, p))...)
+	if r.DeleteMirrors {
+		err = wrapError("the link has the new settings, but keeps the excluded mirrors", src.deleteExcludedMirrors(ctx))
+	}
+	return commandResponse(r, notes...), err
 }
 
 // maxSettings is the max size in bytes of a link's settings and credentials.
 const maxSettings = 1 << 20
 
 // connect connects to the cluster that a request describes, and reads its cluster ID. old is the existing link, or nil.
-func (s *Service) connect(ctx context.Context, r *request, old *controller.Link) (*source, error) {
+func (s *Service) connect(ctx context.Context, r *request, old *controller.Link, mode string) (*source, error) {
 	if r.Source == nil {
 		return nil, errors.New("the request specifies no source")
 	}
@@ -79,13 +93,17 @@ func (s *Service) connect(ctx context.Context, r *request, old *controller.Link)
 	if old != nil {
 		l = *old
 	}
+	if err := setMode(&l, &r.Settings, mode); err != nil {
+		return nil, err
+	}
 	r.Settings.From = r.Source.Bootstrap
 	settings, _ := json.Marshal(r.Settings) // both were decoded from JSON
 	secret, _ := json.Marshal(r.Source)
 	if len(settings)+len(secret) > maxSettings {
 		return nil, fmt.Errorf("settings and certificates have more than %d bytes", maxSettings)
 	}
-	l.Settings, l.Secret = string(settings), config.NewSecret(string(secret))
+	l.Settings = stored{r.Settings, storedOf(&l).Progress}.encode()
+	l.Secret = config.NewSecret(string(secret))
 	src := s.openSource(&l)
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -98,49 +116,43 @@ func (s *Service) connect(ctx context.Context, r *request, old *controller.Link)
 	return src, nil
 }
 
-func (s *source) checkMode(old *controller.Link) error {
-	var before wire.LinkSettings
-	switch l := &s.opened; {
-	case l.Paired && (!l.Standby || !s.copies("groups")):
-		return errors.New("paired clusters copy all topics and groups, and only one serves clients: --back cannot be combined with a filter, --rename, --readable or --skip groups")
-	case old == nil:
-	case json.Unmarshal([]byte(old.Settings), &before) == nil && before.Rename != s.Rename:
-		return fmt.Errorf("the mirrors of link %s have the prefix %q, which can't be changed", l.Name, before.Rename)
-	case l.Paired && !old.Paired && old.State != controller.LinkFollowing:
-		return fmt.Errorf("link %s is %s: only a link that is still mirroring can be paired", l.Name, old.State)
-	}
-	return nil
-}
-
 // firstFetchVersion is the first Fetch version with topic IDs, which keep a re-created topic from being mistaken for
 // the old one.
 const firstFetchVersion = 13
 
 // checkSource reads everything that the link copies, except records. A topic, ACL or group that cannot be copied is an
-// error only for a new link, because it must always be possible to replace an existing link's credentials.
-func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
+// objection only for a new link, because it must always be possible to replace an existing link's credentials.
+func (s *source) checkSource(ctx context.Context, isNew, dryRun bool, f *findings) *plan {
 	versions, err := maxVersions(ctx, s)
-	if err != nil {
-		return nil, err
+	if err == nil && versions[kmsg.Fetch] < firstFetchVersion {
+		err = errors.New("the source does not fetch by topic ids: a link needs Apache Kafka 3.1 or later. Upgrade it, or use `streambus import`")
 	}
-	if versions[kmsg.Fetch] < firstFetchVersion {
-		return nil, errors.New("the source does not fetch by topic ids: a link needs Apache Kafka 3.1 or later")
-	}
+	f.object(err)
 	p, err := s.planTopics(ctx)
 	if err != nil {
-		return nil, err
+		f.object(err)
+		p = &plan{}
 	}
-	_, err = s.readRules(ctx)
-	if err == nil && s.copiesOffsets() {
+	found, err := s.readRules(ctx)
+	f.object(err)
+	if s.copiesOffsets() {
 		_, _, err = s.groupReader().readGroups(ctx)
+		f.object(err)
 	}
-	if err == nil {
-		_, err = s.groupReader().readGroupConfigs(ctx)
-	}
+	_, err = s.groupReader().readGroupConfigs(ctx)
+	f.object(err)
 	if isNew {
-		err = errors.Join(append(p.rejected, err, s.checkAuthorizer(ctx, &s.opened))...)
+		f.object(errors.Join(p.rejected...))
+		f.object(s.checkAuthorizer(ctx, &s.opened))
 	}
-	return p, err
+	if p.selected == 0 {
+		f.note("no matching topic is visible to the link's user, who needs Read and DescribeConfigs on them")
+	}
+	p.noteOmitted(f)
+	if dryRun && s.standby && p.fromKafka {
+		s.noteDifferences(ctx, p, found.acls, versions[kmsg.ConsumerGroupHeartbeat] < 1, f)
+	}
+	return p
 }
 
 // requestPairing makes the source store the same link, with the connection back to this cluster. A link that is paired
@@ -165,7 +177,7 @@ func (s *Service) pair(ctx context.Context, r *request) (any, error) {
 	if old != nil && (old.Peer != r.Caller || !r.Force && old.State != controller.LinkLeading) {
 		return nil, fmt.Errorf("link %s exists here already (peer cluster %s, state %s)", old.Name, old.Peer, old.State)
 	}
-	src, err := s.connect(ctx, r, old)
+	src, err := s.connect(ctx, r, old, modePaired)
 	if err != nil {
 		return nil, fmt.Errorf("--back: %w", err)
 	}
@@ -184,12 +196,11 @@ func (s *Service) pair(ctx context.Context, r *request) (any, error) {
 		}
 		l.State, l.Epoch = controller.LinkLeading, other.Epoch
 	}
-	l.Standby, l.Paired = true, true
 	return l.Epoch, s.alter(ctx, controller.AlterLink{Link: l, ValidateOnly: r.DryRun})
 }
 
 func (s *Service) delete(ctx context.Context, r *request) (any, error) {
-	l, _, err := s.find(ctx, r.Name)
+	l, run, err := s.find(ctx, r.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -197,8 +208,15 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 	if mirrors > 0 && l.State == controller.LinkFollowing && !r.Force {
 		return nil, fmt.Errorf("link %s has %d mirrors: keep them with `link switch` or `link promote` first, or pass --delete-mirrors, which deletes their records", l.Name, mirrors)
 	}
+	notes, err := run.checkLateWrites(ctx, l).verdict(r.IgnoreLateWrites)
+	if err != nil {
+		return nil, err
+	}
+	if now := s.Quorum.Image().Link(l.Name); now != nil && switchOf(l) != nil && switchOf(now) != nil {
+		l = now // watchSource may have changed its version meanwhile
+	}
 	err = s.alter(ctx, controller.AlterLink{Link: controller.Link{Name: l.Name, Version: l.Version}, ValidateOnly: r.DryRun})
-	return commandResponse(r, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors)), err
+	return commandResponse(r, append(notes, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors))...), err
 }
 
 func mirrorsOf(image *controller.Image, link string) (mirrors []*controller.Topic) {

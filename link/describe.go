@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/link/wire"
@@ -18,6 +19,7 @@ type report struct {
 	Problems    []string          `json:"problems,omitempty"`
 	Events      []string          `json:"events,omitempty"`
 	Groups      *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
+	LateWrites  bool              `json:"late_writes,omitempty"`
 	unreachable error             // errors of the brokers that did not respond
 }
 
@@ -30,6 +32,10 @@ type partitionReport struct {
 	Missing   string            `json:"missing,omitempty"` // see describeMissing
 	// Unconfirmed is set if the source has not responded to a fetch since the last request.Confirm.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// Idle is how long the source's high watermark has been unchanged. Unless Grew is set, the leader has seen no change,
+	// so it may be longer.
+	Idle time.Duration `json:"idle,omitempty"`
+	Grew bool          `json:"grew,omitempty"`
 }
 
 type openTransaction struct {
@@ -53,6 +59,7 @@ func (r *report) lag() (lag wire.LinkLag) {
 	for i := range r.Partitions {
 		lag.Add(&r.Partitions[i].LinkPartition)
 	}
+	lag.LateWrites = r.LateWrites
 	return lag
 }
 
@@ -112,6 +119,7 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 // appends in progress, so that the end offsets are final.
 func (r *runningLink) localReport(l *controller.Link) report {
 	out, endsOf := report{Problems: r.problems.all()}, partition.Mirror.Ends
+	out.LateWrites = len(out.Problems) > 0 && r.lateWrites.Load() // a broker that no longer watches has no problems
 	if l.State == controller.LinkHolding {
 		endsOf = partition.Mirror.FinalEnds
 	}
@@ -147,6 +155,10 @@ func (c *copier) addProgress(led partition.Mirror, p *partitionReport) {
 	if at := m.completeTime(); !at.IsZero() {
 		p.SecondsBehind = float64(c.now().Sub(at).Milliseconds()+1) / 1000
 	}
+	if !m.idleSince.IsZero() {
+		p.Idle = c.now().Sub(m.idleSince)
+	}
+	p.Grew = m.grew
 	p.Missing = m.missing
 	p.Unconfirmed = m.fetcher == nil || m.fetcher.confirmedSeq != c.confirmSeq
 	if m.err == nil {
@@ -177,6 +189,7 @@ func (s *source) gather(ctx context.Context) *report {
 		defer mu.Unlock()
 		all.Partitions, all.unreachable = append(all.Partitions, r.Partitions...), errors.Join(all.unreachable, err)
 		all.Problems, all.Events = append(all.Problems, r.Problems...), append(all.Events, r.Events...)
+		all.LateWrites = all.LateWrites || r.LateWrites
 	})
 	reports := all.byPartition()
 	all.Partitions = nil
@@ -224,22 +237,15 @@ func (s *source) status(ctx context.Context, l *controller.Link, everyPartition 
 		Name: l.Name, State: string(l.State), Mode: modeOf(l), Epoch: l.Epoch, Peer: l.Peer, Settings: s.LinkSettings, LinkLag: all.lag(),
 		Details: []wire.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.unreachable)...)), Events: sorted(all.Events),
 	}
+	if l.Standby && l.State == controller.LinkFollowing {
+		out.Switch = s.remaining(ctx, l, all)
+	}
 	for _, p := range all.Partitions {
 		if everyPartition || p.State != wire.LinkCopying && len(out.Details) < maxLines {
 			out.Details = append(out.Details, p.LinkPartition)
 		}
 	}
 	return out
-}
-
-func modeOf(l *controller.Link) string {
-	switch {
-	case l.Paired:
-		return "paired"
-	case l.Standby:
-		return "standby"
-	}
-	return "readable"
 }
 
 // Figures reports the metrics of each link, by calling emit with the lag of the partitions that this node leads, the

@@ -9,7 +9,7 @@
 // # Terms
 //
 //   - The source is the other cluster. A mirror is a read-only local copy of one of its topics or partitions.
-//   - A standby is a cluster that mirrors the whole source, and redirects its clients there.
+//   - A standby is a cluster that has only mirrors, and redirects its clients to the source (mode.go).
 //   - Paired clusters both store the link, so that its direction can be reversed. They also mirror the internal topics
 //     of the coordinators.
 //   - A switchover (`link switch`) moves the writes to this cluster without losing records. To the clients of paired
@@ -26,7 +26,9 @@
 // the source (compare.go, verify.go) and for missed tombstones (gaps.go), and saves records before it truncates them
 // (lost.go). The active broker with the lowest ID also synchronizes topics, configs, ACLs, quotas and committed offsets
 // (sync.go). Two brokers may briefly do so at once, and the controller rejects the stale changes. switch.go, promote.go
-// and peer.go implement switchover, failover and the return of the old primary.
+// and peer.go implement switchover, failover and the return of the old primary. An unpaired source cannot be fenced, so
+// its switchover looks for clients and other differences first (switch_checks.go), and for late writes afterwards
+// (late.go).
 //
 // Package node runs the Service, and package broker passes requests to it. Read service.go first, then requests.go.
 //

@@ -29,7 +29,7 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 		if err := m.compareOverlap(resp.FetchResponseTopicPartition); err != nil || m.overlap.pending {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			m.sourceEnd = kafkaproto.Offset(resp.HighWatermark)
+			m.setSourceEnd(resp.HighWatermark, f.now())
 			return err
 		}
 	}
@@ -39,7 +39,7 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 	if err := f.admitGaps(m, resp.RecordBatches, sentAt); err != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		m.sourceEnd = kafkaproto.Offset(resp.HighWatermark)
+		m.setSourceEnd(resp.HighWatermark, f.now())
 		return err
 	}
 	last, err := m.Append(resp.RecordBatches, m.from)
@@ -52,7 +52,8 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	m.completeAt = m.completeTime()
-	m.err, m.failures, m.sourceEnd = nil, 0, kafkaproto.Offset(resp.HighWatermark)
+	m.err, m.failures = nil, 0
+	m.setSourceEnd(resp.HighWatermark, f.now())
 	if m.caughtUp = m.from >= m.sourceEnd; m.caughtUp {
 		m.completeAt = sentAt
 	} else if last != nil {

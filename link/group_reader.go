@@ -68,23 +68,25 @@ func (gr groupReader) readOffsets(ctx context.Context, names []string) (map[stri
 		}
 		for _, g := range resp.Groups {
 			if g.ErrorCode != kafkaproto.ErrGroupIDNotFound.Num {
-				errs = append(errs, gr.sourceError(g.ErrorCode, "Describe", "--group "+g.Group))
-				offsets[g.Group] = gr.offsetsOf(g.Topics)
+				offsets[g.Group], err = gr.offsetsOf(g.Topics)
+				errs = append(errs, wrapError("group "+g.Group, err), gr.sourceError(g.ErrorCode, "Describe", "--group "+g.Group))
 			}
 		}
 	}
 	return offsets, errors.Join(errs...)
 }
 
-func (gr groupReader) offsetsOf(topics []kmsg.OffsetFetchResponseGroupTopic) (offsets []offset) {
+func (gr groupReader) offsetsOf(topics []kmsg.OffsetFetchResponseGroupTopic) (offsets []offset, err error) {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 && p.Offset >= 0 {
 				offsets = append(offsets, offset{topicPartition: topicPartition{gr.Rename + t.Topic, p.Partition}, Offset: p.Offset, Epoch: p.LeaderEpoch, Metadata: textOf(p.Metadata)})
+			} else if gr.topics.selects(t.Topic) {
+				err = errors.Join(err, gr.sourceError(p.ErrorCode, "Describe", "--topic "+t.Topic))
 			}
 		}
 	}
-	return offsets
+	return offsets, err
 }
 
 // readShareOffsets is readOffsets for share groups.
@@ -150,7 +152,7 @@ func (gr groupReader) readGroupConfigs(ctx context.Context) (groupConfigs, error
 					set[c.Name] = *c.Value
 				}
 			}
-			if !gr.copiesEverything() { // the name may belong to an unrelated local topic
+			if !gr.sharesNames() { // the name may belong to an unrelated local topic
 				delete(set, deadLetterTopicKey)
 			}
 			configs[r.ResourceName] = set

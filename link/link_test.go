@@ -119,3 +119,13 @@ func TestUserImportRequiresPermissionForEveryUser(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestTopicsWithoutIDsAreRejected(t *testing.T) {
+	partitions := make([]kmsg.MetadataResponseTopicPartition, 1)
+	topics := []kmsg.MetadataResponseTopic{{Topic: new("a"), Partitions: partitions, AuthorizedOperations: -1}, {Topic: new("b"), Partitions: partitions}}
+	var p plan
+	wanted := (&source{}).selectTopics(controller.NewImage(), topics, &peerState{}, &p)
+	if len(wanted) > 0 || !slices.Equal(p.rejected, []error{errNoTopicIDs}) {
+		t.Errorf("selected %v, rejected %v", wanted, p.rejected)
+	}
+}

@@ -57,6 +57,10 @@ func (r remote) saveLostFrom(ctx context.Context, from kafkaproto.Offset) (recor
 	case ends.Next-from > math.MaxInt32:
 		return 0, stoppedError{fmt.Errorf("the source lacks offsets %d to %d, too many for %s: save them, then %s", from, ends.Next-1, m.Topic+lostSuffix, copyAgain(m.Topic))}
 	}
+	topic, ok := r.copier.Quorum.Image().TopicByID(m.P.ID().Topic)
+	if !ok {
+		return 0, kafkaproto.ErrUnknownTopicID
+	}
 	t := lostRewriter{topic: m.sourceID, from: from}
 	for at := from; at != kafkaproto.NoOffset; {
 		var batches []byte
@@ -69,7 +73,7 @@ func (r remote) saveLostFrom(ctx context.Context, from kafkaproto.Offset) (recor
 			batches, err = t.rewrite(batches)
 		}
 		if err == nil && len(batches) > 0 {
-			err = r.copier.sendLost(ctx, m, batches)
+			err = r.copier.sendLost(ctx, m.topicPartition, len(topic.Partitions), int16(len(topic.Partitions[0].Replicas)), batches)
 		}
 		if err != nil {
 			return 0, fmt.Errorf("saving offsets %d to %d, which the source lacks, in %s: %w", from, ends.Next-1, m.Topic+lostSuffix, err)
@@ -133,39 +137,36 @@ func (t *lostRewriter) appendBatch(out []byte, b kafkaproto.Batch) ([]byte, erro
 	return to.AppendBatch(out)
 }
 
-func (c *copier) sendLost(ctx context.Context, m *mirror, batches []byte) error {
-	t, err := c.lostTopic(ctx, m)
+// sendLost saves batches of a partition in TOPIC.lost, which gets the given numbers of partitions and replicas.
+func (s *source) sendLost(ctx context.Context, at topicPartition, partitions int, replicas int16, batches []byte) error {
+	t, err := s.lostTopic(ctx, at, partitions, replicas)
 	if err == nil {
-		_, err = callNode[any](ctx, c.source, t.Partitions[m.Partition].Leader, opSaveLost, request{Lost: &lostBatches{topicPartition{t.Name, m.Partition}, batches}})
+		_, err = callNode[any](ctx, s, t.Partitions[at.Partition].Leader, opSaveLost, request{Lost: &lostBatches{topicPartition{t.Name, at.Partition}, batches}})
 	}
 	return err
 }
 
 // lostTopic returns TOPIC.lost. It creates the topic, or adds partitions to it, if necessary.
-func (c *copier) lostTopic(ctx context.Context, m *mirror) (*controller.Topic, error) {
-	image := c.Quorum.Image()
-	mirrored, ok := image.TopicByID(m.P.ID().Topic)
-	if !ok {
-		return nil, kafkaproto.ErrUnknownTopicID
-	}
+func (s *source) lostTopic(ctx context.Context, at topicPartition, partitions int, replicas int16) (*controller.Topic, error) {
+	image := s.Quorum.Image()
 	want := controller.MirrorTopic{
-		Name: m.Topic + lostSuffix, Origin: controller.Origin{Lost: true}, Epochs: make([]int32, len(mirrored.Partitions)), Replicas: int16(len(mirrored.Partitions[0].Replicas)),
+		Name: at.Topic + lostSuffix, Origin: controller.Origin{Lost: true}, Epochs: make([]int32, partitions), Replicas: replicas,
 		Configs: configChanges(nil, map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "message.timestamp.type": "CreateTime"}),
 	}
 	switch t, exists := image.Topic(want.Name); {
 	case !exists:
-		c.Env.Rand.Read(want.ID[1:])
+		s.Env.Rand.Read(want.ID[1:])
 	case !t.KeepsLost():
 		return nil, stoppedError{errors.New("another topic has that name")}
-	case int(m.Partition) < len(t.Partitions):
+	case int(at.Partition) < len(t.Partitions):
 		return t, nil
 	default:
 		want.ID = t.ID
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	err := c.mirrorTopics(ctx, []controller.MirrorTopic{want})
-	if t, ok := c.Quorum.Image().Topic(want.Name); ok && t.KeepsLost() && int(m.Partition) < len(t.Partitions) {
+	err := s.mirrorTopics(ctx, []controller.MirrorTopic{want})
+	if t, ok := s.Quorum.Image().Topic(want.Name); ok && t.KeepsLost() && int(at.Partition) < len(t.Partitions) {
 		return t, nil // another partition's leader may have created it
 	}
 	return nil, errors.Join(errors.New("cannot create the topic"), err)

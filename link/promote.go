@@ -13,8 +13,14 @@ import (
 // findFollowing is find for switchovers and promotions, which require a following link.
 func (s *Service) findFollowing(ctx context.Context, name string) (*controller.Link, *runningLink, error) {
 	l, r, err := s.find(ctx, name)
-	if err == nil && l.State != controller.LinkFollowing {
-		err = fmt.Errorf("link %s is %s here: run the command on the link's destination cluster", name, l.State)
+	switch {
+	case err != nil || l.State == controller.LinkFollowing:
+	case l.State != controller.LinkLeading:
+		err = fmt.Errorf("link %s is %s here: a switch or promotion is in progress, which `link describe` shows", name, l.State)
+	case l.Paired:
+		err = fmt.Errorf("link %s is leading here, so this cluster already accepts the writes: to move them to cluster %s, run the command there", name, l.Peer)
+	default:
+		err = fmt.Errorf("link %s is leading here: its switch or promotion is complete. Run `link delete` when you retire the source", name)
 	}
 	return l, r, err
 }
@@ -73,7 +79,7 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	lags, groupNotes := run.gatherGroupLags(ctx, all)
 	resp := commandResponse(r, append(notes, groupNotes...)...)
 	resp.Groups = lags
-	return resp, run.promoteMirrors(ctx, r.DryRun)
+	return resp, run.promoteMirrors(ctx, r.DryRun, nil)
 }
 
 // abortedNotes lists the transactions that a promotion aborts. Partitions are copied independently, so another
@@ -87,14 +93,18 @@ func (r *report) abortedNotes() (notes []string) {
 	return notes
 }
 
-// promoteMirrors turns the mirrors into writable topics, regardless of the source's state.
-func (s *source) promoteMirrors(ctx context.Context, dryRun bool) error {
+// promoteMirrors turns the mirrors into writable topics, regardless of the source's state. A switchover passes the
+// report of the drained mirrors, and a promotion nil.
+func (s *source) promoteMirrors(ctx context.Context, dryRun bool, drained *report) error {
 	l, _, err := s.findFollowing(ctx, s.opened.Name)
 	if err != nil {
 		return err
 	}
 	c := stateChange(l, controller.LinkPromoting, l.Epoch+1)
 	c.ValidateOnly = dryRun
+	if drained != nil {
+		s.recordSwitch(&c.Link, drained)
+	}
 	if err := s.alter(ctx, c); err != nil || dryRun {
 		return err
 	}
@@ -149,21 +159,28 @@ func (s *Service) limitOffsets(ctx context.Context, r *request) (any, error) {
 	for _, end := range r.Ends {
 		ends[end.topicPartition] = end
 	}
-	shards, err := await[[]any](ctx, func(done func(any, error)) {
-		s.Groups.Each(groups.Overview{}, func(values []any, err error) { done(values, err) })
-	})
+	local, err := s.localGroups(ctx)
 	if l := s.Quorum.Image().Link(r.Name); l == nil || l.State != controller.LinkPromoting {
 		return nil, nil // another broker has finished the promotion, and clients may have committed since
 	}
-	for _, shard := range shards {
-		overview, _ := shard.([]groups.GroupOverview)
-		for _, g := range overview {
-			err = errors.Join(err, s.writeOffsets(ctx, g.Group, aheadOf(ends, g), func(chunk []groups.CommitOffset) any {
-				return groups.LimitOffsets{Group: g.Group, Ends: chunk}
-			}))
-		}
+	for _, g := range local {
+		err = errors.Join(err, s.writeOffsets(ctx, g.Group, aheadOf(ends, g), func(chunk []groups.CommitOffset) any {
+			return groups.LimitOffsets{Group: g.Group, Ends: chunk}
+		}))
 	}
 	return nil, err
+}
+
+// localGroups returns the groups that this node coordinates. After an error the result is partial.
+func (s *Service) localGroups(ctx context.Context) (local []groups.GroupOverview, err error) {
+	shards, err := await[[]any](ctx, func(done func(any, error)) {
+		s.Groups.Each(groups.Overview{}, func(values []any, err error) { done(values, err) })
+	})
+	for _, shard := range shards {
+		overview, _ := shard.([]groups.GroupOverview)
+		local = append(local, overview...)
+	}
+	return local, err
 }
 
 // aheadOf returns the log end offsets that a group's committed offsets exceed.

@@ -30,9 +30,8 @@ func (s *source) registryNotes() []string {
 	return []string{"the built-in schema registry here is read-only: once no registry writes at the source, run `streambus schema adopt`"}
 }
 
-// checkRegistryBeforeSwitch fails while a schema registry may write at the source. With force it returns a warning
-// among the notes instead.
-func (s *source) checkRegistryBeforeSwitch(ctx context.Context, force bool) (notes []string, err error) {
+// checkRegistry fails while a schema registry may write at the source.
+func (s *source) checkRegistry(ctx context.Context) (err error) {
 	if s.mirrorsSchemas() {
 		err = errors.Join(s.checkRegistryOwner(ctx), s.checkRegistryGroups(ctx))
 	} else if s.opened.Standby && s.copies("groups") { // an external registry's topic can have any name
@@ -42,13 +41,9 @@ func (s *source) checkRegistryBeforeSwitch(ctx context.Context, force bool) (not
 		err = errors.Join(err, s.checkRegistryListeners(ctx))
 	}
 	if err == nil {
-		return s.registryNotes(), nil
+		return nil
 	}
-	risk := "two schema registries could assign the same ids: " + summary(lines(err))
-	if !force {
-		return nil, errors.New(risk + "; --force switches anyway")
-	}
-	return append(s.registryNotes(), "warning: "+risk), nil
+	return errors.New("two schema registries could assign the same ids: " + summary(lines(err)))
 }
 
 func (s *source) checkRegistryOwner(ctx context.Context) error {

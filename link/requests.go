@@ -33,6 +33,8 @@ type request struct {
 	Lost    *lostBatches        `json:"lost,omitempty"`
 	Confirm bool                `json:"confirm,omitempty"` // for opReport: see fetcher.recompare
 	Groups  bool                `json:"groups,omitempty"`  // for opReport: selects the groupReport for Ends
+
+	mayAlterUser func(name string) error // see broker.Links
 }
 
 // topicPartition identifies a partition by its topic name in this cluster.
@@ -72,6 +74,7 @@ const (
 	opShares   = "commit-shares"
 	opLimit    = "limit"
 	opSaveLost = "keep"
+	opPrune    = "prune"
 )
 
 // operation is a request type: the ACL operation on the cluster that it requires, and its handler.
@@ -84,6 +87,8 @@ func operations() map[string]operation {
 	const describe, alter, node = kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction
 	return map[string]operation{
 		"create":   {alter, (*Service).create},
+		"alter":    {alter, (*Service).edit},
+		"save":     {alter, (*Service).save},
 		"describe": {describe, (*Service).describe},
 		"switch":   {alter, (*Service).switchover},
 		"promote":  {alter, (*Service).promote},
@@ -98,6 +103,7 @@ func operations() map[string]operation {
 		opCommit:   {node, (*Service).commitOffsets},
 		opShares:   {node, (*Service).commitShareOffsets},
 		opLimit:    {node, (*Service).limitOffsets},
+		opPrune:    {node, (*Service).pruneOffsets},
 		opSaveLost: {node, (*Service).saveLost},
 	}
 }
@@ -126,7 +132,7 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 	if err := authorize(op.acl, what); err != nil {
 		return nil, err
 	}
-	var r request
+	r := request{mayAlterUser: mayAlterUser}
 	if json.Unmarshal(body, &r) != nil {
 		return nil, errMalformed
 	}

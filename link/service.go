@@ -63,7 +63,8 @@ type runningLink struct {
 	copier        *copier
 	problems      problems
 	offsetsCopied copyTimes
-	stop          func() // stops the goroutines and waits for them
+	lateWrites    atomic.Bool // the last result of watchSource
+	stop          func()      // stops the goroutines and waits for them
 }
 
 // New returns a Service, which is inactive until Run is called.
@@ -128,6 +129,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	all.Go(func() { r.runPeriodically(ctx, "state", stateInterval, r.syncState) })
 	all.Go(func() { r.runPeriodically(ctx, "metadata", metadataInterval, r.syncMetadata) })
 	all.Go(func() { r.runPeriodically(ctx, "authorization", metadataInterval, r.checkAuthorizer) })
+	all.Go(func() { r.runPeriodically(ctx, "late_writes", metadataInterval, r.watchSource) })
 	all.Go(func() {
 		r.runPeriodically(ctx, "groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
 	})

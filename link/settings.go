@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -16,6 +17,7 @@ import (
 type settings struct {
 	wire.LinkSettings
 	topics, groups filter
+	standby        bool   // controller.Link.Standby
 	user           string // the link's user at the source, for error messages
 }
 
@@ -66,10 +68,14 @@ func newSettings(given wire.LinkSettings) (settings, error) {
 
 func (s *settings) copies(part string) bool { return !slices.Contains(s.Skip, part) }
 
-// copiesEverything reports whether all topics and groups are selected, without renaming.
-func (s *settings) copiesEverything() bool {
-	return s.topics == filter{} && s.groups == filter{} && s.Rename == ""
+// isPartial reports whether a link filters or renames what it copies.
+func isPartial(s *wire.LinkSettings) bool {
+	return cmp.Or(s.Topics, s.ExcludeTopics, s.Groups, s.ExcludeGroups, s.Rename) != ""
 }
+
+// sharesNames reports whether the names of topics and groups mean the same in both clusters. That holds for a standby
+// with filters too, because it has no topics of its own.
+func (s *settings) sharesNames() bool { return s.standby || !isPartial(&s.LinkSettings) }
 
 // sourceName returns the name of a mirror topic at the source.
 func (s *settings) sourceName(mirror string) string { return strings.TrimPrefix(mirror, s.Rename) }

@@ -35,6 +35,8 @@ func (s *Service) openSource(l *controller.Link) *source {
 	return src
 }
 
+var errNoCredentials = errors.New("the link has no credentials, as after a restore from a backup without a key: set them with `link alter --from-profile`")
+
 func (s *source) open() (err error) {
 	if err := json.Unmarshal([]byte(s.opened.Settings), &s.LinkSettings); err != nil {
 		return err
@@ -42,9 +44,10 @@ func (s *source) open() (err error) {
 	if s.settings, err = newSettings(s.LinkSettings); err != nil {
 		return err
 	}
+	s.standby = s.opened.Standby
 	var access wire.LinkAccess
 	if json.Unmarshal([]byte(s.opened.Secret.Reveal()), &access) != nil {
-		return errors.New("the link has no credentials, as after a restore from a backup without a key: set them with `link create --replace`")
+		return errNoCredentials
 	}
 	opts, err := access.Options()
 	if err != nil {
@@ -63,7 +66,8 @@ func (s *source) close() {
 }
 
 func (s *source) isFor(l *controller.Link) bool {
-	return l.Settings == s.opened.Settings && l.Secret.Equal(s.opened.Secret) && l.Peer == s.opened.Peer && l.Paired == s.opened.Paired
+	return withoutProgress(l.Settings) == withoutProgress(s.opened.Settings) && l.Secret.Equal(s.opened.Secret) && l.Peer == s.opened.Peer &&
+		modeOf(l) == modeOf(&s.opened)
 }
 
 // Request implements kmsg.Requestor for any broker of the source.

@@ -35,7 +35,6 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/link/wire"
-	"github.com/streambus/streambus/security"
 )
 
 const (
@@ -126,24 +125,6 @@ func (s *source) checkReady(ctx context.Context, l *controller.Link, maxLag int6
 		return fmt.Errorf("the copy is %d records and %.1f s behind, and --max-lag is %d", lag.RecordsBehind, lag.SecondsBehind, maxLag)
 	}
 	return err
-}
-
-// checkUsers returns an error if a SCRAM user of the source could not authenticate with this cluster. No Kafka request
-// returns credentials, so a link cannot copy them.
-func (s *source) checkUsers(ctx context.Context) error {
-	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, s)
-	if err != nil {
-		return err
-	}
-	errs := []error{s.sourceError(resp.ErrorCode, "Describe", "--cluster")}
-	for _, user := range resp.Results {
-		for _, c := range user.CredentialInfos {
-			if m := security.ScramMechanism(c.Mechanism); s.Quorum.Image().ScramCredential(user.User, m) == nil {
-				errs = append(errs, fmt.Errorf("user %s has no %v credentials in this cluster: create them with `streambus user add`", user.User, m))
-			}
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // holdResponse is the response to opHold.

@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -59,8 +60,37 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 			delete(all[mirror], topicconfig.OwnerKey)
 		}
 		topicconfig.DropUnusable(all[mirror], mirror, s.Quorum.Image().Features()[controller.StreambusVersion], s.Config.String(registryListenerKey) != "")
+		p.addOverrides(r.ResourceName, r.Configs, all[mirror])
 	}
 	return all, nil
+}
+
+// addOverrides records the overrides of a source's topic, and those that its mirror does not get.
+func (p *plan) addOverrides(topic string, source []kmsg.DescribeConfigsResponseResourceConfig, copied map[string]string) {
+	if p.overrides == nil {
+		p.overrides = map[string]map[string]string{}
+		p.omitted = map[string][]string{}
+	}
+	p.overrides[topic] = map[string]string{}
+	for _, c := range source {
+		if c.Source != kmsg.ConfigSourceDynamicTopicConfig {
+			continue
+		}
+		p.overrides[topic][c.Name] = textOf(c.Value)
+		if _, ok := copied[c.Name]; !ok && c.Name != topicconfig.OwnerKey {
+			p.omitted[c.Name] = append(p.omitted[c.Name], topic)
+		}
+	}
+}
+
+func (p *plan) noteOmitted(f *findings) {
+	for _, name := range slices.Sorted(maps.Keys(p.omitted)) {
+		reason := "this cluster does not support it, or its value"
+		if isClusterLocalConfig(name) {
+			reason = "it is specific to a cluster, so set it here if you need it"
+		}
+		f.note("the config %s of %s is not copied: %s", name, listOf(p.omitted[name]), reason)
+	}
 }
 
 // copiedConfigs selects the source's topic configs to copy: the topic's overrides, and the contentConfigs that differ

@@ -23,6 +23,7 @@ type offsetSync struct {
 	*source
 	committed map[groupPartition]offset
 	since     time.Time
+	readAt    uint64     // see commitOrder
 	copied    *copyTimes // may be nil
 	final     bool       // set in a switchover, where an offset that cannot be copied is an error
 }
@@ -50,6 +51,7 @@ func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 		o.committed, o.since = map[groupPartition]offset{}, o.now()
 	}
 	began := o.now()
+	o.readAt = o.Quorum.Image().LastIndex()
 	consumers, shares, readErr := o.groupReader().readGroups(ctx)
 	listed := slices.Collect(maps.Keys(consumers))
 	incomplete := map[string]bool{}
@@ -154,7 +156,7 @@ func (o *offsetSync) commit(ctx context.Context, image *controller.Image, op str
 func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, op string, node int32, offsets map[string][]offset) error {
 	r := request{Offsets: offsets}
 	if !o.final {
-		r.Order = &commitOrder{Node: o.NodeID, Sequence: o.commits.sent.Add(1)}
+		r.Order = &commitOrder{Node: o.NodeID, Sequence: o.commits.sent.Add(1), ReadAt: o.readAt}
 	}
 	rejected, err := callNode[map[string]string](ctx, o.source, node, op, r)
 	if err != nil {
@@ -223,22 +225,27 @@ const maxOffsetsPerCommit = 200
 // writeOffsets submits offsets to the group's coordinator on this node, in chunks. input builds the coordinator's input
 // for a chunk.
 func (s *Service) writeOffsets(ctx context.Context, group string, rows []groups.CommitOffset, input func([]groups.CommitOffset) any) error {
-	n, ok := s.Groups.Partitions()
-	if !ok {
-		return kafkaproto.ErrCoordinatorNotAvailable
-	}
 	for chunk := range slices.Chunk(rows, maxOffsetsPerCommit) {
-		results, err := await[[]groups.OffsetCommitResult](ctx, func(done func(any, error)) {
-			s.Groups.Submit(kafkaproto.CoordinatorPartition(group, n), input(chunk), done)
-		})
-		for _, a := range results {
-			err = errors.Join(err, a.Err)
-		}
-		if err != nil {
+		if err := s.submitToGroup(ctx, group, input(chunk)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// submitToGroup submits an input to the group's coordinator on this node. The error includes those of single offsets.
+func (s *Service) submitToGroup(ctx context.Context, group string, input any) error {
+	n, ok := s.Groups.Partitions()
+	if !ok {
+		return kafkaproto.ErrCoordinatorNotAvailable
+	}
+	results, err := await[[]groups.OffsetCommitResult](ctx, func(done func(any, error)) {
+		s.Groups.Submit(kafkaproto.CoordinatorPartition(group, n), input, done)
+	})
+	for _, a := range results {
+		err = errors.Join(err, a.Err)
+	}
+	return err
 }
 
 // inParallel calls do for each element, with at most limit concurrent calls, and waits for all of them.

@@ -74,13 +74,13 @@ func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) 
 	return acls, s.sourceError(resp.ErrorCode, "Describe", "--cluster")
 }
 
-// localACLs translates an ACL of the source into ACLs for this cluster. A link that copies only part of the source must
+// localACLs translates an ACL of the source into ACLs for this cluster. A readable link with a filter or a prefix must
 // not grant access to anything else. A wildcard or prefixed topic ACL therefore becomes one literal ACL for each
 // matching mirror, and such a group ACL is omitted unless it is a DENY.
 func (s *settings) localACLs(a security.ACL, mirrors []*controller.Topic) (local []security.ACL) {
 	prefixed := a.Pattern == kmsg.ACLResourcePatternTypePrefixed
 	switch {
-	case s.copiesEverything():
+	case s.sharesNames():
 		return []security.ACL{a}
 	case a.Resource == kmsg.ACLResourceTypeGroup && s.copies("groups"):
 		if many := prefixed || a.MatchesAllNames(); many && a.Permission == kmsg.ACLPermissionTypeDeny || !many && s.groups.selects(a.Name) {

@@ -21,6 +21,11 @@ type plan struct {
 	configs  []controller.ChangeConfig
 	obsolete []controller.DeleteTopic
 	rejected []error
+
+	// These only describe the source.
+	fromKafka bool
+	overrides map[string]map[string]string // by topic
+	omitted   map[string][]string          // the topics that set each config that is not copied
 }
 
 // maxTopicsPerRequest is the max number of topics in one request to the source, or in one controller command.
@@ -39,7 +44,7 @@ func (s *source) planTopics(ctx context.Context) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	image, p := s.Quorum.Image(), &plan{}
+	image, p := s.Quorum.Image(), &plan{fromKafka: other.Cluster == ""}
 	wanted := s.selectTopics(image, m.Topics, other, p)
 	for chunk := range slices.Chunk(wanted, maxTopicsPerRequest) {
 		configs, err := s.readConfigs(ctx, chunk, p)
@@ -76,8 +81,13 @@ func (s *source) selectTopics(image *controller.Image, topics []kmsg.MetadataRes
 	for i := range topics {
 		t, name := &topics[i], textOf(topics[i].Topic)
 		begun := copies[t.TopicID] != nil && copies[t.TopicID].MirroredBy() == s.opened.Name
-		if !begun && !s.topics.selects(name) || len(t.Partitions) == 0 || slices.Contains(other.Lost, name) ||
-			!s.opened.Paired && (t.IsInternal || kafkaproto.InternalTopic(s.Rename+name)) {
+		if !begun && !s.topics.selects(name) || s.neverCopies(t, other) {
+			continue
+		}
+		if t.TopicID == [16]byte{} {
+			if !slices.Contains(p.rejected, errNoTopicIDs) {
+				p.rejected = append(p.rejected, errNoTopicIDs)
+			}
 			continue
 		}
 		m := s.mirrorOf(t, brokers)
@@ -92,6 +102,15 @@ func (s *source) selectTopics(image *controller.Image, topics []kmsg.MetadataRes
 	}
 	p.selected = len(wanted)
 	return wanted
+}
+
+var errNoTopicIDs = errors.New("the source's topics have no ids: set inter.broker.protocol.version to 2.8 or later on all its brokers, and restart them. " +
+	"Kafka cannot be downgraded below that version afterwards")
+
+// neverCopies reports whether a topic is left out regardless of the filters.
+func (s *source) neverCopies(t *kmsg.MetadataResponseTopic, other *peerState) bool {
+	name := textOf(t.Topic)
+	return len(t.Partitions) == 0 || slices.Contains(other.Lost, name) || !s.opened.Paired && (t.IsInternal || kafkaproto.InternalTopic(s.Rename+name))
 }
 
 func (s *source) mirrorOf(t *kmsg.MetadataResponseTopic, brokers int) controller.MirrorTopic {

@@ -101,10 +101,15 @@ func (healthService) ListLinks(ctx context.Context, _ *v1.ListLinksRequest) (*v1
 	}
 	resp := &v1.ListLinksResponse{}
 	for _, l := range described.Links {
-		resp.Links = append(resp.Links, &v1.Link{
+		link := &v1.Link{
 			Name: l.Name, State: l.State, Mode: l.Mode, Source: l.Settings.From, Partitions: int32(l.Partitions), StalledPartitions: int32(l.Stalled),
 			LagRecords: l.RecordsBehind, LagSeconds: l.SecondsBehind, Problems: l.Problems,
-		})
+		}
+		if l.Switch != nil {
+			link.BeforeSwitch = l.Switch.Remaining
+			link.SwitchNotes = l.Switch.Notes
+		}
+		resp.Links = append(resp.Links, link)
 	}
 	return resp, nil
 }

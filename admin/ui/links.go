@@ -27,6 +27,7 @@ func clusterLinks(v *visit) error {
 	t := &table{Class: "dense", Head: head("Name", "Status", "State", "Mode", "Source", "Partitions#", "Stalled#", "Lag#", "Time lag#")}
 	v.add("").Table = t
 	problems := &table{Head: head("Link", "Problem")}
+	remaining := &table{Head: head("Link", "Status", "Detail")}
 	for _, l := range found.Links {
 		status := badge(good, "Healthy")
 		switch {
@@ -40,9 +41,21 @@ func clusterLinks(v *visit) error {
 		for _, problem := range l.Problems {
 			problems.addRow(text(l.Name), text(problem))
 		}
+		for _, step := range l.BeforeSwitch {
+			remaining.addRow(text(l.Name), badge(warn, "To do"), text(step))
+		}
+		if l.State == "following" && l.Mode != "readable" && len(l.BeforeSwitch) == 0 {
+			remaining.addRow(text(l.Name), badge(good, "Ready"), text("Nothing remains"))
+		}
+		for _, note := range l.SwitchNotes {
+			remaining.addRow(text(l.Name), text("Note"), text(note))
+		}
 	}
 	if len(problems.Rows) > 0 {
 		v.add("Problems").Table = problems
+	}
+	if len(remaining.Rows) > 0 {
+		v.add("Before a switch").Table = remaining
 	}
 	return nil
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/clientconfig"
@@ -23,7 +25,7 @@ quotas. The copies are mirrors: they are read-only until a switch or a promotion
   streambus link describe old
   streambus link switch old`,
 	}
-	c.AddCommand(newLinkCreate(a), newLinkDescribe(a), newLinkSwitch(a), newLinkPromote(a), newLinkDelete(a), newLinkUsers(a))
+	c.AddCommand(newLinkCreate(a), newLinkAlter(a), newLinkDescribe(a), newLinkSwitch(a), newLinkPromote(a), newLinkSave(a), newLinkDelete(a), newLinkUsers(a))
 	group(c)
 	return c
 }
@@ -42,10 +44,25 @@ func (a *app) askLink(c *cobra.Command, r *cli.LinkRequest, complete func() erro
 		}
 		answer, err := cli.AskLink(ctx, a.target(), *r)
 		if err != nil {
-			return nil, err
+			return nil, a.listObjections(err)
 		}
 		return answer, nil
 	})
+}
+
+// objectionNumber precedes each of several objections in a broker's error.
+var objectionNumber = regexp.MustCompile(`; \(\d+\) `)
+
+// listObjections prints each objection of an error on its own line, and returns the remainder.
+func (a *app) listObjections(err error) error {
+	parts := objectionNumber.Split(err.Error(), -1)
+	if len(parts) == 1 {
+		return err
+	}
+	for _, objection := range parts[1:] {
+		a.say(objection)
+	}
+	return errors.New(parts[0])
 }
 
 // changeLink is askLink for a command that changes something.
@@ -91,28 +108,23 @@ func newLinkCreate(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Start replicating another cluster",
-		Long: `By default, this cluster becomes a standby, which redirects clients to the source. With a filter, --rename or --readable,
-it serves the mirrors read-only instead.
+		Long: `With --mode standby, this cluster redirects its clients to the source until a switch. With --mode readable, it serves the mirrors
+read-only. The default is standby, or readable if there is a filter or --rename. --dry-run lists all objections and differences.
 
 --back pairs two StreamBus clusters, so that "link switch" can move running clients in either direction.
 The brokers store the link's credentials and never return them.`,
-		Example: `  streambus link create old --from kafka-1:9092
+		Example: `  streambus link create old --from kafka-1:9092 --mode standby --exclude-topics heartbeats
   streambus link create eu --from-profile eu --topics 'orders.*' --rename eu. --bandwidth 50000000
   streambus link create regions --from east-1:9092 --back west-1:9092 -b west-1:9092`,
 	}
 	r := &cli.LinkRequest{}
 	source, back := a.linkAccess(c, "from", "of the source"), a.linkAccess(c, "back", "by which the source reaches this cluster")
 	f, s := c.Flags(), &r.Settings
-	f.StringVar(&s.Topics, "topics", "", "only topics whose whole names match this regular expression")
-	f.StringVar(&s.ExcludeTopics, "exclude-topics", "", "exclude topics whose whole names match this regular expression")
-	f.StringVar(&s.Groups, "groups", "", "only groups whose whole names match this regular expression")
-	f.StringVar(&s.ExcludeGroups, "exclude-groups", "", "exclude groups whose whole names match this regular expression")
+	f.AddFlagSet(linkSettingFlags(s))
+	f.StringVar(&r.Mode, "mode", "", linkModeUsage)
 	f.StringVar(&s.Rename, "rename", "", "prefix for the names of the mirror topics")
-	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(cli.LinkParts, ", "))
-	f.Int64Var(&s.Bandwidth, "bandwidth", 0, "bytes per second that each broker may fetch; 0: no limit")
-	f.Int16Var(&s.Replicas, "replicas", 0, "replication factor of new mirrors; 0: the source's, capped at the broker count")
-	f.BoolVar(&s.Readable, "readable", false, "serve consumers here instead of redirecting clients to the source")
-	f.BoolVar(&r.Force, "replace", false, "replace the settings and credentials of an existing link, keeping its mirrors")
+	f.BoolVar(&s.Readable, "readable", false, "the same as --mode readable")
+	f.BoolVar(&r.Force, "replace", false, "replace all settings and credentials of an existing link, keeping its mode and mirrors; see also link alter")
 	return a.changeLink(c, r, func() (err error) {
 		if r.Source, err = source(); err != nil {
 			return err
@@ -120,7 +132,58 @@ The brokers store the link's credentials and never return them.`,
 		if r.Source == nil {
 			return usage(c, errors.New("name the source with --from or --from-profile"))
 		}
+		s.Readable = s.Readable || r.Mode == "readable" // brokers of release 0.6.0 ignore the mode
 		r.Back, err = back()
+		return err
+	})
+}
+
+const linkModeUsage = "standby: redirect clients to the source; readable: serve consumers here"
+
+// linkSettingFlags returns the flags of the settings that can be altered.
+func linkSettingFlags(s *cli.LinkSettings) *pflag.FlagSet {
+	f := pflag.NewFlagSet("settings", pflag.ContinueOnError)
+	f.StringVar(&s.Topics, "topics", "", "only topics whose whole names match this regular expression")
+	f.StringVar(&s.ExcludeTopics, "exclude-topics", "", "exclude topics whose whole names match this regular expression")
+	f.StringVar(&s.Groups, "groups", "", "only groups whose whole names match this regular expression")
+	f.StringVar(&s.ExcludeGroups, "exclude-groups", "", "exclude groups whose whole names match this regular expression")
+	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(cli.LinkParts, ", "))
+	f.Int64Var(&s.Bandwidth, "bandwidth", 0, "bytes per second that each broker may fetch; 0: no limit")
+	f.Int16Var(&s.Replicas, "replicas", 0, "replication factor of new mirrors; 0: the source's, capped at the broker count")
+	return f
+}
+
+func newLinkAlter(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "alter NAME",
+		Short: "Change single settings of a link",
+		Long:  `Changes only what the flags name. --from or --from-profile replaces the source's addresses, TLS and SASL settings together.`,
+		Example: `  streambus link alter old --exclude-topics heartbeats --delete-mirrors
+  streambus link alter old --unset bandwidth`,
+	}
+	r := &cli.LinkRequest{}
+	source := a.linkAccess(c, "from", "of the source")
+	back := a.linkAccess(c, "back", "by which the source reaches this cluster")
+	settings := linkSettingFlags(&r.Settings)
+	c.Flags().AddFlagSet(settings)
+	c.Flags().StringVar(&r.Mode, "mode", "", linkModeUsage)
+	c.Flags().StringSliceVar(&r.Changed, "unset", nil, "settings to reset to their defaults, such as exclude-topics")
+	c.Flags().BoolVar(&r.DeleteMirrors, "delete-mirrors", false, "delete the mirrors of excluded topics, with their records")
+	return a.changeLink(c, r, func() (err error) {
+		for _, name := range r.Changed {
+			if settings.Lookup(name) == nil || settings.Changed(name) {
+				return usage(c, fmt.Errorf("--unset: %q is not a setting, or is also given a value", name))
+			}
+		}
+		settings.VisitAll(func(f *pflag.Flag) {
+			if f.Changed {
+				r.Changed = append(r.Changed, f.Name)
+			}
+		})
+		r.Source, err = source()
+		if err == nil {
+			r.Back, err = back()
+		}
 		return err
 	})
 }
@@ -128,7 +191,7 @@ The brokers store the link's credentials and never return them.`,
 func newLinkDescribe(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "describe [NAME]",
-		Short: "Show the lag and errors of links",
+		Short: "Show the lag and errors of links, and what remains before a switch",
 		Example: `  streambus link describe
   streambus link describe old --partitions -o json`,
 		Args: takes(0, 1),
@@ -144,14 +207,20 @@ func newLinkSwitch(a *app) *cobra.Command {
 		Short: "Move the writes to this cluster without losing a record",
 		Long: `Makes this cluster the active one. A paired source (link create --back) pauses client requests until all records are copied,
 then becomes the standby. To switch back, run the same command on the other cluster.
-With an unpaired source, such as Apache Kafka, stop its producers, consumers and schema registry first.`,
+With an unpaired source, such as Apache Kafka, stop its producers, consumers and schema registry first. The switch is rejected
+while it finds clients there, or users that differ. Afterwards the link reports late writes to the source: see "link save".`,
 		Example: `  streambus link switch regions -b west-1:9092`,
 	}
 	r := &cli.LinkRequest{}
 	c.Flags().Int64Var(&r.MaxLag, "max-lag", 100_000, "reject the switch if the lag exceeds this many records")
-	c.Flags().BoolVar(&r.Force, "force", false, "switch a one-way link even if a schema registry can still write at the source")
+	c.Flags().BoolVar(&r.Force, "force", false, "switch a one-way link although the source has consumers, a schema registry or different users")
+	idle := c.Flags().Duration("idle", 10*time.Second, "how long an unpaired source must have received no records; at least 1s")
 	hold := c.Flags().Duration("hold", 5*time.Second, "give up if the last records are not copied in this time; at most 20s")
 	return a.changeLink(c, r, func() error {
+		if *idle < time.Second {
+			return usage(c, errors.New("--idle must be at least 1s"))
+		}
+		r.IdleMillis = idle.Milliseconds()
 		r.HoldMillis = hold.Milliseconds()
 		return nil
 	})
@@ -174,15 +243,28 @@ The command lists how far each group's offsets trail; --dry-run shows that befor
 	return a.changeLink(c, r, nil)
 }
 
+func newLinkSave(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "save NAME",
+		Short: "Save the records that the source received after a switch",
+		Long: `Copies the committed records that overlooked producers wrote to the source into TOPIC.lost in this cluster, each once.
+TOPIC itself is not changed.`,
+		Example: `  streambus link save old
+  streambus consume orders.lost --offset earliest --until-end`,
+	}
+	return a.changeLink(c, &cli.LinkRequest{}, nil)
+}
+
 func newLinkDelete(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a link and its credentials",
 		Long: `After a switch or a promotion, the topics are kept. Deleting a link that is still mirroring requires --delete-mirrors.
-The other cluster is not changed.`,
+Records that the source received after a switch must be saved first, with "link save". The other cluster is not changed.`,
 		Example: `  streambus link delete old`,
 	}
 	r := &cli.LinkRequest{}
 	c.Flags().BoolVar(&r.Force, "delete-mirrors", false, "delete the mirrors too, with their records")
+	c.Flags().BoolVar(&r.IgnoreLateWrites, "force", false, "delete the link although the source has late writes that are not saved")
 	return a.changeLink(c, r, nil)
 }

@@ -1,32 +1,46 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/takeover"
+	"github.com/streambus/streambus/takeover/disk"
 )
 
 func newLinkUsers(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "users PATH",
 		Short: "Import SCRAM credentials from Apache Kafka",
-		Long: `No Kafka API returns SCRAM credentials, so a link can't copy them. This command reads them from a Kafka metadata snapshot.
-PATH is the newest .checkpoint file in a Kafka node's __cluster_metadata-0 directory. The file is not modified.`,
-		Example:           `  streambus link users 00000000000000007228-0000000001.checkpoint`,
+		Long: `No Kafka API returns SCRAM credentials, so a link can't copy them. This command reads them from PATH, without changing it:
+
+  KRaft      the __cluster_metadata-0 directory of a running Kafka node, or a fresh copy of it
+  ZooKeeper  a file with the output of: kafka-configs --zookeeper HOST --describe --entity-type users
+
+Run it after "link create", and again within the hour before the switch. It then also replaces and removes the credentials that it has
+imported. A .checkpoint file without the log beside it is accepted, but may be out of date.`,
+		Example:           `  streambus link users /var/lib/kafka/data/__cluster_metadata-0`,
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 	}
 	r := &cli.LinkRequest{}
-	c.Flags().BoolVar(&r.Force, "replace", false, "overwrite existing credentials")
+	c.Flags().BoolVar(&r.Force, "replace", false, "also overwrite credentials that were set in this cluster")
 	return a.changeLink(c, r, func() error {
-		m, err := readKafkaMetadata(r.Name)
+		users, asOf, err := readKafkaUsers(r.Name)
 		if err != nil {
 			return fmt.Errorf("%s: %w", r.Name, err)
 		}
-		for u, keys := range m.Users() {
+		r.UsersAsOf = asOf
+		for u, keys := range users {
 			r.Users = append(r.Users, cli.LinkUser{
 				Name: u.Name, Mechanism: int8(u.Mechanism), Iterations: keys.Iterations,
 				Salt: keys.Salt, StoredKey: []byte(keys.StoredKey.Reveal()), ServerKey: []byte(keys.ServerKey.Reveal()),
@@ -36,10 +50,59 @@ PATH is the newest .checkpoint file in a Kafka node's __cluster_metadata-0 direc
 	})
 }
 
-func readKafkaMetadata(path string) (*takeover.Metadata, error) {
+// readKafkaUsers returns the credentials at a path, and the time at which they were current (see cli.LinkRequest.UsersAsOf).
+func readKafkaUsers(path string) (users map[controller.ScramUser]security.ScramCredential, asOf int64, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	dir := path
+	if _, _, isSnapshot := takeover.ParseSnapshotName(info.Name()); isSnapshot {
+		dir = filepath.Dir(path)
+	}
+	asOf, err = lastLogWrite(dir)
+	if err == nil {
+		m, err := disk.ReadMetadata(env.NewOSFS(), dir)
+		if err != nil {
+			return nil, 0, err
+		}
+		return m.Users(), asOf, nil
+	}
+	if info.IsDir() {
+		return nil, 0, err
+	}
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return takeover.ReadMetadataSnapshot(data)
+	if bytes.HasPrefix(data, make([]byte, 8)) { // the first offset of a snapshot
+		m, err := takeover.ReadMetadataSnapshot(data)
+		if err != nil {
+			return nil, 0, err
+		}
+		return m.Users(), 0, nil
+	}
+	text, err := textfile.Decode(data)
+	if err == nil {
+		users, err = takeover.ReadDescribedUsers(string(text))
+	}
+	return users, info.ModTime().UnixMilli(), err
+}
+
+// lastLogWrite returns the modification time of a metadata log in Unix milliseconds. By default, a running Kafka appends to it twice a second.
+func lastLogWrite(dir string) (last int64, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return 0, err
+	}
+	for _, entry := range entries {
+		info, err := entry.Info()
+		if _, _, ok := takeover.ParseFileName(entry.Name()); ok && err == nil && filepath.Ext(entry.Name()) == ".log" {
+			last = max(last, info.ModTime().UnixMilli())
+		}
+	}
+	if last == 0 {
+		return 0, errors.New("the directory has no log segment: name Kafka's __cluster_metadata-0")
+	}
+	return last, nil
 }

@@ -145,10 +145,11 @@ var LinkRules = []Rule[string]{
 			"that no longer copies offsets can rewind them for up to 10 minutes.",
 	},
 	{[]string{"limit"}, "Applies only while the link is promoting, and only lowers offsets to log ends."},
+	{[]string{"prune"}, "Applies only while the link is following, and reads the source's current offsets."},
 	{[]string{"keep"}, "Skips the batches that the partition already has."},
 	{[]string{"release", "hand-over"}, "Needs the link's version of the hold."},
 	{[]string{"hold"}, "Needs a leading link. A copy pauses writes until its hold expires."},
 	{[]string{"pair"}, "Needs the same peer cluster, and checks that cluster's current state."},
 	{[]string{"describe", "peer", "report"}, readOnly},
-	{[]string{"create", "switch", "promote", "delete", "users"}, fromClient},
+	{[]string{"create", "alter", "switch", "promote", "save", "delete", "users"}, fromClient},
 }

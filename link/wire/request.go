@@ -9,8 +9,16 @@ type LinkRequest struct {
 	Name   string `json:"name,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 	// Force overrides a safety check. create and users replace existing entries, promote proceeds although the source
-	// is reachable, switch proceeds although a schema registry writes at the source, and delete removes the mirrors.
+	// is reachable, switch proceeds although the source has clients or other users, and delete removes the mirrors.
 	Force bool `json:"force,omitempty"`
+
+	// Mode is standby, readable or paired. If it is empty, an existing link keeps its mode, and a new one is a standby
+	// unless it has a filter or a prefix.
+	Mode string `json:"mode,omitempty"`
+	// Changed lists the Settings that alter applies, by the names of their flags, such as exclude-topics.
+	Changed          []string `json:"changed,omitempty"`
+	DeleteMirrors    bool     `json:"delete_mirrors,omitempty"`     // for alter: delete the mirrors of excluded topics
+	IgnoreLateWrites bool     `json:"ignore_late_writes,omitempty"` // for delete
 
 	Settings LinkSettings `json:"settings,omitzero"`
 	Source   *LinkAccess  `json:"source,omitempty"`
@@ -19,8 +27,11 @@ type LinkRequest struct {
 	Partitions bool  `json:"partitions,omitempty"` // for describe: list every partition
 	MaxLag     int64 `json:"max_lag,omitempty"`    // for switch: max lag in records
 	HoldMillis int64 `json:"hold_ms,omitempty"`    // for switch: max time that clients wait
+	IdleMillis int64 `json:"idle_ms,omitempty"`    // for switch: min time without writes at an unpaired source; at least a second
 
 	Users []LinkUser `json:"users,omitempty"`
+	// UsersAsOf is when Users were the source's current credentials, in Unix milliseconds, or 0 if that is unknown.
+	UsersAsOf int64 `json:"users_as_of,omitempty"`
 }
 
 // LinkUser is a user's stored SCRAM credential (RFC 5802).

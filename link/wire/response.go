@@ -33,6 +33,14 @@ type LinkStatus struct {
 	Details  []LinkPartition `json:"details"`
 	Problems []string        `json:"problems"` // errors in copying anything other than records
 	Events   []string        `json:"events"`   // recent truncations, since their leaders' nodes started
+	// Switch is set while a standby is following.
+	Switch *LinkSwitchStatus `json:"switch,omitempty"`
+}
+
+// LinkSwitchStatus describes whether a standby is ready for a switch.
+type LinkSwitchStatus struct {
+	Remaining []string `json:"remaining"`       // what to do first
+	Notes     []string `json:"notes,omitempty"` // what a switch does not copy or cannot check
 }
 
 // LinkLag is the total lag of a set of partitions.
@@ -41,7 +49,8 @@ type LinkLag struct {
 	Stalled       int     `json:"stalled"` // partitions that are not being copied
 	Stopped       int     `json:"stopped"` // stalled partitions that need an operator
 	RecordsBehind int64   `json:"records_behind"`
-	SecondsBehind float64 `json:"seconds_behind"` // max over the partitions
+	SecondsBehind float64 `json:"seconds_behind"`        // max over the partitions
+	LateWrites    bool    `json:"late_writes,omitempty"` // the source has received records after the switch, which are not saved
 }
 
 // Add adds a partition to the totals.

@@ -9,11 +9,15 @@ import (
 // DescribeLink describes a request about a cluster link. body is a wire.LinkRequest, of which only fields without secrets are decoded.
 func DescribeLink(resource string, body []byte, code int16) *List {
 	var req struct {
-		DryRun bool `json:"dry_run"`
-		Force  bool
-		Source struct{ Bootstrap []string }
-		Back   struct{ Bootstrap []string }
-		Users  []struct {
+		DryRun           bool `json:"dry_run"`
+		Force            bool
+		Mode             string
+		Changed          []string
+		DeleteMirrors    bool `json:"delete_mirrors"`
+		IgnoreLateWrites bool `json:"ignore_late_writes"`
+		Source           struct{ Bootstrap []string }
+		Back             struct{ Bootstrap []string }
+		Users            []struct {
 			Name      string
 			Mechanism int8
 		}
@@ -27,7 +31,7 @@ func DescribeLink(resource string, body []byte, code int16) *List {
 	_ = json.Unmarshal(body, &req) // code reports a malformed request
 	l := newList()
 	l.DryRun = req.DryRun
-	l.add(resource, code, "force=%t", req.Force)
+	l.add(resource, code, "force=%t", req.Force || req.DeleteMirrors || req.IgnoreLateWrites)
 	for _, address := range req.Source.Bootstrap {
 		l.add(resource, code, "source %q", names(address))
 	}
@@ -35,6 +39,7 @@ func DescribeLink(resource string, body []byte, code int16) *List {
 	for _, item := range []struct{ name, value string }{
 		{"back", names(req.Back.Bootstrap...)}, {"topics", s.Topics}, {"exclude-topics", s.ExcludeTopics}, {"groups", s.Groups},
 		{"exclude-groups", s.ExcludeGroups}, {"rename", s.Rename}, {"skip", names(s.Skip...)},
+		{"mode", req.Mode}, {"changed", names(req.Changed...)},
 	} {
 		if item.value != "" {
 			l.add(resource, code, "%s %q", item.name, names(item.value))

@@ -1157,8 +1157,12 @@ type Link struct {
 	LagRecords        int64    `protobuf:"varint,7,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
 	LagSeconds        float64  `protobuf:"fixed64,8,opt,name=lag_seconds,json=lagSeconds,proto3" json:"lag_seconds,omitempty"`
 	Problems          []string `protobuf:"bytes,9,rep,name=problems,proto3" json:"problems,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// For a standby that is following: what to do before a switch.
+	BeforeSwitch []string `protobuf:"bytes,10,rep,name=before_switch,json=beforeSwitch,proto3" json:"before_switch,omitempty"`
+	// For a standby that is following: what a switch does not copy or cannot check.
+	SwitchNotes   []string `protobuf:"bytes,11,rep,name=switch_notes,json=switchNotes,proto3" json:"switch_notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Link) Reset() {
@@ -1250,6 +1254,20 @@ func (x *Link) GetLagSeconds() float64 {
 func (x *Link) GetProblems() []string {
 	if x != nil {
 		return x.Problems
+	}
+	return nil
+}
+
+func (x *Link) GetBeforeSwitch() []string {
+	if x != nil {
+		return x.BeforeSwitch
+	}
+	return nil
+}
+
+func (x *Link) GetSwitchNotes() []string {
+	if x != nil {
+		return x.SwitchNotes
 	}
 	return nil
 }
@@ -1367,7 +1385,7 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\bfindings\x18\x05 \x03(\v2\x1b.streambus.v1.HealthFindingR\bfindings\"\x12\n" +
 	"\x10ListLinksRequest\"=\n" +
 	"\x11ListLinksResponse\x12(\n" +
-	"\x05links\x18\x01 \x03(\v2\x12.streambus.v1.LinkR\x05links\"\x89\x02\n" +
+	"\x05links\x18\x01 \x03(\v2\x12.streambus.v1.LinkR\x05links\"\xd1\x02\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -1381,7 +1399,10 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"lagRecords\x12\x1f\n" +
 	"\vlag_seconds\x18\b \x01(\x01R\n" +
 	"lagSeconds\x12\x1a\n" +
-	"\bproblems\x18\t \x03(\tR\bproblems2\x91\x02\n" +
+	"\bproblems\x18\t \x03(\tR\bproblems\x12#\n" +
+	"\rbefore_switch\x18\n" +
+	" \x03(\tR\fbeforeSwitch\x12!\n" +
+	"\fswitch_notes\x18\v \x03(\tR\vswitchNotes2\x91\x02\n" +
 	"\rHealthService\x12Q\n" +
 	"\tGetHealth\x12\x1e.streambus.v1.GetHealthRequest\x1a\x1f.streambus.v1.GetHealthResponse\"\x03\x90\x02\x01\x12Z\n" +
 	"\fCheckRestart\x12!.streambus.v1.CheckRestartRequest\x1a\".streambus.v1.CheckRestartResponse\"\x03\x90\x02\x01\x12Q\n" +

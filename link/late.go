@@ -1,0 +1,306 @@
+package link
+
+// An unpaired source stays writable after a switchover, so an overlooked producer can still get acknowledgements there.
+// The link therefore records where each log ended, and watches the source until the link is deleted. Late writes are
+// the committed records that the source has and this cluster lacks:
+//
+//   - Records at or after the recorded end, which is 0 for a topic or partition that was created later.
+//   - Earlier records of a transaction that was open at the switchover, which aborted it here, and that the source has
+//     committed since.
+//
+// A log that has only grown by markers has none, so the logs must be read. `link save` copies late writes to TOPIC.lost
+// and then advances the recorded ends.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+)
+
+// switchRecord is stored in the metadata change that decides a switchover.
+type switchRecord struct {
+	Topics map[string][]boundary `json:"topics"` // by the source's topic ID, then by partition
+	// Unsaved names topics with late writes, so that they are remembered while the source is unreachable.
+	Unsaved string `json:"unsaved,omitempty"`
+}
+
+// boundary separates the records of a source partition that this cluster has from late writes.
+type boundary struct {
+	End  int64             `json:"end,omitempty"`
+	Open []openTransaction `json:"open,omitempty"`
+}
+
+// first returns the lowest offset that a late write can have.
+func (b boundary) first() int64 {
+	first := b.End
+	for _, open := range b.Open {
+		first = min(first, open.First)
+	}
+	return first
+}
+
+// precedes reports whether a batch is a late write, provided that it is committed.
+func (b boundary) precedes(batch kafkaproto.Batch) bool {
+	return int64(batch.BaseOffset()) >= b.End || slices.ContainsFunc(b.Open, func(open openTransaction) bool {
+		return open.Producer == int64(batch.ProducerID()) && open.First <= int64(batch.BaseOffset())
+	})
+}
+
+// advance returns the boundary after the late writes below an offset are saved.
+func (b boundary) advance(to int64) boundary {
+	next := boundary{End: max(b.End, to)}
+	if to < b.End {
+		for _, open := range b.Open {
+			next.Open = append(next.Open, openTransaction{open.Producer, max(open.First, to)})
+		}
+	}
+	return next
+}
+
+func (r *switchRecord) at(topic kafkaproto.TopicID, partition int32) *boundary {
+	id := topic.String()
+	for len(r.Topics[id]) <= int(partition) {
+		r.Topics[id] = append(r.Topics[id], boundary{})
+	}
+	return &r.Topics[id][partition]
+}
+
+func (r *switchRecord) advance(read *sourceTail) {
+	b := r.at(read.topic.TopicID, read.Partition)
+	*b = b.advance(read.next)
+}
+
+// recordSwitch adds the ends of the mirrors to the link that is about to be stored. all must have a report of each
+// partition. A record that is still copied after that report counts as a late write too, which is the safe error.
+func (s *source) recordSwitch(l *controller.Link, all *report) {
+	record := &switchRecord{Topics: map[string][]boundary{}}
+	image := s.Quorum.Image()
+	for _, p := range all.Partitions {
+		if t, ok := image.Topic(p.Topic); ok && t.MirroredBy() == l.Name {
+			*record.at(t.Origin.SourceID, p.Partition) = boundary{max(p.End, 0), p.Open}
+		}
+	}
+	next := storedOf(l)
+	next.Progress.Switch = record
+	l.Settings = next.encode()
+}
+
+// switchOf returns the record of a link's switchover, or nil if the link does not watch its source.
+func switchOf(l *controller.Link) *switchRecord {
+	if l.State != controller.LinkLeading {
+		return nil
+	}
+	return storedOf(l).Progress.Switch
+}
+
+// errSourceUnreachable is the normal end of a migration, so it does not prevent the deletion of the link.
+var errSourceUnreachable = errors.New("cannot check the source for late writes")
+
+// grownLogs returns the selected partitions of the source that extend beyond their boundaries. After an error the
+// result is partial.
+func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*sourceTail, err error) {
+	limited, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	m, err := s.metadata(limited, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errSourceUnreachable, err)
+	}
+	other, err := s.readPeerState(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	var partitions []topicPartition
+	tails := map[topicPartition]*sourceTail{}
+	for i := range m.Topics {
+		t := &m.Topics[i]
+		name := textOf(t.Topic)
+		if !s.topics.selects(name) || s.neverCopies(t, other) || slices.Contains(other.Via[name], s.Quorum.Image().ClusterID()) {
+			continue
+		}
+		for _, p := range t.Partitions {
+			if p.Partition < 0 || int(p.Partition) >= len(t.Partitions) {
+				return nil, fmt.Errorf("the source lists only some partitions of %s", name)
+			}
+			at := topicPartition{s.Rename + name, p.Partition}
+			partitions = append(partitions, at)
+			tails[at] = &sourceTail{topicPartition: at, topic: t, leader: p.Leader, boundary: *record.at(t.TopicID, p.Partition)}
+		}
+	}
+	ends, err := s.listOffsetsOf(ctx, partitions, partition.LatestTimestamp)
+	for _, end := range ends {
+		if tail := tails[end.topicPartition]; end.Offset > tail.boundary.End {
+			tail.end = end.Offset
+			grown = append(grown, tail)
+		}
+	}
+	return grown, err
+}
+
+// findLateWrites returns the list of topics with late writes, or "". If it cannot read the source and finds none, it
+// returns the last known list with the error. It advances the record past markers and aborted records, which would
+// count as late writes once the source has deleted them.
+func (s *source) findLateWrites(ctx context.Context, record *switchRecord) (topics string, err error) {
+	grown, err := s.grownLogs(ctx, record)
+	errFound := errors.New("found a late write")
+	var late []string
+	for _, tail := range grown {
+		if slices.Contains(late, tail.Topic) {
+			continue
+		}
+		readErr := s.readTail(ctx, tail, func([]byte) error { return errFound })
+		if errors.Is(readErr, errFound) || tail.expired > 0 || tail.blocked {
+			late = append(late, tail.Topic)
+		} else {
+			err = errors.Join(err, wrapError(tail.String(), readErr))
+			record.advance(tail)
+		}
+	}
+	if err != nil && len(late) == 0 {
+		return record.Unsaved, err
+	}
+	return listOf(late), err
+}
+
+func (s *source) lateWritesError(topics string) error {
+	if topics == "" {
+		return nil
+	}
+	return fmt.Errorf("the source has received late writes, which this cluster lacks, in %s: move their producers here, "+
+		"then run `streambus link save %s`", topics, s.opened.Name)
+}
+
+// watchSource is the periodic task that reports late writes, and the group members that have stayed at the source.
+func (r *runningLink) watchSource(ctx context.Context, l *controller.Link) error {
+	record := switchOf(l)
+	if record == nil {
+		return nil
+	}
+	topics, err := r.findLateWrites(ctx, record)
+	record.Unsaved = topics
+	next := storedOf(l)
+	next.Progress.Switch = record
+	c := controller.AlterLink{Link: *l}
+	c.Link.Settings = next.encode()
+	if c.Link.Settings != l.Settings {
+		// This fails if `link save` has changed the link meanwhile, which makes the result stale.
+		storeErr := r.alter(ctx, c)
+		if !errors.Is(storeErr, kafkaproto.ErrInvalidUpdateVersion) {
+			err = errors.Join(err, storeErr)
+		}
+	}
+	if errors.Is(err, errSourceUnreachable) {
+		err = fmt.Errorf("%w: if the source is retired, run `streambus link delete %s`", err, l.Name)
+	} else if r.copies("groups") {
+		err = errors.Join(err, r.checkMembers(ctx))
+	}
+	r.lateWrites.Store(topics != "")
+	return errors.Join(r.lateWritesError(topics), err)
+}
+
+// checkLateWrites returns the objections to deleting a link, which ends the watch.
+func (s *source) checkLateWrites(ctx context.Context, l *controller.Link) *findings {
+	f := &findings{}
+	record := switchOf(l)
+	if record == nil {
+		return f
+	}
+	ctx, cancel := context.WithTimeout(ctx, lateWritesTimeout)
+	defer cancel()
+	topics, err := s.findLateWrites(ctx, record)
+	f.object(s.lateWritesError(topics))
+	if errors.Is(err, errSourceUnreachable) && topics == "" {
+		f.note("warning: %v. There were none when it last responded", err)
+	} else {
+		f.object(err)
+	}
+	return f
+}
+
+// lateWritesTimeout limits how long a command reads the source, so that it responds within the command line's default
+// timeout.
+const lateWritesTimeout = 20 * time.Second
+
+// save serves `link save`. A repetition after a failure saves no record twice: it starts at the same boundary, and so
+// produces the same lostBatches.
+func (s *Service) save(ctx context.Context, r *request) (any, error) {
+	l, run, err := s.find(ctx, r.Name)
+	if err != nil {
+		return nil, err
+	}
+	record := switchOf(l)
+	if record == nil {
+		return nil, fmt.Errorf("link %s has no late writes to save: only an unpaired link watches for them, after `link switch`", l.Name)
+	}
+	deadline := s.now().Add(lateWritesTimeout)
+	grown, err := run.grownLogs(ctx, record)
+	var notes []string
+	for _, tail := range grown {
+		records, saveErr := run.saveTail(ctx, tail, deadline, r.DryRun)
+		if records > 0 {
+			notes = append(notes, fmt.Sprintf("%d records of %s are saved in %s", records, tail, tail.Topic+lostSuffix))
+		}
+		if tail.expired > 0 {
+			notes = slices.Insert(notes, 0, fmt.Sprintf("warning: the source has already deleted up to %d late records of %s", tail.expired, tail))
+		}
+		err = errors.Join(err, wrapError(tail.String(), saveErr))
+		if errors.Is(saveErr, errSaveAgain) {
+			break
+		}
+	}
+	if !r.DryRun {
+		err = errors.Join(err, run.updateProgress(ctx, func(next *progress) { next.Switch.markSaved(grown, err == nil) }))
+	}
+	if err != nil {
+		return nil, errors.New(summary(append(lines(err), firstLines(notes)...)))
+	}
+	return commandResponse(r, append(firstLines(notes), "the source has no unsaved late writes")...), nil
+}
+
+func (r *switchRecord) markSaved(tails []*sourceTail, complete bool) {
+	if r == nil { // the link was deleted and created again
+		return
+	}
+	for _, tail := range tails {
+		r.advance(tail)
+	}
+	if complete {
+		r.Unsaved = ""
+	}
+}
+
+var errSaveAgain = errors.New("more records remain: run `link save` again")
+
+// saveTail copies the late writes of a partition to TOPIC.lost, and returns their number. Afterwards tail.next is the
+// offset at which the next call must continue.
+func (s *source) saveTail(ctx context.Context, tail *sourceTail, deadline time.Time, dryRun bool) (records int, err error) {
+	shape := s.mirrorOf(tail.topic, len(slices.Collect(s.Quorum.Image().Brokers())))
+	rewriter := lostRewriter{topic: tail.topic.TopicID, from: kafkaproto.Offset(tail.boundary.first())}
+	err = s.readTail(ctx, tail, func(late []byte) error {
+		if s.now().After(deadline) {
+			return errSaveAgain
+		}
+		batches, err := rewriter.rewrite(late)
+		if err == nil && !dryRun {
+			err = s.retry(ctx, settleTimeout, func() error {
+				return s.sendLost(ctx, tail.topicPartition, len(shape.Epochs), shape.Replicas, batches)
+			})
+		}
+		if err == nil {
+			records = rewriter.records
+		}
+		return err
+	})
+	switch {
+	case tail.blocked:
+		err = errors.New("a transaction is open at the source: run `link save` again when it has ended")
+	case err != nil && !errors.Is(err, errSaveAgain): // the last batches may or may not have been appended
+		tail.next = 0
+	}
+	return records, err
+}

@@ -1,0 +1,132 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+)
+
+// sourceTail is the part of a source's partition that may have late writes.
+type sourceTail struct {
+	topicPartition
+	topic    *kmsg.MetadataResponseTopic
+	leader   int32
+	boundary boundary
+	end      int64 // the source's high watermark
+
+	// readTail sets these.
+	next    int64 // all late writes below it were visited
+	expired int64 // the number of offsets that the source had already deleted
+	blocked bool  // an open transaction at next hides records that may be late writes
+}
+
+// readTail passes the late writes of a partition to visit, some batches at a time. It stops without an error before
+// t.end if a transaction is open there.
+func (s *source) readTail(ctx context.Context, t *sourceTail, visit func(batches []byte) error) error {
+	starts, err := s.listOffsetsOf(ctx, []topicPartition{t.topicPartition}, partition.EarliestTimestamp)
+	if err != nil {
+		return err
+	}
+	t.next = max(t.boundary.first(), starts[0].Offset)
+	t.expired = t.next - t.boundary.first()
+	for t.next < t.end {
+		p, err := s.fetchTail(ctx, t, t.next, true)
+		if err != nil {
+			return err
+		}
+		if t.next >= p.LastStableOffset {
+			t.blocked, err = s.hasMoreThanAborts(ctx, t, max(t.next, t.boundary.End))
+			return err
+		}
+		late, next := lateBatches(p, t.boundary)
+		if next <= t.next {
+			return fmt.Errorf("offset %d of the source is corrupt, or has a message format older than Kafka 0.11", t.next)
+		}
+		if len(late) > 0 {
+			if err := visit(late); err != nil {
+				return err
+			}
+		}
+		t.next = next
+	}
+	return nil
+}
+
+// hasMoreThanAborts reports whether the log has anything but abort markers from an offset on. The source writes those
+// one by one, as the transactions that were open at the switchover time out.
+func (s *source) hasMoreThanAborts(ctx context.Context, t *sourceTail, from int64) (bool, error) {
+	p, err := s.fetchTail(ctx, t, from, false)
+	if err != nil {
+		return false, err
+	}
+	for b, rest, err := kafkaproto.NextBatch(p.RecordBatches); err == nil && b.IsControl(); b, rest, err = kafkaproto.NextBatch(rest) {
+		if marker, _, err := b.ControlType(); err != nil || marker != kafkaproto.ControlAbort {
+			break
+		}
+		from = int64(b.NextOffset())
+	}
+	return from < t.end, nil
+}
+
+// fetchTail sends a Fetch request, and repeats it while the source throttles it or loads tiered records.
+func (s *source) fetchTail(ctx context.Context, t *sourceTail, from int64, committed bool) (got *kmsg.FetchResponseTopicPartition, err error) {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition = t.Partition
+	p.FetchOffset = from
+	p.PartitionMaxBytes = lostBytes
+	req := kmsg.NewPtrFetchRequest()
+	if committed {
+		req.IsolationLevel = 1
+	}
+	req.SessionEpoch = -1
+	req.UnknownTags = undelayed()
+	req.Topics = []kmsg.FetchRequestTopic{{TopicID: t.topic.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	err = s.retry(ctx, settleTimeout, func() error {
+		resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(t.leader))})
+		if err != nil {
+			return err
+		}
+		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return errors.New("the source's fetch response lacks the partition")
+		}
+		got = &resp.Topics[0].Partitions[0]
+		if got.ErrorCode == 0 && len(got.RecordBatches) == 0 && from < got.LastStableOffset {
+			return errLoading
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return got, s.sourceError(got.ErrorCode, "Read", "--topic "+s.sourceName(t.Topic))
+}
+
+// lateBatches returns the late writes in a read_committed response, and the offset after its last complete batch.
+func lateBatches(p *kmsg.FetchResponseTopicPartition, after boundary) (late []byte, next int64) {
+	pending := slices.SortedFunc(slices.Values(p.AbortedTransactions), func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+		return cmp.Compare(a.FirstOffset, b.FirstOffset)
+	})
+	aborted := map[kafkaproto.ProducerID]bool{}
+	for b, rest, err := kafkaproto.NextBatch(p.RecordBatches); err == nil; b, rest, err = kafkaproto.NextBatch(rest) {
+		next = int64(b.NextOffset())
+		for len(pending) > 0 && pending[0].FirstOffset < next {
+			aborted[kafkaproto.ProducerID(pending[0].ProducerID)] = true
+			pending = pending[1:]
+		}
+		switch {
+		case b.IsControl():
+			delete(aborted, b.ProducerID())
+		case b.IsTransactional() && aborted[b.ProducerID()]:
+		case b.NumRecords() > 0 && after.precedes(b):
+			late = append(late, b...)
+		}
+	}
+	return late, next
+}

@@ -1,0 +1,89 @@
+package link
+
+// The periodic sync only commits offsets. A group that was deleted at the source, for example to reset an application,
+// would therefore resume at its old offsets after a switchover.
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// pruneEverywhere deletes the offsets that the source no longer has. It does so only on a standby, because the mirrors
+// of a readable link may have local groups.
+func (s *source) pruneEverywhere(ctx context.Context) error {
+	if !s.prunesOffsets() {
+		return nil
+	}
+	for _, id := range unfencedBrokers(s.Quorum.Image()) {
+		if _, err := callNode[any](ctx, s, id, opPrune, request{}); err != nil {
+			return wrapError("deleting the offsets that the source has deleted", err)
+		}
+	}
+	return nil
+}
+
+func (s *source) prunesOffsets() bool { return s.standby && s.copiesOffsets() && s.hasMigrationLevel() }
+
+// pruneOffsets serves opPrune, for the groups that this node coordinates. It requests each group from the source by
+// name, so that a coordinator that is unavailable there causes an error, not an empty result.
+func (s *Service) pruneOffsets(ctx context.Context, r *request) (any, error) {
+	_, run, err := s.findFollowing(ctx, r.Name)
+	if err != nil || !run.prunesOffsets() {
+		return nil, err
+	}
+	local, err := s.localGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	local = slices.DeleteFunc(local, func(g groups.GroupOverview) bool { return !run.groups.selects(g.Group) })
+	var consumerNames, shareNames []string
+	for _, g := range local {
+		if g.Type == "share" {
+			shareNames = append(shareNames, g.Group)
+		} else {
+			consumerNames = append(consumerNames, g.Group)
+		}
+	}
+	consumers, err := run.groupReader().readOffsets(ctx, consumerNames)
+	shares, sharesErr := run.groupReader().readShareOffsets(ctx, shareNames)
+	if err != nil || sharesErr != nil {
+		return nil, errors.Join(err, sharesErr)
+	}
+	for _, g := range local {
+		var input any
+		if stale := run.staleOffsets(g, consumers[g.Group]); len(stale) > 0 {
+			input = groups.DeleteOffsets{Group: g.Group, Topics: stale}
+		} else if g.Type == "share" && len(shares[g.Group]) == 0 {
+			input = groups.DeleteGroup{Group: g.Group}
+		}
+		if input != nil && run.following() != nil {
+			s.Logger.Info("deleting offsets that the source has deleted", "link", r.Name, "group", g.Group)
+			err = errors.Join(err, wrapError("group "+g.Group, s.submitToGroup(ctx, g.Group, input)))
+		}
+	}
+	return nil, err
+}
+
+// staleOffsets returns the mirror partitions in which a group has an offset here, but not at the source.
+func (s *source) staleOffsets(g groups.GroupOverview, atSource []offset) (stale []groups.OffsetFetchTopic) {
+	has := map[topicPartition]bool{}
+	for _, at := range atSource {
+		has[at.topicPartition] = true
+	}
+	for _, t := range g.Topics {
+		var partitions []kafkaproto.PartitionID
+		for _, p := range t.Partitions {
+			if !has[topicPartition{t.Topic, int32(p.Partition)}] {
+				partitions = append(partitions, p.Partition)
+			}
+		}
+		if mirror, ok := s.Quorum.Image().Topic(t.Topic); ok && mirror.MirroredBy() == s.opened.Name && len(partitions) > 0 {
+			stale = append(stale, groups.OffsetFetchTopic{Topic: t.Topic, TopicID: mirror.ID, Partitions: partitions})
+		}
+	}
+	return stale
+}
