@@ -5,10 +5,10 @@ import (
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/netip"
-	"net/url"
 	"regexp"
 	"strconv"
 	"strings"
@@ -57,13 +57,22 @@ func (m *Metadata) AddDescribedConfigs(text string) error {
 		return damaged("the output of kafka-configs --describe is empty, or its last line is incomplete: save it again")
 	}
 	for _, user := range p.listed {
-		decoded := user
-		decoded.Name, _ = url.PathUnescape(user.Name) // brokers list users by their names in ZooKeeper
+		decoded := controller.ScramUser{Name: decodeZooKeeperName(user.Name), Mechanism: user.Mechanism}
 		if !p.hasKeys[user] && !p.hasKeys[decoded] {
 			return damaged("the %v keys of user %q are missing: add the output of kafka-configs --zookeeper HOST --describe --entity-type users", user.Mechanism, user.Name)
 		}
 	}
 	return nil
+}
+
+var percentEscape = regexp.MustCompile(`%[0-9A-F]{2}`)
+
+// decodeZooKeeperName reverses the encoding of user names in ZooKeeper's paths, in which brokers also list them.
+func decodeZooKeeperName(name string) string {
+	return percentEscape.ReplaceAllStringFunc(name, func(escape string) string {
+		b, _ := hex.DecodeString(escape[1:])
+		return string(b)
+	})
 }
 
 type configsParser struct {
