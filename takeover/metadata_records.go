@@ -54,7 +54,9 @@ func registerBroker(m *Metadata, r *reader) {
 			Name: r.CompactString(), Host: r.CompactString(), Port: int32(r.Uint16()), Protocol: securityProtocols[r.Int16()],
 		})
 	})
-	r.structs(func() { _, _, _ = r.CompactString(), r.Int16(), r.Int16() }) // the features that Kafka supports
+	r.structs(func() {
+		b.Features = append(b.Features, controller.FeatureRange{Name: r.CompactString(), Min: r.Int16(), Max: r.Int16()})
+	})
 	b.Rack, b.Fenced = r.CompactNullableString(), r.Bool()
 	b.ShuttingDown = r.version >= 1 && r.Bool()
 	r.tags(func(tag uint32) {

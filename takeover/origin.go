@@ -49,7 +49,8 @@ func WithOrigin(img *controller.Image) (*controller.Image, error) {
 func Origin(img *controller.Image) (*controller.Image, error) {
 	snapshot, ok := img.Config(controller.OriginConfig, "")[originKey]
 	if !ok {
-		return nil, errors.New("this cluster was not imported from a Kafka in KRaft mode")
+		return nil, errors.New("this cluster was not imported from a Kafka in KRaft mode: to return to one with ZooKeeper, " +
+			"stop StreamBus and start Kafka, which loses the new records")
 	}
 	return controller.ReadSnapshot(strings.NewReader(snapshot))
 }

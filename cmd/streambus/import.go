@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/takeover/disk"
 )
@@ -22,27 +24,56 @@ func newImport(a *app) *cobra.Command {
 ACLs and users. Segments are hard-linked, and Kafka's files are not modified.
 
 Stop all Kafka nodes, run this command on each as Kafka's user, then start "streambus serve" on all of them with the
-same configuration. Without a file, the configuration is read from the environment, as for serve.`,
+same configuration. Without a file, the configuration is read from the environment, as for serve.
+
+Rehearse with --dry-run, which works while Kafka runs. It lists all objections, and the differences from Kafka that this
+cluster would notice.`,
 		Example: `  streambus import server.properties --dry-run
   streambus import server.properties && streambus serve --config server.properties
-  streambus import server.properties --topics topics.txt   # Kafka with ZooKeeper`,
+  streambus import server.properties --topics topics.txt --acls acls.txt --configs configs.txt   # Kafka with ZooKeeper`,
 	}
 	var o disk.ImportOptions
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be imported, skipped or rejected")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be imported, skipped or rejected; Kafka may be running")
 	c.Flags().BoolVar(&o.Copy, "copy", false, "copy segments that cannot be hard-linked")
 	c.Flags().StringVar(&o.Topics, "topics", "", "for Kafka with ZooKeeper: a file with the output of kafka-topics --describe")
+	c.Flags().StringVar(&o.ACLs, "acls", "", "for Kafka with ZooKeeper: a file with the output of kafka-acls --list, or none")
+	c.Flags().StringVar(&o.Configs, "configs", "", "for Kafka with ZooKeeper: a file with the outputs of kafka-configs --describe (users, quotas, brokers), or none")
 	c.AddCommand(newImportBack(a), newImportFinish(a))
-	return a.onKafkaDirs(c, func(l *disk.Layout) (cli.Printable, error) {
-		bar, began := a.progress("steps", 0), time.Now()
-		defer bar.Done()
-		o.Progress = bar.Set
-		summary, err := l.Import(o)
-		return &imported{Summary: summary, DryRun: o.DryRun, took: time.Since(began)}, err
-	})
+	return a.onKafkaDirs(c, func(src sourceFlags) (cli.Printable, error) { return a.runImport(c, src, o) })
+}
+
+// runImport returns the report of a dry run even if there are objections.
+func (a *app) runImport(c *cobra.Command, src sourceFlags, o disk.ImportOptions) (cli.Printable, error) {
+	cfg, warnings, configErr := loadWithDefaults(c, src)
+	if cfg == nil || configErr != nil && !o.DryRun {
+		return nil, configErr
+	}
+	for _, w := range warnings {
+		if _, known := config.LookupDynamic(w.Key); !known {
+			o.UnknownProperties = append(o.UnknownProperties, w.Key)
+		}
+	}
+	o.CheckConfig = checkServeConfig
+	bar, began := a.progress("steps", 0), time.Now()
+	defer bar.Done()
+	o.Progress = bar.Set
+	summary, err := disk.LayoutOf(env.System(), cfg).Import(o)
+	err = errors.Join(configErr, err)
+	result := &imported{Summary: summary, DryRun: o.DryRun, took: time.Since(began)}
+	if err == nil {
+		return result, nil
+	}
+	if !o.DryRun {
+		return nil, err
+	}
+	for _, objection := range unjoin(err) {
+		result.Objections = append(result.Objections, objection.Error())
+	}
+	return result, err
 }
 
 // onKafkaDirs completes a command that takes the configuration of a node. A signal ends it at once, as it can be repeated.
-func (a *app) onKafkaDirs(c *cobra.Command, run func(*disk.Layout) (cli.Printable, error)) *cobra.Command {
+func (a *app) onKafkaDirs(c *cobra.Command, run func(sourceFlags) (cli.Printable, error)) *cobra.Command {
 	var src sourceFlags
 	src.add(c)
 	format := a.read(c)
@@ -55,23 +86,20 @@ func (a *app) onKafkaDirs(c *cobra.Command, run func(*disk.Layout) (cli.Printabl
 		if len(args) > 0 {
 			src.file = args[0]
 		}
-		cfg, _, err := src.load(c)
-		if err != nil {
+		result, err := run(src)
+		if result == nil {
 			return err
 		}
-		result, err := run(disk.LayoutOf(env.System(), cfg))
-		if err != nil {
-			return err
-		}
-		return cli.Print(a.out, f, result)
+		return errors.Join(cli.Print(a.out, f, result), err)
 	}
 	return c
 }
 
 type imported struct {
 	*disk.Summary
-	DryRun bool `json:"dryRun,omitempty"`
-	took   time.Duration
+	DryRun     bool     `json:"dryRun,omitempty"`
+	Objections []string `json:"objections,omitempty"`
+	took       time.Duration
 }
 
 // WriteTable prints what was left out or recovered, a summary, and what comes next.
@@ -79,16 +107,26 @@ func (r *imported) WriteTable(w io.Writer) error {
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, cli.EscapeControl(note))
 	}
+	if len(r.Differences) > 0 {
+		fmt.Fprintln(w, "Differences from Kafka:")
+	}
+	for _, difference := range r.Differences {
+		fmt.Fprintln(w, "  "+cli.EscapeControl(difference))
+	}
+	if len(r.Objections) > 0 {
+		_, err := fmt.Fprintf(w, "Nothing was changed. Objections to resolve before the import: %d\n", len(r.Objections))
+		return err
+	}
 	took := r.took.Round(10 * time.Millisecond)
 	verb, next := "is", fmt.Sprintf("Finished in %s. Import the other nodes, then start streambus serve on all of them", took)
 	if r.DryRun {
 		verb, next = "would be", fmt.Sprintf("Reading took %s, and nothing was changed", took)
 	}
 	_, err := fmt.Fprintf(w, "node %d of cluster %s %s imported into %s\n"+
-		"%d topics, %d ACLs, %d credentials; on this node %d partitions with %s in %d segments\n"+
+		"%d topics, %d ACLs, %d credentials, %d quotas; on this node %d partitions with %s in %d segments\n"+
 		"Kafka's files use disk space, regardless of retention, until you delete them, and give up the rollback, with: streambus import finish\n"+
 		"%s\n",
-		r.Node, cli.EscapeControl(r.Cluster), verb, strings.Join(r.Dirs, ", "), r.Topics, r.ACLs, r.Users, r.Partitions, cli.FormatBytes(r.Bytes), r.Segments, next)
+		r.Node, cli.EscapeControl(r.Cluster), verb, strings.Join(r.Dirs, ", "), r.Topics, r.ACLs, r.Users, r.Quotas, r.Partitions, cli.FormatBytes(r.Bytes), r.Segments, next)
 	return err
 }
 
@@ -139,7 +177,11 @@ command does it for a stopped node.`,
 	var o disk.FinishOptions
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be removed")
 	yes := c.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
-	return a.onKafkaDirs(c, func(l *disk.Layout) (cli.Printable, error) {
+	return a.onKafkaDirs(c, func(src sourceFlags) (cli.Printable, error) {
+		cfg, _, err := src.load(c)
+		if err != nil {
+			return nil, err
+		}
 		bar := a.progress("B", 0)
 		defer func() { bar.Done() }()
 		o.Progress = func(done, total int64) { bar.Set(done, total) }
@@ -150,8 +192,11 @@ command does it for a stopped node.`,
 			bar = a.progress("logs", 0)
 			return err
 		}
-		result, err := l.Finish(o)
-		return &finished{result, o.DryRun}, err
+		result, err := disk.LayoutOf(env.System(), cfg).Finish(o)
+		if err != nil {
+			return nil, err
+		}
+		return &finished{result, o.DryRun}, nil
 	})
 }
 

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
@@ -50,6 +52,10 @@ func (im *Imported) PlanBack(origin, now *controller.Image, logOf func(kafkaprot
 		}
 		b.dirs = append(b.dirs, dir)
 	}
+	err := im.checkKafkaCanRead(origin, now)
+	if err != nil {
+		return nil, err
+	}
 	for t := range origin.Topics() {
 		if _, exists := now.TopicByID(t.ID); !exists {
 			continue
@@ -69,6 +75,26 @@ func (im *Imported) PlanBack(origin, now *controller.Image, logOf func(kafkaprot
 		}
 	}
 	return b, b.measure()
+}
+
+// checkKafkaCanRead rejects a rollback after which Kafka's coordinators might not load their topics.
+func (im *Imported) checkKafkaCanRead(origin, now *controller.Image) error {
+	m, err := ReadMetadata(im.layout.env.FS, filepath.Join(im.layout.metadataDir, metadataLog))
+	if err == nil {
+		err = m.CheckRollback(im.layout.node)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // metadata.log.dir may have been set after the import
+		return err
+	}
+	var levels []string
+	for _, name := range takeover.RaisedFeatures(origin, now.Features()) {
+		levels = append(levels, fmt.Sprintf("%s=%d", name, origin.Features()[name]))
+	}
+	if len(levels) > 0 {
+		return fmt.Errorf("feature levels were raised after the import, so Kafka may be unable to read the new groups and transactions: "+
+			"if its release supports the current levels, run streambus feature downgrade %s, then repeat this command", strings.Join(levels, " "))
+	}
+	return nil
 }
 
 func (b *Back) measure() error {

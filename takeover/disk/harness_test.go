@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -74,7 +75,14 @@ func layoutWith(t *testing.T, files kafka.Files) (*Layout, *failingFS) {
 	check(t, files.Write(f))
 	e := env.System()
 	e.FS = f
-	return &Layout{env: e, node: 1, broker: true, dirs: []string{"/k/a", "/k/b"}, metadataDir: "/k/a", controller: true}, f
+	return &Layout{env: e, config: configWith(t), node: 1, broker: true, dirs: []string{"/k/a", "/k/b"}, metadataDir: "/k/a", controller: true}, f
+}
+
+func configWith(t *testing.T, settings ...string) *config.Config {
+	t.Helper()
+	c, _, err := config.Load(config.Sources{Set: settings})
+	check(t, err)
+	return c
 }
 
 // filesIn reads all below some directories, but for Kafka's locks.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/takeover"
 )
@@ -18,8 +18,13 @@ import (
 // ImportOptions say how to import.
 type ImportOptions struct {
 	DryRun bool
-	Copy   bool   // copy the segments instead of linking them
-	Topics string // a file with the output of kafka-topics --describe, for a Kafka with ZooKeeper
+	Copy   bool // copy the segments instead of linking them
+	// For a Kafka with ZooKeeper: files with the output of kafka-topics --describe, kafka-acls --list and kafka-configs --describe.
+	// The last two may be "none".
+	Topics, ACLs, Configs string
+	// For a dry run: the properties that the configuration has ignored, and an optional check whether a node would start.
+	UnknownProperties []string
+	CheckConfig       func(*config.Config) error
 	// Progress is told of steps, two for each segment, on any goroutine. It may be nil.
 	Progress func(done, total int64)
 }
@@ -32,10 +37,13 @@ type Summary struct {
 	Topics     int      `json:"topics"`
 	ACLs       int      `json:"acls"`
 	Users      int      `json:"credentials"`
+	Quotas     int      `json:"quotas"`
 	Partitions int      `json:"partitions"` // on this node
 	Segments   int      `json:"segments"`
 	Bytes      int64    `json:"bytes"`
 	Notes      []string `json:"notes"` // what was left out or recovered
+	// Differences are those from Kafka that this cluster would notice. Only a dry run has them.
+	Differences []string `json:"differences,omitempty"`
 }
 
 // importer is one import.
@@ -43,45 +51,86 @@ type importer struct {
 	*Layout
 	fs      env.FS
 	o       ImportOptions
-	kafka   []*kafkaDir // one for each of Layout.all
-	image   *controller.Image
+	kafka   []*kafkaDir       // one for each of Layout.all
+	image   *controller.Image // nil if the metadata is unreadable
 	logs    []*kafkaLog
 	state   state
 	summary Summary
 	steps   atomic.Int64
 	total   int64
+
+	running    bool // a dry run has found the directories in use
+	objections []error
 }
 
 // Import makes this node's data directories. It reads and checks everything before it writes anything, and the directories appear by a
-// rename. After an error or a kill it can be repeated.
+// rename. After an error or a kill it can be repeated. The error joins all objections.
 func (l *Layout) Import(o ImportOptions) (*Summary, error) {
 	im := &importer{Layout: l, fs: l.env.FS, o: o, summary: Summary{Node: l.node, Notes: []string{}}}
 	im.state = state{Version: stateVersion, ID: l.env.Rand.Uint64(), Clean: true}
-	err := im.run()
-	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w: run StreamBus as the user that Kafka ran as", err)
+	switch {
+	case !im.identifyDirs():
+	case o.DryRun:
+		im.dryRun()
+	default:
+		im.object(im.run())
 	}
-	return &im.summary, err
+	return &im.summary, errors.Join(im.objections...)
 }
 
 func (im *importer) run() error {
-	if err := im.identifyDirs(); err != nil {
-		return err
-	}
 	locks, err := lockAll(im.fs, im.all())
 	if err != nil {
 		return err
 	}
 	defer locks.release()
-	for _, step := range []func() error{im.readMetadata, im.checkEarlierImport, im.findLogs, im.choosePlaces, im.loadLogs, im.checkRoom} {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	if im.o.DryRun {
+	im.check()
+	if len(im.objections) > 0 {
 		return nil
 	}
 	return im.write()
+}
+
+// check reads everything. It continues after an objection, so that one run finds them all.
+func (im *importer) check() {
+	im.object(im.readMetadata())
+	if im.image != nil {
+		im.object(im.checkEarlierImport())
+	}
+	im.findLogs()
+	im.choosePlaces()
+	im.loadLogs()
+	im.checkRoom()
+}
+
+// object records a reason not to import, unless err is nil.
+func (im *importer) object(err error) {
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w: run StreamBus as the user that Kafka ran as", err)
+	}
+	if err != nil {
+		im.objections = append(im.objections, err)
+	}
+}
+
+// forEachLog calls do in parallel. It drops each log for which that fails, with an objection.
+func (im *importer) forEachLog(do func(*kafkaLog) error) {
+	errs := make([]error, len(im.logs))
+	_ = inParallel(len(im.logs), func(i int) error {
+		errs[i] = do(im.logs[i])
+		return nil
+	})
+	var kept []*kafkaLog
+	for i, err := range errs {
+		if err == nil {
+			kept = append(kept, im.logs[i])
+		} else if im.deletedMeanwhile(err) {
+			im.note("%s was not checked, because Kafka deleted files meanwhile", im.logs[i].name)
+		} else {
+			im.object(err)
+		}
+	}
+	im.logs = kept
 }
 
 func (im *importer) note(format string, args ...any) {
@@ -94,56 +143,80 @@ func (im *importer) stepDone() {
 	}
 }
 
-func (im *importer) identifyDirs() error {
+// identifyDirs reports whether all directories are this node's. Otherwise further checks would only repeat that.
+func (im *importer) identifyDirs() bool {
 	for _, path := range im.all() {
-		d, err := identify(im.fs, path, im.node)
-		if err != nil {
-			return err
-		}
-		if err := checkOwner(im.fs, path); err != nil && !im.o.Copy {
-			return fmt.Errorf("%w, or pass --copy", err)
-		}
-		for _, other := range im.kafka {
-			switch {
-			case other.cluster != d.cluster:
-				return fmt.Errorf("%s belongs to cluster %s, and %s to %s: correct log.dirs", path, d.cluster, other.path, other.cluster)
-			case other.path == path || d.id != "" && other.id == d.id:
-				return fmt.Errorf("%s and %s are the same directory, or one is a copy: correct log.dirs", other.path, path)
-			}
-		}
-		im.kafka = append(im.kafka, d)
+		im.object(im.identifyDir(path))
+	}
+	if len(im.kafka) < len(im.all()) {
+		return false
 	}
 	im.summary.Cluster, im.state.ZooKeeper = im.kafka[0].cluster, im.kafka[0].zooKeeper
+	return true
+}
+
+func (im *importer) identifyDir(path string) error {
+	d, err := identify(im.fs, path, im.node)
+	if err != nil {
+		return err
+	}
+	if err := checkOwner(im.fs, path); err != nil && !im.o.Copy {
+		return fmt.Errorf("%w, or pass --copy", err)
+	}
+	for _, other := range im.kafka {
+		switch {
+		case other.cluster != d.cluster:
+			return fmt.Errorf("%s belongs to cluster %s, and %s to %s: correct log.dirs", path, d.cluster, other.path, other.cluster)
+		case other.path == path || d.id != "" && other.id == d.id:
+			return fmt.Errorf("%s and %s are the same directory, or one is a copy: correct log.dirs", other.path, path)
+		}
+	}
+	im.kafka = append(im.kafka, d)
 	return nil
 }
 
 func (im *importer) readMetadata() error {
 	read := im.readKRaft
 	if im.state.ZooKeeper {
-		read = im.readDescribed
+		read = im.readToolOutputs
+		im.note("import back needs KRaft: to return to this Kafka, stop StreamBus and start Kafka, which loses the new records")
 	}
 	m, err := read()
-	if err != nil {
+	if m == nil {
 		return err
 	}
+	im.object(err)
 	image, leftOut, err := m.Image(im.summary.Cluster, uint32(im.state.ID))
+	if image == nil {
+		return err
+	}
+	im.object(err)
+	if !im.state.ZooKeeper {
+		image, err = takeover.WithOrigin(image)
+		if err != nil {
+			return err
+		}
+	}
+	image, skipped, err := im.WithInitialUsers(image)
 	if err != nil {
 		return err
 	}
+	im.image = image
 	s := &im.summary
-	s.Topics, s.ACLs, s.Users, s.Notes = image.NumTopics(), image.Rules().Len(), len(m.Users()), append(s.Notes, leftOut...)
-	if im.image = image; !im.state.ZooKeeper {
-		im.image, err = takeover.WithOrigin(image)
+	s.Topics, s.ACLs, s.Users = image.NumTopics(), image.Rules().Len(), countCredentials(image)
+	for _, limits := range image.Quotas().All() {
+		s.Quotas += len(limits)
 	}
-	return err
+	s.Notes = append(s.Notes, slices.Concat(leftOut, skipped)...)
+	return nil
 }
 
 func (im *importer) readKRaft() (*takeover.Metadata, error) {
 	dir := filepath.Join(im.metadataDir, metadataLog)
-	switch {
-	case im.o.Topics != "":
-		return nil, errors.New("this Kafka uses KRaft, not ZooKeeper: omit --topics")
-	case !exists(im.fs, dir):
+	if im.o.Topics+im.o.ACLs+im.o.Configs != "" {
+		im.object(errors.New("this Kafka uses KRaft, not ZooKeeper: omit --topics, --acls and --configs"))
+	}
+	if !exists(im.fs, dir) {
 		return nil, fmt.Errorf("%s is missing: set log.dirs and metadata.log.dir as Kafka had them", dir)
 	}
 	m, err := ReadMetadata(im.fs, dir)
@@ -151,36 +224,19 @@ func (im *importer) readKRaft() (*takeover.Metadata, error) {
 		return nil, err
 	}
 	if im.controller && max(im.voters, 1) < len(m.Voters) {
-		return nil, fmt.Errorf("any of Kafka's voters %v may have the newest metadata: list them all in controller.quorum.bootstrap.servers", m.Voters)
+		im.object(fmt.Errorf("any of Kafka's voters %v may have the newest metadata: list them all in controller.quorum.bootstrap.servers", m.Voters))
 	}
 	if b := m.Brokers()[im.node]; b != nil {
 		for _, id := range b.Directories {
 			if text := kafkaproto.TopicID(id).String(); !slices.ContainsFunc(im.kafka, func(d *kafkaDir) bool { return d.id == text }) {
-				return nil, fmt.Errorf("node %d had a directory with directory.id %s, which is missing: add it to log.dirs", im.node, text)
+				im.object(fmt.Errorf("node %d had a directory with directory.id %s, which is missing: add it to log.dirs", im.node, text))
 			}
 		}
 	}
+	if err := m.CheckRollback(im.node); err != nil {
+		im.note("%v", err)
+	}
 	im.state.Epoch, im.state.End, im.state.LastRun = int32(m.Epoch), int64(m.End), im.lastRun(m)
-	return m, nil
-}
-
-func (im *importer) readDescribed() (*takeover.Metadata, error) {
-	if im.o.Topics == "" {
-		return nil, fmt.Errorf("%s belongs to a Kafka with ZooKeeper: migrate it to KRaft with Kafka 3.9, or give --topics with the output of kafka-topics --describe", im.dirs[0])
-	}
-	text, err := textfile.Read(im.fs.ReadFile, im.o.Topics)
-	if err != nil {
-		return nil, err
-	}
-	m, err := takeover.ReadDescribedTopics(string(text))
-	if err != nil {
-		return nil, fmt.Errorf("%s is %w", im.o.Topics, err)
-	}
-	if len(m.Brokers()) > 1 && im.voters == 0 {
-		return nil, fmt.Errorf("%s lists %d brokers, but this node would bootstrap a single-node cluster: set controller.quorum.voters on all nodes", im.o.Topics, len(m.Brokers()))
-	}
-	im.state.LastRun = im.lastRunWithZooKeeper()
-	im.note("ACLs, users, quotas and dynamic configs of brokers stay in ZooKeeper: create them again")
 	return m, nil
 }
 
@@ -202,21 +258,18 @@ func (im *importer) checkEarlierImport() error {
 	return nil
 }
 
-func (im *importer) findLogs() error {
+func (im *importer) findLogs() {
 	found := map[takeover.LogName]*kafkaLog{}
 	for _, d := range im.kafka[:len(im.dirs)] {
 		notes, err := d.readCheckpoints(im.fs)
-		if err != nil {
-			return err
-		}
-		if im.summary.Notes = append(im.summary.Notes, notes...); !d.clean && im.broker {
+		im.object(err)
+		im.summary.Notes = append(im.summary.Notes, notes...)
+		if !d.clean && im.broker && !im.running {
 			im.state.Clean = false
 			im.note("%s was not shut down cleanly: its logs are read from their recovery points", d.path)
 		}
 		names, err := im.fs.List(d.path)
-		if err != nil {
-			return err
-		}
+		im.object(err)
 		for _, text := range names {
 			name, ok := takeover.ParseLogName(text)
 			if isUnservedLog(text) {
@@ -226,23 +279,26 @@ func (im *importer) findLogs() error {
 				continue
 			}
 			if other := found[name]; other != nil {
-				return fmt.Errorf("%s is in both %s and %s: move the older one out of log.dirs, and keep it until you have checked that no records are missing", name, other.dir.path, d.path)
+				im.object(fmt.Errorf("%s is in both %s and %s: move the older one out of log.dirs, and keep it until you have checked that no records are missing", name, other.dir.path, d.path))
+				continue
 			}
 			found[name] = &kafkaLog{fs: im.fs, dir: d, name: name}
 			im.logs = append(im.logs, found[name])
 		}
 	}
-	if err := inParallel(len(im.logs), im.listLog); err != nil {
-		return err
+	im.forEachLog(im.listLog)
+	if im.image != nil {
+		im.compareWithMetadata(found)
 	}
-	return im.compareWithMetadata(found)
 }
 
-func (im *importer) listLog(i int) (err error) {
-	l := im.logs[i]
+func (im *importer) listLog(l *kafkaLog) (err error) {
 	l.id, err = readOptional(im.fs, filepath.Join(l.path(), topicIDFile), func(data []byte) (id kafkaproto.TopicID, err error) {
 		if len(data) > 0 {
 			return takeover.ReadTopicID(data)
+		}
+		if im.image == nil {
+			return id, nil
 		}
 		if t, ok := im.image.Topic(l.name.Topic); ok {
 			id = t.ID // Kafka was killed before it wrote the file
@@ -257,7 +313,7 @@ func (im *importer) listLog(i int) (err error) {
 
 // compareWithMetadata names logs without metadata, and the other way round. The first are linked all the same, because another node may have
 // newer metadata. If none has, the node puts them aside when it starts.
-func (im *importer) compareWithMetadata(found map[takeover.LogName]*kafkaLog) error {
+func (im *importer) compareWithMetadata(found map[takeover.LogName]*kafkaLog) {
 	for _, l := range im.logs {
 		p, ok := im.image.Partition(kafkaproto.TopicPartition{Topic: l.id, Partition: kafkaproto.PartitionID(l.name.Partition)})
 		if !ok || !slices.Contains(p.Replicas, im.node) {
@@ -272,21 +328,24 @@ func (im *importer) compareWithMetadata(found map[takeover.LogName]*kafkaLog) er
 				continue
 			}
 			if inSync := slices.Contains(p.ISR, im.node) || slices.Contains(p.ELR, im.node); inSync && im.state.Clean && found[name] == nil {
-				return fmt.Errorf("%s is missing from log.dirs: add the directory that has it, or create an empty directory of that name to import without its records", name)
+				im.object(fmt.Errorf("%s is missing from log.dirs: add the directory that has it, or create an empty directory of that name to import without its records", name))
+				continue
 			}
 			im.note("%s has no log on this node, and begins empty here", name)
 		}
 	}
-	return nil
 }
 
-func (im *importer) loadLogs() error {
+func (im *importer) loadLogs() {
 	for _, l := range im.logs {
 		im.total += 2 * int64(len(l.segments))
 	}
-	if err := inParallel(len(im.logs), func(i int) error { return im.logs[i].load(im.stepDone) }); err != nil {
-		return err
-	}
+	im.forEachLog(func(l *kafkaLog) error {
+		if im.running {
+			return l.survey(im.stepDone)
+		}
+		return l.load(im.stepDone)
+	})
 	s := &im.summary
 	for _, l := range im.logs {
 		s.Partitions, s.Segments, s.Notes = s.Partitions+1, s.Segments+len(l.segments), append(s.Notes, l.notes...)
@@ -297,5 +356,4 @@ func (im *importer) loadLogs() error {
 			im.note("%s has segments from before Kafka 0.11, which are copied in format v2", l.name)
 		}
 	}
-	return nil
 }

@@ -196,7 +196,7 @@ func TestFinishRemovesOnlyKafkasFilesAlsoOnAMountPoint(t *testing.T) {
 	f.failFrom(0)
 	check(t, err)
 	left := filesIn(f, l.dirs...)
-	remove("/k/b/remote-log-index-cache/streambus/")(left)
+	remove("/k/b" + insideSuffix(2))(left)
 	sameFiles(t, left, kafka.Files{"/k/a/notes-1": nil})
 	check(t, changed().Write(f))
 	_, err = l.Finish(o)

@@ -18,23 +18,20 @@ import (
 const unfinishedSuffix = ".unfinished"
 
 // choosePlaces decides where each data directory will be, by trying links. It leaves nothing behind.
-func (im *importer) choosePlaces() error {
+func (im *importer) choosePlaces() {
 	for _, d := range im.kafka[:len(im.dirs)] {
-		own := d.path + ownSuffixes[0]
+		own := d.path + besideSuffix
 		err := im.tryPlace(d, own)
 		if err != nil && !errors.Is(err, syscall.ENOSPC) {
-			own = d.path + ownSuffixes[1]
+			own = im.insidePlace(d.path)
 			err = im.tryPlace(d, own)
 		}
-		if err != nil {
-			return err
-		}
+		im.object(err)
 		if exists(im.fs, own) && ownDir(im.fs, d.path) != own {
-			return fmt.Errorf("%s is in the way: move it elsewhere", own)
+			im.object(fmt.Errorf("%s is in the way: move it elsewhere", own))
 		}
 		im.summary.Dirs = append(im.summary.Dirs, own)
 	}
-	return nil
 }
 
 func (im *importer) tryPlace(d *kafkaDir, own string) error {
@@ -59,14 +56,14 @@ func (im *importer) tryPlace(d *kafkaDir, own string) error {
 			return fmt.Errorf("%s is on another mount than %s, and can't be linked: pass --copy", l.path(), d.path)
 		case errors.Is(err, fs.ErrPermission), errors.Is(err, errors.ErrUnsupported):
 			return fmt.Errorf("%s belongs to another user, or its file system has no hard links (%v): pass --copy", l.segments[0].log, err)
-		case err != nil:
+		case err != nil && !im.deletedMeanwhile(err):
 			return err
 		}
 	}
 	return nil
 }
 
-func (im *importer) checkRoom() error {
+func (im *importer) checkRoom() {
 	copied := map[*kafkaDir]int64{}
 	for _, l := range im.logs {
 		for _, facts := range l.facts {
@@ -76,11 +73,8 @@ func (im *importer) checkRoom() error {
 		}
 	}
 	for _, d := range im.kafka {
-		if err := checkRoom(im.fs, d.path, copied[d]); err != nil {
-			return err
-		}
+		im.object(checkRoom(im.fs, d.path, copied[d]))
 	}
-	return nil
 }
 
 // write makes all directories under other names, and renames them. The first one comes last: a node starts only when that is there.
@@ -134,6 +128,9 @@ func (im *importer) removeEarlierImport(dir string) error {
 	}
 	if err := im.fs.RemoveAll(own + unfinishedSuffix); err != nil {
 		return err
+	}
+	if own == dir+formerInsideSuffix {
+		defer im.fs.Remove(filepath.Dir(own)) // if it is empty
 	}
 	return cmp.Or(rename(im.fs, own, own+unfinishedSuffix), im.fs.RemoveAll(own+unfinishedSuffix))
 }

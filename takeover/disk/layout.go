@@ -8,17 +8,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/takeover"
 )
-
-// ownSuffixes lead from a directory of Kafka to the data directory that is made of it. That lies beside it or, where links can't reach there,
-// inside, in the only subdirectory that Kafka does not take for a log.
-var ownSuffixes = []string{".streambus", "/remote-log-index-cache/streambus"}
 
 // Files of an import in a data directory.
 const (
@@ -30,6 +25,7 @@ const (
 // Layout is what a server.properties says about Kafka's directories.
 type Layout struct {
 	env         env.Env
+	config      *config.Config
 	node        int32
 	broker      bool
 	dirs        []string // each gets a data directory
@@ -42,7 +38,7 @@ type Layout struct {
 // LayoutOf reads a configuration.
 func LayoutOf(e env.Env, c *config.Config) *Layout {
 	roles := c.List("process.roles")
-	l := &Layout{env: e, node: int32(c.Int("node.id")), broker: slices.Contains(roles, "broker"), controller: slices.Contains(roles, "controller")}
+	l := &Layout{env: e, config: c, node: int32(c.Int("node.id")), broker: slices.Contains(roles, "broker"), controller: slices.Contains(roles, "controller")}
 	l.voters = max(len(c.List("controller.quorum.voters")), len(c.List("controller.quorum.bootstrap.servers")))
 	for _, dir := range c.List("log.dirs") {
 		l.dirs = append(l.dirs, kafkaPath(e.FS, dir))
@@ -60,6 +56,15 @@ func LayoutOf(e env.Env, c *config.Config) *Layout {
 		l.dirs = []string{l.metadataDir}
 	}
 	return l
+}
+
+// DataDirs returns the Dirs that Open would, without locking anything. It returns nil unless there is a complete import.
+func (l *Layout) DataDirs() []string {
+	im, _ := l.findImport() // Open reports the error
+	if im == nil {
+		return nil
+	}
+	return im.Dirs
 }
 
 // MetadataDir returns the directory that StreamBus uses for metadata.log.dir, or "" if that is not set. After an import, the configured
@@ -81,19 +86,11 @@ func (l *Layout) MetadataDir() string {
 }
 
 // ownMetadataDir is the data directory for a metadata.log.dir without partitions. It lies inside, so that it is on the same disk.
-func (l *Layout) ownMetadataDir() string { return l.metadataDir + ownSuffixes[1] }
-
-// kafkaPath returns Kafka's directory, also if the configuration names the data directory that was made of it.
-func kafkaPath(f env.FS, dir string) string {
-	if abs, err := filepath.Abs(dir); err == nil {
-		dir = abs
+func (l *Layout) ownMetadataDir() string {
+	if former := l.metadataDir + formerInsideSuffix; exists(l.env.FS, former) {
+		return former
 	}
-	for _, suffix := range ownSuffixes {
-		if kafka, ok := strings.CutSuffix(dir, suffix); ok && exists(f, filepath.Join(dir, stateFile)) {
-			return kafka
-		}
-	}
-	return dir
+	return l.metadataDir + insideSuffix(1)
 }
 
 // all returns all directories of Kafka.
@@ -124,16 +121,6 @@ func (s state) write(f env.FS, own string) error {
 		return err
 	}
 	return f.WriteFileAtomic(filepath.Join(own, stateFile), append(data, '\n'))
-}
-
-// ownDir returns the data directory that was made of one of Kafka's, "" if there is none.
-func ownDir(f env.FS, kafka string) string {
-	for _, suffix := range ownSuffixes {
-		if exists(f, filepath.Join(kafka+suffix, stateFile)) {
-			return kafka + suffix
-		}
-	}
-	return ""
 }
 
 func readState(f env.FS, own string) (s state, err error) {

@@ -85,12 +85,53 @@ func (l *kafkaLog) load(done func()) (err error) {
 	return l.advanceProducers(l.end)
 }
 
+// survey is load for a log that Kafka is writing. It finds the same objections, but reads only the segments that may need a conversion,
+// so that it does not displace Kafka's page cache.
+func (l *kafkaLog) survey(done func()) (err error) {
+	l.epochs, err = readOptional(l.fs, filepath.Join(l.path(), epochsFile), takeover.ReadEpochs)
+	if err != nil {
+		return err
+	}
+	l.facts = make([]segmentFacts, len(l.segments))
+	for i, s := range l.segments {
+		l.facts[i].indexed = true
+		l.facts[i].bytes, err = l.fs.Size(s.log)
+		if err != nil {
+			return err
+		}
+	}
+	err = l.findOldFormats()
+	if err != nil {
+		return err
+	}
+	for i, s := range l.segments {
+		done()
+		if l.facts[i].indexed {
+			continue
+		}
+		found, err := s.scan(l.fs, 0, nil)
+		if err != nil {
+			return err
+		}
+		l.facts[i].old = found.old
+		if found.old && found.broken() && i < len(l.segments)-1 { // the active segment may end in a partial write
+			return unconvertible(s, found)
+		}
+	}
+	return nil
+}
+
+func unconvertible(s *segment, found scanned) error {
+	return fmt.Errorf("%s is %w at byte %d, and has a format that must be converted: replace it with a replica's copy", s.log, takeover.ErrDamaged, found.intact)
+}
+
 // findCleanEnd finds the end of a log that Kafka has closed. A broken batch below the recovery point is damage, which the engine's first check
 // names; its offsets must not be given out again.
 func (l *kafkaLog) findCleanEnd() error {
 	last := len(l.segments) - 1
 	found, err := l.segments[last].scanTail(l.fs)
 	l.end = found.next
+	l.facts[last].old = found.old
 	if flushed := l.dir.recoveryPoints[l.name]; found.broken() {
 		l.end, l.facts[last].unflushed = max(l.end, flushed), flushed <= l.end
 	}
@@ -135,18 +176,28 @@ func newestTimestamp(f env.FS, path string, offsets kafkaproto.Offset) (kafkapro
 	return kafkaproto.NoTimestamp, false
 }
 
-// findOldFormats has the segments read that were written before Kafka 0.11. They come first in a log.
+// findOldFormats has the segments read that may have messages in a format from before Kafka 0.11.
+//
+// Those can be anywhere, because message.format.version could be lowered, but reading every log would take hours. Kafka clears a log's
+// leader epochs whenever it appends such a message, so they all precede the first epoch. Early releases did not do that, and a recovery
+// may rebuild the epochs, so a segment is also read if it, or the next one, begins with such a message.
 func (l *kafkaLog) findOldFormats() error {
-	for i, s := range l.segments {
-		if l.facts[i].bytes == 0 {
-			continue
-		}
-		if old, err := s.beginsOld(l.fs); err != nil || !old {
-			return err
-		}
-		l.facts[i].indexed = false
+	firstEpoch := kafkaproto.Offset(math.MaxInt64)
+	if len(l.epochs) > 0 {
+		firstEpoch = l.epochs[0].Start
 	}
-	return nil
+	heads := make([]segmentHead, len(l.segments)+1)
+	err := inParallel(len(l.segments), func(i int) (err error) {
+		heads[i], err = l.segments[i].readHead(l.fs)
+		return err
+	})
+	for i := range l.segments {
+		beforeEpochs := max(heads[i].offset, l.dir.starts[l.name]) < firstEpoch
+		if l.facts[i].bytes > 0 && (beforeEpochs || l.facts[i].old || heads[i].old || heads[i+1].old) {
+			l.facts[i].indexed = false
+		}
+	}
+	return err
 }
 
 // readSegment learns from the batches what the indexes would have told. It may cut the log.
@@ -169,7 +220,7 @@ func (l *kafkaLog) readSegment(i int) error {
 	l.producersAt, facts.old = found.next, found.old
 	if found.broken() && !facts.unflushed {
 		if found.old {
-			return fmt.Errorf("%s is %w at byte %d, and has a format that must be converted: replace it with a replica's copy", s.log, takeover.ErrDamaged, found.intact)
+			return unconvertible(s, found)
 		}
 		l.note("%s is corrupt at byte %d: those records are fetched from a replica, if there is one", s.log, found.intact)
 		facts.aborted = append(aborted, slices.DeleteFunc(facts.aborted, func(a takeover.Aborted) bool { return a.Last < found.next })...)

@@ -90,6 +90,12 @@ func (im *Imported) Close() {
 // Clean tells whether Kafka had flushed all records that it had acknowledged.
 func (im *Imported) Clean() bool { return im.state.Clean }
 
+// HasKafkaFiles reports whether this node still has the files of a Kafka in KRaft mode, which Finish removes and a Back needs.
+func (im *Imported) HasKafkaFiles() bool {
+	return !im.state.ZooKeeper && !im.state.Finished &&
+		slices.ContainsFunc(im.kafka, func(dir string) bool { return exists(im.layout.env.FS, filepath.Join(dir, metaFile)) })
+}
+
 // MetadataEnd tells where this node's copy of Kafka's metadata log ended.
 func (im *Imported) MetadataEnd() (epoch int32, offset int64) { return im.state.Epoch, im.state.End }
 

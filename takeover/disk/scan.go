@@ -100,19 +100,24 @@ func (s *segment) scanTail(f env.FS) (scanned, error) {
 	return found, err
 }
 
-// beginsOld tells whether the first message of a segment has magic 0 or 1.
-func (s *segment) beginsOld(f env.FS) (bool, error) {
+// segmentHead describes the first batch or message of a segment.
+type segmentHead struct {
+	offset kafkaproto.Offset
+	old    bool // it has magic 0 or 1
+}
+
+func (s *segment) readHead(f env.FS) (segmentHead, error) {
 	file, err := f.Open(s.log)
 	if err != nil {
-		return false, err
+		return segmentHead{}, err
 	}
 	defer file.Close()
 	var head [smallestBatch]byte
 	n, err := file.ReadAt(head[:], 0)
 	if err != nil && err != io.EOF {
-		return false, err
+		return segmentHead{}, err
 	}
-	return kafkaproto.IsMessageSet(head[:n]), nil
+	return segmentHead{kafkaproto.Offset(binary.BigEndian.Uint64(head[:])), kafkaproto.IsMessageSet(head[:n])}, nil
 }
 
 // segmentWriter writes batches into a new file.

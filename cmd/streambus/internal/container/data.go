@@ -140,7 +140,10 @@ func (t *translation) keepMetadataOnVolume(metadataDir, logDir string) error {
 
 // hasMetadata reports whether StreamBus, Kafka or an import has already used a metadata.log.dir.
 func hasMetadata(dir string) bool {
-	signs := []string{metadatadir.Raft(dir), filepath.Join(dir, "__cluster_metadata-0"), filepath.Join(dir, "remote-log-index-cache"), dir + ".streambus"}
+	signs := []string{
+		metadatadir.Raft(dir), filepath.Join(dir, "__cluster_metadata-0"),
+		dir + ".streambus", filepath.Join(dir, "__cluster_metadata-+1"), filepath.Join(dir, "remote-log-index-cache"),
+	}
 	return slices.ContainsFunc(signs, func(path string) bool { return !missing(path) })
 }
 
