@@ -6,6 +6,7 @@ package broker
 //
 // Behaviour:
 //   - The active controller applies all updates of a request or none (controller/features_update.go).
+//   - After an import, levels that would prevent the rollback are rejected (node/import_features.go).
 //   - In versions 0-1, a successful response also has an entry for each feature.
 //   - Version 0 cannot downgrade, because its allowDowngrade field is ignored, as in Kafka 4.
 
@@ -25,6 +26,12 @@ func handleUpdateFeatures(s *Server, r *request) {
 			update.Type = controller.UpgradeType(u.UpgradeType)
 		}
 		command.Updates = append(command.Updates, update)
+	}
+	if s.node.checkFeatures != nil {
+		if err := s.node.checkFeatures(command.Updates); err != nil {
+			r.fail(err)
+			return
+		}
 	}
 	if _, err := submit[any](s, command, req.TimeoutMillis); err != nil {
 		r.fail(err)

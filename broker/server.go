@@ -102,6 +102,8 @@ type Options struct {
 	CatchUp func(ctx context.Context)
 	// ImportBack serves the requests of `streambus import back`. It may be nil.
 	ImportBack func(request []byte) ([]byte, error)
+	// CheckFeatures may reject an UpdateFeatures request before the controller receives it. It may be nil.
+	CheckFeatures func([]controller.FeatureUpdate) error
 	// ForkTimeline serves `streambus cluster timeline`. It may be nil.
 	ForkTimeline func(request []byte) ([]byte, error)
 	// Listeners maps listener names to their options. A listener without an entry uses PLAINTEXT.
@@ -186,6 +188,7 @@ type nodeHooks struct {
 	icebergTables icebergTables
 	keys          keyRefresher
 	eviction      *gatewayEviction
+	checkFeatures func([]controller.FeatureUpdate) error
 }
 
 // counters are totals since the server started.
@@ -240,7 +243,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, o.IcebergTables, o.Keys, newGatewayEviction(o.Health)}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, o.IcebergTables, o.Keys, newGatewayEviction(o.Health), o.CheckFeatures}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		links:           o.Links,
 		listenerOptions: o.Listeners,

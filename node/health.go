@@ -27,6 +27,7 @@ func (o *Options) version() string {
 func (n *Node) connectMonitor() {
 	n.monitor.Connect(monitor.Options{
 		Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers, Partitions: n.manager, Liveness: n.liveness,
+		CanGoBack: n.kafka.canGoBack.Load,
 	})
 }
 

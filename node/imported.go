@@ -24,6 +24,16 @@ func (n *Node) openImport() error {
 	return err
 }
 
+// withImportedDirs returns the settings as openImport will leave them, for the wrappers of the file system, which are built first.
+func withImportedDirs(s settings, o *Options) *settings {
+	layout := disk.LayoutOf(o.Env, o.Config)
+	if dirs := layout.DataDirs(); dirs != nil {
+		s.dirs = dirs
+	}
+	s.metadataDir = layout.MetadataDir()
+	return &s
+}
+
 // hasBootstrapImage reports whether a restore has left metadata in dir, or an import has left any.
 func (n *Node) hasBootstrapImage(dir string) bool {
 	image, _ := backup.ReadImage(n.o.Env.FS, dir) // an unreadable image is of no use
@@ -53,6 +63,13 @@ func (n *Node) bootstrapImage() (*controller.Image, *quorum.KafkaEnd, error) {
 	image, err = n.kafka.imported.Image()
 	if image == nil {
 		return nil, nil, err
+	}
+	image, skipped, err := disk.LayoutOf(n.o.Env, n.o.Config).WithInitialUsers(image)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, reason := range skipped {
+		n.log.Warn("initial SCRAM user was not created", "reason", reason)
 	}
 	epoch, offset := n.kafka.imported.MetadataEnd()
 	return image, &quorum.KafkaEnd{Epoch: epoch, Offset: offset}, nil

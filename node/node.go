@@ -140,9 +140,10 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	n.session.node = n
 	n.clock = pause.Watch(o.Env.Clock, n.logPause)
 	n.o.Env.Clock = n.clock
-	n.ballast = ballast.New(o.Env, n.log, set.allDirs()...)
+	own := withImportedDirs(set, &o)
+	n.ballast = ballast.New(o.Env, n.log, own.allDirs()...)
 	n.o.Env.FS = n.ballast.FS
-	n.disks = stall.Start(n.o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), set.watchedDirs(o.Env.FS)...)
+	n.disks = stall.Start(n.o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), own.watchedDirs(o.Env.FS)...)
 	n.o.Env.FS = n.disks.FS
 	n.catchUps = coalesce.Group{Go: n.running.Go, Work: func() {
 		ctx, cancel := context.WithTimeout(n.ctx, o.catchUpTimeout)
@@ -434,6 +435,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchImportRollback().handleRequest, Listeners: n.listenerSecurity.options, CheckListeners: n.listenerSecurity.check,
 		NodeLogin: n.secret.saslMechanism(), AnyoneMayBeANode: n.secret.optional, Audit: n.listenerSecurity.audit, Schemas: schemas,
 		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.stores.iceberg.Status, IcebergTables: n.stores.iceberg, Keys: n.listenerSecurity.keyRefresher(n),
+		CheckFeatures: n.checkFeatureUpdates,
 	})
 	n.running.Go(n.session.run)
 	n.startLinks(ctx, links)

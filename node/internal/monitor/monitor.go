@@ -48,6 +48,8 @@ type Options struct {
 	Config *config.Config
 	NodeID int32
 	Quorum *quorum.Quorum
+	// CanGoBack reports whether an import keeps Kafka's feature levels for its rollback. It may be nil.
+	CanGoBack func() bool
 	// The remaining fields are nil on a dedicated controller.
 	Peers      *peer.Pool
 	Partitions *partition.Manager
@@ -160,6 +162,9 @@ func (m *Monitor) collect() {
 	m.addStatuses(statuses, members, image)
 
 	c := fromImage(image, m.o.Config)
+	if m.o.CanGoBack != nil && m.o.CanGoBack() {
+		c.Features = slices.DeleteFunc(c.Features, func(f health.Feature) bool { return f.Name != controller.StreambusVersion })
+	}
 	c.Now = m.o.Clock.Now().UTC()
 	c.MetadataStale = image.LastIndex() < newest
 	if quorumErr == nil {

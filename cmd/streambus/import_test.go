@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node"
+	kafka "github.com/streambus/streambus/takeover/kafkatest"
+)
+
+func writeKafkaDirectory(t *testing.T, dir string, records ...[]byte) {
+	t.Helper()
+	files := kafka.Files{}
+	files.AddDirectory(dir, 1)
+	files.AddMetadata(dir, append(records, kafka.Feature("metadata.version", 21), kafka.Broker(1, 1, dir))...)
+	if err := files.Write(env.System().FS); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestImportDryRunListsConfigAndMetadataObjectionsTogether(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "kafka")
+	writeKafkaDirectory(t, dir, kafka.Feature("mirror.version", 1))
+	args := []string{
+		"import", "-o", "json", "--data-dir", dir, "--node-id", "1", "--set", "log.segment.bytes=20000", "--set", "create.topic.policy.class.name=x.Policy",
+		"--set", "cluster.secret.file=" + dir + "/absent", "--set", "vendor.x=1",
+	}
+	var out, errs strings.Builder
+	code := run(append(args, "--dry-run"), stdio{out: &out, err: &errs})
+	var report struct{ Objections, Differences []string }
+	err := json.Unmarshal([]byte(out.String()), &report)
+	if err != nil || code == 0 || len(report.Objections) != 4 || !strings.Contains(strings.Join(report.Differences, ""), "vendor.x") {
+		t.Errorf("exit code %d, %v:\n%s%s", code, err, &out, &errs)
+	}
+	writeKafkaDirectory(t, dir)
+	if code := run(args, stdio{out: &out, err: &errs}); code != exitUsage {
+		t.Errorf("an import with rejected properties has exit code %d", code)
+	}
+}
+
+// The node runs on the real file system, because a simulated one has no reserve files.
+func TestImportedNodeWritesOnlyToItsOwnDirectory(t *testing.T) {
+	for name, own := range map[string]string{
+		"kafka":                  ".streambus",
+		strings.Repeat("k", 250): "/__cluster_metadata-+1/streambus", // no suffix fits behind this name
+	} {
+		dir := filepath.Join(t.TempDir(), name)
+		writeKafkaDirectory(t, dir)
+		var out strings.Builder
+		if run([]string{"import", "--data-dir", dir, "--node-id", "1"}, stdio{out: &out, err: &out}) != 0 {
+			t.Fatal(&out)
+		}
+		before, _ := env.System().FS.List(dir)
+		cfg, _, err := config.Load(config.Sources{Set: []string{
+			"log.dirs=" + dir, "node.id=1", "listeners=PLAINTEXT://127.0.0.1:0", "cluster.listener=127.0.0.1:0", "admin.listener=",
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, err := node.Start(t.Context(), node.Options{Config: cfg, Env: env.System(), Logger: slog.New(slog.DiscardHandler)})
+		if err == nil {
+			err = n.Stop(context.Background())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		after, _ := env.System().FS.List(dir)
+		if _, err := os.Stat(dir + own + "/reserve"); err != nil || !slices.Equal(before, after) {
+			t.Errorf("Kafka's directory had %q and has %q; the node's own reserve: %v", before, after, err)
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/takeover/disk"
+	kafka "github.com/streambus/streambus/takeover/kafkatest"
+)
+
+// startImportedNode imports a Kafka of one node without topics, and starts it with further settings.
+func startImportedNode(t *testing.T, more ...string) (*Node, *disk.Layout) {
+	t.Helper()
+	settings := []string{"log.dirs=/kafka", "node.id=1"}
+	files := kafka.Files{}
+	files.AddDirectory("/kafka", 1)
+	files.AddMetadata("/kafka", kafka.Feature("metadata.version", 21), kafka.Broker(1, 1, "/kafka"))
+	e, f := bubble.Env(t), env.NewFaultFS(env.NewMem())
+	e.FS = f
+	cfg, _, err := config.Load(config.Sources{Set: settings})
+	if err == nil {
+		err = files.Write(f)
+	}
+	if err == nil {
+		_, err = disk.LayoutOf(e, cfg).Import(disk.ImportOptions{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startNode(t, f, append(settings, more...)...), disk.LayoutOf(e, cfg)
+}
+
+func TestFeatureUpgradeWaitsForImportFinish(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, layout := startImportedNode(t)
+		expect := func(recommended bool, result string) {
+			t.Helper()
+			report, err := n.monitor.Report(t.Context(), health.Options{})
+			if err != nil || strings.Contains(fmt.Sprint(report.Findings), "feature upgrade") != recommended {
+				t.Errorf("want a recommendation: %v, got %v, %v", recommended, report, err)
+			}
+			_, err = cli.UpdateFeatures(t.Context(), target(t, n), cli.UpdateFeaturesOptions{Levels: []string{"transaction.version"}})
+			if !strings.Contains(fmt.Sprint(err), result) {
+				t.Errorf("want %s, got %v", result, err)
+			}
+		}
+		expect(false, "import finish")
+		_, err := layout.Finish(disk.FinishOptions{Confirm: func(*disk.Finished) error { return nil }, Progress: func(int64, int64) {}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * finishPollInterval)
+		expect(true, "<nil>")
+	})
+}
+
+func TestInitialUsersApplyToAnImport(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n, _ := startImportedNode(t, "cluster.scram.users=SCRAM-SHA-512=[name=admin,password=secret]")
+		if n.quorum.Image().ScramCredential("admin", security.ScramSHA512) == nil {
+			t.Error("--add-scram was ignored")
+		}
+	})
+}
