@@ -190,8 +190,8 @@ func (s *site) refuses(words, why string) {
 	}
 }
 
-// followManual runs the commands in a section of docs/import.md, and returns what the last one has printed.
-func (s *site) followManual(section string) (out string) {
+// manualBlocks returns the code blocks from a section of docs/import.md on.
+func (s *site) manualBlocks(section string) (blocks []string) {
 	s.t.Helper()
 	page, err := os.ReadFile("../docs/import.md")
 	noError(s.t, err)
@@ -200,7 +200,16 @@ func (s *site) followManual(section string) (out string) {
 	if len(parts) < 3 {
 		s.t.Fatalf("the section %q has no commands", section)
 	}
-	for line := range strings.Lines(parts[1]) {
+	for i := 1; i < len(parts); i += 2 {
+		blocks = append(blocks, parts[i])
+	}
+	return blocks
+}
+
+// followManual runs the first commands in a section of docs/import.md, and returns what the last one has printed.
+func (s *site) followManual(section string) (out string) {
+	s.t.Helper()
+	for line := range strings.Lines(s.manualBlocks(section)[0]) {
 		if words := strings.TrimSpace(strings.TrimPrefix(line, "streambus ")); words == "serve --config server.properties" {
 			s.bus.start()
 		} else {

@@ -299,7 +299,7 @@ func repeatInKafka(t *testing.T, x *toolbox, printed string) {
 	}
 }
 
-// TestKafkaWithZooKeeperIsImported also has messages of the formats 0 and 1, compressed and compacted, in front of today's batches.
+// TestKafkaWithZooKeeperIsImported also has messages of the formats 0 and 1, compressed and compacted, before and between today's batches.
 func TestKafkaWithZooKeeperIsImported(t *testing.T) {
 	if !full {
 		t.Skip("make compat-full does it")
@@ -309,7 +309,7 @@ func TestKafkaWithZooKeeperIsImported(t *testing.T) {
 	startKafka(s)
 	createTopic(t, s.bus, "old", 1, "message.format.version", "0.9.0", "segment.ms", "20")
 	createTopic(t, s.bus, "codecs", 3, "cleanup.policy", "compact,delete")
-	for f, format := range []string{"0.9.0", "0.10.2", "2.8"} {
+	for f, format := range []string{"0.9.0", "2.8", "0.10.2", "2.8"} {
 		x.run(t, tool(configCommand+"--alter --topic old --add-config message.format.version="+format))
 		time.Sleep(time.Second) // the broker hears of it from ZooKeeper
 		for i, codec := range allCodecs[:4] {
@@ -331,9 +331,10 @@ func TestKafkaWithZooKeeperIsImported(t *testing.T) {
 	noError(t, os.WriteFile(s.work+"/topics.txt", []byte(s.runTool("kafka-topics.sh", "--bootstrap-server", s.bus.addr, "--describe")), 0o644))
 	s.kafka.stop()
 	s.refuses("import server.properties", "Kafka with ZooKeeper")
-	if out := s.followManual("Kafka with ZooKeeper"); !strings.Contains(out, "old-0 has segments from before Kafka 0.11") {
+	if out := s.must("import server.properties --topics topics.txt"); !strings.Contains(out, "old-0 has segments from before Kafka 0.11") {
 		t.Error("nothing was converted")
 	}
+	s.bus.start()
 	sameLines(t, "after the import", before, view())
 	writeKeys(t, openWriter(t, s.bus), "old", 1, 1, "new")
 	s.refuses("import back --yes -b localhost:9092", "KRaft")
