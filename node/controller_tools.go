@@ -32,7 +32,7 @@ func (n *Node) serveTools() {
 	o := broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.layout.Metadata.Directory.ClusterID, Quorum: n.quorum, Logger: n.log,
 		Listeners: t.listenerSecurity.options, Audit: cmp.Or(n.listenerSecurity.audit, t.listenerSecurity.audit),
-		CheckListeners: n.secret.password.CheckConfig, CheckScram: n.secret.password.CheckScram,
+		CheckListeners: n.secret.password.CheckConfig, CheckScram: n.secret.password.CheckScram, CheckFeatures: n.checkFeatureUpdates,
 	}
 	if n.settings.broker {
 		o.CheckListeners = n.listenerSecurity.check

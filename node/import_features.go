@@ -32,10 +32,10 @@ func (n *Node) watchImportFinish() {
 
 // checkFeatureUpdates rejects feature levels that would prevent `import back`, until `import finish` has run on this node.
 func (n *Node) checkFeatureUpdates(updates []controller.FeatureUpdate) error {
-	if !n.kafka.canGoBack.Load() || !n.kafka.imported.HasKafkaFiles() {
+	image := n.quorum.Image()
+	if n.kafka.imported == nil || image.Config(controller.OriginConfig, "") == nil || !n.kafka.imported.HasKafkaFiles() {
 		return nil
 	}
-	image := n.quorum.Image()
 	origin, err := takeover.Origin(image)
 	if err != nil {
 		return err

@@ -240,6 +240,9 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		OnBootstrapWait: func() { n.http.setPhase(phase + ": all initial voters must be running to bootstrap the cluster") },
 		OnFatal:         func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	}
+	if imported != nil {
+		options.ImportDigest = n.kafka.imported.Digest()
+	}
 	if n.layout.Rejoin {
 		joinOnly(&options)
 	}

@@ -148,7 +148,7 @@ func (f *bootstrapper) state() bootstrapState {
 	o := &f.q.options
 	s := bootstrapState{member: f.q.hasRaftState(), voterList: voterListHash(f.initialVoters()), clusterID: o.ClusterID}
 	if o.Imported != nil {
-		s.voterList, s.kafkaEnd = s.voterList+"-kafka", *o.Imported
+		s.voterList, s.kafkaEnd = s.voterList+"-kafka"+o.ImportDigest, *o.Imported
 	} else {
 		s.voterList += restoreSuffix(o.Restored)
 	}
@@ -207,6 +207,9 @@ func (o *Options) fromBackup() bool {
 func (f *bootstrapper) help() string {
 	if f.q.options.fromBackup() {
 		return "restore the others with the same --timeline and --to as this node (streambus backup restore), and start them with the same voters"
+	}
+	if f.q.options.ImportDigest != "" {
+		return "import all nodes from copies of the same --topics, --acls and --configs files, and start them with the same voters"
 	}
 	if len(f.q.options.Voters) > 0 {
 		return "start the others with an empty data directory and the same controller.quorum.voters (--quorum)"

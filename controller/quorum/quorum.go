@@ -57,6 +57,8 @@ type Options struct {
 	// Imported is set if Restored is this node's copy of the metadata of Apache Kafka. The copies of the initial voters
 	// may then differ (imported.go).
 	Imported *KafkaEnd
+	// ImportDigest identifies imported metadata that has no log end to compare, in hex. All initial voters must have the same.
+	ImportDigest string
 	// MustExist makes Open fail with ErrNoState if the directory is empty. It is set when the node is known to have had
 	// metadata.
 	MustExist bool

@@ -220,6 +220,9 @@ func (im *importer) readKRaft() (*takeover.Metadata, error) {
 		return nil, fmt.Errorf("%s is missing: set log.dirs and metadata.log.dir as Kafka had them", dir)
 	}
 	m, err := ReadMetadata(im.fs, dir)
+	if im.deletedMeanwhile(err) {
+		m, err = ReadMetadata(im.fs, dir)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -312,11 +315,16 @@ func (im *importer) listLog(l *kafkaLog) (err error) {
 }
 
 // compareWithMetadata names logs without metadata, and the other way round. The first are linked all the same, because another node may have
-// newer metadata. If none has, the node puts them aside when it starts.
+// newer metadata. If none has, the node puts them aside when it starts. With ZooKeeper all nodes have the same, which may be outdated.
 func (im *importer) compareWithMetadata(found map[takeover.LogName]*kafkaLog) {
 	for _, l := range im.logs {
 		p, ok := im.image.Partition(kafkaproto.TopicPartition{Topic: l.id, Partition: kafkaproto.PartitionID(l.name.Partition)})
-		if !ok || !slices.Contains(p.Replicas, im.node) {
+		switch {
+		case ok && slices.Contains(p.Replicas, im.node):
+		case im.state.ZooKeeper && !l.isEmpty():
+			im.object(fmt.Errorf("%s has records, but %s has no such replica: save all files again as a super user or, "+
+				"if Kafka no longer serves this log, move it out of log.dirs once Kafka has stopped", l.path(), im.o.Topics))
+		default:
 			im.note("%s is skipped: the metadata has no such replica (topic id %s)", l.path(), l.id)
 		}
 	}
@@ -328,12 +336,23 @@ func (im *importer) compareWithMetadata(found map[takeover.LogName]*kafkaLog) {
 				continue
 			}
 			if inSync := slices.Contains(p.ISR, im.node) || slices.Contains(p.ELR, im.node); inSync && im.state.Clean && found[name] == nil {
-				im.object(fmt.Errorf("%s is missing from log.dirs: add the directory that has it, or create an empty directory of that name to import without its records", name))
+				im.object(im.missingLog(name))
 				continue
 			}
 			im.note("%s has no log on this node, and begins empty here", name)
 		}
 	}
+}
+
+func (im *importer) missingLog(name takeover.LogName) error {
+	remedy := "add the directory that has it, or create an empty directory of that name to import without its records"
+	if im.running {
+		remedy = "add the directory that has it, or repeat the dry run if Kafka was just creating, moving or deleting it"
+	}
+	if im.state.ZooKeeper {
+		remedy = "save all files again if the topic has changed since; otherwise " + remedy
+	}
+	return fmt.Errorf("%s is missing from log.dirs: %s", name, remedy)
 }
 
 func (im *importer) loadLogs() {

@@ -51,7 +51,10 @@ func (im *importer) tryPlace(d *kafkaDir, own string) error {
 		if l.dir != d || len(l.segments) == 0 || im.o.Copy {
 			continue
 		}
-		switch err := im.fs.Link(l.segments[0].log, filepath.Join(probe, l.name.String())); {
+		link := filepath.Join(probe, l.name.String())
+		err := im.fs.Link(l.segments[0].log, link)
+		_ = im.fs.Remove(link) // at once, so that an interrupted dry run holds no disk space
+		switch {
 		case errors.Is(err, syscall.EXDEV):
 			return fmt.Errorf("%s is on another mount than %s, and can't be linked: pass --copy", l.path(), d.path)
 		case errors.Is(err, fs.ErrPermission), errors.Is(err, errors.ErrUnsupported):

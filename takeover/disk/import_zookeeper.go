@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -83,6 +84,8 @@ func (im *importer) parseFile(path string, parse func(text string) error) error 
 	if err == nil && time.Unix(im.state.LastRun, 0).Sub(info.ModTime()) > time.Hour { // probably left from a rehearsal
 		im.note("Kafka ran for more than an hour after %s was saved: later changes are missing, unless you save it again", path)
 	}
+	sum := sha256.Sum256(fmt.Append(nil, im.state.Digest, strings.Fields(string(text)))) // a copy may have other line ends
+	im.state.Digest = fmt.Sprintf("%x", sum[:8])
 	err = parse(string(text))
 	if err != nil {
 		return fmt.Errorf("%s is %w", path, err)

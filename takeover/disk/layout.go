@@ -110,6 +110,7 @@ type state struct {
 	LastRun   int64  `json:"lastRun"` // see Layout.lastRun
 	Clean     bool   `json:"clean"`
 	ZooKeeper bool   `json:"zooKeeper,omitempty"`
+	Digest    string `json:"digest,omitempty"`
 	Finished  bool   `json:"finished,omitempty"`
 }
 

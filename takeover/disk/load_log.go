@@ -43,6 +43,13 @@ type segmentFacts struct {
 
 func (l *kafkaLog) path() string { return filepath.Join(l.dir.path, l.name.String()) }
 
+func (l *kafkaLog) isEmpty() bool {
+	return !slices.ContainsFunc(l.segments, func(s *segment) bool {
+		size, err := l.fs.Size(s.log)
+		return err != nil || size > 0
+	})
+}
+
 func (l *kafkaLog) note(format string, args ...any) {
 	l.notes = append(l.notes, fmt.Sprintf(format, args...))
 }

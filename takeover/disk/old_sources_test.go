@@ -74,6 +74,19 @@ func TestSecuredZooKeeperClusterNeedsItsACLsAndUsers(t *testing.T) {
 	imported(t, l, ImportOptions{Topics: "/topics", ACLs: noFile, Configs: noFile})
 }
 
+func TestOutdatedTopicsFileIsRejected(t *testing.T) {
+	for _, since := range []change{
+		func(f kafka.Files) { f.AddSegment("/k/b/created-0", batch(0, -1, "a")) },
+		func(f kafka.Files) { f.AddSegment("/k/b/orders-1", batch(0, -1, "a")) },
+		replace("/topics", ordersID.Topic.String(), kafka.ID("deleted").String()),
+		remove(orders),
+	} {
+		l, _ := layoutWith(t, changed(withZooKeeper, since))
+		_, err := l.Import(toolFiles)
+		refused(t, err, "save all files again")
+	}
+}
+
 func TestInitialUsersAreAddedAndReplaceNone(t *testing.T) {
 	const users = "SCRAM-SHA-256=[name=admin,password=a]\nSCRAM-SHA-256=[name=jörg,password=b]"
 	for added, sources := range map[bool]config.Sources{

@@ -92,9 +92,14 @@ func (im *Imported) Clean() bool { return im.state.Clean }
 
 // HasKafkaFiles reports whether this node still has the files of a Kafka in KRaft mode, which Finish removes and a Back needs.
 func (im *Imported) HasKafkaFiles() bool {
-	return !im.state.ZooKeeper && !im.state.Finished &&
-		slices.ContainsFunc(im.kafka, func(dir string) bool { return exists(im.layout.env.FS, filepath.Join(dir, metaFile)) })
+	return !im.state.ZooKeeper && !im.state.Finished && slices.ContainsFunc(im.kafka, func(dir string) bool {
+		_, err := im.layout.env.FS.VFS().Stat(filepath.Join(dir, metaFile))
+		return !errors.Is(err, fs.ErrNotExist) // an I/O error is no proof of removal
+	})
 }
+
+// Digest identifies the files from which the metadata of a Kafka with ZooKeeper was read. It is "" for other imports.
+func (im *Imported) Digest() string { return im.state.Digest }
 
 // MetadataEnd tells where this node's copy of Kafka's metadata log ended.
 func (im *Imported) MetadataEnd() (epoch int32, offset int64) { return im.state.Epoch, im.state.End }
