@@ -138,6 +138,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
 	n.session.node = n
+	n.session.elected = make(chan struct{}, 1)
 	n.clock = pause.Watch(o.Env.Clock, n.logPause)
 	n.o.Env.Clock = n.clock
 	own := withImportedDirs(set, &o)
@@ -234,7 +235,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.layout.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
-		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: n.serveClusterConn, Policy: n.secret.policy,
+		Events: n.session.watchElections(n.metrics.QuorumEvents()), Logger: n.log, ServeClient: n.serveClusterConn, Policy: n.secret.policy,
 		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, NoFastFencing: !n.settings.fastFencing, Timeouts: quorumTimeouts(n.o.Config),
 		DefaultSession:  n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
 		OnBootstrapWait: func() { n.http.setPhase(phase + ": all initial voters must be running to bootstrap the cluster") },

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -18,9 +19,23 @@ import (
 // brokerSession is the broker's registration with the controller, and the heartbeats that keep it alive.
 type brokerSession struct {
 	node     *Node
-	epoch    atomic.Int64 // changes when the broker returns after a stalled disk
-	started  atomic.Bool  // heartbeats have begun
-	deadline time.Time    // of the first registration; set by registrationContext
+	epoch    atomic.Int64  // changes when the broker returns after a stalled disk
+	started  atomic.Bool   // heartbeats have begun
+	deadline time.Time     // of the first registration; set by registrationContext
+	elected  chan struct{} // signalled when there is a new active controller
+}
+
+// watchElections adds the session to the handlers of the quorum's events.
+func (s *brokerSession) watchElections(events quorum.Events) quorum.Events {
+	report := events.LeaderChanged
+	events.LeaderChanged = func(id, epoch int32) {
+		report(id, epoch)
+		select {
+		case s.elected <- struct{}{}:
+		default:
+		}
+	}
+	return events
 }
 
 // servingEpoch returns the broker epoch. The bool is false while the broker is starting or stopping, when an additional
@@ -163,6 +178,11 @@ func (s *brokerSession) run() {
 		select {
 		case <-n.ctx.Done():
 			return
+		case <-s.elected:
+			if n.quorum.LeaseSuspended() { // until the new controller acknowledges a heartbeat
+				t.Reset(0)
+			}
+			continue
 		case <-t.C():
 			t.Reset(n.settings.heartbeatInterval)
 			if inFlight < maxHeartbeatsInFlight {

@@ -248,7 +248,7 @@ func (l *process) publishLease() {
 	for _, voter := range l.s.quorum.voters {
 		view.Voters = append(view.Voters, voter.id)
 	}
-	status := l.lease.Status(view)
+	status := l.lease.Update(view)
 	l.leaseStatus.Store(&status)
 }
 

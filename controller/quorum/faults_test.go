@@ -261,9 +261,6 @@ func (r *faultRun) checkLeases(img *controller.Image, term uint64) {
 		if leader, _ := q.leader.watch(); !q.options.NoFastFencing && leader.known && leader.term < term {
 			continue // the limit that package lease describes
 		}
-		if !q.options.NoFastFencing && testing.Short() {
-			continue // a fast fencing that outlasts its controller can still meet a lease; the long run reports that
-		}
 		if left := time.Until(q.Lease()); left > 0 {
 			r.report("broker %d is fenced at index %d with %v of its lease left", h.node.id, img.LastIndex(), left)
 		}

@@ -83,6 +83,6 @@ func (l *leaseHolder) publish() {
 	for _, voter := range votersOf(l.q.servers()) {
 		view.Voters = append(view.Voters, voter.ID)
 	}
-	status := l.lease.Status(view)
+	status := l.lease.Update(view)
 	l.status.Store(&status)
 }

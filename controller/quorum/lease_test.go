@@ -59,6 +59,8 @@ func TestLeaseIsSuspendedBeforeARejectingBrokerIsFenced(t *testing.T) {
 			c.expectLease(cut, false)
 			awaitImage(t, c.other.q.Load(), "fencing", func(img *controller.Image) bool { return !img.Active(cut.node.id) })
 			c.expectLease(cut, false)
+			c.expectLease(c.other, role == "follower") // the previous controller may have proposed its fencing too
+			c.heartbeat(c.other)
 			c.expectLease(c.other, true)
 
 			c.network.set(routeOpen, false, touching(cut))

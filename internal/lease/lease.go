@@ -16,7 +16,8 @@
 //	none                  any voter
 //	this node             so many voters that they can elect another
 //
-// A break is forgotten when the connection is open again and a later heartbeat has been acknowledged.
+// A break is forgotten when the connection is open again and a later heartbeat has been acknowledged. A new leader alone
+// ends no suspension, because it may still commit its predecessor's fencing. It has done so by the time it acknowledges a heartbeat.
 //
 // The table trusts the known leader. If a voter to which the connection has just broken wins an election, it may fence the
 // broker before that learns of the election. Until it does, for one fetch timeout at most, it accepts acks=1 writes.
@@ -34,6 +35,8 @@ type Lease[ID comparable] struct {
 	breaks uint64 // counts the calls of Broken
 	// broken holds the voters to which a connection has broken, with the value of breaks after the last time.
 	broken map[ID]uint64
+	// suspendedAt is the value of breaks when the table last applied, or 0 if a later attempt has succeeded.
+	suspendedAt uint64
 }
 
 // Attempt describes a command that may renew the lease, as of just before it was sent.
@@ -53,6 +56,9 @@ func (l *Lease[ID]) Begin(now time.Time, to ID) Attempt[ID] {
 func (l *Lease[ID]) Renew(a Attempt[ID], duration time.Duration, connected func(ID) bool) {
 	if end := a.sent.Add(duration); end.After(l.end) {
 		l.end = end
+	}
+	if l.suspendedAt <= a.breaks {
+		l.suspendedAt = 0
 	}
 	for id, breaks := range l.broken {
 		if breaks <= a.breaks && (id == a.to || connected(id)) {
@@ -80,8 +86,16 @@ type View[ID comparable] struct {
 	Voters []ID
 }
 
-// Status applies the table of the package comment. The result is valid until the next Renew, Broken or change of the view.
-func (l *Lease[ID]) Status(v View[ID]) Status {
+// Update must follow every Renew, Broken and change of the view. Its result is valid until the next one.
+func (l *Lease[ID]) Update(v View[ID]) Status {
+	if l.mayBeFenced(v) {
+		l.suspendedAt = l.breaks
+	}
+	return Status{l.end, l.suspendedAt > 0}
+}
+
+// mayBeFenced applies the table of the package comment.
+func (l *Lease[ID]) mayBeFenced(v View[ID]) bool {
 	broken := 0
 	for _, id := range v.Voters {
 		if l.broken[id] > 0 {
@@ -91,11 +105,11 @@ func (l *Lease[ID]) Status(v View[ID]) Status {
 	var none ID
 	switch v.Leader {
 	case none:
-		return Status{l.end, broken > 0}
+		return broken > 0
 	case v.Self:
-		return Status{l.end, broken > len(v.Voters)/2}
+		return broken > len(v.Voters)/2
 	default:
-		return Status{l.end, l.broken[v.Leader] > 0}
+		return l.broken[v.Leader] > 0
 	}
 }
 

@@ -14,7 +14,7 @@ func disconnected(int) bool { return false }
 
 // until returns the end of node 1's lease among three voters.
 func until(l *Lease[int], leader int) time.Time {
-	s := l.Status(View[int]{Self: 1, Leader: leader, Voters: []int{1, 2, 3}})
+	s := l.Update(View[int]{Self: 1, Leader: leader, Voters: []int{1, 2, 3}})
 	return s.Until()
 }
 
@@ -69,5 +69,20 @@ func TestBreakEndsWithAConnectionAndALaterHeartbeat(t *testing.T) {
 	l.Renew(l.Begin(start, 2), session, connected)
 	if until(&l, 3).IsZero() {
 		t.Error("the break outlasts the reconnection")
+	}
+}
+
+func TestSuspensionOutlastsItsControllerUntilTheNextHeartbeat(t *testing.T) {
+	var l Lease[int]
+	earlier := l.Begin(start, 2)
+	l.Broken(2)
+	until(&l, 2)
+	l.Renew(earlier, session, disconnected)
+	if !until(&l, 3).IsZero() {
+		t.Error("the election has ended the suspension")
+	}
+	l.Renew(l.Begin(start, 3), session, disconnected)
+	if until(&l, 3).IsZero() {
+		t.Error("the suspension outlasts the new controller's response")
 	}
 }
