@@ -77,6 +77,7 @@ func TestPlannedLeaderChangeKeepsExactlyTheAcknowledgedRecords(t *testing.T) {
 		replicas []int32
 		commands []controller.Command // the leader is stopped if there are none
 		setting  string
+		backlog  bool // the followers need several seconds to catch up
 	}{
 		"shutdown of the controller": {replicas: []int32{1, 2, 3}},
 		"shutdown of a broker":       {replicas: []int32{2, 3, 1}},
@@ -85,16 +86,24 @@ func TestPlannedLeaderChangeKeepsExactlyTheAcknowledgedRecords(t *testing.T) {
 		"automatic election": {
 			replicas: []int32{2, 3, 1}, commands: []controller.Command{reassign(3, 2, 1)}, setting: "leader.imbalance.check.interval.seconds=1",
 		},
-		"removal of the leader": {replicas: []int32{2, 3, 1}, commands: []controller.Command{reassign(3, 1)}},
-		"move to a new replica": {replicas: []int32{2}, commands: []controller.Command{reassign(3)}},
-		"drain":                 {replicas: []int32{2, 3, 1}, commands: []controller.Command{drain}},
+		"removal of the leader":   {replicas: []int32{2, 3, 1}, commands: []controller.Command{reassign(3, 1)}},
+		"move to a new replica":   {replicas: []int32{2}, commands: []controller.Command{reassign(3)}},
+		"drain":                   {replicas: []int32{2, 3, 1}, commands: []controller.Command{drain}},
+		"drain with a backlog":    {replicas: []int32{2, 3, 1}, commands: []controller.Command{drain}, backlog: true},
+		"shutdown with a backlog": {replicas: []int32{2, 3, 1}, backlog: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
+				if test.backlog {
+					test.setting = "replica.fetch.max.bytes=1" // one batch per sync
+				}
 				c := startHandoverCluster(t, test.setting, test.replicas)
 				old := test.replicas[0]
 				others := c.others(old)
 				acknowledged := produceUntilRejected(t, leader(t, c.nodes[old], "orders", 0))
+				if test.backlog {
+					time.Sleep(200 * time.Millisecond)
+				}
 				for _, command := range test.commands {
 					if _, err := others[0].quorum.Submit(t.Context(), command); err != nil {
 						t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/node/internal/stall"
 )
 
@@ -171,7 +172,7 @@ func ignoreClosed(err error) error {
 }
 
 // controlledShutdownTimeout limits how long a shutdown waits for the controller to move leadership. If the quorum
-// cannot commit, there must still be time to drain the clients.
+// cannot commit, there must still be time to drain the clients. A handover in progress extends it.
 const controlledShutdownTimeout = 5 * time.Second
 
 // controlledShutdownRoundTrips extends controlledShutdownTimeout on a slow network. An election and two forwarded
@@ -194,8 +195,15 @@ func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 	if isLastActiveBroker(n.quorum.Image(), n.settings.nodeID) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, controlledShutdownTimeout+controlledShutdownRoundTrips*n.quorum.RoundTrip())
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	go func() {
+		defer cancel()
+		wait := controlledShutdownTimeout + controlledShutdownRoundTrips*n.quorum.RoundTrip()
+		for env.Sleep(ctx, n.o.Env.Clock, wait) && n.manager.HandingOver() {
+			wait = time.Second
+		}
+	}()
 	// An active controller learns of new leaders before they do, and would send clients to them too early.
 	n.quorum.StepDown()
 	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: s.epoch.Load(), WantShutdown: true})

@@ -56,6 +56,7 @@ func (m *Manager) handOver(req handover.Request) (resp handover.Response) {
 	}
 	deadline := after(req.WaitMillis)
 	until := after(req.PauseMillis)
+	m.handoverEnd.Store(int64(until))
 	var paused []*Partition
 	for _, named := range req.Partitions {
 		id := kafkaproto.TopicPartition{Partition: kafkaproto.PartitionID(named.Partition)}
@@ -73,13 +74,31 @@ func (m *Manager) handOver(req handover.Request) (resp handover.Response) {
 		p.awaitWhilePaused(deadline, func() bool { return p.appending == 0 })
 		ends[i] = p.log().Ends().Next
 	}
+	before := unreplicatedRecords(paused, ends)
 	for i, p := range paused {
-		if !p.awaitWhilePaused(deadline, func() bool { return p.appending == 0 && p.leader.Replicated(ends[i]) }) {
+		if !p.awaitWhilePaused(deadline, func() bool { return p.appending == 0 && p.leader.ReplicatedEnd() >= ends[i] }) {
 			resp.Lagging++
 		}
 	}
+	resp.CatchingUp = resp.Lagging > 0 && unreplicatedRecords(paused, ends) < before
 	return resp
 }
+
+// unreplicatedRecords counts the offsets below ends that a follower lacks.
+func unreplicatedRecords(partitions []*Partition, ends []kafkaproto.Offset) (count int64) {
+	for i, p := range partitions {
+		p.mu.Lock()
+		if p.unavailable == nil {
+			count += int64(max(ends[i]-p.leader.ReplicatedEnd(), 0))
+		}
+		p.mu.Unlock()
+	}
+	return count
+}
+
+// HandingOver reports whether the pause that the controller has requested last would still be in effect. Until then, the controller
+// may be waiting for this broker's followers, or committing the change.
+func (m *Manager) HandingOver() bool { return m.elapsed() < time.Duration(m.handoverEnd.Load()) }
 
 // beginPause starts or extends a pause, unless its epoch has ended. This node may not know yet that it leads in that epoch.
 func (p *Partition) beginPause(epoch kafkaproto.LeaderEpoch, until time.Duration) {

@@ -198,11 +198,9 @@ func (l *Leader) LowWatermark(own kafkaproto.Offset, alive func(id int32) bool) 
 // HighWatermark returns the high watermark: consumers see the records below it. It never falls within a leader epoch.
 func (l *Leader) HighWatermark() kafkaproto.Offset { return l.highWatermark }
 
-// Replicated reports whether every replica that may be in the ISR has the records below end. Unlike the high watermark, that does not
-// depend on min.insync.replicas.
-func (l *Leader) Replicated(end kafkaproto.Offset) bool {
-	return max(l.highWatermark, l.lowestEnd(true)) >= end
-}
+// ReplicatedEnd returns the offset below which every replica that may be in the ISR has all records. Unlike the high watermark, it does
+// not depend on min.insync.replicas.
+func (l *Leader) ReplicatedEnd() kafkaproto.Offset { return max(l.highWatermark, l.lowestEnd(true)) }
 
 // Epoch returns the leader epoch.
 func (l *Leader) Epoch() kafkaproto.LeaderEpoch { return l.epoch }

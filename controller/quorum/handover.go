@@ -7,7 +7,8 @@ package quorum
 // running leader:
 //
 //  1. It asks that leader to pause the partitions (partition/handover.go).
-//  2. The leader responds once its ISR has all records, which also completes their produce requests.
+//  2. The leader responds once its ISR has all records, which also completes their produce requests. If a backlog takes
+//     longer than one round but is shrinking, steps 1 and 2 are repeated.
 //  3. The driver proposes the batch. When the old leader applies it, it redirects the producers that have been waiting.
 //
 // The invariants are:
@@ -38,8 +39,10 @@ import (
 )
 
 const (
-	// maxHandoverWait is how long a leader waits for its followers. Half a session timeout applies if that is less.
+	// maxHandoverWait is how long a leader waits for its followers in one round. Half a session timeout applies if that is less.
 	maxHandoverWait = 2 * time.Second
+	// maxHandoverRounds keeps the pause below the default request timeouts of producers.
+	maxHandoverRounds = 4
 	// handoverCommitTime and handoverTimePerEvent are how much longer its partitions stay paused, for the batch to be committed and applied.
 	handoverCommitTime   = 3 * time.Second
 	handoverTimePerEvent = 200 * time.Microsecond
@@ -84,8 +87,25 @@ func keepsRunning(base, next *controller.Image, id int32) bool {
 	return existed && exists && !before.Fenced && before.Epoch == after.Epoch
 }
 
-// await performs steps 1 and 2 with all leaders at once. It returns false if the quorum is closing.
+var errCatchingUp = errors.New("still catching up")
+
+// await performs steps 1 and 2. It returns false if the quorum is closing.
 func (h handovers) await(q *Quorum, events int) bool {
+	err := h.round(q, events)
+	for rounds := 1; rounds < maxHandoverRounds && errors.Is(err, errCatchingUp); rounds++ {
+		err = h.round(q, events)
+	}
+	if err == errClosed {
+		return false
+	}
+	if err != nil {
+		q.options.Logger.Warn("changing partition leaders without a complete handover", "error", err)
+	}
+	return true
+}
+
+// round sends the request to all leaders at once. Those that were ready in an earlier round extend their pause.
+func (h handovers) round(q *Quorum, events int) error {
 	wait := min(maxHandoverWait, q.options.Defaults.Session()/2)
 	network := handoverMargin + handoverRoundTrips*q.RoundTrip()
 	pause := wait + handoverCommitTime + time.Duration(events)*handoverTimePerEvent + 2*network
@@ -102,19 +122,14 @@ func (h handovers) await(q *Quorum, events int) bool {
 		case err := <-results:
 			failures = errors.Join(failures, err)
 		case <-expired:
-			failures = errors.Join(failures, fmt.Errorf("%d leaders did not respond: %w", pending, os.ErrDeadlineExceeded))
-			pending = 0
+			return errors.Join(failures, fmt.Errorf("%d leaders did not respond: %w", pending, os.ErrDeadlineExceeded))
 		case <-q.driver.crashed:
-			failures = errors.Join(failures, errors.New("a broker has failed meanwhile"))
-			pending = 0
+			return errors.New("a broker has failed meanwhile")
 		case <-q.closing:
-			return false
+			return errClosed
 		}
 	}
-	if failures != nil {
-		q.options.Logger.Warn("changing partition leaders without a complete handover", "error", failures)
-	}
-	return true
+	return failures
 }
 
 // interruptHandover is called for each command that has been queued. It ends the current wait if the command fences an active broker.
@@ -160,6 +175,8 @@ func requestHandover(q *Quorum, leader int32, req handover.Request, deadline tim
 	switch {
 	case err != nil:
 		return fmt.Errorf("broker %d did not respond (it may have a stalled disk, or run an older release): %w", leader, err)
+	case resp.CatchingUp:
+		return fmt.Errorf("the followers of broker %d are %w in %d partitions", leader, errCatchingUp, resp.Lagging)
 	case resp.Lagging > 0:
 		return fmt.Errorf("the followers of broker %d have not caught up in %d partitions", leader, resp.Lagging)
 	}

@@ -25,4 +25,6 @@ type Partition struct {
 type Response struct {
 	// Lagging counts the partitions whose followers still lack records.
 	Lagging int `json:"lagging"`
+	// CatchingUp means that the followers have made progress during the wait, so that repeating the request is worthwhile.
+	CatchingUp bool `json:"catching_up,omitempty"`
 }
