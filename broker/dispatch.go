@@ -90,7 +90,8 @@ func (c *conn) dispatch(f *frame) bool {
 		// handler blocks.
 		c.in.awaitResponses(r)
 	}
-	late := c.forwarded && gateway.Timed(header) && c.s.env.Clock.Now().Sub(previous) > gateway.ArrivalWindow
+	arrival := gateway.Arrival{Header: header, Body: body, Principal: *r.principal, FromGateway: c.forwarded, At: now, WindowStart: previous}
+	late := !c.s.arrivals.Admit(arrival, c.s.env.Clock)
 	if late {
 		c.drain(errIdle)
 	}

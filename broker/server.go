@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/config"
@@ -154,6 +155,7 @@ type Server struct {
 	logLimiter      logLimiter
 
 	quotas        *quotaUsage
+	arrivals      gateway.Arrivals
 	limits        limits
 	table         [maxAPIKey + 1]*api
 	memory        memoryPools

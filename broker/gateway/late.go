@@ -10,8 +10,10 @@ package gateway
 //     window has already begun, and ends within ArrivalWindow of the sending.
 //  3. It sends none that has waited for ArrivalWindow, or whose client has disconnected.
 //  4. If the link fails, it reports that only after the window, or once other nodes serve all that the request names.
+//  5. A gateway that crashes cannot wait, so its client retries elsewhere at once. A node therefore also rejects a timed request if an
+//     equal one has arrived on another connection during its window (arrivals.go).
 //
-// So a timed request never starts after its client has received an error, nor more than ArrivalWindow after it has disconnected.
+// So a timed request never starts after its client has received an error, or the response to a retry.
 
 import (
 	"errors"
@@ -21,11 +23,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/kafkaproto"
 )
 
 const (
-	// ArrivalWindow is how long after the previous request of its connection a node accepts a Timed one.
+	// ArrivalWindow is how long after the previous request of its connection a node accepts a timed one.
 	ArrivalWindow = 3 * time.Second
 	// maxProbeAge is how much of the window may have passed before the request is sent.
 	maxProbeAge = time.Second
@@ -36,11 +37,6 @@ const (
 )
 
 var errTooLate = errors.New("the request could not be forwarded in time")
-
-// Timed reports whether ArrivalWindow applies to a request from a gateway.
-func Timed(h kafkaproto.RequestHeader) bool {
-	return h.CorrelationID&timedBit != 0 && needsWindow(h.Key)
-}
 
 func needsWindow(key int16) bool {
 	switch kmsg.Key(key) {

@@ -72,7 +72,7 @@ func (r *remoteCoordinator) expect(key kmsg.Key) (respond func()) {
 	frame := make([]byte, size)
 	_, _ = io.ReadFull(r.conn, frame)
 	h, _, err := kafkaproto.ParseRequestHeaderAfter(frame, nil)
-	if err != nil || h.Key != key.Int16() || Timed(h) != (key == kmsg.EndTxn) {
+	if err != nil || h.Key != key.Int16() || (h.CorrelationID&timedBit != 0) != (key == kmsg.EndTxn) {
 		r.t.Fatalf("got %+v (%v), want %s", h, err, key.Name())
 	}
 	return func() {
