@@ -3,6 +3,8 @@ package compat
 import (
 	"context"
 	"fmt"
+	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,6 +55,7 @@ func (c routineCluster) operations() []routineOperation {
 
 // TestRoutineOperations runs applications with default settings through planned operations and pauses of the whole cluster,
 // and prints the table of docs/availability.md. At full size, it runs all clients and more pauses. On Apache Kafka it only counts.
+// ROUTINE_CLIENTS selects clients by a regular expression, because all of them and four Kafka brokers overload two cores.
 func TestRoutineOperations(t *testing.T) {
 	needJava(t)
 	c := startRoutineCluster(t)
@@ -62,8 +65,14 @@ func TestRoutineOperations(t *testing.T) {
 	add := func(a routineApplication) {
 		loads = append(loads, &routineLoad{routineApplication: a, current: &current, counts: make([]routineCounts, len(operations)), words: map[string]*routineWord{}})
 	}
-	add(c.streamsApplication(t))
+	selected := regexp.MustCompile(os.Getenv("ROUTINE_CLIENTS"))
+	if selected.MatchString("kafka-streams") {
+		add(c.streamsApplication(t))
+	}
 	for _, of := range allClients(t) {
+		if !selected.MatchString(of.Name) {
+			continue
+		}
 		if slices.Contains(gateClients, of.Name) {
 			add(c.acksOneApplication(of))
 			add(c.transactionalApplication(of))
@@ -71,6 +80,9 @@ func TestRoutineOperations(t *testing.T) {
 			continue
 		}
 		add(c.defaultApplication(of))
+	}
+	if len(loads) == 0 {
+		t.Fatal("ROUTINE_CLIENTS matches no client")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
