@@ -193,9 +193,9 @@ func New(o Options) *Server {
 	return s
 }
 
-// LimitUsage returns the used fraction of each limit at which a request is rejected at once, by the name that docs/limits.md gives it.
+// LimitUsage returns the used fraction of each limit at which a request is rejected, by the name that docs/limits.md gives it.
 func (s *Server) LimitUsage() map[string]float64 {
-	usage := map[string]float64{"http_requests": s.limiter.RequestUsage()}
+	usage := map[string]float64{"http_requests": s.limiter.RequestUsage(), "http_wait": s.limiter.WaitUsage()}
 	if s.api != nil {
 		usage["http_streams"] = s.api.StreamUsage()
 	}

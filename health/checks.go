@@ -109,7 +109,8 @@ var (
 			"back to before the failure with `streambus group reset-offsets --to-datetime`. The finding ends after a day", "RecordsPossiblyLost"}
 	clientLimitNear = &Check{"client_limit_near", Warning, "Clients are near a limit at which a node rejects new ones",
 		"Make applications reuse their producers, groups and consumers. For Kafka clients, raise `node.memory.bytes`, delete unused groups, " +
-			"or lower `producer.id.expiration.ms` or `transactional.id.expiration.ms`. Spread HTTP clients over more nodes", "ClientLimitNear"}
+			"or lower `producer.id.expiration.ms` or `transactional.id.expiration.ms`. Spread HTTP clients over more nodes. " +
+			"For schemas, raise `schema.registry.max.total.bytes`", "ClientLimitNear"}
 	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
 		"Find the stuck or slow consumers with `streambus group describe GROUP`; fix them or add more", "GroupBehind"}
 	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing", repairObjectStore, "StoreFails"}

@@ -10,6 +10,9 @@ func (n *Node) limitUsage() map[string]float64 {
 	if n.http.server != nil {
 		maps.Copy(usage, n.http.server.LimitUsage())
 	}
+	if registry := n.http.registry.service; registry != nil {
+		usage["schemas"] = float64(registry.Bytes()) / float64(n.o.Config.Int("schema.registry.max.total.bytes"))
+	}
 	return usage
 }
 

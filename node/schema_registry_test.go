@@ -26,4 +26,7 @@ func TestSchemaIDsSurviveRestore(t *testing.T) {
 	u.expect("GET /schemas/ids/1/schema", "", http.StatusOK, `"int"`)
 	u.expect("GET /schemas/ids/2", "", http.StatusNotFound, "40403")
 	u.expect("POST /subjects/new/versions", `{"schema":"\"string\""}`, http.StatusOK, `"id":3,`)
+	if usage := b.node.limitUsage()["schemas"]; usage <= 0 || usage > 0.01 {
+		t.Errorf("two schemas take %v of the limit", usage)
+	}
 }

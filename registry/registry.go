@@ -101,6 +101,14 @@ func (s *Service) SkippedRecords() int {
 	return s.store.Cached().Skipped()
 }
 
+// Bytes returns the size that Limits.TotalBytes applies to.
+func (s *Service) Bytes() int64 {
+	if s.store == nil {
+		return 0
+	}
+	return s.store.Cached().Bytes()
+}
+
 // InvalidSchemas lists the first stored schemas that cannot be parsed, as the topics whose ACLs protect them. complete is false while the
 // broker is still parsing.
 func (s *Service) InvalidSchemas() (list []health.Object, complete bool) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/streambus/streambus/security"
 )
@@ -34,6 +35,7 @@ type Pool struct {
 type waiter struct {
 	n       int
 	granted chan struct{}
+	since   time.Time
 }
 
 // NewPool returns a pool of size units.
@@ -68,7 +70,7 @@ func (p *Pool) Acquire(ctx context.Context, who security.Principal, n int) bool 
 		p.mu.Unlock()
 		return true
 	}
-	w := &waiter{n, make(chan struct{})}
+	w := &waiter{n, make(chan struct{}), time.Now()}
 	p.waiters[who] = append(p.waiters[who], w)
 	p.mu.Unlock()
 	select {
@@ -93,6 +95,16 @@ func (p *Pool) Usage() (usage float64) {
 	defer p.mu.Unlock()
 	for _, held := range p.held {
 		usage = max(usage, ShareUsage(held, p.free))
+	}
+	return usage
+}
+
+// waitUsage returns the longest current wait, as a fraction of its timeout.
+func (p *Pool) waitUsage(timeout time.Duration) (usage float64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, queue := range p.waiters {
+		usage = max(usage, time.Since(queue[0].since).Seconds()/timeout.Seconds())
 	}
 	return usage
 }

@@ -2,6 +2,8 @@ package budget
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/streambus/streambus/security"
 )
@@ -19,4 +21,19 @@ func TestUsageReachesOneWhenAPrincipalIsRejected(t *testing.T) {
 	if got := p.Usage(); got != 1 {
 		t.Errorf("rejected at usage %v", got)
 	}
+}
+
+func TestWaitUsageGrowsUntilTheRequestIsServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewLimiter(Limits{Workers: 2, Timeout: time.Minute})
+		alice := security.User("alice")
+		l.workers.TryAcquire(alice, 1)
+		go l.workers.Acquire(t.Context(), alice, 1)
+		time.Sleep(45 * time.Second)
+		waiting := l.WaitUsage()
+		l.workers.Release(alice, 1)
+		if served := l.WaitUsage(); waiting != 0.75 || served != 0 {
+			t.Errorf("usage %v, and then %v", waiting, served)
+		}
+	})
 }

@@ -74,12 +74,15 @@ func (l Limits) checkItemBytes(item string, n int) error {
 	return nil
 }
 
+// Bytes returns the size that Limits.TotalBytes applies to.
+func (m *Image) Bytes() int64 { return m.index.bytes + m.settings.bytes }
+
 // checkCapacity checks a record that adds a number of bytes to the image.
 func (v View) checkCapacity(r Record, added int64) error {
 	if len(r.Value) > maxRecordBytes {
 		return TooLarge.With("A schema or config with its metadata and rules is limited to %d bytes.", maxRecordBytes)
 	}
-	if limit := v.Parser.limits.TotalBytes; v.index.bytes+v.settings.bytes+added > limit {
+	if limit := v.Parser.limits.TotalBytes; v.Bytes()+added > limit {
 		return TooLarge.With("The registry is full: delete schemas permanently, or raise schema.registry.max.total.bytes from %d.", limit)
 	}
 	return nil

@@ -255,7 +255,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Clients are near a limit at which a node rejects new ones. Make applications reuse their producers, groups and consumers. For Kafka clients, raise node.memory.bytes, delete unused groups, or lower producer.id.expiration.ms or transactional.id.expiration.ms. Spread HTTP clients over more nodes"
+          summary: "Clients are near a limit at which a node rejects new ones. Make applications reuse their producers, groups and consumers. For Kafka clients, raise node.memory.bytes, delete unused groups, or lower producer.id.expiration.ms or transactional.id.expiration.ms. Spread HTTP clients over more nodes. For schemas, raise schema.registry.max.total.bytes"
       - alert: StreambusClockSkew
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"clock_skew\"}) > 0"
         for: 10m
