@@ -90,7 +90,9 @@ func (c *conn) dispatch(f *frame) bool {
 		// handler blocks.
 		c.in.awaitResponses(r)
 	}
-	arrival := gateway.Arrival{Header: header, Body: body, Principal: *r.principal, FromGateway: c.forwarded, At: now, WindowStart: previous}
+	arrival := gateway.Arrival{
+		Header: header, Body: body, Request: r.req, Principal: *r.principal, FromGateway: c.forwarded, At: now, WindowStart: previous,
+	}
 	late := !c.s.arrivals.Admit(arrival, c.s.env.Clock)
 	if late {
 		c.drain(errIdle)

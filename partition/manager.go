@@ -108,7 +108,6 @@ type Manager struct {
 	peers        Peers
 	lease        func() time.Time
 	authority    authorityChecker
-	handoverEnd  atomic.Int64 // see HandingOver; on the clock of elapsed
 	carrier      *carrier.Carrier
 	diskless     *diskless.Service
 	replica      replicaSettings

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
@@ -30,6 +32,7 @@ var digestSeed = maphash.MakeSeed()
 type Arrival struct {
 	Header      kafkaproto.RequestHeader
 	Body        []byte
+	Request     kmsg.Request // the decoded Body
 	Principal   security.Principal
 	FromGateway bool
 	// At is when it arrived, and WindowStart when the previous request of its connection did.
@@ -42,6 +45,9 @@ func (a *Arrivals) Admit(r Arrival, clock env.Clock) bool {
 		return true
 	}
 	digest := requestDigest{r.Principal, r.Header.Key, maphash.Bytes(digestSeed, r.Body)}
+	if end, ok := r.Request.(*kmsg.EndTxnRequest); ok { // an abort also overtakes a commit
+		digest.body = maphash.String(digestSeed, end.TransactionalID)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := clock.Now()

@@ -11,9 +11,10 @@ package gateway
 //  3. It sends none that has waited for ArrivalWindow, or whose client has disconnected.
 //  4. If the link fails, it reports that only after the window, or once other nodes serve all that the request names.
 //  5. A gateway that crashes cannot wait, so its client retries elsewhere at once. A node therefore also rejects a timed request if an
-//     equal one has arrived on another connection during its window (arrivals.go).
+//     equal one, or any EndTxn of its transactional id, has arrived on another connection during its window (arrivals.go).
 //
-// So a timed request never starts after its client has received an error, or the response to a retry.
+// So a timed request never starts after its client has received an error code or the response to a retry, nor more than ArrivalWindow
+// after it has disconnected.
 
 import (
 	"errors"
