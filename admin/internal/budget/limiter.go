@@ -74,7 +74,7 @@ func NewLimiter(limits Limits) *Limiter {
 // RequestUsage is Pool.Usage for the admitted requests.
 func (l *Limiter) RequestUsage() float64 { return l.requests.Usage() }
 
-// WaitUsage returns the fraction of its timeout for which a request has been waiting for memory or a work slot.
+// WaitUsage returns the largest fraction of its timeout for which a recent request has waited for memory or a work slot.
 func (l *Limiter) WaitUsage() float64 {
 	return max(l.memory.waitUsage(l.limits.MemoryWait), l.overdrafts.waitUsage(l.limits.MemoryWait),
 		l.workers.waitUsage(l.limits.Timeout), l.responses.waitUsage(l.limits.Timeout))

@@ -30,12 +30,16 @@ type Pool struct {
 	free    int
 	held    map[security.Principal]int
 	waiters map[security.Principal][]*waiter // oldest first; never empty
+
+	longestWait    time.Duration
+	longestWaitEnd time.Time
 }
+
+const waitMemory = 10 * time.Minute
 
 type waiter struct {
 	n       int
 	granted chan struct{}
-	since   time.Time
 }
 
 // NewPool returns a pool of size units.
@@ -70,9 +74,10 @@ func (p *Pool) Acquire(ctx context.Context, who security.Principal, n int) bool 
 		p.mu.Unlock()
 		return true
 	}
-	w := &waiter{n, make(chan struct{}), time.Now()}
+	w := &waiter{n, make(chan struct{})}
 	p.waiters[who] = append(p.waiters[who], w)
 	p.mu.Unlock()
+	defer p.recordWait(time.Now())
 	select {
 	case <-w.granted:
 		return true
@@ -99,14 +104,24 @@ func (p *Pool) Usage() (usage float64) {
 	return usage
 }
 
-// waitUsage returns the longest current wait, as a fraction of its timeout.
-func (p *Pool) waitUsage(timeout time.Duration) (usage float64) {
+// recordWait keeps the longest wait for waitMemory.
+func (p *Pool) recordWait(since time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, queue := range p.waiters {
-		usage = max(usage, time.Since(queue[0].since).Seconds()/timeout.Seconds())
+	if wait := time.Since(since); wait >= p.longestWait || time.Since(p.longestWaitEnd) > waitMemory {
+		p.longestWait = wait
+		p.longestWaitEnd = time.Now()
 	}
-	return usage
+}
+
+// waitUsage returns the longest recent wait, as a fraction of its timeout.
+func (p *Pool) waitUsage(timeout time.Duration) float64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.longestWaitEnd) > waitMemory {
+		return 0
+	}
+	return p.longestWait.Seconds() / timeout.Seconds()
 }
 
 // Waiting reports whether a principal is waiting for units.

@@ -23,17 +23,19 @@ func TestUsageReachesOneWhenAPrincipalIsRejected(t *testing.T) {
 	}
 }
 
-func TestWaitUsageGrowsUntilTheRequestIsServed(t *testing.T) {
+func TestWaitUsageKeepsTheLongestRecentWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewLimiter(Limits{Workers: 2, Timeout: time.Minute})
 		alice := security.User("alice")
 		l.workers.TryAcquire(alice, 1)
 		go l.workers.Acquire(t.Context(), alice, 1)
 		time.Sleep(45 * time.Second)
-		waiting := l.WaitUsage()
 		l.workers.Release(alice, 1)
-		if served := l.WaitUsage(); waiting != 0.75 || served != 0 {
-			t.Errorf("usage %v, and then %v", waiting, served)
+		time.Sleep(waitMemory)
+		recent := l.WaitUsage()
+		time.Sleep(time.Second)
+		if later := l.WaitUsage(); recent != 0.75 || later != 0 {
+			t.Errorf("usage %v, and then %v", recent, later)
 		}
 	})
 }
