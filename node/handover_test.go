@@ -130,6 +130,25 @@ func TestPlannedLeaderChangeKeepsExactlyTheAcknowledgedRecords(t *testing.T) {
 	}
 }
 
+func TestShutdownWaitsBehindAnotherBrokersHandover(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := startHandoverCluster(t, "replica.fetch.max.bytes=1", []int32{2, 1})
+		c.createTopic("other", 3)
+		backlog := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
+		time.Sleep(time.Second)
+		go c.nodes[1].quorum.Submit(t.Context(), controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "orders", Replicas: []int32{1}}}})
+		time.Sleep(100 * time.Millisecond)
+		start := time.Now()
+		stopNode(t, c.nodes[3])
+		b, _ := c.nodes[1].quorum.Image().Broker(3)
+		if took := time.Since(start); !b.ShuttingDown || took < controlledShutdownTimeout {
+			t.Errorf("stopped after %v as %+v", took, b)
+		}
+		backlog()
+	})
+}
+
 func TestShutdownAcknowledgesEveryRecordOfAnUnreplicatedPartition(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

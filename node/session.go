@@ -179,9 +179,7 @@ func (s *brokerSession) run() {
 		case <-n.ctx.Done():
 			return
 		case <-s.elected:
-			if n.quorum.LeaseSuspended() { // until the new controller acknowledges a heartbeat
-				t.Reset(0)
-			}
+			t.Reset(0) // the lease may be suspended until the new controller acknowledges a heartbeat
 			continue
 		case <-t.C():
 			t.Reset(n.settings.heartbeatInterval)

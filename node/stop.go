@@ -172,8 +172,11 @@ func ignoreClosed(err error) error {
 }
 
 // controlledShutdownTimeout limits how long a shutdown waits for the controller to move leadership. If the quorum
-// cannot commit, there must still be time to drain the clients. A handover in progress extends it.
+// cannot commit, there must still be time to drain the clients.
 const controlledShutdownTimeout = 5 * time.Second
+
+// maxShutdownExtension applies while the controller responds. It covers another broker's handover, and then this one's.
+const maxShutdownExtension = 15 * time.Second
 
 // controlledShutdownRoundTrips extends controlledShutdownTimeout on a slow network. An election and two forwarded
 // commands with their handovers take about this many round trips.
@@ -195,15 +198,12 @@ func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 	if isLastActiveBroker(n.quorum.Image(), n.settings.nodeID) {
 		return false
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	timeout := controlledShutdownTimeout + controlledShutdownRoundTrips*n.quorum.RoundTrip()
+	ctx, cancel := context.WithTimeout(ctx, timeout+maxShutdownExtension)
+	var heartbeats sync.WaitGroup
+	defer heartbeats.Wait()
 	defer cancel()
-	go func() {
-		defer cancel()
-		wait := controlledShutdownTimeout + controlledShutdownRoundTrips*n.quorum.RoundTrip()
-		for env.Sleep(ctx, n.o.Env.Clock, wait) && n.manager.HandingOver() {
-			wait = time.Second
-		}
-	}()
+	heartbeats.Go(func() { s.keepAlive(ctx, timeout, cancel) })
 	// An active controller learns of new leaders before they do, and would send clients to them too early.
 	n.quorum.StepDown()
 	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: s.epoch.Load(), WantShutdown: true})
@@ -214,6 +214,22 @@ func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 		n.log.Warn("cannot transfer partition leadership", "error", err)
 	}
 	return err == nil
+}
+
+// keepAlive renews the session of a stopping broker until ctx ends. It calls giveUp after timeout without a renewal.
+func (s *brokerSession) keepAlive(ctx context.Context, timeout time.Duration, giveUp func()) {
+	n := s.node
+	silence := n.o.Env.Clock.AfterFunc(timeout, giveUp)
+	defer silence.Stop()
+	for env.Sleep(ctx, n.o.Env.Clock, n.settings.heartbeatInterval) {
+		if b, ok := n.quorum.Image().Broker(n.settings.nodeID); !ok || b.Fenced {
+			continue // a heartbeat could unfence it
+		}
+		err := s.heartbeat(ctx)
+		if err == nil {
+			silence.Reset(timeout)
+		}
+	}
 }
 
 // fenceWithoutMetadata replaces controlledShutdown on a node that has diverged, and so would never apply the result.

@@ -56,7 +56,6 @@ func (m *Manager) handOver(req handover.Request) (resp handover.Response) {
 	}
 	deadline := after(req.WaitMillis)
 	until := after(req.PauseMillis)
-	m.handoverEnd.Store(int64(until))
 	var paused []*Partition
 	for _, named := range req.Partitions {
 		id := kafkaproto.TopicPartition{Partition: kafkaproto.PartitionID(named.Partition)}
@@ -95,10 +94,6 @@ func unreplicatedRecords(partitions []*Partition, ends []kafkaproto.Offset) (cou
 	}
 	return count
 }
-
-// HandingOver reports whether the pause that the controller has requested last would still be in effect. Until then, the controller
-// may be waiting for this broker's followers, or committing the change.
-func (m *Manager) HandingOver() bool { return m.elapsed() < time.Duration(m.handoverEnd.Load()) }
 
 // beginPause starts or extends a pause, unless its epoch has ended. This node may not know yet that it leads in that epoch.
 func (p *Partition) beginPause(epoch kafkaproto.LeaderEpoch, until time.Duration) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -71,7 +72,7 @@ type callBatch struct {
 }
 
 // driver runs the controller's state machine while this node is the Raft leader, and proposes its events in batches.
-// All fields except the channels belong to the goroutine of run.
+// All fields except the channels and lastHeartbeats belong to the goroutine of run.
 //
 // A batch goes through these steps:
 //
@@ -109,6 +110,8 @@ type driver struct {
 	heartbeats chan *call            // broker heartbeats, which overtake other commands
 	observed   chan raft.Observation // the leader may have changed
 	crashed    chan struct{}         // see interruptHandover
+
+	lastHeartbeats sync.Map // from broker ID to running time; see mayExtendHandover
 }
 
 // slowBatchDelay is how long heartbeats wait for the batch in flight. Waiting lets their senders catch up with that
@@ -252,6 +255,7 @@ func (d *driver) awaitBarrier() {
 // dropMachine discards the state machine and its timers. A batch in flight is still finished.
 func (d *driver) dropMachine() {
 	d.machine, d.leading, d.mustProbeMembers, d.firedTimers = nil, false, false, nil
+	d.lastHeartbeats.Clear()
 	for key, t := range d.timers {
 		t.Stop()
 		delete(d.timers, key)
@@ -403,6 +407,9 @@ func (d *driver) startBatch(calls []*call, drainQueues bool) {
 
 // addCall executes a call on the state machine, and adds its events and its reply to a batch.
 func (d *driver) addCall(b *callBatch, c *call) {
+	if h, ok := c.command.(controller.BrokerHeartbeat); ok {
+		d.lastHeartbeats.Store(h.ID, pause.RunningTime(d.q.options.Env.Clock))
+	}
 	if c.ctx != nil && c.ctx.Err() != nil {
 		c.finish(nil, errTimeout(c.ctx.Err()))
 		return

@@ -21,7 +21,7 @@ package quorum
 //   - Nothing is stored. If the batch is never committed, the pause expires. If either node runs release 0.6.0, or the time runs out, the
 //     leader changes as in Kafka.
 //   - A batch that fences an active broker is not delayed, because the leaders may be waiting for that very broker. For the same
-//     reason, the detection of a crash ends the wait.
+//     reason, the detection of a crash ends the wait, and an expired session ends it after the current round.
 
 import (
 	"encoding/json"
@@ -35,6 +35,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/handover"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -47,7 +48,7 @@ const (
 	handoverCommitTime   = 3 * time.Second
 	handoverTimePerEvent = 200 * time.Microsecond
 	// handoverMargin and handoverRoundTrips allow for connecting to a leader, and for its response.
-	handoverMargin     = 100 * time.Millisecond
+	handoverMargin     = 500 * time.Millisecond
 	handoverRoundTrips = 6
 )
 
@@ -92,7 +93,7 @@ var errCatchingUp = errors.New("still catching up")
 // await performs steps 1 and 2. It returns false if the quorum is closing.
 func (h handovers) await(q *Quorum, events int) bool {
 	err := h.round(q, events)
-	for rounds := 1; rounds < maxHandoverRounds && errors.Is(err, errCatchingUp); rounds++ {
+	for rounds := 1; rounds < maxHandoverRounds && errors.Is(err, errCatchingUp) && q.driver.mayExtendHandover(); rounds++ {
 		err = h.round(q, events)
 	}
 	if err == errClosed {
@@ -108,11 +109,11 @@ func (h handovers) await(q *Quorum, events int) bool {
 func (h handovers) round(q *Quorum, events int) error {
 	wait := min(maxHandoverWait, q.options.Defaults.Session()/2)
 	network := handoverMargin + handoverRoundTrips*q.RoundTrip()
-	pause := wait + handoverCommitTime + time.Duration(events)*handoverTimePerEvent + 2*network
+	paused := wait + handoverCommitTime + time.Duration(events)*handoverTimePerEvent + 2*network
 	deadline := time.Now().Add(wait + network)
 	results := make(chan error, len(h))
 	for leader, partitions := range h {
-		req := handover.Request{WaitMillis: wait.Milliseconds(), PauseMillis: pause.Milliseconds(), Partitions: partitions}
+		req := handover.Request{WaitMillis: wait.Milliseconds(), PauseMillis: paused.Milliseconds(), Partitions: partitions}
 		go func() { results <- requestHandover(q, leader, req, deadline) }()
 	}
 	expired := time.After(time.Until(deadline)) // CallBroker's timeout applies to each step of the handshake
@@ -130,6 +131,18 @@ func (h handovers) round(q *Quorum, events int) error {
 		}
 	}
 	return failures
+}
+
+// mayExtendHandover reports whether this node still leads, and no broker's fencing waits for the batch. Any goroutine may call it.
+func (d *driver) mayExtendHandover() bool {
+	q := d.q
+	now := pause.RunningTime(q.options.Env.Clock)
+	for id, at := range d.lastHeartbeats.Range {
+		if q.LatestImage().Active(id.(int32)) && now.Sub(at.(time.Time)) > q.options.Defaults.Session() {
+			return false
+		}
+	}
+	return q.leader.isActiveController()
 }
 
 // interruptHandover is called for each command that has been queued. It ends the current wait if the command fences an active broker.
