@@ -63,7 +63,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		if d.unsupported != nil {
 			d.events = nil
 		}
-		d.recordDisklessRewind()
+		d.recordUncleanElections()
 		d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
 		return machine.Result[Event]{Records: d.events, Timers: d.timers, Notes: deletions(m.img, d.events)}
 	}
@@ -77,7 +77,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	if err != nil {
 		d.events = nil
 	}
-	d.recordDisklessRewind()
+	d.recordUncleanElections()
 	d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
 	reply := machine.Reply{Ticket: in.Ticket, Value: value, Err: err}
 	return machine.Result[Event]{Records: d.events, Replies: []machine.Reply{reply}, Timers: d.timers, Notes: deletions(m.img, d.events)}

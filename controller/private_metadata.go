@@ -109,7 +109,7 @@ var privateKinds = []privateKind{
 		kind: timelineConfig,
 		fields: []anyField{
 			timelineIDField, ancestorsField, forkedAtField, inheritsField, storeBoundField,
-			warehouseBoundField, generationField, icebergTableField, icebergStateField,
+			warehouseBoundField, generationField, icebergTableField, icebergStateField, uncleanEpochField,
 		},
 		onRestore:       restoreTimeline,
 		onTopicDeletion: dropTopicResource,
@@ -197,13 +197,15 @@ var (
 	storeBoundField     = newField(timelineConfig, "store", boundCodec, true)
 	warehouseBoundField = newField(timelineConfig, "", boundCodec, true) // the resource is warehousesResource, the key a marker's URL
 
-	// The resource of these three is a topic ID.
+	// The resource of these four is a topic ID.
 	//
 	// Generation 0 would share the objects of the topic that had this ID before the first mirror.
 	generationField   = newField(timelineConfig, "generation", uintCodec(16), math.MaxUint64)
 	icebergTableField = textField(timelineConfig, "iceberg")
 	// The zero state resumes the topic's first table, which stores its own offsets.
 	icebergStateField = newField(timelineConfig, "iceberg.state", icebergStateCodec, IcebergState{})
+	// The key ends with a partition. With the highest epoch, a leader that is elected alone always waits for the store.
+	uncleanEpochField = newField(timelineConfig, "unclean.", uintCodec(10), math.MaxInt32)
 
 	// The resource is a slot of the ring. An invalid ID proves no deletion, so brokers quarantine the logs instead of deleting them.
 	deletedTopicField = newField(deletedTopicsConfig, "id", topicIDCodec, kafkaproto.TopicID{})

@@ -140,6 +140,7 @@ func TestPrivateFieldsKeepTheirStoredText(t *testing.T) {
 	pin(t, warehouseBoundField.withKey("s3://b/m"), true, "120 s3://b/m=bound")
 	pin(t, generationField, 0xf0000000000000ab, "120 generation=f0000000000000ab")
 	pin(t, icebergTableField, "table", "120 iceberg=table")
+	pin(t, uncleanEpochField.withKey("4"), 26, "120 unclean.4=26")
 	pin(t, icebergStateField, IcebergState{Own: IcebergTable{Serial: 1}, Replay: 2}, `120 iceberg.state={"own":{"serial":1},"replay":2}`)
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markSlow, 26}, "123 k=slow 26")
 	pin(t, slowReplicaField.withKey("k"), slowReplica{markResigned, 26}, "123 k=resigned 26")

@@ -66,6 +66,7 @@ func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
 			}
 			if !inSync {
 				losses = append(losses, PartitionLoss{t.Name, p.ID, n.ISR[0]})
+				events = append(events, uncleanEpochEvents(base, t, n)...)
 			}
 			events = append(events, &PartitionChanged{Topic: t.ID, Partition: *n})
 		}

@@ -2,7 +2,9 @@ package controller
 
 import (
 	"slices"
+	"strconv"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -25,12 +27,24 @@ func RewindsOf(img *Image) Rewinds {
 // recognize references in the log of an ordinary topic.
 const KeepsObjectsLevel = 8
 
-// recordDisklessRewind adds an event if the decision elects a replica of a diskless topic that may lack committed records.
-func (d *decision) recordDisklessRewind() {
-	before := d.Machine.img
-	if len(d.events) == 0 || before.UploadEpoch() == 0 {
-		return
+// UncleanEpoch returns the leader epoch of a tiered partition's latest unclean election, or 0 if it has had none.
+func UncleanEpoch(img *Image, id kafkaproto.TopicPartition) kafkaproto.LeaderEpoch {
+	return kafkaproto.LeaderEpoch(uncleanEpochField.withKey(strconv.Itoa(int(id.Partition))).get(img, id.Topic.String()))
+}
+
+// uncleanEpochEvents sets UncleanEpoch to a partition's leader epoch, if its topic is tiered.
+func uncleanEpochEvents(img *Image, t *Topic, p *Partition) []Event {
+	if config.Canonical(img.Config(TopicConfig, t.Name), remoteStorageKey) != "true" && !img.HasReferences(t) {
+		return nil
 	}
+	return []Event{uncleanEpochField.withKey(strconv.Itoa(int(p.ID))).set(t.ID.String(), uint64(p.LeaderEpoch))}
+}
+
+// recordUncleanElections adds events if the decision elects replicas of tiered or diskless topics that may lack committed records.
+func (d *decision) recordUncleanElections() {
+	before := d.Machine.img
+	var epochs []Event
+	diskless := false
 	for _, event := range d.events {
 		e, ok := event.(*PartitionChanged)
 		if !ok || e.Partition.Leader == NoLeader || len(e.Partition.ISR) != 1 {
@@ -40,9 +54,14 @@ func (d *decision) recordDisklessRewind() {
 		if !existed || slices.Contains(was.candidates(), e.Partition.Leader) {
 			continue
 		}
-		if t, _ := before.TopicByID(e.Topic); before.HasReferences(t) {
-			d.emit(uncleanAtField.set("", kafkaproto.Timestamp(d.now.UnixMilli())))
-			return
-		}
+		t, _ := before.TopicByID(e.Topic)
+		epochs = append(epochs, uncleanEpochEvents(before, t, &e.Partition)...)
+		diskless = diskless || before.HasReferences(t)
+	}
+	if len(epochs) > 0 {
+		d.emit(epochs...)
+	}
+	if diskless && before.UploadEpoch() != 0 {
+		d.emit(uncleanAtField.set("", kafkaproto.Timestamp(d.now.UnixMilli())))
 	}
 }

@@ -131,26 +131,63 @@ func (z *zones) salvage(name string) (offsets []kafkaproto.Offset) {
 	return offsets
 }
 
+// startTieredPair returns zones with a tiered topic "pair" on the brokers 2 and 3, which has one record.
+func startTieredPair(t *testing.T) *zones {
+	z := startZones(t, nil)
+	_, err := z.nodes[1].quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
+		Name: "pair", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{2, 3}}},
+		Configs: map[string]*string{"remote.storage.enable": new("true"), "min.insync.replicas": new("1"), "internal.segment.bytes": new("25000")},
+	}}})
+	z.check(err)
+	z.produceToPair(0, 1)
+	return z
+}
+
+func (z *zones) produceToPair(from, to int) {
+	z.produce(client(z.t, z.nodes[1], kgo.DefaultProduceTopic("pair"), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordDeliveryTimeout(time.Minute)), from, to)
+}
+
+// electStaleWithoutStore unmounts the store, which has the offsets 1 to 3 of "pair", and elects broker 3, which lacks them.
+func (z *zones) electStaleWithoutStore() {
+	stopNode(z.t, z.nodes[3])
+	z.produceToPair(1, 5)
+	time.Sleep(5 * time.Second)
+	stopNode(z.t, z.nodes[2])
+	z.start(3)
+	z.check(os.Rename(z.store, z.store+".unmounted"))
+	z.elect("pair", "unclean", 3)
+	z.awaitFinding("store_unusable", "remote.log.copy.disable=true")
+}
+
+func TestUncleanLeaderWaitsForTheStoreAcrossARestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startTieredPair(t)
+		z.electStaleWithoutStore()
+		stopNode(t, z.nodes[3])
+		z.start(3)
+		time.AfterFunc(20*time.Second, func() { _ = os.Rename(z.store+".unmounted", z.store) }) // else the next write fails
+		z.produceToPair(4, 5)
+		z.expect(z.direct(kgo.ConsumeTopics("pair")), 0, 5)
+		z.awaitNoFinding("store_unusable")
+
+		// Later clean elections do not depend on the store.
+		stopNode(t, z.nodes[3])
+		z.check(os.Rename(z.store, z.store+".unmounted"))
+		z.start(3)
+		z.produceToPair(5, 6)
+	})
+}
+
 func TestRewindByAnUncleanLeaderWithoutTheStoreCanBeSalvaged(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		z := startZones(t, nil)
-		_, err := z.nodes[1].quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
-			Name: "pair", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{2, 3}}},
-			Configs: map[string]*string{"remote.storage.enable": new("true"), "min.insync.replicas": new("1"), "internal.segment.bytes": new("25000")},
-		}}})
+		z := startTieredPair(t)
+		z.electStaleWithoutStore()
+		results, err := z.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{
+			{Name: "remote.log.copy.disable", Value: new("true")}, {Name: "local.retention.ms", Value: new("-2")}, {Name: "local.retention.bytes", Value: new("-2")},
+		}, "pair")
 		z.check(err)
-		producer := func() *kgo.Client {
-			return client(t, z.nodes[1], kgo.DefaultProduceTopic("pair"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-		}
-		z.produce(producer(), 0, 1)
-		stopNode(t, z.nodes[3])
-		z.produce(producer(), 1, 5)
-		time.Sleep(5 * time.Second)
-		stopNode(t, z.nodes[2])
-		z.start(3)
-		z.check(os.Rename(z.store, z.store+".unmounted"))
-		z.elect("pair", "unclean", 3)
-		z.produce(producer(), 1, 2)
+		z.check(results[0].Err)
+		z.produceToPair(1, 2)
 		z.check(os.Rename(z.store+".unmounted", z.store))
 		time.Sleep(time.Minute)
 		if got := z.salvage("pair"); !slices.Equal(got, []kafkaproto.Offset{1, 2, 3}) {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -52,6 +53,9 @@ func TestReplicaKeepsItsStartWhenLogsDivergeInTieredStorage(t *testing.T) {
 			u.fillTieredStorage(&Marker{ProducerID: 7, Commit: true})
 			u.onlyStored(1, u.id)
 			c.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Status: 503} })
+			c.do(controller.ChangeConfigs{Resources: []controller.ChangeConfig{{
+				Kind: controller.TopicConfig, Name: "t", Set: map[string]*string{"remote.log.copy.disable": new("true"), "local.retention.bytes": new("-2")},
+			}}})
 		})
 		l := u.on(1, u.id).log()
 		if first, open := l.FirstUnstable(); !open || first != 0 || l.Ends().Start != 0 {

@@ -111,8 +111,8 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	}
 	self := p.manager.nodeID
 	p.roleMu.Lock()
-	wait := p.storeWait(a.Assignment)
-	ends := p.beginEpoch(a.Epoch, wait > 0)
+	hold := p.storeWait(a.Assignment)
+	ends := p.beginEpoch(a.Epoch, hold != notHeld)
 	positions, _ := p.log().Positions()
 	failed := p.Dir().Failed()
 	p.mu.Lock()
@@ -122,7 +122,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	p.leader, p.leading, p.writtenEnd = replication.Lead(replication.Start{
 		Self: self, Assignment: a.Assignment, Rules: p.topic.Load().rules,
 		Positions: positions, Next: ends.Next,
-		LogStart: ends.Start, KnownHighWatermark: known, Held: wait > 0,
+		LogStart: ends.Start, KnownHighWatermark: known, Held: hold != notHeld,
 	}), true, ends.Written
 	p.unavailable = failed
 	p.metadataLeader, p.logStart = leaderHint{self, a.Epoch}, ends.Start
@@ -132,7 +132,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	old.stop()
 	n.notify()
 	p.onLogUpdate() // the previous role may have received a change of the positions since they were read
-	p.updateTiering(wait)
+	p.updateTiering(hold)
 }
 
 // updateAssignment applies a change of the replicas or the ISR if this node already leads in that epoch, and otherwise
@@ -189,7 +189,7 @@ func (p *Partition) stepDown(reason error, leader leaderHint, f *followerState) 
 	old.stop()
 	n.notify()
 	p.rejectUnverified(reason)
-	p.updateTiering(0) // stops uploading
+	p.updateTiering(notHeld) // stops uploading
 }
 
 // configure applies new topic settings. The log and the other replicas may apply them earlier or later.
@@ -211,7 +211,7 @@ func (p *Partition) configure(t *topicSettings) {
 	n := p.collectNotifications(highChanged, policyChanged) // followers may have to start syncing (follower_report.go)
 	p.mu.Unlock()
 	n.notify()
-	p.updateTiering(0)
+	p.updateTiering(notHeld)
 }
 
 // onLogUpdate is the storage engine's callback for a change of the log's positions or its start offset, and for a failure

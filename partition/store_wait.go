@@ -8,54 +8,71 @@ package partition
 //   - Its ISR stays. A follower would lack the same records, and would not wait for the store if it were elected.
 
 import (
-	"math"
 	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
 	"github.com/streambus/streambus/tier/carrier"
 )
 
-// storeTimeout is how long a new leader that may lack committed records, as after an unclean election, rejects appends
-// while it waits for the object store. After that, it continues without those records.
-//
-// There is no timeout for the only in-sync replica if its log is empty and has no tiering state. Its disk may have been
-// replaced, and appending at offset 0 would discard everything in the store.
-//
-// Nor is there one for the only in-sync replica of a diskless topic, which cannot be written without the store anyway.
+// storeTimeout is the time after which a held leader continues without the store, or else reports AwaitsStore.
 const storeTimeout = 10 * time.Second
 
-const noTimeout time.Duration = math.MaxInt64
+// storeHold says how long a new leader is held if the store does not respond.
+type storeHold int8
+
+const (
+	notHeld storeHold = iota
+	// heldBriefly ends after storeTimeout. The election was clean, so an outage of the store must not stop the producers.
+	heldBriefly
+	// heldWhileCopying follows an unclean election. The operator can end it with remote.log.copy.disable, and so give up the tiered
+	// records that the leader lacks.
+	heldWhileCopying
+	// heldIndefinitely is for the only in-sync replica of a diskless topic, which cannot be written without the store anyway. It also
+	// applies if that replica's log is empty and has no tiering state: its disk may have been replaced, and appending at offset 0 would
+	// discard everything in the store.
+	heldIndefinitely
+)
 
 var errAwaitingTieredStorage = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
 
-// storeWait returns the max time for which a new leader is held, which may be 0.
-func (p *Partition) storeWait(a replication.Assignment) time.Duration {
+// storeWait returns the hold of a new leader.
+func (p *Partition) storeWait(a replication.Assignment) storeHold {
 	if p.manager.carrier == nil || !p.topic.Load().config.Tiering.Enable {
-		return 0
+		return notHeld
 	}
 	_, recorded := log.Carry(p.log()).Tiered()
 	empty, alone := a.Epoch > 0 && p.log().Ends().Next == 0, len(a.ISR) == 1 && len(a.Replicas) > 1
 	switch {
 	case empty && len(a.ISR) == 1 && !recorded, alone && a.Epoch > 0 && p.Diskless():
-		return noTimeout
+		return heldIndefinitely
+	case len(a.ISR) == 1 && !p.topic.Load().config.Tiering.CopyDisable && p.followsUncleanElection():
+		return heldWhileCopying
 	case empty, alone:
-		return storeTimeout
+		return heldBriefly
 	}
-	return 0
+	return notHeld
 }
 
-func (t *tiering) beginWait(wait time.Duration) {
-	if wait == 0 {
+// followsUncleanElection reports whether the log has no record from after the partition's latest unclean election. That outlasts a
+// restart of a held leader, whose next election is clean. A mirror can copy displaced records again.
+func (p *Partition) followsUncleanElection() bool {
+	unclean := controller.UncleanEpoch(p.manager.image.Load(), p.id)
+	return unclean > 0 && !p.topic.Load().mirror && p.EpochBelow(p.log().Ends().Next) < unclean
+}
+
+func (t *tiering) beginWait() {
+	if t.hold == notHeld {
 		return
 	}
 	t.waits.Store(true)
 	t.p.manager.env.Clock.AfterFunc(storeTimeout, func() {
-		if wait == noTimeout {
-			t.overdue.Store(true)
-		} else {
+		if t.hold == heldBriefly {
 			t.endWait()
+		} else {
+			t.overdue.Store(true)
 		}
 	})
 }
@@ -141,6 +158,8 @@ const (
 	LacksDiskless
 	// LacksTiering means that records are only in tiered storage, which is not enabled for the topic.
 	LacksTiering
+	// AwaitsStoreUnclean is AwaitsStore after an unclean election, which remote.log.copy.disable ends.
+	AwaitsStoreUnclean
 )
 
 // StoreFaultOf returns the fault of a partition that this node leads.
@@ -151,6 +170,9 @@ func StoreFaultOf(p *Partition) StoreFault {
 	topic := p.topic.Load()
 	switch t := p.tiering.Load(); {
 	case t != nil && t.waits.Load() && t.overdue.Load():
+		if t.hold == heldWhileCopying {
+			return AwaitsStoreUnclean
+		}
 		return AwaitsStore
 	case topic.strayReferences() && p.foundReferences.Load():
 		return LacksDiskless

@@ -3,7 +3,6 @@ package partition
 import (
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -19,6 +18,7 @@ type tiering struct {
 	p     *Partition
 	epoch kafkaproto.LeaderEpoch
 	lead  *carrier.Lead
+	hold  storeHold
 	// segments and stopMerging are nil unless the log may have references. Manager.applyMu guards them.
 	segments    carrier.Segmenter
 	stopMerging func()
@@ -29,10 +29,10 @@ type tiering struct {
 // maxTieredSegmentBytes limits the segment size of tiered logs, because a segment is the unit of upload and deletion.
 const maxTieredSegmentBytes = 64 << 20
 
-// updateTiering starts, reconfigures or stops uploading after a change of leadership or topic settings. wait is the result of
-// storeWait if this node has just been elected, and otherwise 0.
+// updateTiering starts, reconfigures or stops uploading after a change of leadership or topic settings. hold is the result of
+// storeWait if this node has just been elected, and otherwise notHeld.
 // Manager.applyMu is held.
-func (p *Partition) updateTiering(wait time.Duration) {
+func (p *Partition) updateTiering(hold storeHold) {
 	c, settings := p.manager.carrier, p.topic.Load().tiering()
 	epoch, err := p.Epoch()
 	wanted := c != nil && err == nil && settings != nil
@@ -41,6 +41,9 @@ func (p *Partition) updateTiering(wait time.Duration) {
 	case wanted && old != nil && old.epoch == epoch:
 		settings.Segmenter = old.updateSegments(p.HasReferences())
 		old.lead.Configure(*settings)
+		if old.hold == heldWhileCopying && !settings.Copy {
+			old.endWait()
+		}
 		return
 	case old != nil:
 		p.tiering.Store(nil)
@@ -57,11 +60,11 @@ func (p *Partition) updateTiering(wait time.Duration) {
 		}
 		return
 	}
-	t := &tiering{p: p, epoch: epoch}
+	t := &tiering{p: p, epoch: epoch, hold: hold}
 	settings.Segmenter = t.updateSegments(p.HasReferences())
 	t.lead = c.Lead(t, epoch, *settings)
 	p.tiering.Store(t)
-	t.beginWait(wait)
+	t.beginWait()
 	t.Arrived() // the store may have responded already
 }
 
