@@ -7,7 +7,7 @@ import (
 
 var backupObjectsLost = &Check{"backup_objects_lost", Warning, "The object store has lost parts of the backup",
 	"Find what deletes objects, such as a lifecycle rule. The brokers copy their records again, but some earlier restore points stay incomplete: " +
-		"run `streambus backup verify`", ""}
+		"run `streambus backup verify`", "BackupObjectsLost"}
 
 // RestorePoint describes the newest time to which the whole cluster can be restored.
 type RestorePoint struct {

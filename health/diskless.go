@@ -5,7 +5,7 @@ var (
 		"Repair the cause that is named: the object store, its credentials or its network. Clients retry, and service resumes by itself. " +
 			"If a WAL object is lost, put it back, or give up its records with `streambus topic delete-records`", "DisklessUnavailable"}
 	storeUnusable = &Check{"store_unusable", Critical, "Leaders cannot use their records in the object store",
-		"Follow the remedy that is named for each partition. Its records are kept meanwhile", ""}
+		"Follow the remedy that is named for each partition. Its records are kept meanwhile", "StoreUnusable"}
 	disklessGCBlocked = &Check{"diskless_gc_blocked", Warning, "Old WAL objects of diskless topics are not being deleted",
 		"Start the broker that is named, or reassign its replicas. A quarantined log keeps WAL objects until it is deleted. " +
 			"For a partition, check that it has a leader, and for failing uploads and hanging transactions", "DisklessGCBlocked"}

@@ -36,7 +36,7 @@ func (s *Store) stallTimeout(attempt int) time.Duration {
 	return s.o.Patience / 3 << min(attempt-1, 8)
 }
 
-// expect starts the time limits anew, for a transfer of that size.
+// expect resets the time limits, for a transfer of that size.
 func (w *watchdog) expect(bytes int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

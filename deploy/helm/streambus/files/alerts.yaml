@@ -186,6 +186,13 @@ groups:
           severity: critical
         annotations:
           summary: "Writes or reads of diskless topics are failing. Repair the cause that is named: the object store, its credentials or its network. Clients retry, and service resumes by itself. If a WAL object is lost, put it back, or give up its records with streambus topic delete-records"
+      - alert: StreambusStoreUnusable
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"store_unusable\"}) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Leaders cannot use their records in the object store. Follow the remedy that is named for each partition. Its records are kept meanwhile"
       - alert: StreambusMetadataDiverged
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"metadata_diverged\"}) > 0"
         for: 1m
@@ -270,6 +277,13 @@ groups:
           severity: warning
         annotations:
           summary: "Requests to an LDAP directory or a token issuer fail, but some logins still work. Repair the cause that is named: the server, the network, its certificate, or sasl.ldap.bind.password. Clients retry by themselves, and open connections continue for sasl.provider.outage.grace.ms"
+      - alert: StreambusBackupObjectsLost
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"backup_objects_lost\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The object store has lost parts of the backup. Find what deletes objects, such as a lifecycle rule. The brokers copy their records again, but some earlier restore points stay incomplete: run streambus backup verify"
       - alert: StreambusDisklessGCBlocked
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"diskless_gc_blocked\"}) > 0"
         for: 10m
