@@ -19,14 +19,13 @@ package broker
 // Limitations:
 //   - Version 0 returns up to max_num_offsets offsets, newest first. Kafka returns segment base offsets, but StreamBus
 //     has no such segments. It returns the offset that later versions would return, and the log start offset.
-//   - A timestamp lookup in tiered data waits for the object store, up to remote.list.offsets.request.timeout.ms. The
-//     request's own timeout (version 10) is ignored. Such lookups run concurrently (KIP-1075). After one has timed out,
-//     those that have not started fail too.
+//   - Lookups that wait for the object store run concurrently (KIP-1075), and share one deadline. The request's own timeout
+//     (version 10) can only shorten remote.list.offsets.request.timeout.ms.
 
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -68,7 +67,7 @@ type offsetListing struct {
 	listedDuplicates map[partitionKey]bool // duplicates that are already in the response
 	backoffRanges    int                   // in the response so far
 	lookups          *objstore.Transfers   // nil until one may wait for the object store
-	timedOut         atomic.Bool           // one of those has
+	deadline         time.Time             // of all such lookups
 }
 
 // alreadyListed reports whether a duplicate partition is already in the response. If not, it records that the caller is
@@ -116,6 +115,9 @@ func (l *offsetListing) start(topic string, p *kmsg.ListOffsetsRequestTopicParti
 		*out = l.response(part, p, result, err)
 		return
 	}
+	if l.deadline.IsZero() {
+		l.deadline = l.s.env.Clock.Now().Add(l.storeTimeout())
+	}
 	select {
 	case l.s.memory.storeLookups <- struct{}{}:
 	default:
@@ -137,15 +139,20 @@ func (l *offsetListing) start(topic string, p *kmsg.ListOffsetsRequestTopicParti
 	})
 }
 
+func (l *offsetListing) storeTimeout() time.Duration {
+	timeout := l.s.config.Duration("remote.list.offsets.request.timeout.ms")
+	if l.req.Version >= 10 && l.req.TimeoutMillis > 0 {
+		return min(timeout, time.Duration(l.req.TimeoutMillis)*time.Millisecond)
+	}
+	return timeout
+}
+
 func (l *offsetListing) searchStore(part *partition.Partition, query partition.ListRequest) (partition.ListResult, error) {
-	if l.timedOut.Load() {
+	query.Timeout = l.deadline.Sub(l.s.env.Clock.Now())
+	if query.Timeout <= 0 {
 		return partition.ListResult{}, kafkaproto.ErrRequestTimedOut
 	}
-	result, err := part.ListOffset(query)
-	if errors.Is(err, kafkaproto.ErrRequestTimedOut) {
-		l.timedOut.Store(true)
-	}
-	return result, err
+	return part.ListOffset(query)
 }
 
 func (l *offsetListing) response(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, result partition.ListResult, err error) kmsg.ListOffsetsResponseTopicPartition {

@@ -175,13 +175,15 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 	if !ignoreMinBytes && f.minBytes > 1 && !f.enough(parts, &o) {
 		return urgent || !anyKnown
 	}
-	copied := 0 // the part of bytes that is from diskless topics, and so in memory
+	copied := 0    // the part of bytes that is from diskless topics, and so in memory
+	postponed := 0 // the first such partition usually has maxRecords, so the others are only read ahead
 	for i, tp := range f.partitions {
 		if parts[i] == nil || records <= 0 || bytes >= f.maxBytes {
 			continue
 		}
 		wanted := leader.Wanted{
 			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.batchSize, Waiter: f.waiter,
+			Overbooked: postponed,
 		}
 		if parts[i].HasReferences() {
 			wanted.MaxBytes = min(wanted.MaxBytes, max(f.r.responsePool().recordAllowance()-copied, 0))
@@ -196,6 +198,9 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 			urgent = true
 		}
 		bytes += got.Bytes
+		if got.Postponed {
+			postponed++
+		}
 		if parts[i].HasReferences() {
 			copied += got.Bytes
 		}

@@ -96,6 +96,18 @@ func TestLookupsInAHangingStoreShareOneTimeout(t *testing.T) {
 	}
 }
 
+// Each lookup alone would be in time, but the last ones begin after two rounds of others.
+func TestLookupsInASlowStoreShareTheRequestsDeadline(t *testing.T) {
+	b, bucket := startTiered(t)
+	onDownload(bucket, func() objstore.Fault { return objstore.Fault{Delay: 100 * time.Millisecond} })
+	req := listRequest(10, "t", make([]int64, tieredPartitions)...)
+	req.TimeoutMillis = 500
+	last := roundTrip[*kmsg.ListOffsetsResponse](b.dial(), req).Topics[0].Partitions[tieredPartitions-1]
+	if last.ErrorCode == 0 {
+		t.Errorf("the last lookup has outlasted the deadline: %+v", last)
+	}
+}
+
 func TestFetchDownloadsOnlyForItsNextResponses(t *testing.T) {
 	b, bucket := startTiered(t)
 	var downloads atomic.Int32

@@ -215,7 +215,7 @@ func (g *DeliveryGate) read(r *ReadRequest, res *ReadResult) (atEnd bool) {
 }
 
 // awaitDue returns a leader's due offset, and may wait for the object store. Its error has a Kafka code.
-func (g *DeliveryGate) awaitDue(high kafkaproto.Offset) (kafkaproto.Offset, error) {
+func (g *DeliveryGate) awaitDue(high kafkaproto.Offset, deadline time.Time) (kafkaproto.Offset, error) {
 	p := g.p
 	due, err := g.due(high)
 	if err == nil && !due.follower {
@@ -225,7 +225,7 @@ func (g *DeliveryGate) awaitDue(high kafkaproto.Offset) (kafkaproto.Offset, erro
 	w := NewWaiter(func() { signalOne(arrived) })
 	p.Wait(w)
 	defer p.Unwait(w)
-	timeout := p.manager.env.Clock.NewTimer(p.manager.config.Duration("remote.list.offsets.request.timeout.ms"))
+	timeout := p.manager.env.Clock.NewTimer(deadline.Sub(p.manager.now()))
 	defer timeout.Stop()
 	for {
 		w.Arm()

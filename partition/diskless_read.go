@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/bufferpool"
@@ -125,14 +126,22 @@ func (r *ReadResult) referTo(at carrier.Location) {
 	r.referencedBytes = len(batches) - r.Read.Bytes
 }
 
+// storeDeadline returns the end of a wait for the object store that begins now. timeout is as in ListRequest.
+func (m *Manager) storeDeadline(timeout time.Duration) time.Time {
+	if timeout == 0 {
+		timeout = m.config.Duration("remote.list.offsets.request.timeout.ms")
+	}
+	return m.now().Add(timeout)
+}
+
 // storeContext limits a wait for the object store.
-func (m *Manager) storeContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(m.ctx, m.config.Duration("remote.list.offsets.request.timeout.ms"))
+func (m *Manager) storeContext(deadline time.Time) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(m.ctx, deadline.Sub(m.now()))
 }
 
 // awaitRecords reads at least one batch below bound, if there is one, and waits for the object store if necessary.
-func (p *Partition) awaitRecords(from, bound kafkaproto.Offset, maxBytes int) (*log.Read, error) {
-	ctx, cancel := p.manager.storeContext()
+func (p *Partition) awaitRecords(from, bound kafkaproto.Offset, maxBytes int, deadline time.Time) (*log.Read, error) {
+	ctx, cancel := p.manager.storeContext(deadline)
 	defer cancel()
 	arrived := make(chan struct{}, 1)
 	w := NewWaiter(func() { signalOne(arrived) })
@@ -158,14 +167,14 @@ var errFound = errors.New("found")
 
 // findDiskless is log.Log.FindTimestamp for a diskless partition. The references' headers locate the batch, and its
 // records are then read from the store.
-func (p *Partition) findDiskless(at kafkaproto.Timestamp, bound kafkaproto.Offset) (log.TimestampOffset, bool, error) {
+func (p *Partition) findDiskless(at kafkaproto.Timestamp, bound kafkaproto.Offset, deadline time.Time) (log.TimestampOffset, bool, error) {
 	search := log.BatchSearch{UpTo: bound, Since: at, Match: func(kafkaproto.Batch) bool { return true }}
 	for {
 		found, ok, err := search.First(p.log())
 		if !ok || err != nil {
 			return found, false, err
 		}
-		read, err := p.awaitRecords(found.Offset, p.log().Ends().Written, 1)
+		read, err := p.awaitRecords(found.Offset, p.log().Ends().Written, 1, deadline)
 		if err != nil {
 			return found, false, err
 		}
@@ -193,7 +202,7 @@ func (p *Partition) findDiskless(at kafkaproto.Timestamp, bound kafkaproto.Offse
 
 // findDisklessMax returns the first record with the largest timestamp. Unlike for other tiered topics, the search
 // includes tiered storage, because the local log is often empty.
-func (p *Partition) findDisklessMax(v snapshot, bound kafkaproto.Offset) (ListResult, error) {
+func (p *Partition) findDisklessMax(v snapshot, bound kafkaproto.Offset, deadline time.Time) (ListResult, error) {
 	local, ok, err := p.log().FindMaxTimestamp(v.high)
 	if err != nil {
 		return noListResult, p.readError(err)
@@ -216,7 +225,7 @@ func (p *Partition) findDisklessMax(v snapshot, bound kafkaproto.Offset) (ListRe
 	// The record with that timestamp may be deleted, or not due yet. A binary search then finds the largest among the others.
 	best := noListResult
 	for low, at := kafkaproto.Timestamp(0), high; low <= high && low >= 0; at = low + (high-low)/2 {
-		found, err := p.findByTime(v, at, v.high)
+		found, err := p.findByTime(v, at, v.high, deadline)
 		switch {
 		case err != nil:
 			return found, err

@@ -26,6 +26,8 @@ type ListRequest struct {
 	Undelayed          bool                   // ignore delivery.delay.ms
 	Replica            bool                   // sent by a follower: the latest offset is the log end offset
 	CurrentLeaderEpoch kafkaproto.LeaderEpoch // -1: none
+	// Timeout limits all waits for the object store together. 0 selects remote.list.offsets.request.timeout.ms.
+	Timeout time.Duration
 }
 
 // ListResult is an offset with the timestamp and the leader epoch of its record. All three are -1 if there is no such
@@ -47,6 +49,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	if v.err != nil {
 		return noListResult, v.err
 	}
+	deadline := p.manager.storeDeadline(r.Timeout)
 	bound := v.high
 	if r.ReadCommitted {
 		bound = p.lastStable(bound)
@@ -54,7 +57,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	undelayedBound := bound
 	if !r.Replica && !r.Undelayed && (r.Timestamp >= LatestTimestamp || r.Timestamp == MaxTimestamp) {
 		var err error
-		if v.high, err = p.Gate.awaitDue(v.high); err != nil {
+		if v.high, err = p.Gate.awaitDue(v.high, deadline); err != nil {
 			return noListResult, err
 		}
 		bound = min(bound, v.high)
@@ -76,7 +79,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		return p.listTiered(r.Timestamp), nil
 	case MaxTimestamp:
 		if p.HasReferences() {
-			return p.findDisklessMax(v, bound)
+			return p.findDisklessMax(v, bound, deadline)
 		}
 		// As in Kafka, a read_committed consumer gets no result if the record with the largest timestamp is not stable
 		// yet.
@@ -87,9 +90,9 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 			return noListResult, kafkaproto.ErrInvalidRequest.With("invalid timestamp %d", r.Timestamp)
 		}
 		if delay := p.topic.Load().delay; delay > 0 && !r.Replica && !r.Undelayed {
-			return p.findByDueTime(v, kafkaproto.Timestamp(r.Timestamp), delay, undelayedBound)
+			return p.findByDueTime(v, kafkaproto.Timestamp(r.Timestamp), delay, undelayedBound, deadline)
 		}
-		return p.findByTime(v, kafkaproto.Timestamp(r.Timestamp), bound)
+		return p.findByTime(v, kafkaproto.Timestamp(r.Timestamp), bound, deadline)
 	}
 }
 
@@ -104,20 +107,22 @@ func (r ListRequest) MayWaitForStore(p *Partition) bool {
 }
 
 // findByTime returns the first record below bound whose timestamp is at or after a time.
-func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound kafkaproto.Offset) (ListResult, error) {
+func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound kafkaproto.Offset, deadline time.Time) (ListResult, error) {
 	ends := p.log().Ends()
 	if ends.Start < ends.Local {
-		if at, ok, err := p.findTiered(timestamp, ends.Local); ok || err != nil {
+		if at, ok, err := p.findTiered(timestamp, ends.Local, deadline); ok || err != nil {
 			return p.searchResult(v, at, ok && at.Offset < bound, err)
 		}
 	}
 	find := p.log().FindTimestamp
 	if p.HasReferences() {
-		find = p.findDiskless
+		find = func(at kafkaproto.Timestamp, bound kafkaproto.Offset) (log.TimestampOffset, bool, error) {
+			return p.findDiskless(at, bound, deadline)
+		}
 	}
 	at, ok, err := find(timestamp, bound)
 	if now := p.log().Ends(); now.Local != ends.Local && now.Start < now.Local { // records left the disk between the two searches
-		return p.findByTime(v, timestamp, bound)
+		return p.findByTime(v, timestamp, bound, deadline)
 	}
 	return p.searchResult(v, at, ok, err)
 }
@@ -127,9 +132,9 @@ func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound
 // A consumer that seeks to a time expects the records that it could not have read before. A search by append time would skip those that
 // were waiting then. The search includes the records that are still waiting, because a Java consumer with auto.offset.reset=by_duration
 // retries until it gets an offset. The result never passes the due offset, so it skips none of them.
-func (p *Partition) findByDueTime(v snapshot, due kafkaproto.Timestamp, delay time.Duration, bound kafkaproto.Offset) (ListResult, error) {
+func (p *Partition) findByDueTime(v snapshot, due kafkaproto.Timestamp, delay time.Duration, bound kafkaproto.Offset, deadline time.Time) (ListResult, error) {
 	millis := kafkaproto.Timestamp(delay.Milliseconds()) + 1 // as in dueCache.stopAt, so that a reported due time finds its record
-	found, err := p.findByTime(v, max(due-millis, 0), bound)
+	found, err := p.findByTime(v, max(due-millis, 0), bound, deadline)
 	if err != nil || found.Offset < 0 {
 		return found, err
 	}
@@ -241,7 +246,7 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 	}
 	if upTo == kafkaproto.NoOffset {
 		var err error
-		if upTo, err = p.Gate.awaitDue(v.high); err != nil { // only an explicit offset deletes records that clients cannot see yet
+		if upTo, err = p.Gate.awaitDue(v.high, p.manager.storeDeadline(0)); err != nil { // only an explicit offset deletes records that clients cannot see yet
 			return kafkaproto.NoOffset, err
 		}
 	}

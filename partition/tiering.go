@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -233,12 +234,12 @@ func (r *ReadRequest) download() carrier.Download {
 var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are only in tiered storage, which is not configured on this node: set remote.log.storage.url")
 
 // findTiered searches tiered storage for a record by time. It waits for the object store.
-func (p *Partition) findTiered(at kafkaproto.Timestamp, below kafkaproto.Offset) (log.TimestampOffset, bool, error) {
+func (p *Partition) findTiered(at kafkaproto.Timestamp, below kafkaproto.Offset, deadline time.Time) (log.TimestampOffset, bool, error) {
 	t := p.tiering.Load()
 	if t == nil {
 		return log.TimestampOffset{}, false, errNoStore
 	}
-	ctx, cancel := p.manager.storeContext()
+	ctx, cancel := p.manager.storeContext(deadline)
 	defer cancel()
 	found, ok, err := t.lead.FindTime(ctx, at, below)
 	if ctx.Err() != nil && err != nil {

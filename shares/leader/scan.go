@@ -14,11 +14,12 @@ import (
 // scanResult is a log read with the batches in it, of which only the headers have been decoded.
 type scanResult struct {
 	*log.Read
-	start   kafkaproto.Offset // log start offset
-	aborted []log.AbortedTxn
-	batches []batchAt
-	short   bool // the batches do not satisfy the request, and the log has more
-	err     error
+	start     kafkaproto.Offset // log start offset
+	aborted   []log.AbortedTxn
+	batches   []batchAt
+	short     bool // the batches do not satisfy the request, and the log has more
+	postponed bool // see partition.ReadResult
+	err       error
 }
 
 type batchAt struct {

@@ -26,6 +26,7 @@ type Wanted struct {
 	Waiter *partition.Waiter
 	// References applies to diskless topics. Records that are due after a backoff are always resolved.
 	References partition.ReferenceMode
+	Overbooked int // see partition.ReadRequest
 }
 
 // from returns the request for the batches of a read that starts at an offset.
@@ -40,6 +41,8 @@ type Got struct {
 	Spans []env.Span
 	Bytes int // of the records, even if Spans hold references
 	Taken []delivery.Taken
+	// Postponed indicates that nothing was acquired because of partition.ReadResult.Postponed.
+	Postponed bool
 }
 
 // Take acquires available records of a partition for a member. o is the group's options. If there are none, or the
@@ -159,7 +162,7 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 	taken, _ := sp.d.TakeMore(sp.now(), w.from(from, &read), due.taken)
 	if n := len(taken); n == 0 || taken[n-1].Last < from {
 		read.Release()
-		return got, nil
+		return Got{Postponed: read.postponed}, nil
 	}
 	return due.prependTo(read.trim(taken, from)), nil
 }
@@ -207,6 +210,7 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	res := sp.part.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch,
 		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: cursor, Polling: true, SkipLost: true, References: w.References,
+		Overbooked: w.Overbooked,
 	})
 	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log start offset has advanced, or the log was truncated
 		start, err := sp.logStart()
@@ -215,7 +219,7 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	if res.Err != nil {
 		return scanResult{err: res.Err}
 	}
-	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark}
+	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
 	if f.err = f.scan(limit); f.err != nil {
 		f.Release()
 	}
