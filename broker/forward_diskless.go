@@ -103,11 +103,12 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 			if err != nil || !hasPartition(topic, p.Partition) {
 				continue
 			}
+			id := kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(p.Partition)}
 			uploads++
 			pending.Add(1)
 			c.noteUpload(service, data)
 			// The leader rejects the reference of a failed upload, and then keeps the producer's later batches behind its retry.
-			service.Add(c.ctx, data, c.beginUpload(r.frame.Load()), func(references []byte, _ error) {
+			service.AddFor(c.ctx, id, data, c.beginUpload(r.frame.Load()), func(references []byte, _ error) {
 				p.Records = references
 				finish()
 			})

@@ -81,6 +81,7 @@ type object struct {
 
 // entry is one call of Add.
 type entry struct {
+	log      kafkaproto.TopicPartition // zero if unknown
 	from, to int
 	done     func(references []byte, err error)
 }
@@ -94,11 +95,16 @@ type entry struct {
 // Add blocks while the store is slower than the producers. heldBytes is the memory that the caller withholds from
 // ordinary topics meanwhile.
 func (s *Service) Add(ctx context.Context, batches []byte, heldBytes int, done func(references []byte, err error)) {
+	s.AddFor(ctx, kafkaproto.TopicPartition{}, batches, heldBytes, done)
+}
+
+// AddFor is Add, and records the batches' partition in the object, so that Salvage finds them.
+func (s *Service) AddFor(ctx context.Context, id kafkaproto.TopicPartition, batches []byte, heldBytes int, done func(references []byte, err error)) {
 	w := &s.writer
 	w.mu.Lock()
 	err := w.awaitCapacity(ctx, int64(heldBytes))
 	if err == nil {
-		w.add(batches, done)
+		w.add(id, batches, done)
 	}
 	w.mu.Unlock()
 	if err != nil {
@@ -171,7 +177,7 @@ func (w *writer) awaitCapacity(ctx context.Context, held int64) error {
 }
 
 // add, and the following methods up to fail, are called with mu held.
-func (w *writer) add(batches []byte, done func([]byte, error)) {
+func (w *writer) add(id kafkaproto.TopicPartition, batches []byte, done func([]byte, error)) {
 	limit := w.s.o.UploadBytes
 	if o := w.open; o != nil && len(o.data) >= limit/2 && len(o.data)+len(batches) > limit {
 		w.closeObject()
@@ -180,7 +186,7 @@ func (w *writer) add(batches []byte, done func([]byte, error)) {
 		w.openObject()
 	}
 	o := w.open
-	o.entries = append(o.entries, entry{len(o.data), len(o.data) + len(batches), done})
+	o.entries = append(o.entries, entry{id, len(o.data), len(o.data) + len(batches), done})
 	o.data = append(o.data, batches...)
 	w.bytes += int64(len(batches) + entryBytes)
 	if len(o.data) >= limit || w.bytes >= w.maxBytes && len(w.started) == 0 {
@@ -219,6 +225,7 @@ func (w *writer) openObject() {
 func (w *writer) closeObject() {
 	w.open.timer.Stop()
 	w.closedAt = w.s.o.Env.Clock.Now()
+	w.open.data = appendIndex(w.open.data, w.open.entries, w.closedAt)
 	w.closedSize = len(w.open.data)
 	w.queued = append(w.queued, w.open)
 	w.open = nil
@@ -278,7 +285,7 @@ func (w *writer) deliver() {
 		close(o.delivered)
 		w.mu.Lock()
 		shift(&w.started)
-		w.bytes -= int64(len(o.data) - len(objectHeader) + len(o.entries)*entryBytes)
+		w.bytes -= int64(o.entries[len(o.entries)-1].to - len(objectHeader) + len(o.entries)*entryBytes)
 		w.wake()
 	}
 	w.delivering = false

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -243,5 +244,24 @@ func TestStoppedBrokerKeepsWALObjectsOnlyForTheQuarantineTime(t *testing.T) {
 		}
 		z.expect(z.direct(kgo.ConsumeTopics("orders"), kgo.Rack("zone3")), 0, 3)
 		z.awaitNoFinding("diskless_gc_blocked")
+	})
+}
+
+func TestWALObjectsOfLeadersAndGatewaysCanBeSalvaged(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		z.produce(z.direct(), 0, 1)
+		z.produce(z.via(3), 1, 2)
+		topic, _ := z.nodes[1].quorum.Image().Topic("orders")
+		s, err := diskless.OpenSalvage(t.Context(), z.nodes[1].stores.store, diskless.SalvageOptions{Topic: topic.ID, Progress: func(int64) {}})
+		z.check(err)
+		var got []string
+		_, err = s.Read(t.Context(), func(_ int32, r kafkaproto.Record) error {
+			got = append(got, string(r.Value))
+			return nil
+		})
+		if err != nil || !slices.Equal(got, []string{tracedValue(0), tracedValue(1)}) {
+			t.Errorf("salvaged %d records: %v", len(got), err)
+		}
 	})
 }

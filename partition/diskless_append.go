@@ -50,7 +50,7 @@ func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendReque
 	}
 	release := pd.release
 	pd.release = nil
-	service.Add(p.manager.ctx, data, r.HeldBytes, func(references []byte, err error) { p.appendUploaded(pd, references, &later, err) })
+	service.AddFor(p.manager.ctx, p.id, data, r.HeldBytes, func(references []byte, err error) { p.appendUploaded(pd, references, &later, err) })
 	if release != nil {
 		release()
 	}

@@ -168,7 +168,7 @@ func (m Mirror) upload(batches []byte) (references []byte, err error) {
 		return nil, errNoDisklessStore
 	}
 	uploaded := make(chan error, 1)
-	manager.diskless.Add(manager.ctx, batches, 0, func(result []byte, err error) {
+	manager.diskless.AddFor(manager.ctx, m.P.id, batches, 0, func(result []byte, err error) {
 		references = result
 		uploaded <- err
 	})

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 )
 
@@ -19,10 +21,13 @@ func newBackupSalvage(a *app) *cobra.Command {
 	var o carrier.SalvageOptions
 	c := &cobra.Command{
 		Use:   "salvage URL TOPIC NEW",
-		Short: "Copy the tiered records that a topic has lost into a new topic",
+		Short: "Copy the tiered or diskless records that a topic has lost into a new topic",
 		Long: `Copies the tiered records that are no longer part of a topic, but still in the store: those that an unclean election has
 displaced, and those that were deleted recently, as by an older retention after a quorum recovery. It needs no backup.
-The new topic has the same partitions, new offsets and unlimited retention.`,
+The new topic has the same partitions, new offsets and unlimited retention.
+
+With --wal it copies all of a diskless topic's records that are in WAL objects instead, for when no replica has their
+references. They include records that the topic still has, those of aborted transactions, and producers' retries.`,
 		Example: "  streambus backup salvage 's3://bucket/prefix?region=eu-west-1' orders orders-lost --since 3h -b broker1:9092",
 		Args:    takes(3, 3),
 	}
@@ -30,6 +35,7 @@ The new topic has the same partitions, new offsets and unlimited retention.`,
 	c.Flags().StringVar(&o.Cluster, "cluster", "", "the cluster's id, if the store has several")
 	c.Flags().StringVar(&o.Timeline, "timeline", "", "the timeline's id, if several have the topic")
 	byID := c.Flags().Bool("by-id", false, "TOPIC is the id of a topic that the metadata has lost: copy all its tiered records")
+	wal := c.Flags().Bool("wal", false, "copy from the WAL objects of diskless topics; --since then applies to the time of their upload")
 	since := c.Flags().String("since", "", "omit records that were deleted before this time: 2006-01-02T15:04:05Z, or a duration ago such as 3h")
 	replicas := c.Flags().Int16("replication-factor", 0, "the new topic's replication factor (default: the original's)")
 	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
@@ -52,7 +58,7 @@ The new topic has the same partitions, new offsets and unlimited retention.`,
 		if o.Topic, err = kafkaproto.ParseTopicID(topic.ID); err != nil {
 			return nil, err
 		}
-		salvage, err := carrier.OpenSalvage(ctx, store, o)
+		salvage, err := openSalvage(ctx, a, store, o, *wal)
 		if err != nil {
 			return nil, err
 		}
@@ -61,16 +67,42 @@ The new topic has the same partitions, new offsets and unlimited retention.`,
 	})
 }
 
-func writeSalvage(ctx context.Context, a *app, salvage *carrier.Salvage, original cli.TopicDescription, name string) (cli.Printable, error) {
+// salvageSource is a carrier.Salvage or a diskless.Salvage.
+type salvageSource struct {
+	partitions, omitted int
+	read                func(context.Context, func(int32, kafkaproto.Record) error) (deleted int, err error)
+}
+
+func openSalvage(ctx context.Context, a *app, store *objstore.Store, o carrier.SalvageOptions, wal bool) (salvageSource, error) {
+	if !wal {
+		s, err := carrier.OpenSalvage(ctx, store, o)
+		if err != nil {
+			return salvageSource{}, err
+		}
+		return salvageSource{s.Partitions, s.Omitted, s.Read}, nil
+	}
+	bar := a.progress("B", 0)
+	s, err := diskless.OpenSalvage(ctx, store, diskless.SalvageOptions{Cluster: o.Cluster, Timeline: o.Timeline, Topic: o.Topic, Since: o.Since, Progress: bar.Add})
+	bar.Done()
+	if err != nil {
+		return salvageSource{}, err
+	}
+	for _, name := range s.Corrupt {
+		fmt.Fprintln(a.err, "warning: skipping the corrupt WAL object", name)
+	}
+	return salvageSource{max(s.Partitions, o.Partitions), s.Omitted, s.Read}, nil
+}
+
+func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original cli.TopicDescription, name string) (cli.Printable, error) {
 	configs := map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
-	w, err := cli.CreateAndFillReplicated(ctx, a.target(), name, max(salvage.Partitions, 1), int16(original.ReplicationFactor), configs)
+	w, err := cli.CreateAndFillReplicated(ctx, a.target(), name, max(salvage.partitions, 1), int16(original.ReplicationFactor), configs)
 	if err != nil {
 		return nil, err
 	}
 	bar := a.progress("B", 0)
 	defer bar.Done()
-	result := &salvagedTopic{Topic: original.Name, As: name, OmittedObjects: salvage.Omitted}
-	result.DeletedObjects, err = salvage.Read(ctx, func(partition int32, rec kafkaproto.Record) error {
+	result := &salvagedTopic{Topic: original.Name, As: name, OmittedObjects: salvage.omitted}
+	result.DeletedObjects, err = salvage.read(ctx, func(partition int32, rec kafkaproto.Record) error {
 		bar.Add(int64(len(rec.Key) + len(rec.Value)))
 		return w.Write(ctx, copyRecord(partition, rec))
 	})
