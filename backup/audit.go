@@ -2,7 +2,7 @@ package backup
 
 // Each restore point builds on up to a day of rounds, so one lost object spoils all later points. Every node therefore compares the rounds
 // that its positions build on with a listing, and copies the affected logs again. The active controller also examines the rounds of older
-// restore points, which it can only report.
+// restore points, which it can only report (audit_retained.go).
 //
 // A listing shows a missing chunk by its sequence number. A missing round leaves a gap in time, as does one that a busy or stopped node has
 // left out. The head of the round after a gap tells them apart, because it names its predecessor.
@@ -29,6 +29,9 @@ const (
 	retainedAuditInterval = time.Hour
 )
 
+// noNode is the node of a roundID that stands for a metadata object.
+const noNode = -1
+
 type roundID struct {
 	at   kafkaproto.Timestamp
 	node int32
@@ -48,6 +51,7 @@ type auditor struct {
 	expected       map[roundID]bool     // rounds that were complete, and whose loss may leave no gap before a later round
 	linked         map[roundID]bool     // rounds whose predecessor is in expected
 	reported       map[roundID]bool
+	summaries      map[kafkaproto.Timestamp]roundSummary // of the last retainedAudit
 }
 
 // audit is one comparison. Its goroutine owns it until done is closed.
@@ -57,14 +61,16 @@ type audit struct {
 	from, needed, to kafkaproto.Timestamp // it lists [from, to], and the writer builds on the rounds from needed on
 	oldestSeen       kafkaproto.Timestamp
 	expected, linked map[roundID]bool
-	singles          []string // further objects that a restore needs
-	lastChunk        string   // of the round at to
+	singles          []string       // further objects that a restore needs
+	lastChunk        string         // of the round at to
+	retained         *retainedAudit // nil unless it covers all restore points
 
-	done        chan struct{}
-	lost        []lostRound
-	lacksSingle bool
-	objects     int // from needed on
-	err         error
+	done         chan struct{}
+	lost         []lostRound
+	lostMetadata []kafkaproto.Timestamp
+	lacksSingle  bool
+	objects      int // from needed on
+	err          error
 }
 
 // base returns the oldest round that a position builds on.
@@ -96,7 +102,8 @@ func (w *Writer) startAudit(ctx context.Context) {
 	if w.digest != "" { // this node has backed up the current metadata
 		a.singles = []string{clustersFolder + w.root, w.root + metadataFolder + timeName(w.metadataAt)}
 		if w.last >= s.nextFull {
-			a.from = retained
+			a.from = 0 // until findBase
+			a.retained = &retainedAudit{from: w.last - millis(w.o.Keep), known: s.summaries}
 			s.nextFull = w.last + millis(retainedAuditInterval)
 		}
 	}
@@ -140,10 +147,15 @@ func (a *audit) run(ctx context.Context) error {
 			a.objects += len(c.at(at))
 		}
 	}
+	if a.retained != nil {
+		if err := a.examineRetained(ctx); err != nil {
+			return err
+		}
+	}
 	if err := a.followGaps(ctx); err != nil {
 		return err
 	}
-	if err := a.findLost(ctx); err != nil || len(a.lost) == 0 && !a.lacksSingle && c.rounds[a.needed] != nil {
+	if err := a.findLost(ctx); err != nil || len(a.lost)+len(a.lostMetadata) == 0 && !a.lacksSingle && c.rounds[a.needed] != nil {
 		return err
 	}
 	_, err := c.get(ctx, a.lastChunk, 1) // without that, the store may only be unmounted; checkLast handles both cases
@@ -282,6 +294,12 @@ func (w *Writer) applyAudit() {
 		w.known = false
 		w.metadataAt = 0
 		w.reportLost(roundID{a.to, w.o.NodeID}, errors.New("the store has lost the backup's metadata or marker; writing it again"))
+	}
+	if a.retained != nil {
+		s.summaries = a.retained.known
+	}
+	for _, at := range a.lostMetadata {
+		w.reportLost(roundID{at, noNode}, fmt.Errorf("the store has lost the backup's metadata of %s, which older restore points need", timeOf(at).Format(time.RFC3339)))
 	}
 	for _, r := range a.lost {
 		w.reportLost(r.roundID, fmt.Errorf("the store has lost the backup round of node %d at %s; copying the affected partitions again: "+

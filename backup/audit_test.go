@@ -72,3 +72,52 @@ func TestAuditCopiesOnlyTheLogsThatALossAffects(t *testing.T) {
 		})
 	}
 }
+
+// There is a round on each of 12 days, and a full copy and new metadata on the days 1, 4, 7 and 10. The oldest restore point is on day 6.
+func TestAuditReportsWhatTheOldestRestorePointsNeed(t *testing.T) {
+	for name, c := range map[string]struct {
+		rounds, metadata, want []int // days
+		raisedRetention        bool
+	}{
+		"nothing":                {},
+		"swept":                  {rounds: []int{1, 2, 3}, metadata: []int{1}},
+		"base":                   {rounds: []int{1, 2, 3, 4}, want: []int{4}},
+		"round after the base":   {rounds: []int{5}, want: []int{5}},
+		"oldest needed metadata": {metadata: []int{1, 4}, want: []int{4}},
+		"later metadata":         {metadata: []int{7}, want: []int{7}},
+		"raised retention":       {rounds: []int{1, 2, 3, 4}, metadata: []int{1, 4}, raisedRetention: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newPointStore(t)
+			s.bucket.Poke(clustersFolder+"C", []byte("\n"))
+			for day := 1; day <= 12; day++ {
+				full := day - (day-1)%3
+				summary := roundSummary{metadata: onDay(full), oldest: onDay(full), retention: onDay(6)}
+				if c.raisedRetention {
+					summary.retention = onDay(2)
+				}
+				data, err := (&builder{previous: onDay(day - 1), pieces: []piece{summary.piece()}}).bytes(nil)
+				s.check(err)
+				if !slices.Contains(c.rounds, day) {
+					s.bucket.Poke(chunkName("C", onDay(day), 1, 0, true), data)
+				}
+				if !slices.Contains(c.metadata, full) {
+					s.bucket.Poke("C"+metadataFolder+timeName(onDay(full)), []byte("x"))
+				}
+			}
+			var got []int
+			lost := func(at time.Time) { got = append(got, int(at.UnixMilli()/int64(onDay(1)))) }
+			w := &Writer{
+				o:    Options{Store: s.store, NodeID: 1, Interval: 24 * time.Hour, Keep: 6 * 24 * time.Hour, Events: Events{Lost: lost}},
+				root: "C", last: onDay(12), written: []string{chunkName("C", onDay(12), 1, 0, true)}, digest: "x", metadataAt: onDay(10),
+			}
+			w.startAudit(t.Context())
+			w.audits.wait()
+			s.check(w.audits.running.err)
+			w.applyAudit()
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%s: reported the days %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}

@@ -49,7 +49,12 @@ func (s roundSummary) piece() piece {
 
 // summaryAt merges the summaries of all nodes' rounds at one time. ok is false if one is unreadable or comes from an older release.
 func (c *Catalog) summaryAt(ctx context.Context, at kafkaproto.Timestamp) (s roundSummary, ok bool, err error) {
-	tables, err := c.tables(ctx, slices.DeleteFunc(c.at(at), func(id chunkID) bool { return !id.last }))
+	return c.summaryOf(ctx, at, slices.DeleteFunc(c.at(at), func(id chunkID) bool { return !id.last }))
+}
+
+// summaryOf is summaryAt for the last chunks of only some nodes.
+func (c *Catalog) summaryOf(ctx context.Context, at kafkaproto.Timestamp, ends []chunkID) (s roundSummary, ok bool, err error) {
+	tables, err := c.tables(ctx, ends)
 	s.oldest = at
 	ok = true
 	for _, t := range tables {
