@@ -135,12 +135,12 @@ func (r *restore) fill(ctx context.Context) error {
 		return h != nil && h.topic == kafkaproto.TransactionsTopic && h.needs(rankOf(id, p), p)
 	}
 	own := func(id chunkID, p *piece) bool {
-		return r.open[p.log()] != nil && r.logs[p.log()].needs(rankOf(id, p), p)
+		l := r.open[p.log()]
+		return l != nil && p.Next > l.resumedAt && l.needs(rankOf(id, p), p)
 	}
 	decide := func(id kafkaproto.TopicPartition, batches []byte) error {
 		return r.outcomes.addAll(id, batches, r.logs[id].end)
 	}
-	write := func(id kafkaproto.TopicPartition, batches []byte) error { return r.append(ctx, id, batches) }
 	skip := recordIn(&r.found.Gaps, r.o.AcceptGaps)
 	err := r.c.eachPiece(ctx, chunks[:last], pieceReader{
 		skip:     skip,
@@ -152,31 +152,42 @@ func (r *restore) fill(ctx context.Context) error {
 					return err
 				}
 			}
-			return write(id, batches)
+			return r.append(id, batches)
 		},
 	})
 	if err == nil {
 		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: decides, take: decide, skip: skip})
 	}
 	if err == nil {
-		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: own, take: write, skip: skip, progress: r.o.Progress})
+		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: own, take: r.append, skip: skip, progress: r.o.Progress})
 	}
 	return err
 }
 
 // append writes batches to a log, if this node has it.
-func (r *restore) append(ctx context.Context, id kafkaproto.TopicPartition, batches []byte) error {
+func (r *restore) append(id kafkaproto.TopicPartition, batches []byte) error {
 	l := r.open[id]
 	if l == nil {
 		return nil
 	}
-	if err := r.appendUntiered(ctx, l); err != nil {
-		return fmt.Errorf("log %s of %s: %w", id, l.topic, err)
+	err := r.appendUntiered(l)
+	if err == nil {
+		err = r.write(l, batches)
 	}
-	n, err := l.append(r.outcomes, batches)
-	r.found.Bytes += int64(n)
 	if err != nil {
 		return fmt.Errorf("log %s of %s: %w", id, l.topic, err)
 	}
 	return nil
+}
+
+// write first saves any new gap, because a later run does not read what precedes the batches.
+func (r *restore) write(l *restoredLog, batches []byte) error {
+	if len(r.found.Gaps) > len(r.state.Gaps) {
+		if err := r.saveState(); err != nil {
+			return err
+		}
+	}
+	n, err := l.append(r.outcomes, batches)
+	r.found.Bytes += int64(n)
+	return err
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -29,7 +28,7 @@ type Target struct {
 	Env    env.Env
 	NodeID int32
 	Broker bool // it has partitions, and is not a controller alone
-	// Dirs are its data directories (log.dirs). They must be empty, or not exist.
+	// Dirs are its data directories (log.dirs). They must be empty, not exist, or have an interrupted restore of the same point.
 	Dirs []string
 	// MetadataDir is metadata.log.dir, or "". A restore does not write there, but rejects the metadata of an earlier cluster.
 	MetadataDir string
@@ -72,6 +71,8 @@ type restore struct {
 	outcomes *outcomes
 	carrier  *carrier.Carrier
 	found    Restored
+	state    Unfinished
+	resumes  bool
 }
 
 // restoredLog is a log while it is restored.
@@ -84,18 +85,20 @@ type restoredLog struct {
 	origin  controller.Origin
 	commits *commits                                       // of __consumer_offsets
 	markers map[kafkaproto.ProducerID]kafkaproto.Timestamp // the last ones
-	// untiered has the objects that are yet to be copied to the disk; see cutTier.
+	// untiered has the objects that are yet to be appended; see cutTier and stageUntiered.
 	untiered tier.Manifest
-	scanned  map[tier.Name][]byte // the batches of some of them
+	// resumedAt is where an earlier run has stopped, or 0.
+	resumedAt kafkaproto.Offset
 }
 
 // Restore writes the data directories of one node, as they were at a point. All nodes of the cluster are restored from the same point, then started. After an
-// error the directories are as they were.
+// error the directories are empty, or the same call resumes the restore (restore_resume.go).
 func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, error) {
 	if _, ok := p.image.Broker(o.NodeID); !ok && o.Broker {
 		return Restored{}, fmt.Errorf("cluster %s had no broker %d: set node.id (--node-id) to one of its broker ids", c.Cluster, o.NodeID)
 	}
-	if err := checkEmpty(o.Env.FS, metadatadir.All(o.Dirs, o.MetadataDir)); err != nil && !o.DryRun {
+	earlier, err := findUnfinished(o)
+	if err != nil && !o.DryRun {
 		return Restored{}, err
 	}
 	d, err := timeline.Read(ctx, c.store, c.root)
@@ -129,9 +132,20 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	}); err != nil {
 		return r.found, err
 	}
-	err = r.openDirectories()
+	if err := r.begin(earlier); err != nil {
+		return r.found, err
+	}
+	err = r.writeDirectories(ctx, p)
+	return r.found, err
+}
+
+// writeDirectories leaves the directories complete, resumable or empty.
+func (r *restore) writeDirectories(ctx context.Context, p Point) error {
+	err := r.openDirectories()
+	keep := r.resumes
 	if err == nil {
 		err = r.run(ctx, p)
+		keep = r.state.Plan != "" && (r.resumes || !errors.Is(err, ErrGaps))
 	}
 	for _, e := range r.engines {
 		err = errors.Join(err, e.Close())
@@ -140,12 +154,15 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 		err = errors.Join(err, d.Close())
 	}
 	if err == nil {
-		err = writeImage(o.Env.FS, o.Dirs[0], r.image)
+		err = writeImage(r.o.Env.FS, r.o.Dirs[0], r.image)
 	}
-	if err != nil {
-		err = errors.Join(err, empty(o.Env.FS, o.Dirs))
+	switch {
+	case err == nil:
+		return r.removeState()
+	case keep:
+		return fmt.Errorf("%w; %s", err, r.state.Remedy())
 	}
-	return r.found, err
+	return errors.Join(err, empty(r.o.Env.FS, r.o.Dirs))
 }
 
 func icebergTopics(image *controller.Image) (topics []string) {
@@ -203,7 +220,7 @@ func producerIDs(cluster string, at kafkaproto.Timestamp) int64 {
 
 func (r *restore) openDirectories() error {
 	for i, dir := range r.o.Dirs {
-		d, err := log.CreateDirectory(r.o.Env, dir, r.o.NodeID, r.directory(r.o.NodeID, i), r.c.Cluster)
+		d, err := r.openDirectory(dir, r.directory(r.o.NodeID, i))
 		if err != nil {
 			return err
 		}
@@ -217,11 +234,28 @@ func (r *restore) openDirectories() error {
 		}
 		r.engines = append(r.engines, e)
 	}
-	return log.RecordDirectories(r.dirs)
+	if err := log.RecordDirectories(r.dirs); err != nil {
+		return err
+	}
+	return r.saveState()
 }
 
+func (r *restore) openDirectory(path string, id [16]byte) (*log.Directory, error) {
+	if !r.resumes {
+		return log.CreateDirectory(r.o.Env, path, r.o.NodeID, id, r.c.Cluster)
+	}
+	d, err := log.OpenDirectory(r.o.Env, path, r.o.NodeID)
+	if err == nil && d.ID() != id {
+		return nil, errors.Join(fmt.Errorf("%s had another position in log.dirs when the restore began", path), d.Close())
+	}
+	return d, err
+}
+
+// scratchDir is emptied by each run, and when the node starts.
+func (r *restore) scratchDir() string { return filepath.Join(r.o.Dirs[0], "cold") }
+
 func (r *restore) run(ctx context.Context, p Point) (err error) {
-	r.carrier, err = r.c.openCarrier(p, r.o.Env, filepath.Join(r.o.Dirs[0], "cold"))
+	r.carrier, err = r.c.openCarrier(p, r.o.Env, r.scratchDir())
 	if err != nil {
 		return err
 	}
@@ -229,17 +263,24 @@ func (r *restore) run(ctx context.Context, p Point) (err error) {
 	if err := r.createLogs(); err != nil {
 		return err
 	}
-	if err := r.cutTiers(ctx); err != nil {
+	for _, step := range []func(context.Context) error{r.cutTiers, r.replayLogs, r.adoptAll, r.stageUntiered, r.fill} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.eachLog(r.appendUntiered); err != nil {
 		return err
 	}
-	if err := r.adoptAll(ctx); err != nil {
+	r.state.Plan = ""
+	if err := r.saveState(); err != nil {
 		return err
 	}
-	if err := r.fill(ctx); err != nil {
-		return err
-	}
+	return r.eachLog(r.settle)
+}
+
+func (r *restore) eachLog(do func(*restoredLog) error) error {
 	for _, id := range slices.SortedFunc(maps.Keys(r.open), kafkaproto.TopicPartition.Compare) {
-		if err := r.settle(ctx, r.open[id]); err != nil {
+		if err := do(r.open[id]); err != nil {
 			return fmt.Errorf("log %s of %s: %w", id, r.open[id].topic, err)
 		}
 	}
@@ -299,7 +340,7 @@ func (r *restore) adoptAll(ctx context.Context) error {
 	adoptions := objstore.NewTransfers(ctx, 0)
 	for _, id := range slices.SortedFunc(maps.Keys(r.open), kafkaproto.TopicPartition.Compare) {
 		l := r.open[id]
-		if l.manifest == nil {
+		if _, adopted := log.Carry(l.log).Tiered(); l.manifest == nil || l.begun && !adopted { // an earlier run has accepted that gap
 			continue
 		}
 		var err error
@@ -322,11 +363,14 @@ func (r *restore) adoptAll(ctx context.Context) error {
 }
 
 func (r *restore) adopt(ctx context.Context, l *restoredLog) error {
+	if _, err := r.o.Env.FS.Size(timeline.SeedPath(r.o.Dirs[0], l.manifest.Log)); err == nil && l.begun { // by an earlier run
+		return nil
+	}
 	s, err := r.carrier.StateOf(ctx, l.manifest)
 	if err != nil {
 		return err
 	}
-	if err := r.writeSeed(*l.manifest, s.Epochs); err != nil {
+	if err := r.writeSeed(*l.manifest, s.Epochs); err != nil || l.begun {
 		return err
 	}
 	return log.Carry(l.log).Adopt(s.Tiered, s.Epochs, s.Producers)
@@ -370,6 +414,14 @@ func (l *restoredLog) correctMarker(o *outcomes, b kafkaproto.Batch) error {
 	return err
 }
 
+// observe updates the log's state in memory with its next batch, which it may correct.
+func (l *restoredLog) observe(o *outcomes, b kafkaproto.Batch) error {
+	if err := l.correctMarker(o, b); err != nil || l.commits == nil {
+		return err
+	}
+	return l.commits.add(b)
+}
+
 // append writes the batches of a part.
 func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 	if !l.begun && len(data) > 0 {
@@ -393,13 +445,8 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if err := l.correctMarker(o, b); err != nil {
+		if err := l.observe(o, b); err != nil {
 			return 0, err
-		}
-		if l.commits != nil {
-			if err := l.commits.add(b); err != nil {
-				return 0, err
-			}
 		}
 		rest = tail
 	}
@@ -410,10 +457,7 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 }
 
 // settle completes a log. A mirror must stay a prefix of its source, so nothing is appended to it.
-func (r *restore) settle(ctx context.Context, l *restoredLog) error {
-	if err := r.appendUntiered(ctx, l); err != nil {
-		return err
-	}
+func (r *restore) settle(l *restoredLog) error {
 	if !l.begun && l.begin > 0 { // its records were all deleted
 		if err := l.log.AdvanceStart(l.begin); err != nil {
 			return err

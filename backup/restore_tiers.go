@@ -2,7 +2,9 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/streambus/streambus/internal/resources"
@@ -50,18 +52,16 @@ func (r *restore) cutTiers(ctx context.Context) error {
 	return nil
 }
 
-func (r *restore) newTieredReader(ctx context.Context, maxBytes int64) tieredReader {
-	return newTieredReader(ctx, maxBytes, r.carrier, recordIn(&r.found.Gaps, r.o.AcceptGaps), r.o.Progress)
+func (r *restore) newTieredReader(ctx context.Context) tieredReader {
+	return newTieredReader(ctx, resources.CommandTransfers(), r.carrier, recordIn(&r.found.Gaps, r.o.AcceptGaps), r.o.Progress)
 }
 
 // scanTiers scans the objects of some logs. Those that a log's earlier piece, which may be nil, has seen are final.
 func (r *restore) scanTiers(ctx context.Context, logs map[kafkaproto.TopicPartition]*piece) (map[*restoredLog]*transactionScan, error) {
 	scans := map[*restoredLog]*transactionScan{}
-	objects := r.newTieredReader(ctx, resources.CommandTransfers())
-	space := resources.CommandTransfers() / 8 // for restoredLog.scanned
+	objects := r.newTieredReader(ctx)
 	for id, earlier := range logs {
 		l := r.open[id]
-		l.scanned = map[tier.Name][]byte{}
 		scan := &transactionScan{cut: l.manifest.Next(), open: map[kafkaproto.ProducerID]kafkaproto.Offset{}}
 		scans[l] = scan
 		for _, o := range l.manifest.Objects {
@@ -71,10 +71,6 @@ func (r *restore) scanTiers(ctx context.Context, logs map[kafkaproto.TopicPartit
 			objects.read(l.manifest.Log, o, func(batches []byte) error {
 				if err := scan.add(r.outcomes, l, batches); err != nil {
 					return fmt.Errorf("%s: %w", l.name(id), err)
-				}
-				if (len(scan.open) > 0 || scan.cut < o.Next) && int64(o.Size) <= space {
-					space -= int64(o.Size)
-					l.scanned[o.Name] = batches
 				}
 				return nil
 			})
@@ -170,28 +166,53 @@ func (s *transactionScan) add(o *outcomes, l *restoredLog, data []byte) error {
 	return nil
 }
 
-// appendUntiered writes the objects that cutTier has taken from a log's manifest. It is called as late as possible, before the log's first
-// piece, so that the outcomes of their transactions have been read.
-func (r *restore) appendUntiered(ctx context.Context, l *restoredLog) error {
-	left, scanned := l.untiered.Objects, l.scanned
-	l.untiered.Objects = nil
-	l.scanned = nil
-	if len(left) == 0 {
-		return nil
+// stageUntiered downloads the objects that cutTier has taken from all manifests to files, so that appendUntiered does not wait for the
+// store once per log. Those that an earlier run has appended, and accepted gaps, leave restoredLog.untiered.
+func (r *restore) stageUntiered(ctx context.Context) error {
+	objects := r.newTieredReader(ctx)
+	for _, l := range r.open {
+		wanted := l.untiered.Objects
+		l.untiered.Objects = nil
+		for _, o := range wanted {
+			if o.Next <= l.resumedAt {
+				continue
+			}
+			objects.read(l.untiered.Log, o, func(batches []byte) error {
+				o.Size = uint32(len(batches)) // of the file
+				l.untiered.Objects = append(l.untiered.Objects, o)
+				f, err := r.o.Env.FS.Create(r.stagedPath(l, o))
+				if err != nil {
+					return err
+				}
+				_, err = f.WriteVAt([][]byte{batches}, 0)
+				return errors.Join(err, f.Close())
+			})
+		}
 	}
-	write := func(batches []byte) error {
-		n, err := l.append(r.outcomes, batches)
-		r.found.Bytes += int64(n)
-		return err
-	}
-	for ; len(left) > 0 && scanned[left[0].Name] != nil; left = left[1:] {
-		if err := write(scanned[left[0].Name]); err != nil {
+	return objects.Wait()
+}
+
+func (r *restore) stagedPath(l *restoredLog, o tier.Object) string {
+	return filepath.Join(r.scratchDir(), fmt.Sprintf("%x-%d-%s", l.id.Topic[:], l.id.Partition, o.Name))
+}
+
+// appendUntiered writes a log's staged objects. It is called as late as possible, before the log's first piece, so that the outcomes of
+// their transactions have been read.
+func (r *restore) appendUntiered(l *restoredLog) error {
+	for _, o := range l.untiered.Objects {
+		f, err := r.o.Env.FS.Open(r.stagedPath(l, o))
+		if err != nil {
+			return err
+		}
+		batches := make([]byte, o.Size)
+		_, err = f.ReadAt(batches, 0)
+		if err := errors.Join(err, f.Close(), r.o.Env.FS.Remove(r.stagedPath(l, o))); err != nil {
+			return err
+		}
+		if err := r.write(l, batches); err != nil {
 			return err
 		}
 	}
-	objects := r.newTieredReader(ctx, resources.CommandTransfers()/8) // beside the chunks of fill
-	for _, o := range left {
-		objects.read(l.untiered.Log, o, write)
-	}
-	return objects.Wait()
+	l.untiered.Objects = nil
+	return nil
 }

@@ -51,6 +51,9 @@ func (n *Node) openDirectories(context.Context) error {
 	if err := n.openImport(); err != nil {
 		return err
 	}
+	if err := n.rejectUnfinishedRestore(); err != nil {
+		return err
+	}
 	if err := n.rejectKafkaData(); err != nil {
 		return err
 	}

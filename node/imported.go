@@ -34,6 +34,16 @@ func withImportedDirs(s settings, o *Options) *settings {
 	return &s
 }
 
+// rejectUnfinishedRestore fails if a data directory has only a part of its logs.
+func (n *Node) rejectUnfinishedRestore() error {
+	for _, dir := range n.settings.dirs {
+		if u, _ := backup.ReadUnfinished(n.o.Env.FS, dir); u != nil { // an unreadable directory goes offline
+			return fmt.Errorf("%s has an unfinished restore: %s", dir, u.Remedy())
+		}
+	}
+	return nil
+}
+
 // hasBootstrapImage reports whether a restore has left metadata in dir, or an import has left any.
 func (n *Node) hasBootstrapImage(dir string) bool {
 	image, _ := backup.ReadImage(n.o.Env.FS, dir) // an unreadable image is of no use

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,7 @@ func newBackupRestore(a *app) *cobra.Command {
 		Long: `Restores the data directories of one node to the newest restore point, or to --to. Run it on each node with that node's
 configuration and empty directories, then start them all. The restored cluster gets a new timeline in the store, so it never
 modifies the original's backup or tiered data. If the backup lacks any data, the restore fails and lists the gaps.
+Repeat the command to resume an interrupted restore of a node.
 A restored node cannot join the original cluster: to replace one node, start it with empty directories instead.
 
 With --topic it writes that topic's committed records into a new topic of a running cluster. Repeat --topic to restore several
@@ -97,6 +99,7 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	r.defaultToUnfinished(dirs[0])
 	catalog, err := r.src.open(ctx, args[0])
 	if err != nil {
 		return err
@@ -115,6 +118,17 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	return cli.Print(r.a.out, f, result)
+}
+
+// defaultToUnfinished selects the restore point of an interrupted restore, because the backup may have a newer one by now.
+func (r *restoring) defaultToUnfinished(dir string) {
+	if r.metadata || len(r.topics) > 0 || r.to != "" {
+		return
+	}
+	if u, _ := backup.ReadUnfinished(env.System().FS, dir); u != nil { // the restore reports the error
+		r.src.At = u.At
+		r.src.Timeline = cmp.Or(r.src.Timeline, u.Timeline)
+	}
 }
 
 // directories returns the node's data directories. With --metadata they exist, and determine the default timeline.
