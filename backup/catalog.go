@@ -34,6 +34,7 @@ type Catalog struct {
 	rounds     map[kafkaproto.Timestamp]*roundOf
 	times      []kafkaproto.Timestamp // of rounds, in order
 	metadata   []kafkaproto.Timestamp // in order
+	pending    []pendingRange
 	images     map[kafkaproto.Timestamp]*controller.Image
 	bytes      int64
 }
@@ -105,12 +106,17 @@ func (c *Catalog) dropIncomplete() {
 		}
 	}
 	slices.Sort(c.times)
+	c.dropPending()
 }
 
 func (c *Catalog) add(o objstore.Object) {
 	c.bytes += o.Size
 	if at, ok := parseMetadata(c.root, o.Name); ok {
 		c.metadata = append(c.metadata, at)
+		return
+	}
+	if p, ok := parsePending(c.root, o.Name); ok {
+		c.pending = append(c.pending, p)
 		return
 	}
 	id, ok := parseChunk(c.root, o)

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -93,7 +94,7 @@ func (c *copying) copyImmutable(ctx context.Context) error {
 		case strings.HasSuffix(o.Name, lastSuffix):
 			c.roundEnds = append(c.roundEnds, o)
 		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, metadataFolder), strings.Contains(o.Name, "/"+timeline.WALFolder),
-			strings.Contains(o.Name, "/"+tier.LogFolder): // retired timelines have no manifests
+			strings.Contains(o.Name, pendingFolder), strings.Contains(o.Name, "/"+tier.LogFolder): // retired timelines have no manifests
 			c.start(o, nil)
 		default:
 			continue
@@ -131,13 +132,27 @@ func (c *copying) copyAll(objects *[]objstore.Object) func(context.Context) erro
 	}
 }
 
-// copyRoundEndsInOrder completes each restore point after the previous one, on which it builds. Only the uploads wait.
-func (c *copying) copyRoundEndsInOrder(context.Context) error {
+// copyRoundEndsInOrder completes each restore point after the previous one, on which it builds. Only the uploads wait. Hidden points
+// (pending.go) count as one.
+func (c *copying) copyRoundEndsInOrder(ctx context.Context) (err error) {
 	var previous, current pendingCopies
-	var point string
+	var root string
+	var hidden pendingRange
+	var point kafkaproto.Timestamp
 	for _, o := range c.roundEnds {
-		if at, _, _ := strings.Cut(path.Base(o.Name), "-"); at != point {
-			point = at
+		if next, _, _ := strings.Cut(o.Name, dataFolder); next != root {
+			root = next
+			hidden, err = c.markPending(ctx, root)
+			if err != nil {
+				return err
+			}
+		}
+		id, _ := parseChunk(root, o)
+		if hidden.contains(id.at) {
+			id.at = hidden.after + 1
+		}
+		if id.at != point {
+			point = id.at
 			if len(current) > 0 {
 				previous, current = current, nil
 			}

@@ -156,3 +156,29 @@ func TestCopyIncludesAChunkThatItsListingHasMissed(t *testing.T) {
 		}
 	})
 }
+
+func TestRepeatedCopyDoesNotWaitOncePerPoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to := newPointStore(t), newPointStore(t)
+		to.rounds("C", 1, 2, 1, 2)
+		for _, step := range []struct{ last, failing, newest int }{{100, 90, 2}, {200, 90, 2}, {300, 299, 2}, {600, 0, 600}} {
+			from.rounds("C", 1, step.last, 1, 2)
+			to.bucket.SetFaults(func(_, name string) objstore.Fault {
+				if name == chunkName("C", onDay(step.failing), 1, 0, true) {
+					return objstore.Fault{Delay: time.Second, Status: 403}
+				}
+				return objstore.Fault{}
+			})
+			began := time.Now()
+			_, err := Copy(t.Context(), from.store, to.store, func(int64) {})
+			if took := time.Since(began); (err != nil) != (step.failing > 0) || took > 3*time.Second {
+				t.Errorf("%+v: %v after %v", step, err, took)
+			}
+			c, err := openRoot(t.Context(), to.store, "C", nil)
+			to.check(err)
+			if p, err := c.Point(t.Context(), time.Time{}); err != nil || p.timestamp() != onDay(step.newest) || len(c.times) != step.newest {
+				t.Errorf("%+v: %d points up to %v: %v", step, len(c.times), p.At, err)
+			}
+		}
+	})
+}

@@ -19,12 +19,14 @@ import (
 //	ROOT/backup/data/TIME-NODE-SEQ        a chunk of a node's round
 //	ROOT/backup/data/TIME-NODE-SEQ.end    its last chunk: without it the round is not whole, and does not count
 //	ROOT/backup/metadata/TIME             the metadata, when it has changed
+//	ROOT/backup/pending/TIME-TIME         hides the rounds of an unfinished copy (pending.go)
 //
 // TIME is in milliseconds, with 13 digits, so names are listed in the order of time.
 const (
 	folder         = "/backup/"
 	dataFolder     = folder + "data/"
 	metadataFolder = folder + "metadata/"
+	pendingFolder  = folder + "pending/"
 	lastSuffix     = ".end"
 	clustersFolder = timeline.BackupsFolder
 )

@@ -43,6 +43,11 @@ func (w *Writer) sweep(ctx context.Context) error {
 	for i := 0; i < len(c.metadata) && c.metadata[i] < oldest; i++ {
 		names = append(names, w.root+metadataFolder+timeName(c.metadata[i]))
 	}
+	for _, p := range c.pending {
+		if p.before < oldest {
+			names = append(names, p.name(w.root))
+		}
+	}
 	err = objstore.Each(ctx, slices.Values(names), w.o.Store.Delete)
 	if err == nil {
 		w.sweptAt = now
