@@ -20,6 +20,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
 )
 
 const (
@@ -128,24 +129,31 @@ func (m *merger) merge(leaders map[kafkaproto.TopicPartition]*pieces) {
 
 // writeObject uploads one merged object, and gives the partitions their pieces.
 func (m *merger) writeObject(ctx context.Context, inputs []mergeInput, bytes int64) error {
-	release, err := m.s.segments.acquire(ctx, bytes)
+	release, err := m.s.segments.acquire(ctx, bytes+bytes/4)
 	if err != nil {
 		return err
 	}
 	defer release()
 	data := append(make([]byte, 0, bytes), objectHeader...)
 	written := make([]piece, len(inputs))
+	reads := objstore.NewTransfers(ctx, bytes/4) // quiet partitions may each need other WAL objects
 	for i, in := range inputs {
-		extended, err := m.appendBatches(ctx, data, in)
-		switch {
-		case err == nil:
-			written[i] = piece{first: in.first, next: in.next, from: uint32(len(data)), size: uint32(len(extended) - len(data)), merge: m.merges}
-			data = extended
-		case errors.Is(err, ErrUnavailable) && !isLost(err):
-			return err
-		default: // the upload to tiered storage reports a fault of one partition
-			m.s.ReadFailed(in.log.ID(), err)
-		}
+		var batches []byte
+		reads.GoInOrder(in.bytes, func(ctx context.Context) (err error) {
+			batches, err = m.readBatches(ctx, in)
+			if err == nil || errors.Is(err, ErrUnavailable) && !isLost(err) {
+				return err
+			}
+			m.s.ReadFailed(in.log.ID(), err) // the upload to tiered storage reports a fault of one partition
+			return nil
+		}, func() error {
+			written[i] = piece{first: in.first, next: in.next, from: uint32(len(data)), size: uint32(len(batches)), merge: m.merges}
+			data = append(data, batches...)
+			return nil
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return err
 	}
 	if len(data) == len(objectHeader) {
 		return nil
@@ -162,8 +170,9 @@ func (m *merger) writeObject(ctx context.Context, inputs []mergeInput, bytes int
 	return nil
 }
 
-// appendBatches appends the referenced batches of a range, exactly as their WAL objects have them.
-func (m *merger) appendBatches(ctx context.Context, data []byte, in mergeInput) ([]byte, error) {
+// readBatches returns the referenced batches of a range, exactly as their WAL objects have them.
+func (m *merger) readBatches(ctx context.Context, in mergeInput) ([]byte, error) {
+	data := make([]byte, 0, in.bytes)
 	for from := max(in.first, in.log.Ends().Local); from < in.next; {
 		batches, next, err := ReadReferences(in.log.Read, log.ReadRequest{From: from, UpTo: in.next, MaxBytes: segmentStepBytes, MinOneBatch: true})
 		if err != nil || next <= from {

@@ -231,3 +231,21 @@ func TestBusyPartitionsAreTieredInsteadOfMerged(t *testing.T) {
 		})
 	}
 }
+
+func TestMergeDoesNotWaitOncePerPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 40
+		n := newLeaders(t, partitions)
+		n.s.merger.roundBytes = 1 << 30
+		for p := range partitions {
+			n.writeObject(p)
+		}
+		n.s.Evict(2)
+		n.s.downloads.memory = newMemoryLimit(1 << 20)
+		began := time.Now()
+		n.s.merger.merge(n.s.merger.leaders)
+		if took := time.Since(began); took > partitions*50*time.Millisecond/2 || len(n.segments[partitions-1].pieces.list) != 1 {
+			t.Errorf("the merge took %v and %d downloads", took, n.gets.Load())
+		}
+	})
+}
