@@ -32,6 +32,8 @@ type cache struct {
 	unread       int64              // bytes, including the claimed ones
 	unreadIn     map[string]int64   // the same by object, without zeros
 	expiredAt    time.Time          // of the last call of expire
+	shortages    int                // the number of seconds in which unread bytes have limited read-ahead
+	shortageAt   time.Time          // the last of them
 	files        uint64             // the number of the last file
 }
 
@@ -61,6 +63,7 @@ type chunk struct {
 	charge     int64         // its part of medium.size
 	readTo     int64         // the last reader does not need the bytes below
 	usedAt     time.Time
+	shortages  int  // cache.shortages at that time
 	inLastRead bool // no later read of the object has shown that its bytes were delivered
 	refs       int
 	file       env.File // open only while refs is positive
@@ -74,9 +77,13 @@ const (
 	// maxClaimsAhead limits the queue of downloads behind which a reader may have to wait.
 	maxClaimsAhead = 4 * chunksAhead
 	// repeatWithin covers the usual fetch.max.wait.ms, during which a fetch below its min.bytes discards and repeats its reads.
-	repeatWithin = time.Second
+	repeatWithin   = time.Second
+	expiryInterval = 5 * time.Second
 	// abandonedAfter is the time without a read after which a chunk counts as read.
 	abandonedAfter = 10 * time.Minute
+	// maxShortages shortens that while other readers lack space. Each fetch uses the chunks of all its partitions, even if its response
+	// is full, so a slow consumer does not expire its own.
+	maxShortages = 30
 )
 
 func newCache(e env.Env, dir string, memoryBytes, diskBytes int64) (*cache, error) {
@@ -126,7 +133,18 @@ func (c *cache) claimAhead(object string, first, due, limit int, end int64) (fro
 // hasSpaceAhead reports whether another chunk may be read ahead. Like the following methods, it requires mu.
 func (c *cache) hasSpaceAhead() bool {
 	c.expire()
-	return len(c.claimed) < maxClaimsAhead && c.unread+tier.ChunkSize <= c.memory.maxSize/2+c.disk.maxSize/2
+	if c.unread+tier.ChunkSize > c.memory.maxSize/2+c.disk.maxSize/2 {
+		c.noteShortage()
+		return false
+	}
+	return len(c.claimed) < maxClaimsAhead
+}
+
+func (c *cache) noteShortage() {
+	if now := c.clock.Now(); now.Sub(c.shortageAt) >= time.Second {
+		c.shortageAt = now
+		c.shortages++
+	}
 }
 
 func (c *cache) claim(key chunkKey, end int64) {
@@ -159,12 +177,12 @@ func (c *cache) setReadTo(k *chunk, position int64) {
 // expire gives up the chunks of readers that have gone away.
 func (c *cache) expire() {
 	now := c.clock.Now()
-	if now.Sub(c.expiredAt) < abandonedAfter/10 {
+	if now.Sub(c.expiredAt) < expiryInterval {
 		return
 	}
 	c.expiredAt = now
 	for _, k := range c.chunks {
-		if now.Sub(k.usedAt) >= abandonedAfter {
+		if now.Sub(k.usedAt) >= abandonedAfter || c.shortages-k.shortages >= maxShortages {
 			c.setReadTo(k, k.to)
 		}
 	}
@@ -185,7 +203,11 @@ func (c *cache) window() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	perReader := int64(max(len(c.unreadIn), 1)) * tier.ChunkSize
-	return int(min(max(c.memory.maxSize/perReader, minAhead), chunksAhead, (c.memory.maxSize/2+c.disk.maxSize/2)/perReader))
+	window := int(min(max(c.memory.maxSize/perReader, minAhead), chunksAhead, (c.memory.maxSize/2+c.disk.maxSize/2)/perReader))
+	if window < minAhead {
+		c.noteShortage()
+	}
+	return window
 }
 
 func (c *cache) close() {

@@ -37,6 +37,7 @@ func (c *cache) put(key chunkKey, buf *[1 << 20]byte, size int) error {
 	}
 	c.endClaim(key)
 	k.usedAt = c.clock.Now()
+	k.shortages = c.shortages
 	c.insert(k)
 	return nil
 }
@@ -132,6 +133,7 @@ func (c *cache) trim(t trimmed) {
 	default:
 		k.setCharge(k.to - k.from)
 		k.usedAt = t.old.usedAt
+		k.shortages = t.old.shortages
 		c.insert(k)
 		c.setReadTo(k, readTo)
 	}

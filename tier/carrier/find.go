@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
 
@@ -20,26 +22,59 @@ func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafka
 	if view == nil {
 		return found, false, kafkaproto.ErrOffsetNotAvailable.With("the manifest of log %s has not been read yet", l.id)
 	}
-	for from := max(view.Start, l.src.Log().Ends().Start); ; {
+	from := max(view.Start, l.src.Log().Ends().Start)
+	// The first candidate usually has the record. But the manifest dates objects without timestamps, and only their footers rule them out.
+	for count := 1; ; count = min(4*count, maxFootersAhead) {
+		objects, err := l.candidates(ctx, view, t, from, below, count)
+		if len(objects) == 0 {
+			return found, false, err
+		}
+		if len(objects) > 1 {
+			l.prefetchFooters(ctx, objects)
+		}
+		for _, o := range objects {
+			found, ok, err = l.findTimeIn(ctx, o, t, from, min(below, o.Next))
+			if ok || err != nil {
+				return found, ok, l.searchFailed(ctx, offsetRange{o.First, o.Next}, err)
+			}
+			from = o.Next
+		}
+	}
+}
+
+// maxFootersAhead limits the footers that one search downloads at a time.
+const maxFootersAhead = 32
+
+// candidates returns up to count objects that may have a timestamp of at least t in the offsets [from, below). An error follows them.
+func (l *Lead) candidates(ctx context.Context, view *tier.Manifest, t kafkaproto.Timestamp, from, below kafkaproto.Offset, count int) (objects []*tier.Object, err error) {
+	for len(objects) < count {
 		o, ref := view.FindTime(t, from)
 		if ref != nil {
 			page, err := l.c.page(ctx, l.id, ref)
 			if err != nil {
-				return found, false, l.searchFailed(ctx, offsetRange{ref.First, ref.Next}, err)
+				return objects, l.searchFailed(ctx, offsetRange{ref.First, ref.Next}, err)
 			}
-			if o = tier.FindObjectByTime(page.Objects, t, from); o == nil {
+			o = tier.FindObjectByTime(page.Objects, t, from)
+			if o == nil {
 				from = ref.Next
 				continue
 			}
 		}
 		if o == nil || o.First >= below {
-			return found, false, nil
+			break
 		}
-		if found, ok, err = l.findTimeIn(ctx, o, t, from, min(below, o.Next)); ok || err != nil {
-			return found, ok, l.searchFailed(ctx, offsetRange{o.First, o.Next}, err)
-		}
+		objects = append(objects, o)
 		from = o.Next
 	}
+	return objects, nil
+}
+
+// prefetchFooters caches footers. It leaves errors to the reads that need them.
+func (l *Lead) prefetchFooters(ctx context.Context, objects []*tier.Object) {
+	_ = objstore.Each(ctx, slices.Values(objects), func(_ context.Context, o *tier.Object) error {
+		_, err := l.c.footer(ctx, l.id, o) // not as bulk work, because a client waits
+		return err
+	})
 }
 
 // MaxTimestamp returns the largest timestamp in the log's objects, which may be that of a deleted record, or -1. It returns

@@ -27,6 +27,7 @@ func (c *cache) view(object string, from int64) *view {
 		}
 		k.refs++
 		k.usedAt = now
+		k.shortages = c.shortages
 		k.medium.chunks.MoveToBack(k.element)
 		v.chunks = append(v.chunks, k)
 		v.end = k.to
