@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/shares/leader"
 	"github.com/streambus/streambus/tier/carrier"
 )
 
@@ -26,9 +27,9 @@ func startTiered(t *testing.T, settings ...string) (*testBroker, *objstore.Mem) 
 	e := env.System()
 	e.FS = env.NewMem()
 	bucket := objstore.NewMem(e.Clock)
-	bucket.SetNetwork(0, 0) // the broker's sockets need real time
 	remote, err := carrier.New(carrier.Options{
 		Env: e, Store: bucket.Store("", objstore.Options{Env: e, Attempts: 1, Patience: time.Hour}), ClusterID: "C", Dir: "cold",
+		Limits:     carrier.Limits{Copiers: 32, Readers: 32, Clerks: 32},
 		RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Hour, RetentionInterval: time.Hour,
 	})
 	must(t, err)
@@ -130,4 +131,33 @@ func TestFetchDownloadsOnlyForItsNextResponses(t *testing.T) {
 			t.Fatalf("%d downloads for %d records", got, first+1)
 		}
 	}
+}
+
+func TestShareFetchDownloadsOnlyForItsNextResponses(t *testing.T) {
+	b, bucket := startTiered(t, "share.coordinator.state.topic.num.partitions=1", "offsets.topic.num.partitions=1")
+	s := b.share("member")
+	var downloads atomic.Int32
+	onDownload(bucket, func() objstore.Fault {
+		downloads.Add(1)
+		return objstore.Fault{}
+	})
+	// A share partition that is still loading does not count towards the limit, so all are loaded first.
+	deliveries := b.server.sharing.deliveries
+	o, key := deliveries.Options("g"), b.shareKey()
+	for key.Partition = range int32(tieredPartitions) {
+		testwait.Until(t, "the share partition is loaded", func() bool {
+			got, err := deliveries.Take(key, b.partition("t", key.Partition), &o, &leader.Wanted{Records: 1, Overbooked: tieredPartitions})
+			return err == nil && got.Postponed
+		})
+	}
+	req := s.request()
+	req.MaxWaitMillis = 60_000
+	delivered := strings.Count(s.show(roundTrip[*kmsg.ShareFetchResponse](s.client, req)), "[x]")
+	if got := int(downloads.Load()); got > 2*(delivered+20) || delivered > tieredPartitions/2 {
+		t.Errorf("%d downloads for the first %d records", got, delivered)
+	}
+	testwait.Until(t, "all records are delivered", func() bool {
+		delivered += strings.Count(s.fetch(), "[x]")
+		return delivered >= tieredPartitions
+	})
 }

@@ -73,7 +73,6 @@ func (b *backupTest) start(disk env.FS, settings ...string) {
 // useMemory moves the backup to a store in memory.
 func (b *backupTest) useMemory() *objstore.Mem {
 	bucket := objstore.NewMem(env.System().Clock)
-	bucket.SetNetwork(0, 0) // these tests run in real time
 	b.store = bucket.Store("", objstore.Options{Env: env.System(), Attempts: 1})
 	b.options.Store = b.store
 	return bucket
@@ -258,6 +257,7 @@ func TestVerifyFailsOrRestoreIsComplete(t *testing.T) {
 	stopNode(t, b.node)
 	files := b.store
 	bucket := b.useMemory()
+	bucket.SetNetwork(0, 0) // thousands of restores follow, in real time
 	_, err := backup.Copy(t.Context(), files, b.store, func(int64) {})
 	b.check(err)
 	b.expectVerified()

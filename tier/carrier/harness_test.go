@@ -2,7 +2,10 @@ package carrier
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,11 +16,13 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// world is a node with one log, an in-memory disk and an in-memory store.
+// world is a node with one log, and an in-memory store with a cloud's latency. It must be used in a bubble. Its disk is real, because
+// the one in memory grows its files a byte at a time, which takes minutes under the race detector.
 type world struct {
 	t       testing.TB
-	clock   *env.FakeClock
-	mem     *env.MemFS
+	clock   *skippingClock
+	fs      env.FS
+	dir     string
 	engine  *log.Engine
 	log     *log.Log
 	bucket  *objstore.Mem
@@ -32,10 +37,16 @@ type world struct {
 	errors []string
 }
 
-var (
-	began = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	logID = kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1, 2, 3}, Partition: 4}
-)
+// skippingClock can skip days without running their timers.
+type skippingClock struct {
+	env.Clock
+	skipped atomic.Int64
+}
+
+func (c *skippingClock) Now() time.Time       { return c.Clock.Now().Add(time.Duration(c.skipped.Load())) }
+func (c *skippingClock) skip(d time.Duration) { c.skipped.Add(int64(d)) }
+
+var logID = kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1, 2, 3}, Partition: 4}
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -47,13 +58,13 @@ func must(t testing.TB, err error) {
 // segmentBytes is the size of the segments, and so of the objects.
 const segmentBytes = 3 << 20
 
-// waitTimeout allows for the race detector on a busy machine, where uploading 20 MB takes many seconds.
-const waitTimeout = 2 * time.Minute
+// waitTimeout is in virtual time.
+const waitTimeout = 10 * time.Minute
 
 func newWorld(t testing.TB) *world {
-	w := &world{t: t, clock: env.NewFakeClock(began), mem: env.NewMem(), events: make(chan struct{}, 1), epoch: 1}
+	w := &world{t: t, clock: &skippingClock{Clock: env.System().Clock}, fs: env.NewOSFS(), dir: t.TempDir(), events: make(chan struct{}, 1), epoch: 1}
 	w.bucket = objstore.NewMem(w.clock)
-	dir, err := log.OpenDirectory(w.env(), "/data", 1)
+	dir, err := log.OpenDirectory(w.env(), w.dir, 1)
 	must(t, err)
 	w.engine, err = log.Open(log.Options{Directory: dir, Env: w.env(), ReserveBytes: -1, FlushPolicy: log.FlushNever})
 	must(t, err)
@@ -71,7 +82,7 @@ func newWorld(t testing.TB) *world {
 }
 
 func (w *world) env() env.Env {
-	return env.Env{Clock: w.clock, Rand: env.System().Rand, FS: w.mem}
+	return env.Env{Clock: w.clock, Rand: env.System().Rand, FS: w.fs}
 }
 
 // begin starts the node's Carrier, replacing any previous one.
@@ -80,10 +91,9 @@ func (w *world) begin() {
 	if w.c != nil {
 		w.c.Close()
 	}
-	// The clock advances however slowly a request runs, so requests must not time out.
-	store := w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1, Patience: 24 * time.Hour})
+	store := w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1})
 	c, err := New(Options{
-		Env: w.env(), Store: store, ClusterID: "abcdefghijklmnopqrstuv", Dir: "/data/cold", CacheBytes: 8 << 20,
+		Env: w.env(), Store: store, ClusterID: "abcdefghijklmnopqrstuv", Dir: filepath.Join(w.dir, "cold"), CacheBytes: 8 << 20,
 		Limits: Limits{Copiers: 2, Readers: 2, Clerks: 2}, RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Minute, RetentionInterval: time.Minute,
 		ReadBack: true,
 		Events: Events{
@@ -125,6 +135,7 @@ func (s source) Arrived() {
 // fill appends batches of about 50 KB until the log has that size.
 func (w *world) fill(bytes int) {
 	w.t.Helper()
+	w.all = slices.Grow(w.all, max(bytes-len(w.all), 0)+100_000)
 	for len(w.all) < bytes {
 		b := kafkaproto.NewBuilder()
 		for i := range 5 {
@@ -139,7 +150,7 @@ func (w *world) fill(bytes int) {
 		must(w.t, err)
 		must(w.t, <-done)
 		w.all = append(w.all, batch...)
-		w.clock.Advance(time.Millisecond)
+		time.Sleep(time.Millisecond)
 	}
 	w.log.NoteHighWatermark(w.log.Ends().Next)
 }
@@ -147,8 +158,7 @@ func (w *world) fill(bytes int) {
 // eventually lets time pass until the condition holds.
 func (w *world) eventually(what string, ok func() bool) {
 	w.t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(100 * time.Microsecond) {
-		w.clock.Advance(50 * time.Millisecond)
+	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -161,6 +171,7 @@ func (w *world) eventually(what string, ok func() bool) {
 func (w *world) read(from kafkaproto.Offset, maxSize int) (all []byte, next kafkaproto.Offset) {
 	w.t.Helper()
 	end := w.lead.view.Load().Next()
+	all = make([]byte, 0, len(w.all))
 	for from < end {
 		r, _, err := w.lead.Read(ReadRequest{Offset: from, MaxBytes: maxSize, MinOneBatch: true})
 		must(w.t, err)
