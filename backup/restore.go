@@ -139,19 +139,28 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	return r.found, err
 }
 
-// writeDirectories leaves the directories complete, resumable or empty.
-func (r *restore) writeDirectories(ctx context.Context, p Point) error {
-	err := r.openDirectories()
-	keep := r.resumes
+// writeDirectories leaves the directories complete, resumable or empty. It changes only those that it has locked, because another
+// process may have taken them during the planning.
+func (r *restore) writeDirectories(ctx context.Context, p Point) (err error) {
+	defer func() {
+		for _, d := range r.dirs {
+			err = errors.Join(err, d.Close())
+		}
+	}()
+	err = r.lockDirectories()
+	if err != nil && r.resumes {
+		return err
+	}
+	if err == nil {
+		err = r.openEngines()
+	}
+	resumable := r.resumes
 	if err == nil {
 		err = r.run(ctx, p)
-		keep = r.state.Plan != "" && (r.resumes || !errors.Is(err, ErrGaps))
+		resumable = r.state.Plan != ""
 	}
 	for _, e := range r.engines {
 		err = errors.Join(err, e.Close())
-	}
-	for _, d := range r.dirs {
-		err = errors.Join(err, d.Close())
 	}
 	if err == nil {
 		err = writeImage(r.o.Env.FS, r.o.Dirs[0], r.image)
@@ -159,10 +168,10 @@ func (r *restore) writeDirectories(ctx context.Context, p Point) error {
 	switch {
 	case err == nil:
 		return r.removeState()
-	case keep:
-		return fmt.Errorf("%w; %s", err, r.state.Remedy())
+	case resumable:
+		return fmt.Errorf("%w\nThe restore is unfinished: %s", err, r.state.Remedy())
 	}
-	return errors.Join(err, empty(r.o.Env.FS, r.o.Dirs))
+	return errors.Join(err, empty(r.o.Env.FS, r.o.Dirs[:len(r.dirs)]))
 }
 
 func icebergTopics(image *controller.Image) (topics []string) {
@@ -218,13 +227,22 @@ func producerIDs(cluster string, at kafkaproto.Timestamp) int64 {
 	return int64(1+binary.BigEndian.Uint32(sum[:])>>11) << 40
 }
 
-func (r *restore) openDirectories() error {
+func (r *restore) lockDirectories() error {
 	for i, dir := range r.o.Dirs {
 		d, err := r.openDirectory(dir, r.directory(r.o.NodeID, i))
 		if err != nil {
 			return err
 		}
 		r.dirs = append(r.dirs, d)
+	}
+	if r.resumes {
+		return r.checkUnchanged()
+	}
+	return nil
+}
+
+func (r *restore) openEngines() error {
+	for _, d := range r.dirs {
 		if err := d.MarkForked(); err != nil {
 			return err
 		}
@@ -270,6 +288,11 @@ func (r *restore) run(ctx context.Context, p Point) (err error) {
 	}
 	if err := r.eachLog(r.appendUntiered); err != nil {
 		return err
+	}
+	for _, e := range r.engines { // the long sync comes while the restore can still resume
+		if err := e.Flush(); err != nil {
+			return err
+		}
 	}
 	r.state.Plan = ""
 	if err := r.saveState(); err != nil {

@@ -104,6 +104,9 @@ func (r *restore) begin(earlier *Unfinished) error {
 	switch {
 	case earlier == nil:
 		return nil
+	case earlier.Plan != r.state.Plan && earlier.Timeline == r.state.Timeline && earlier.At.Equal(r.state.At):
+		return fmt.Errorf("%s is %w: its unfinished restore cannot continue, because it was in its last step, or the backup, node.id or log.dirs "+
+			"has changed; empty the data directories to start over", r.o.Dirs[0], ErrNotEmpty)
 	case earlier.Plan != r.state.Plan:
 		return fmt.Errorf("%s is %w: it has an unfinished restore that this one cannot continue; %s", r.o.Dirs[0], ErrNotEmpty, earlier.Remedy())
 	case len(earlier.Gaps) > 0 && !r.o.AcceptGaps:
@@ -115,6 +118,15 @@ func (r *restore) begin(earlier *Unfinished) error {
 		r.o.Warn("resuming the interrupted restore to " + r.found.At.UTC().Format(time.RFC3339Nano))
 	}
 	return nil
+}
+
+// checkUnchanged repeats findUnfinished once the directories are locked.
+func (r *restore) checkUnchanged() error {
+	now, err := findUnfinished(r.o)
+	if err == nil && (now == nil || now.Plan != r.state.Plan || !slices.Equal(now.Gaps, r.found.Gaps)) {
+		return fmt.Errorf("another restore has written to %s meanwhile: repeat the command", r.o.Dirs[0])
+	}
+	return err
 }
 
 func (r *restore) saveState() error {

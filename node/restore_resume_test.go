@@ -30,6 +30,7 @@ type resumeTest struct {
 	dirs       []string
 	at         time.Time
 	acceptGaps bool
+	planned    func(time.Time)
 	downloaded atomic.Int64 // by the last restore
 }
 
@@ -74,7 +75,7 @@ func (r *resumeTest) restore(disk env.FS, stop func(bytes int64) bool) (backup.R
 	r.check(err)
 	p, err := c.Point(ctx, r.at)
 	r.check(err)
-	return c.Restore(ctx, p, backup.Target{Env: onDisk(disk), NodeID: 1, Broker: true, Dirs: r.dirs, AcceptGaps: r.acceptGaps, Progress: func(bytes int64) {
+	return c.Restore(ctx, p, backup.Target{Env: onDisk(disk), NodeID: 1, Broker: true, Dirs: r.dirs, AcceptGaps: r.acceptGaps, Planned: r.planned, Progress: func(bytes int64) {
 		if stop != nil && stop(bytes) {
 			cancel()
 		}
@@ -199,6 +200,23 @@ func TestResumedRestoreReportsTheGapsOfItsFirstRun(t *testing.T) {
 		r.acceptGaps = true
 		if got := r.finish(disk); !maps.Equal(got, want) {
 			t.Errorf("got %v\nwant %v", got, want)
+		}
+	})
+}
+
+func TestRestoreLeavesAloneWhatAnotherHasFinishedMeanwhile(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newResumeTest(t)
+		for text, disk := range map[string]env.FS{"exists": env.NewMem(), "not empty": r.interruptedAfter(1)} {
+			r.planned = func(time.Time) {
+				r.planned = nil
+				r.finish(disk)
+			}
+			_, err := r.restore(disk, nil)
+			r.expectError(err, text)
+			if image, err := backup.ReadImage(disk, "data"); image == nil {
+				t.Errorf("%s: the other restore is gone: %v", text, err)
+			}
 		}
 	})
 }

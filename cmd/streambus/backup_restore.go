@@ -126,6 +126,7 @@ func (r *restoring) defaultToUnfinished(dir string) {
 		return
 	}
 	if u, _ := backup.ReadUnfinished(env.System().FS, dir); u != nil { // the restore reports the error
+		fmt.Fprintf(r.a.err, "warning: %s has an unfinished restore, so --to defaults to its time; empty the data directories to restore the newest point\n", dir)
 		r.src.At = u.At
 		r.src.Timeline = cmp.Or(r.src.Timeline, u.Timeline)
 	}
