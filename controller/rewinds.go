@@ -27,9 +27,13 @@ func RewindsOf(img *Image) Rewinds {
 // recognize references in the log of an ordinary topic.
 const KeepsObjectsLevel = 8
 
-// UncleanEpoch returns the leader epoch of a tiered partition's latest unclean election, or 0 if it has had none.
+// UncleanEpoch returns the leader epoch of a tiered partition's latest unclean election, or 0 if its ISR has grown since.
 func UncleanEpoch(img *Image, id kafkaproto.TopicPartition) kafkaproto.LeaderEpoch {
-	return kafkaproto.LeaderEpoch(uncleanEpochField.withKey(strconv.Itoa(int(id.Partition))).get(img, id.Topic.String()))
+	return kafkaproto.LeaderEpoch(uncleanEpochOf(id.Partition).get(img, id.Topic.String()))
+}
+
+func uncleanEpochOf(id kafkaproto.PartitionID) privateField[uint64] {
+	return uncleanEpochField.withKey(strconv.Itoa(int(id)))
 }
 
 // uncleanEpochEvents sets UncleanEpoch to a partition's leader epoch, if its topic is tiered.
@@ -37,7 +41,7 @@ func uncleanEpochEvents(img *Image, t *Topic, p *Partition) []Event {
 	if config.Canonical(img.Config(TopicConfig, t.Name), remoteStorageKey) != "true" && !img.HasReferences(t) {
 		return nil
 	}
-	return []Event{uncleanEpochField.withKey(strconv.Itoa(int(p.ID))).set(t.ID.String(), uint64(p.LeaderEpoch))}
+	return []Event{uncleanEpochOf(p.ID).set(t.ID.String(), uint64(p.LeaderEpoch))}
 }
 
 // recordUncleanElections adds events if the decision elects replicas of tiered or diskless topics that may lack committed records.
@@ -47,11 +51,16 @@ func (d *decision) recordUncleanElections() {
 	diskless := false
 	for _, event := range d.events {
 		e, ok := event.(*PartitionChanged)
-		if !ok || e.Partition.Leader == NoLeader || len(e.Partition.ISR) != 1 {
+		if !ok || e.Partition.Leader == NoLeader {
 			continue
 		}
-		was, existed := before.Partition(kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID})
-		if !existed || slices.Contains(was.candidates(), e.Partition.Leader) {
+		id := kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID}
+		was, existed := before.Partition(id)
+		alone := len(e.Partition.ISR) == 1
+		if existed && !alone && len(was.ISR) == 1 && UncleanEpoch(before, id) > 0 { // a leader that waits for the store admits no follower
+			epochs = append(epochs, uncleanEpochOf(id.Partition).remove(id.Topic.String()))
+		}
+		if !existed || !alone || slices.Contains(was.candidates(), e.Partition.Leader) {
 			continue
 		}
 		t, _ := before.TopicByID(e.Topic)

@@ -176,6 +176,10 @@ func TestUncleanLeaderWaitsForTheStoreAcrossARestart(t *testing.T) {
 		z.check(os.Rename(z.store, z.store+".unmounted"))
 		z.start(3)
 		z.produceToPair(5, 6)
+		z.check(os.Rename(z.store+".unmounted", z.store))
+		z.start(2)
+		id := leader(t, z.nodes[3], "pair", 0).ID()
+		testwait.Until(t, "the election is forgotten", func() bool { return controller.UncleanEpoch(z.nodes[1].quorum.Image(), id) == 0 })
 	})
 }
 

@@ -18,7 +18,7 @@
 //  1. A log on a running broker's disk keeps its objects, whatever the metadata says about it (partition/stray_references.go,
 //     carrier.Carrier.Protect).
 //  2. Uncommitted records do not displace tiered ones: a leader that is elected alone commits nothing until it has compared its log
-//     with the manifest. After an unclean election, only the operator can end that wait (Machine.compare, partition/store_wait.go).
+//     with the manifest. After an unclean election, only remote.log.copy.disable ends that wait (Machine.compare, partition/store_wait.go).
 //  3. An object that a rewind leaves unreferenced stays for log.quarantine.ms (Config.Quarantine, carrier.Options.KeepUntil, package
 //     diskless/gc). carrier.Salvage and diskless.Salvage read them.
 //  4. Each holder compares the objects that it needs with a listing, uploads again what it still has, and reports the rest (audit.go
