@@ -15,11 +15,12 @@ const (
 	indexKey        = "SBUSIDX1"
 	indexTimeBytes  = 8
 	indexEntryBytes = 28
+	emptyIndexBytes = 128 // at most
 )
 
 var errIndex = errors.New("the index of the WAL object is corrupt")
 
-// appendIndex completes an object.
+// appendIndex completes an object. A merged one has no entries, and gets an empty index.
 func appendIndex(data []byte, entries []entry, closedAt time.Time) []byte {
 	value := binary.BigEndian.AppendUint64(make([]byte, 0, indexTimeBytes+len(entries)*indexEntryBytes), uint64(closedAt.UnixNano()))
 	for _, e := range entries {
@@ -31,7 +32,7 @@ func appendIndex(data []byte, entries []entry, closedAt time.Time) []byte {
 			value = binary.BigEndian.AppendUint32(value, uint32(n))
 		}
 	}
-	if len(value) == indexTimeBytes {
+	if len(value) == indexTimeBytes && len(entries) > 0 { // their partitions are unknown
 		return data
 	}
 	b := kafkaproto.NewBuilder()
@@ -41,7 +42,7 @@ func appendIndex(data []byte, entries []entry, closedAt time.Time) []byte {
 	return append(data, index...)
 }
 
-// readIndex verifies an object, and returns the arguments of appendIndex. There are no entries if it has no index.
+// readIndex verifies an object, and returns the arguments of appendIndex. closedAt is zero if it has no index.
 func readIndex(data []byte) (entries []entry, closedAt time.Time, err error) {
 	if err := verifyObject(data); err != nil {
 		return nil, closedAt, err

@@ -134,7 +134,7 @@ func (m *merger) writeObject(ctx context.Context, inputs []mergeInput, bytes int
 		return err
 	}
 	defer release()
-	data := append(make([]byte, 0, bytes), objectHeader...)
+	data := append(make([]byte, 0, bytes+emptyIndexBytes), objectHeader...)
 	written := make([]piece, len(inputs))
 	reads := objstore.NewTransfers(ctx, bytes/4) // quiet partitions may each need other WAL objects
 	for i, in := range inputs {
@@ -158,6 +158,7 @@ func (m *merger) writeObject(ctx context.Context, inputs []mergeInput, bytes int
 	if len(data) == len(objectHeader) {
 		return nil
 	}
+	data = appendIndex(data, nil, m.s.o.Env.Clock.Now())
 	id, err := m.s.uploader.upload(data, true) // no producer waits for it
 	if err != nil {
 		return err

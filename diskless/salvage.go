@@ -29,6 +29,7 @@ type SalvageOptions struct {
 type Salvage struct {
 	Partitions int      // one more than the highest that has records
 	Omitted    int      // objects from before SalvageOptions.Since
+	Unsearched int      // objects that have no index, or were deleted during the search
 	Corrupt    []string // objects that were skipped, and may have records of the topic
 
 	store   *objstore.Store
@@ -84,9 +85,13 @@ func (s *Salvage) search(ctx context.Context, root string, o SalvageOptions) err
 			s.Omitted++
 			continue
 		}
+		s.Unsearched++
 		s.download(downloads, object, func(data []byte) error {
 			o.Progress(object.Size)
 			entries, closedAt, err := s.entriesOf(data)
+			if err != nil || !closedAt.IsZero() || len(data) == len(objectHeader) {
+				s.Unsearched--
+			}
 			if err != nil {
 				s.Corrupt = append(s.Corrupt, object.Name)
 				return nil

@@ -32,6 +32,9 @@ func TestSalvageReadsEachUploadOfATopicOnceAndInOrder(t *testing.T) {
 		c.bucket.Poke("root/"+objectID{epoch: 1}.name(), []byte("corrupt"))
 		salvage, err := OpenSalvage(t.Context(), s.o.Store, o)
 		c.check(err)
+		if salvage.Unsearched != 1 {
+			t.Errorf("%d objects are reported as unsearched", salvage.Unsearched)
+		}
 		var got []int32
 		deleted, err := salvage.Read(t.Context(), func(partition int32, r kafkaproto.Record) error {
 			got = append(got, 10*int32(r.Timestamp)+partition)

@@ -27,7 +27,7 @@ displaced, and those that were deleted recently, as by an older retention after 
 The new topic has the same partitions, new offsets and unlimited retention.
 
 With --wal it copies all of a diskless topic's records that are in WAL objects instead, for when no replica has their
-references. They include records that the topic still has, those of aborted transactions, and producers' retries.`,
+references. They include records that the topic still has, aborted transactions, rejected writes and retries.`,
 		Example: "  streambus backup salvage 's3://bucket/prefix?region=eu-west-1' orders orders-lost --since 3h -b broker1:9092",
 		Args:    takes(3, 3),
 	}
@@ -86,6 +86,9 @@ func openSalvage(ctx context.Context, a *app, store *objstore.Store, o carrier.S
 	bar.Done()
 	if err != nil {
 		return salvageSource{}, err
+	}
+	if s.Unsearched > 0 {
+		fmt.Fprintf(a.err, "warning: records may be missing: %d WAL objects are from a release before 0.7.0, or were deleted during the search\n", s.Unsearched)
 	}
 	for _, name := range s.Corrupt {
 		fmt.Fprintln(a.err, "warning: skipping the corrupt WAL object", name)
