@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Markdown returns the manual page about configuration. Its tables come from the table of properties.
+// Markdown returns the manual page about configuration. Its reference comes from the table of properties.
 func Markdown() string {
 	var b strings.Builder
 	b.WriteString(introduction)
@@ -16,19 +16,19 @@ func Markdown() string {
 	working := func(k *Key) bool { return k.Meaning != Accepted }
 	ignored := func(k *Key) bool { return k.Meaning == Accepted }
 
-	b.WriteString("\n## Supported properties\n\nProperties in *italics* are specific to StreamBus.\n")
+	b.WriteString("\n## Supported properties\n")
 	for i, t := range tasks {
-		writeTable(&b, t.title, "", rows, func(k *Key) bool { return k.Scope == BrokerScope && working(k) && sectionOf(k, tasks) == i })
+		writeSection(&b, t.title, "", rows, writeEntries, func(k *Key) bool { return k.Scope == BrokerScope && working(k) && sectionOf(k, tasks) == i })
 	}
 	for _, s := range scopes {
-		writeTable(&b, s.title, s.text, rows, func(k *Key) bool { return k.Scope == s.scope && working(k) })
+		writeSection(&b, s.title, s.text, rows, writeEntries, func(k *Key) bool { return k.Scope == s.scope && working(k) })
 	}
 
 	b.WriteString("\n## Properties without effect\n\nThese Kafka properties are validated but ignored. A non-default value logs a warning at startup.\n")
 	b.WriteString("Setting one on a topic or a running broker logs a warning on the broker that receives the request.\n")
 	b.WriteString("Protective settings among them [prevent startup](#rejected-settings).\n")
 	for i, r := range reasons {
-		writeTable(&b, r.title, r.text, rows, func(k *Key) bool { return ignored(k) && sectionOf(k, reasons) == i })
+		writeSection(&b, r.title, r.text, rows, writeNames, func(k *Key) bool { return ignored(k) && sectionOf(k, reasons) == i })
 	}
 	writeRefused(&b)
 	return b.String()
@@ -175,34 +175,46 @@ func writeRefused(b *strings.Builder) {
 	}
 }
 
-// writeTable writes the rows that belong to a table, or nothing if there are none.
-func writeTable(b *strings.Builder, title, text string, rows []Key, belongs func(*Key) bool) {
-	begun := false
-	for i := range rows {
-		k := &rows[i]
-		if !belongs(k) {
-			continue
+// writeSection writes the properties that belong to a section, or nothing if there are none.
+func writeSection(b *strings.Builder, title, text string, rows []Key, write func(*strings.Builder, []Key), belongs func(*Key) bool) {
+	keys := slices.DeleteFunc(slices.Clone(rows), func(k Key) bool { return !belongs(&k) })
+	if len(keys) == 0 {
+		return
+	}
+	fmt.Fprintf(b, "\n### %s\n", title)
+	if text != "" {
+		fmt.Fprintf(b, "%s\n", text)
+	}
+	write(b, keys)
+}
+
+// writeEntries gives each property a heading, so that links and searches lead to it. A test in internal/arch parses these entries.
+func writeEntries(b *strings.Builder, keys []Key) {
+	for _, k := range keys {
+		fmt.Fprintf(b, "\n#### %s\n%s\n\nType: %s · Default: %s", k.Name, k.Doc, k.Type, k.shownDefault())
+		if k.Valid != nil && k.Valid.String() != "" {
+			fmt.Fprintf(b, " · Allowed: %s", k.Valid)
 		}
-		if !begun {
-			fmt.Fprintf(b, "\n### %s\n", title)
-			if text != "" {
-				fmt.Fprintf(b, "%s\n", text)
-			}
-			b.WriteString("\n| property | type | default | allowed | description |\n|---|---|---|---|---|\n")
-			begun = true
+		if k.Meaning == Own {
+			b.WriteString(" · StreamBus only")
 		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", k.shownName(), k.Type, k.shownDefault(), k.shownRange(), k.Doc+k.live())
+		b.WriteString(k.live() + "\n")
 	}
 }
 
-func (k *Key) shownName() string {
-	switch {
-	case k.Meaning == Own:
-		return "*" + k.Name + "*"
-	case k.Meaning == Accepted && k.Scope != BrokerScope:
-		return k.Name + " (" + string(k.Scope) + ")"
+// writeNames lists properties without effect. A description of one sentence only says what the property does in Kafka, and is omitted.
+func writeNames(b *strings.Builder, keys []Key) {
+	b.WriteString("\n")
+	for _, k := range keys {
+		fmt.Fprintf(b, "- `%s`", k.Name)
+		if k.Scope != BrokerScope {
+			fmt.Fprintf(b, " (%s)", k.Scope)
+		}
+		if strings.Contains(k.Doc, ". ") {
+			b.WriteString(": " + k.Doc)
+		}
+		b.WriteString("\n")
 	}
-	return k.Name
 }
 
 func (k *Key) shownDefault() string {
@@ -219,22 +231,15 @@ func (k *Key) shownDefault() string {
 	return "`" + k.Default + "`"
 }
 
-func (k *Key) shownRange() string {
-	if k.Valid == nil {
-		return ""
-	}
-	return strings.ReplaceAll(k.Valid.String(), "|", `\|`)
-}
-
 // live says whether a broker property can be changed while the broker runs.
 func (k *Key) live() string {
 	switch {
-	case k.Scope != BrokerScope || k.Meaning == Accepted || needsRestart(k):
+	case k.Scope != BrokerScope || needsRestart(k):
 		return ""
 	case k.Update == ClusterWide:
-		return " **live**"
+		return " · **live**"
 	case k.Update == PerBroker:
-		return " **live, one broker**"
+		return " · **live, one broker**"
 	}
 	return ""
 }

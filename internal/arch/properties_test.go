@@ -79,13 +79,21 @@ func supportedProperties(t *testing.T) (all []property) {
 		"### Topics": "topic", "### Groups": "group", "### Client metrics subscriptions": "client metrics",
 	}
 	scope := "broker"
+	name := ""
 	for line := range strings.SplitSeq(text, "\n") {
 		if next, ok := scopes[line]; ok {
 			scope = next
 		}
-		if cells := strings.Split(line, " | "); len(cells) >= 5 && cells[0] != "| property" {
-			all = append(all, property{strings.Trim(cells[0], "|* "), scope, strings.Contains(line, "**live"), strings.Split(cells[2], ", ")})
+		if next, ok := strings.CutPrefix(line, "#### "); ok {
+			name = next
 		}
+		if _, rest, ok := strings.Cut(line, " · Default: "); ok {
+			defaults, _, _ := strings.Cut(rest, " · ")
+			all = append(all, property{name, scope, strings.Contains(line, "**live"), strings.Split(defaults, ", ")})
+		}
+	}
+	if len(all) == 0 || len(all) != strings.Count(text, "\n#### ") {
+		t.Fatalf("docs/configuration.md has an unexpected layout: found the defaults of %d properties", len(all))
 	}
 	return all
 }
