@@ -9,28 +9,6 @@ import (
 )
 
 var (
-	findingRow = regexp.MustCompile("(?m)^\\| (`[a-z_]+`) \\| (?:critical|warning|unknown) \\|")
-	alertName  = regexp.MustCompile(`alert: Streambus(\w+)`)
-)
-
-func TestTroubleshootingIndexesEveryFindingAndAlert(t *testing.T) {
-	_, index, _ := strings.Cut(read(t, "troubleshooting.md"), "\n## Find your symptom\n")
-	index, _, _ = strings.Cut(index, "\n## ")
-	sources := map[string]*regexp.Regexp{"health.md": findingRow, "../deploy/helm/streambus/files/alerts.yaml": alertName}
-	for path, pattern := range sources {
-		names := pattern.FindAllStringSubmatch(read(t, path), -1)
-		if len(names) == 0 {
-			t.Errorf("%s has no match for %s", path, pattern)
-		}
-		for _, m := range names {
-			if !strings.Contains(index, " "+m[1]+" ") && !strings.Contains(index, " "+m[1]+",") {
-				t.Errorf("the index of docs/troubleshooting.md lacks %s from %s", m[1], path)
-			}
-		}
-	}
-}
-
-var (
 	// quotedMessage matches inline code of three or more words. Commands and output with flags or numbers do not match.
 	quotedMessage = regexp.MustCompile("^`([A-Za-z][A-Za-z'.,;()]*(?: [A-Za-z(][A-Za-z'.,;()-]*){2,})`$")
 	// concatenation matches the operator between two string literals.

@@ -146,15 +146,11 @@ func TestHiddenObjectsAreCountedButNotListed(t *testing.T) {
 	}
 }
 
-func TestManualListsEveryCheck(t *testing.T) {
+// A test of package docs generates the table of ClusterChecks.
+func TestManualListsEveryRestartCheck(t *testing.T) {
 	page, err := os.ReadFile("../docs/health.md")
 	if err != nil {
 		t.Fatal(err)
-	}
-	for _, c := range ClusterChecks {
-		if row := "| `" + c.Name + "` | " + string(c.Severity) + " |"; !strings.Contains(string(page), row) {
-			t.Errorf("docs/health.md lacks %s", row)
-		}
 	}
 	for _, c := range RestartChecks {
 		if !strings.Contains(string(page), "`"+c.Name+"`") {

@@ -4,7 +4,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 
 // Any request between nodes may arrive late, after its retry, or twice. This file has the rule that makes each one safe, for all
 // requests but those in table.go, whose rows have theirs in the field Late. Tests fail for a request without a rule, and generate
-// the tables of docs/late-requests.md. Write a rule as Markdown, and name what it does not cover.
+// the tables of README.md. Write a rule as Markdown, and name what it does not cover.
 
 // Rule says what a late or repeated copy of some requests can do.
 type Rule[Name any] struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables of docs/late-requests.md")
+var update = flag.Bool("update", false, "rewrite the tables of README.md")
 
 const root = "../../"
 
@@ -83,7 +83,7 @@ func ruleTable[Name any](title string, rules []Rule[Name], name func(Name) strin
 }
 
 func TestManualListsTheRules(t *testing.T) {
-	const page, marker = root + "docs/late-requests.md", "<!-- go test ./internal/extension -update generates the rest of this page. -->\n"
+	const page, marker = "README.md", "<!-- go test ./internal/extension -update generates the rest of this page. -->\n"
 	var calls, services []Rule[string]
 	for _, c := range Calls {
 		calls = append(calls, Rule[string]{[]string{c.Name}, c.Late})

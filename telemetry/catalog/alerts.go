@@ -31,7 +31,7 @@ func hasFindings(check string) string {
 	return perCluster("max", fmt.Sprintf("streambus_cluster_health_findings{check=%q}", check)) + " > 0"
 }
 
-// Alerts are the first table of docs/metrics.md.
+// Alerts are the shipped rules. `go test ./docs -update` lists them in docs/health.md.
 var Alerts = withHealthAlerts(metricAlerts)
 
 // healthAlert returns the alert of a health check. Warnings outlast a rolling restart; critical findings are urgent.

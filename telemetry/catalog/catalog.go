@@ -9,7 +9,6 @@ package catalog
 import (
 	"fmt"
 	"strings"
-	"time"
 )
 
 // Section is a group of metrics: a heading of the page, and a row of the dashboard.
@@ -47,7 +46,7 @@ func Find(name string) (Metric, bool) {
 
 // Page returns docs/metrics.md with its tables regenerated. All other text stays. The error names a heading that the page lacks.
 func Page(old string) (string, error) {
-	tables := map[string]string{"What to alert on": alertTable()}
+	tables := map[string]string{}
 	for _, s := range Sections {
 		tables[s.Title] = s.table()
 	}
@@ -57,7 +56,7 @@ func Page(old string) (string, error) {
 		if heading, ok := strings.CutPrefix(line, "## "); ok {
 			title = strings.TrimSpace(heading)
 		}
-		if strings.HasPrefix(line, "| Metric |") || strings.HasPrefix(line, "| Alert |") || strings.HasPrefix(line, "| Expression |") {
+		if strings.HasPrefix(line, "| Metric |") {
 			ours = true
 			out.WriteString(tables[title])
 			delete(tables, title)
@@ -81,15 +80,6 @@ func (s *Section) table() string {
 			labels += " "
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s| %s |\n", m.Name, m.Kind, labels, m.Meaning)
-	}
-	return b.String()
-}
-
-func alertTable() string {
-	var b strings.Builder
-	b.WriteString("| Alert | Severity | Expression | For | Meaning, and what to do |\n|---|---|---|---|---|\n")
-	for _, a := range Alerts {
-		fmt.Fprintf(&b, "| %s | %s | `%s` | %d min | %s |\n", a.Name, a.Severity, a.Expr, a.For/time.Minute, a.Meaning)
 	}
 	return b.String()
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // tokensTag is the tagged field that carries the tokens of transactions (partition/marker_tokens.go), 8 bytes for each
-// partition, in order. docs/late-requests.md lists the messages that have it. Apache Kafka and earlier releases ignore it.
+// partition, in order. internal/extension/README.md lists the messages that have it. Apache Kafka and earlier releases ignore it.
 const tokensTag = 10190
 
 // appendToken adds the token of one more partition to the field.
