@@ -149,7 +149,19 @@ func TestSwitchNamesGroupMembers(t *testing.T) {
 		}
 		return kerr.ErrorForCode(resp.ErrorCode)
 	})
-	want := []string{"group modern has members", "biller at 127.0.0.1", "worker at 127.0.0.1"}
+	streams := &kmsg.StreamsGroupHeartbeatRequest{
+		Group: "counts", MemberID: "member", RebalanceTimeoutMillis: 60_000, ProcessID: new("process"),
+		ActiveTasks: []kmsg.TaskIDs{}, StandbyTasks: []kmsg.TaskIDs{}, WarmupTasks: []kmsg.TaskIDs{},
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{},
+	}
+	testwait.NoError(t, func() error {
+		resp, err := streams.RequestWith(t.Context(), source.local.SeedBrokers()[0])
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
+	want := []string{"group modern has members", "group counts has members", "biller at 127.0.0.1", "worker at 127.0.0.1"}
 	for _, text := range want {
 		standby.awaitRemaining(text)
 	}
@@ -157,7 +169,7 @@ func TestSwitchNamesGroupMembers(t *testing.T) {
 	standby.accepts(cli.LinkRequest{Op: "switch", Force: true, DryRun: true}, "warning: group billing")
 
 	classic.Close()
-	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"exclude-groups"}, Settings: cli.LinkSettings{ExcludeGroups: "modern|workers"}})
+	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"exclude-groups"}, Settings: cli.LinkSettings{ExcludeGroups: "modern|counts|workers"}})
 	standby.awaitRemaining("nothing remains")
 	standby.accepts(switchLink)
 	standby.rejects(switchLink, "is complete")

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -35,37 +37,41 @@ func (s *Service) pruneOffsets(ctx context.Context, r *request) (any, error) {
 	if err != nil || !run.prunesOffsets() {
 		return nil, err
 	}
+	s.commits.admit(r) // rejects the offsets that were read earlier
 	local, err := s.localGroups(ctx)
 	if err != nil {
 		return nil, err
 	}
 	local = slices.DeleteFunc(local, func(g groups.GroupOverview) bool { return !run.groups.selects(g.Group) })
-	var consumerNames, shareNames []string
+	var consumerNames, unlisted []string
+	_, listed, listErr := run.groupReader().listGroups(ctx)
 	for _, g := range local {
-		if g.Type == "share" {
-			shareNames = append(shareNames, g.Group)
-		} else {
+		if g.Type != "share" {
 			consumerNames = append(consumerNames, g.Group)
+		} else if !slices.Contains(listed, g.Group) { // Kafka may hide the offsets of a share group that exists
+			unlisted = append(unlisted, g.Group)
 		}
 	}
-	consumers, err := run.groupReader().readOffsets(ctx, consumerNames)
-	shares, sharesErr := run.groupReader().readShareOffsets(ctx, shareNames)
-	if err != nil || sharesErr != nil {
-		return nil, errors.Join(err, sharesErr)
+	consumers, consumersErr := run.groupReader().readOffsets(ctx, consumerNames)
+	shares, sharesErr := run.groupReader().readShareOffsets(ctx, unlisted)
+	if err := errors.Join(listErr, consumersErr, sharesErr); err != nil {
+		return nil, err
 	}
+	var deletions errgroup.Group
+	deletions.SetLimit(maxGroupsPerRequest)
 	for _, g := range local {
 		var input any
 		if stale := run.staleOffsets(g, consumers[g.Group]); len(stale) > 0 {
 			input = groups.DeleteOffsets{Group: g.Group, Topics: stale}
-		} else if g.Type == "share" && len(shares[g.Group]) == 0 {
+		} else if slices.Contains(unlisted, g.Group) && len(shares[g.Group]) == 0 {
 			input = groups.DeleteGroup{Group: g.Group}
 		}
 		if input != nil && run.following() != nil {
 			s.Logger.Info("deleting offsets that the source has deleted", "link", r.Name, "group", g.Group)
-			err = errors.Join(err, wrapError("group "+g.Group, s.submitToGroup(ctx, g.Group, input)))
+			deletions.Go(func() error { return wrapError("group "+g.Group, s.submitToGroup(ctx, g.Group, input)) })
 		}
 	}
-	return nil, err
+	return nil, deletions.Wait()
 }
 
 // staleOffsets returns the mirror partitions in which a group has an offset here, but not at the source.

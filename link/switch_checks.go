@@ -63,6 +63,12 @@ func (s *source) noteLocalACLs(l *controller.Link, f *findings) {
 // remainingTimeout limits how long `link describe` waits for the source.
 const remainingTimeout = 5 * time.Second
 
+// A link counts as caught up within the defaults of --hold and --max-lag.
+const (
+	readyLag     = 5 * time.Second
+	readyRecords = 100_000
+)
+
 // remaining returns the objections that the switchover of a standby would meet now, and its notes.
 func (s *source) remaining(ctx context.Context, l *controller.Link, all *report) *wire.LinkSwitchStatus {
 	ctx, cancel := context.WithTimeout(ctx, remainingTimeout)
@@ -84,8 +90,8 @@ func (s *source) remaining(ctx context.Context, l *controller.Link, all *report)
 	if lag.Stalled > 0 {
 		f.object(fmt.Errorf("%d partitions are not being copied: see their errors in `link describe`", lag.Stalled))
 	}
-	if lag.RecordsBehind > 0 {
-		f.object(fmt.Errorf("%d records are not copied yet: a switch waits for up to --max-lag of them", lag.RecordsBehind))
+	if lag.RecordsBehind > 0 && lag.SecondsBehind > readyLag.Seconds() || lag.RecordsBehind > readyRecords {
+		f.object(fmt.Errorf("%d records are not copied yet: wait until the link has caught up", lag.RecordsBehind))
 	}
 	if len(all.Problems) > 0 || all.unreachable != nil {
 		f.object(errors.New("the link has problems: resolve them"))

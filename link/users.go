@@ -90,9 +90,10 @@ func planUsers(image *controller.Image, r *request, before importedUsers) (*user
 			Salt: given.Salt, StoredKey: config.NewSecret(string(given.StoredKey)), ServerKey: config.NewSecret(string(given.ServerKey)), Iterations: given.Iterations,
 		}
 		switch have := image.ScramCredential(u.Name, u.Mechanism); {
+		case have != nil && have.StoredKey.Equal(c.StoredKey):
 		case have == nil || r.Force || r.UsersAsOf != 0 && before.has(u, have):
 			p.set = append(p.set, controller.ScramSet{User: u, Credential: c})
-		case !have.StoredKey.Equal(c.StoredKey):
+		default:
 			p.notes = append(p.notes, fmt.Sprintf("%s keeps its existing %v credentials; --replace overwrites them", u.Name, u.Mechanism))
 			continue
 		}
