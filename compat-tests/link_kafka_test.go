@@ -64,7 +64,7 @@ func fillSource(t *testing.T, kafka *broker, groups int) (partitions map[string]
 	return map[string]int32{"orders": 3, "payments": 1, "latest": 1}
 }
 
-// TestMigrationFromApacheKafka runs the commands under "Migrate" in docs/link.md verbatim.
+// TestMigrationFromApacheKafka runs the commands under "Migrate" in docs/link.md, with a shorter --idle.
 func TestMigrationFromApacheKafka(t *testing.T) {
 	kafka, secured := startSourceKafka(t), startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512")
 	b := secured.nodes[0]
@@ -75,7 +75,7 @@ func TestMigrationFromApacheKafka(t *testing.T) {
 	}
 	_, section, _ := strings.Cut(string(page), "## Migrate\n")
 	blocks := strings.Split(strings.NewReplacer("kafka:9092", kafka.addr, "streambus:9092", b.addr, "streambus link", program+" link",
-		"/var/lib/kafka/data", kafka.dir).Replace(section), "```\n")
+		"/var/lib/kafka/data", kafka.dir, "switch kafka", "switch kafka --idle 1s").Replace(section), "```\n")
 	runBlock := func(n int) string {
 		out, err := exec.Command("bash", "-euc", blocks[2*n+1]).CombinedOutput()
 		if err != nil {

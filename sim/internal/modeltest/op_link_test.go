@@ -179,7 +179,8 @@ func (r *run) switchToStandby() {
 	defer operator.close()
 	r.awaitLink("link switches", r.link.standby, "leading", func(status cli.LinkStatus) cli.LinkRequest {
 		r.await("stale mirrors are deleted", func() error { return r.deleteStaleMirrors(operator, status) })
-		return cli.LinkRequest{Op: "switch", MaxLag: 100_000, HoldMillis: 10_000}
+		// The plan's group members never leave the source. Force skips no check of the copy.
+		return cli.LinkRequest{Op: "switch", MaxLag: 100_000, HoldMillis: 10_000, Force: !r.link.paired}
 	})
 }
 
