@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -71,7 +72,10 @@ func AskLink(ctx context.Context, t Target, r LinkRequest) (*LinkAnswer, error) 
 	response := &LinkAnswer{}
 	for _, seed := range client.SeedBrokers() {
 		if _, err = kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, seed); err == nil {
-			err = CallLink(ctx, seed, r, response)
+			err = checkLinkMode(ctx, seed, r)
+			if err == nil {
+				err = CallLink(ctx, seed, r, response)
+			}
 			break
 		}
 	}
@@ -79,4 +83,18 @@ func AskLink(ctx context.Context, t Target, r LinkRequest) (*LinkAnswer, error) 
 		return nil, fmt.Errorf("link %s: %w", r.Op, err)
 	}
 	return response, nil
+}
+
+// checkLinkMode uses a dry run to detect a broker that would ignore the mode of a new link, as those of release 0.6.0 do.
+func checkLinkMode(ctx context.Context, to kmsg.Requestor, r LinkRequest) error {
+	if r.Op != "create" || r.Mode == "" || r.Settings.Readable {
+		return nil
+	}
+	r.DryRun = true
+	var response LinkAnswer
+	err := CallLink(ctx, to, r, &response)
+	if err == nil && response.Mode != r.Mode {
+		return errors.New("this broker does not support --mode: upgrade the cluster")
+	}
+	return err
 }

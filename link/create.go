@@ -25,6 +25,11 @@ func (s *Service) create(ctx context.Context, r *request) (any, error) {
 	if old != nil && !r.Force {
 		return nil, fmt.Errorf("link %s exists: change its settings or credentials with `link alter`", r.Name)
 	}
+	if old != nil && switchOf(old) != nil {
+		if was := storedOf(old); was.Topics != r.Settings.Topics || was.ExcludeTopics != r.Settings.ExcludeTopics {
+			return nil, fmt.Errorf("link %s has switched, and --replace would change the topics that it watches for late writes: use `link alter`", r.Name)
+		}
+	}
 	return s.configure(ctx, r, old)
 }
 
@@ -69,7 +74,9 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 	}
 	notes := append([]string{headline}, f.notes...)
 	if r.DryRun {
-		return commandResponse(r, notes...), nil
+		resp := commandResponse(r, notes...)
+		resp.Mode = mode
+		return resp, nil
 	}
 	if err := s.alter(ctx, controller.AlterLink{Link: *l}); err != nil {
 		return nil, err

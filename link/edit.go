@@ -68,6 +68,9 @@ func describeChanges(old, next *controller.Link) (notes []string) {
 	if modeOf(old) != modeOf(next) {
 		notes = append(notes, fmt.Sprintf("--mode changes from %s to %s", modeOf(old), modeOf(next)))
 	}
+	if !old.Standby && next.Standby {
+		notes = append(notes, "warning: this cluster's own consumers now use the source, and a switch deletes the offsets that the source lacks")
+	}
 	if old.Standby && !next.Standby {
 		notes = append(notes, "warning: this cluster now serves new clients itself: their writes fail, and a group with members in both clusters processes records twice")
 	}

@@ -15,6 +15,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -26,8 +28,10 @@ import (
 // switchRecord is stored in the metadata change that decides a switchover.
 type switchRecord struct {
 	Topics map[string][]boundary `json:"topics"` // by the source's topic ID, then by partition
-	// Unsaved names topics with late writes, so that they are remembered while the source is unreachable.
-	Unsaved string `json:"unsaved,omitempty"`
+	Names  map[string]string     `json:"names"`  // of the switched topics at the source, by ID
+	// Unsaved lists the topics in which late writes were found. Only `link save` clears it, because the source may become
+	// unreachable, or delete them.
+	Unsaved []string `json:"unsaved,omitempty"`
 }
 
 // boundary separates the records of a source partition that this cluster has from late writes.
@@ -79,11 +83,12 @@ func (r *switchRecord) advance(read *sourceTail) {
 // recordSwitch adds the ends of the mirrors to the link that is about to be stored. all must have a report of each
 // partition. A record that is still copied after that report counts as a late write too, which is the safe error.
 func (s *source) recordSwitch(l *controller.Link, all *report) {
-	record := &switchRecord{Topics: map[string][]boundary{}}
+	record := &switchRecord{Topics: map[string][]boundary{}, Names: map[string]string{}}
 	image := s.Quorum.Image()
 	for _, p := range all.Partitions {
 		if t, ok := image.Topic(p.Topic); ok && t.MirroredBy() == l.Name {
 			*record.at(t.Origin.SourceID, p.Partition) = boundary{max(p.End, 0), p.Open}
+			record.Names[t.Origin.SourceID.String()] = s.sourceName(t.Name)
 		}
 	}
 	next := storedOf(l)
@@ -102,14 +107,41 @@ func switchOf(l *controller.Link) *switchRecord {
 // errSourceUnreachable is the normal end of a migration, so it does not prevent the deletion of the link.
 var errSourceUnreachable = errors.New("cannot check the source for late writes")
 
-// grownLogs returns the selected partitions of the source that extend beyond their boundaries. After an error the
-// result is partial.
+// isGone reports whether an error may mean that the source is retired, unlike a failed authentication or TLS handshake.
+func isGone(err error) bool {
+	op, isNet := errors.AsType[*net.OpError](err)
+	return isNet && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &stoppedError{}) // see checkCluster
+}
+
+// checkUnlisted returns an error unless the source confirms that topics do not exist. Its list of all topics silently
+// omits those that the link's user may not describe.
+func (s *source) checkUnlisted(ctx context.Context, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	m, err := s.metadata(ctx, names)
+	if err != nil {
+		return err
+	}
+	for _, t := range m.Topics {
+		if t.ErrorCode != kafkaproto.ErrUnknownTopicOrPartition.Num {
+			err = errors.Join(err, s.sourceError(t.ErrorCode, "Read", "--topic "+textOf(t.Topic)))
+		}
+	}
+	return err
+}
+
+// grownLogs returns the switched or selected partitions of the source that extend beyond their boundaries. After an
+// error the result is partial.
 func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*sourceTail, err error) {
 	limited, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	m, err := s.metadata(limited, nil)
-	if err != nil {
+	if isGone(err) {
 		return nil, fmt.Errorf("%w: %w", errSourceUnreachable, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%v: %w: correct the link with `link alter --from-profile`", errSourceUnreachable, err)
 	}
 	other, err := s.readPeerState(ctx, true)
 	if err != nil {
@@ -117,10 +149,13 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*
 	}
 	var partitions []topicPartition
 	tails := map[topicPartition]*sourceTail{}
+	unlisted := maps.Clone(record.Names)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		name := textOf(t.Topic)
-		if !s.topics.selects(name) || s.neverCopies(t, other) || slices.Contains(other.Via[name], s.Quorum.Image().ClusterID()) {
+		id := kafkaproto.TopicID(t.TopicID).String()
+		delete(unlisted, id)
+		if record.Names[id] == "" && !s.topics.selects(name) || s.neverCopies(t, other) || slices.Contains(other.Via[name], s.Quorum.Image().ClusterID()) {
 			continue
 		}
 		for _, p := range t.Partitions {
@@ -139,16 +174,15 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*
 			grown = append(grown, tail)
 		}
 	}
-	return grown, err
+	return grown, errors.Join(err, s.checkUnlisted(ctx, slices.Sorted(maps.Values(unlisted))))
 }
 
-// findLateWrites returns the list of topics with late writes, or "". If it cannot read the source and finds none, it
-// returns the last known list with the error. It advances the record past markers and aborted records, which would
-// count as late writes once the source has deleted them.
+// findLateWrites adds to record.Unsaved, and returns that list as text, also with an error. It advances the record past
+// markers and aborted records, which would count as late writes once the source has deleted them.
 func (s *source) findLateWrites(ctx context.Context, record *switchRecord) (topics string, err error) {
 	grown, err := s.grownLogs(ctx, record)
 	errFound := errors.New("found a late write")
-	var late []string
+	late := record.Unsaved
 	for _, tail := range grown {
 		if slices.Contains(late, tail.Topic) {
 			continue
@@ -161,9 +195,7 @@ func (s *source) findLateWrites(ctx context.Context, record *switchRecord) (topi
 			record.advance(tail)
 		}
 	}
-	if err != nil && len(late) == 0 {
-		return record.Unsaved, err
-	}
+	record.Unsaved = late
 	return listOf(late), err
 }
 
@@ -182,7 +214,6 @@ func (r *runningLink) watchSource(ctx context.Context, l *controller.Link) error
 		return nil
 	}
 	topics, err := r.findLateWrites(ctx, record)
-	record.Unsaved = topics
 	next := storedOf(l)
 	next.Progress.Switch = record
 	c := controller.AlterLink{Link: *l}
@@ -215,7 +246,7 @@ func (s *source) checkLateWrites(ctx context.Context, l *controller.Link) *findi
 	topics, err := s.findLateWrites(ctx, record)
 	f.object(s.lateWritesError(topics))
 	if errors.Is(err, errSourceUnreachable) && topics == "" {
-		f.note("warning: %v. There were none when it last responded", err)
+		f.note("warning: %v. None are known, but any since the link last reached it would be missed", err)
 	} else {
 		f.object(err)
 	}
@@ -240,6 +271,11 @@ func (s *Service) save(ctx context.Context, r *request) (any, error) {
 	deadline := s.now().Add(lateWritesTimeout)
 	grown, err := run.grownLogs(ctx, record)
 	var notes []string
+	for _, name := range record.Unsaved {
+		if err == nil && !slices.ContainsFunc(grown, func(tail *sourceTail) bool { return tail.Topic == name }) {
+			notes = append(notes, fmt.Sprintf("warning: %s had late writes: those not in %s are gone from the source, or excluded", name, name+lostSuffix))
+		}
+	}
 	for _, tail := range grown {
 		records, saveErr := run.saveTail(ctx, tail, deadline, r.DryRun)
 		if records > 0 {
@@ -270,7 +306,7 @@ func (r *switchRecord) markSaved(tails []*sourceTail, complete bool) {
 		r.advance(tail)
 	}
 	if complete {
-		r.Unsaved = ""
+		r.Unsaved = nil
 	}
 }
 

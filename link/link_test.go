@@ -3,10 +3,12 @@ package link
 import (
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
@@ -127,5 +129,13 @@ func TestTopicsWithoutIDsAreRejected(t *testing.T) {
 	wanted := (&source{}).selectTopics(controller.NewImage(), topics, &peerState{}, &p)
 	if len(wanted) > 0 || !slices.Equal(p.rejected, []error{errNoTopicIDs}) {
 		t.Errorf("selected %v, rejected %v", wanted, p.rejected)
+	}
+}
+
+func TestFailedLoginIsNoRetiredSource(t *testing.T) {
+	for err, want := range map[error]bool{&net.OpError{Op: "dial"}: true, &net.OpError{Op: "remote error"}: false, kerr.SaslAuthenticationFailed: false} {
+		if isGone(err) != want {
+			t.Errorf("%#v: want %v", err, want)
+		}
 	}
 }

@@ -226,6 +226,8 @@ func TestSwitchHandsOverDeletionsAndNamesOmittedConfigs(t *testing.T) {
 	standby.awaitOffset("reset", 1)
 	deleted, err := source.admin.DeleteGroups(t.Context(), "reset", "retired")
 	must(t, errors.Join(err, deleted.Error()))
+	standby.accepts(cli.LinkRequest{Op: "switch", DryRun: true}, "of the groups reset, retired")
+	standby.awaitOffset("reset", 1)
 	standby.accepts(switchLink, "leader.replication.throttled.replicas of events is not copied")
 	standby.awaitOffset("kept", 1)
 	offsets, err := standby.admin.FetchOffsets(t.Context(), "reset")
@@ -334,4 +336,37 @@ func TestExpiredLateWritesAreReported(t *testing.T) {
 	standby.rejects(deleteLink, "late writes")
 	standby.accepts(cli.LinkRequest{Op: "save", DryRun: true}, "already deleted up to 1 late records")
 	standby.accepts(cli.LinkRequest{Op: "delete", IgnoreLateWrites: true}, "warning:")
+}
+
+func TestLateWritesAreNotForgotten(t *testing.T) {
+	t.Parallel()
+	source, standby := startMigration(t)
+	standby.linkTo(source, cli.LinkSettings{ExcludeTopics: topic}) // its mirror stays
+	standby.accepts(switchLink)
+	standby.rejects(cli.LinkRequest{Op: "create", Force: true, Source: source.access()}, "topics that it watches")
+	source.produce(source.local, "a=late")
+	standby.awaitDescribed("LateWrites:true")
+	_, err := source.admin.DeleteTopic(t.Context(), topic)
+	must(t, err)
+	standby.rejects(deleteLink, "late writes")
+	standby.accepts(saveLink, "gone from the source")
+	standby.accepts(deleteLink)
+}
+
+func TestHiddenTopicsBlockDeletion(t *testing.T) {
+	t.Parallel()
+	source := startWith(t, embedded.Options{Config: map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
+	}})
+	source.createTopics(topic)
+	standby := startWithAuthorizer(t)
+	standby.linkTo(source, cli.LinkSettings{})
+	standby.accepts(switchLink)
+	acl := kadm.NewACLs().Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:other").AllowHosts("*").Operations(kadm.OpAll)
+	_, err := source.admin.CreateACLs(t.Context(), acl)
+	must(t, err)
+	standby.rejects(deleteLink, "--operation Read --topic events")
+	_, err = source.admin.DeleteACLs(t.Context(), acl)
+	must(t, err)
+	standby.accepts(deleteLink)
 }

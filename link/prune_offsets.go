@@ -12,20 +12,23 @@ import (
 
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/wire"
 )
 
-// pruneEverywhere deletes the offsets that the source no longer has. It does so only on a standby, because the mirrors
-// of a readable link may have local groups.
-func (s *source) pruneEverywhere(ctx context.Context) error {
+// pruneEverywhere deletes the offsets that the source does not have, and returns their groups. It does so only on a
+// standby, because the mirrors of a readable link may have local groups.
+func (s *source) pruneEverywhere(ctx context.Context, dryRun bool) (pruned []string, err error) {
 	if !s.prunesOffsets() {
-		return nil
+		return nil, nil
 	}
 	for _, id := range unfencedBrokers(s.Quorum.Image()) {
-		if _, err := callNode[any](ctx, s, id, opPrune, request{}); err != nil {
-			return wrapError("deleting the offsets that the source has deleted", err)
+		names, err := callNode[[]string](ctx, s, id, opPrune, request{LinkRequest: wire.LinkRequest{DryRun: dryRun}})
+		if err != nil {
+			return nil, wrapError("finding the offsets that the source has deleted", err)
 		}
+		pruned = append(pruned, names...)
 	}
-	return nil
+	return pruned, nil
 }
 
 func (s *source) prunesOffsets() bool { return s.standby && s.copiesOffsets() && s.hasMigrationLevel() }
@@ -37,7 +40,9 @@ func (s *Service) pruneOffsets(ctx context.Context, r *request) (any, error) {
 	if err != nil || !run.prunesOffsets() {
 		return nil, err
 	}
-	s.commits.admit(r) // rejects the offsets that were read earlier
+	if !r.DryRun {
+		s.commits.admit(r) // rejects the offsets that were read earlier
+	}
 	local, err := s.localGroups(ctx)
 	if err != nil {
 		return nil, err
@@ -57,6 +62,7 @@ func (s *Service) pruneOffsets(ctx context.Context, r *request) (any, error) {
 	if err := errors.Join(listErr, consumersErr, sharesErr); err != nil {
 		return nil, err
 	}
+	var pruned []string
 	var deletions errgroup.Group
 	deletions.SetLimit(maxGroupsPerRequest)
 	for _, g := range local {
@@ -65,13 +71,16 @@ func (s *Service) pruneOffsets(ctx context.Context, r *request) (any, error) {
 			input = groups.DeleteOffsets{Group: g.Group, Topics: stale}
 		} else if slices.Contains(unlisted, g.Group) && len(shares[g.Group]) == 0 {
 			input = groups.DeleteGroup{Group: g.Group}
+		} else {
+			continue
 		}
-		if input != nil && run.following() != nil {
+		pruned = append(pruned, g.Group)
+		if !r.DryRun && run.following() != nil {
 			s.Logger.Info("deleting offsets that the source has deleted", "link", r.Name, "group", g.Group)
 			deletions.Go(func() error { return wrapError("group "+g.Group, s.submitToGroup(ctx, g.Group, input)) })
 		}
 	}
-	return nil, deletions.Wait()
+	return pruned, deletions.Wait()
 }
 
 // staleOffsets returns the mirror partitions in which a group has an offset here, but not at the source.

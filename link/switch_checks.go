@@ -31,6 +31,11 @@ func (s *source) checkSwitch(ctx context.Context, l *controller.Link) *findings 
 	if s.copiesOffsets() && !s.prunesOffsets() {
 		f.note("offsets that were deleted at the source are kept here")
 	}
+	if pruned, err := s.pruneEverywhere(ctx, true); err != nil {
+		f.note("%v", summary(lines(err))) // drain retries, and fails if the error persists
+	} else if len(pruned) > 0 {
+		f.note("a switch deletes the offsets that the source lacks, of the groups %s: --exclude-groups keeps them", listOf(pruned))
+	}
 	s.noteScope(f)
 	s.checkExclusions(ctx, &request{}, f)
 	s.noteLocalACLs(l, f)

@@ -107,7 +107,10 @@ func (s *source) drain(ctx context.Context, l *controller.Link, ends []offset, t
 	if err := s.updateProgress(ctx, func(*progress) {}); err != nil { // see commitOrder.ReadAt
 		return err
 	}
-	return s.retry(ctx, timeout, func() error { return errors.Join(s.pruneEverywhere(ctx), offsets.sync(ctx, l)) })
+	return s.retry(ctx, timeout, func() error {
+		_, err := s.pruneEverywhere(ctx, false)
+		return errors.Join(err, offsets.sync(ctx, l))
+	})
 }
 
 // awaitBounds is awaitEnds with the source's log start offsets, so that deleted records do not reappear after the

@@ -39,14 +39,14 @@ type usersPlan struct {
 // AlterUserScramCredentials cannot do that, because it needs the salted password, which cannot be derived from the
 // keys.
 //
-// The command names no link. If the cluster has only one, that link records the import. A later import of newer files
+// The command names no link, so the importingLink records the import. A later import of newer files
 // then replaces and removes what an earlier one has stored, and a switchover checks the age. Hashes are stored before
 // their credentials and the time after them, so an interrupted import looks neither local nor recent.
 func (s *Service) users(ctx context.Context, r *request) (any, error) {
 	var run *runningLink
 	var before importedUsers
-	if links := s.Quorum.Image().Links(); len(links) == 1 && !links[0].Paired {
-		l, found, err := s.find(ctx, links[0].Name)
+	if name := importingLink(s.Quorum.Image().Links()); name != "" {
+		l, found, err := s.find(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -69,6 +69,9 @@ func (s *Service) users(ctx context.Context, r *request) (any, error) {
 	if r.UsersAsOf == 0 {
 		notes = append(notes, "warning: a snapshot lacks the changes in the log after it: name Kafka's whole __cluster_metadata-0 directory")
 	}
+	if run == nil {
+		notes = append(notes, "a switch cannot check these credentials, because this cluster does not have exactly one unpaired link: repeat the command when it has")
+	}
 	switch {
 	case r.DryRun:
 	case run == nil:
@@ -77,6 +80,16 @@ func (s *Service) users(ctx context.Context, r *request) (any, error) {
 		err = run.applyAndRecordUsers(ctx, p, asOf)
 	}
 	return commandResponse(r, notes...), err
+}
+
+// importingLink returns the name of the link that has recorded an import, or else of the only link, or "".
+func importingLink(links []*controller.Link) string {
+	for _, l := range links {
+		if !l.Paired && (len(links) == 1 || len(storedOf(l).Progress.Users.Hashes) > 0) {
+			return l.Name
+		}
+	}
+	return ""
 }
 
 func planUsers(image *controller.Image, r *request, before importedUsers) (*usersPlan, error) {

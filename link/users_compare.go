@@ -113,6 +113,6 @@ func (u importedUsers) checkAge(now time.Time, f *findings) {
 	case age > maxUsersAge:
 		f.object(fmt.Errorf("the imported passwords are %v old, so replaced ones may work again: run `streambus link users` on current files", age))
 	default:
-		f.note("the imported passwords are %v old, and later changes cannot be checked: if there were any, run `streambus link users` again", age)
+		f.note("the imported passwords are %v old according to their files, and later changes cannot be checked: if there were any, run `streambus link users` again", age)
 	}
 }

@@ -16,6 +16,8 @@ type Metadata struct {
 	// Epoch and End say how far the log has been applied. For a snapshot the caller sets them, from the name of its file.
 	Epoch kafkaproto.LeaderEpoch
 	End   kafkaproto.Offset
+	// Written is the timestamp of the last batch.
+	Written kafkaproto.Timestamp
 	// Voters are the node ids of a quorum that keeps its members in the log (KIP-853); nil for one with controller.quorum.voters.
 	Voters []int32
 
@@ -71,6 +73,7 @@ func ReadMetadataSnapshot(data []byte) (*Metadata, error) {
 // Apply takes in the next batch of the log, whose CRC the caller has checked. It keeps none of its memory.
 func (m *Metadata) Apply(b kafkaproto.Batch) error {
 	m.Epoch, m.End = b.PartitionLeaderEpoch(), b.NextOffset()
+	m.Written = b.MaxTimestamp()
 	return kafkaproto.RecordsWithoutHeaders(b, func(r kafkaproto.Record) error {
 		m.sawFooter = false
 		if b.IsControl() {

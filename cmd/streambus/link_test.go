@@ -54,9 +54,6 @@ func TestLinkUsersReadsCurrentCredentials(t *testing.T) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Chtimes(path, written, written); err != nil {
-			t.Fatal(err)
-		}
 		return path
 	}
 	if _, _, err := readKafkaUsers(dir); err == nil {
@@ -69,12 +66,16 @@ func TestLinkUsersReadsCurrentCredentials(t *testing.T) {
 	}
 	builder := kafkaproto.NewBuilder()
 	builder.LeaderEpoch = 1
-	builder.Append(kafkaproto.Record{Value: append(kbin.AppendInt32(record, 4096), 0)})
+	builder.Append(kafkaproto.Record{Timestamp: kafkaproto.Timestamp(written.UnixMilli()), Value: append(kbin.AppendInt32(record, 4096), 0)})
 	batch, _ := builder.Batch()
 	write(takeover.FileName(0, ".log"), batch)
 	described := strings.ReplaceAll("Configs for user-principal 'alice' are SCRAM-SHA-256=salt=@,stored_key=@,server_key=@,iterations=4096\n",
 		"@", base64.StdEncoding.EncodeToString([]byte(key)))
-	for _, path := range []string{dir, write(takeover.FileName(0, "-0000000000.checkpoint"), nil), write("users.txt", []byte(described))} {
+	text := write("users.txt", []byte(described))
+	if err := os.Chtimes(text, written, written); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{dir, write(takeover.FileName(0, "-0000000000.checkpoint"), nil), text} {
 		users, asOf, err := readKafkaUsers(path)
 		if err != nil || asOf != written.UnixMilli() || string(users[controller.ScramUser{Name: "alice", Mechanism: 1}].Salt) != key {
 			t.Errorf("%s: %d users as of %d, %v", path, len(users), asOf, err)

@@ -26,6 +26,7 @@ func newLinkUsers(a *app) *cobra.Command {
 
   KRaft      the __cluster_metadata-0 directory of a running Kafka node, or a fresh copy of it
   ZooKeeper  a file with the output of: kafka-configs --zookeeper HOST --describe --entity-type users
+             Its modification time counts as its age, so do not use a new copy of old output.
 
 Run it after "link create", and again within the hour before the switch. It then also replaces and removes the credentials that it has
 imported. A .checkpoint file without the log beside it is accepted, but may be out of date.`,
@@ -60,13 +61,13 @@ func readKafkaUsers(path string) (users map[controller.ScramUser]security.ScramC
 	if _, _, isSnapshot := takeover.ParseSnapshotName(info.Name()); isSnapshot {
 		dir = filepath.Dir(path)
 	}
-	asOf, err = lastLogWrite(dir)
+	err = checkHasSegment(dir)
 	if err == nil {
 		m, err := disk.ReadMetadata(env.NewOSFS(), dir)
 		if err != nil {
 			return nil, 0, err
 		}
-		return m.Users(), asOf, nil
+		return m.Users(), max(0, int64(m.Written)), nil // by default, a running Kafka appends twice a second
 	}
 	if info.IsDir() {
 		return nil, 0, err
@@ -89,20 +90,15 @@ func readKafkaUsers(path string) (users map[controller.ScramUser]security.ScramC
 	return users, info.ModTime().UnixMilli(), err
 }
 
-// lastLogWrite returns the modification time of a metadata log in Unix milliseconds. By default, a running Kafka appends to it twice a second.
-func lastLogWrite(dir string) (last int64, err error) {
+func checkHasSegment(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	for _, entry := range entries {
-		info, err := entry.Info()
-		if _, _, ok := takeover.ParseFileName(entry.Name()); ok && err == nil && filepath.Ext(entry.Name()) == ".log" {
-			last = max(last, info.ModTime().UnixMilli())
+		if _, suffix, ok := takeover.ParseFileName(entry.Name()); ok && suffix == ".log" {
+			return nil
 		}
 	}
-	if last == 0 {
-		return 0, errors.New("the directory has no log segment: name Kafka's __cluster_metadata-0")
-	}
-	return last, nil
+	return errors.New("the directory has no log segment: name Kafka's __cluster_metadata-0")
 }

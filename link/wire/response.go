@@ -5,6 +5,7 @@ type LinkResponse struct {
 	Links  []LinkStatus `json:"links,omitempty"`
 	Notes  []string     `json:"notes,omitempty"`  // what was done, or would be in a dry run
 	Groups []LinkGroup  `json:"groups,omitempty"` // set by promote
+	Mode   string       `json:"mode,omitempty"`   // set by the dry runs of create and alter
 }
 
 // LinkGroup describes the lag of the offsets that a link has copied for a consumer group.
