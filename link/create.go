@@ -155,6 +155,10 @@ func (s *source) checkSource(ctx context.Context, isNew, dryRun bool, f *finding
 	if p.selected == 0 {
 		f.note("no matching topic is visible to the link's user, who needs Read and DescribeConfigs on them")
 	}
+	err = s.checkHiddenTopics(ctx, f)
+	if err != nil {
+		f.note("warning: %v", err)
+	}
 	p.noteOmitted(f)
 	if dryRun && s.standby && p.fromKafka {
 		s.noteDifferences(ctx, p, found.acls, versions[kmsg.ConsumerGroupHeartbeat] < 1, f)

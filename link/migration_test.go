@@ -353,20 +353,29 @@ func TestLateWritesAreNotForgotten(t *testing.T) {
 	standby.accepts(deleteLink)
 }
 
-func TestHiddenTopicsBlockDeletion(t *testing.T) {
+func TestHiddenTopicsBlockSwitchAndDeletion(t *testing.T) {
 	t.Parallel()
 	source := startWith(t, embedded.Options{Config: map[string]string{
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
 	}})
-	source.createTopics(topic)
+	hide := func(name string) *kadm.ACLBuilder {
+		acl := kadm.NewACLs().Topics(name).ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:other").AllowHosts("*").Operations(kadm.OpAll)
+		_, err := source.admin.CreateACLs(t.Context(), acl)
+		must(t, err)
+		return acl
+	}
+	source.createTopics(topic, "payroll")
+	must(t, source.local.ProduceSync(t.Context(), &kgo.Record{Topic: "payroll"}).FirstErr())
+	hide("payroll")
 	standby := startWithAuthorizer(t)
-	standby.linkTo(source, cli.LinkSettings{})
+	standby.accepts(cli.LinkRequest{Op: "create", Source: source.access()}, "not copied (payroll)")
+	standby.rejects(switchLink, "not copied (payroll)")
+	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"exclude-topics"}, Settings: cli.LinkSettings{ExcludeTopics: "payroll"}})
 	standby.accepts(switchLink)
-	acl := kadm.NewACLs().Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:other").AllowHosts("*").Operations(kadm.OpAll)
-	_, err := source.admin.CreateACLs(t.Context(), acl)
-	must(t, err)
+
+	acl := hide(topic)
 	standby.rejects(deleteLink, "--operation Read --topic events")
-	_, err = source.admin.DeleteACLs(t.Context(), acl)
+	_, err := source.admin.DeleteACLs(t.Context(), acl)
 	must(t, err)
 	standby.accepts(deleteLink)
 }

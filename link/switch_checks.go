@@ -25,6 +25,7 @@ func (s *source) checkSwitch(ctx context.Context, l *controller.Link) *findings 
 	}
 	f.object(s.checkAuthorizer(ctx, l))
 	f.object(s.checkRegistry(ctx))
+	f.object(s.checkHiddenTopics(ctx, f))
 	if len(s.Skip) > 0 {
 		f.note("neither copied nor checked, because of --skip: %s", strings.Join(s.Skip, ", "))
 	}
