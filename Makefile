@@ -82,9 +82,9 @@ release: bin/completion.bash ## Build the tagged commit and upload it as a draft
 	$(GORELEASER) release --clean
 
 .PHONY: site
-site: bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 20; SITE_BASE=/path)
+site: $(if $(STREAMBUS_BIN),,build) bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 20; SITE_BASE=/path)
 	@rm -rf bin/site-tools/.vitepress && cp -R tools/site bin/site-tools/.vitepress
-	@SITE_BASE='$(SITE_BASE)' node bin/site-tools/.vitepress/build.js
+	@SITE_BASE='$(SITE_BASE)' STREAMBUS_BIN='$(or $(STREAMBUS_BIN),$(BIN))' node bin/site-tools/.vitepress/build.js
 
 bin/site-tools/node_modules/.package-lock.json: tools/site/package.json tools/site/package-lock.json tools/site/.npmrc
 	@command -v npm >/dev/null || { echo 'make site needs Node.js 20 or later, with npm' >&2; exit 1; }

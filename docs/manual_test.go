@@ -17,6 +17,8 @@ const (
 	firstScreen   = 24
 )
 
+const maxReadmeWords = 800
+
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -48,6 +50,9 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 	lines := strings.Split(read(t, "../README.md"), "\n")
 	if len(lines) > longestReadme {
 		t.Errorf("README.md has %d lines, more than %d", len(lines), longestReadme)
+	}
+	if words := len(strings.Fields(strings.Join(lines, " "))); words > maxReadmeWords {
+		t.Errorf("README.md has %d words, more than %d", words, maxReadmeWords)
 	}
 	first := strings.Join(lines[:firstScreen], "\n")
 	for _, what := range []string{"go install", "make run", "make test"} {

@@ -48,9 +48,10 @@ jobs:
   site:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 10
+    timeout-minutes: 20
     steps:
       - *checkout
+      - *setup-go
       - uses: actions/setup-node@v5
         with:
           node-version: 24

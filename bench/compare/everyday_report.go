@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/streambus/streambus/bench"
@@ -139,6 +140,9 @@ func (r everydayResults) misses(rows []workload) string {
 
 const minEverydayRounds = 3
 
+// readmeWorkloads are the rows of the README. They include the one in which the default flush policy costs the most.
+var readmeWorkloads = []string{"one-partition", "send-and-wait", "acks-1"}
+
 // publishEveryday rewrites the tables in a checkout from the three runs of `make bench-everyday`. Incomplete results change nothing.
 func publishEveryday(checkout, results string) error {
 	runs := map[string]everydayResults{}
@@ -156,8 +160,11 @@ func publishEveryday(checkout, results string) error {
 		}
 		runs[name] = r
 	}
-	manual := "**The [README](../README.md#performance)'s table:** " + runs["racks"].method()
-	manual += "\n**One data centre:** " + runs["cloud"].method() + "\n" + runs["cloud"].table(workloads)
-	manual += "\n**Local disks:** " + runs["journal"].method() + "\n" + runs["journal"].table(workloads)
-	return replaceSections(checkout, "bench-everyday", map[string]string{readmePath: runs["racks"].table(workloads), manualPath: manual})
+	section := func(name string) string { return runs[name].method() + "\n" + runs[name].table(workloads) }
+	readmeRows := slices.DeleteFunc(slices.Clone(workloads), func(w workload) bool { return !slices.Contains(readmeWorkloads, w.id) })
+	return replaceSections(checkout, "bench-everyday", map[string]string{
+		readmePath:  runs["racks"].table(readmeRows),
+		manualPath:  section("racks"),
+		detailsPath: "**One data centre:** " + section("cloud") + "\n**Local disks:** " + section("journal"),
+	})
 }

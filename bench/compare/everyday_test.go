@@ -43,8 +43,14 @@ func TestEverydayIsPublishedOnlyFromCompleteRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "| Send and wait | 1,000/s; 1,000/s | 2.00x; 2.00x | 1.50x; 1.50x | **0.50x**; **0.50x** |\n"
-	if strings.Count(f.read(readmePath), want) != 1 || strings.Count(f.read(manualPath), want) != 2 {
-		t.Errorf("want %q in\n%s\n%s", want, f.read(readmePath), f.read(manualPath))
+	for page, tables := range map[string]int{readmePath: 1, manualPath: 1, detailsPath: 2} {
+		text := f.read(page)
+		if strings.Count(text, want) != tables {
+			t.Errorf("want %q %d times in %s:\n%s", want, tables, page, text)
+		}
+		if strings.Contains(text, "Commit each record") == (page == readmePath) {
+			t.Errorf("all pages but the README must have every workload, but %s is:\n%s", page, text)
+		}
 	}
 }
 

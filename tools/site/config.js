@@ -49,7 +49,12 @@ export default {
   vite: { build: { chunkSizeWarningLimit: 4096 } }, // the search index, which loads on first use
   themeConfig: {
     logo: '/favicon.svg',
-    nav: [{ text: fs.readFileSync('cmd/streambus/VERSION', 'utf8').trim(), link: '/upgrading' }],
+    nav: [
+      { text: 'Contents', link: '/contents' },
+      { text: 'Commands', link: '/commands/' },
+      { text: 'Configuration', link: '/configuration' },
+      { text: fs.readFileSync('cmd/streambus/VERSION', 'utf8').trim(), link: '/upgrading' },
+    ],
     sidebar: sidebar(),
     outline: [2, 3],
     search: { provider: 'local', options: { detailedView: true, miniSearch } },

@@ -1,8 +1,10 @@
 // Maps the repository to the site. A "file" is a path from the root of the repository, and a "page" is a path in the site's sources.
-// The site has docs/ at its root. Every other file that a page links to is under source/, so the site needs no hosted repository.
+// The site has docs/ at its root, and the README as its home page.
+// Every other file that a page links to is under source/, so the site needs no hosted repository.
 import fs from 'node:fs'
 import { posix as path } from 'node:path'
 
+const homeFile = 'README.md'
 export const indexFile = 'docs/README.md'
 
 export const isExternal = (url) => /^([a-z][a-z0-9+.-]*:|\/\/)/i.test(url)
@@ -10,6 +12,8 @@ export const isExternal = (url) => /^([a-z][a-z0-9+.-]*:|\/\/)/i.test(url)
 const isImage = (file) => /\.(png|svg|jpe?g)$/.test(file)
 
 function pageOf(file) {
+  if (file === homeFile) return 'index.md'
+  if (file === indexFile) return 'contents.md'
   const page = file.startsWith('docs/') ? file.slice('docs/'.length) : `source/${file}`
   if (isImage(file)) return page
   if (file.endsWith('.md')) return page.replace(/(^|\/)README\.md$/, '$1index.md')
@@ -24,21 +28,21 @@ function resolve(from, link) {
   return path.relative('.', fs.realpathSync(file)) // a symbolic link is the former name of a page
 }
 
-// codeOrLink matches a fenced block, inline code, or a link, of which it captures the path. Code is matched so that it is skipped.
-const codeOrLink = /^ *```[^]*?^ *```|`[^`\n]+`|\]\(([^)#\s]+)/gm
+// codeOrLink matches a fenced block, inline code, or a link or image, of which it captures the start and the path. Code is matched so that it is skipped.
+const codeOrLink = /^ *```[^]*?^ *```|`[^`\n]+`|(\]\(|<img src=")([^)#\s"]+)/gm
 
 // stage writes the pages of all files that are reachable from the index into dir, with their links rewritten.
 export function stage(dir) {
-  const files = new Set([indexFile])
+  const files = new Set([homeFile, indexFile])
   for (const file of files) { // also visits the files that the loop adds
     const page = pageOf(file)
     let content = fs.readFileSync(file)
     if (file.endsWith('.md')) {
-      content = content.toString().replace(codeOrLink, (match, link) => {
+      content = content.toString().replace(codeOrLink, (match, start, link) => {
         if (!link || isExternal(link)) return match
         const target = resolve(file, link)
         files.add(target)
-        return `](./${path.relative(path.dirname(page), pageOf(target))}`
+        return `${start}./${path.relative(path.dirname(page), pageOf(target))}`
       })
     } else if (!isImage(file)) {
       const fence = '`'.repeat(8)
@@ -67,5 +71,6 @@ export function sidebar() {
       group.items.push({ text, link: `/${pageOf(resolve(indexFile, link))}${anchor}` })
     }
   }
+  sections.find(({ text }) => text === 'Reference').items.unshift({ text: 'Commands', link: '/commands/' })
   return sections
 }
