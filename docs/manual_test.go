@@ -199,10 +199,10 @@ func TestArchitectureNamesExistingFiles(t *testing.T) {
 
 func TestRecipesLeadToFilesThatExist(t *testing.T) {
 	found := 0
-	for _, m := range codePath.FindAllStringSubmatch(read(t, "HACKING.md"), -1) {
+	for _, m := range codePath.FindAllStringSubmatch(read(t, "HACKING.md")+read(t, "../internal/extension/README.md"), -1) {
 		found++
 		if matches, err := filepath.Glob("../" + m[1]); err != nil || len(matches) == 0 {
-			t.Errorf("docs/HACKING.md names %s, which does not exist", m[1])
+			t.Errorf("docs/HACKING.md or internal/extension/README.md names %s, which does not exist", m[1])
 		}
 	}
 	if found < 20 {
