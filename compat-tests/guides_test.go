@@ -53,7 +53,7 @@ func TestGettingStartedGuide(t *testing.T) {
 	r.shell(bootstrapAt(b), steps[0], output[0])
 	r.shell(bootstrapAt(b), steps[1])
 	r.shell(bootstrapAt(b), steps[2], "first order\n", "second order\n")
-	r.shell(bootstrapAt(b), steps[3], "purchases", output[4], output[5], output[7])
+	r.shell(bootstrapAt(b), steps[3], "purchases", output[4], output[5], output[9])
 
 	builtIn := r.steps(page, "Use Kafka's command-line tools", 2)[1]
 	r.shell(strings.NewReplacer("127.0.0.1:9092", b.addr), builtIn, "purchases\n")

@@ -30,7 +30,7 @@ func findingsTable(old string) string {
 			text = texts[name]
 		}
 		if alert != "" {
-			name += "<br>Streambus" + alert
+			name += "<br> Streambus" + alert // without the space, the site's search sees one word
 		}
 		fmt.Fprintf(&table, "| %s | %s | %s |\n", name, severity, text)
 	}

@@ -23,10 +23,19 @@ const commandsIn = (body) => [...body.matchAll(/^ {2}(\S+) +(.+)/gm)].map(([, na
 const prose = (text) =>
   `${text}\n`.replace(/(?:^[ \t].*\n)+|[\\`*_<[#|~]/gm, (match) => (match.length > 1 ? `\n${fenced(match)}\n` : `\\${match}`))
 
+// flagTable converts the help of flags, in which a description can continue on further lines.
+function flagTable(body) {
+  const rows = body.trim().split(/\n {2,6}(?=-)/).map((entry) => {
+    const [flag, ...description] = entry.split(/\s{2,}/)
+    return `| \`${flag}\` | ${prose(description.join(' ')).trim()} |\n`
+  })
+  return `| Flag | Description |\n|---|---|\n${rows.join('')}`
+}
+
 // describe returns the Markdown of a command and its subcommands.
 function describe(words, sharedFlags) {
   const { description, sections } = help(words)
-  let text = `${'#'.repeat(words.length)} streambus ${words.join(' ')}\n\n${prose(description)}\n`
+  let text = `${'#'.repeat(words.length)} ${words.length > 1 ? '' : 'streambus '}${words.join(' ')}\n\n${prose(description)}\n`
   let subcommands = ''
   for (const [title, body] of sections) {
     if (listsCommands(title)) {
@@ -35,7 +44,7 @@ function describe(words, sharedFlags) {
     }
     const connects = body.match(connectionFlag)?.join('').replace(/ +/g, ' ') === sharedFlags.replace(/ +/g, ' ')
     const own = (connects ? body.replace(connectionFlag, '') : body).replace(/^ +-h, --help .*\n/m, '')
-    if (own.trim()) text += `**${title}**\n${fenced(own)}\n`
+    if (own.trim()) text += `**${title}**\n\n${title.endsWith('Flags') ? flagTable(own) : fenced(own)}\n`
     if (connects) text += 'It also takes the [connection flags](./index.md#connection-flags).\n\n'
   }
   return text + subcommands
@@ -55,5 +64,5 @@ export function commandPages() {
       pages.set(`commands/${name}.md`, describe([name], sharedFlags))
     }
   }
-  return pages.set('commands/index.md', `${index}\n## Connection flags\n${fenced(sharedFlags.replace(/^ +/gm, ''))}`)
+  return pages.set('commands/index.md', `${index}\n## Connection flags\n${flagTable(sharedFlags)}`)
 }
