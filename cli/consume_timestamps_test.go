@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,6 +48,11 @@ func TestTimestampsBeyondTheClientsRange(t *testing.T) {
 	consuming.Template = `%T\n`
 	if got := strings.Fields(consume(t, target, consuming)); !slices.Equal(got, want) {
 		t.Errorf("got %s, want %s", got, want)
+	}
+	shared := &kgo.Record{Topic: "a", Offset: 2, Timestamp: time.Unix(0, 1)} // as a share consumer gets it
+	err = restoreTimestamps(t.Context(), client, kgo.Fetches{{Topics: []kgo.FetchTopic{{Partitions: []kgo.FetchPartition{{Records: []*kgo.Record{shared}}}}}}})
+	if got := fmt.Sprint(shared.Timestamp.UnixMilli()); err != nil || got != want[2] {
+		t.Errorf("fetched again: %s, %v", got, err)
 	}
 	o := NewProduceOptions("a")
 	o.Input = InputJSON

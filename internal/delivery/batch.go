@@ -13,27 +13,17 @@ import (
 // The layout of a record batch.
 const (
 	batchMagic       = 2
+	batchLengthAt    = 8
 	batchLengthEnd   = 12 // the length counts the bytes after this; the leader epoch follows
 	batchMagicAt     = 16
 	batchCRCEnd      = 21 // the CRC covers the bytes after this
 	batchHeaderBytes = 61
-	codecBits        = 0x07
 	logAppendTimeBit = 0x08
+	transactionalBit = 0x10
+	controlBit       = 0x20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// lastEpoch returns the leader epoch of the last batch that begins before an offset, or -1.
-func lastEpoch(batches []byte, before int64) int32 {
-	epoch := int32(-1)
-	for len(batches) >= batchHeaderBytes && int64(binary.BigEndian.Uint64(batches)) < before {
-		if batches[batchMagicAt] == batchMagic {
-			epoch = int32(binary.BigEndian.Uint32(batches[batchLengthEnd:]))
-		}
-		batches = batches[min(len(batches), batchLengthEnd+int(binary.BigEndian.Uint32(batches[8:]))):]
-	}
-	return epoch
-}
 
 // contentBytes is the encoded size of a record's key, value and headers.
 func contentBytes(r *kgo.Record) int {

@@ -310,17 +310,7 @@ func (f *fetcher) decode(resp *kmsg.FetchResponse, targets []fetchTarget) {
 		if t.code = kerr.ErrorForCode(part.ErrorCode); t.code != nil || len(part.RecordBatches) == 0 {
 			continue
 		}
-		opts := f.decoding
-		opts.Topic = t.partition.Topic
-		opts.Partition = part.Partition
-		opts.Offset = t.offset
-		decoded, end := kgo.ProcessFetchPartition(opts, part, &checkingDecompressor{f.decompressor, part.RecordBatches}, nil)
-		t.records = decoded.Records
-		t.end = end
-		t.endEpoch = lastEpoch(part.RecordBatches, end)
-		if t.err = decoded.Err; len(t.records) > 0 { // the next response then begins with any bad batch
-			t.err = RestoreTimestamps(t.records, part.RecordBatches, f.decompressor)
-		}
+		f.decodePartition(t, part)
 	}
 }
 

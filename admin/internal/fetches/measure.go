@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -33,11 +34,16 @@ func (r *Reader) measure(ctx context.Context, resp *kmsg.FetchResponse, limit in
 	rand.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
 	for _, p := range partitions {
 		rest := p.RecordBatches
+		aborted := delivery.AbortedIn(p)
 		for len(rest) > 0 && total < limit {
 			batch, after, err := kafkaproto.NextBatch(rest)
 			if err != nil { // the consumer ignores a partial batch, and reports a corrupt one
 				rest = nil
 				break
+			}
+			if aborted.Next(batch) { // the consumer does not decode it
+				rest = after
+				continue
 			}
 			cost, err := r.batchCost(ctx, batch)
 			if errors.Is(err, kafkaproto.ErrMessageTooLarge) || errors.Is(err, kafkaproto.ErrInvalidRecord) {
