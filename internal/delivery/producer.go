@@ -41,12 +41,15 @@ func NotSent(reason string) *ProduceError {
 // ProducerOptions configure a Producer. The client's options select acks, idempotence, compression, the partitioner, the linger time,
 // the maximum size of a batch, the size of the buffer and the retries.
 type ProducerOptions struct {
-	// Timeout is how long a record may wait for its acknowledgement. 0: no limit.
+	// Timeout is how long a record may wait for its acknowledgement, after the last throttle time of a quota. 0: no limit.
 	Timeout time.Duration
 	// BatchBytes, if positive, is the size at which a batch is full. A larger record is sent alone.
 	BatchBytes int
 	// Connect, unless nil, creates further clients like the first, so that a slow topic does not hold up the responses for others.
 	Connect func() (*kgo.Client, error)
+	// NoGaps is for copies into existing topics. The first failure fails all other records, so that each partition has a prefix of its
+	// records. A deleted or recreated topic is such a failure.
+	NoGaps bool
 }
 
 // Producer writes the records of any number of concurrent callers. Their records share batches, but not failures.
@@ -58,14 +61,17 @@ type Producer struct {
 	stop       context.CancelFunc
 	background sync.WaitGroup
 
-	mu       sync.Mutex
-	topics   map[string]*topicWriter
-	lanes    []*lane
-	id       producerID // for partitions that begin a sequence
-	buffered int        // bytes of the records without a delivered result
-	freed    signal
-	urgent   int           // callers that wait for space or for their last results; batches do not linger meanwhile
-	closed   *ProduceError // why records fail from now on
+	mu           sync.Mutex
+	topics       map[string]*topicWriter
+	lanes        []*lane
+	id           producerID // for partitions that begin a sequence
+	buffered     int        // bytes of the records without a delivered result
+	freed        signal
+	urgent       int           // callers that wait for space or for their last results; batches do not linger meanwhile
+	closed       *ProduceError // why records fail from now on
+	firstFailure *ProduceError // see ProducerOptions.NoGaps
+
+	throttledUntil map[int32]time.Time // by broker
 }
 
 type producerSettings struct {
@@ -112,6 +118,7 @@ func readProducerSettings(client *kgo.Client) producerSettings {
 // NewProducer returns a producer that uses a client. The caller closes both, the producer first.
 func NewProducer(client *kgo.Client, o ProducerOptions) *Producer {
 	p := &Producer{o: o, client: client, settings: readProducerSettings(client), topics: map[string]*topicWriter{}, lanes: []*lane{{client: client}}, id: noProducerID}
+	p.throttledUntil = map[int32]time.Time{}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	return p
 }
@@ -152,6 +159,7 @@ type entry struct {
 
 // caller is one call of Produce or Stream. Producer.mu guards it.
 type caller struct {
+	producer *Producer
 	added    int64
 	pending  int // records without a delivered result
 	bytes    int // of those
@@ -173,6 +181,8 @@ func (e *entry) report(err error) {
 
 func (e *entry) fail(cause *ProduceError, mayBeStored bool) {
 	if !e.reported {
+		p := e.caller.producer
+		p.firstFailure = cmp.Or(p.firstFailure, cause)
 		e.record.Offset = -1
 		e.report(&ProduceError{cause.Code, cause.Message, mayBeStored})
 	}
@@ -187,7 +197,7 @@ type Result func(number int64, r *kgo.Record, err error)
 func (p *Producer) Produce(records []*kgo.Record, result Result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := &caller{ended: true}
+	c := &caller{producer: p, ended: true}
 	for _, r := range records {
 		p.add(c, r, contentBytes(r))
 	}
@@ -198,7 +208,7 @@ func (p *Producer) Produce(records []*kgo.Record, result Result) {
 // returns the cause, again after all results. next runs in a goroutine of its own, which is abandoned in that case: a read of a
 // terminal cannot be cancelled.
 func (p *Producer) Stream(ctx context.Context, next func() (*kgo.Record, error), result Result) error {
-	c := &caller{}
+	c := &caller{producer: p}
 	end := func(err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()

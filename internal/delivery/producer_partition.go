@@ -37,6 +37,8 @@ type partitionQueue struct {
 	failures  int   // since then
 	retryAt   time.Time
 	lastErr   *ProduceError
+
+	throttledUntil time.Time // see timeoutStart
 }
 
 // maxInFlight is how many batches of a producer a broker remembers.

@@ -38,8 +38,13 @@ func (t *topicWriter) send(now time.Time) (due time.Time) {
 	for {
 		byBroker := map[int32]*request{}
 		for _, q := range t.active {
+			limit := t.producer.requestLimit(q.leader, now)
+			if limit == 0 {
+				due = earlier(due, t.producer.throttledUntil[q.leader])
+				continue
+			}
 			r := byBroker[q.leader]
-			if pipe := t.sender.brokers[q.leader]; pipe != nil && pipe.inFlight >= maxInFlight || r != nil && r.bytes >= maxRequestBytes {
+			if pipe := t.sender.brokers[q.leader]; pipe != nil && pipe.inFlight >= limit || r != nil && r.bytes >= maxRequestBytes {
 				continue
 			}
 			b, next := q.nextBatch(now)
@@ -91,12 +96,13 @@ func (t *topicWriter) start(broker int32, r *request) {
 		if previous != nil {
 			<-previous
 		}
-		outcomes := p.produce(client.Broker(int(broker)), req)
+		outcomes, throttle := p.produce(client.Broker(int(broker)), req)
 		if client != p.client && outcomes[0].err != nil && outcomes[0].err.Code == kerr.NetworkException {
 			client.ForceMetadataRefresh() // the broker may have another address
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		p.throttle(broker, throttle)
 		for i, q := range r.queues {
 			q.complete(r.batches[i], outcomes[i])
 		}
@@ -141,8 +147,8 @@ func (r *orderedRequest) AppendTo(dst []byte) []byte {
 	return r.ProduceRequest.AppendTo(dst)
 }
 
-// produce returns an outcome for each partition of the request.
-func (p *Producer) produce(broker *kgo.Broker, req *orderedRequest) []outcome {
+// produce returns an outcome for each partition of the request, and the throttle time.
+func (p *Producer) produce(broker *kgo.Broker, req *orderedRequest) ([]outcome, time.Duration) {
 	defer req.notify()
 	var resp kmsg.Response
 	var err error
@@ -163,16 +169,17 @@ func (p *Producer) produce(broker *kgo.Broker, req *orderedRequest) []outcome {
 		index[partition.Partition] = i
 	}
 	if err != nil {
-		return outcomes
+		return outcomes, 0
 	}
-	for _, topic := range resp.(*kmsg.ProduceResponse).Topics {
+	produced := resp.(*kmsg.ProduceResponse)
+	for _, topic := range produced.Topics {
 		for _, partition := range topic.Partitions {
 			if i, ok := index[partition.Partition]; ok {
 				outcomes[i] = readOutcome(&partition)
 			}
 		}
 	}
-	return outcomes
+	return outcomes, time.Duration(produced.ThrottleMillis) * time.Millisecond
 }
 
 func readOutcome(p *kmsg.ProduceResponseTopicPartition) outcome {

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -123,6 +124,101 @@ func TestStalledCallerDoesNotBlockOthers(t *testing.T) {
 		interrupt()
 		p.Close("stopping")
 		stream.Wait()
+	})
+}
+
+func TestNoGapsStoresNothingAfterAFailure(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.check(c.CreateTopic("a", 1, map[string]string{"max.message.bytes": "500"}))
+		records := numbered("a", 0, 300)
+		records[100].Value = make([]byte, 600)
+		p := c.producer(ProducerOptions{NoGaps: true})
+		errs := append(produce(p, records...), produce(p, numbered("a", 0, 1)...)...)
+		if got := c.stored("a", 0); len(got) != 100 || slices.Contains(errs[100:], nil) {
+			t.Errorf("%d records are stored, want the 100 before the rejected one", len(got))
+		}
+		p = c.producer(ProducerOptions{NoGaps: true})
+		c.check(errors.Join(produce(p, numbered("a", 0, 1)...)[0], c.DeleteTopic("a"), c.CreateTopic("a", 1, nil)))
+		expectFailure(t, produce(p, numbered("a", 0, 1)...)[0], kerr.UnknownTopicID, false)
+	})
+}
+
+// slowConn delays its next response, and so all later ones, once it has sent the value "slow".
+type slowConn struct {
+	net.Conn
+	slow atomic.Bool
+}
+
+func (c *slowConn) Write(request []byte) (int, error) {
+	if bytes.Contains(request, []byte("slow")) {
+		c.slow.Store(true)
+	}
+	return c.Conn.Write(request)
+}
+
+func (c *slowConn) Read(p []byte) (int, error) {
+	if c.slow.Swap(false) {
+		time.Sleep(5 * time.Second)
+	}
+	return c.Conn.Read(p)
+}
+
+func TestSlowTopicsDelayOthersOnlyWhenAllLanesAreInUse(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.wrap = func(conn net.Conn) net.Conn { return &slowConn{Conn: conn} }
+		var extra []*kgo.Client
+		p := c.producer(ProducerOptions{Connect: func() (*kgo.Client, error) {
+			client, err := c.connect()
+			extra = append(extra, client)
+			return client, err
+		}})
+		for i := range maxLanes + 1 {
+			c.check(errors.Join(c.CreateTopic(fmt.Sprint(i), 1, nil), c.MoveTopicPartition(fmt.Sprint(i), 0, 0)))
+		}
+		var callers sync.WaitGroup
+		for slow := 1; slow <= maxLanes; slow++ {
+			callers.Go(func() {
+				if err := produce(p, &kgo.Record{Topic: fmt.Sprint(slow), Value: []byte("slow")})[0]; err != nil {
+					t.Error(err)
+				}
+			})
+			time.Sleep(100 * time.Millisecond)
+			began := time.Now()
+			c.check(produce(p, &kgo.Record{Topic: "0", Value: fmt.Append(nil, slow)})[0])
+			if waited := time.Since(began); (waited > time.Second) != (slow == maxLanes) {
+				t.Errorf("beside %d slow topics, a record waited %s of virtual time", slow, waited)
+			}
+		}
+		callers.Wait()
+		if got := c.stored("0", 0); !slices.Equal(got, []string{"1", "2", "3", "4"}) {
+			t.Errorf("stored across lanes: %v", got)
+		}
+		p.Close("stopping")
+		if len(extra) != maxLanes-1 || slices.ContainsFunc(extra, func(client *kgo.Client) bool { return client.Context().Err() == nil }) {
+			t.Errorf("%d further clients, which must all be closed", len(extra))
+		}
+	})
+}
+
+func TestThrottleTimeDoesNotCountTowardsTheTimeout(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.check(c.CreateTopic("a", 1, nil))
+		var code atomic.Int32
+		c.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			c.KeepControl()
+			resp := req.ResponseKind().(*kmsg.ProduceResponse)
+			resp.ThrottleMillis = 40_000
+			resp.Topics = []kmsg.ProduceResponseTopic{{Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: int16(code.Load())}}}}
+			return resp, nil, true
+		})
+		p := c.producer(ProducerOptions{Timeout: 30 * time.Second, BatchBytes: 1})
+		began := time.Now()
+		c.check(errors.Join(produce(p, numbered("a", 0, 10)...)...))
+		if took := time.Since(began); took < 9*40*time.Second {
+			t.Errorf("ten throttled requests took %s of virtual time", took)
+		}
+		code.Store(int32(kerr.NotEnoughReplicas.Code)) // throttled retries must not continue for ever
+		expectFailure(t, produce(p, numbered("a", 0, 1)...)[0], kerr.NotEnoughReplicas, false)
 	})
 }
 

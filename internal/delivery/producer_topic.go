@@ -40,6 +40,8 @@ type topicWriter struct {
 const (
 	// creationGrace is how long a topic must be missing before its records fail. A broker reports it missing while it creates it.
 	creationGrace = time.Second
+	// existingGrace replaces it under NoGaps, where the topic is known to exist and a broker may lag.
+	existingGrace = 15 * time.Second
 	writerIdle    = time.Minute
 )
 
@@ -145,6 +147,9 @@ func (t *topicWriter) step(now time.Time) time.Duration {
 		t.replace()
 	}
 	due := t.expire(now)
+	if p := t.producer; p.o.NoGaps && p.firstFailure != nil {
+		t.failUntil(now, p.firstFailure)
+	}
 	t.active = slices.DeleteFunc(t.active, func(q *partitionQueue) bool {
 		q.dropAbandoned()
 		if q.active = !q.empty(); !q.active { // the next record does not inherit the backoff of failed ones
@@ -201,10 +206,10 @@ func (t *topicWriter) expire(now time.Time) (due time.Time) {
 		oldest = t.unrouted[0].added
 	}
 	for _, q := range t.active {
-		if added := q.oldest(); !added.IsZero() && !added.After(cutoff) {
+		if start := q.timeoutStart(); !start.IsZero() && !start.After(cutoff) {
 			q.failUntil(cutoff, timeoutError(timeout, q.lastErr))
 		}
-		oldest = earlier(oldest, q.oldest())
+		oldest = earlier(oldest, q.timeoutStart())
 	}
 	if oldest.IsZero() {
 		return due
@@ -244,7 +249,7 @@ func (t *topicWriter) failUntil(cutoff time.Time, cause *ProduceError) {
 func (t *topicWriter) load() {
 	p := t.producer
 	began := time.Now()
-	found, err := loadMetadata(p.ctx, p.client, []string{t.name}, true)
+	found, err := loadMetadata(p.ctx, p.client, []string{t.name}, !p.o.NoGaps)
 	m := found[t.name]
 	if err = cmp.Or(err, m.err); err == nil {
 		err = p.initID(p.ctx)
@@ -259,14 +264,19 @@ func (t *topicWriter) load() {
 	} else if t.missingSince.IsZero() {
 		t.missingSince = began
 	}
+	grace := creationGrace
+	if p.o.NoGaps {
+		grace = existingGrace
+	}
 	switch {
-	case isPermanent(err), !t.missingSince.IsZero() && began.Sub(t.missingSince) >= creationGrace:
+	case isPermanent(err), !t.missingSince.IsZero() && began.Sub(t.missingSince) >= grace:
 		t.failUntil(began, produceError(err, "")) // for later records, the topic may exist by now
 		t.stale = true
 	case err != nil:
 		t.stale = true
 	case m.id != t.id && len(t.partitions) > 0:
 		t.replacement = &m
+		p.firstFailure = cmp.Or(p.firstFailure, &ProduceError{Code: kerr.UnknownTopicID, Message: "topic " + t.name + " was deleted and created again"})
 	default:
 		t.apply(m)
 	}
