@@ -295,3 +295,42 @@ func TestRedriveReportsDeadLettersDeletedAfterItsPlan(t *testing.T) {
 }
 
 var errCrashed = errors.New("the process has crashed")
+
+func TestFencedRedriveWithoutRecordsDoesNotRewindTheProgress(t *testing.T) {
+	t.Parallel()
+	c := startRedriveCluster(t)
+	c.fail("first")
+	c.expect("group redrive workers --execute", exitClean, "records sent: 1")
+	committing := make(chan struct{})
+	overtaken, resume := context.WithCancel(t.Context())
+	defer resume()
+	var paused atomic.Bool
+	intercept := func(key kmsg.Key) error {
+		if (key == kmsg.OffsetCommit || key == kmsg.TxnOffsetCommit) && !paused.Swap(true) {
+			close(committing)
+			<-overtaken.Done()
+		}
+		return nil
+	}
+	target := cli.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		return interceptedConn{conn, intercept}, err
+	})}}
+	result := make(chan error, 1)
+	go func() {
+		_, err := cli.RedriveDeadLetters(t.Context(), target, cli.RedriveOptions{Group: "workers", Execute: true})
+		result <- err
+	}()
+	select {
+	case <-committing:
+	case err := <-result:
+		t.Fatalf("the redrive has committed nothing: %v", err)
+	}
+	c.produce(deadLetter("workers", "jobs 0 0", []byte("second")))
+	c.expect("group redrive workers --execute", exitClean, "records sent: 1")
+	resume()
+	if err := <-result; err == nil {
+		t.Error("the fenced redrive has succeeded")
+	}
+	c.expect("group redrive workers --execute", exitClean, "no unsent dead letters")
+}

@@ -196,6 +196,7 @@ type pendingCommit struct {
 	TopicPartition
 	checkpoint
 	topicID   topicID
+	lineage   lineage
 	partition *partition // nil before the group is joined
 	err       error
 }
@@ -221,7 +222,7 @@ func (c *Consumer) commitOnce(ctx context.Context, partitions []*partition) (ret
 		case c.isDeleted(p):
 			rejected = cmp.Or(rejected, partitionError(p.TopicPartition, kerr.UnknownTopicOrPartition)) // retried if the topic returns
 		default:
-			commits = append(commits, &pendingCommit{TopicPartition: p.TopicPartition, checkpoint: p.confirmed, topicID: p.topicID, partition: p})
+			commits = append(commits, &pendingCommit{TopicPartition: p.TopicPartition, checkpoint: p.confirmed, topicID: p.topicID, lineage: p.lineage, partition: p})
 		}
 	}
 	c.mu.Unlock()
@@ -286,11 +287,16 @@ func (c *Consumer) applyCommitted(commits []*pendingCommit) {
 			continue
 		}
 		p.committed = commit.offset
+		p.newLineage = false
 		p.commitErr = nil
 		p.dirty = p.confirmed != commit.checkpoint
 		if p.state == needsStore && c.isCurrent(p, p.version) {
 			p.setErr(nil)
-			if c.begin(p, p.next, -1); p.positioned() { // unless a confirmation has arrived during this commit
+			c.begin(p, p.next, p.epoch)
+			if p.state == needsValidation {
+				c.lookUp.fire()
+			}
+			if p.positioned() { // unless a confirmation has arrived during this commit
 				positioned = append(positioned, p)
 			}
 		} else if p.positioned() && !p.lost {
@@ -329,7 +335,8 @@ func commitTopics(commits []*pendingCommit) (topics []kmsg.OffsetCommitRequestTo
 			topics = append(topics, kmsg.OffsetCommitRequestTopic{Topic: commit.Topic, TopicID: commit.topicID})
 		}
 		topics[at].Partitions = append(topics[at].Partitions, kmsg.OffsetCommitRequestTopicPartition{
-			Partition: commit.Partition, Offset: commit.offset, LeaderEpoch: commit.epoch, Metadata: &commit.metadata,
+			Partition: commit.Partition, Offset: commit.offset, LeaderEpoch: commit.epoch,
+			Metadata: new(cmp.Or(commit.metadata, commit.lineage.metadata(commit.offset))),
 		})
 	}
 	return topics

@@ -319,7 +319,9 @@ func TestCursorIsCommittedBeforeItsPartitionsMove(t *testing.T) {
 }
 
 func TestCursorOutlivesItsSessionButNotAReset(t *testing.T) {
-	for name, test := range map[string]struct{ reset, want int64 }{"unchanged": {4, 10}, "reset": {2, 2}} {
+	for name, test := range map[string]struct{ reset, want int64 }{
+		"no reset": {-1, 10}, "before the window": {2, 2}, "to its start": {4, 4}, "within it": {9, 9},
+	} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, func(t *testing.T, c *cluster) {
 				c.check(c.CreateTopic("a", 1, nil))
@@ -331,9 +333,15 @@ func TestCursorOutlivesItsSessionButNotAReset(t *testing.T) {
 				member.Suspend()
 				time.Sleep(time.Hour)
 				outside := c.consumer(ConsumerOptions{Group: "g", Partitions: map[TopicPartition]int64{{"a", 0}: FromGroup}})
-				c.check(outside.Commit(t.Context(), at(0, test.reset)))
-				c.drain(c.resume(cursor), settle).expect(t, 0, test.want, 10)
-				c.expectCommitted(test.want)
+				if test.reset >= 0 {
+					c.check(outside.Commit(t.Context(), at(0, test.reset)))
+				}
+				for range 2 { // a client that loses the response presents its cursor again
+					member = c.resume(cursor)
+					c.drain(member, settle).expect(t, 0, test.want, 10)
+					c.expectCommitted(test.want)
+					member.Suspend()
+				}
 			})
 		})
 	}

@@ -23,6 +23,9 @@ import (
 //	number of subscribed topics
 //	for each: CRC of its name, CRC of its id, first partition that is read from its beginning, bitmap of the assigned ones
 //	CRC of all of the above
+//
+// The last subscribed topic has 0 for both CRCs, and the lineage of each position (4 bytes) in place of a bitmap. Release 0.6.0 ignores it
+// as an unknown topic, and does not write it.
 type Cursor struct {
 	Positions []Position
 	group     uint32
@@ -132,8 +135,12 @@ func (c *Cursor) String() string {
 			data = kbin.AppendVarint(data, at.origin.epoch)
 		}
 	}
-	data = kbin.AppendVarint(data, int32(len(c.assigned)))
-	for _, t := range c.assigned {
+	var lineages assignedTopic
+	for _, at := range c.Positions {
+		lineages.partitions = kbin.AppendUint32(lineages.partitions, uint32(at.origin.lineage))
+	}
+	data = kbin.AppendVarint(data, int32(len(c.assigned)+1))
+	for _, t := range append(slices.Clip(c.assigned), lineages) {
 		data = kbin.AppendUint32(kbin.AppendUint32(data, t.name), t.id)
 		data = kbin.AppendVarintBytes(kbin.AppendVarint(data, t.watchedFrom), t.partitions)
 	}
@@ -176,5 +183,19 @@ func ParseCursor(text, group string) (*Cursor, error) {
 	if c.group != checksum(group) {
 		return nil, errors.New("it belongs to another group")
 	}
+	c.takeLineages()
 	return c, nil
+}
+
+// takeLineages moves the lineages from the last subscribed topic to the positions.
+func (c *Cursor) takeLineages() {
+	last := len(c.assigned) - 1
+	if last < 0 || c.assigned[last].name != 0 || c.assigned[last].id != 0 {
+		return
+	}
+	r := kbin.Reader{Src: c.assigned[last].partitions}
+	c.assigned = c.assigned[:last]
+	for _, at := range c.Positions {
+		at.origin.lineage = lineage(r.Uint32())
+	}
 }

@@ -8,8 +8,8 @@
 //
 // For the consumer, read consumer.go and then partition.go, which has the life cycle of a position. topics.go follows the metadata,
 // positions.go finds where to read, fetch.go and fetch_session.go read, group.go hands partitions over, and commit.go stores offsets.
-// cursor.go and resume.go let a member continue in another process.
+// decode.go and aborted.go turn batches into records. cursor.go, resume.go and lineage.go let a member continue in another process.
 //
 // For the producer, read producer.go and then producer_partition.go, which has the rules for retries. producer_topic.go routes,
-// producer_request.go sends, and batch.go encodes.
+// producer_request.go sends, producer_quota.go waits out throttle times, and batch.go encodes.
 package delivery

@@ -20,6 +20,7 @@ type origin struct {
 	topicID   topicID
 	epoch     int32 // leader epoch of the record before the position, or -1
 	committed int64
+	lineage   lineage
 }
 
 // EventKind is a change of a member's partitions.

@@ -54,6 +54,9 @@ type partition struct {
 	committed int64
 	dirty     bool  // confirmed is not committed yet
 	commitErr error // why it never will be
+
+	lineage    lineage
+	newLineage bool // it is not stored yet
 }
 
 // checkpoint is what a commit stores.
@@ -93,7 +96,7 @@ func (p *partition) moveTo(offset int64, epoch int32) {
 }
 
 func (p *partition) position(offset int64) Position {
-	return Position{TopicPartition: p.TopicPartition, Offset: offset, origin: &origin{p.topicID, p.epoch, p.committed}}
+	return Position{TopicPartition: p.TopicPartition, Offset: offset, origin: &origin{p.topicID, p.epoch, p.committed, p.lineage}}
 }
 
 // offsetSet holds the offsets of records, in ascending runs. Compaction and transactions leave gaps, so offsets alone cannot count them.

@@ -117,9 +117,10 @@ func (c *Consumer) lookups(state partitionState) (list []lookup) {
 
 // listed is the result of a lookup.
 type listed struct {
-	offset int64
-	epoch  int32
-	err    error
+	offset  int64
+	epoch   int32
+	err     error
+	lineage lineage // of a committed offset
 }
 
 // results has an entry for each partition that a response included.
@@ -187,7 +188,7 @@ func (c *Consumer) begin(p *partition, offset int64, epoch int32) {
 	p.unverified = offset > p.end
 	p.confirmed = checkpoint{offset: offset, epoch: epoch}
 	switch {
-	case offset != p.committed && !c.o.ReadOnly:
+	case (offset != p.committed || p.newLineage) && !c.o.ReadOnly:
 		p.state = needsStore
 		c.setConfirmed(p, p.confirmed)
 	case epoch >= 0:
@@ -201,8 +202,12 @@ func (c *Consumer) findCommitted(ctx context.Context) {
 	list := c.lookups(needsCommitted)
 	c.apply(list, c.fetchCommitted(ctx, list), func(p *partition, committed listed) {
 		p.committed = committed.offset
+		if c.o.Events { // only such a member issues cursors
+			p.lineage = cmp.Or(committed.lineage, newLineage())
+			p.newLineage = committed.lineage == 0
+		}
 		given, ok := c.o.Partitions[p.TopicPartition]
-		if resumed, confirmed := c.resumedOffset(p); confirmed {
+		if resumed, confirmed := c.resumedOffset(p, committed); confirmed {
 			c.begin(p, resumed, -1)
 		} else if ok && given >= 0 && c.topics[p.Topic].formerID == (topicID{}) {
 			c.begin(p, given, -1)
@@ -253,7 +258,9 @@ func (c *Consumer) fetchCommitted(ctx context.Context, list []lookup) results {
 	}
 	for _, t := range resp.Groups[0].Topics {
 		for _, p := range t.Partitions {
-			found[TopicPartition{cmp.Or(t.Topic, names[t.TopicID]), p.Partition}] = listed{p.Offset, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)}
+			found[TopicPartition{cmp.Or(t.Topic, names[t.TopicID]), p.Partition}] = listed{
+				offset: p.Offset, epoch: p.LeaderEpoch, err: kerr.ErrorForCode(p.ErrorCode), lineage: lineageOf(text(p.Metadata), p.Offset),
+			}
 		}
 	}
 	return found
@@ -360,7 +367,7 @@ func (c *Consumer) listOffsets(ctx context.Context, list []lookup, timestamp fun
 	return requestSharded(ctx, c, list, req, func(resp *kmsg.ListOffsetsResponse, found results) {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				found[TopicPartition{t.Topic, p.Partition}] = listed{p.Offset, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)}
+				found[TopicPartition{t.Topic, p.Partition}] = listed{offset: p.Offset, epoch: p.LeaderEpoch, err: kerr.ErrorForCode(p.ErrorCode)}
 			}
 		}
 	})
@@ -383,7 +390,7 @@ func (c *Consumer) validate(ctx context.Context) {
 	found := requestSharded(ctx, c, list, req, func(resp *kmsg.OffsetForLeaderEpochResponse, found results) {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				found[TopicPartition{t.Topic, p.Partition}] = listed{p.EndOffset, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)}
+				found[TopicPartition{t.Topic, p.Partition}] = listed{offset: p.EndOffset, epoch: p.LeaderEpoch, err: kerr.ErrorForCode(p.ErrorCode)}
 			}
 		}
 	})

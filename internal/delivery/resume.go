@@ -9,8 +9,11 @@ import (
 )
 
 // continues reports whether a position of a cursor follows from the group's offset. If not, the offset was reset or has passed it.
-func (at Position) continues(committed int64) bool {
-	return at.origin.committed <= committed && committed < at.Offset
+func (at Position) continues(committed listed) bool {
+	if at.origin.lineage == 0 { // release 0.6.0 has issued it, so any change may be a reset
+		return at.origin.committed == committed.offset && committed.offset < at.Offset
+	}
+	return at.origin.lineage == committed.lineage && at.origin.committed <= committed.offset && committed.offset < at.Offset
 }
 
 // resume commits the cursor of ConsumerOptions.Resume.
@@ -30,12 +33,14 @@ func (c *Consumer) resume(ctx context.Context) error {
 		if committed.err != nil {
 			return partitionError(l.TopicPartition, committed.err)
 		}
-		if at.continues(committed.offset) {
-			commits = append(commits, &pendingCommit{TopicPartition: l.TopicPartition, checkpoint: checkpoint{offset: at.Offset, epoch: at.origin.epoch}, topicID: l.topicID})
+		if at.continues(committed) {
+			commits = append(commits, &pendingCommit{
+				TopicPartition: l.TopicPartition, checkpoint: checkpoint{offset: at.Offset, epoch: at.origin.epoch}, topicID: l.topicID, lineage: committed.lineage,
+			})
 		} else {
 			at.Offset = committed.offset
 		}
-		at.origin = &origin{l.topicID, at.origin.epoch, committed.offset}
+		at.origin = &origin{l.topicID, at.origin.epoch, committed.offset, committed.lineage}
 		resumed[l.TopicPartition] = at
 	}
 	var stored []Position
@@ -80,7 +85,7 @@ func (c *Consumer) previousPartitions() map[TopicPartition]Position {
 		}
 		for number := range min(t.partitions, int32(8*len(before.partitions))) {
 			if tp := (TopicPartition{name, number}); before.partitions[number/8]&(1<<(number%8)) != 0 {
-				previous[tp] = Position{TopicPartition: tp, Offset: -1, origin: &origin{t.id, -1, -1}}
+				previous[tp] = Position{TopicPartition: tp, Offset: -1, origin: &origin{topicID: t.id, epoch: -1, committed: -1}}
 			}
 		}
 	}
@@ -106,8 +111,8 @@ func (t *topicState) noteRecreated() {
 }
 
 // resumedOffset returns a partition's position in ConsumerOptions.Resume, if that is still to be committed.
-func (c *Consumer) resumedOffset(p *partition) (offset int64, ok bool) {
+func (c *Consumer) resumedOffset(p *partition, committed listed) (offset int64, ok bool) {
 	at, ok := c.member.resumed[p.TopicPartition]
 	delete(c.member.resumed, p.TopicPartition)
-	return at.Offset, ok && at.origin.topicID == p.topicID && at.continues(p.committed)
+	return at.Offset, ok && at.origin.topicID == p.topicID && at.continues(committed)
 }
