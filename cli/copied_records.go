@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
@@ -37,18 +35,10 @@ type CopiedHeader struct {
 type Filler struct {
 	client  *kgo.Client
 	topic   string
-	large   *kgo.Client        // for large records
+	writer  *chunkWriter
 	configs *map[string]string // applied by Close; a pointer keeps Filler comparable
 	delay   time.Duration      // delivery.delay.ms
 	slot    atomic.Int64       // of the buffered records; see splitByDueTime
-	// batches takes all records from the first one whose timestamp the Kafka client cannot send, which keeps their order.
-	batches    *batchProducer
-	useBatches atomic.Bool
-
-	mu      sync.Mutex
-	failed  error
-	records int64
-	bytes   int64
 }
 
 // CreateAndFill creates a topic, with properties of its own, and returns a Filler for it. It is an error if the topic exists.
@@ -82,73 +72,29 @@ func CreateAndFillReplicated(ctx context.Context, t Target, topic string, partit
 	// The schema registry's configs would reject the records. The owner is never restored, because an incomplete copy would assign ids twice.
 	maps.DeleteFunc(own, func(name string, _ *string) bool { return topicconfig.IsKey(name) })
 	delete(own, config.DeliveryDelayKey) // it would replace the timestamps, from which the records are due
-	connect := func(batchBytes int32) (*kgo.Client, error) {
-		// No delivery timeout: the client would measure it from each record's old timestamp.
-		return t.Connect(ctx, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(batchBytes),
-			kgo.RecordRetries(30), kgo.MaxBufferedRecords(100_000), kgo.MaxBufferedBytes(maxCopiedBatch))
-	}
 	var err error
-	if f.client, err = connect(2 * largeRecord); err != nil {
-		return nil, err
-	}
-	if f.large, err = connect(maxCopiedBatch); err != nil {
-		f.client.Close()
+	f.client, err = t.Connect(ctx, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(maxCopiedBatch))
+	if err != nil {
 		return nil, err
 	}
 	if _, err := kadm.NewClient(f.client).CreateTopic(ctx, int32(partitions), replicas, own, topic); err != nil {
 		f.client.Close()
-		f.large.Close()
 		return nil, fmt.Errorf("create topic %s: %w", topic, err)
 	}
-	f.batches = &batchProducer{client: f.client, topic: topic, done: f.count, open: map[int32]*openBatch{}}
+	f.writer = newChunkWriter(f.client)
 	return f, nil
 }
-
-// largeRecord is the size from which a record is sent in a batch of its own. Other batches stay small enough for any consumer.
-const largeRecord = 500_000
 
 // Write writes a record. It blocks while too many are in flight. The error may be that of an earlier record.
 func (f *Filler) Write(ctx context.Context, r CopiedRecord) error {
 	if err := f.splitByDueTime(ctx, r.Timestamp); err != nil {
 		return err
 	}
-	out := &kgo.Record{Partition: r.Partition, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
-	size := len(r.Key) + len(r.Value)
+	out := &kgo.Record{Topic: f.topic, Partition: r.Partition, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
-		size += len(h.Key) + len(h.Value) + 2
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
 	}
-	done := func(r *kgo.Record, err error) { f.count(1, int64(len(r.Key)+len(r.Value)), err) }
-	if delivery.CheckTimestamp(out) != nil && !f.useBatches.Swap(true) {
-		f.count(0, 0, f.client.Flush(ctx))
-	}
-	if f.useBatches.Load() {
-		f.batches.produce(ctx, out, size)
-	} else if size < largeRecord {
-		f.client.Produce(ctx, out, done)
-	} else if err := f.client.Flush(ctx); err != nil {
-		return err
-	} else {
-		done(out, f.large.ProduceSync(ctx, out).FirstErr())
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.failed
-}
-
-// count records the result of a write.
-func (f *Filler) count(records, bytes int64, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.failed == nil {
-		f.failed = err
-	}
-	f.records, f.bytes = f.records+records, f.bytes+bytes
-}
-
-func (f *Filler) flush(ctx context.Context) error {
-	f.batches.flush(ctx)
-	return f.client.Flush(ctx)
+	return f.writer.write(ctx, out)
 }
 
 // splitByDueTime ends the open batches before a waiting record of another time slot, because a batch is due only when its newest record is.
@@ -161,26 +107,19 @@ func (f *Filler) splitByDueTime(ctx context.Context, appended time.Time) error {
 	if f.slot.Swap(slot) == slot {
 		return nil
 	}
-	return f.flush(ctx)
+	return f.writer.flush(ctx)
 }
 
 // Written counts the records that were acknowledged, and the bytes of their keys and values.
 func (f *Filler) Written() (records, bytes int64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.records, f.bytes
+	return f.writer.records.Load(), f.writer.bytes.Load()
 }
 
 // Close waits until all records are acknowledged, and then gives the topic its final configs.
 func (f *Filler) Close(ctx context.Context) error {
 	defer f.client.Close()
-	defer f.large.Close()
-	if err := errors.Join(f.flush(ctx), f.applyConfigs(ctx)); err != nil {
-		return err
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.failed
+	defer f.writer.close()
+	return errors.Join(f.writer.flush(ctx), f.applyConfigs(ctx))
 }
 
 // applyConfigs reverts fillConfigs, and restores schema id validation and the delivery delay.
