@@ -29,6 +29,7 @@ func TestValuesComeFromProviders(t *testing.T) {
 		Environ: []string{"RACK=az1", "EMPTY=", "KAFKA_NUM_PARTITIONS=${file:/secrets/a.properties:partitions}"},
 		ReadFile: files(map[string]string{
 			"/secrets/a.properties": "\xef\xbb\xbfpartitions = 5\r\npass=s3cret\r\n", "/run/secrets/rack": "b\n",
+			"/cr/a.properties": "# comment\rrack=c\\\r  d\rother=e\r", "/cr/rack": "f\r",
 		}),
 	}
 	for written, want := range map[string]string{
@@ -36,6 +37,8 @@ func TestValuesComeFromProviders(t *testing.T) {
 		"x-${env:RACK}-${env:RACK}":           "x-az1-az1",
 		"${env:EMPTY}":                        "",
 		"${dir:/run/secrets:rack}":            "b",
+		"${file:/cr/a.properties:rack}":       "cd",
+		"${dir:/cr:rack}":                     "f",
 		"${other:RACK}":                       "${other:RACK}",
 		"${RACK}":                             "${RACK}",
 		"$${env:RACK}":                        "$az1",

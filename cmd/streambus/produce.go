@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/textfile"
 )
 
 func newProduce(a *app) *cobra.Command {
@@ -27,7 +28,7 @@ A record fails if it is not acknowledged within --delivery-timeout, or within --
 whether it may have been stored. After an interrupt, pending records fail once none has been acknowledged for 5 seconds.
 
 Lines end with \n or \r\n, which is not part of the value. All other bytes are sent unchanged, except that a leading
-byte order mark is dropped and UTF-16 input with one is converted to UTF-8.
+byte order mark is dropped and UTF-16 input with one is converted to UTF-8. In a text --file without any \n, lines end with \r.
 
 With --format json, each record is an object as printed by "consume -o json":
   {"partition":0, "key":"k", "value":"v", "headers":[{"key":"h","value":"x"}], "timestamp":1700000000000}
@@ -100,10 +101,15 @@ func (a *app) produce(o cli.ProduceOptions, file string, f cli.Format) error {
 		return err
 	}
 	defer done()
+	convertCR := file != "-" && o.Input != cli.InputJSON && hasCRLineEnds(in)
 	var bar *cli.Progress
 	if file != "-" && o.PerRecord == nil {
 		bar = a.progress("B", fileSize(file))
 		in = bar.Reader(in)
+	}
+	if convertCR {
+		a.say("note: " + file + " has no LF, so each CR ends a record; standard input is never split at CR")
+		in = crConverter{textfile.NewReader(in, false)}
 	}
 	ctx, stop := interruptible()
 	defer stop()
