@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -120,22 +119,11 @@ func (w *redriveWriter) commit(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.metadata.timeout)
 	defer cancel()
-	if len(w.records) == 0 { // kgo cannot end a transaction without records
-		offsets := kadm.Offsets{}
-		for partition, offset := range w.progress {
-			offsets.AddOffset(w.o.From, partition, offset, -1)
-		}
-		return kadm.NewClient(w.producer).CommitAllOffsets(ctx, w.id, offsets)
-	}
-	if err := w.producer.BeginTransaction(); err != nil {
-		return err
-	}
-	err := w.produce(ctx)
-	if err == nil {
-		err = w.commitProgress(ctx)
-	}
-	if err == nil {
-		err = w.producer.EndTransaction(ctx, kgo.TryCommit)
+	var err error
+	if len(w.records) == 0 {
+		err = w.commitWithoutRecords(ctx)
+	} else {
+		err = w.commitWithRecords(ctx)
 	}
 	switch {
 	case errors.Is(err, kerr.ProducerFenced), errors.Is(err, kerr.InvalidProducerEpoch):
@@ -148,6 +136,39 @@ func (w *redriveWriter) commit(ctx context.Context) error {
 	w.records = nil
 	w.bytes = 0
 	return nil
+}
+
+func (w *redriveWriter) commitWithRecords(ctx context.Context) error {
+	if err := w.producer.BeginTransaction(); err != nil {
+		return err
+	}
+	if err := w.produce(ctx); err != nil {
+		return err
+	}
+	if err := w.retry(ctx, w.addProgress); err != nil {
+		return err
+	}
+	return w.producer.EndTransaction(ctx, kgo.TryCommit)
+}
+
+// commitWithoutRecords needs a transaction too: a plain commit is not fenced, and could rewind the progress of a later redrive. kgo
+// cannot end a transaction without records, and does not learn the next epoch here, so this must be the writer's last commit.
+func (w *redriveWriter) commitWithoutRecords(ctx context.Context) error {
+	if err := w.retry(ctx, w.addProgress); err != nil {
+		return err
+	}
+	return w.retry(ctx, func(ctx context.Context) error {
+		producerID, epoch, err := w.producer.ProducerID(ctx)
+		if err != nil {
+			return err
+		}
+		end := &kmsg.EndTxnRequest{TransactionalID: w.id, ProducerID: producerID, ProducerEpoch: epoch, Commit: true}
+		ended, err := end.RequestWith(ctx, w.producer)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(ended.ErrorCode)
+	})
 }
 
 // produce returns when ctx ends. ProduceSync would wait for records whose outcome is unknown.
@@ -171,10 +192,10 @@ func (w *redriveWriter) produce(ctx context.Context) error {
 	return first
 }
 
-// commitProgress adds the progress to the open transaction.
-func (w *redriveWriter) commitProgress(ctx context.Context) error {
+// retry repeats a step of committing the progress while its error is retriable.
+func (w *redriveWriter) retry(ctx context.Context, step func(context.Context) error) error {
 	for {
-		err := w.tryCommitProgress(ctx)
+		err := step(ctx)
 		if err == nil {
 			return nil
 		}
@@ -185,7 +206,8 @@ func (w *redriveWriter) commitProgress(ctx context.Context) error {
 	}
 }
 
-func (w *redriveWriter) tryCommitProgress(ctx context.Context) error {
+// addProgress adds the progress to the transaction.
+func (w *redriveWriter) addProgress(ctx context.Context) error {
 	producerID, epoch, err := w.producer.ProducerID(ctx)
 	if err != nil {
 		return err
