@@ -53,7 +53,7 @@ func TestAPIExplainsBadRequests(t *testing.T) {
 			{"GET /v1/topics/orders/records?partitions=x", "", 400, "partitions: "},
 			{"GET /v1/groups/nope", "", 404, "GROUP_ID_NOT_FOUND"},
 			{"POST /v1/groups/g/offsets:reset", `{"to":"earliest"}`, 400, "one of topics, allTopics"},
-			{"POST /v1/groups/g/offsets:reset", `{"topics":["orders"],"to":"soon"}`, 400, "neither a time"},
+			{"POST /v1/groups/g/offsets:reset", `{"topics":["orders"],"to":"soon"}`, 400, "neither milliseconds, a time"},
 			{"GET /v1/configs/thing", "", 400, "unknown resource type"},
 			{"GET /v1/topics/orders/" + strings.Repeat("x", 100<<10), "", 404, "unknown endpoint"},
 			{"GET /v1/topics?filter=" + strings.Repeat("x", 100<<10), "", 431, ""},

@@ -86,3 +86,16 @@ func TestAmbiguousRecordsAreRejected(t *testing.T) {
 		}
 	})
 }
+
+func TestQuotaSlowsAnUploadWithoutFailingIt(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"a"}`)
+		u.must("PATCH /v1/quotas", `{"clientId":"streambus-admin","set":{"producer_byte_rate":20000}}`)
+		got := u.must("POST /v1/records?topic=a", strings.Repeat(`{"value":"`+strings.Repeat("x", 10_000)+`"}`+"\n", 400))
+		if failed := strings.Count(got, "error"); failed > 0 || !strings.Contains(got, `"offset":399`) {
+			t.Errorf("%d records have failed: %s", failed, got[max(0, len(got)-500):])
+		}
+	})
+}
