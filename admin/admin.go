@@ -8,6 +8,7 @@
 //   - internal/budget limits connections, requests, time and memory, and shares them fairly among principals.
 //   - internal/fetches charges the records that are fetched for HTTP clients before they are decoded.
 //   - internal/icebergrest is the read-only Iceberg REST catalog.
+//   - internal/readcursor encodes the position of a Read stream.
 //   - internal/profiles serves the runtime's profiles.
 //   - internal/amplification is a test that fills the fields of every HTTP route, and checks memory and CPU.
 package admin
@@ -20,6 +21,7 @@ import (
 	"net/http"
 	"time"
 
+	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
 
 	"github.com/streambus/streambus/admin/internal/budget"
@@ -158,14 +160,14 @@ func New(o Options) *Server {
 		g := allowOrigins(o.AllowedOrigins, newGuard(&o, o.Login, calls))
 		mux.Handle("/v1/", g)
 		for spec := range o.API.Specs() {
-			mux.Handle(spec.Procedure, g)
+			mux.Handle(spec.Procedure, withGRPCWeb(g, spec.StreamType == connect.StreamTypeBidi))
 		}
 		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession,
 			Schemas: o.Schemas, Registry: registry, InactiveNodes: o.API.InactiveNodes, SingleSignOn: o.SingleSignOn, IcebergCatalog: o.Iceberg != nil})
 		mux.Handle(icebergrest.Prefix+"/", newIcebergHandler(&o))
 		mux.Handle("/", newGuard(&o, o.Login, console))
 	}
-	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandoffListener()}
+	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, withoutProxyBuffering(mux)), nodes: newHandoffListener()}
 	s.limiter = budget.NewLimiter(limits)
 	base := fetches.WithBudget(context.Background())
 	protect := func(h *http.Server) {
@@ -219,6 +221,14 @@ func newHTTP(o Options, handler http.Handler) *http.Server {
 		IdleTimeout:       idleTimeout,
 		ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 	}
+}
+
+// withoutProxyBuffering makes nginx forward each response as it is written. By default, it holds a stream back until its buffer is full.
+func withoutProxyBuffering(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Accel-Buffering", "no")
+		next.ServeHTTP(w, r)
+	})
 }
 
 // withAuthorization returns a handler that authorizes each request first.

@@ -24,7 +24,7 @@ type ConsumeOptions struct {
 	ReadCommitted bool
 	End           End                   // the last records to read, with UntilEnd
 	Ranges        map[int32]OffsetRange // if not empty, exactly these offsets; overrides the fields above
-	// Began is called once, with the range to read in each partition. It may raise the starts. nil: not called.
+	// Began is called once, with the range to read in each partition. It may move the starts. nil: not called.
 	Began func(map[int32]OffsetRange)
 	// CompareTimes, if not nil, is called before Began if End is a time. The sink must then itself omit the records whose timestamps are
 	// outside [start, end), in epoch milliseconds.

@@ -33,6 +33,8 @@ type recordReader struct {
 	in      *bufio.Reader
 	dec     *json.Decoder // nil for lines
 	count   int           // of records or lines read, for errors
+
+	unfinished bool // the input is an export, and its last progress line so far is not its end
 }
 
 func newRecordReader(in io.Reader, o ProduceOptions) (*recordReader, error) {
@@ -140,9 +142,28 @@ func (r *recordReader) line() ([]byte, error) {
 	}
 }
 
+var errUnfinishedExport = errors.New(`the export is incomplete: its last progress line does not have "done":true`)
+
+// decodeRecord skips the progress lines of an export.
+func (r *recordReader) decodeRecord() (jsonRecord, error) {
+	for {
+		var j jsonRecord
+		err := r.dec.Decode(&j)
+		switch {
+		case errors.Is(err, io.EOF) && r.unfinished:
+			return j, errUnfinishedExport
+		case err != nil || j.Progress == nil:
+			return j, err
+		case j.Progress["cursor"] == nil || j.Key != nil || j.Value != nil:
+			return j, errors.New(`unknown field "progress"`)
+		}
+		r.unfinished = string(j.Progress["done"]) != "true"
+	}
+}
+
 func (r *recordReader) nextJSON() (*kgo.Record, error) {
-	var j jsonRecord
-	if err := r.dec.Decode(&j); err != nil {
+	j, err := r.decodeRecord()
+	if err != nil {
 		if errors.Is(err, io.EOF) {
 			return nil, io.EOF
 		}

@@ -272,3 +272,16 @@ func TestSummariesPrintInEveryFormat(t *testing.T) {
 		t.Errorf("yaml %s", y.String())
 	}
 }
+
+func TestProduceRejectsAnExportWithoutItsEnd(t *testing.T) {
+	target := fake(t, kfake.SeedTopics(1, "a"))
+	o := NewProduceOptions("a")
+	o.Input = InputJSON
+	const begun = `{"progress":{"done":false,"cursor":"a"}} {"value":"v"}`
+	for end, complete := range map[string]bool{"": false, `{"progress":{"done":true}}`: false, `{"progress":{"done":true,"cursor":"b"}}`: true} {
+		summary, err := Produce(t.Context(), target, o, strings.NewReader(begun+end))
+		if (err == nil) != complete || summary.Records != 1 {
+			t.Errorf("ending with %q: %+v, %v", end, summary, err)
+		}
+	}
+}

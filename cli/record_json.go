@@ -31,7 +31,8 @@ type jsonRecord struct {
 	ValueEncoding Encoding      `json:"valueEncoding,omitempty"`
 	Headers       []*jsonHeader `json:"headers,omitempty"`
 
-	Error json.RawMessage `json:"error,omitempty"` // never written; in an export of the admin API, it marks missing records
+	Error    json.RawMessage            `json:"error,omitempty"`    // never written; in an export of the admin API, it marks missing records
+	Progress map[string]json.RawMessage `json:"progress,omitempty"` // likewise; it shows whether the export is complete
 }
 
 type jsonHeader struct {

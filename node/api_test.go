@@ -148,6 +148,7 @@ func TestEveryAPICallEnforcesKafkaACLs(t *testing.T) {
 			{v1.RecordServiceProduceStreamProcedure, "POST /v1/records", `{"topic":"orders","value":"x"}`, topic, `"topic":"orders"`},
 			{v1.RecordServiceReadBatchesProcedure, "GET /v1/topics/orders/batches?count=1", "", topic, `"offset":0`},
 			{v1.RecordServiceProduceBatchesProcedure, "POST /v1/batches", `{"topic":"orders","records":[{"value":"x"}]}`, topic, `"failed":[]`},
+			{v1.CursorServicePollProcedure, "POST /v1/groups/polling/records:poll?topics=orders&untilEnd=true", "", topic, "hello"},
 			{v1.RecordServiceConsumeProcedure, "POST /v1/groups/billing/records?topics=orders&untilEnd=true", "", topic, "hello"},
 			{v1.GroupServiceListGroupsProcedure, "GET /v1/groups", "", `{"groups":[],`, "billing"},
 			{v1.GroupServiceDescribeGroupsProcedure, "GET /v1/groups/billing", "", group, `"totalLag"`},

@@ -66,7 +66,7 @@ func (d *schemaBuilder) operation(r *route, m protoreflect.MethodDescriptor) obj
 		input, output = new(v1.Record).ProtoReflect().Descriptor(), new(v1.Acknowledgement).ProtoReflect().Descriptor()
 	}
 	schema := d.message(output)
-	if r.body == laterBody { // a consumer's other messages are lines too
+	if input.Name() == "ConsumeRequest" { // a consumer's other messages are lines too
 		schema = object{"anyOf": []object{schema, d.message(m.Output())}}
 	}
 	o["responses"] = object{

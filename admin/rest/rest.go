@@ -1,7 +1,7 @@
 // Package rest maps the admin API to JSON over HTTP under /v1. A table lists method, path and RPC; one handler builds the request message from
 // path, query and body, and writes the response. Package admin/rpc implements the RPCs, and package admin mounts the handler.
 //
-// Read routes.go first, then handler.go for unary calls and stream.go for streams. openapi.go generates the OpenAPI document.
+// Read routes.go first, then handler.go for unary calls and stream.go and stream_read.go for streams. openapi.go generates the OpenAPI document.
 package rest
 
 import (

@@ -57,6 +57,7 @@ var routes = []route{
 	{"POST", "/v1/batches", "Record.ProduceBatches", lineBody, ""},
 	{"POST", "/v1/topics/{topic}/records:delete", "Record.DeleteRecords", jsonBody, ""},
 	{"POST", "/v1/groups/{group}/records", "Record.Consume", laterBody, "record"},
+	{"POST", "/v1/groups/{group}/records:poll", "Cursor.Poll", noBody, "record"},
 
 	{"GET", "/v1/groups", "Group.ListGroups", noBody, ""},
 	{"GET", "/v1/groups/{groups}", "Group.DescribeGroups", noBody, ""},

@@ -3,7 +3,6 @@ package rest
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -18,7 +18,6 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/recordfilter"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -31,13 +30,16 @@ type stream struct {
 	lines  *bufio.Reader
 	first  bool // nothing was received yet
 	events bool
+	info   connect.CallInfo
+	// unfinished is set while the body is an export whose last progress line is not its end.
+	unfinished bool
 
 	mu         sync.Mutex // responses may come from several goroutines
 	w          http.ResponseWriter
 	out        *bufio.Writer
 	headerSent bool // the status was sent
 	buf        []byte
-	warned     bool // undecoded records were reported
+	read       readState
 }
 
 const outBuffer = 32 << 10
@@ -55,7 +57,11 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request, query url.
 		events: strings.Contains(r.Header.Get("Accept"), "text/event-stream"),
 	}
 	budget.Of(r.Context()).Yield()
-	err := h.server.Call(rpc.WithFlush(r.Context(), s.flush), h.spec.Procedure, nil, s)
+	err := h.server.Call(rpc.WithFlush(r.Context(), s.flush), h.spec.Procedure, &s.info, s)
+	if s.read.finished {
+		w.WriteHeader(http.StatusNoContent) // only this stops an EventSource without an error
+		return
+	}
 	if err != nil && !s.headerSent {
 		writeError(w, err)
 		return
@@ -75,8 +81,11 @@ func (s *stream) Receive(msg any) error {
 		if err := s.h.fields(m, s.r, s.query); err != nil {
 			return err
 		}
-		if consume, ok := m.(*v1.ConsumeRequest); ok {
-			return s.completeConsume(consume)
+		switch req := m.(type) {
+		case *v1.ConsumeRequest:
+			return s.completeConsume(req)
+		case *v1.ReadRequest:
+			return s.completeRead(req)
 		}
 		return nil
 	}
@@ -85,10 +94,19 @@ func (s *stream) Receive(msg any) error {
 	}
 	for {
 		line, err := s.readLine()
+		if errors.Is(err, io.EOF) && s.unfinished {
+			return invalid("the export is incomplete: its last progress line does not have \"done\":true")
+		}
 		if err != nil {
 			return err
 		}
 		if len(bytes.TrimSpace(line)) == 0 {
+			continue
+		}
+		if s.h.body == lineBody && bytes.HasPrefix(line, []byte(`{"progress":`)) {
+			if err := s.noteProgress(line); err != nil {
+				return err
+			}
 			continue
 		}
 		if err := decode(s.r, line, m); err != nil {
@@ -99,6 +117,15 @@ func (s *stream) Receive(msg any) error {
 		}
 		return s.defaults(m, line)
 	}
+}
+
+// noteProgress reads a progress line of an export that is being imported.
+func (s *stream) noteProgress(line []byte) error {
+	defer budget.Of(s.r.Context()).NextMessage()
+	var m v1.ReadResponse
+	err := decode(s.r, line, &m)
+	s.unfinished = !m.Progress.GetDone()
+	return err
 }
 
 // readLine returns the next line, which is valid until the next call. Unlike bufio.Scanner, it keeps no buffer of the longest line.
@@ -125,6 +152,9 @@ func (s *stream) readLine() ([]byte, error) {
 func (s *stream) completeConsume(req *v1.ConsumeRequest) error {
 	if id := s.r.Header.Get("Last-Event-ID"); id != "" { // a client that reconnects repeats its first URL
 		req.Cursor = id
+	}
+	if s.h.body == noBody && s.r.ContentLength != 0 {
+		return invalid("%s %s takes no body: pass the fields in the query string", s.h.method, s.h.path)
 	}
 	if req.Delivery == "acknowledged" && s.r.ContentLength == 0 {
 		return invalid(`delivery "acknowledged" needs a request body that stays open: use the delivery "cursor"`)
@@ -172,10 +202,11 @@ func (s *stream) Send(msg any) error {
 		switch read, isRead := msg.(interface{ GetProgress() *v1.ReadProgress }); {
 		case f.Message() == nil: // a cursor
 			err = s.writeCursor(v.String(), m.Interface())
+		case isRead && event != "":
+			err = s.writeProgress(read.GetProgress(), m.Interface())
 		case event == "" || s.events:
+			s.writeRecordID(v.Message().Interface())
 			err = s.write(event, v.Message().Interface())
-		case isRead: // its lines are records, and nothing else unless some are missing
-			err = cmp.Or(s.reportSkipped(read.GetProgress()), s.reportUndecoded(read.GetProgress()))
 		default:
 			err = s.write("", m.Interface())
 		}
@@ -184,36 +215,18 @@ func (s *stream) Send(msg any) error {
 	return err
 }
 
-// writeCursor writes a cursor, as an event also in the field that a client presents as Last-Event-ID. The caller holds mu.
+// writeCursor writes a consumer's cursor. The caller holds mu.
 func (s *stream) writeCursor(cursor string, m proto.Message) error {
-	if s.begin(); s.events {
-		_, _ = s.out.WriteString("id: " + cursor + "\n") // the next write reports an error
+	if s.events {
+		s.writeID(cursor)
 	}
 	return s.write("cursor", m)
 }
 
-// reportSkipped writes an error line for a client that gets no progress messages. The caller holds mu.
-func (s *stream) reportSkipped(p *v1.ReadProgress) error {
-	gap := p.GetSkipped()
-	if gap == nil {
-		return nil
-	}
+// writeID begins an event with the field that a client presents as Last-Event-ID. The caller holds mu.
+func (s *stream) writeID(id string) {
 	s.begin()
-	_, err := s.out.Write(appendError(nil, rpc.DetailOf(rpc.Error(kafkaproto.ErrOffsetOutOfRange.With("%s", gap.Message)))))
-	return err
-}
-
-// reportUndecoded writes one error line for a client that gets no progress messages: at the end of a search, or at once if the stream
-// has no end. The caller holds mu.
-func (s *stream) reportUndecoded(p *v1.ReadProgress) error {
-	if s.warned || p.GetUndecoded() == 0 || !p.Done && p.RemainingOffsets > 0 {
-		return nil
-	}
-	s.warned = true
-	s.begin()
-	incomplete := kafkaproto.ErrInvalidRecord.With("%s", recordfilter.Incomplete(p.GetUndecoded(), p.GetDecodeError()))
-	_, err := s.out.Write(appendError(nil, rpc.DetailOf(rpc.Error(incomplete))))
-	return err
+	_, _ = s.out.WriteString("id: " + id + "\n") // the next write reports an error
 }
 
 // write writes a line, or an event that may have a name. The caller holds mu.
@@ -248,12 +261,19 @@ func (s *stream) begin() {
 	}
 	s.w.Header().Set("Content-Type", kind)
 	s.w.Header().Set("Cache-Control", "no-store")
+	for name, values := range s.info.ResponseHeader().All() {
+		s.w.Header()[http.CanonicalHeaderKey(name)] = values
+	}
 	s.w.WriteHeader(http.StatusOK)
 }
 
 func (s *stream) flush() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.flushLocked()
+}
+
+func (s *stream) flushLocked() error {
 	s.begin()
 	if err := s.out.Flush(); err != nil {
 		return err

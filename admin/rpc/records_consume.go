@@ -44,11 +44,18 @@ const (
 	handoverTimeout = 10 * time.Second
 )
 
+// consumeStream is the stream of Consume or Poll.
+type consumeStream interface {
+	Receive() (*v1.ConsumeRequest, error)
+	SendHeaders() error
+	Send(*v1.ConsumeResponse) error
+}
+
 // consumeCall is a Consume stream.
 type consumeCall struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	stream   v1.RecordServiceConsumeServerStream
+	stream   consumeStream
 	req      *v1.ConsumeRequest
 	consumer *delivery.Consumer
 	memory   *fetches.Reader
@@ -64,11 +71,15 @@ type consumeForm interface {
 }
 
 // Consume implements v1.RecordServiceHandler.
-func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsumeServerStream) error {
+func (s recordService) Consume(ctx context.Context, stream v1.RecordServiceConsumeServerStream) error {
 	req, err := stream.Receive()
 	if err != nil {
 		return err
 	}
+	return s.consume(ctx, req, stream)
+}
+
+func (s recordService) consume(ctx context.Context, req *v1.ConsumeRequest, stream consumeStream) error {
 	if err := checkConsumeRequest(req); err != nil {
 		return err
 	}
@@ -80,6 +91,9 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 	if err := c.join(); err != nil {
 		return err
 	}
+	if req.Delivery == "" && !req.ManualCommit {
+		s.s.warnOfNoDelivery(ctx, user, req.Group)
+	}
 	form := c.newForm()
 	leave := sync.OnceValue(func() error {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
@@ -87,7 +101,10 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 		return form.close(closing)
 	})
 	defer context.AfterFunc(c.ctx, func() { _ = leave() })() // the group must not wait for a client that has stopped reading
-	err = form.run()
+	err := stream.SendHeaders()                              // a flush bypasses the transport, which would add its headers only with the first message
+	if err == nil {
+		err = form.run()
+	}
 	if c.ctx.Err() == nil {
 		_ = flush(c.ctx) // leaving may take a while
 	}

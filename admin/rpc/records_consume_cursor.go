@@ -3,11 +3,32 @@ package rpc
 import (
 	"context"
 	"errors"
+	"io"
 	"sync"
 	"time"
 
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/internal/delivery"
 )
+
+// Poll implements v1.CursorServiceHandler.
+func (s recordService) Poll(ctx context.Context, req *v1.ConsumeRequest, stream v1.CursorServicePollServerStream) error {
+	if req.Delivery != "" && req.Delivery != deliveryCursor {
+		return invalid("delivery: Poll supports only %q", deliveryCursor)
+	}
+	req.Delivery = deliveryCursor
+	budget.Of(ctx).Yield()
+	return s.consume(ctx, req, pollStream{stream})
+}
+
+// pollStream has no requests after the first.
+type pollStream struct {
+	v1.CursorServicePollServerStream
+}
+
+// Receive implements consumeStream.
+func (pollStream) Receive() (*v1.ConsumeRequest, error) { return nil, io.EOF }
 
 // cursorForm serves a client that cannot send during a response. The response ends early with a cursor, and the next call, on any
 // node, presents it. The node keeps nothing in between: the client is a static member, whose session the coordinator keeps.

@@ -72,30 +72,55 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 		decode := s.s.NewDecoder(ctx)
 		r.decode = func(key bool) ([][]byte, error) { return decode(r.current, key) }
 	}
-	o.Began = func(ranges map[int32]cli.OffsetRange) {
-		if r.remaining = ranges; req.Follow {
-			for p, span := range ranges {
-				ranges[p] = cli.OffsetRange{Start: span.Start, End: cli.NoEnd}
-			}
+	r.topicChecksum, err = topicChecksum(ctx, req.Topic)
+	if err != nil {
+		return err
+	}
+	if req.Cursor != "" {
+		finished, err := r.resume(req, &o)
+		if err != nil {
+			return err
 		}
-		if req.Announce {
-			_ = r.sendProgress(false) // if this fails, so will the next send
-		}
-		if (len(filter) > 0 || r.times != nil) && !req.Follow && !req.ReadCommitted {
-			r.skim(target(ctx).Client, req.Topic)
+		if finished {
+			return r.sendProgress(true)
 		}
 	}
+	return r.run(req, o)
+}
+
+// begin receives the ranges to read, and may move their starts.
+func (r *readStream) begin(req *v1.ReadRequest, ranges map[int32]cli.OffsetRange) {
+	r.remaining = ranges
+	if req.Follow {
+		r.follow()
+	} else if req.ReadCommitted && req.Progress {
+		r.countUnstable(req.Topic)
+	}
+	if req.Announce || req.Progress {
+		_ = r.sendProgress(false) // if this fails, so will the next send
+	}
+	if (len(r.filter) > 0 || r.times != nil) && !req.Follow && !req.ReadCommitted {
+		r.skim(target(r.ctx).Client, req.Topic)
+	}
+}
+
+func (r *readStream) run(req *v1.ReadRequest, o cli.ConsumeOptions) error {
+	ctx := r.ctx
+	o.Began = func(ranges map[int32]cli.OffsetRange) { r.begin(req, ranges) }
 	if req.Follow {
 		budget.Of(ctx).Yield()
 	}
 	o.Skipped = r.skipped
 	sink, t := charged(ctx, r)
 	defer sink.Close()
-	_, err = cli.ReadRecords(ctx, t, o, sink)
+	_, err := cli.ReadRecords(ctx, t, o, sink)
 	if ctx.Err() != nil {
-		return context.Cause(ctx)
+		err = context.Cause(ctx)
 	}
 	if err != nil && !errors.Is(err, errCountReached) {
+		if req.Progress && r.remaining != nil {
+			_ = r.sendProgress(false) // so that a resumed stream repeats nothing
+		}
 		return err
 	}
 	if err == nil {
@@ -141,6 +166,10 @@ type readStream struct {
 	decode     recordfilter.Decoder // of current, so that no closure is allocated per record; may be nil
 	current    *kgo.Record
 	maxMatches int64 // 0: no limit
+
+	topicChecksum uint32
+	resumed       map[int32]cli.OffsetRange // of the cursor, if the stream follows the topic
+	unstable      int64                     // see countUnstable
 
 	scanned, found int64
 	undecoded      int64
@@ -234,6 +263,9 @@ func (r *readStream) advance(partition int32, next int64) {
 func (r *readStream) skipped(err error) {
 	skip, _ := errors.AsType[*delivery.Skip](err)
 	r.noteLast()
+	if skip.Reason == delivery.Recreated && r.remaining[skip.Partition].End == cli.NoEnd {
+		r.followRecreated(skip.Topic)
+	}
 	if skip.From >= r.remaining[skip.Partition].Start || skip.Reason != delivery.Deleted { // otherwise it precedes the range
 		r.advance(skip.Partition, skip.To)
 	}
@@ -268,6 +300,10 @@ func (r *readStream) sendProgress(done bool) error {
 	r.noteLast()
 	r.lastProgress = time.Now()
 	progress := &v1.ReadProgress{Looked: r.scanned, Found: r.found, Done: done, Remaining: r.times.AppendTo(cli.FormatRanges(r.remaining)), Skipped: r.skip}
+	progress.Cursor = r.cursor(done)
+	if r.unstable > 0 {
+		progress.UnstableOffsets = new(r.unstable)
+	}
 	if r.undecoded > 0 {
 		progress.Undecoded = new(r.undecoded)
 		progress.DecodeError = new(r.decodeError)

@@ -16,6 +16,7 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -82,6 +83,8 @@ type Server struct {
 	streams *budget.Pool
 	ending  context.Context
 	end     context.CancelFunc
+
+	noDeliveryLogged atomic.Pointer[time.Time]
 }
 
 // maxStreams limits the concurrent streams of all principals: each has clients and records of its own.
@@ -101,6 +104,7 @@ func New(o Options) *Server {
 	v1.RegisterIcebergTableServiceHandler(s.Server, icebergTableService{})
 	v1.RegisterWaitingServiceHandler(s.Server, waitingService{})
 	v1.RegisterRecordServiceHandler(s.Server, recordService{s})
+	v1.RegisterCursorServiceHandler(s.Server, recordService{s})
 	v1.RegisterGroupServiceHandler(s.Server, groupService{s})
 	v1.RegisterConfigServiceHandler(s.Server, configService{s})
 	v1.RegisterAccessServiceHandler(s.Server, accessService{s})

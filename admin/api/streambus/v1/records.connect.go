@@ -13,6 +13,8 @@ import (
 const (
 	// RecordServiceName is the fully-qualified name of the RecordService service.
 	RecordServiceName = "streambus.v1.RecordService"
+	// CursorServiceName is the fully-qualified name of the CursorService service.
+	CursorServiceName = "streambus.v1.CursorService"
 )
 
 // These constants are the procedure names of the RPCs defined in this package. They're exposed at
@@ -40,6 +42,8 @@ const (
 	// RecordServiceDeleteRecordsProcedure is the procedure name of the RecordService's DeleteRecords
 	// RPC.
 	RecordServiceDeleteRecordsProcedure = "/streambus.v1.RecordService/DeleteRecords"
+	// CursorServicePollProcedure is the procedure name of the CursorService's Poll RPC.
+	CursorServicePollProcedure = "/streambus.v1.CursorService/Poll"
 )
 
 var (
@@ -552,4 +556,105 @@ func (h recordServiceHandler) deleteRecords(ctx context.Context, _ connect.Spec,
 		return err
 	}
 	return stream.Send(res)
+}
+
+var (
+	cursorServicePollSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeServer,
+			Schema:     File_streambus_v1_records_proto.Services().ByName("CursorService").Methods().ByName("Poll"),
+			Procedure:  CursorServicePollProcedure,
+		}
+	})
+)
+
+// CursorServiceClient is a client for the streambus.v1.CursorService service.
+type CursorServiceClient interface {
+	// Poll is Consume with the delivery "cursor". Process its records, then call it again with the last cursor.
+	Poll(context.Context, *ConsumeRequest) (CursorServicePollClientStream, error)
+}
+
+// NewCursorServiceClient constructs a client for the streambus.v1.CursorService service. Multiple
+// service clients may share a single connect.Client.
+func NewCursorServiceClient(client *connect.Client) CursorServiceClient {
+	return &cursorServiceClient{client: client}
+}
+
+// CursorServicePollClientStream is the client stream for the CursorService's Poll RPC.
+type CursorServicePollClientStream struct {
+	stream connect.ClientStream
+}
+
+// Receive returns the next response message from the server.
+func (s CursorServicePollClientStream) Receive() (*ConsumeResponse, error) {
+	var res ConsumeResponse
+	if err := s.stream.Receive(&res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+// Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
+// stream abandoned before io.EOF.
+func (s CursorServicePollClientStream) Close() error {
+	return s.stream.Close()
+}
+
+// CursorServiceHandler is an implementation of the streambus.v1.CursorService service.
+type CursorServiceHandler interface {
+	// Poll is Consume with the delivery "cursor". Process its records, then call it again with the last cursor.
+	Poll(context.Context, *ConsumeRequest, CursorServicePollServerStream) error
+}
+
+// RegisterCursorServiceHandler registers svc as the streambus.v1.CursorService implementation on
+// server.
+func RegisterCursorServiceHandler(server *connect.Server, svc CursorServiceHandler) {
+	adapter := cursorServiceHandler{svc: svc}
+	server.Register(
+		connect.Method{Spec: cursorServicePollSpec(), Handler: adapter.poll},
+	)
+}
+
+// CursorServicePollServerStream is the server stream for the CursorService's Poll RPC.
+type CursorServicePollServerStream struct {
+	stream connect.ServerStream
+}
+
+// SendHeaders flushes the response headers without a message. The first Send does this implicitly.
+func (s CursorServicePollServerStream) SendHeaders() error {
+	return s.stream.SendHeaders()
+}
+
+// Send sends a response message to the client.
+func (s CursorServicePollServerStream) Send(res *ConsumeResponse) error {
+	return s.stream.Send(res)
+}
+
+// UnimplementedCursorServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedCursorServiceHandler struct{}
+
+func (UnimplementedCursorServiceHandler) Poll(context.Context, *ConsumeRequest, CursorServicePollServerStream) error {
+	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.CursorService.Poll is not implemented")
+}
+
+type cursorServiceClient struct {
+	client *connect.Client
+}
+
+func (c *cursorServiceClient) Poll(ctx context.Context, req *ConsumeRequest) (CursorServicePollClientStream, error) {
+	stream, err := c.client.CallServerStream(ctx, cursorServicePollSpec(), req)
+	if err != nil {
+		return CursorServicePollClientStream{}, err
+	}
+	return CursorServicePollClientStream{stream: stream}, nil
+}
+
+type cursorServiceHandler struct{ svc CursorServiceHandler }
+
+func (h cursorServiceHandler) poll(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req ConsumeRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	return h.svc.Poll(ctx, &req, CursorServicePollServerStream{stream: stream})
 }

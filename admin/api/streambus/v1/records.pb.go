@@ -208,12 +208,17 @@ type ReadRequest struct {
 	// Keys and values with a schema id are decoded for the comparison, and returned as stored.
 	Filter string `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
 	// The last records to read: an offset, a time, or a duration ago such as 15m. Empty: the current end offsets. Cannot be combined with follow.
+	// With a time, each record's timestamp is compared with it, and with from if that is a time too.
 	Until string `protobuf:"bytes,8,opt,name=until,proto3" json:"until,omitempty"`
 	// Exactly these offsets, as 0:100-150 for partition 0 from 100 up to, not including, 150, or 0:100- without an end. Cannot be combined with
-	// partitions, from and until.
+	// partitions, from and until. One more element, time:START-END, selects timestamps in epoch milliseconds likewise.
 	Ranges []string `protobuf:"bytes,9,rep,name=ranges,proto3" json:"ranges,omitempty"`
 	// Send a progress message first, with the ranges to be read.
-	Announce      bool `protobuf:"varint,10,opt,name=announce,proto3" json:"announce,omitempty"`
+	Announce bool `protobuf:"varint,10,opt,name=announce,proto3" json:"announce,omitempty"`
+	// Resumes a stream, on any node: repeat its request with the cursor of its last progress message.
+	Cursor string `protobuf:"bytes,11,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Send a progress message first, and before an error. In JSON lines, also include progress messages, which show whether the result is complete.
+	Progress      bool `protobuf:"varint,12,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +323,20 @@ func (x *ReadRequest) GetAnnounce() bool {
 	return false
 }
 
+func (x *ReadRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ReadRequest) GetProgress() bool {
+	if x != nil {
+		return x.Progress
+	}
+	return false
+}
+
 type ReadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of the two is set.
@@ -390,9 +409,13 @@ type ReadProgress struct {
 	// The position of the first such record, and the reason.
 	DecodeError *string `protobuf:"bytes,7,opt,name=decode_error,json=decodeError,proto3,oneof" json:"decode_error,omitempty"`
 	// Offsets that the stream could not read. Each such gap has a progress message of its own.
-	Skipped       *SkippedOffsets `protobuf:"bytes,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Skipped *SkippedOffsets `protobuf:"bytes,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// The position after all earlier records. Unlike remaining, it also covers count, new partitions and recreated topics.
+	Cursor string `protobuf:"bytes,9,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// With read_committed and progress: the offsets that are not read because an open transaction precedes them.
+	UnstableOffsets *int64 `protobuf:"varint,10,opt,name=unstable_offsets,json=unstableOffsets,proto3,oneof" json:"unstable_offsets,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReadProgress) Reset() {
@@ -479,6 +502,20 @@ func (x *ReadProgress) GetSkipped() *SkippedOffsets {
 		return x.Skipped
 	}
 	return nil
+}
+
+func (x *ReadProgress) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ReadProgress) GetUnstableOffsets() int64 {
+	if x != nil && x.UnstableOffsets != nil {
+		return *x.UnstableOffsets
+	}
+	return 0
 }
 
 // SkippedOffsets reports that a partition continues at another offset than the expected one.
@@ -1050,7 +1087,8 @@ type ConsumeRequest struct {
 	//   - cursor: for clients that cannot send during a response. The response ends early, and the next call presents its last cursor.
 	//   - at-most-once: records are committed before they are sent.
 	//
-	// If empty and without manual_commit, the server estimates the client's progress, so a client that fails can lose records.
+	// If empty and without manual_commit, the server estimates the client's progress, so a client that fails can lose records. That is
+	// deprecated, and the response has a Warning header.
 	Delivery string `protobuf:"bytes,11,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	// Maximum number of unacknowledged records: 500 by default, and at most 100,000.
 	Window int32 `protobuf:"varint,12,opt,name=window,proto3" json:"window,omitempty"`
@@ -1653,7 +1691,7 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x01R\x05value\x88\x01\x01B\x06\n" +
 	"\x04_keyB\b\n" +
-	"\x06_value\"\x8e\x02\n" +
+	"\x06_value\"\xc2\x02\n" +
 	"\vReadRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -1667,10 +1705,12 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x05until\x18\b \x01(\tR\x05until\x12\x16\n" +
 	"\x06ranges\x18\t \x03(\tR\x06ranges\x12\x1a\n" +
 	"\bannounce\x18\n" +
-	" \x01(\bR\bannounce\"t\n" +
+	" \x01(\bR\bannounce\x12\x16\n" +
+	"\x06cursor\x18\v \x01(\tR\x06cursor\x12\x1a\n" +
+	"\bprogress\x18\f \x01(\bR\bprogress\"t\n" +
 	"\fReadResponse\x12,\n" +
 	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\x126\n" +
-	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\xbd\x02\n" +
+	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\x9a\x03\n" +
 	"\fReadProgress\x12\x16\n" +
 	"\x06looked\x18\x01 \x01(\x03R\x06looked\x12\x14\n" +
 	"\x05found\x18\x02 \x01(\x03R\x05found\x12\x12\n" +
@@ -1679,10 +1719,14 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x11remaining_offsets\x18\x05 \x01(\x03R\x10remainingOffsets\x12!\n" +
 	"\tundecoded\x18\x06 \x01(\x03H\x00R\tundecoded\x88\x01\x01\x12&\n" +
 	"\fdecode_error\x18\a \x01(\tH\x01R\vdecodeError\x88\x01\x01\x126\n" +
-	"\askipped\x18\b \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askippedB\f\n" +
+	"\askipped\x18\b \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askipped\x12\x16\n" +
+	"\x06cursor\x18\t \x01(\tR\x06cursor\x12.\n" +
+	"\x10unstable_offsets\x18\n" +
+	" \x01(\x03H\x02R\x0funstableOffsets\x88\x01\x01B\f\n" +
 	"\n" +
 	"_undecodedB\x0f\n" +
-	"\r_decode_error\"\x9a\x01\n" +
+	"\r_decode_errorB\x13\n" +
+	"\x11_unstable_offsets\"\x9a\x01\n" +
 	"\x0eSkippedOffsets\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
@@ -1791,7 +1835,9 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\vReadBatches\x12\x19.streambus.v1.ReadRequest\x1a!.streambus.v1.ReadBatchesResponse\"\x03\x90\x02\x010\x01\x12M\n" +
 	"\x0eProduceBatches\x12\x13.streambus.v1.Batch\x1a\".streambus.v1.BatchAcknowledgement(\x010\x01\x12J\n" +
 	"\aConsume\x12\x1c.streambus.v1.ConsumeRequest\x1a\x1d.streambus.v1.ConsumeResponse(\x010\x01\x12X\n" +
-	"\rDeleteRecords\x12\".streambus.v1.DeleteRecordsRequest\x1a#.streambus.v1.DeleteRecordsResponseBCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
+	"\rDeleteRecords\x12\".streambus.v1.DeleteRecordsRequest\x1a#.streambus.v1.DeleteRecordsResponse2V\n" +
+	"\rCursorService\x12E\n" +
+	"\x04Poll\x12\x1c.streambus.v1.ConsumeRequest\x1a\x1d.streambus.v1.ConsumeResponse0\x01BCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
 var (
 	file_streambus_v1_records_proto_rawDescOnce sync.Once
@@ -1861,15 +1907,17 @@ var file_streambus_v1_records_proto_depIdxs = []int32{
 	9,  // 27: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
 	13, // 28: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
 	17, // 29: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
-	3,  // 30: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
-	7,  // 31: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
-	8,  // 32: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
-	11, // 33: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
-	12, // 34: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
-	15, // 35: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
-	18, // 36: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
-	30, // [30:37] is the sub-list for method output_type
-	23, // [23:30] is the sub-list for method input_type
+	13, // 30: streambus.v1.CursorService.Poll:input_type -> streambus.v1.ConsumeRequest
+	3,  // 31: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
+	7,  // 32: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
+	8,  // 33: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
+	11, // 34: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
+	12, // 35: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
+	15, // 36: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
+	18, // 37: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
+	15, // 38: streambus.v1.CursorService.Poll:output_type -> streambus.v1.ConsumeResponse
+	31, // [31:39] is the sub-list for method output_type
+	23, // [23:31] is the sub-list for method input_type
 	23, // [23:23] is the sub-list for extension type_name
 	23, // [23:23] is the sub-list for extension extendee
 	0,  // [0:23] is the sub-list for field type_name
@@ -1896,7 +1944,7 @@ func file_streambus_v1_records_proto_init() {
 			NumEnums:      0,
 			NumMessages:   21,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_streambus_v1_records_proto_goTypes,
 		DependencyIndexes: file_streambus_v1_records_proto_depIdxs,
