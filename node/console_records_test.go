@@ -88,8 +88,7 @@ func TestConsoleRedrivesRecordsByHeader(t *testing.T) {
 
 // found is an event of the console's stream of records.
 type found struct {
-	Rows, Text, At, State string
-	Next                  map[string]int64
+	Rows, Text, At, State, Cursor string
 }
 
 // events reads the events of a stream until one marks its end, or until enough returns true.
@@ -154,19 +153,22 @@ func TestConsoleSearchResumes(t *testing.T) {
 				t.Errorf("back=%q: found %d of %d", back, len(all), len(want))
 			}
 		}
-		next := "0:1000-,1:1000-,2:1000-"
-		for i := range 3 { // records that are written while following is paused arrive later
+		next := regexp.MustCompile(`data-cursor="([^"]*)"`).FindStringSubmatch(u.must("GET /topics/orders", ""))[1]
+		for i := range 5 { // records that are written while following is paused arrive later, also those of new partitions
+			if i >= 3 {
+				u.must("PATCH /v1/topics/orders", fmt.Sprintf(`{"partitions":%d}`, i+1))
+			}
 			u.must("POST /v1/records?topic=orders", fmt.Sprintf(`{"partition":%d,"value":"new"}`, i)+"\n"+`{"partition":0,"value":"new"}`+"\n")
 			want := 2
 			count := 0
-			last, _ := events(t, u, "/topics/orders/stream?follow=true&at="+next, func(f found) bool {
+			last, _ := events(t, u, "/topics/orders/stream?follow=true&cursor="+next, func(f found) bool {
 				count += strings.Count(f.Rows, "<tr>")
 				return count >= want
 			})
 			if count != want {
 				t.Errorf("%d new records, want %d", count, want)
 			}
-			next = fmt.Sprintf("0:%d-,1:%d-,2:%d-", last.Next["0"], last.Next["1"], last.Next["2"])
+			next = last.Cursor
 		}
 	})
 }
@@ -200,8 +202,11 @@ func TestConsoleIsolationLevel(t *testing.T) {
 		for query, want := range map[string]int{"": 2, "isolation=read_committed": 1, "isolation=read_committed&from=earliest": 1} {
 			page := u.must("GET /topics/orders?"+query, "")
 			file := u.must("GET "+html.UnescapeString(exportLink.FindStringSubmatch(page)[1]), "")
-			if strings.Count(page, ">value-") != want || strings.Count(file, "\n") != want {
-				t.Errorf("%q: want %d records in the export %s and on the page %s", query, want, file, page)
+			if strings.Count(page, ">value-") != want || strings.Count(file, `"offset"`) != 1 || strings.Contains(file, "aborted") {
+				t.Errorf("%q: want the committed record in the export %s, and %d on the page %s", query, file, want, page)
+			}
+			if want == 2 {
+				u.expect("GET "+html.UnescapeString(regexp.MustCompile(`data-uncommitted="([^"]*)"`).FindStringSubmatch(page)[1]), "", 200, "value-aborted")
 			}
 			plan := u.must("GET /topics/orders/replay?into=orders&"+query, "")
 			if !strings.Contains(plan, fmt.Sprintf("Replay %d record", want)) || slices.Contains(fieldsOf(plan), "read_committed") != (want == 1) {
@@ -209,6 +214,10 @@ func TestConsoleIsolationLevel(t *testing.T) {
 			}
 		}
 		u.expect("GET /topics/orders?isolation=committed", "", 400, "neither read_uncommitted nor read_committed")
+		if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr()); err != nil {
+			t.Fatal(err)
+		}
+		u.expect("GET /v1/topics/orders/records?readCommitted=true&progress=true", "", 200, `"unstableOffsets":1`)
 	})
 }
 
@@ -222,7 +231,7 @@ func TestConsoleExportsAllMatches(t *testing.T) {
 		if link == nil {
 			t.Fatalf("no export link in %s", page)
 		}
-		if file := u.must("GET "+html.UnescapeString(link[1]), ""); strings.Count(file, "\n") != 140 || strings.Contains(file, "other") {
+		if file := u.must("GET "+html.UnescapeString(link[1]), ""); strings.Count(file, `"offset"`) != 140 || strings.Contains(file, "other") {
 			t.Errorf("want 140 matches, got %s", file)
 		}
 	})

@@ -4,6 +4,9 @@
 
 const maxRows = 500;
 const maxRowsInFlood = 100; // while rows come all the time: each picture costs the browser by the length of the list
+const maxCursorLength = 6000; // of a live tail; nginx rejects a URL above 8 KiB
+const maxReconnects = 15; // without progress, after which the user decides
+const reconnectDelay = 2000;
 
 const all = (selector, root = document) => Array.from(root.querySelectorAll(selector));
 
@@ -28,9 +31,12 @@ function search(box) {
   const [progress, status] = [box.querySelector("progress"), box.querySelector("[role=status]")];
   const [going, following] = [box.querySelector("[data-search]"), box.querySelector("[data-follow]")];
   const body = box.parentElement.querySelector("tbody");
-  const next = JSON.parse(box.dataset.next);
+  let cursor = box.dataset.cursor;
   let at = box.dataset.at;
-  let source = null;
+  let source = null; // closed, but still set, while it waits to reconnect
+  let follows = false;
+  let failures = 0;
+  let reconnect = 0;
   const countsOf = ({ looked, found, undecoded }) => ({ looked, found, undecoded });
   let sums = countsOf(box.dataset);
   let followed = { looked: 0, found: 0 };
@@ -68,6 +74,7 @@ function search(box) {
     }
   };
   const stop = () => {
+    clearTimeout(reconnect);
     source?.close();
     source = null;
     draw();
@@ -77,12 +84,14 @@ function search(box) {
   };
   const start = (follow) => {
     stop();
+    follows = follow;
     const query = new URLSearchParams(follow ? followed : sums);
     if (follow) {
-      const ranges = Object.entries(next).map(([partition, offset]) => partition + ":" + offset + "-").join(",");
       query.set("follow", "true");
-      if (ranges.length < 4000) {
-        query.set("at", ranges);
+      if (cursor.length <= maxCursorLength) {
+        query.set("cursor", cursor);
+      } else {
+        box.querySelector(".caution").textContent = "With this many partitions, the live tail skips records that arrive while it is not connected. Select a partition to avoid that.";
       }
     } else {
       query.set("at", at);
@@ -91,12 +100,13 @@ function search(box) {
     source = new EventSource(path + "?" + query + (given ? "&" + given : ""));
     (follow ? following : going).textContent = "Stop";
     going.hidden = follow;
-    if (follow) {
+    if (follow && failures === 0) {
       status.textContent = "Live tail: waiting for records";
     }
     source.addEventListener("message", (event) => {
       const update = JSON.parse(event.data);
-      Object.assign(next, update.next);
+      cursor = update.cursor ?? cursor;
+      failures = 0;
       if (update.warning) {
         box.querySelector(".caution").textContent = update.warning;
       }
@@ -117,12 +127,34 @@ function search(box) {
       stop();
       status.textContent = JSON.parse(event.data);
     });
-    source.addEventListener("error", () => {
-      stop();
-      status.textContent += " · connection lost";
+    source.addEventListener("error", (event) => {
+      const reason = event.data ? JSON.parse(event.data) : "Connection lost";
+      source.close(); // it would reconnect at its first position
+      draw();
+      failures++;
+      if (failures > maxReconnects || (!follow && at === "")) {
+        failures = 0;
+        stop();
+        status.textContent = reason + " · stopped before the end";
+      } else {
+        status.textContent = reason + " · reconnecting";
+        reconnect = setTimeout(start, reconnectDelay, follow);
+      }
       pageAt("/").catch(() => null); // leads to the login if the session has ended
     });
   };
+  // With HTTP/1, all tabs share six connections, so a hidden tab gives up that of its live tail. It catches up when it is shown.
+  const sharesConnections = !/^h[23]/.test(performance.getEntriesByType("navigation")[0]?.nextHopProtocol);
+  document.addEventListener("visibilitychange", () => {
+    if (source && follows && sharesConnections && cursor.length <= maxCursorLength) {
+      clearTimeout(reconnect);
+      source.close();
+      if (!document.hidden) {
+        start(true);
+      }
+    }
+  });
+  exporter(box);
   going.addEventListener("click", () => (source ? stop() : start(false)));
   following.addEventListener("click", () => (source ? stop() : start(true)));
   box.querySelector("a:not([download])")?.remove();
@@ -131,6 +163,109 @@ function search(box) {
   if (box.dataset.runs !== undefined) {
     start(false);
   }
+}
+
+// readExport continues an export from its cursor. It keeps lines only once a progress line has followed them, so none is kept twice.
+async function readExport(job, signal, report) {
+  const response = await fetch(job.address + (job.progress ? "&cursor=" + job.progress.cursor : ""), { signal });
+  if (!response.ok) {
+    const message = (await response.json().catch(() => null))?.error?.message ?? "HTTP status " + response.status;
+    throw Object.assign(new Error(message), { permanent: response.status < 500 && response.status !== 429 });
+  }
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let pending = [];
+  let partial = "";
+  let error = "";
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const lines = (partial + chunk.value).split("\n");
+    partial = lines.pop();
+    for (const line of lines) {
+      if (!line.startsWith('{"progress":')) {
+        pending.push(line + "\n");
+        error = line.startsWith('{"error":') ? JSON.parse(line).error.message : error;
+        continue;
+      }
+      job.parts.push(new Blob([pending.join("")]));
+      job.progress = JSON.parse(line).progress;
+      job.unstable ||= job.progress.unstableOffsets;
+      job.gap ||= error;
+      pending = [];
+      error = "";
+      report();
+    }
+  }
+  if (!job.progress?.done) {
+    throw new Error(error || "connection lost");
+  }
+}
+
+// completeExport reconnects until the export has reached its end.
+async function completeExport(job, signal, report) {
+  for (let failures = 0; !job.progress?.done; ) {
+    const before = job.progress?.cursor;
+    try {
+      await readExport(job, signal, report);
+    } catch (problem) {
+      failures = job.progress?.cursor === before ? failures + 1 : 0;
+      if (signal.aborted || problem.permanent || failures > maxReconnects) {
+        throw problem;
+      }
+      report(" · reconnecting");
+      await new Promise((resume) => setTimeout(resume, reconnectDelay));
+    }
+  }
+}
+
+// exporter saves a file only when it is complete, and without the progress lines. Behind a proxy, the browser's own download cannot tell a
+// broken response from a finished one.
+function exporter(box) {
+  const link = box.querySelector("a[download]");
+  const status = box.querySelector("[data-export]");
+  const uncommitted = box.querySelector("[data-uncommitted]");
+  const label = link.textContent;
+  let job = null;
+  let running = null;
+  const count = () => (job.progress?.found ?? 0).toLocaleString("en") + (job.progress?.found === 1 ? " record" : " records");
+  const show = (text, caution) => Object.assign(status, { textContent: text, className: caution ? "caution" : "" });
+  const confirmLeaving = (event) => event.preventDefault();
+  const save = async () => {
+    const blob = new Blob(job.parts, { type: "application/x-ndjson" });
+    await blob.slice(-1).text().catch(() => {
+      throw Object.assign(new Error("the file is too large for the browser: use Save link as, or the command below"), { permanent: true });
+    });
+    const href = URL.createObjectURL(blob);
+    make("a", "", { href, download: link.download }).click();
+    setTimeout(() => URL.revokeObjectURL(href), 60000);
+    const missing = job.gap || (job.unstable && `it ends at an open transaction, which holds back up to ${job.unstable} more`);
+    show(missing ? `Exported ${count()}, but the file is incomplete: ${missing}.` : `Export complete: ${count()}.`, missing);
+  };
+  uncommitted?.parentElement.removeAttribute("hidden");
+  link.addEventListener("click", async (event) => {
+    event.preventDefault();
+    if (event.detail > 1) {
+      return; // a double click would stop it again
+    }
+    if (running) {
+      running.abort();
+      return;
+    }
+    const address = uncommitted?.checked ? uncommitted.dataset.uncommitted : link.href;
+    job = job?.address === address ? job : { address, parts: [] };
+    running = new AbortController();
+    link.textContent = "Stop export";
+    addEventListener("beforeunload", confirmLeaving);
+    try {
+      await completeExport(job, running.signal, (note = "") => show("Exporting: " + count() + note));
+      await save();
+      job = null;
+    } catch (problem) {
+      show(`Export stopped after ${count()}${running.signal.aborted ? "" : ": " + problem.message}. No file was saved.`, true);
+      job = problem.permanent ? null : job;
+    }
+    removeEventListener("beforeunload", confirmLeaving);
+    running = null;
+    link.textContent = job ? "Resume export" : label;
+  });
 }
 
 // open shows the page of a record below its row, or takes it away again.

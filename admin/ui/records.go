@@ -2,7 +2,6 @@ package ui
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -21,12 +20,13 @@ type searchStatus struct {
 	Share  int    // percentage scanned
 	Stream string // URL that streams more rows
 	At     string // the remaining offset ranges
-	Next   string // JSON: by partition, the offset from which new records are followed
+	Cursor string // from which new records are followed
 	Runs   bool   // the script continues automatically
 	On     string // URL that continues the search without JavaScript
 
-	Export     link // downloads the matching records from the API
-	ExportFile string
+	Export            link   // downloads the matching records from the API
+	ExportUncommitted string // the same with open and aborted transactions, if the page shows those
+	ExportFile        string
 
 	counts
 	Warning string // about records that could not be decoded
@@ -117,9 +117,9 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
 		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
-		"From and To accept an offset, a timestamp such as `2026-01-31T12:00:00Z`, or an age such as `15m`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
+		"From and To accept an offset, a timestamp such as `2026-01-31 12:00` (UTC unless it has a zone), or an age such as `15m` or `7d`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
 		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`. For a dot within a name, write `service\\.name`, here and in a filter.",
-		"`read_committed` omits aborted transactions, and ends at the first open one. Choose it for an export that you will produce again.",
+		"`read_committed` omits aborted transactions, and ends at the first open one. An export does the same, unless you include uncommitted records.",
 		"On a delayed topic, times refer to when records became due.",
 	}}
 }
@@ -141,11 +141,15 @@ func emptyResultText(query url.Values, t *v1.TopicDescription, may allowed) stri
 }
 
 func (v *visit) searchStatus(s *search, t *v1.TopicDescription, request *v1.ReadRequest) *searchStatus {
-	next, _ := json.Marshal(s.next(t, request.Partitions))
-	end := &searchStatus{Text: s.summary(0, 0), Share: s.percentScanned(0), At: s.encodeRanges(s.remaining), Next: string(next)}
+	end := &searchStatus{Text: s.summary(0, 0), Share: s.percentScanned(0), At: s.encodeRanges(s.remaining), Cursor: s.tailCursor(t)}
 	end.counts = s.total(counts{})
 	end.Warning = s.warning(0)
-	end.Export = link{"Export all matches", buildURL("/v1/topics"+segment(t.Name)+"/records", readQuery(request)...)}
+	export := buildURL("/v1/topics"+segment(t.Name)+"/records", append(readQuery(request), "progress", "true")...)
+	if !request.ReadCommitted {
+		end.ExportUncommitted = export
+		export += "&readCommitted=true"
+	}
+	end.Export = link{"Export all matches", export}
 	if len(request.Ranges) > 0 {
 		end.Export.Text = "Export from this page on"
 	}
@@ -154,7 +158,8 @@ func (v *visit) searchStatus(s *search, t *v1.TopicDescription, request *v1.Read
 	if s.backward {
 		back = "true"
 	}
-	end.Stream = buildURL(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"), "isolation", v.get("isolation"))
+	end.Stream = buildURL(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"), "isolation", v.get("isolation"),
+		"partition", ids(request.Partitions))
 	if s.dropped > 0 {
 		end.Text += fmt.Sprintf("; showing the newest %d", s.maxRecords)
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/readcursor"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/recordfilter"
@@ -48,6 +49,7 @@ type search struct {
 	initial       ranges          // the ranges at the start of the search
 	remaining     ranges          // the ranges not yet scanned
 	times         *timetext.Range // selects records within the ranges
+	cursor        string          // of the last progress message
 	offsets       int64           // number of remaining offsets at the last progress message
 	done          bool
 	full          bool // there may be more
@@ -135,6 +137,7 @@ func (s *search) applyProgress(p *v1.ReadProgress) {
 		return // unreachable: the API formatted these ranges
 	}
 	s.scanned, s.offsets, s.done, s.remaining = p.Looked, p.RemainingOffsets, p.Done, left
+	s.cursor = p.Cursor
 	s.undecoded = p.GetUndecoded()
 	s.decodeError = p.GetDecodeError()
 	s.gap = cmp.Or(s.gap, p.Skipped)
@@ -261,22 +264,27 @@ func formatProgress(part, whole int64) string {
 	return grouped(part) + " of " + grouped(whole)
 }
 
-// next returns the offset at which each partition continues.
-func (s *search) next(t *v1.TopicDescription, only []int32) map[int32]int64 {
-	next := map[int32]int64{}
+// tailCursor returns the position at which a live tail continues the page.
+func (s *search) tailCursor(t *v1.TopicDescription) string {
+	cursor := readcursor.Cursor{Topic: readcursor.TopicChecksum(t.Id), Ranges: ranges{}}
+	only := s.readRequest.Partitions
 	for _, p := range t.Partitions {
 		span, unread := s.remaining[p.Partition]
 		whole, began := s.initial[p.Partition]
+		next := int64(readcursor.Latest)
 		switch {
+		case len(only) > 0 && !slices.Contains(only, p.Partition):
+			continue
 		case unread && !s.backward:
-			next[p.Partition] = span.Start
+			next = span.Start
 		case began:
-			next[p.Partition] = whole.End
-		case p.End != nil && (len(only) == 0 || slices.Contains(only, p.Partition)):
-			next[p.Partition] = *p.End
+			next = whole.End
+		case p.End != nil:
+			next = *p.End
 		}
+		cursor.Advance(p.Partition, next, 0)
 	}
-	return next
+	return cursor.String()
 }
 
 // neighbours returns the offset ranges before and after those of the page.

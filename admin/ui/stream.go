@@ -9,7 +9,10 @@ import (
 	"strconv"
 	"time"
 
+	"connectrpc.com/connect/v2"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/readcursor"
 	"github.com/streambus/streambus/admin/rpc"
 )
 
@@ -25,15 +28,15 @@ const (
 
 // update is an event for the script of the page.
 type update struct {
-	Rows  string          `json:"rows"`  // HTML
-	Count int             `json:"count"` // of the rows
-	Below bool            `json:"below"` // the rows belong below the others
-	Flood bool            `json:"flood"` // see floodRows
-	Text  string          `json:"text"`
-	Share int             `json:"share"`
-	At    string          `json:"at"`    // the remaining offset ranges
-	Next  map[int32]int64 `json:"next"`  // by partition, the offset of the next record
-	State string          `json:"state"` // runs, full or done
+	Rows   string `json:"rows"`  // HTML
+	Count  int    `json:"count"` // of the rows
+	Below  bool   `json:"below"` // the rows belong below the others
+	Flood  bool   `json:"flood"` // see floodRows
+	Text   string `json:"text"`
+	Share  int    `json:"share"`
+	At     string `json:"at"`               // the remaining offset ranges
+	Cursor string `json:"cursor,omitempty"` // resumes a live tail
+	State  string `json:"state"`            // runs, full or done
 
 	counts
 	Warning string `json:"warning,omitempty"`
@@ -53,6 +56,7 @@ func streamRecords(v *visit) error {
 	before.Found, _ = strconv.ParseInt(v.get("found"), 10, 64)
 	if request.Follow = v.get("follow") != ""; request.Follow {
 		s.newest, s.backward, s.maxRecords = true, false, followedRows
+		request.Cursor = v.get("cursor")
 		if len(request.Ranges) == 0 {
 			request.From = "latest"
 		}
@@ -80,6 +84,8 @@ func streamRecords(v *visit) error {
 	switch {
 	case s.full:
 		return send("full")
+	case err != nil && rpc.Error(err).Code() == connect.CodeUnavailable: // the script reconnects
+		return sendEvent(v.w, "error", rpc.Error(err).Error())
 	case err != nil:
 		return sendEvent(v.w, "problem", rpc.Error(err).Error())
 	}
@@ -95,10 +101,9 @@ func (s *search) update(ctx context.Context, state string, follows bool, before 
 	u.counts = s.total(before)
 	u.Warning = s.warning(before.Undecoded)
 	if follows {
-		u.Text, u.Share, u.Next = "Live tail: "+plural(int(u.Found), "new record"), 100, map[int32]int64{}
-		for p, span := range s.remaining {
-			u.Next[p] = span.Start
-		}
+		u.Text = "Live tail: " + plural(int(u.Found), "new record")
+		u.Share = 100
+		u.Cursor = s.advancedCursor()
 		if s.dropped > 0 {
 			u.Text += " · showing only the newest"
 		}
@@ -115,6 +120,19 @@ func (s *search) update(ctx context.Context, state string, follows bool, before 
 	}
 	s.records = s.records[:0]
 	return u
+}
+
+// advancedCursor returns the position of a live tail after the records that it has received. The script keeps the counts.
+func (s *search) advancedCursor() string {
+	last, err := readcursor.Parse(s.cursor)
+	if err != nil {
+		return "" // there was no progress message yet
+	}
+	cursor := readcursor.Cursor{Topic: last.Topic, Ranges: ranges{}}
+	for p, span := range s.remaining {
+		cursor.Advance(p, span.Start, 0)
+	}
+	return cursor.String()
 }
 
 // sendEvent sends a server-sent event with a message in JSON.
