@@ -28,7 +28,7 @@ A record fails if it is not acknowledged within --delivery-timeout, or within --
 whether it may have been stored. After an interrupt, pending records fail once none has been acknowledged for 5 seconds.
 
 Lines end with \n or \r\n, which is not part of the value. All other bytes are sent unchanged, except that a leading
-byte order mark is dropped and UTF-16 input with one is converted to UTF-8. In a text --file without any \n, lines end with \r.
+byte order mark is dropped and UTF-16 input with one is converted to UTF-8. With --split-cr, a \r alone ends a line too.
 
 With --format json, each record is an object as printed by "consume -o json":
   {"partition":0, "key":"k", "value":"v", "headers":[{"key":"h","value":"x"}], "timestamp":1700000000000}
@@ -60,6 +60,7 @@ The command stops at the first record that does not match.`,
 	f.DurationVar(&o.Linger, "linger", o.Linger, "how long to wait for a batch to fill (linger.ms)")
 	f.Int32Var(&o.BatchBytes, "batch-bytes", o.BatchBytes, "maximum batch size in bytes")
 	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "time after which an unacknowledged record fails; follows --timeout if that is given")
+	splitCR := f.Bool("split-cr", false, "also end a line at a CR without LF")
 	f.BoolVar(&report, "offsets", false, "also print a JSON line for each record, with its partition and offset")
 	a.cluster(c)
 	serializer := addSerializerFlags(c)
@@ -89,27 +90,28 @@ The command stops at the first record that does not match.`,
 			return err
 		}
 		o.SkipBlank = !o.EmptyAsNull && (c.Flags().Changed("value-subject") || o.Serialize != nil && o.KeySeparator != "")
-		err = a.produce(o, file, f)
+		err = a.produce(o, file, *splitCR, f)
 		return errors.Join(err, outputErr)
 	}
 	return c
 }
 
-func (a *app) produce(o cli.ProduceOptions, file string, f cli.Format) error {
+func (a *app) produce(o cli.ProduceOptions, file string, splitCR bool, f cli.Format) error {
 	in, done, err := openInput(a.in, file)
 	if err != nil {
 		return err
 	}
 	defer done()
-	convertCR := file != "-" && o.Input != cli.InputJSON && hasCRLineEnds(in)
+	if !splitCR && o.Input != cli.InputJSON && hasCRLineEnds(in) {
+		a.say("warning: the input has CR but no LF, and so is one record; add --split-cr for a record per line")
+	}
 	var bar *cli.Progress
 	if file != "-" && o.PerRecord == nil {
 		bar = a.progress("B", fileSize(file))
 		in = bar.Reader(in)
 	}
-	if convertCR {
-		a.say("note: " + file + " has no LF, so each CR ends a record; standard input is never split at CR")
-		in = crConverter{textfile.NewReader(in, false)}
+	if splitCR {
+		in = &crConverter{Reader: textfile.NewReader(in, o.Input == cli.InputJSON)}
 	}
 	ctx, stop := interruptible()
 	defer stop()

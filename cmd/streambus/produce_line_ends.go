@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/textfile"
 )
 
-// hasCRLineEnds reports whether input is a regular text file whose only line ends are CR. In any other, a CR may be part of a value.
+// hasCRLineEnds reports whether input is a regular text file whose only line ends are CR. It may still be one value, such as an HL7 message.
 func hasCRLineEnds(in io.Reader) bool {
 	file, ok := in.(*os.File)
 	if !ok {
@@ -33,16 +33,23 @@ func hasCRLineEnds(in io.Reader) bool {
 	}
 }
 
-// crConverter replaces each CR with LF.
-type crConverter struct{ io.Reader }
+// crConverter replaces CR and CRLF with LF.
+type crConverter struct {
+	io.Reader
+	afterCR bool
+}
 
 // Read implements io.Reader.
-func (c crConverter) Read(p []byte) (int, error) {
+func (c *crConverter) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
-	for i, b := range p[:n] {
+	out := p[:0]
+	for _, b := range p[:n] {
 		if b == '\r' {
-			p[i] = '\n'
+			out = append(out, '\n')
+		} else if b != '\n' || !c.afterCR {
+			out = append(out, b)
 		}
+		c.afterCR = b == '\r'
 	}
-	return n, err
+	return len(out), err
 }
