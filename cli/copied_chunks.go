@@ -85,7 +85,7 @@ func (w *chunkWriter) wait(ctx context.Context) {
 }
 
 func (w *chunkWriter) produce(chunk []*kgo.Record) (first error) {
-	w.producer.Produce(chunk, func(_ int64, r *kgo.Record, err error) {
+	w.producer.Produce(context.Background(), chunk, func(_ int64, r *kgo.Record, err error) {
 		if err == nil {
 			w.records.Add(1)
 			w.bytes.Add(int64(len(r.Key) + len(r.Value)))

@@ -34,7 +34,7 @@ func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.P
 	var first error
 	same := true // all records have failed in the same way
 	budget.Of(ctx).Yield()
-	producer(ctx).Produce(records, func(number int64, r *kgo.Record, err error) {
+	producer(ctx).Produce(ctx, records, func(number int64, r *kgo.Record, err error) {
 		resp.Records[number] = acknowledgement(number, r, err)
 		first = cmp.Or(first, err)
 		same = same && err != nil && sameFailure(first, err)
@@ -65,7 +65,7 @@ func (s *Server) Produce(ctx context.Context, records []*kgo.Record) (results []
 	defer release()
 	results = make([]error, len(records))
 	budget.Of(ctx).Yield()
-	c.producer.Produce(records, func(number int64, _ *kgo.Record, err error) { results[number] = err })
+	c.producer.Produce(ctx, records, func(number int64, _ *kgo.Record, err error) { results[number] = err })
 	return results, nil
 }
 

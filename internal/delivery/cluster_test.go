@@ -63,7 +63,7 @@ func (c *cluster) producer(o ProducerOptions, opts ...kgo.Opt) *Producer {
 // produce returns the error of each record.
 func produce(p *Producer, records ...*kgo.Record) []error {
 	errs := make([]error, len(records))
-	p.Produce(records, func(number int64, _ *kgo.Record, err error) { errs[number] = err })
+	p.Produce(context.Background(), records, func(number int64, _ *kgo.Record, err error) { errs[number] = err })
 	return errs
 }
 

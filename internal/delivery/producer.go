@@ -193,14 +193,15 @@ func (e *entry) fail(cause *ProduceError, mayBeStored bool) {
 type Result func(number int64, r *kgo.Record, err error)
 
 // Produce writes records, in order for each partition, and returns when it has called result for each. A record with a negative
-// partition gets one from the partitioner.
-func (p *Producer) Produce(records []*kgo.Record, result Result) {
+// partition gets one from the partitioner. If ctx ends, the records that wait for a quota fail.
+func (p *Producer) Produce(ctx context.Context, records []*kgo.Record, result Result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := &caller{producer: p, ended: true}
 	for _, r := range records {
 		p.add(c, r, contentBytes(r))
 	}
+	defer context.AfterFunc(ctx, func() { p.withdrawThrottled(c) })()
 	p.deliverResults(c, result)
 }
 

@@ -217,6 +217,12 @@ func TestThrottleTimeDoesNotCountTowardsTheTimeout(t *testing.T) {
 		if took := time.Since(began); took < 9*40*time.Second {
 			t.Errorf("ten throttled requests took %s of virtual time", took)
 		}
+		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		p.Produce(impatient, numbered("a", 0, 2), func(_ int64, _ *kgo.Record, err error) { expectFailure(t, err, kerr.ThrottlingQuotaExceeded, false) })
+		code.Store(int32(kerr.NotLeaderForPartition.Code))
+		time.AfterFunc(time.Minute, func() { code.Store(0) })
+		c.check(produce(p, numbered("a", 0, 1)...)[0])
 		code.Store(int32(kerr.NotEnoughReplicas.Code)) // throttled retries must not continue for ever
 		expectFailure(t, produce(p, numbered("a", 0, 1)...)[0], kerr.NotEnoughReplicas, false)
 	})

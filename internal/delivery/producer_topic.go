@@ -276,7 +276,6 @@ func (t *topicWriter) load() {
 		t.stale = true
 	case m.id != t.id && len(t.partitions) > 0:
 		t.replacement = &m
-		p.firstFailure = cmp.Or(p.firstFailure, &ProduceError{Code: kerr.UnknownTopicID, Message: "topic " + t.name + " was deleted and created again"})
 	default:
 		t.apply(m)
 	}
@@ -334,6 +333,8 @@ func (t *topicWriter) apply(m topicMetadata) {
 // replace moves the records of a deleted topic to the one that has its name now. Uncertain batches fail, because the metadata may come
 // from a lagging broker, so that they are in the topic that lasts.
 func (t *topicWriter) replace() {
+	p := t.producer
+	p.firstFailure = cmp.Or(p.firstFailure, &ProduceError{Code: kerr.UnknownTopicID, Message: "topic " + t.name + " was deleted and created again"})
 	var moved []*entry
 	for _, q := range t.partitions {
 		q.restart(errOutcomeUnknown)
