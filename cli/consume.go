@@ -24,7 +24,11 @@ type ConsumeOptions struct {
 	ReadCommitted bool
 	End           End                   // the last records to read, with UntilEnd
 	Ranges        map[int32]OffsetRange // if not empty, exactly these offsets; overrides the fields above
-	// Began is called once, with the range to read in each partition. It may move the starts. nil: not called.
+	// Positions, if not nil, are where to continue without UntilEnd. No offsets are looked up, so a partition may be offline.
+	Positions map[int32]int64
+	// Unstable, if not nil, is called with the number of offsets that an open transaction hides in a partition, with ReadCommitted and UntilEnd.
+	Unstable func(offsets int64)
+	// Began is called once, with the range to read in each partition. It may raise the starts. nil: not called.
 	Began func(map[int32]OffsetRange)
 	// CompareTimes, if not nil, is called before Began if End is a time. The sink must then itself omit the records whose timestamps are
 	// outside [start, end), in epoch milliseconds.
@@ -144,7 +148,7 @@ func readSpans(ctx context.Context, t Target, o ConsumeOptions, spans map[int32]
 	c := &consumption{o: o, consumer: consumer, to: to}
 	// Retention may pass a start that no caller has chosen before the first record arrives. That is like a start a moment later.
 	c.ignore = func(skip *delivery.Skip) bool {
-		chosen := len(o.Ranges) > 0 || o.Start.kind == fromOffset || o.Start.kind == fromLatest
+		chosen := len(o.Ranges)+len(o.Positions) > 0 || o.Start.kind == fromOffset || o.Start.kind == fromLatest
 		return !chosen && c.summary.Records == 0 && skip.Reason == delivery.Deleted && skip.From == spans[skip.Partition].start
 	}
 	err = c.run(ctx)

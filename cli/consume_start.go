@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -99,10 +100,23 @@ type span struct{ start, end int64 }
 
 // resolve returns the offsets to read in each partition, and the timestamps that select records among them.
 func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int32]span, *timetext.Range, error) {
+	if o.Positions != nil && !o.UntilEnd {
+		all := map[int32]span{}
+		for p, offset := range o.Positions {
+			all[p] = span{offset, offset}
+		}
+		return all, nil, nil
+	}
 	admin := kadm.NewClient(client)
 	starts, err := listOffsets(ctx, o, admin.ListStartOffsets)
 	if err != nil {
 		return nil, nil, err
+	}
+	var highWatermarks kadm.ListedOffsets
+	if o.Unstable != nil && o.ReadCommitted && o.UntilEnd { // first, so that records that arrive in between do not count
+		if highWatermarks, err = listOffsets(ctx, o, admin.ListEndOffsets); err != nil {
+			return nil, nil, err
+		}
 	}
 	list := admin.ListEndOffsets
 	if o.ReadCommitted {
@@ -130,9 +144,14 @@ func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int
 		}
 	}
 	all, err := spans(o, starts, ends, firsts)
-	if times != nil {
-		for p, s := range all {
-			all[p] = span{s.start, logEnds[p].Offset}
+	for p, s := range all {
+		if times != nil {
+			s.end = logEnds[p].Offset
+			all[p] = s
+		}
+		wanted := min(highWatermarks[o.Topic][p].Offset, cmp.Or(o.Ranges[p].End, NoEnd))
+		if highWatermarks != nil && s.end == logEnds[p].Offset && s.end < wanted {
+			o.Unstable(wanted - s.end)
 		}
 	}
 	return all, times, err

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func sorted(s string) string {
@@ -71,6 +72,21 @@ func TestConsumeUntilTimeComparesEachRecord(t *testing.T) {
 	o.End = End{time: time.UnixMilli(1004)}
 	if got := consume(t, target, o); got != "3\n4\n3\n4\n" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestConsumeAtPositionsNeedsNoOffsetLookup(t *testing.T) {
+	cluster := kfake.MustCluster(kfake.SeedTopics(2, "a"))
+	defer cluster.Close()
+	target := Target{Bootstrap: cluster.ListenAddrs()}
+	numbered(t, target, "a", 0, 3)
+	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "a", Err: kerr.LeaderNotAvailable, Count: -1})
+	o := NewConsumeOptions("a")
+	o.Positions = map[int32]int64{0: 2, 1: 0}
+	o.Count = 1
+	var out bytes.Buffer
+	if _, err := Consume(t.Context(), target, o, &out); err != nil || out.String() != "2\n" {
+		t.Errorf("got %q, %v", &out, err)
 	}
 }
 

@@ -91,6 +91,21 @@ func TestEventSourceGetsEachRecordOnceAcrossReconnects(t *testing.T) {
 	})
 }
 
+func TestResumedReadRemembersAGap(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/records?topic=a", strings.Repeat(`{"value":"v"}`+"\n", 3))
+		const request = "GET /v1/topics/a/records?progress=true&cursor="
+		first := regexp.MustCompile(`"cursor":"([^"]*)"`)
+		cursor := first.FindStringSubmatch(u.must(request, ""))[1]
+		u.must("POST /v1/topics/a/records:delete", `{"offsets":{"0":1}}`)
+		cursor = first.FindStringSubmatch(u.must(request+cursor, ""))[1] // the connection breaks before the gap is reported
+		u.expect(request+cursor, "", 200, `"incomplete":true`)
+		u.expect(request+cursor, "", 200, "OFFSET_OUT_OF_RANGE")
+	})
+}
+
 func TestExportWithProgressShowsWhetherItIsComplete(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -18,6 +18,7 @@ type readState struct {
 	progressLines bool               // the client has asked for progress messages between its lines
 	hideProgress  bool               // the next one is sent only for its event id
 	finished      bool               // an EventSource has reconnected after the end
+	skipped       bool               // a gap was reported
 	warned        bool               // undecoded records were reported
 	cursor        *readcursor.Cursor // after the last event; nil for lines
 }
@@ -85,9 +86,13 @@ func (s *stream) writeRecordID(m proto.Message) {
 // reportSkipped writes an error line. The caller holds mu.
 func (s *stream) reportSkipped(p *v1.ReadProgress) error {
 	gap := p.GetSkipped()
+	if gap == nil && p.Done && p.GetIncomplete() && !s.read.skipped {
+		gap = &v1.SkippedOffsets{Message: "records were deleted or lost before the stream could read them"}
+	}
 	if gap == nil {
 		return nil
 	}
+	s.read.skipped = true
 	s.begin()
 	_, err := s.out.Write(appendError(nil, rpc.DetailOf(rpc.Error(kafkaproto.ErrOffsetOutOfRange.With("%s", gap.Message)))))
 	return err

@@ -72,12 +72,13 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 		decode := s.s.NewDecoder(ctx)
 		r.decode = func(key bool) ([][]byte, error) { return decode(r.current, key) }
 	}
-	r.topicChecksum, err = topicChecksum(ctx, req.Topic)
+	var partitions int32
+	r.topicChecksum, partitions, err = identifyTopic(ctx, req.Topic)
 	if err != nil {
 		return err
 	}
 	if req.Cursor != "" {
-		finished, err := r.resume(req, &o)
+		finished, err := r.resume(req, &o, partitions)
 		if err != nil {
 			return err
 		}
@@ -88,13 +89,14 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	return r.run(req, o)
 }
 
-// begin receives the ranges to read, and may move their starts.
-func (r *readStream) begin(req *v1.ReadRequest, ranges map[int32]cli.OffsetRange) {
+// begin receives the ranges to read, and may raise their starts.
+func (r *readStream) begin(req *v1.ReadRequest, wanted, ranges map[int32]cli.OffsetRange) {
 	r.remaining = ranges
+	r.noteMissing(wanted, req.Cursor != "")
 	if req.Follow {
-		r.follow()
-	} else if req.ReadCommitted && req.Progress {
-		r.countUnstable(req.Topic)
+		for p, span := range ranges {
+			ranges[p] = cli.OffsetRange{Start: span.Start, End: cli.NoEnd}
+		}
 	}
 	if req.Announce || req.Progress {
 		_ = r.sendProgress(false) // if this fails, so will the next send
@@ -106,7 +108,10 @@ func (r *readStream) begin(req *v1.ReadRequest, ranges map[int32]cli.OffsetRange
 
 func (r *readStream) run(req *v1.ReadRequest, o cli.ConsumeOptions) error {
 	ctx := r.ctx
-	o.Began = func(ranges map[int32]cli.OffsetRange) { r.begin(req, ranges) }
+	o.Began = func(ranges map[int32]cli.OffsetRange) { r.begin(req, o.Ranges, ranges) }
+	if req.Progress && req.Cursor == "" {
+		o.Unstable = func(offsets int64) { r.unstable += offsets }
+	}
 	if req.Follow {
 		budget.Of(ctx).Yield()
 	}
@@ -167,9 +172,9 @@ type readStream struct {
 	current    *kgo.Record
 	maxMatches int64 // 0: no limit
 
-	topicChecksum uint32
-	resumed       map[int32]cli.OffsetRange // of the cursor, if the stream follows the topic
-	unstable      int64                     // see countUnstable
+	topicChecksum     uint32
+	unstable          int64
+	incomplete, fixed bool // see readcursor.Cursor
 
 	scanned, found int64
 	undecoded      int64
@@ -269,6 +274,7 @@ func (r *readStream) skipped(err error) {
 	if skip.From >= r.remaining[skip.Partition].Start || skip.Reason != delivery.Deleted { // otherwise it precedes the range
 		r.advance(skip.Partition, skip.To)
 	}
+	r.incomplete = true
 	r.skip = skipMessage(skip)
 	_ = r.sendProgress(false) // if this fails, so will the next send
 	r.skip = nil
@@ -301,6 +307,9 @@ func (r *readStream) sendProgress(done bool) error {
 	r.lastProgress = time.Now()
 	progress := &v1.ReadProgress{Looked: r.scanned, Found: r.found, Done: done, Remaining: r.times.AppendTo(cli.FormatRanges(r.remaining)), Skipped: r.skip}
 	progress.Cursor = r.cursor(done)
+	if r.incomplete {
+		progress.Incomplete = new(true)
+	}
 	if r.unstable > 0 {
 		progress.UnstableOffsets = new(r.unstable)
 	}

@@ -4,31 +4,29 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-
-	"github.com/twmb/franz-go/pkg/kadm"
+	"maps"
+	"slices"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/readcursor"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
-// topicChecksum identifies the topic that has a name now.
-func topicChecksum(ctx context.Context, name string) (uint32, error) {
+// identifyTopic returns the checksum of the topic that has a name now, and its number of partitions.
+func identifyTopic(ctx context.Context, name string) (checksum uint32, partitions int32, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	topics, err := kadm.NewClient(target(ctx).Client).ListTopicsWithInternal(ctx, name)
-	if err == nil {
-		err = topics.Error()
-	}
+	id, partitions, err := delivery.DescribeTopic(ctx, target(ctx).Client, name)
 	if err != nil {
-		return 0, fmt.Errorf("consume %s: %w", name, err)
+		return 0, 0, fmt.Errorf("consume %s: %w", name, err)
 	}
-	id := topics[name].ID
-	return readcursor.TopicChecksum(base64.RawURLEncoding.EncodeToString(id[:])), nil
+	return readcursor.TopicChecksum(base64.RawURLEncoding.EncodeToString(id[:])), partitions, nil
 }
 
 // resume replaces the start and end in o with those of the request's cursor. It reports whether nothing remains.
-func (r *readStream) resume(req *v1.ReadRequest, o *cli.ConsumeOptions) (finished bool, err error) {
+func (r *readStream) resume(req *v1.ReadRequest, o *cli.ConsumeOptions, partitions int32) (finished bool, err error) {
 	cursor, err := readcursor.Parse(req.Cursor)
 	if err != nil {
 		return false, invalid("cursor: %v", err)
@@ -36,7 +34,10 @@ func (r *readStream) resume(req *v1.ReadRequest, o *cli.ConsumeOptions) (finishe
 	if cursor.Topic != r.topicChecksum {
 		return false, invalid("cursor: topic %s was deleted and created again, or the cursor belongs to another topic", req.Topic)
 	}
-	for _, span := range cursor.Ranges {
+	for p, span := range cursor.Ranges {
+		if p >= partitions { // the metadata lags; without its position, the partition would later pass for a new one
+			return false, kafkaproto.ErrLeaderNotAvailable.With("cursor: partition %d of topic %s is not known yet: retry", p, req.Topic)
+		}
 		if req.Follow != (span.End == cli.NoEnd) {
 			return false, invalid("cursor: follow must be the same as in the request that returned it")
 		}
@@ -45,13 +46,12 @@ func (r *readStream) resume(req *v1.ReadRequest, o *cli.ConsumeOptions) (finishe
 	r.found = cursor.Found
 	r.undecoded = cursor.Undecoded
 	r.decodeError = "it preceded the cursor"
+	r.unstable = cursor.Unstable
+	r.incomplete = cursor.Incomplete
+	r.fixed = cursor.Fixed
 	o.End = cli.End{}
 	if req.Follow {
-		r.resumed = cursor.Ranges
-		for p := range o.Ranges { // they now only select partitions
-			o.Partitions = append(o.Partitions, p)
-		}
-		o.Ranges = nil
+		resumeFollowing(cursor, o, partitions)
 	} else {
 		o.Ranges = cursor.Ranges
 	}
@@ -59,21 +59,35 @@ func (r *readStream) resume(req *v1.ReadRequest, o *cli.ConsumeOptions) (finishe
 	return len(cursor.Ranges) == 0 || req.Count > 0 && r.found >= req.Count, err
 }
 
-// follow removes the ends of the ranges, and applies the cursor's starts. The consumer reports a start that is no longer in the log. A
-// partition that the cursor lacks is new, and starts at 0.
-func (r *readStream) follow() {
-	for p, span := range r.remaining {
-		if start := r.resumed[p].Start; r.resumed != nil && start != readcursor.Latest {
-			span.Start = start
+// resumeFollowing sets the start of each followed partition. One that the cursor lacks is new, and starts at 0.
+func resumeFollowing(cursor *readcursor.Cursor, o *cli.ConsumeOptions, partitions int32) {
+	all := !cursor.Fixed && len(o.Partitions)+len(o.Ranges) == 0
+	o.Ranges = nil
+	o.Positions = map[int32]int64{}
+	for p := range partitions {
+		if span, known := cursor.Ranges[p]; known || all {
+			o.Positions[p] = span.Start
 		}
-		r.remaining[p] = cli.OffsetRange{Start: span.Start, End: cli.NoEnd}
+	}
+	if !all {
+		o.Partitions = slices.Collect(maps.Keys(o.Positions))
+	}
+}
+
+// noteMissing marks the stream as incomplete if the log has less than the wanted ranges, before any cursor can pass the gap. Only a
+// cursor's ends are known to have existed.
+func (r *readStream) noteMissing(wanted map[int32]cli.OffsetRange, resumed bool) {
+	for p, want := range wanted {
+		if got := r.remaining[p]; want.Start < min(got.Start, want.End) || resumed && got.End < want.End {
+			r.incomplete = true
+		}
 	}
 }
 
 // followRecreated moves the cursor to the beginning of a topic that has replaced the followed one. If the lookup fails, the cursor keeps
 // naming the deleted topic, and is rejected.
 func (r *readStream) followRecreated(topic string) {
-	checksum, err := topicChecksum(r.ctx, topic)
+	checksum, _, err := identifyTopic(r.ctx, topic)
 	if err != nil || checksum == r.topicChecksum {
 		return
 	}
@@ -84,21 +98,9 @@ func (r *readStream) followRecreated(topic string) {
 }
 
 func (r *readStream) cursor(done bool) string {
-	c := readcursor.Cursor{Topic: r.topicChecksum, Done: done, Found: r.found, Undecoded: r.undecoded, Times: r.times, Ranges: r.remaining}
-	return c.String()
-}
-
-// countUnstable counts the offsets behind the open transactions at which ranges end. It lists the end offsets first, so that records that
-// arrive between its requests do not count. A partition that fails here also fails the read.
-func (r *readStream) countUnstable(topic string) {
-	ctx, cancel := context.WithTimeout(r.ctx, requestTimeout)
-	defer cancel()
-	admin := kadm.NewClient(target(ctx).Client)
-	ends, _ := admin.ListEndOffsets(ctx, topic)
-	stable, _ := admin.ListCommittedOffsets(ctx, topic)
-	for p, span := range r.remaining {
-		if last, ok := stable.Lookup(topic, p); ok && last.Offset == span.End {
-			r.unstable += max(ends[topic][p].Offset-last.Offset, 0)
-		}
+	c := readcursor.Cursor{
+		Topic: r.topicChecksum, Done: done, Incomplete: r.incomplete, Fixed: r.fixed, Found: r.found, Undecoded: r.undecoded, Unstable: r.unstable,
+		Times: r.times, Ranges: r.remaining,
 	}
+	return c.String()
 }

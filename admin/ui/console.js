@@ -169,8 +169,10 @@ function search(box) {
 async function readExport(job, signal, report) {
   const response = await fetch(job.address + (job.progress ? "&cursor=" + job.progress.cursor : ""), { signal });
   if (!response.ok) {
-    const message = (await response.json().catch(() => null))?.error?.message ?? "HTTP status " + response.status;
-    throw Object.assign(new Error(message), { permanent: response.status < 500 && response.status !== 429 });
+    const tooLong = response.status === 414 || response.status === 431;
+    const message = tooLong ? "too many partitions to resume, so export one at a time" :
+      (await response.json().catch(() => null))?.error?.message ?? "HTTP status " + response.status;
+    throw Object.assign(new Error(message), { permanent: response.status < 500 && ![401, 429].includes(response.status) });
   }
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let pending = [];
@@ -187,7 +189,6 @@ async function readExport(job, signal, report) {
       }
       job.parts.push(new Blob([pending.join("")]));
       job.progress = JSON.parse(line).progress;
-      job.unstable ||= job.progress.unstableOffsets;
       job.gap ||= error;
       pending = [];
       error = "";
@@ -234,9 +235,10 @@ function exporter(box) {
       throw Object.assign(new Error("the file is too large for the browser: use Save link as, or the command below"), { permanent: true });
     });
     const href = URL.createObjectURL(blob);
-    make("a", "", { href, download: link.download }).click();
+    const unstable = job.progress.unstableOffsets;
+    const missing = job.gap || (unstable && `it ends at an open transaction, which holds back up to ${unstable} more`);
+    make("a", "", { href, download: missing ? link.download.replace(/jsonl$/, "incomplete.jsonl") : link.download }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60000);
-    const missing = job.gap || (job.unstable && `it ends at an open transaction, which holds back up to ${job.unstable} more`);
     show(missing ? `Exported ${count()}, but the file is incomplete: ${missing}.` : `Export complete: ${count()}.`, missing);
   };
   uncommitted?.parentElement.removeAttribute("hidden");

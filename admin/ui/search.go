@@ -271,7 +271,7 @@ func (s *search) tailCursor(t *v1.TopicDescription) string {
 	for _, p := range t.Partitions {
 		span, unread := s.remaining[p.Partition]
 		whole, began := s.initial[p.Partition]
-		next := int64(readcursor.Latest)
+		var next int64
 		switch {
 		case len(only) > 0 && !slices.Contains(only, p.Partition):
 			continue
@@ -281,6 +281,9 @@ func (s *search) tailCursor(t *v1.TopicDescription) string {
 			next = whole.End
 		case p.End != nil:
 			next = *p.End
+		default: // it has no leader, as the page says, and must not pass for a new partition
+			cursor.Fixed = true
+			continue
 		}
 		cursor.Advance(p.Partition, next, 0)
 	}

@@ -128,7 +128,7 @@ func (s *search) advancedCursor() string {
 	if err != nil {
 		return "" // there was no progress message yet
 	}
-	cursor := readcursor.Cursor{Topic: last.Topic, Ranges: ranges{}}
+	cursor := readcursor.Cursor{Topic: last.Topic, Fixed: last.Fixed, Ranges: ranges{}}
 	for p, span := range s.remaining {
 		cursor.Advance(p, span.Start, 0)
 	}

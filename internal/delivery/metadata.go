@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,13 @@ type topicMetadata struct {
 type leader struct {
 	id    int32 // negative if there is none
 	epoch int32
+}
+
+// DescribeTopic returns the current id of a topic, and its number of partitions.
+func DescribeTopic(ctx context.Context, client *kgo.Client, name string) (id [16]byte, partitions int32, err error) {
+	found, err := loadMetadata(ctx, client, []string{name}, false)
+	m := found[name]
+	return m.id, int32(len(m.leaders)), cmp.Or(err, m.err)
 }
 
 // loadMetadata bypasses the client's cache, which never learns that a topic was recreated. The result has an entry for each topic.

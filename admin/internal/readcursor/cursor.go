@@ -19,20 +19,19 @@ import (
 
 // Cursor is what remains of a stream. Its text is URL-safe base64 of the following, with varints:
 //
-//	version (1), Topic (4 bytes), Done, Found, Undecoded
+//	version (1), Topic (4 bytes), Done, Incomplete, Fixed, Found, Undecoded, Unstable
 //	whether there is a time range, and then its start and end
 //	for each range that is not empty: partition, start, length (0: no end)
 //	CRC of all of the above
 type Cursor struct {
-	Topic            uint32 // see TopicChecksum
-	Done             bool   // the stream has reported its end
-	Found, Undecoded int64  // as in ReadProgress
-	Times            *timetext.Range
-	Ranges           map[int32]cli.OffsetRange
+	Topic                      uint32 // see TopicChecksum
+	Done                       bool   // the stream has reported its end
+	Incomplete                 bool   // it has skipped offsets
+	Fixed                      bool   // it follows no other partitions than those in Ranges
+	Found, Undecoded, Unstable int64  // as in ReadProgress
+	Times                      *timetext.Range
+	Ranges                     map[int32]cli.OffsetRange
 }
-
-// Latest is the start of a followed partition whose end offset was not known.
-const Latest = -1
 
 const version = 1
 
@@ -50,7 +49,8 @@ func (c *Cursor) Advance(partition int32, next int64, records int) {
 // String returns the text of the cursor.
 func (c *Cursor) String() string {
 	data := kbin.AppendBool(kbin.AppendUint32([]byte{version}, c.Topic), c.Done)
-	data = kbin.AppendVarlong(kbin.AppendVarlong(data, c.Found), c.Undecoded)
+	data = kbin.AppendBool(kbin.AppendBool(data, c.Incomplete), c.Fixed)
+	data = kbin.AppendVarlong(kbin.AppendVarlong(kbin.AppendVarlong(data, c.Found), c.Undecoded), c.Unstable)
 	data = kbin.AppendBool(data, c.Times != nil)
 	if c.Times != nil {
 		data = kbin.AppendVarlong(kbin.AppendVarlong(data, c.Times.Start), c.Times.End)
@@ -77,7 +77,10 @@ func Parse(text string) (*Cursor, error) {
 		return nil, errMalformed
 	}
 	r := kbin.Reader{Src: data[1:end]}
-	c := &Cursor{Topic: r.Uint32(), Done: r.Bool(), Found: r.Varlong(), Undecoded: r.Varlong(), Ranges: map[int32]cli.OffsetRange{}}
+	c := &Cursor{
+		Topic: r.Uint32(), Done: r.Bool(), Incomplete: r.Bool(), Fixed: r.Bool(), Found: r.Varlong(), Undecoded: r.Varlong(), Unstable: r.Varlong(),
+		Ranges: map[int32]cli.OffsetRange{},
+	}
 	if r.Bool() {
 		c.Times = &timetext.Range{Start: r.Varlong(), End: r.Varlong()}
 	}
@@ -88,7 +91,7 @@ func Parse(text string) (*Cursor, error) {
 		if length != 0 {
 			span.End = span.Start + length
 		}
-		if partition < 0 || span.Start < Latest || span.End <= span.Start {
+		if partition < 0 || span.Start < 0 || span.End <= span.Start {
 			return nil, errMalformed
 		}
 		c.Ranges[partition] = span

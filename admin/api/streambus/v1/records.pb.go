@@ -414,8 +414,10 @@ type ReadProgress struct {
 	Cursor string `protobuf:"bytes,9,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// With read_committed and progress: the offsets that are not read because an open transaction precedes them.
 	UnstableOffsets *int64 `protobuf:"varint,10,opt,name=unstable_offsets,json=unstableOffsets,proto3,oneof" json:"unstable_offsets,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Offsets are missing from this stream, or from one that it resumes.
+	Incomplete    *bool `protobuf:"varint,11,opt,name=incomplete,proto3,oneof" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadProgress) Reset() {
@@ -516,6 +518,13 @@ func (x *ReadProgress) GetUnstableOffsets() int64 {
 		return *x.UnstableOffsets
 	}
 	return 0
+}
+
+func (x *ReadProgress) GetIncomplete() bool {
+	if x != nil && x.Incomplete != nil {
+		return *x.Incomplete
+	}
+	return false
 }
 
 // SkippedOffsets reports that a partition continues at another offset than the expected one.
@@ -1710,7 +1719,7 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\bprogress\x18\f \x01(\bR\bprogress\"t\n" +
 	"\fReadResponse\x12,\n" +
 	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\x126\n" +
-	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\x9a\x03\n" +
+	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\xce\x03\n" +
 	"\fReadProgress\x12\x16\n" +
 	"\x06looked\x18\x01 \x01(\x03R\x06looked\x12\x14\n" +
 	"\x05found\x18\x02 \x01(\x03R\x05found\x12\x12\n" +
@@ -1722,11 +1731,15 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\askipped\x18\b \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askipped\x12\x16\n" +
 	"\x06cursor\x18\t \x01(\tR\x06cursor\x12.\n" +
 	"\x10unstable_offsets\x18\n" +
-	" \x01(\x03H\x02R\x0funstableOffsets\x88\x01\x01B\f\n" +
+	" \x01(\x03H\x02R\x0funstableOffsets\x88\x01\x01\x12#\n" +
+	"\n" +
+	"incomplete\x18\v \x01(\bH\x03R\n" +
+	"incomplete\x88\x01\x01B\f\n" +
 	"\n" +
 	"_undecodedB\x0f\n" +
 	"\r_decode_errorB\x13\n" +
-	"\x11_unstable_offsets\"\x9a\x01\n" +
+	"\x11_unstable_offsetsB\r\n" +
+	"\v_incomplete\"\x9a\x01\n" +
 	"\x0eSkippedOffsets\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
