@@ -1,9 +1,9 @@
 package schemas
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/big"
 	"slices"
 	"time"
@@ -14,51 +14,64 @@ import (
 )
 
 func avroSchema(schema *client.AvroSchema) (*Schema, error) {
-	codec, err := schema.Codec()
-	if err != nil {
+	if _, err := schema.Codec(); err != nil {
 		return nil, fmt.Errorf("invalid schema: %w", err)
 	}
-	positions := map[string]int{}
-	indexFields(codec.Root(), positions)
+	root := schema.Root()
 	return &Schema{Format: "Avro", read: func(b []byte) (any, error) {
 		v, err := schema.Unmarshal(b)
-		return avroValue(v, positions), err
+		return avroValue(v, root), err
 	}}, nil
 }
 
-// indexFields numbers field names in schema order. The library returns records as maps, which lose that order.
-func indexFields(n *avro.SchemaNode, positions map[string]int) {
-	if n == nil {
-		return
+// branchOf returns t, or its branch of a kind if it is a union. A record must have exactly the given fields. It returns nil if nothing matches.
+func branchOf(t *client.AvroType, kind string, fields map[string]any) *client.AvroType {
+	if t == nil {
+		return nil
 	}
-	for i := range n.Fields {
-		f := &n.Fields[i]
-		if _, known := positions[f.Name]; !known {
-			positions[f.Name] = len(positions) + 1
+	for _, branch := range t.Branches {
+		if branchOf(branch, kind, fields) != nil {
+			return branch
 		}
-		indexFields(&f.Type, positions)
 	}
-	for i := range n.Branches {
-		indexFields(&n.Branches[i], positions)
+	if t.Kind != kind && (kind != "record" || t.Kind != "error") || len(t.Fields) != len(fields) {
+		return nil
 	}
-	indexFields(n.Items, positions)
-	indexFields(n.Values, positions)
+	for _, f := range t.Fields {
+		if _, ok := fields[f.Name]; !ok {
+			return nil
+		}
+	}
+	return t
 }
 
-func avroValue(v any, positions map[string]int) any {
+func elementOf(t *client.AvroType, kind string) *client.AvroType {
+	if container := branchOf(t, kind, nil); container != nil {
+		return container.Element
+	}
+	return nil
+}
+
+// avroValue converts a value of type t, which is nil if it is unknown. The library returns records as maps, which lose the order of fields.
+func avroValue(v any, t *client.AvroType) any {
 	switch v := v.(type) {
 	case map[string]any:
 		o := make(Object, 0, len(v))
-		for name, field := range v {
-			o = append(o, Field{name, avroValue(field, positions)})
+		if record := branchOf(t, "record", v); record != nil {
+			for _, f := range record.Fields {
+				o = append(o, Field{f.Name, avroValue(v[f.Name], f.Type)})
+			}
+			return o
 		}
-		slices.SortFunc(o, func(a, b Field) int {
-			return cmp.Or(cmp.Compare(positions[a.Name], positions[b.Name]), cmp.Compare(a.Name, b.Name))
-		})
+		element := elementOf(t, "map")
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			o = append(o, Field{key, avroValue(v[key], element)})
+		}
 		return o
 	case []any:
+		element := elementOf(t, "array")
 		for i := range v {
-			v[i] = avroValue(v[i], positions)
+			v[i] = avroValue(v[i], element)
 		}
 		return v
 	case *big.Rat: // a decimal

@@ -188,3 +188,17 @@ func TestFailoverSendsCredentials(t *testing.T) {
 		t.Errorf("asked %d times", m.requests.Load())
 	}
 }
+
+func TestNestedAvroFieldsKeepTheirOrder(t *testing.T) {
+	const nested = `{"type":"record","name":"Outer","fields":[{"name":"id","type":"int"},{"name":"items","type":["null",{"type":"array","items":
+		{"type":"record","name":"Inner","fields":[{"name":"sku","type":"int"},{"name":"id","type":"int"}]}}]},{"name":"last","type":["null","Outer","Inner"]}]}`
+	m := startMock(t, map[string]any{"/schemas/ids/1": map[string]any{"schema": nested}})
+	schema, err := New(Options{URLs: []string{m.URL}}).Find(t.Context(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	value, err := schema.Read([]byte{2, 2, 2, 4, 6, 0, 4, 8, 10})
+	if want := "[{id 1} {items [[{sku 2} {id 3}]]} {last [{sku 4} {id 5}]}]"; fmt.Sprint(value) != want {
+		t.Errorf("got %v, %v, want %s", value, err, want)
+	}
+}
