@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,6 +84,8 @@ type RemoveACLsOptions struct {
 	Selection ACLSelection
 	DryRun    bool                // find them and remove nothing
 	Confirm   func(ACLList) error // receives the matching ACLs; an error aborts the removal. nil: no confirmation
+	// Exact makes spaces around a name part of it. Otherwise they are ignored, as by kafka-acls.
+	Exact bool
 }
 
 // RemoveACLs removes the ACLs that a selection matches (DeleteAcls, key 31). It removes those that it has shown to Confirm, even if the
@@ -91,6 +94,7 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	if err := o.Selection.checkHosts(); err != nil {
 		return nil, err
 	}
+	o.Selection.exact = o.Exact
 	selection, err := o.Selection.combinations()
 	if err != nil {
 		return nil, err
@@ -109,6 +113,9 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 		return findACLs(ctx, t.requestor(client), selection)
 	}()
 	if err != nil {
+		return nil, err
+	}
+	if err := checkPaddedNames(selection, found); err != nil && o.Exact {
 		return nil, err
 	}
 	changes := ACLChanges{}
@@ -131,6 +138,24 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 		changes, errs = append(changes, removed...), append(errs, err)
 	}
 	return changes, errors.Join(errs...)
+}
+
+// checkPaddedNames fails if a name with spaces around it has matched nothing. A stray space must not silently leave access in place.
+func checkPaddedNames(selection, found []ACL) error {
+	matched := map[string]bool{}
+	for _, a := range found {
+		matched[a.ResourceName] = true
+		matched[a.Principal] = true
+		matched[a.Host] = true
+	}
+	for _, a := range selection {
+		for _, name := range []string{a.ResourceName, a.Principal, a.Host} {
+			if (name != strings.TrimSpace(name) || strings.HasPrefix(name, "User: ")) && !matched[name] {
+				return usagef("nothing was removed: no selected ACL has the name %q, whose spaces are part of it", name)
+			}
+		}
+	}
+	return nil
 }
 
 func deleteACLs(ctx context.Context, client requestor, list []ACL) (ACLChanges, error) {

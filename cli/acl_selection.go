@@ -18,6 +18,22 @@ type ACLSelection struct {
 	AllowHosts, DenyHosts           []string // empty: all
 	Operations                      []string // ACLOperations, in any case; empty: all
 	Producer, Consumer, Idempotent  bool     // the operations that such a client needs, in place of Operations
+
+	exact bool // spaces around a name are part of it
+}
+
+// name returns a resource name, principal or host as it is compared.
+func (s *ACLSelection) name(text string) string {
+	if s.exact {
+		return text
+	}
+	return strings.TrimSpace(text)
+}
+
+// principal is principalOf for a name of the selection.
+func (s *ACLSelection) principal(text string) (string, error) {
+	principal, err := principalOf(text)
+	return strings.TrimSuffix(principal, strings.TrimSpace(text)) + s.name(text), err
 }
 
 // checkHosts rejects an empty host, which a change would take forevery host.
@@ -77,12 +93,13 @@ func (s *ACLSelection) resources() ([]ACL, error) {
 		{"TOPIC", s.Topics}, {"GROUP", s.Groups}, {"TRANSACTIONAL_ID", s.TransactionalIDs}, {"DELEGATION_TOKEN", s.DelegationTokens}, {"USER", s.Users},
 	} {
 		for _, name := range kind.names {
-			if name = strings.TrimSpace(name); name == "" {
+			name = s.name(name)
+			if strings.TrimSpace(name) == "" {
 				return nil, usagef("the resource name is empty")
 			}
 			if kind.name == "USER" && name != "*" && !s.ExactUsers {
 				var err error
-				if name, err = principalOf(name); err != nil {
+				if name, err = s.principal(name); err != nil {
 					return nil, err
 				}
 			}
@@ -128,7 +145,7 @@ func (s *ACLSelection) principals() ([]ACL, error) {
 		}
 		var names []string
 		for _, p := range side.principals {
-			name, err := principalOf(p)
+			name, err := s.principal(p)
 			if err != nil {
 				return nil, err
 			}
@@ -136,7 +153,7 @@ func (s *ACLSelection) principals() ([]ACL, error) {
 		}
 		for _, name := range orAny(names) {
 			for _, host := range orAny(side.hosts) {
-				list = append(list, ACL{Principal: name, Host: strings.TrimSpace(host), Permission: side.permission})
+				list = append(list, ACL{Principal: name, Host: s.name(host), Permission: side.permission})
 			}
 		}
 	}

@@ -24,6 +24,8 @@ type DrainOptions struct {
 	Node       int32
 	ForRestart bool // move only leadership, not replicas
 	NoWait     bool // submit all moves at once and return; Concurrent and Rate do not apply
+	// Planned is the result of a dry run, or nil. Its targets are kept where they are still eligible.
+	Planned *Drained
 }
 
 // Drained is the result of a drain, or its plan in a dry run.
@@ -149,7 +151,29 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 		return nil, fmt.Errorf("nothing was moved: no eligible broker for replicas of topics %s: %s",
 			summarizeNames(slices.Compact(topics)), summarizeNames(names))
 	}
+	if d.o.Planned != nil {
+		keepTargets(plan, d.o.Planned.Moves, c.Brokers)
+	}
 	return plan, nil
+}
+
+// keepTargets gives moves the targets of an earlier plan. The planner's choice depends on partition sizes, which change all the time.
+func keepTargets(plan []balance.Move, earlier MoveList, brokers []balance.Broker) {
+	eligible := map[int32]bool{}
+	for _, b := range brokers {
+		eligible[b.ID] = !b.Down && !b.Drained && !b.Cordoned
+	}
+	moves := map[topicPartition]PartitionMove{}
+	for _, m := range earlier {
+		moves[topicPartition{m.Topic, m.Partition}] = m
+	}
+	for i, m := range plan {
+		old := moves[topicPartition{m.Topic, m.Partition}]
+		ineligible := func(id int32) bool { return !eligible[id] && !slices.Contains(m.To, id) }
+		if slices.Equal(old.From, m.From) && len(old.To) == len(m.To) && !slices.ContainsFunc(old.To, ineligible) {
+			plan[i].To = old.To
+		}
+	}
 }
 
 // checkTopicAccess fails if the broker has replicas of topics that ACLs hide from the user. Metadata omits those, so the broker would seem

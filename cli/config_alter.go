@@ -36,6 +36,8 @@ type ConfigChange struct {
 	Op     ConfigOp `json:"op"`
 	Value  *string  `json:"value,omitempty"` // nil for unset, and for a sensitive value in a result
 	Before *string  `json:"before"`          // null: unknown, or a secret
+	// Consequence is set by a dry run, if the changes would remove records.
+	Consequence string `json:"consequence,omitempty"`
 }
 
 // ParseConfigChanges reads key=value pairs, or keys for ConfigUnset. The error is a UsageError.
@@ -88,9 +90,17 @@ func (a *AlteredConfigs) WriteTable(w io.Writer) error {
 	fmt.Fprintf(w, "%s %v\n", verb, ConfigResource{a.Kind, a.Name})
 	t := NewTableWriter(w, "KEY", "CHANGE", "VALUE", "BEFORE")
 	for _, c := range a.Changes {
-		t.Row(c.Name, c.Op, shownValue(c.Value, c.Value == nil && c.Op != ConfigUnset), shownValue(c.Before, false))
+		t.Row(c.cells()...)
 	}
 	return t.Flush()
+}
+
+func (c ConfigChange) cells() []any {
+	cells := []any{c.Name, c.Op, shownValue(c.Value, c.Value == nil && c.Op != ConfigUnset), shownValue(c.Before, false)}
+	if c.Consequence != "" {
+		cells = append(cells, c.Consequence)
+	}
+	return cells
 }
 
 // AlterConfigs changes some properties and leaves the others as they are (IncrementalAlterConfigs, key 44). Either all changes are made or
@@ -114,6 +124,9 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 	}
 	if err := alterConfigs(ctx, t.requestor(client), o.Resource, o.Changes, o.DryRun); err != nil {
 		return nil, fmt.Errorf("alter configs of %v: %w", o.Resource, err)
+	}
+	if o.DryRun && !o.Blind {
+		addConsequences(ctx, client, o.Resource, a.Changes)
 	}
 	var set []string
 	for _, c := range o.Changes {

@@ -24,6 +24,8 @@ type ResetOffsetsOptions struct {
 	AllTopics bool // all partitions that a group has committed offsets of; excludes Topics
 	To        ResetTo
 	Execute   bool // commit the new offsets; otherwise only plan them
+	// Planned has the new offsets, such as those of an earlier plan. It excludes Topics, AllTopics and To.
+	Planned []ResetOffset
 }
 
 // OffsetReset is a plan or, if it was executed, its result. Offsets are sorted by group, topic and partition.
@@ -152,6 +154,9 @@ func (o *ResetOffsetsOptions) check(now time.Time) (resetScenario, error) {
 	if o.AllGroups == (len(o.Groups) > 0) {
 		return resetScenario{}, usagef("specify the groups, or --all-groups")
 	}
+	if len(o.Planned) > 0 {
+		return o.plannedScenario()
+	}
 	s, err := o.To.scenario(now, len(distinct(o.Groups)) == 1, o.Groups)
 	if err != nil {
 		return s, err
@@ -168,6 +173,25 @@ func (o *ResetOffsetsOptions) check(now time.Time) (resetScenario, error) {
 		return s, usagef("--from-file cannot be combined with --topic or --all-topics")
 	case s.kind != resetToFile && scopes != 1:
 		return s, usagef("specify exactly one of --topic, --all-topics")
+	}
+	return s, nil
+}
+
+// plannedScenario treats Planned like the rows of a file.
+func (o *ResetOffsetsOptions) plannedScenario() (resetScenario, error) {
+	s := resetScenario{kind: resetToFile, file: map[string]map[topicPartition]int64{}}
+	if o.AllTopics || len(o.Topics) > 0 || o.To != (ResetTo{}) {
+		return s, usagef("planned offsets cannot be combined with topics or a target")
+	}
+	for _, row := range o.Planned {
+		p := topicPartition{row.Topic, row.Partition}
+		if _, twice := s.file[row.Group][p]; twice || row.Topic == "" || row.Partition < 0 || row.Offset < 0 {
+			return s, usagef("offset %d of %v is invalid, or its partition is given twice", row.Offset, p)
+		}
+		if s.file[row.Group] == nil {
+			s.file[row.Group] = map[topicPartition]int64{}
+		}
+		s.file[row.Group][p] = row.Offset
 	}
 	return s, nil
 }

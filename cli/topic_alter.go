@@ -72,7 +72,7 @@ func (a *AlteredTopicAndReplicas) WriteTable(w io.Writer) error {
 		t.Row("replication factor", "set", a.ReplicationFactor, a.ReplicationFactorBefore)
 	}
 	for _, c := range a.Configs {
-		t.Row(c.Name, c.Op, shownValue(c.Value, false), shownValue(c.Before, false))
+		t.Row(c.cells()...)
 	}
 	if err := t.Flush(); err != nil || len(a.Moves) == 0 {
 		return err
@@ -125,6 +125,9 @@ func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplica
 		}
 	}
 	err = o.validate(short, client, t, changes)
+	if err == nil && o.DryRun {
+		addConsequences(short, client, r, changes)
+	}
 	if err == nil && o.ReplicationFactor > 0 {
 		a.ReplicationFactor = o.ReplicationFactor
 		a.ReplicationFactorBefore = len(details[o.Name].Partitions[0].Replicas)

@@ -130,7 +130,7 @@ func DeleteRecords(ctx context.Context, t Target, o DeleteRecordsOptions) (*Dele
 	if o.DryRun {
 		// Deleting does not need DESCRIBE_CONFIGS, so the dry run succeeds without the config.
 		configs, _ := selectedConfigs(ctx, client, []string{o.Topic}, "cleanup.policy")
-		if configs[o.Topic]["cleanup.policy"] == "compact" {
+		if policy := configs[o.Topic]["cleanup.policy"]; strings.Contains(policy, "compact") && !strings.Contains(policy, "delete") {
 			return nil, fmt.Errorf("delete records of %s: its cleanup.policy lacks delete: %w", o.Topic, kerr.PolicyViolation)
 		}
 		return d, nil

@@ -64,7 +64,7 @@ func (accessService) AddACLs(ctx context.Context, req *v1.AddACLsRequest) (*v1.A
 func (accessService) RemoveACLs(ctx context.Context, req *v1.RemoveACLsRequest) (*v1.ACLChanges, error) {
 	selection := selectionOf(req)
 	selection.Principals = req.Principals
-	return changedACLs(cli.RemoveACLs(ctx, target(ctx), cli.RemoveACLsOptions{Selection: selection, DryRun: req.DryRun}))
+	return changedACLs(cli.RemoveACLs(ctx, target(ctx), cli.RemoveACLsOptions{Selection: selection, DryRun: req.DryRun, Exact: true}))
 }
 
 func changedACLs(changes cli.ACLChanges, err error) (*v1.ACLChanges, error) {

@@ -14,6 +14,10 @@ type brokerService struct{}
 // DrainBroker implements v1.BrokerServiceHandler.
 func (brokerService) DrainBroker(ctx context.Context, req *v1.DrainBrokerRequest) (*v1.DrainBrokerResponse, error) {
 	o := cli.DrainOptions{Node: req.Node, ForRestart: req.ForRestart, NoWait: true, MoveOptions: cli.MoveOptions{DryRun: req.DryRun}}
+	o.Planned = &cli.Drained{}
+	for _, m := range req.Planned {
+		o.Planned.Moves = append(o.Planned.Moves, cli.PartitionMove{Topic: m.Topic, Partition: m.Partition, From: m.From, To: m.To})
+	}
 	drained, err := cli.Drain(ctx, target(ctx), o)
 	if drained != nil && err != nil {
 		return nil, errors.Join(err, fmt.Errorf("node %d stays marked as drained, and the other reassignments continue", req.Node))

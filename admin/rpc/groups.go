@@ -78,20 +78,23 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 	if err := checkNames("group", []string{req.Group}); err != nil {
 		return nil, err
 	}
-	if req.AllTopics == (len(req.Topics) > 0) {
+	if len(req.Offsets) == 0 && req.AllTopics == (len(req.Topics) > 0) {
 		return nil, invalid("specify exactly one of topics, allTopics")
 	}
 	topics, err := parseSelections(req.Topics)
 	if err != nil {
 		return nil, err
 	}
-	to, err := resetTo(req.To)
-	if err != nil {
-		return nil, err
+	o := cli.ResetOffsetsOptions{Groups: []string{req.Group}, Topics: topics, AllTopics: req.AllTopics, Execute: !req.DryRun}
+	for _, p := range req.Offsets {
+		o.Planned = append(o.Planned, cli.ResetOffset{Group: req.Group, Topic: p.Topic, Partition: p.Partition, Offset: p.Offset})
 	}
-	reset, err := cli.ResetOffsets(ctx, target(ctx), cli.ResetOffsetsOptions{
-		Groups: []string{req.Group}, Topics: topics, AllTopics: req.AllTopics, To: to, Execute: !req.DryRun,
-	})
+	if len(req.Offsets) == 0 || req.To != "" {
+		if o.To, err = resetTo(req.To); err != nil {
+			return nil, err
+		}
+	}
+	reset, err := cli.ResetOffsets(ctx, target(ctx), o)
 	if reset == nil {
 		return nil, err
 	}

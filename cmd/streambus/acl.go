@@ -131,6 +131,7 @@ func newACLRemove(a *app) *cobra.Command {
 				return confirm(ctx, a.stdio, fmt.Sprintf("Remove these %d ACLs?", len(list)))
 			}
 		}
+		o.Exact = true
 		changes, err := cli.RemoveACLs(ctx, a.target(), o)
 		if len(changes) == 0 && err != nil {
 			return nil, err

@@ -25,8 +25,10 @@ type DrainBrokerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Move only the leaderships.
-	ForRestart    bool `protobuf:"varint,2,opt,name=for_restart,json=forRestart,proto3" json:"for_restart,omitempty"`
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	ForRestart bool `protobuf:"varint,2,opt,name=for_restart,json=forRestart,proto3" json:"for_restart,omitempty"`
+	DryRun     bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Moves of a dry run. Their targets are kept where they are still eligible.
+	Planned       []*PartitionMove `protobuf:"bytes,4,rep,name=planned,proto3" json:"planned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -80,6 +82,13 @@ func (x *DrainBrokerRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *DrainBrokerRequest) GetPlanned() []*PartitionMove {
+	if x != nil {
+		return x.Planned
+	}
+	return nil
 }
 
 type DrainBrokerResponse struct {
@@ -336,12 +345,13 @@ var File_streambus_v1_brokers_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_brokers_proto_rawDesc = "" +
 	"\n" +
-	"\x1astreambus/v1/brokers.proto\x12\fstreambus.v1\"b\n" +
+	"\x1astreambus/v1/brokers.proto\x12\fstreambus.v1\"\x99\x01\n" +
 	"\x12DrainBrokerRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x1f\n" +
 	"\vfor_restart\x18\x02 \x01(\bR\n" +
 	"forRestart\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x96\x01\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x125\n" +
+	"\aplanned\x18\x04 \x03(\v2\x1b.streambus.v1.PartitionMoveR\aplanned\"\x96\x01\n" +
 	"\x13DrainBrokerResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1f\n" +
@@ -385,16 +395,17 @@ var file_streambus_v1_brokers_proto_goTypes = []any{
 	(*UndrainBrokerResponse)(nil), // 4: streambus.v1.UndrainBrokerResponse
 }
 var file_streambus_v1_brokers_proto_depIdxs = []int32{
-	2, // 0: streambus.v1.DrainBrokerResponse.moves:type_name -> streambus.v1.PartitionMove
-	0, // 1: streambus.v1.BrokerService.DrainBroker:input_type -> streambus.v1.DrainBrokerRequest
-	3, // 2: streambus.v1.BrokerService.UndrainBroker:input_type -> streambus.v1.UndrainBrokerRequest
-	1, // 3: streambus.v1.BrokerService.DrainBroker:output_type -> streambus.v1.DrainBrokerResponse
-	4, // 4: streambus.v1.BrokerService.UndrainBroker:output_type -> streambus.v1.UndrainBrokerResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	2, // 0: streambus.v1.DrainBrokerRequest.planned:type_name -> streambus.v1.PartitionMove
+	2, // 1: streambus.v1.DrainBrokerResponse.moves:type_name -> streambus.v1.PartitionMove
+	0, // 2: streambus.v1.BrokerService.DrainBroker:input_type -> streambus.v1.DrainBrokerRequest
+	3, // 3: streambus.v1.BrokerService.UndrainBroker:input_type -> streambus.v1.UndrainBrokerRequest
+	1, // 4: streambus.v1.BrokerService.DrainBroker:output_type -> streambus.v1.DrainBrokerResponse
+	4, // 5: streambus.v1.BrokerService.UndrainBroker:output_type -> streambus.v1.UndrainBrokerResponse
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_brokers_proto_init() }

@@ -924,8 +924,10 @@ type ResetOffsetsRequest struct {
 	// All topics with committed offsets. Cannot be combined with topics.
 	AllTopics bool `protobuf:"varint,3,opt,name=all_topics,json=allTopics,proto3" json:"all_topics,omitempty"`
 	// earliest, latest, current, an offset, +10 or -10 from the committed offset, a time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m.
-	To            string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
-	DryRun        bool   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	To     string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	DryRun bool   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The new offset of each partition, such as those of a dry run. Cannot be combined with topics, all_topics and to.
+	Offsets       []*CommitOffset `protobuf:"bytes,6,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -993,6 +995,13 @@ func (x *ResetOffsetsRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *ResetOffsetsRequest) GetOffsets() []*CommitOffset {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
 }
 
 type ResetOffsetsResponse struct {
@@ -1450,7 +1459,7 @@ var File_streambus_v1_groups_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x19streambus/v1/groups.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\x1a\x19streambus/v1/topics.proto\"\xca\x01\n" +
+	"\x19streambus/v1/groups.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\x1a\x1astreambus/v1/records.proto\x1a\x19streambus/v1/topics.proto\"\xca\x01\n" +
 	"\x11ListGroupsRequest\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\tR\x06states\x12\x14\n" +
@@ -1558,14 +1567,15 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x05_hostB\f\n" +
 	"\n" +
 	"_client_idB\b\n" +
-	"\x06_error\"\x8b\x01\n" +
+	"\x06_error\"\xc1\x01\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1d\n" +
 	"\n" +
 	"all_topics\x18\x03 \x01(\bR\tallTopics\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x94\x01\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x124\n" +
+	"\aoffsets\x18\x06 \x03(\v2\x1a.streambus.v1.CommitOffsetR\aoffsets\"\x94\x01\n" +
 	"\x14ResetOffsetsResponse\x12\x1a\n" +
 	"\bexecuted\x18\x01 \x01(\bR\bexecuted\x123\n" +
 	"\aoffsets\x18\x02 \x03(\v2\x19.streambus.v1.ResetOffsetR\aoffsets\x12+\n" +
@@ -1645,6 +1655,7 @@ var file_streambus_v1_groups_proto_goTypes = []any{
 	nil,                            // 19: streambus.v1.GroupMember.AssignmentEntry
 	(*Error)(nil),                  // 20: streambus.v1.Error
 	(*WaitingRecords)(nil),         // 21: streambus.v1.WaitingRecords
+	(*CommitOffset)(nil),           // 22: streambus.v1.CommitOffset
 }
 var file_streambus_v1_groups_proto_depIdxs = []int32{
 	2,  // 0: streambus.v1.ListGroupsResponse.groups:type_name -> streambus.v1.Group
@@ -1657,27 +1668,28 @@ var file_streambus_v1_groups_proto_depIdxs = []int32{
 	19, // 7: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
 	8,  // 8: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
 	21, // 9: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
-	13, // 10: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
-	20, // 11: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
-	16, // 12: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
-	20, // 13: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
-	20, // 14: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
-	9,  // 15: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
-	0,  // 16: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
-	3,  // 17: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
-	11, // 18: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
-	14, // 19: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
-	17, // 20: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
-	1,  // 21: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
-	4,  // 22: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
-	12, // 23: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
-	15, // 24: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
-	18, // 25: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
-	21, // [21:26] is the sub-list for method output_type
-	16, // [16:21] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	22, // 10: streambus.v1.ResetOffsetsRequest.offsets:type_name -> streambus.v1.CommitOffset
+	13, // 11: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
+	20, // 12: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
+	16, // 13: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
+	20, // 14: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
+	20, // 15: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
+	9,  // 16: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
+	0,  // 17: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
+	3,  // 18: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
+	11, // 19: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
+	14, // 20: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
+	17, // 21: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
+	1,  // 22: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
+	4,  // 23: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
+	12, // 24: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
+	15, // 25: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
+	18, // 26: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
+	22, // [22:27] is the sub-list for method output_type
+	17, // [17:22] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_groups_proto_init() }
@@ -1686,6 +1698,7 @@ func file_streambus_v1_groups_proto_init() {
 		return
 	}
 	file_streambus_v1_error_proto_init()
+	file_streambus_v1_records_proto_init()
 	file_streambus_v1_topics_proto_init()
 	file_streambus_v1_groups_proto_msgTypes[2].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}

@@ -1037,7 +1037,9 @@ type ConfigChange struct {
 	Op    string  `protobuf:"bytes,2,opt,name=op,proto3" json:"op,omitempty"`
 	Value *string `protobuf:"bytes,3,opt,name=value,proto3,oneof" json:"value,omitempty"`
 	// Not set: there was none, or it is a secret.
-	Before        *string `protobuf:"bytes,4,opt,name=before,proto3,oneof" json:"before,omitempty"`
+	Before *string `protobuf:"bytes,4,opt,name=before,proto3,oneof" json:"before,omitempty"`
+	// In a dry run: the records that the request would remove.
+	Consequence   *string `protobuf:"bytes,5,opt,name=consequence,proto3,oneof" json:"consequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1096,6 +1098,13 @@ func (x *ConfigChange) GetValue() string {
 func (x *ConfigChange) GetBefore() string {
 	if x != nil && x.Before != nil {
 		return *x.Before
+	}
+	return ""
+}
+
+func (x *ConfigChange) GetConsequence() string {
+	if x != nil && x.Consequence != nil {
+		return *x.Consequence
 	}
 	return ""
 }
@@ -2185,14 +2194,16 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"partitions\x88\x01\x01\x12+\n" +
 	"\x11partitions_before\x18\x04 \x01(\x05R\x10partitionsBefore\x124\n" +
 	"\aconfigs\x18\x05 \x03(\v2\x1a.streambus.v1.ConfigChangeR\aconfigsB\r\n" +
-	"\v_partitions\"\x7f\n" +
+	"\v_partitions\"\xb6\x01\n" +
 	"\fConfigChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02op\x18\x02 \x01(\tR\x02op\x12\x19\n" +
 	"\x05value\x18\x03 \x01(\tH\x00R\x05value\x88\x01\x01\x12\x1b\n" +
-	"\x06before\x18\x04 \x01(\tH\x01R\x06before\x88\x01\x01B\b\n" +
+	"\x06before\x18\x04 \x01(\tH\x01R\x06before\x88\x01\x01\x12%\n" +
+	"\vconsequence\x18\x05 \x01(\tH\x02R\vconsequence\x88\x01\x01B\b\n" +
 	"\x06_valueB\t\n" +
-	"\a_before\"c\n" +
+	"\a_beforeB\x0e\n" +
+	"\f_consequence\"c\n" +
 	"\x13DeleteTopicsRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x1b\n" +
 	"\tif_exists\x18\x02 \x01(\bR\bifExists\x12\x17\n" +
