@@ -9,6 +9,7 @@
 //   - internal/fetches charges the records that are fetched for HTTP clients before they are decoded.
 //   - internal/icebergrest is the read-only Iceberg REST catalog.
 //   - internal/readcursor encodes the position of a Read stream.
+//   - internal/plans records which of the console's plans have been applied.
 //   - internal/profiles serves the runtime's profiles.
 //   - internal/amplification is a test that fills the fields of every HTTP route, and checks memory and CPU.
 package admin
@@ -27,6 +28,7 @@ import (
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/fetches"
 	"github.com/streambus/streambus/admin/internal/icebergrest"
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/internal/profiles"
 	"github.com/streambus/streambus/admin/proxy"
 	"github.com/streambus/streambus/admin/rest"
@@ -150,7 +152,9 @@ func New(o Options) *Server {
 	mux.HandleFunc("GET /metrics", withAuthorization(&o, o.MayScrape, o.Metrics.ServeHTTP))
 	addProbes(mux, &o)
 	mux.HandleFunc("GET "+profiles.Prefix, withAuthorization(&o, o.MayProfile, profiles.Serve))
+	var ledger *plans.Ledger
 	if o.API != nil {
+		ledger = plans.New(o.API.NodeClient())
 		o.API.NewDecoder = func(ctx context.Context) rpc.RecordDecoder {
 			return ui.WithSchemalessFormats(o.Schemas.NewDecoder(ctx))
 		}
@@ -162,7 +166,7 @@ func New(o Options) *Server {
 		for spec := range o.API.Specs() {
 			mux.Handle(spec.Procedure, withGRPCWeb(g, spec.StreamType == connect.StreamTypeBidi))
 		}
-		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession,
+		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession, Plans: ledger,
 			Schemas: o.Schemas, Registry: registry, InactiveNodes: o.API.InactiveNodes, SingleSignOn: o.SingleSignOn, IcebergCatalog: o.Iceberg != nil})
 		mux.Handle(icebergrest.Prefix+"/", newIcebergHandler(&o))
 		mux.Handle("/", newGuard(&o, o.Login, console))
@@ -176,7 +180,7 @@ func New(o Options) *Server {
 	}
 	protect(s.http)
 	if o.API != nil {
-		s.nodesHTTP = newHTTP(o, interNodeHandler(o.API, o.Sessions))
+		s.nodesHTTP = newHTTP(o, interNodeHandler(o.API, o.Sessions, ledger))
 	}
 	if o.RESTProxy {
 		s.proxy = proxy.New(o.API)

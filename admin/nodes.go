@@ -9,11 +9,12 @@ import (
 	"connectrpc.com/connect/v2/connecthttp"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/rpc"
 )
 
 // interNodeHandler serves calls from other nodes. It exposes only the services that have no equivalent Kafka request.
-func interNodeHandler(api *rpc.Server, sessions http.Handler) http.Handler {
+func interNodeHandler(api *rpc.Server, sessions, ledger http.Handler) http.Handler {
 	calls, mux := http.NewServeMux(), http.NewServeMux()
 	connecthttp.Mount(calls, api.Server, callOptions...)
 	for spec := range api.Specs() {
@@ -23,6 +24,7 @@ func interNodeHandler(api *rpc.Server, sessions http.Handler) http.Handler {
 			})
 		}
 	}
+	mux.Handle(plans.Route, ledger)
 	if sessions != nil {
 		mux.Handle("/sessions/{id}", sessions)
 	}

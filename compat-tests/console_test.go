@@ -212,8 +212,9 @@ func TestConsoleKeyboardNavigation(t *testing.T) {
 	step("to a record's value", chromedp.WaitVisible("[data-jump]"), chromedp.KeyEvent("j"), chromedp.KeyEvent(kb.Enter), shows("in full"), chromedp.WaitVisible(".opened .record"))
 	step("to the group", palette("billing"), shows("Reset offsets"))
 	step("to the plan of a reset", chromedp.Focus(`input[name=all]`), chromedp.KeyEvent(" "),
-		chromedp.Focus(`input[name=to]`), chromedp.KeyEvent("earliest"), chromedp.KeyEvent(kb.Enter), shows("rewind 1"))
-	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("Total lag\n1\n"))
+		chromedp.Focus(`select[name=to]`), chromedp.KeyEvent("Earliest"), chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter), shows("rewind 1"))
+	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("1 offset reset"),
+		chromedp.Focus(`a.parent`), chromedp.KeyEvent(kb.Enter), shows("Total lag\n1\n"))
 }
 
 // Tailing a topic shows new records and, after a pause, those produced in the meantime.

@@ -300,7 +300,9 @@ func (p delayedPositions) consoleRead(from string) int64 {
 func (p delayedPositions) consoleReset(to string) int64 {
 	form := url.Values{"name": {p.group}, "topics": {"jobs"}, "to": {to}}
 	preview := p.body(http.PostForm("http://"+p.b.admin+"/group:reset", form))
-	form.Set("sure", "yes")
+	_, rest, _ := strings.Cut(preview, `name="ticket" value="`)
+	ticket, _, _ := strings.Cut(rest, `"`)
+	form = url.Values{"ticket": {ticket}}
 	p.body(http.PostForm("http://"+p.b.admin+"/group:reset", form))
 	return p.committed(preview)
 }

@@ -25,14 +25,15 @@ func TestConsoleShowsAndChangesGroups(t *testing.T) {
 		status, response := u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest")
 		u.expectPage(status, response, 200, "rewind 1", "streambus group reset-offsets billing --topic=orders:0 --to-earliest --execute")
 		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":0`)
-		status, response = u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest", "sure", "yes")
-		u.expectPage(status, response, 200, `Total lag</dt><dd class="number">1<`)
-		status, response = u.post("/group:reset", "name", "billing", "all", "true", "to", "soon")
-		u.expectPage(status, response, 400, "soon", `name="to" value="soon"`)
+		status, response = u.confirm("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest")
+		u.expectPage(status, response, 200, "1 offset reset")
+		u.expect("GET /group?name=billing", "", 200, `Total lag</dt><dd class="number">1<`)
+		status, response = u.post("/group:reset", "name", "billing", "all", "true", "to", "age", "age", "soon")
+		u.expectPage(status, response, 400, "soon", `name="age" value="soon"`)
 		status, response = u.post("/group:delete", "name", "billing")
 		u.expectPage(status, response, 200, "will be deleted")
 		u.expect("GET /v1/groups/billing", "", 200, "")
-		u.post("/group:delete", "name", "billing", "sure", "yes")
+		u.confirm("/group:delete", "name", "billing")
 		u.expect("GET /v1/groups/billing", "", 404, "")
 	})
 }
@@ -102,9 +103,12 @@ func TestConsoleShowsAndChangesAccess(t *testing.T) {
 			"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
 		u.user, u.password = "admin", "admin-secret"
 		fill(u)
-		status, response := u.post("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
+		status, response := u.confirm("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
 		u.expectPage(status, response, 200, "User:alice", "prefixed")
-		u.post("/access", "principal", "bob", "permission", "DENY", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
+		u.confirm("/access", "principal", "bob", "permission", "DENY", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
+		status, response = u.post("/access", "principal", "User:*", "permission", "DENY", "operation", "ALL", "resource", "topic", "name", "*", "pattern", "literal", "host", "*")
+		u.expectPage(status, response, 200, "Every user, including User:alice, will be denied")
+		u.expect("GET /access/remove?resource=TOPIC&name=ord+&pattern=PREFIXED&principal=User:alice&host=*&operation=READ&permission=ALLOW", "", 400, "spaces are part of it")
 		u.expect("GET /access?topic=orders", "", 200, "User:alice")
 		u.expect("GET /access?topic=payments", "", 200, "No ACLs found")
 		_, rest, _ := strings.Cut(u.must("GET /access?principal=alice", ""), `<a href="/access/remove?`)
@@ -115,11 +119,11 @@ func TestConsoleShowsAndChangesAccess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pairs := []string{"sure", "yes"}
+		var pairs []string
 		for name := range values {
 			pairs = append(pairs, name, values.Get(name))
 		}
-		status, response = u.post("/access/remove", pairs...)
+		status, response = u.confirm("/access/remove", pairs...)
 		if u.expectPage(status, response, 200, "User:bob"); strings.Contains(response, "User:alice") {
 			t.Errorf("alice's ACL is still there: %s", response)
 		}
@@ -129,7 +133,7 @@ func TestConsoleShowsAndChangesAccess(t *testing.T) {
 			t.Error("the page has the password")
 		}
 		u.expect("GET /access/users/remove?user=carol", "", 200, "credentials of carol will be deleted")
-		u.post("/access/users/remove", "user", "carol", "sure", "yes")
+		u.confirm("/access/users/remove", "user", "carol")
 		if response := u.must("GET /v1/users", ""); strings.Contains(response, "carol") {
 			t.Errorf("carol is still there: %s", response)
 		}
@@ -139,7 +143,7 @@ func TestConsoleShowsAndChangesAccess(t *testing.T) {
 		u.expectPage(status, response, 200, "streambus quota set --user=alice --client-defaults producer_byte_rate=5000", "1000000")
 		status, response = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate")
 		u.expectPage(status, response, 200, "streambus quota remove --user=alice --client-defaults producer_byte_rate")
-		status, response = u.post("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate", "sure", "yes")
+		status, response = u.confirm("/access/quotas", "user", "alice", "client", "*", "quota", "producer_byte_rate")
 		u.expectPage(status, response, 200, "No quotas")
 	})
 }
@@ -172,13 +176,13 @@ func TestConsoleShowsAndAbortsTransactions(t *testing.T) {
 		u.expect("GET /topics/quiet/producers", "", 200, "No active producers")
 		u.expect("GET /transactions/abort?id=billing-1", "", 200, "State: Ongoing")
 		u.expect("GET /v1/transactions/billing-1", "", 200, `"state":"Ongoing"`)
-		status, response := u.post("/transactions/abort", "id", "billing-1", "sure", "yes")
+		status, response := u.confirm("/transactions/abort", "id", "billing-1")
 		u.expectPage(status, response, 200, "billing-1")
 		if response := u.must("GET /v1/transactions/billing-1", ""); strings.Contains(response, "Ongoing") {
 			t.Errorf("it is still open: %s", response)
 		}
 		u.expect("GET /transactions/hanging/abort?topic=orders&partition=x&offset=0", "", 400, "is not a number")
-		status, response = u.post("/transactions/hanging/abort", "topic", "orders", "partition", "0", "offset", "0", "sure", "yes")
+		status, response = u.post("/transactions/hanging/abort", "topic", "orders", "partition", "0", "offset", "0")
 		u.expectPage(status, response, 400, "no open transaction")
 	})
 }

@@ -19,15 +19,14 @@ import (
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
-var hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]*)" value="([^"]*)">`)
+var ticketField = regexp.MustCompile(`<input type="hidden" name="(ticket)" value="([^"]*)">`)
 
-// fieldsOf returns the hidden fields of the last form that a page has, which carries out a plan.
+// fieldsOf returns the fields of the form that confirms the plan of a page.
 func fieldsOf(page string) (pairs []string) {
-	_, form, _ := strings.Cut(page, `method="post"`)
-	for _, f := range hiddenField.FindAllStringSubmatch(form, -1) {
-		pairs = append(pairs, html.UnescapeString(f[1]), html.UnescapeString(f[2]))
+	if m := ticketField.FindStringSubmatch(page); m != nil {
+		return m[1:]
 	}
-	return pairs
+	return nil
 }
 
 // Users of other consoles request this feature, for many records at once (kafbat/kafka-ui#1920, tchiotludo/akhq#579).
@@ -53,9 +52,9 @@ func TestConsoleRedrivesRecordsByHeader(t *testing.T) {
 			t.Fatalf("the plan is %s", plan)
 		}
 		status, response := u.post("/topics/dead/replay", fieldsOf(plan)...)
-		u.expectPage(status, response, 200, "Done: 10,000 records produced", "resume from here")
+		u.expectPage(status, response, 200, "Done: 10,000 records produced", "Resume from here")
 		status, response = u.post("/topics/dead/replay", fieldsOf(plan)...) // the user reloads the page
-		u.expectPage(status, response, 400, "has already run")
+		u.expectPage(status, response, 200, "Already applied")
 		for _, topic := range []string{"orders", "payments"} {
 			var got []string
 			for line := range strings.Lines(u.must("GET /v1/topics/"+topic+"/records", "")) {
@@ -191,6 +190,7 @@ func TestConsoleIsolationLevel(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t)
 		createOrders(t, n)
+		u.must("POST /v1/topics", `{"topic":"copy"}`)
 		producer := client(t, n, kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("tx"))
 		err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), kgo.StringRecord("value-aborted")).FirstErr(),
 			producer.EndTransaction(t.Context(), kgo.TryAbort))
@@ -208,8 +208,9 @@ func TestConsoleIsolationLevel(t *testing.T) {
 			if want == 2 {
 				u.expect("GET "+html.UnescapeString(regexp.MustCompile(`data-uncommitted="([^"]*)"`).FindStringSubmatch(page)[1]), "", 200, "value-aborted")
 			}
-			plan := u.must("GET /topics/orders/replay?into=orders&"+query, "")
-			if !strings.Contains(plan, fmt.Sprintf("Replay %d record", want)) || slices.Contains(fieldsOf(plan), "read_committed") != (want == 1) {
+			plan := u.must("GET /topics/orders/replay?into=copy&"+query, "")
+			_, result := u.post("/topics/orders/replay", fieldsOf(plan)...)
+			if !strings.Contains(plan, fmt.Sprintf("Replay %d record", want)) || !strings.Contains(result, fmt.Sprintf("Done: %d record", want)) {
 				t.Errorf("%q: want %d records in the plan %s", query, want, plan)
 			}
 		}
@@ -261,7 +262,8 @@ func TestConsoleDeletesOnlyPreviewedRecords(t *testing.T) {
 		fill(u)
 		const path = "/topics/orders/delete"
 		u.expect("GET /topics/orders", "", 200, path)
-		u.expect("GET "+path+"?sure=yes&offset=0:1", "", 200, `action="/topics:delete"`)
+		_, unconfirmed := u.post(path, "before", "end", "partition", "all")
+		u.expect("GET "+path+"?"+strings.Join(fieldsOf(unconfirmed), "="), "", 200, `action="/topics:delete"`)
 		for _, c := range [][3]string{
 			{"1", "1", "--offset=1:1"}, {"2100-01-01T00:00:00Z", "1", "--offset=1:1"}, {"24h", "all", "No records to delete"},
 			{"7d", "all", "No records to delete"},
@@ -288,12 +290,12 @@ func TestConsoleConfirmationSparesRecreatedTopic(t *testing.T) {
 		u.must("POST /v1/topics/orders/records", "old")
 		_, records := u.post("/topics/orders/delete", "before", "end", "partition", "all")
 		_, topic := u.post("/topics:delete", "topic", "orders")
-		u.post("/topics:delete", fieldsOf(topic)...)
+		u.confirm("/topics:delete", "topic", "orders")
 		u.must("POST /v1/topics", `{"topic":"orders"}`)
 		u.must("POST /v1/topics/orders/records", "new")
 		for path, preview := range map[string]string{"/topics/orders/delete": records, "/topics:delete": topic} {
 			status, page := u.post(path, fieldsOf(preview)...)
-			u.expectPage(status, page, 400, "recreated after the preview")
+			u.expectPage(status, page, 409, "Not applied", "the ID of topic orders")
 		}
 		u.expect("GET /v1/topics/orders/records", "", 200, `"new"`)
 	})

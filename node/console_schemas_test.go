@@ -61,7 +61,7 @@ func TestSchemaChangesAndSearchFollowACLs(t *testing.T) {
 	admin.must("POST /v1/topics", `{"topic":"orders"}`)
 	admin.must("POST /v1/acls", `{"topics":["orders"],"allowPrincipals":["bob"],"operations":["read"]}`)
 	for _, subject := range []string{"secret", "orders-value"} {
-		status, page := admin.post("/schemas", "subject", subject, "schema", `{"type":"enum","name":"E","doc":"`+subject+`","symbols":["PAID"]}`, "sure", "yes")
+		status, page := admin.confirm("/schemas", "subject", subject, "schema", `{"type":"enum","name":"E","doc":"`+subject+`","symbols":["PAID"]}`)
 		admin.expectPage(status, page, 200, "Version 1", "New version", "/schema:config", "/schema:delete")
 	}
 	admin.must("POST /v1/topics/orders/records", "\x00\x00\x00\x00\x01\x00")
@@ -73,9 +73,11 @@ func TestSchemaChangesAndSearchFollowACLs(t *testing.T) {
 		t.Errorf("a reader is offered changes: %s", page)
 	}
 	for _, path := range []string{"/schemas", "/schema:config", "/schema:delete"} {
-		for subject, want := range map[string]int{"orders-value": 403, "": 400} {
-			status, page := bob.post(path, "subject", subject, "schema", `"int"`, "level", "NONE", "version", "all", "sure", "yes")
-			bob.expectPage(status, page, want)
-		}
+		fields := []string{"schema", `{"type":"enum","name":"E","symbols":["PAID","OPEN"]}`, "level", "NONE", "version", "all"}
+		status, page := bob.post(path, fields...)
+		bob.expectPage(status, page, 400)
+		_, preview := admin.post(path, append(fields, "subject", "orders-value")...)
+		status, page = bob.post(path, fieldsOf(preview)...)
+		bob.expectPage(status, page, 403)
 	}
 }

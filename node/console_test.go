@@ -60,13 +60,13 @@ func TestConsoleShowsAndChangesTopics(t *testing.T) {
 		u.expect("GET /console.css", "", 200, "color-scheme")
 
 		status, response := u.post("/topics", "topic", "new", "partitions", "3")
-		u.expectPage(status, response, 200, "streambus topic create new --partitions=3", `name="sure" value="yes"`)
+		u.expectPage(status, response, 200, "streambus topic create new --partitions=3", `name="ticket"`)
 		u.expect("GET /v1/topics/new", "", 404, "")
-		status, response = u.post("/topics", "topic", "new", "partitions", "3", "sure", "yes")
+		status, response = u.confirm("/topics", "topic", "new", "partitions", "3")
 		u.expectPage(status, response, 200, "<h1>new</h1>")
 		status, response = u.call("GET /topics/new/configs", "")
 		u.expectPage(status, response, 200, "No overrides.", "Inherited from the broker", "min.insync.replicas")
-		status, response = u.post("/topics", "topic", "a/b", "sure", "yes")
+		status, response = u.post("/topics", "topic", "a/b")
 		u.expectPage(status, response, 400, "INVALID_TOPIC_EXCEPTION", `value="a/b"`)
 
 		status, response = u.post("/topics/new", "key", "k", "value", "a\r\nb", "headers", "trace: 1", "into", "2")
@@ -74,20 +74,20 @@ func TestConsoleShowsAndChangesTopics(t *testing.T) {
 		u.expect("GET /v1/topics/new/records", "", 200, `"value":"a\nb"`)
 		status, response = u.post("/configs", "kind", "topic", "name", "new", "key", "retention.ms", "value", "5000000")
 		u.expectPage(status, response, 200, "5000000", "streambus config set topic new retention.ms=5000000")
-		status, response = u.post("/configs", "kind", "topic", "name", "new", "key", "retention.ms", "value", "5000000", "sure", "yes")
+		status, response = u.confirm("/configs", "kind", "topic", "name", "new", "key", "retention.ms", "value", "5000000")
 		u.expectPage(status, response, 200, "dynamic topic config")
 
 		status, response = u.post("/topics/new/partitions", "count", "2")
 		u.expectPage(status, response, 400, "INVALID_PARTITIONS")
 		status, response = u.post("/topics/new/partitions", "count", "4")
 		u.expectPage(status, response, 200, "from 3 partitions to 4", "streambus topic alter new --partitions=4")
-		u.post("/topics/new/partitions", "count", "4", "sure", "yes")
+		u.confirm("/topics/new/partitions", "count", "4")
 		u.expect("GET /v1/topics/new/partitions", "", 200, `"partition":3`)
 
 		status, response = u.post("/topics:delete", "topic", "new")
 		u.expectPage(status, response, 200, "will be deleted", "streambus topic delete new")
 		u.expect("GET /v1/topics/new", "", 200, "")
-		u.post("/topics:delete", "topic", "new", "sure", "yes")
+		u.confirm("/topics:delete", "topic", "new")
 		u.expect("GET /v1/topics/new", "", 404, "")
 	})
 }
@@ -178,21 +178,25 @@ func TestConsoleRequiresPermission(t *testing.T) {
 			}
 		}
 		bob.expect("GET /topics/orders", "", 403, "TOPIC_AUTHORIZATION_FAILED")
-		status, response := bob.post("/topics:delete", "topic", "orders", "sure", "yes")
-		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
+		_, deleteTopic := admin.post("/topics:delete", "topic", "orders")
+		_, deleteRecords := admin.post("/topics/orders/delete", "before", "end", "partition", "0")
+		status, response := bob.post("/topics:delete", fieldsOf(deleteTopic)...)
+		bob.expectPage(status, response, 409, "not found or not authorized")
 
 		admin.must("POST /v1/acls", `{"topics":["orders"],"allowPrincipals":["bob"],"operations":["read"]}`)
 		if page := bob.must("GET /topics/orders", ""); strings.Contains(page, "/delete") {
 			t.Errorf("a reader is offered deletion: %s", page)
 		}
 		bob.expect("GET /topics/orders/delete", "", 403, "requires DELETE")
-		status, response = bob.post("/topics/orders/delete", "offset", "0:1", "sure", "yes")
+		status, response = bob.post("/topics/orders/delete", fieldsOf(deleteRecords)...)
+		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
+		status, response = bob.post("/topics:delete", fieldsOf(deleteTopic)...)
 		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
 
 		admin.header = http.Header{"Origin": {"https://evil.example"}}
-		status, response = admin.post("/topics/orders/delete", "offset", "0:1", "sure", "yes")
+		status, response = admin.post("/topics/orders/delete", fieldsOf(deleteRecords)...)
 		admin.expectPage(status, response, 403, "cross-origin")
-		status, response = admin.post("/topics:delete", "topic", "orders", "sure", "yes")
+		status, response = admin.post("/topics:delete", fieldsOf(deleteTopic)...)
 		admin.expectPage(status, response, 403, "cross-origin")
 		admin.header = http.Header{"Host": {"evil.example"}}
 		admin.expect("GET /topics", "", 403, "Host header evil.example is not allowed")

@@ -49,6 +49,9 @@ func nodeClient(dial func(node int32) (net.Conn, error)) *http.Client {
 	}}
 }
 
+// NodeClient returns the ID of this node, and the client that reaches the others.
+func (s *Server) NodeClient() (int32, *http.Client) { return s.o.NodeID, s.nodes }
+
 // nodeResponse is the response of one node.
 type nodeResponse[T any] struct {
 	node     int32

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -53,19 +54,12 @@ func acls(v *visit) error {
 	list.Table = &table{Class: "dense", Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host", ""), Empty: "No ACLs found."}
 	changes := v.allowed().withCluster("ALTER")
 	for _, a := range found.Acls {
-		permission := badge(good, "Allow")
-		if a.Permission == "DENY" {
-			permission = badge(bad, "Deny")
-		}
 		remove := cell{}
 		if changes {
 			remove = cell{Text: "Remove…", To: buildURL("/access/remove", "resource", a.ResourceType, "name", a.ResourceName, "pattern", a.PatternType,
 				"principal", a.Principal, "host", a.Host, "operation", a.Operation, "permission", a.Permission)}
 		}
-		list.Table.Rows = append(list.Table.Rows, []cell{
-			text(a.Principal), permission, text(a.Operation), text(sourceName(a.ResourceType)), text(a.ResourceName), text(strings.ToLower(a.PatternType)),
-			text(a.Host), remove,
-		})
+		list.Table.addRow(append(aclCells(aclOf(a)), remove)...)
 	}
 	v.paginate(list.Table, found.NextPageToken)
 	if changes {
@@ -76,22 +70,59 @@ func acls(v *visit) error {
 }
 
 func (v *visit) aclForm() *form {
-	given := v.r.PostForm.Get
-	return &form{To: "/access", Post: true, Button: "Add", Fields: []field{
+	given := v.r.Form.Get
+	return &form{To: "/access", Post: true, Button: "Add…", Fields: []field{
 		{Name: "principal", Label: "Principal (User:NAME, Group:NAME or User:*)", Value: given("principal"), Required: true},
 		{Name: "permission", Label: "Permission", Kind: "choice", Value: given("permission"), Choices: []string{"ALLOW", "DENY"}},
 		{Name: "operation", Label: "Operation", Kind: "choice", Value: given("operation"), Choices: cli.ACLOperations},
 		{Name: "resource", Label: "Resource type", Kind: "choice", Value: given("resource"), Choices: aclResources},
-		{Name: "name", Label: "Resource name (* for all)", Value: given("name")},
+		{Name: "name", Label: "Resource name (* for all)", Value: given("name"), Choices: v.topicSuggestions()},
 		{Name: "pattern", Label: "Pattern type", Kind: "choice", Value: given("pattern"), Choices: []string{"literal", "prefixed"}},
 		{Name: "host", Label: "Host (* for all)", Value: cmp.Or(given("host"), "*"), Required: true},
 	}}
 }
 
+// aclMessage is a v1.ACL or a v1.ACLChange.
+type aclMessage interface {
+	GetResourceType() string
+	GetResourceName() string
+	GetPatternType() string
+	GetPrincipal() string
+	GetHost() string
+	GetOperation() string
+	GetPermission() string
+}
+
+func aclOf(a aclMessage) cli.ACL {
+	return cli.ACL{
+		ResourceType: a.GetResourceType(), ResourceName: a.GetResourceName(), PatternType: a.GetPatternType(),
+		Principal: a.GetPrincipal(), Host: a.GetHost(), Operation: a.GetOperation(), Permission: a.GetPermission(),
+	}
+}
+
+func aclCells(a cli.ACL) []cell {
+	permission := badge(good, "Allow")
+	if a.Permission == "DENY" {
+		permission = badge(bad, "Deny")
+	}
+	return []cell{
+		text(exactName(a.Principal)), permission, text(a.Operation), text(sourceName(a.ResourceType)), text(exactName(a.ResourceName)),
+		text(strings.ToLower(a.PatternType)), text(exactName(a.Host)),
+	}
+}
+
+func aclTable(list ...cli.ACL) *table {
+	t := &table{Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host")}
+	for _, a := range list {
+		t.addRow(aclCells(a)...)
+	}
+	return t
+}
+
 // aclFromForm builds a request for the single ACL in the form. Add and remove requests have the same fields.
 func (v *visit) aclFromForm() (*v1.AddACLsRequest, error) {
 	request := &v1.AddACLsRequest{Operations: []string{v.get("operation")}, Pattern: strings.ToLower(v.get("pattern"))}
-	names := []string{v.get("name")}
+	names := []string{v.exact("name")}
 	switch resource := sourceName(strings.ReplaceAll(v.get("resource"), " ", "_")); resource {
 	case "topic":
 		request.Topics = names
@@ -108,73 +139,87 @@ func (v *visit) aclFromForm() (*v1.AddACLsRequest, error) {
 	default:
 		return nil, invalid("unknown resource type %.40q", resource)
 	}
-	hosts := []string{v.get("host")}
+	hosts := []string{v.exact("host")}
 	switch strings.ToUpper(v.get("permission")) {
 	case "ALLOW":
-		request.AllowPrincipals, request.AllowHosts = []string{v.get("principal")}, hosts
+		request.AllowPrincipals, request.AllowHosts = []string{v.exact("principal")}, hosts
 	case "DENY":
-		request.DenyPrincipals, request.DenyHosts = []string{v.get("principal")}, hosts
+		request.DenyPrincipals, request.DenyHosts = []string{v.exact("principal")}, hosts
 	default:
 		return nil, invalid("permission: %.40q must be ALLOW or DENY", v.get("permission"))
 	}
 	return request, nil
 }
 
-// addACL adds one ACL.
-func addACL(v *visit) error {
+// addACL plans to add one ACL.
+func addACL(v *visit) (*plan, error) {
 	v.access("New ACL")
-	request, err := v.aclFromForm()
+	r, err := v.aclFromForm()
+	var added []cli.ACL
 	if err == nil {
-		var response *v1.ACLChanges
-		if response, err = invoke[*v1.ACLChanges](v, v1.AccessServiceAddACLsProcedure, request); err == nil && len(response.Errors) == 0 {
-			v.redirectTo = buildURL("/access", "principal", v.get("principal"))
-			return nil
-		} else if err == nil {
-			v.errors(response.Errors)
-		}
+		added, err = (&cli.ACLSelection{
+			Topics: r.Topics, Groups: r.Groups, TransactionalIDs: r.TransactionalIds, DelegationTokens: r.DelegationTokens, Users: r.Users, Cluster: r.Cluster,
+			Pattern: r.Pattern, AllowPrincipals: r.AllowPrincipals, AllowHosts: r.AllowHosts, DenyPrincipals: r.DenyPrincipals, DenyHosts: r.DenyHosts,
+			Operations: r.Operations,
+		}).Complete()
 	}
-	v.add("").Form = v.aclForm()
-	return err
+	if err != nil {
+		v.add("").Form = v.aclForm()
+		return nil, err
+	}
+	a := added[0]
+	v.add("").Table = aclTable(a)
+	v.Command = aclCommand("add", a)
+	v.Curl = v.shell.curlJSON("POST", "/v1/acls", r)
+	p := &plan{
+		button: "Add ACL", additive: a.Permission == "ALLOW", denied: !v.allowed().withCluster("ALTER"), editor: &part{Heading: "Edit", Folded: true, Form: v.aclForm()},
+		apply: v.calling(v1.AccessServiceAddACLsProcedure, r), next: buildURL("/access", "principal", a.Principal),
+	}
+	if a.Permission == "DENY" {
+		p.depends, err = v.previewDenial(a)
+	}
+	return p, err
 }
 
-// removeACL shows one ACL that would be removed, and then removes it.
-func removeACL(v *visit) error {
+// removeACL plans to remove one ACL.
+func removeACL(v *visit) (*plan, error) {
 	v.access("Remove ACL")
 	one, err := v.aclFromForm()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	request := &v1.RemoveACLsRequest{
 		Topics: one.Topics, Groups: one.Groups, TransactionalIds: one.TransactionalIds, DelegationTokens: one.DelegationTokens, Users: one.Users, Cluster: one.Cluster,
 		Pattern: one.Pattern, AllowPrincipals: one.AllowPrincipals, AllowHosts: one.AllowHosts, DenyPrincipals: one.DenyPrincipals, DenyHosts: one.DenyHosts,
-		Operations: one.Operations, DryRun: !v.confirmed(),
+		Operations: one.Operations,
 	}
-	response, err := invoke[*v1.ACLChanges](v, v1.AccessServiceRemoveACLsProcedure, request)
+	response, err := dryRun[*v1.ACLChanges](v, v1.AccessServiceRemoveACLsProcedure, request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v.errors(response.Errors)
-	if v.confirmed() && len(response.Errors) == 0 {
-		v.redirectTo = "/access"
-		return nil
+	if len(response.Acls) == 0 {
+		v.add("").addLine("empty", link{"The ACL no longer exists.", ""})
+		return nil, nil
 	}
-	plan := v.add("")
-	plan.Table = &table{Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host"), Empty: "The ACL no longer exists."}
-	for _, a := range response.Acls {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{
-			text(a.Principal), text(strings.ToLower(a.Permission)), text(a.Operation), text(sourceName(a.ResourceType)), text(a.ResourceName), text(strings.ToLower(a.PatternType)), text(a.Host),
-		})
+	a := aclOf(response.Acls[0])
+	if len(response.Acls) > 1 || !request.Cluster && a.ResourceName != v.exact("name") {
+		return nil, invalid("the console cannot select exactly this ACL: remove it with kafka-acls")
 	}
-	if len(response.Acls) > 0 && !v.confirmed() {
-		v.confirmIf(v.allowed().withCluster("ALTER"), v.add(""), "Remove "+plural(len(response.Acls), "ACL"))
-	}
-	resource := map[bool]string{true: "--cluster"}[request.Cluster]
-	words := []string{"acl", "remove", resource}
-	if resource == "" {
+	v.add("").Table = aclTable(a)
+	v.Command = aclCommand("remove", a)
+	return &plan{
+		button: "Remove 1 ACL", denied: !v.allowed().withCluster("ALTER"), depends: dependencies{}.on("the ACL", a),
+		apply: v.calling(v1.AccessServiceRemoveACLsProcedure, request), next: "/access",
+	}, nil
+}
+
+func aclCommand(verb string, a cli.ACL) string {
+	resource := []string{"--cluster"}
+	if a.ResourceType != "CLUSTER" {
 		flag := map[string]string{"TOPIC": "--topic", "GROUP": "--group", "TRANSACTIONAL_ID": "--transactional-id", "DELEGATION_TOKEN": "--delegation-token", "USER": "--user-principal"}
-		words = append(words[:2], flags(flag[v.get("resource")], v.get("name"), "--resource-pattern-type", request.Pattern)...)
+		resource = flags(flag[a.ResourceType], a.ResourceName, "--resource-pattern-type", strings.ToLower(a.PatternType))
 	}
-	side := "--" + strings.ToLower(v.get("permission"))
-	v.Command = command(append(words, flags(side+"-principal", v.get("principal"), side+"-host", v.get("host"), "--operation", v.get("operation"))...)...)
-	return nil
+	side := "--" + strings.ToLower(a.Permission)
+	return command(slices.Concat([]string{"acl", verb}, resource, flags(side+"-principal", a.Principal, side+"-host", a.Host, "--operation", a.Operation))...)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/kafkaproto"
 )
 
 // allowed holds the user's authorized operations. A page offers only these actions, and the broker rejects requests for any others.
@@ -40,8 +39,8 @@ func (v *visit) allowedWith(request *v1.ListOperationsRequest) allowed {
 
 // with reports whether an operation on a topic is authorized. The methods below do the same for other resources.
 func (a allowed) with(topic, operation string) bool {
-	if kafkaproto.InternalTopic(topic) && (operation == "WRITE" || operation == "ALTER") {
-		return false // Brokers reject records and new partitions, regardless of ACLs.
+	if protectedTopics[topic] != "" && (operation == "WRITE" || operation == "ALTER" || operation == "DELETE") {
+		return false
 	}
 	return !a.known || slices.Contains(a.topics[topic], operation)
 }

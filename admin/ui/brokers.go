@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -83,36 +84,42 @@ func canElect(v *visit) bool {
 	return err != nil || slices.ContainsFunc(plan.Elections, func(e *v1.Election) bool { return e.Next != e.Leader })
 }
 
-// electLeaders shows which partitions would get their preferred leaders, and then elects these.
-func electLeaders(v *visit) error {
+// electLeaders plans to give partitions their preferred leaders.
+func electLeaders(v *visit) (*plan, error) {
 	v.Title = "Elect preferred leaders"
-	request := &v1.ElectLeadersRequest{All: true, Type: "preferred", DryRun: !v.confirmed()}
-	response, err := invoke[*v1.ElectLeadersResponse](v, v1.TopicServiceElectLeadersProcedure, request)
+	request := &v1.ElectLeadersRequest{All: true, Type: "preferred"}
+	response, err := dryRun[*v1.ElectLeadersResponse](v, v1.TopicServiceElectLeadersProcedure, request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v.errors(response.Errors)
-	if v.confirmed() && len(response.Errors) == 0 {
-		v.redirectTo = "/brokers"
-		return nil
-	}
-	plan := v.add("")
-	plan.Table = &table{Head: head("Topic", "Partition#", "Current leader#", "New leader#", "Result"), Empty: "No leader can move: each preferred replica already leads, or is not in sync."}
-	moving := 0
+	preview := v.add("")
+	preview.Table = &table{Head: head("Topic", "Partition#", "Current leader#", "New leader#", "Result"), Empty: "No leader can move: each preferred replica already leads, or is not in sync."}
+	var moving []string
+	depends := dependencies{}
 	for _, e := range response.Elections {
 		if e.Next == e.Leader {
 			continue
 		}
-		if moving++; moving <= pageSize {
-			plan.Table.Rows = append(plan.Table.Rows, []cell{text(e.Topic), number(e.Partition), node(e.Leader), node(e.Next), text(e.Result)})
+		moving = append(moving, fmt.Sprintf("%s:%d", e.Topic, e.Partition))
+		depends.on("the leaders", e.Topic, e.Partition, e.Leader, e.Next)
+		if len(moving) <= pageSize {
+			preview.Table.Rows = append(preview.Table.Rows, []cell{text(e.Topic), number(e.Partition), node(e.Leader), node(e.Next), text(e.Result)})
 		}
 	}
-	if moving > pageSize {
-		plan.addLine("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(moving, "partition")), ""})
+	if len(moving) > pageSize {
+		preview.addLine("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(len(moving), "partition")), ""})
 	}
-	if moving > 0 && !v.confirmed() {
-		v.confirm(v.add(""), "Elect leaders for "+plural(moving, "partition"))
+	v.Command, v.Curl = command("partition", "elect", "--all"), v.shell.curlJSON("POST", "/v1/partitions:elect", request)
+	if len(moving) == 0 {
+		return nil, nil
 	}
-	v.Command, v.Curl = command("partition", "elect", "--all"), v.shell.curlJSON("POST", "/v1/partitions:elect", request, "dryRun")
-	return nil
+	return &plan{button: "Elect leaders for " + plural(len(moving), "partition"), depends: depends, next: "/brokers", apply: func(ctx context.Context) error {
+		for chunk := range slices.Chunk(moving, maxRequestRows) {
+			if err := v.calling(v1.TopicServiceElectLeadersProcedure, &v1.ElectLeadersRequest{Partitions: chunk, Type: request.Type})(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	}}, nil
 }

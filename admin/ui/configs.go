@@ -31,7 +31,13 @@ func (v *visit) configs(kind, name string) error {
 	}
 	v.errors(found.Errors)
 	if v.mayConfigure(kind, name) {
-		v.include(&part{Heading: "Edit config", Folded: true, Form: configForm(kind, name, "", "")})
+		var keys []string
+		for _, r := range found.Resources {
+			for _, c := range r.Configs {
+				keys = append(keys, when(!c.ReadOnly, c.Name)...)
+			}
+		}
+		v.include(&part{Heading: "Edit config", Folded: true, Form: configForm(kind, name, "", "", keys...)})
 	}
 	for _, r := range found.Resources {
 		set := v.add("Overrides")
@@ -80,11 +86,11 @@ func (v *visit) mayConfigure(kind, name string) bool {
 	return v.allowed().withCluster(operation)
 }
 
-func configForm(kind, name, key, value string) *form {
+func configForm(kind, name, key, value string, keys ...string) *form {
 	return &form{To: "/configs", Post: true, Button: "Change…", Fields: []field{
 		{Name: "kind", Kind: "hidden", Value: kind}, {Name: "name", Kind: "hidden", Value: name},
 		{Name: "default", Kind: "hidden", Value: strconv.FormatBool(name == "")},
-		{Name: "key", Label: "Name", Value: key, Required: true}, {Name: "value", Label: "Value", Value: value},
+		{Name: "key", Label: "Name", Value: key, Choices: keys, Required: true}, {Name: "value", Label: "Value", Value: value},
 		{Name: "unset", Label: "Reset to default", Kind: "check", Value: "true"},
 	}}
 }
@@ -110,14 +116,14 @@ func aboutConfig(c *v1.ConfigValue) string {
 // sourceName converts DYNAMIC_TOPIC_CONFIG to "dynamic topic config".
 func sourceName(source string) string { return strings.ToLower(strings.ReplaceAll(source, "_", " ")) }
 
-// alterConfig previews the old and new value of a config, and applies the change after confirmation.
-func alterConfig(v *visit) error {
-	kind, name, key, value := v.get("kind"), v.r.PostForm.Get("name"), v.get("key"), v.get("value")
+// alterConfig plans to set or unset a config.
+func alterConfig(v *visit) (*plan, error) {
+	kind, name, key, value := v.get("kind"), v.exact("name"), v.get("key"), v.get("value")
 	v.Title = fmt.Sprintf("Change %s of %s %s", key, kind, name)
 	if name == "" && v.get("default") != "true" {
-		return invalid("the resource name is empty")
+		return nil, invalid("the resource name is empty")
 	}
-	request := &v1.AlterConfigsRequest{Kind: kind, Name: name, DryRun: !v.confirmed()}
+	request := &v1.AlterConfigsRequest{Kind: kind, Name: name}
 	words := []string{"config", "set", kind, positional(name), positional(key + "=" + value)}
 	if v.get("unset") != "" {
 		request.Unset, words = []string{key}, []string{"config", "unset", kind, positional(name), positional(key)}
@@ -127,38 +133,47 @@ func alterConfig(v *visit) error {
 	if name == "" {
 		words = append(slices.Delete(words, 3, 4), "--default")
 	}
-	response, err := invoke[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request)
+	response, err := dryRun[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request)
 	if err != nil {
 		v.add("").Form = configForm(kind, name, key, value)
-		return err
+		return nil, err
 	}
-	if v.confirmed() {
-		v.redirectTo = buildURL("/configs", "kind", kind, "name", name)
-		if kind == "topic" {
-			v.redirectTo = topicPage(name, "/configs")
+	depends := dependencies{}
+	next := buildURL("/configs", "kind", kind, "name", name)
+	if response.Kind == "topic" {
+		if err := checkUnprotected(name); err != nil && (key == "cleanup.policy" || strings.HasPrefix(key, "retention.")) {
+			return nil, err
 		}
-		return nil
+		if _, depends, err = v.lookUpTopics(name); err != nil {
+			return nil, err
+		}
+		next = topicPage(name, "/configs")
 	}
-	plan := v.add("")
+	preview := v.add("")
 	if response.Warning != nil {
-		plan.Banner = &banner{warn, "No effect", *response.Warning}
+		preview.Banner = &banner{warn, "No effect", *response.Warning}
 	}
-	plan.Table = &table{Head: head("Name", "Current value", "New value")}
+	preview.Table = &table{Head: head("Name", "Current value", "New value")}
 	for _, c := range response.Changes {
+		depends.on("the current value", c.Before).on("whether records are removed", c.Consequence != nil)
+		if c.Consequence != nil {
+			preview.Banner = &banner{warn, "Affects existing records", *c.Consequence}
+		}
 		before, after := text("–"), text("(default)")
 		if c.Before != nil {
 			before = configCell(c.Name, *c.Before)
 		}
 		if c.Value != nil {
 			after = configCell(c.Name, *c.Value)
+		} else if request.Set != nil {
+			after = text("(sensitive)")
 		}
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), before, after})
+		preview.Table.Rows = append(preview.Table.Rows, []cell{text(c.Name), before, after})
 	}
-	v.confirm(v.add(""), "Apply change")
 	path := "/v1/configs" + segment(kind)
 	if name != "" {
 		path += segment(name)
 	}
-	v.Command, v.Curl = command(words...), v.shell.curlJSON("PATCH", path, request, "dryRun", "kind", "name")
-	return nil
+	v.Command, v.Curl = command(words...), v.shell.curlJSON("PATCH", path, request, "kind", "name")
+	return &plan{button: "Apply change", depends: depends, apply: v.calling(v1.ConfigServiceAlterConfigsProcedure, request), next: next}, nil
 }

@@ -417,6 +417,32 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
+// addCalendar adds a date picker to a field that also accepts offsets and ages.
+function addCalendar(input) {
+  const picker = make("input", "", { type: "datetime-local", className: "calendar", ariaLabel: "Date and time in UTC", tabIndex: -1 });
+  picker.addEventListener("click", () => picker.showPicker());
+  picker.addEventListener("input", () => { input.value = picker.value && picker.value + ":00Z"; });
+  input.after(picker);
+}
+all("[data-calendar]").forEach(addCalendar);
+
+// A half-entered date would block its form, even after another choice has hidden it.
+all(".position select").forEach((select) => select.addEventListener("change", () => {
+  all(".position ~ label input:invalid", select.form).forEach((input) => { input.value = ""; });
+}));
+
+// The server applies a plan once in any case. Ignoring a second click lets the user see the response to the first.
+const doubleClickTimeout = 3000;
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  if (form.ariaBusy) {
+    event.preventDefault();
+  } else if (form.elements.ticket) {
+    form.ariaBusy = "true";
+    setTimeout(() => { form.ariaBusy = null; }, doubleClickTimeout);
+  }
+});
+
 // enhance adds to new parts of a page what needs a script.
 function enhance(root) {
   all("[data-copy], [data-jump]", root).forEach((button) => { button.hidden = false; });

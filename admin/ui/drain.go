@@ -1,7 +1,11 @@
 package ui
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
+	"net/url"
+	"slices"
 	"strconv"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -14,42 +18,56 @@ func offerDrain(v *visit, n *v1.NodeHealth) {
 		{Name: "move", Label: "Move", Kind: "choice", Choices: []string{"leaders", "replicas"}},
 	}}
 	if n.GetDrain() != "" {
-		p = v.add("Return to service")
-		p.addLine("faint", link{"The broker can receive leaders and replicas again. Replicas move back when you run streambus cluster balance.", ""})
-		p.Form = &form{To: brokerPage(n.Id) + "/undrain", Post: true, Button: "Undrain"}
+		v.include(v.undrainForm(n.Id, n.GetDrain()))
 	}
 }
 
-// drainBroker previews a drain, and starts it once it is confirmed.
-func drainBroker(v *visit) error {
+// drainBroker plans to move the leaders or replicas off a broker.
+func drainBroker(v *visit) (*plan, error) {
 	id, err := beginBroker(v)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	name, move := strconv.Itoa(int(id)), v.get("move")
 	v.Parent = link{v.Title, brokerPage(id)}
 	v.Title = "Drain broker " + name
 	if move != "leaders" && move != "replicas" {
-		return invalid("move: %.40q must be leaders or replicas", move)
+		return nil, invalid("move: %.40q must be leaders or replicas", move)
 	}
-	request := &v1.DrainBrokerRequest{Node: id, ForRestart: move == "leaders", DryRun: !v.confirmed()}
-	response, err := invoke[*v1.DrainBrokerResponse](v, v1.BrokerServiceDrainBrokerProcedure, request)
+	request := &v1.DrainBrokerRequest{Node: id, ForRestart: move == "leaders"}
+	for _, pinned := range v.pinned["move"] {
+		m := &v1.PartitionMove{}
+		if err := json.Unmarshal([]byte(pinned), m); err != nil {
+			return nil, invalid("malformed reassignment: %v", err)
+		}
+		request.Planned = append(request.Planned, m)
+	}
+	response, err := dryRun[*v1.DrainBrokerResponse](v, v1.BrokerServiceDrainBrokerProcedure, request)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if v.confirmed() {
-		v.redirectTo = brokerPage(id)
-		return nil
-	}
+	slices.SortFunc(response.Moves, func(a, b *v1.PartitionMove) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 	if request.ForRestart {
 		v.add("").addLine("", link{"Leadership will move to other in-sync replicas. No data is copied. The broker stays drained, also across restarts, until you undrain it.", ""})
 	} else {
 		v.include(reassignmentPlan(response.Moves))
 	}
-	v.confirm(v.add(""), "Drain "+move)
 	v.Command = command(append([]string{"cluster", "drain", name}, when(request.ForRestart, "--for-restart")...)...)
-	v.Curl = v.shell.curlJSON("POST", "/v1/nodes/"+name+"/drain", request, "dryRun")
-	return nil
+	v.Curl = v.shell.curlJSON("POST", "/v1/nodes/"+name+"/drain", request, "planned")
+	p := &plan{
+		button: "Drain " + move, pinned: url.Values{}, depends: dependencies{}, apply: v.calling(v1.BrokerServiceDrainBrokerProcedure, request), next: brokerPage(id),
+	}
+	for i, m := range response.Moves {
+		p.depends.on("the broker's replicas", m.Topic, m.Partition, m.From)
+		if i < maxNames { // the preview shows fewer
+			pinned, _ := json.Marshal(&v1.PartitionMove{Topic: m.Topic, Partition: m.Partition, From: m.From, To: m.To})
+			p.pinned.Add("move", string(pinned))
+			p.depends.on("the target replicas", m.To)
+		}
+	}
+	return p, nil
 }
 
 func reassignmentPlan(moves []*v1.PartitionMove) *part {
@@ -68,12 +86,32 @@ func reassignmentPlan(moves []*v1.PartitionMove) *part {
 	return p
 }
 
-func undrainBroker(v *visit) error {
+func drainState(drain string) dependencies {
+	return dependencies{}.on("what the broker is drained of", drain)
+}
+
+func (v *visit) undrainForm(id int32, drain string) *part {
+	p := &part{Heading: "Return to service", Form: v.withTicket(&form{To: brokerPage(id) + "/undrain", Post: true, Button: "Undrain"}, drainState(drain))}
+	p.addLine("faint", link{"The broker can receive leaders and replicas again. Replicas move back when you run streambus cluster balance.", ""})
+	return p
+}
+
+// undrainBroker plans to return a broker to service.
+func undrainBroker(v *visit) (*plan, error) {
 	id, err := beginBroker(v)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	v.redirectTo = brokerPage(id)
-	_, err = invoke[*v1.UndrainBrokerResponse](v, v1.BrokerServiceUndrainBrokerProcedure, &v1.UndrainBrokerRequest{Node: id})
-	return err
+	drain := "unknown"
+	report, _ := getHealth(v) // if this fails, the user can confirm without it
+	for _, n := range report.GetNodes() {
+		if n.Id == id {
+			drain = n.GetDrain()
+		}
+	}
+	v.Summary = []stat{{"Drained of", orDash(drain)}}
+	return &plan{
+		editor: v.undrainForm(id, drain), depends: drainState(drain),
+		apply: v.calling(v1.BrokerServiceUndrainBrokerProcedure, &v1.UndrainBrokerRequest{Node: id}), next: brokerPage(id),
+	}, nil
 }

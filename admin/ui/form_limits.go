@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 	"net/http"
+	"net/url"
 
 	"github.com/streambus/streambus/admin/internal/budget"
 )
@@ -10,35 +11,44 @@ import (
 // formEchoes is how many times its size a form is charged, because a page may repeat it with HTML escapes.
 const formEchoes = 3
 
-// parseForm reads the query and the form within the API's limits on fields. Only a schema and the key and value of a record may be longer.
+// parseForm reads the query and the form, and charges the form to the request.
 func parseForm(r *http.Request) error {
 	request := budget.Of(r.Context())
 	if err := r.ParseForm(); err != nil {
 		return cmp.Or(request.Failure(), invalid("invalid form data: %w", err))
 	}
-	var textBytes, recordBytes, count int
-	for name, values := range r.PostForm {
+	size, count, err := measureForm(r.Pattern, r.PostForm)
+	if err != nil || count == 0 {
+		return err
+	}
+	return request.Decode(formEchoes*size, formEchoes*count)
+}
+
+// measureForm applies the API's limits on fields. Only a ticket, a schema, a replay's ranges and a record's key and value may be longer.
+func measureForm(route string, fields url.Values) (size, count int, err error) {
+	textBytes := 0
+	for name, values := range fields {
 		for _, value := range values {
 			count++
-			if r.Pattern == "POST /topics/{topic}" && (name == "key" || name == "value") {
-				recordBytes += len(value)
+			size += len(name) + len(value)
+			if route == "POST /topics/{topic}" && (name == "key" || name == "value") || name == ticketField && len(value) <= maxTicketBytes {
 				continue
 			}
 			limit := budget.MaxStringBytes
-			if r.Pattern == "POST /schemas" && name == "schema" {
+			switch {
+			case route == "POST /schemas" && name == "schema":
 				limit = maxEditedSchema
+			case route == "POST /topics/{topic}/replay" && name == "at":
+				limit = budget.MaxTextBytes
 			}
 			if len(value) > limit {
-				return invalid("%.40q is longer than %d bytes", name, limit)
+				return 0, 0, invalid("%.40q is longer than %d bytes", name, limit)
 			}
 			textBytes += len(name) + len(value)
 		}
 	}
-	switch {
-	case count == 0:
-		return nil
-	case textBytes > budget.MaxTextBytes || count > budget.MaxListLength:
-		return invalid("the form has more than %d fields or %d bytes", budget.MaxListLength, budget.MaxTextBytes)
+	if textBytes > budget.MaxTextBytes || count > budget.MaxListLength {
+		return 0, 0, invalid("the form has more than %d fields or %d bytes", budget.MaxListLength, budget.MaxTextBytes)
 	}
-	return request.Decode(formEchoes*(textBytes+recordBytes), formEchoes*count)
+	return size, count, nil
 }

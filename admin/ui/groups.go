@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -42,7 +40,7 @@ func groups(v *visit) error {
 		if g.Members != nil {
 			members = number(*g.Members)
 		}
-		list.Table.addRow(cell{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), stateBadge(g.State), members, node(g.Coordinator),
+		list.Table.addRow(cell{Text: exactName(g.Group), To: groupPage(g.Group)}, text(g.Type), stateBadge(g.State), members, node(g.Coordinator),
 			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(lines[seriesName{"lag.seconds", g.Group}], int(g.GetUncountedPartitions())),
 			cell{Plot: lines[seriesName{"lag.records", g.Group}], Class: "number"})
 	}
@@ -86,8 +84,8 @@ func timeLag(seconds *plot, uncounted int) cell {
 
 // group shows the members of a group and its offsets, and the forms that reset and delete it.
 func group(v *visit) error {
-	name := v.get("name")
-	v.Title = name
+	name := v.exact("name")
+	v.Title = exactName(name)
 	v.Parent = link{"Consumer groups", "/groups"}
 	v.Command, v.Curl = command("group", "describe", positional(name)), v.shell.curl("/v1/groups"+segment(name))
 	found, err := v.describeGroups([]string{name}, "")
@@ -134,8 +132,8 @@ func group(v *visit) error {
 	may := v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}})
 	if g.Type != "share" && may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
-		reset.addLine("faint", link{"Stop the consumers first. Reset to earliest, latest, an offset, a shift (+10, -10), a timestamp (2026-01-31T12:00:00Z) or an age (15m).", ""})
-		reset.Form = resetForm(name, v.r.PostForm)
+		reset.addLine("faint", link{"Stop the consumers first.", ""})
+		reset.Form = v.resetForm(name, g)
 	}
 	if may.withGroup(name, "DELETE") {
 		v.add("Delete group").Form = &form{To: "/group:delete", Post: true, Button: "Delete group…", Danger: true, Fields: []field{{Name: "name", Kind: "hidden", Value: name}}}
@@ -158,104 +156,33 @@ func formatAssignment(m *v1.GroupMember) string {
 	return strings.Join(parts, "; ")
 }
 
-func resetForm(name string, posted url.Values) *form {
-	given := posted.Get
-	return &form{To: "/group:reset", Post: true, Button: "Reset…", Fields: []field{
-		{Name: "name", Kind: "hidden", Value: name},
-		{Name: "topics", Label: "Topics or partitions (orders:0,3-5)", Value: given("topics")},
-		{Name: "all", Label: "All topics", Kind: "check", Value: "true", Checked: given("all") != ""},
-		{Name: "to", Label: "Reset to", Value: given("to"), Hint: "e.g. earliest", Required: true},
-	}}
-}
-
-// resetGroup previews an offset reset, and commits it after confirmation.
-func resetGroup(v *visit) error {
-	name, to := v.get("name"), v.get("to")
-	v.Title = "Reset offsets of group " + name
-	request := &v1.ResetOffsetsRequest{Group: name, Topics: strings.Fields(v.get("topics")), AllTopics: v.get("all") != "", To: to, DryRun: !v.confirmed()}
-	if request.AllTopics == (len(request.Topics) > 0) {
-		v.add("").Form = resetForm(name, v.r.PostForm)
-		return invalid("either enter topics or select All topics")
-	}
-	response, err := invoke[*v1.ResetOffsetsResponse](v, v1.GroupServiceResetOffsetsProcedure, request)
+// deleteGroup plans to delete a group and its offsets.
+func deleteGroup(v *visit) (*plan, error) {
+	name := v.exact("name")
+	v.Title = "Delete group " + exactName(name)
+	request := &v1.DeleteGroupsRequest{Groups: []string{name}}
+	response, err := dryRun[*v1.DeleteGroupsResponse](v, v1.GroupServiceDeleteGroupsProcedure, request)
 	if err != nil {
-		v.add("").Form = resetForm(name, v.r.PostForm)
-		return err
-	}
-	v.errors(response.Errors)
-	if v.confirmed() && len(response.Errors) == 0 {
-		v.redirectTo = groupPage(name)
-		return nil
-	}
-	plan := v.add("")
-	plan.Table = &table{Head: head("Topic", "Partition#", "Current offset#", "New offset#", "Effect", "Note"), Empty: "No offsets to reset."}
-	for _, o := range response.Offsets {
-		effect := ""
-		switch {
-		case o.Before == nil:
-		case o.Offset > *o.Before:
-			effect = "skip " + grouped(o.Offset-*o.Before)
-		case o.Offset < *o.Before:
-			effect = "rewind " + grouped(*o.Before-o.Offset)
-		default:
-			effect = "unchanged"
-		}
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text(o.Topic), number(o.Partition), optional(o.Before), number(o.Offset), text(effect), text(o.GetWarning())})
-	}
-	if !v.confirmed() && len(response.Offsets) > 0 {
-		v.confirm(v.add(""), "Reset "+plural(len(response.Offsets), "offset"))
-	}
-	v.Command = command(resetArgs(request)...)
-	v.Curl = v.shell.curlJSON("POST", "/v1/groups"+segment(name)+"/offsets:reset", request, "dryRun", "group")
-	return nil
-}
-
-// resetArgs returns the arguments of the equivalent command, which has a flag for each kind of reset.
-func resetArgs(request *v1.ResetOffsetsRequest) []string {
-	words := []string{"group", "reset-offsets", positional(request.Group)}
-	if request.AllTopics {
-		words = append(words, "--all-topics")
-	}
-	for _, topic := range request.Topics {
-		words = append(words, "--topic="+topic)
-	}
-	_, notNumber := strconv.ParseInt(request.To, 10, 64)
-	switch to := request.To; {
-	case to == "earliest", to == "latest", to == "current":
-		words = append(words, "--to-"+to)
-	case notNumber == nil && (to[0] == '+' || to[0] == '-'):
-		words = append(words, "--shift-by="+to)
-	case notNumber == nil:
-		words = append(words, "--to-offset="+to)
-	case strings.Contains(to, "-"):
-		words = append(words, "--to-datetime="+to)
-	default:
-		words = append(words, "--by-duration="+to)
-	}
-	return append(words, "--execute")
-}
-
-// deleteGroup deletes a group and its offsets after confirmation.
-func deleteGroup(v *visit) error {
-	name := v.get("name")
-	v.Title = "Delete group " + name
-	response, err := invoke[*v1.DeleteGroupsResponse](v, v1.GroupServiceDeleteGroupsProcedure, &v1.DeleteGroupsRequest{Groups: []string{name}, DryRun: !v.confirmed()})
-	if err != nil {
-		return err
+		return nil, err
 	}
 	v.errors(response.Errors)
 	if len(response.Errors) > 0 {
-		return nil
+		return nil, nil
 	}
-	if v.confirmed() {
-		v.redirectTo = "/groups"
-		return nil
+	found, err := v.describeGroups(request.Groups, "")
+	if err != nil {
+		return nil, err
 	}
-	plan := v.add("")
-	plan.addLine("", link{"The group and its committed offsets will be deleted. This cannot be undone.", ""})
-	v.confirm(plan, "Delete group")
+	preview := v.add("")
+	preview.addLine("", link{"The group and its committed offsets will be deleted. This cannot be undone.", ""})
 	v.Command, v.Curl = command("group", "delete", positional(name)), v.shell.curlDelete("/v1/groups"+segment(name), "", nil)
-	return nil
+	preview.Table = &table{Head: head("Topic", "Partition#", "Committed offset#", "Lag#"), Empty: "The group has no committed offsets."}
+	depends := dependencies{}
+	for _, p := range found[name].GetPartitions() {
+		preview.Table.addRow(text(p.Topic), number(p.Partition), optional(p.Committed), optional(p.Lag))
+		depends.on("the group's offsets", p.Topic, p.Partition, p.Committed)
+	}
+	return &plan{button: "Delete group", depends: depends, apply: v.calling(v1.GroupServiceDeleteGroupsProcedure, request), next: "/groups"}, nil
 }
 
 func groupPage(group string) string { return buildURL("/group", "name", group) }

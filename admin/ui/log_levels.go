@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"slices"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -45,12 +46,12 @@ func logLevels(v *visit) error {
 	if !may.withCluster("ALTER_CONFIGS") || len(found.Resources) == 0 {
 		return nil
 	}
-	change := v.add("Set log level")
-	change.addLine("faint", link{"The change applies immediately, to the nodes that are running. After a restart, the node uses log.level again.", ""})
-	change.Form = &form{To: "/diagnostics/log", Post: true, Button: "Set", Fields: []field{
+	editor := v.add("Set log level")
+	editor.addLine("faint", link{"The change applies immediately, to the nodes that are running. After a restart, the node uses log.level again.", ""})
+	editor.Form = v.withTicket(&form{To: "/diagnostics/log", Post: true, Button: "Set", Fields: []field{
 		{Name: "node", Label: "Node", Kind: "choice", Choices: nodes},
 		{Name: "level", Label: "Level", Kind: "choice", Value: "INFO", Choices: []string{"ERROR", "WARN", "INFO", "DEBUG"}},
-	}}
+	}}, nil)
 	return nil
 }
 
@@ -58,29 +59,29 @@ func (v *visit) loggers() (*v1.DescribeConfigsResponse, error) {
 	return invoke[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, &v1.DescribeConfigsRequest{Kind: nodeLoggers, All: true})
 }
 
-// setLogLevel sets the level of one node, or that of all.
-func setLogLevel(v *visit) error {
+// setLogLevel plans to set the level of one node, or that of all.
+func setLogLevel(v *visit) (*plan, error) {
 	nodes := []string{v.get("node")}
 	if nodes[0] == everyNode {
 		found, err := v.loggers()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		nodes = nil
 		for _, r := range found.Resources {
 			nodes = append(nodes, r.Name)
 		}
 	}
-	v.redirectTo = "/diagnostics/log"
-	for _, node := range nodes {
-		request := &v1.AlterConfigsRequest{Kind: nodeLoggers, Name: node, Set: map[string]string{"root": v.get("level")}}
-		if _, err := invoke[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request); err != nil {
-			v.fail(err)
-			v.redirectTo = ""
+	return &plan{next: "/diagnostics/log", apply: func(ctx context.Context) error {
+		for _, node := range nodes {
+			request := &v1.AlterConfigsRequest{Kind: nodeLoggers, Name: node, Set: map[string]string{"root": v.get("level")}}
+			if err := v.calling(v1.ConfigServiceAlterConfigsProcedure, request)(ctx); err != nil {
+				v.fail(err)
+			}
 		}
-	}
-	if v.redirectTo == "" {
-		return logLevels(v)
-	}
-	return nil
+		if len(v.Errors) > 0 {
+			return logLevels(v)
+		}
+		return nil
+	}}, nil
 }

@@ -2,11 +2,11 @@ package ui
 
 import (
 	"cmp"
-	"maps"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
 // page is the data that page.html renders.
@@ -116,13 +116,36 @@ type form struct {
 // field is an input. Its kind is text if it has none.
 type field struct {
 	Name, Label, Value string
-	Kind               string   // text, search, number, password, area, choice, check, hidden
-	Class              string   // grow, short, tall (an area) or empty
-	Live               bool     // a script shows results while the user types
-	Choices            []string // of the kind choice
+	Kind               string            // text, search, number, password, datetime-local, area, choice, choices (several), check, hidden
+	Class              string            // grow, short, tall (an area) or empty
+	Live               bool              // a script shows results while the user types
+	Choices            []string          // the options, or the suggestions for a text
+	Labels             map[string]string // of the options that do not show their values
+	Values             []string          // the selected options of the kind choices
+	Calendar           bool              // a script adds a date picker to the text
 	Hint               string
 	Checked, Required  bool
 	Complete           string // the autocomplete attribute
+}
+
+// Selected reports whether an option is selected.
+func (f field) Selected(option string) bool {
+	return option == f.Value || slices.Contains(f.Values, option)
+}
+
+// LabelOf returns the text of an option, or "" if a browser can take the value from the text.
+func (f field) LabelOf(option string) string {
+	if quoted := exactName(option); quoted != option {
+		return quoted
+	}
+	return f.Labels[option]
+}
+
+func hidden(name string, values ...string) (fields []field) {
+	for _, value := range values {
+		fields = append(fields, field{Name: name, Kind: "hidden", Value: value})
+	}
+	return fields
 }
 
 type table struct {
@@ -322,26 +345,15 @@ func (v *visit) paginate(t *table, next string) {
 // get returns a field of the query or the form, without the spaces around it.
 func (v *visit) get(name string) string { return strings.TrimSpace(v.r.Form.Get(name)) }
 
-// confirmed reports whether the user has confirmed the preview of a change.
-func (v *visit) confirmed() bool { return v.r.PostForm.Get("sure") == "yes" }
+// exact returns a field that names an existing resource, whose spaces are part of the name.
+func (v *visit) exact(name string) string { return v.r.Form.Get(name) }
 
-// confirm adds a form that resubmits the request's fields to apply the previewed change.
-func (v *visit) confirm(p *part, button string) {
-	p.Form = &form{To: v.r.URL.EscapedPath(), Post: true, Button: button, Danger: true, Fields: []field{{Name: "sure", Kind: "hidden", Value: "yes"}}}
-	for _, name := range slices.Sorted(maps.Keys(v.r.Form)) {
-		for _, value := range v.r.Form[name] {
-			p.Form.Fields = append(p.Form.Fields, field{Name: name, Kind: "hidden", Value: value})
-		}
+// exactName quotes a name whose spaces or control characters would be invisible.
+func exactName(name string) string {
+	if name != strings.Join(strings.Fields(name), " ") || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return strconv.Quote(name)
 	}
-}
-
-// confirmIf is confirm for authorized users. Others, who may have followed a link, see that they are not authorized.
-func (v *visit) confirmIf(may bool, p *part, button string) {
-	if !may {
-		p.addLine("empty", link{"You are not authorized to perform this action.", ""})
-		return
-	}
-	v.confirm(p, button)
+	return name
 }
 
 // currentPage paginates a list that the API returns whole.

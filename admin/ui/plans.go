@@ -1,45 +1,265 @@
 package ui
 
 import (
-	"crypto/rand"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
 	"slices"
-	"sync"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/plans"
 )
 
-// plans are the previews that have not run yet. Each runs once, even if its form is submitted again.
-type plans struct {
-	mu   sync.Mutex
-	open []plan // oldest first
+// Every change goes through a plan:
+//
+//  1. A planner reads the form, makes the API's dry run, which is also the command line's, and adds the preview to the page. It pins what
+//     it has resolved, such as the offsets of "latest", and names the state that the plan depends on, such as topic IDs.
+//  2. The confirmation carries these in a ticket, so that any node can apply it.
+//  3. That node claims the ticket in the ledger (package plans). A second confirmation waits for the first, and shows its outcome.
+//  4. It runs the planner with the pinned values, and applies the plan if its dependencies are unchanged. Otherwise it shows a new preview.
+//
+// Kafka's requests are not conditional, so a change by another client between the two halves of step 4 goes unnoticed.
+// Tickets are not signed: editing one achieves nothing that its user could not do with the API.
+
+const (
+	claimTimeout  = 10 * time.Second // for another request that is applying the same plan
+	claimInterval = 100 * time.Millisecond
+	// maxRequestRows is the number of partitions that fit into one request of the API, with the longest topic names.
+	maxRequestRows = 2000
+)
+
+// planner previews a change. It has no side effects, and returns nil if there is nothing to apply. For a confirmation, visit.pinned has the
+// values that it has pinned.
+type planner func(*visit) (*plan, error)
+
+// plan is a change that is ready to be applied.
+type plan struct {
+	button   string // of the confirmation; empty if the form itself is the confirmation, see visit.withTicket
+	additive bool   // it removes nothing
+	denied   bool   // the user has followed a link, and is not authorized
+	appends  bool   // applying it again would repeat its effect, even if its dependencies are unchanged
+	pinned   url.Values
+	depends  dependencies
+	editor   *part // the form, shown with the preview and after a failure; may be nil
+	// apply makes the change. Its context outlives the browser's connection.
+	apply func(context.Context) error
+	next  string // the page that shows the effect; apply may replace it with visit.outcome
 }
 
-type plan struct{ id, user string }
+// dependencies has a digest of each state that a plan relies on, by a name that the user understands.
+type dependencies map[string]string
 
-// maxPlans limits the plans of all users. A further one replaces the oldest plan of the user who has the most.
-const maxPlans = 1000
+// on adds values, which JSON must be able to encode, to a dependency.
+func (d dependencies) on(name string, values ...any) dependencies {
+	d[name] = digest(d[name], values)
+	return d
+}
 
-func (p *plans) new(user string) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.open) >= maxPlans {
-		counts := map[string]int{}
-		largest := 0
-		for _, one := range p.open {
-			counts[one.user]++
-			largest = max(largest, counts[one.user])
+func (d dependencies) onTopic(name, id string) dependencies { return d.on("the ID of topic "+name, id) }
+
+// differences returns the names of the dependencies that are not the same in both.
+func (d dependencies) differences(other dependencies) []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(d)), maps.Keys(other))
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return d[name] == other[name] })
+}
+
+func digest(values ...any) string {
+	sum := sha256.New()
+	_ = json.NewEncoder(sum).Encode(values) // see dependencies.on
+	return fmt.Sprintf("%.12x", sum.Sum(nil))
+}
+
+// outcome is what the ledger keeps of a plan that was applied or interrupted.
+type outcome struct {
+	Next   string            `json:",omitempty"`
+	Report *part             `json:",omitempty"` // shown in place of a redirect to Next
+	Replay *replayCheckpoint `json:",omitempty"` // set until a replay is complete
+}
+
+func outcomeOf(e plans.Entry) (o outcome) {
+	_ = json.Unmarshal(e.Result, &o) // empty for a new plan
+	return o
+}
+
+// confirmation is the state of a request that applies a plan.
+type confirmation struct {
+	pinned  url.Values // nil for a preview
+	claim   plans.Entry
+	outcome outcome
+}
+
+// change returns the view that previews and applies a planner's plans.
+func change(prepare planner) view {
+	return func(v *visit) error {
+		if v.r.PostForm.Has(ticketField) {
+			return v.confirm(prepare)
 		}
-		i := slices.IndexFunc(p.open, func(one plan) bool { return counts[one.user] == largest })
-		p.open = slices.Delete(p.open, i, i+1)
+		p, err := prepare(v)
+		if err != nil || p == nil {
+			return err
+		}
+		if p.button == "" && v.r.Method == http.MethodPost { // from a script, or a page of an earlier release
+			return v.apply(p)
+		}
+		return v.offer(p)
 	}
-	id := rand.Text()
-	p.open = append(p.open, plan{id, user})
-	return id
 }
 
-// use removes a plan, and reports whether it was open.
-func (p *plans) use(id string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	before := len(p.open)
-	p.open = slices.DeleteFunc(p.open, func(one plan) bool { return one.id == id })
-	return len(p.open) < before
+// offer adds the confirmation to a preview.
+func (v *visit) offer(p *plan) error {
+	defer v.include(p.editor)
+	switch {
+	case p.denied:
+		v.add("").addLine("empty", link{"You are not authorized to perform this action.", ""})
+	case p.button != "":
+		t := ticket{ID: v.Plans.Issue(v.principal), Input: v.r.Form, Pinned: p.pinned, Depends: p.depends}.encode()
+		if len(t) > maxTicketBytes {
+			return invalid("the change is too large for the console: split it, or use the command line")
+		}
+		f := v.ticketForm(t, p.button)
+		f.Danger = !p.additive
+		v.add("").Form = f
+	}
+	return nil
+}
+
+// confirm applies the plan of a ticket, unless it has been applied or is out of date.
+func (v *visit) confirm(prepare planner) error {
+	t, err := v.readTicket()
+	if err != nil {
+		return err
+	}
+	v.awaitClaim(t)
+	if v.claim.State == plans.Applied || v.claim.State == plans.Busy {
+		v.showEarlierAttempt()
+		return nil
+	}
+	blank := v.page
+	v.pinned = t.Pinned
+	p, err := prepare(v)
+	obstacle := v.obstacle(t, p, err)
+	if obstacle == nil {
+		v.Parts = nil
+		return v.apply(p)
+	}
+	v.Plans.Update(v.claim, plans.Open)
+	v.page = blank
+	v.pinned = nil
+	v.status = http.StatusConflict
+	v.add("").Banner = obstacle
+	if p, err = prepare(v); err != nil || p == nil {
+		return err
+	}
+	return v.offer(p)
+}
+
+func (v *visit) awaitClaim(t ticket) {
+	submitted := maps.Clone(v.r.Form)
+	submitted.Del("password")
+	content := digest(v.r.URL.Path, t.Pinned, submitted)
+	deadline := time.Now().Add(claimTimeout)
+	for {
+		v.claim = v.Plans.Claim(t.ID, v.principal, content)
+		if v.claim.State != plans.Busy || time.Now().After(deadline) || v.r.Context().Err() != nil {
+			v.outcome = outcomeOf(v.claim)
+			return
+		}
+		time.Sleep(claimInterval)
+	}
+}
+
+func (v *visit) showEarlierAttempt() {
+	v.Title = "Repeated confirmation"
+	p := v.add("")
+	if v.claim.State == plans.Busy {
+		v.status = http.StatusConflict
+		p.Banner = &banner{warn, "In progress", "Another request is applying this change. If its node has failed, you can continue within a minute."}
+		p.Form = &form{To: v.r.URL.EscapedPath(), Post: true, Button: "Check again"}
+		for name, values := range v.r.PostForm {
+			if name != "password" {
+				p.Form.Fields = append(p.Form.Fields, hidden(name, values...)...)
+			}
+		}
+		return
+	}
+	p.Banner = &banner{good, "Already applied", "This change was applied once, and has not been repeated."}
+	p.addLine("", link{"Show the result", v.outcome.Next})
+	v.include(v.outcome.Report)
+}
+
+// obstacle explains why a ticket cannot be applied, given the planner's result for it. It returns nil if it can.
+func (v *visit) obstacle(t ticket, p *plan, err error) *banner {
+	title := "Not applied"
+	if v.claim.State == plans.Unknown {
+		title = "Not applied now, but possibly by an earlier confirmation"
+	}
+	switch {
+	case err != nil:
+		return &banner{warn, title, "The previewed change is no longer valid: " + errorText(err)}
+	case p == nil:
+		return &banner{warn, title, "The previewed change is no longer possible or needed."}
+	case p.appends && v.claim.State == plans.Unknown:
+		return &banner{warn, title, "The page has expired, or its node has stopped. If you have submitted it before, some records below may already have been produced."}
+	}
+	if changed := p.depends.differences(t.Depends); len(changed) > 0 {
+		return &banner{warn, title, "Changed since the page was shown: " + shortened(strings.Join(changed, "; "), shortValue) + ". Review and confirm again."}
+	}
+	return nil
+}
+
+// apply makes a change, and records its outcome.
+func (v *visit) apply(p *plan) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), plans.Lease)
+	defer cancel()
+	v.Errors = nil
+	v.outcome.Next = p.next
+	err := p.apply(ctx)
+	switch {
+	case v.outcome.Replay != nil:
+		v.saveOutcome(plans.Open)
+	case err == nil && len(v.Errors) == 0:
+		v.saveOutcome(plans.Applied)
+		if v.outcome.Report == nil {
+			v.redirectTo = v.outcome.Next
+		}
+	default: // a part of it may have been applied
+		v.Plans.Update(v.claim, plans.Unknown)
+		v.include(p.editor)
+	}
+	v.include(v.outcome.Report)
+	return err
+}
+
+// saveOutcome reports whether the request still held its claim.
+func (v *visit) saveOutcome(state plans.State) bool {
+	v.claim.Result, _ = json.Marshal(v.outcome) // it has only strings and numbers
+	return v.Plans.Update(v.claim, state)
+}
+
+// calling returns the apply function of a plan that is a single call of the API.
+func (v *visit) calling(procedure string, request proto.Message) func(context.Context) error {
+	return func(ctx context.Context) error {
+		response, err := invokeContext[proto.Message](ctx, v, procedure, request)
+		if partial, ok := response.(interface{ GetErrors() []*v1.Error }); ok {
+			v.errors(partial.GetErrors())
+		}
+		return err
+	}
+}
+
+// dryRun invokes a copy of a request that has its field dry_run set.
+func dryRun[A proto.Message](v *visit, procedure string, request proto.Message) (A, error) {
+	m := proto.Clone(request).ProtoReflect()
+	m.Set(m.Descriptor().Fields().ByName("dry_run"), protoreflect.ValueOfBool(true))
+	return invoke[A](v, procedure, m.Interface())
 }

@@ -1,18 +1,41 @@
 package ui
 
-import "testing"
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
 
-func TestUserEvictsOnlyOwnPlans(t *testing.T) {
-	var p plans
-	other := p.new("alice")
-	oldest := p.new("bob")
-	for range maxPlans {
-		p.new("bob")
+	"github.com/streambus/streambus/cli"
+)
+
+// compat-tests/console_plans_test.go tries each of these routes in a browser.
+func TestEveryChangeHasAPlanner(t *testing.T) {
+	source, err := os.ReadFile("views.go")
+	if err != nil {
+		t.Fatal(err)
 	}
-	if p.use(oldest) {
-		t.Error("bob's oldest plan is still open")
+	for route := range views {
+		changes := !strings.HasPrefix(route, "GET ") && !slices.Contains([]string{"POST /login", "POST /logout", "POST /diagnostics/bundle"}, route)
+		if changes && !regexp.MustCompile(regexp.QuoteMeta(route)+`": +change\(`).Match(source) {
+			t.Errorf("%s does not use change", route)
+		}
 	}
-	if !p.use(other) {
-		t.Error("alice's plan was evicted")
+}
+
+func TestDenyOverridesOverlappingACLs(t *testing.T) {
+	parse := func(permission, text string) cli.ACL {
+		f := strings.Fields(text)
+		return cli.ACL{Permission: permission, ResourceType: "TOPIC", PatternType: f[0], ResourceName: f[1], Principal: f[2], Host: f[3], Operation: f[4]}
+	}
+	allow := parse("ALLOW", "PREFIXED ord User:a 10.0.0.0/8 READ")
+	for deny, want := range map[string]bool{
+		"LITERAL * User:* * ALL": true, "LITERAL orders User:a 10.1.1.1 READ": true, "PREFIXED o Group:g * DESCRIBE": true,
+		"LITERAL o User:a * READ": false, "LITERAL * User:b * ALL": false, "LITERAL * User:a 11.0.0.1 ALL": false, "LITERAL * User:a * WRITE": false,
+	} {
+		if overrides(parse("DENY", deny), allow) != want {
+			t.Errorf("%s: want %v", deny, want)
+		}
 	}
 }

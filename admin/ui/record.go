@@ -90,13 +90,8 @@ func record(v *visit) error {
 	kcat := fmt.Sprintf("kcat -b %s -C -t %s -p %d -o %d -c 1", quoted(cmp.Or(v.Address(), defaultBootstrap)), quoted(name), partition, offset)
 	shown.Copies = append(shown.Copies, copyButton{"curl", v.Curl}, copyButton{"kcat", kcat}, copyButton{"streambus", v.shell.withBootstrap(v.Command)})
 	v.add("").Record = shown
-	if may.with(name, "WRITE") && isText(r.Key) && isText(r.Value) && max(len(r.Key), len(r.Value)) <= maxTextBytes && len(r.Headers) <= maxShownHeaders {
-		t, err := v.describeTopic(name)
-		if err != nil {
-			return err
-		}
-		again := v.add("Edit and produce a copy")
-		again.Folded, again.Form = true, produceForm(v.r, partitionChoices(t), r)
+	if may.with(name, "WRITE") {
+		return v.offerCopy(r)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package ui
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -42,11 +41,11 @@ func records(v *visit) error {
 	s, request, err := v.searchFor(t)
 	partitions := partitionChoices(t)
 	may := v.allowed(name)
-	if may.with(name, "DELETE") && !t.Internal { // brokers reject DeleteRecords for internal topics
+	if may.with(name, "DELETE") {
 		v.Delete = link{"Delete records or topic…", topicPage(name, "/delete")}
 	}
 	if may.with(name, "WRITE") {
-		v.include(&part{Heading: "Produce record", Folded: true, Form: produceForm(v.r, partitions, nil)})
+		v.include(v.produceEditor("Produce record", t, nil))
 	}
 	v.recordsForm(request, partitions)
 	if err == nil {
@@ -107,8 +106,8 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 	section := v.add("")
 	section.Form = &form{To: topicPage(request.Topic, ""), Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "e.g. paid key:42 value.total>100"},
-		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short"},
-		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short"},
+		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short", Calendar: true},
+		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short", Calendar: true},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
 		{Name: "isolation", Label: "Isolation level", Kind: "choice", Value: v.get("isolation"), Choices: isolationLevels},
 		{Name: "columns", Label: "Columns", Class: "grow", Value: v.get("columns"), Hint: "e.g. status, customer.name"},
@@ -231,77 +230,3 @@ func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
 }
 
 func ptr[T any](v T) *T { return &v }
-
-// produceForm returns the form that produces a record, prefilled from original unless that is nil.
-func produceForm(r *http.Request, partitions []string, original *v1.Record) *form {
-	choices := append([]string{"by key"}, partitions[1:]...)
-	given := r.PostForm.Get
-	key, value, headers := given("key"), given("value"), given("headers")
-	if original != nil {
-		key, value = string(original.Key), string(original.Value)
-		for _, h := range original.Headers {
-			headers += string(h.Key) + ": " + string(h.Value) + "\n"
-		}
-	}
-	return &form{To: topicPage(r.PathValue("topic"), ""), Post: true, Button: "Produce", Fields: []field{
-		{Name: "key", Label: "Key", Value: key, Hint: "null"},
-		{Name: "into", Label: "Partition", Kind: "choice", Value: given("into"), Choices: choices},
-		{Name: "value", Label: "Value", Kind: "area", Value: value},
-		{Name: "headers", Label: "Headers (one per line)", Kind: "area", Value: headers, Hint: "name: value"},
-		{Name: "null", Label: "Null value (tombstone)", Kind: "check", Value: "true"},
-	}}
-}
-
-// produce writes one record and shows it.
-func produce(v *visit) error {
-	name := v.topic()
-	choices := []string{"", v.get("into")}
-	if v.get("into") == "by key" || v.get("into") == "" {
-		choices = choices[:1]
-	}
-	record, err := recordToWrite(v.r.PostForm)
-	if err == nil {
-		var response *v1.ProduceResponse
-		response, err = invoke[*v1.ProduceResponse](v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Topic: name, Records: []*v1.Record{record}})
-		if err == nil && response.Records[0].Error == nil {
-			v.redirectTo = recordPage(name, response.Records[0].Partition, response.Records[0].Offset)
-			return nil
-		}
-		if err == nil {
-			v.errors([]*v1.Error{response.Records[0].Error})
-			v.status = http.StatusConflict
-		}
-	}
-	v.add("Produce record").Form = produceForm(v.r, choices, nil)
-	return err
-}
-
-func recordToWrite(posted url.Values) (*v1.Record, error) {
-	record := &v1.Record{}
-	form := func(name string) string { return strings.ReplaceAll(posted.Get(name), "\r\n", "\n") } // browsers submit CRLF
-	if key := form("key"); key != "" {
-		record.Key = []byte(key)
-	}
-	if form("null") == "" {
-		record.Value = append([]byte{}, form("value")...)
-	}
-	if into := strings.TrimSpace(posted.Get("into")); into != "" && into != "by key" {
-		n, err := strconv.ParseInt(into, 10, 32)
-		if err != nil {
-			return nil, invalid("partition: %.40q is not a number", into)
-		}
-		partition := int32(n)
-		record.Partition = &partition
-	}
-	for line := range strings.Lines(form("headers")) {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
-		name, value, ok := strings.Cut(line, ":")
-		if !ok {
-			return nil, invalid("headers: %.60q is not name: value", line)
-		}
-		record.Headers = append(record.Headers, &v1.Header{Key: []byte(strings.TrimSpace(name)), Value: []byte(strings.TrimSpace(value))})
-	}
-	return record, nil
-}

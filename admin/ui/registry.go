@@ -34,3 +34,11 @@ func callRegistry[T any](ctx context.Context, registry http.Handler, method, pat
 	}
 	return result, code.With("%v", err)
 }
+
+// callingRegistry returns the apply function of a plan that is a single call of the registry.
+func (v *visit) callingRegistry(method, path string, body any) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := callRegistry[any](ctx, v.Registry, method, path, body)
+		return err
+	}
+}

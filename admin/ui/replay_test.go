@@ -5,29 +5,37 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/cli"
 )
 
-// Records in an incomplete batch are not produced if the read fails. The page must report them.
-func TestReplayReportsUnwrittenRecords(t *testing.T) {
+func startReplay(remaining ranges, pinned url.Values) (*replayRun, *httptest.ResponseRecorder) {
 	page := httptest.NewRecorder()
-	r := &replayRun{
-		replay:  &replay{search: &search{remaining: ranges{2: cli.OffsetRange{Start: 5, End: 9}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
-		v:       &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
-		targets: map[string]bool{"orders": true},
+	v := &visit{console: &console{Options{Plans: plans.New(1, nil)}}, r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page}
+	v.claim = v.Plans.Claim(v.Plans.Issue(""), "", "")
+	v.pinned = pinned
+	r := &replay{search: &search{remaining: remaining, readRequest: &v1.ReadRequest{Topic: "dead"}}, into: "orders"}
+	return &replayRun{replay: r, replayCheckpoint: &replayCheckpoint{Remaining: r.formatRanges(remaining)}, v: v, targets: map[string]bool{"orders": true}}, page
+}
+
+// Records in an incomplete batch are not produced if the read fails. The replay must resume with them, however long its ranges are.
+func TestReplayResumesWithUnwrittenRecords(t *testing.T) {
+	remaining := ranges{}
+	for p := range int32(maxRangesBytes) {
+		remaining[p] = cli.OffsetRange{Start: 5, End: 9}
 	}
-	if err := r.Send(&v1.ReadResponse{Record: &v1.Record{Partition: ptr(int32(2)), Offset: ptr(int64(5))}}); err != nil {
+	r, page := startReplay(remaining, nil)
+	if err := r.Send(&v1.ReadResponse{Record: &v1.Record{Partition: ptr(int32(0)), Offset: ptr(int64(5))}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.end(errors.New("the leader is away")); err != nil {
-		t.Fatal(err)
-	}
-	for _, text := range []string{"1 record not acknowledged", "record=2%3A5", "at=2%3A6-9"} {
+	r.end(errors.New("the leader is away"))
+	for _, text := range []string{"Replay incomplete: the leader is away", `name="at" value="0:5-9,`, `,3999:5-9"`} {
 		if !strings.Contains(page.Body.String(), text) {
 			t.Errorf("%q is missing in %s", text, page.Body)
 		}
@@ -37,11 +45,7 @@ func TestReplayReportsUnwrittenRecords(t *testing.T) {
 // The resume links continue after a failed record, so the page must have a retry link for each, also if it is closed early.
 func TestReplayLinksEveryFailedRecord(t *testing.T) {
 	for _, c := range []struct{ failuresPerBatch, batches int }{{1, 5}, {300, 2}, {replayBatch, 1}} {
-		page := httptest.NewRecorder()
-		r := &replayRun{
-			replay: &replay{search: &search{remaining: ranges{0: cli.OffsetRange{End: 9000}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
-			v:      &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
-		}
+		r, page := startReplay(ranges{0: {End: 9000}}, nil)
 		var err error
 		batches := 0
 		for ; batches < 5 && err == nil; batches++ {
@@ -54,16 +58,16 @@ func TestReplayLinksEveryFailedRecord(t *testing.T) {
 					response.Records[i].Error = &v1.Error{Message: "too large"}
 				}
 			}
-			err = r.report(response)
+			err = r.report(response.Records)
 		}
 		if err != nil {
-			_ = r.end(err)
+			r.end(err)
 		}
-		if batches != c.batches {
+		if batches != c.batches || len(r.Failed) != batches*c.failuresPerBatch {
 			t.Errorf("%+v: the replay has tried %d batches", c, batches)
 		}
-		for _, position := range r.failed {
-			if !strings.Contains(page.Body.String(), "record="+url.QueryEscape(position)) {
+		for _, position := range r.Failed {
+			if !regexp.MustCompile(url.QueryEscape(position) + `\b`).Match(page.Body.Bytes()) {
 				t.Fatalf("%+v: no link to %s", c, position)
 			}
 		}
@@ -71,13 +75,10 @@ func TestReplayLinksEveryFailedRecord(t *testing.T) {
 }
 
 func TestReplayOfDeletedRecordsIsIncomplete(t *testing.T) {
-	page := httptest.NewRecorder()
-	r := &replayRun{
-		replay: &replay{search: &search{}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders", selected: map[string]bool{"0:1": true}},
-		v:      &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
-	}
-	if err := r.end(nil); err != nil || !strings.Contains(page.Body.String(), "Replay incomplete: 1 selected record not found") {
-		t.Errorf("%v: %s", err, page.Body)
+	r, page := startReplay(nil, url.Values{"records": {"1"}})
+	r.end(nil)
+	if !strings.Contains(page.Body.String(), "Replay incomplete: 1 selected record not found") {
+		t.Error(page.Body)
 	}
 }
 
@@ -92,12 +93,8 @@ func TestRecordsAreReplayedIntoTopicsWithoutLetters(t *testing.T) {
 }
 
 func TestReplayAbortsOnDecodeErrorsThatWereNotPreviewed(t *testing.T) {
-	for query, aborts := range map[string]bool{"": true, "?undecoded=previewed": false} {
-		request := httptest.NewRequest("POST", "/topics/dead/replay"+query, nil)
-		if err := request.ParseForm(); err != nil {
-			t.Fatal(err)
-		}
-		r := &replayRun{replay: &replay{search: &search{}}, v: &visit{r: request}}
+	for query, aborts := range map[string]bool{"": true, "undecoded": false} {
+		r, _ := startReplay(nil, url.Values{query: {"previewed"}})
 		err := r.Send(&v1.ReadResponse{Progress: &v1.ReadProgress{Undecoded: ptr(int64(1)), DecodeError: ptr("offset 5")}})
 		if (err != nil) != aborts {
 			t.Errorf("%q: %v", query, err)

@@ -91,28 +91,24 @@ func postedSchema(posted url.Values) (s schemaVersion, err error) {
 	return s, nil
 }
 
-// registerSchema checks a schema and shows its changes, and registers it after confirmation. The editor keeps its input after any error.
-func registerSchema(v *visit) error {
+// registerSchema checks a schema, and plans to register it. The editor keeps its input after any error.
+func registerSchema(v *visit) (p *plan, err error) {
 	subject := beginSchemaChange(v, "Register schema")
 	editor := &part{Heading: "Edit", Form: schemaForm(subject, v.get("type"), v.get("schema"), v.get("references"))}
-	defer v.include(editor)
-	schema, err := postedSchema(v.r.PostForm)
-	if err != nil {
-		return err
+	schema, err := postedSchema(v.r.Form)
+	if err == nil {
+		p, err = checkSchema(v, subject, &schema)
 	}
-	if !v.confirmed() {
-		editor.Folded, err = checkSchema(v, subject, &schema)
-		return err
+	if p == nil {
+		v.include(editor)
+		return nil, err
 	}
-	registered, err := callRegistry[schemaVersion](v.r.Context(), v.Registry, http.MethodPost, versionsPath(subject), schema)
-	if err != nil {
-		return err
-	}
-	v.redirectTo = subjectPage(subject, fmt.Sprint(registered.Version))
-	return nil
+	editor.Folded = v.pinned == nil
+	p.editor = editor
+	return p, nil
 }
 
-func checkSchema(v *visit, subject string, schema *schemaVersion) (compatible bool, err error) {
+func checkSchema(v *visit, subject string, schema *schemaVersion) (*plan, error) {
 	ctx := v.r.Context()
 	path := "/compatibility" + versionsPath(subject) + "?verbose=true"
 	verdict, err := callRegistry[struct {
@@ -120,11 +116,11 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (compatible bo
 		Messages   []string
 	}](ctx, v.Registry, http.MethodPost, path, schema)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	latest, err := latestVersion(v.r.Context(), v.Registry, subject)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	result := v.add("")
 	result.Banner = &banner{good, "Compatible", "Checked against " + subject + " at level " + compatibility(ctx, v.Registry, subject).Text + "."}
@@ -144,15 +140,18 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (compatible bo
 			}
 		}
 		v.Command, v.Curl = v.shell.schemaFooter("check", subject, path, schema)
-		return false, nil
+		return nil, nil
 	}
-	confirmation := v.add("")
 	may := subjectRights(v, cmp.Or(latest.Subject, subject))
-	if v.confirmIf(may("WRITE"), confirmation, "Register schema"); confirmation.Form != nil {
-		confirmation.Form.Danger = false
-	}
 	v.Command, v.Curl = v.shell.schemaFooter("register", subject, versionsPath(subject), schema)
-	return true, nil
+	return &plan{
+		button: "Register schema", additive: true, denied: !may("WRITE"), depends: dependencies{}.on("the latest version", latest.Version, latest.Text),
+		apply: func(ctx context.Context) error {
+			registered, err := callRegistry[schemaVersion](ctx, v.Registry, http.MethodPost, versionsPath(subject), schema)
+			v.outcome.Next = subjectPage(subject, fmt.Sprint(registered.Version))
+			return err
+		},
+	}, nil
 }
 
 func (s shell) schemaFooter(verb, subject, path string, schema *schemaVersion) (line, curl string) {

@@ -69,16 +69,16 @@ func compatibilityForm(subject, level string) *part {
 	}}}
 }
 
-// configureSchema previews a change of the compatibility level, and then applies it.
-func configureSchema(v *visit) error {
+// configureSchema plans a change of the compatibility level.
+func configureSchema(v *visit) (*plan, error) {
 	subject := beginSchemaChange(v, "Change compatibility")
 	level := v.get("level")
 	inherit := level == inheritLevel && subject != ""
 	switch {
 	case (subject == "") != (v.get("global") == "true"):
-		return invalid("select either a subject or the global setting")
+		return nil, invalid("select either a subject or the global setting")
 	case !inherit && !slices.Contains(compatibilityLevels, level):
-		return invalid("unknown compatibility level %.40q", level)
+		return nil, invalid("unknown compatibility level %.40q", level)
 	}
 	method, flag := http.MethodPut, "--compatibility="+level
 	var body any = map[string]string{"compatibility": level}
@@ -89,31 +89,28 @@ func configureSchema(v *visit) error {
 		body = nil
 		effect = "All settings of the subject will be removed, so that the inherited ones apply."
 	}
-	if v.confirmed() {
-		_, err := callRegistry[any](v.r.Context(), v.Registry, method, configPath(subject), body)
-		v.redirectTo = subjectPage(subject, "")
-		return err
-	}
-	plan := v.add("")
-	plan.addLine("", link{effect, ""})
-	plan.Table = &table{Head: head("Subject", "Current level", "New level")}
-	plan.Table.addRow(text(cmp.Or(subject, "All without a level of their own")), compatibility(v.r.Context(), v.Registry, subject), text(level))
-	v.confirm(v.add(""), "Apply change")
+	current := compatibility(v.r.Context(), v.Registry, subject)
+	preview := v.add("")
+	preview.addLine("", link{effect, ""})
+	preview.Table = &table{Head: head("Subject", "Current level", "New level")}
+	preview.Table.addRow(text(cmp.Or(subject, "All without a level of their own")), current, text(level))
 	v.Command = v.shell.schemaCommand(append([]string{"config", flag}, when(subject != "", positional(subject))...)...)
 	v.Curl = v.shell.registryCurl(method, configPath(subject), body)
-	return nil
+	return &plan{
+		button: "Apply change", depends: dependencies{}.on("the current level", current.Text), apply: v.callingRegistry(method, configPath(subject), body), next: subjectPage(subject, ""),
+	}, nil
 }
 
-// deleteSchema previews the soft deletion of a version or a subject, and then performs it.
-func deleteSchema(v *visit) error {
+// deleteSchema plans the soft deletion of a version or a subject.
+func deleteSchema(v *visit) (*plan, error) {
 	subject := beginSchemaChange(v, "Delete schema")
 	if subject == "" {
-		return invalid("the subject is empty")
+		return nil, invalid("the subject is empty")
 	}
 	ctx := v.r.Context()
 	versions, err := queryRegistry[[]int32](ctx, v.Registry, versionsPath(subject))
-	if err != nil {
-		return err
+	if err != nil || len(versions) == 0 {
+		return nil, err
 	}
 	path := client.Path("subjects", subject)
 	words := []string{"delete", positional(subject)}
@@ -121,24 +118,28 @@ func deleteSchema(v *visit) error {
 	if version := v.get("version"); version != allVersions {
 		i := slices.IndexFunc(versions, func(n int32) bool { return fmt.Sprint(n) == version })
 		if i < 0 {
-			return invalid("the subject has no version %.20q", version)
+			return nil, invalid("the subject has no version %.20q", version)
 		}
 		deleted = versions[i : i+1]
 		path += client.Path("versions", version)
 		words = append(words, "--version="+version)
 	}
-	if v.confirmed() {
-		_, err := callRegistry[any](ctx, v.Registry, http.MethodDelete, path, nil)
-		if v.redirectTo = "/schemas"; len(deleted) < len(versions) {
-			v.redirectTo = subjectPage(subject, "")
-		}
-		return err
+	// Version numbers start again after a permanent deletion.
+	newest, err := queryRegistry[schemaVersion](ctx, v.Registry, versionsPath(subject)+client.Path(fmt.Sprint(slices.Max(deleted))))
+	if err != nil {
+		return nil, err
 	}
-	plan := v.add("")
-	plan.addLine("", link{fmt.Sprintf("These versions of %s will be soft-deleted: %s.", subject, ids(deleted)), ""})
-	plan.addLine("faint", link{"Consumers can still read existing records. Producers that look up these versions will fail, unless they register them again.", ""})
-	v.confirm(plan, "Delete "+plural(len(deleted), "version"))
+	preview := v.add("")
+	preview.addLine("", link{fmt.Sprintf("These versions of %s will be soft-deleted: %s.", subject, ids(deleted)), ""})
+	preview.addLine("faint", link{"Consumers can still read existing records. Producers that look up these versions will fail, unless they register them again.", ""})
 	v.Command = v.shell.schemaCommand(words...)
 	v.Curl = v.shell.registryCurl(http.MethodDelete, path, nil)
-	return nil
+	next := "/schemas"
+	if len(deleted) < len(versions) {
+		next = subjectPage(subject, "")
+	}
+	return &plan{
+		button: "Delete " + plural(len(deleted), "version"), depends: dependencies{}.on("the subject's versions", deleted, newest.Text),
+		apply: v.callingRegistry(http.MethodDelete, path, nil), next: next,
+	}, nil
 }

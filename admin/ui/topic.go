@@ -106,30 +106,36 @@ func partitionsForm(topic, count string) *form {
 	}}
 }
 
-// addPartitions shows how many partitions a topic would get, and then adds them.
-func addPartitions(v *visit) error {
+// addPartitions plans a higher partition count.
+func addPartitions(v *visit) (*plan, error) {
 	name := v.topic()
+	if err := checkUnprotected(name); err != nil {
+		return nil, err
+	}
 	count, err := strconv.ParseInt(v.get("count"), 10, 32)
 	if err != nil || count < 1 {
 		v.add("").Form = partitionsForm(name, v.get("count"))
-		return invalid("partitions: %.40q is not a positive integer", v.get("count"))
+		return nil, invalid("partitions: %.40q is not a positive integer", v.get("count"))
 	}
-	request := &v1.AlterTopicRequest{Topic: name, Partitions: int32(count), DryRun: !v.confirmed()}
-	response, err := invoke[*v1.AlterTopicResponse](v, v1.TopicServiceAlterTopicProcedure, request)
+	request := &v1.AlterTopicRequest{Topic: name, Partitions: int32(count)}
+	response, err := dryRun[*v1.AlterTopicResponse](v, v1.TopicServiceAlterTopicProcedure, request)
 	if err != nil {
 		v.add("").Form = partitionsForm(name, v.get("count"))
-		return err
+		return nil, err
 	}
-	if v.confirmed() {
-		v.redirectTo = topicPage(name, "/partitions")
-		return nil
+	_, depends, err := v.lookUpTopics(name)
+	if err != nil {
+		return nil, err
 	}
-	plan := v.add("")
-	plan.addLine("", link{fmt.Sprintf("Topic %s will grow from %s to %d. This cannot be undone.", name, plural(int(response.PartitionsBefore), "partition"), count), ""})
-	v.confirm(plan, "Add partitions")
+	preview := v.add("")
+	preview.addLine("", link{fmt.Sprintf("Topic %s will grow from %s to %d. This cannot be undone.", name, plural(int(response.PartitionsBefore), "partition"), count), ""})
+	preview.addLine("", link{"Keys will map to other partitions, so their new records are not ordered after the existing ones.", ""})
 	v.Command = command("topic", "alter", positional(name), fmt.Sprintf("--partitions=%d", count))
-	v.Curl = v.shell.curlJSON("PATCH", "/v1/topics"+segment(name), request, "dryRun", "topic")
-	return nil
+	v.Curl = v.shell.curlJSON("PATCH", "/v1/topics"+segment(name), request, "topic")
+	return &plan{
+		button: "Add partitions", depends: depends.on("the partition count", response.PartitionsBefore),
+		apply: v.calling(v1.TopicServiceAlterTopicProcedure, request), next: topicPage(name, "/partitions"),
+	}, nil
 }
 
 // topicGroups shows the groups that have consumed from a topic, or are about to.

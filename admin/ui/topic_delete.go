@@ -1,7 +1,10 @@
 package ui
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,37 +17,36 @@ import (
 func deletionForms(v *visit) error {
 	name := v.topic()
 	t, err := v.describeTopic(name)
-	if err != nil {
+	if err := cmp.Or(checkUnprotected(name), err); err != nil {
 		return err
 	}
 	if !v.allowed(name).with(name, "DELETE") {
 		return kafkaproto.ErrTopicAuthorizationFailed.With("deleting records or the topic requires DELETE permission on the topic")
 	}
 	records := v.add("Delete records")
-	records.addLine("faint", link{"Deletes the oldest records, before an offset, a timestamp (2026-01-31T12:00:00Z) or an age (24h). Enter end to delete all.", ""})
-	records.Form = &form{To: topicPage(name, "/delete"), Post: true, Button: "Delete records…", Danger: true, Fields: []field{
-		{Name: "before", Label: "Before", Value: v.get("before"), Hint: "e.g. 24h", Required: true},
-		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitionChoices(t)},
-	}}
+	records.addLine("faint", link{"Deletes the oldest records of one or all partitions.", ""})
+	fields := append(v.positionFields("before", "Before", "time", "age", "offset", "end"),
+		field{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitionChoices(t)})
+	records.Form = &form{To: topicPage(name, "/delete"), Post: true, Button: "Delete records…", Danger: true, Fields: fields}
 	v.add("Delete topic").Form = &form{To: "/topics:delete", Post: true, Button: "Delete topic…", Danger: true, Fields: []field{{Name: "topic", Kind: "hidden", Value: name}}}
 	return nil
 }
 
-// deleteRecords shows what would be deleted, and then deletes it. The confirmation carries the previewed offsets, because "end" or an age would
-// by then select records that the user has not seen counted.
-func deleteRecords(v *visit) error {
+// deleteRecords plans to delete the oldest records. It pins the offsets, because "end" or an age would later select more.
+func deleteRecords(v *visit) (*plan, error) {
 	name := v.topic()
-	if v.confirmed() {
-		return executeDeletion(v, name)
-	}
-	partitions, err := planDeletion(v, name)
-	if err != nil {
-		_ = deletionForms(v) // the first error is the one to show
-		return err
+	t, err := v.describeTopic(name)
+	if err := cmp.Or(checkUnprotected(name), err); err != nil {
+		return nil, err
 	}
 	preview := v.add("")
+	partitions, err := resolveDeletion(v, t, preview)
+	if err != nil {
+		_ = deletionForms(v) // the first error is the one to show
+		return nil, err
+	}
 	preview.Table = deletionTable(partitions)
-	request := &v1.DeleteRecordsRequest{Offsets: map[int32]int64{}}
+	request := &v1.DeleteRecordsRequest{Topic: name, Offsets: map[int32]int64{}}
 	var offsets []string
 	var total int64
 	for _, p := range partitions {
@@ -53,91 +55,57 @@ func deleteRecords(v *visit) error {
 		total += p.Deleted
 	}
 	if total == 0 {
-		return deletionForms(v)
+		return nil, deletionForms(v)
 	}
 	preview.addLine("", link{fmt.Sprintf("Up to %s will be deleted, whether or not consumers have read them. This cannot be undone.", plural(int(total), "record")), ""})
-	v.r.Form["offset"] = offsets
-	v.confirmIf(v.allowed(name).with(name, "DELETE"), v.add(""), "Delete "+plural(int(total), "record"))
 	v.Command = command("topic", "delete-records", positional(name), "--offset="+strings.Join(offsets, ","))
-	v.Curl = v.shell.curlJSON("POST", "/v1/topics"+segment(name)+"/records:delete", request, "dryRun", "topic")
-	return nil
+	v.Curl = v.shell.curlJSON("POST", "/v1/topics"+segment(name)+"/records:delete", request, "topic")
+	return &plan{
+		button: "Delete " + plural(int(total), "record"), denied: !v.allowed(name).with(name, "DELETE"),
+		pinned: url.Values{"offsets": offsets}, depends: dependencies{}.onTopic(name, t.Id), next: topicPage(name, ""),
+		apply: func(ctx context.Context) error {
+			response, err := invokeContext[*v1.DeleteRecordsResponse](ctx, v, v1.RecordServiceDeleteRecordsProcedure, request)
+			if err == nil {
+				v.errors(response.Errors)
+				v.add("Deleted records").Table = deletionTable(response.Partitions)
+			}
+			return err
+		},
+	}, nil
 }
 
-// planDeletion returns the selected partitions that have records to delete.
-func planDeletion(v *visit, topic string) ([]*v1.DeletedPartition, error) {
-	t, err := v.describeTopic(topic)
+// resolveDeletion returns the selected partitions that have records to delete.
+func resolveDeletion(v *visit, t *v1.TopicDescription, preview *part) ([]*v1.DeletedPartition, error) {
+	before, at, err := v.position("before", "end")
 	if err != nil {
 		return nil, err
 	}
-	v.r.Form.Set(topicIDField+topic, t.Id)
-	before := v.get("before")
-	offset, notOffset := strconv.ParseInt(before, 10, 64)
-	switch {
-	case before == "" || strings.HasPrefix(before, "-"):
+	if strings.HasPrefix(before, "-") {
 		return nil, invalid("before: enter an offset, a timestamp, an age, or end")
-	case before == "end":
-		offset = -1
-		notOffset = nil
 	}
-	selected := map[int32]int64{}
-	for _, p := range t.Partitions {
-		if choice := v.get("partition"); choice == "all" || choice == strconv.Itoa(int(p.Partition)) {
-			selected[p.Partition] = offset
-		}
+	choice := v.get("partition")
+	if !slices.Contains(partitionChoices(t), choice) {
+		return nil, invalid("partition: %.40q is not a partition of the topic", choice)
 	}
-	if len(selected) == 0 {
-		return nil, invalid("partition: %.40q is not a partition of the topic", v.get("partition"))
-	}
-	request := &v1.DeleteRecordsRequest{Topic: topic, DryRun: true}
-	if notOffset == nil {
-		request.Offsets = selected
-	} else {
+	selected := func(partition int32) bool { return choice == "all" || choice == strconv.Itoa(int(partition)) }
+	request := &v1.DeleteRecordsRequest{Topic: t.Name}
+	var offsets []string
+	switch {
+	case v.pinned != nil:
+		offsets = v.pinned["offsets"]
+	case !at.IsZero():
 		request.Before = before
-	}
-	response, err := invoke[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, request)
-	return slices.DeleteFunc(response.GetPartitions(), func(p *v1.DeletedPartition) bool {
-		_, ok := selected[p.Partition]
-		return !ok || p.Deleted == 0
-	}), err
-}
-
-func executeDeletion(v *visit, topic string) error {
-	if err := v.checkTopicIDs(topic); err != nil {
-		return err
-	}
-	offsets, err := cli.ParseDeleteOffsets(v.r.PostForm["offset"])
-	if err != nil {
-		return err
-	}
-	response, err := invoke[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, &v1.DeleteRecordsRequest{Topic: topic, Offsets: offsets})
-	if err != nil {
-		return err
-	}
-	if len(response.Errors) == 0 {
-		v.redirectTo = topicPage(topic, "")
-		return nil
-	}
-	v.errors(response.Errors)
-	v.add("Deleted records").Table = deletionTable(response.Partitions)
-	return nil
-}
-
-// topicIDField, followed by a topic's name, is the field of a confirmation that has the ID of the previewed topic.
-const topicIDField = "id:"
-
-// checkTopicIDs keeps an old confirmation from deleting the records of a new topic with the same name.
-func (v *visit) checkTopicIDs(names ...string) error {
-	previewed := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return v.get(topicIDField+name) == "" })
-	current, err := v.describe(previewed)
-	if err != nil {
-		return err
-	}
-	for _, name := range previewed {
-		if current[name].GetId() != v.get(topicIDField+name) {
-			return invalid("nothing was deleted, because topic %s was deleted or recreated after the preview: start again", name)
+		preview.addLine("", link{"Each partition will start with its first record at or after " + describeTime(at) + ".", ""})
+	default:
+		for _, p := range t.Partitions {
+			offsets = append(offsets, when(selected(p.Partition), fmt.Sprintf("%d:%s", p.Partition, before))...)
 		}
 	}
-	return nil
+	if request.Offsets, err = cli.ParseDeleteOffsets(offsets); err != nil {
+		return nil, err
+	}
+	response, err := dryRun[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, request)
+	return slices.DeleteFunc(response.GetPartitions(), func(p *v1.DeletedPartition) bool { return !selected(p.Partition) || p.Deleted == 0 }), err
 }
 
 func deletionTable(partitions []*v1.DeletedPartition) *table {

@@ -194,26 +194,27 @@ func topicForm(posted url.Values) *form {
 	}}
 }
 
-// createTopic previews a new topic, and creates it after confirmation.
-func createTopic(v *visit) error {
+// createTopic plans a new topic.
+func createTopic(v *visit) (*plan, error) {
 	v.Title = "New topic"
 	request, err := v.topicToCreate()
+	var created *v1.CreateTopicResponse
 	if err == nil {
-		var created *v1.CreateTopicResponse
-		if created, err = invoke[*v1.CreateTopicResponse](v, v1.TopicServiceCreateTopicProcedure, request); err == nil && !request.DryRun {
-			v.redirectTo = topicPage(request.Topic, "")
-			return nil
-		} else if err == nil {
-			v.planTopic(request, created)
-			return nil
-		}
+		created, err = dryRun[*v1.CreateTopicResponse](v, v1.TopicServiceCreateTopicProcedure, request)
 	}
-	v.add("").Form = topicForm(v.r.PostForm)
-	return err
+	if err != nil {
+		v.add("").Form = topicForm(v.r.Form)
+		return nil, err
+	}
+	v.previewTopic(request, created)
+	return &plan{
+		button: "Create topic", additive: true, depends: dependencies{}.on("the broker defaults", created.Partitions, created.ReplicationFactor),
+		apply: v.calling(v1.TopicServiceCreateTopicProcedure, request), next: topicPage(request.Topic, ""),
+	}, nil
 }
 
 func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
-	request := &v1.CreateTopicRequest{Topic: v.get("topic"), Configs: map[string]string{}, DryRun: !v.confirmed()}
+	request := &v1.CreateTopicRequest{Topic: v.get("topic"), Configs: map[string]string{}}
 	for name, to := range map[string]*int32{"partitions": &request.Partitions, "replicas": &request.ReplicationFactor} {
 		if v.get(name) == "" {
 			continue
@@ -237,79 +238,69 @@ func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
 	return request, nil
 }
 
-func (v *visit) planTopic(request *v1.CreateTopicRequest, created *v1.CreateTopicResponse) {
+func (v *visit) previewTopic(request *v1.CreateTopicRequest, created *v1.CreateTopicResponse) {
 	words := append([]string{"topic", "create", positional(request.Topic)}, flags("--partitions", v.get("partitions"), "--replication-factor", v.get("replicas"))...)
-	plan := v.add("")
+	preview := v.add("")
 	if created.Warning != nil {
-		plan.Banner = &banner{warn, "No effect", *created.Warning}
+		preview.Banner = &banner{warn, "No effect", *created.Warning}
 	}
-	plan.Table = &table{Head: head("Setting", "Value"), Rows: [][]cell{{text("Name"), text(request.Topic)}}}
+	preview.Table = &table{Head: head("Setting", "Value"), Rows: [][]cell{{text("Name"), text(request.Topic)}}}
 	if created.Partitions != nil {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Partitions"), text(fmt.Sprint(*created.Partitions))})
+		preview.Table.Rows = append(preview.Table.Rows, []cell{text("Partitions"), text(fmt.Sprint(*created.Partitions))})
 	}
 	if created.ReplicationFactor != nil {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Replication factor"), text(fmt.Sprint(*created.ReplicationFactor))})
+		preview.Table.Rows = append(preview.Table.Rows, []cell{text("Replication factor"), text(fmt.Sprint(*created.ReplicationFactor))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(request.Configs)) {
 		words = append(words, flags("--config", name+"="+request.Configs[name])...)
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text(name), configCell(name, request.Configs[name])})
+		preview.Table.Rows = append(preview.Table.Rows, []cell{text(name), configCell(name, request.Configs[name])})
 	}
-	confirmation := v.add("")
-	v.confirm(confirmation, "Create topic")
-	confirmation.Form.Danger = false
-	v.Command, v.Curl = command(words...), v.shell.curlJSON("POST", "/v1/topics", request, "dryRun")
+	v.Command, v.Curl = command(words...), v.shell.curlJSON("POST", "/v1/topics", request)
 }
 
-// deleteTopics previews the selected topics, and deletes them after confirmation.
-func deleteTopics(v *visit) error {
+// deleteTopics plans to delete the selected topics.
+func deleteTopics(v *visit) (*plan, error) {
 	v.Title = "Delete topics"
-	request := &v1.DeleteTopicsRequest{Topics: v.r.PostForm["topic"], DryRun: !v.confirmed()}
+	request := &v1.DeleteTopicsRequest{Topics: v.r.Form["topic"]}
 	if len(request.Topics) == 0 {
-		return invalid("no topics selected")
+		return nil, invalid("no topics selected")
 	}
-	if err := v.checkTopicIDs(request.Topics...); err != nil {
-		return err
+	if err := checkUnprotected(request.Topics...); err != nil {
+		return nil, err
 	}
-	response, err := invoke[*v1.DeleteTopicsResponse](v, v1.TopicServiceDeleteTopicsProcedure, request)
+	response, err := dryRun[*v1.DeleteTopicsResponse](v, v1.TopicServiceDeleteTopicsProcedure, request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v.errors(response.Errors)
-	if v.confirmed() {
-		if len(response.Errors) == 0 {
-			v.redirectTo = "/topics"
-			return nil
-		}
-		v.add("").addLine("", link{"Deleted: " + strings.Join(response.Deleted, ", "), ""})
-		return nil
-	}
 	if len(response.Deleted) == 0 {
-		return nil
+		return nil, nil
 	}
-	details, err := v.describe(response.Deleted)
+	details, depends, err := v.lookUpTopics(response.Deleted...)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	plan := v.add("")
-	plan.addLine("", link{fmt.Sprintf("%s will be deleted, including all records. This cannot be undone.", plural(len(response.Deleted), "topic")), ""})
-	plan.Table = &table{Head: head("Name", "Partitions#", "Records#", "Status")}
+	preview := v.add("")
+	preview.addLine("", link{fmt.Sprintf("%s will be deleted, including all records. This cannot be undone.", plural(len(response.Deleted), "topic")), ""})
+	preview.Table = &table{Head: head("Name", "Partitions#", "Records#", "Status")}
 	for _, name := range response.Deleted {
 		partitions := cell{Text: "–", Class: "number"}
 		if d := details[name]; d != nil {
 			partitions = number(len(d.Partitions))
-			v.r.Form.Set(topicIDField+name, d.Id)
+			depends.on("whether topic "+name+" is empty", recordCount(d).Text == "0")
 		}
-		plan.Table.Rows = append(plan.Table.Rows, []cell{{Text: name, To: topicPage(name, "")}, partitions, recordCount(details[name]), topicStatus(details[name])})
+		preview.Table.Rows = append(preview.Table.Rows, []cell{{Text: name, To: topicPage(name, "")}, partitions, recordCount(details[name]), topicStatus(details[name])})
 	}
-	v.r.Form["topic"] = response.Deleted
-	v.confirm(v.add(""), "Delete "+plural(len(response.Deleted), "topic"))
+	request.Topics = response.Deleted
 	words := []string{"topic", "delete"}
 	for _, name := range response.Deleted {
 		words = append(words, positional(name))
 	}
 	v.Command = command(words...)
 	v.Curl = v.shell.curlDelete("/v1/topics"+segment(response.Deleted[0]), "topics", response.Deleted[1:])
-	return nil
+	return &plan{
+		button: "Delete " + plural(len(request.Topics), "topic"), depends: depends, apply: v.calling(v1.TopicServiceDeleteTopicsProcedure, request), next: "/topics",
+	}, nil
 }
 
 func invalid(format string, args ...any) error {

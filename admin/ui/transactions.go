@@ -2,6 +2,7 @@ package ui
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -68,37 +69,36 @@ func transactions(v *visit) error {
 			partitions = append(partitions, p.Topic+": "+ids(p.Partitions))
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			text(t.TransactionalId), stateBadge(t.State), timestamp(t.Start), open, text(strings.Join(partitions, "; ")),
+			text(exactName(t.TransactionalId)), stateBadge(t.State), timestamp(t.Start), open, text(strings.Join(partitions, "; ")),
 			{Text: strconv.FormatInt(t.ProducerId, 10), Class: "number"}, node(t.Coordinator), end,
 		})
 	}
 	return nil
 }
 
-// terminate aborts the open transaction of a transactional id after confirmation.
-func terminate(v *visit) error {
-	id := v.get("id")
-	v.transactions("Abort transaction " + id)
+// terminate plans to abort the open transaction of a transactional id.
+func terminate(v *visit) (*plan, error) {
+	id := v.exact("id")
+	v.transactions("Abort transaction " + exactName(id))
 	request := &v1.TerminateTransactionsRequest{TransactionalIds: []string{id}}
-	if v.confirmed() {
-		response, err := invoke[*v1.TerminateTransactionsResponse](v, v1.TransactionServiceTerminateTransactionsProcedure, request)
-		if err != nil {
-			return err
-		}
-		if v.errors(response.Errors); len(response.Errors) == 0 {
-			v.redirectTo = "/transactions"
-		}
-		return nil
-	}
 	found, err := invoke[*v1.DescribeTransactionsResponse](v, v1.TransactionServiceDescribeTransactionsProcedure, &v1.DescribeTransactionsRequest{TransactionalIds: request.TransactionalIds})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	plan := v.add("")
-	plan.addLine("", link{fmt.Sprintf("State: %s. The open transaction will be aborted and its producer fenced.", found.Transactions[0].State), ""})
-	v.confirmIf(v.allowedWith(&v1.ListOperationsRequest{TransactionalIds: request.TransactionalIds}).withTransaction(id, "WRITE"), plan, "Abort transaction")
+	t := found.Transactions[0]
+	preview := v.add("")
+	if t.State != "Ongoing" {
+		preview.addLine("empty", link{"State: " + t.State + ". There is no open transaction.", ""})
+		return nil, nil
+	}
+	preview.Stats = []stat{{"Start time", timestamp(t.Start)}, {"Open for", text(formatMillis(t.GetDurationMs()))}}
+	preview.addLine("", link{fmt.Sprintf("State: %s. The open transaction will be aborted and its producer fenced.", t.State), ""})
 	v.Command, v.Curl = command("txn", "terminate", positional(id)), v.shell.curlJSON("POST", "/v1/transactions:terminate", request)
-	return nil
+	may := v.allowedWith(&v1.ListOperationsRequest{TransactionalIds: request.TransactionalIds})
+	return &plan{
+		button: "Abort transaction", denied: !may.withTransaction(id, "WRITE"), depends: dependencies{}.on("the open transaction", t.ProducerId, t.ProducerEpoch, t.Start),
+		apply: v.calling(v1.TransactionServiceTerminateTransactionsProcedure, request), next: "/transactions",
+	}, nil
 }
 
 // hanging shows transactions that no coordinator will complete, and that block read_committed consumers.
@@ -129,29 +129,37 @@ func hanging(v *visit) error {
 	return nil
 }
 
-// abortHanging aborts a hanging transaction in one partition after confirmation.
-func abortHanging(v *visit) error {
+// abortHanging plans to abort a hanging transaction in one partition.
+func abortHanging(v *visit) (*plan, error) {
 	v.transactions("Abort hanging transaction")
 	partition, err := strconv.ParseInt(v.get("partition"), 10, 32)
 	if err != nil {
-		return invalid("partition: %.40q is not a number", v.get("partition"))
+		return nil, invalid("partition: %.40q is not a number", v.get("partition"))
 	}
 	offset, err := strconv.ParseInt(v.get("offset"), 10, 64)
 	if err != nil {
-		return invalid("offset: %.40q is not a number", v.get("offset"))
+		return nil, invalid("offset: %.40q is not a number", v.get("offset"))
 	}
 	request := &v1.AbortTransactionRequest{Topic: v.get("topic"), Partition: int32(partition), StartOffset: offset}
-	if v.confirmed() {
-		if _, err := invoke[*v1.AbortTransactionResponse](v, v1.TransactionServiceAbortTransactionProcedure, request); err != nil {
-			return err
-		}
-		v.redirectTo = "/transactions/hanging"
-		return nil
+	found, err := invoke[*v1.ListProducersResponse](v, v1.TopicServiceListProducersProcedure, &v1.ListProducersRequest{Topic: request.Topic, Partitions: []int32{request.Partition}})
+	if err != nil {
+		return nil, err
 	}
-	plan := v.add("")
-	plan.addLine("", link{fmt.Sprintf("The transaction that starts at offset %d of %s:%d will be aborted. read_committed consumers will skip its records.", offset, request.Topic, partition), ""})
-	v.confirmIf(v.allowed().abortsHanging(), plan, "Abort transaction")
+	i := slices.IndexFunc(found.Producers, func(p *v1.Producer) bool { return p.TransactionStart != nil && *p.TransactionStart == offset })
+	if i < 0 {
+		return nil, invalid("no open transaction starts at offset %d of %s:%d", offset, request.Topic, partition)
+	}
+	_, depends, err := v.lookUpTopics(request.Topic)
+	if err != nil {
+		return nil, err
+	}
+	preview := v.add("")
+	preview.addLine("", link{fmt.Sprintf("The transaction that starts at offset %d of %s:%d will be aborted. read_committed consumers will skip its records.", offset, request.Topic, partition), ""})
 	v.Command = command("txn", "abort", positional(fmt.Sprintf("%s:%d", request.Topic, partition)), fmt.Sprintf("--start-offset=%d", offset))
 	v.Curl = v.shell.curlJSON("POST", "/v1/transactions:abort", request)
-	return nil
+	producer := found.Producers[i]
+	return &plan{
+		button: "Abort transaction", denied: !v.allowed().abortsHanging(), depends: depends.on("the open transaction", producer.ProducerId, producer.LastSequence),
+		apply: v.calling(v1.TransactionServiceAbortTransactionProcedure, request), next: "/transactions/hanging",
+	}, nil
 }

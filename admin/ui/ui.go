@@ -2,7 +2,7 @@
 // package admin/rpc as the user that package admin has authenticated. The URL holds the state of a page, and JavaScript is optional.
 //
 // Read ui.go first: it handles each request. parts.go defines the components of a page, page.html renders them, and commands.go builds the
-// equivalent shell commands. views.go lists the routes; each page has its own file.
+// equivalent shell commands. plans.go previews and applies every change. views.go lists the routes; each page has its own file.
 package ui
 
 import (
@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/rest"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
@@ -56,18 +57,22 @@ type Options struct {
 	Registry http.Handler
 	// InactiveNodes returns the brokers that are fenced or shutting down. It may be nil.
 	InactiveNodes func() []int32
+	// Plans is set by package admin. If it is nil, only this handler knows which of its plans have been applied.
+	Plans *plans.Ledger
 }
 
 // console is the state that all requests share.
 type console struct {
 	Options
-	plans plans
 }
 
 // New returns the handler of all pages. The context of a request must have its user, see rpc.WithUser.
 func New(o Options) http.Handler {
 	if o.InactiveNodes == nil {
 		o.InactiveNodes = func() []int32 { return nil }
+	}
+	if o.Plans == nil {
+		o.Plans = plans.New(0, nil)
 	}
 	mux, c := http.NewServeMux(), &console{Options: o}
 	for pattern, v := range views {
@@ -101,6 +106,8 @@ func setHeaders(w http.ResponseWriter) {
 type visit struct {
 	page
 	*console
+	confirmation
+	principal  string
 	shell      shell
 	r          *http.Request
 	w          http.ResponseWriter
@@ -125,6 +132,7 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 		if user.LoggedIn {
 			v.User = user.Principal.Name
 		}
+		v.principal = user.Principal.String()
 		v.shell = newShell(r, v.User, &c.Options)
 		if err = parseForm(r); err == nil {
 			err = show(v)
@@ -154,23 +162,12 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(out.Bytes())
 }
 
-// begin sends the page built so far. line then streams progress, and end sends the rest.
+// begin sends the page built so far. send then streams the rest.
 func (v *visit) begin() error {
 	v.streamed = true
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	v.w.Header().Set("X-Accel-Buffering", "no")
 	return v.send("begin", &v.page)
-}
-
-// line streams a sentence after begin.
-func (v *visit) line(class string, spans ...link) error {
-	return v.send("line", line{class, spans})
-}
-
-func (v *visit) end(class string, spans ...link) error {
-	if err := v.line(class, spans...); err != nil {
-		return err
-	}
-	return v.send("end", &v.page)
 }
 
 func (v *visit) send(template string, data any) error {

@@ -73,7 +73,7 @@ func size(n *int64) cell {
 	return numeric(formatBytes(float64(*n)))
 }
 
-// configUnit returns the value of a config or quota in readable units, or "" if that would add nothing.
+// configUnit returns the value of a config or quota in readable units, or "" if it has none.
 func configUnit(name, value string) string {
 	n, err := strconv.ParseInt(value, 10, 64)
 	switch {
@@ -81,17 +81,17 @@ func configUnit(name, value string) string {
 		return ""
 	case n == math.MaxInt64, n == -1 && strings.Contains(name, "retention."):
 		return "unlimited"
-	case n >= 1000 && strings.HasSuffix(name, ".ms"):
+	case n >= 0 && strings.HasSuffix(name, ".ms"):
 		return formatMillis(n)
-	case n >= 60 && strings.HasSuffix(name, ".seconds"):
+	case n >= 0 && strings.HasSuffix(name, ".seconds"):
 		return formatSeconds(float64(n))
-	case n >= 60 && strings.HasSuffix(name, ".minutes"):
+	case n >= 0 && strings.HasSuffix(name, ".minutes"):
 		return formatSeconds(float64(n) * 60)
-	case n >= 24 && strings.HasSuffix(name, ".hours"):
+	case n >= 0 && strings.HasSuffix(name, ".hours"):
 		return formatSeconds(float64(n) * 3600)
-	case n >= 1024 && strings.HasSuffix(name, ".bytes"):
+	case n >= 0 && strings.HasSuffix(name, ".bytes"):
 		return formatBytes(float64(n))
-	case n >= 1024 && (strings.HasSuffix(name, "_byte_rate") || strings.HasSuffix(name, ".bytes.per.second")):
+	case n >= 0 && (strings.HasSuffix(name, "_byte_rate") || strings.HasSuffix(name, ".bytes.per.second")):
 		return formatByteRate(float64(n))
 	}
 	return ""

@@ -27,57 +27,50 @@ func users(v *visit) error {
 		if changes {
 			remove = cell{Text: "Remove…", To: buildURL("/access/users/remove", "user", u.User)}
 		}
-		list.Table.Rows = append(list.Table.Rows, []cell{{Text: u.User, To: buildURL("/access", "principal", u.User)}, text(u.Mechanism), number(u.Iterations), remove})
+		list.Table.Rows = append(list.Table.Rows, []cell{{Text: exactName(u.User), To: buildURL("/access", "principal", u.User)}, text(u.Mechanism), number(u.Iterations), remove})
 	}
 	if changes {
-		v.add("Create a user or change a password").Form = passwordForm("")
+		v.add("Create a user or change a password").Form = v.passwordForm("")
 	}
 	return nil
 }
 
-func passwordForm(user string) *form {
-	return &form{To: "/access/users", Post: true, Button: "Set password", Fields: []field{
+func (v *visit) passwordForm(user string) *form {
+	return v.withTicket(&form{To: "/access/users", Post: true, Button: "Set password", Fields: []field{
 		{Name: "user", Label: "User", Value: user, Required: true}, {Name: "password", Label: "Password", Kind: "password", Required: true},
-	}}
+	}}, nil)
 }
 
-// setPassword gives a user a password.
-func setPassword(v *visit) error {
+// setPassword plans to give a user a password. It has no preview, which would have to contain the password.
+func setPassword(v *visit) (*plan, error) {
 	v.access("Users")
 	request := &v1.SetPasswordRequest{User: v.get("user"), Password: v.r.PostForm.Get("password")}
-	response, err := invoke[*v1.UserChanges](v, v1.AccessServiceSetPasswordProcedure, request)
-	if err == nil && len(response.Errors) == 0 {
-		v.redirectTo = "/access/users"
-		return nil
-	}
-	if err == nil {
-		v.errors(response.Errors)
-	}
-	v.add("").Form = passwordForm(request.User)
-	return err
+	return &plan{editor: &part{Form: v.passwordForm(request.User)}, apply: v.calling(v1.AccessServiceSetPasswordProcedure, request), next: "/access/users"}, nil
 }
 
-// removeUser deletes a user's SCRAM credentials after confirmation.
-func removeUser(v *visit) error {
+// removeUser plans to delete a user's SCRAM credentials.
+func removeUser(v *visit) (*plan, error) {
 	v.access("Remove user")
-	user := v.get("user")
-	response, err := invoke[*v1.UserChanges](v, v1.AccessServiceRemoveUsersProcedure, &v1.RemoveUsersRequest{Users: []string{user}, DryRun: !v.confirmed()})
+	user := v.exact("user")
+	request := &v1.RemoveUsersRequest{Users: []string{user}}
+	response, err := dryRun[*v1.UserChanges](v, v1.AccessServiceRemoveUsersProcedure, request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v.errors(response.Errors)
 	if len(response.Errors) > 0 {
-		return nil
+		return nil, nil
 	}
-	if v.confirmed() {
-		v.redirectTo = "/access/users"
-		return nil
-	}
-	plan := v.add("")
-	plan.addLine("", link{"The SCRAM credentials of " + user + " will be deleted. ACLs and quotas are kept.", ""})
-	v.confirmIf(v.allowed().withCluster("ALTER"), plan, "Remove "+user)
+	preview := v.add("")
+	preview.addLine("", link{"The SCRAM credentials of " + exactName(user) + " will be deleted. ACLs and quotas are kept.", ""})
 	v.Command, v.Curl = command("user", "remove", positional(user)), v.shell.curlDelete("/v1/users"+segment(user), "", nil)
-	return nil
+	if user == v.User {
+		preview.Banner = &banner{warn, "Locks out", "You are logged in as this user."}
+	}
+	return &plan{
+		button: "Remove " + exactName(user), denied: !v.allowed().withCluster("ALTER"), depends: dependencies{}.on("the user's credentials", response.Users),
+		apply: v.calling(v1.AccessServiceRemoveUsersProcedure, request), next: "/access/users",
+	}, nil
 }
 
 // quotas lists the quotas of users, client IDs and IP addresses.
@@ -115,13 +108,13 @@ func quotaOf(name *string, isDefault bool) cell {
 	case isDefault:
 		return text(defaultEntity)
 	case name != nil:
-		return text(*name)
+		return text(exactName(*name))
 	}
 	return text("")
 }
 
 func (v *visit) quotaForm() *form {
-	given := v.r.PostForm.Get
+	given := v.r.Form.Get
 	return &form{To: "/access/quotas", Post: true, Button: "Set…", Fields: []field{
 		{Name: "user", Label: "User (* for default)", Value: given("user")}, {Name: "client", Label: "Client ID (* for default)", Value: given("client")},
 		{Name: "ip", Label: "IP address (* for default)", Value: given("ip")},
@@ -129,10 +122,10 @@ func (v *visit) quotaForm() *form {
 	}}
 }
 
-// setQuota shows a quota before and after, and then sets or removes it.
-func setQuota(v *visit) error {
+// setQuota plans to set or remove a quota.
+func setQuota(v *visit) (*plan, error) {
 	v.access("Set quota")
-	request := &v1.AlterQuotasRequest{DryRun: !v.confirmed()}
+	request := &v1.AlterQuotasRequest{}
 	words := []string{"quota", "set"}
 	for _, part := range []struct {
 		field, flag, defaults string
@@ -152,7 +145,7 @@ func setQuota(v *visit) error {
 	}
 	quota, value := v.get("quota"), v.get("value")
 	if !slices.Contains(cli.QuotaNames, quota) {
-		return invalid("unknown quota %.40q", quota)
+		return nil, invalid("unknown quota %.40q", quota)
 	}
 	if value == "" {
 		words[1] = "remove"
@@ -161,31 +154,36 @@ func setQuota(v *visit) error {
 		n, err := strconv.ParseFloat(value, 64)
 		if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
 			v.add("").Form = v.quotaForm()
-			return invalid("value: %.40q is not a number", value)
+			return nil, invalid("value: %.40q is not a number", value)
 		}
 		request.Set, words = map[string]float64{quota: n}, append(words, quota+"="+value)
 	}
-	response, err := invoke[*v1.AlterQuotasResponse](v, v1.AccessServiceAlterQuotasProcedure, request)
+	response, err := dryRun[*v1.AlterQuotasResponse](v, v1.AccessServiceAlterQuotasProcedure, request)
 	if err != nil {
 		v.add("").Form = v.quotaForm()
-		return err
+		return nil, err
 	}
-	if v.confirmed() {
-		v.redirectTo = "/access/quotas"
-		return nil
+	preview := v.add("")
+	for _, entity := range [][2]string{{"User", "user"}, {"Client ID", "client"}, {"IP address", "ip"}} {
+		if name := v.get(entity[1]); name != "" {
+			preview.Stats = append(preview.Stats, stat{entity[0], text(name)})
+		}
 	}
-	plan := v.add("")
-	plan.Table = &table{Head: head("Quota", "Current value#", "New value#"), Empty: "No changes."}
+	preview.Table = &table{Head: head("Quota", "Current value#", "New value#"), Empty: "No changes."}
 	quotaCell := func(n *float64) cell {
 		if n == nil {
 			return optional(nil)
 		}
-		return cell{Text: strconv.FormatFloat(*n, 'f', -1, 64), Class: "number"}
+		c := configCell(quota, strconv.FormatFloat(*n, 'f', -1, 64))
+		c.Class = "number"
+		return c
 	}
 	for _, c := range response.Changes {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), quotaCell(c.Before), quotaCell(c.Value)})
+		preview.Table.Rows = append(preview.Table.Rows, []cell{text(c.Name), quotaCell(c.Before), quotaCell(c.Value)})
 	}
-	v.confirm(v.add(""), "Apply change")
-	v.Command, v.Curl = command(words...), v.shell.curlJSON("PATCH", "/v1/quotas", request, "dryRun")
-	return nil
+	v.Command, v.Curl = command(words...), v.shell.curlJSON("PATCH", "/v1/quotas", request)
+	return &plan{
+		button: "Apply change", depends: dependencies{}.on("the current value", response.Changes),
+		apply: v.calling(v1.AccessServiceAlterQuotasProcedure, request), next: "/access/quotas",
+	}, nil
 }

@@ -1,6 +1,8 @@
 package ui
 
-import "strings"
+import (
+	"strings"
+)
 
 // views maps a method and path to its page or form handler. A GET has no side effects; some preview the POST of the same path.
 var views = map[string]view{
@@ -15,18 +17,18 @@ var views = map[string]view{
 
 	"GET /topics":          topics,
 	"GET /topics:new":      newTopic,
-	"POST /topics":         createTopic,
-	"POST /topics:delete":  deleteTopics,
+	"POST /topics":         change(createTopic),
+	"POST /topics:delete":  change(deleteTopics),
 	"GET /topics/{topic}":  records,
-	"POST /topics/{topic}": produce,
+	"POST /topics/{topic}": change(produce),
 	"GET /topics/{topic}/records/{partition}/{offset}": record,
 	"GET /topics/{topic}/stream":                       streamRecords,
-	"GET /topics/{topic}/replay":                       planReplay,
-	"POST /topics/{topic}/replay":                      runReplay,
+	"GET /topics/{topic}/replay":                       change(replayRecords),
+	"POST /topics/{topic}/replay":                      change(replayRecords),
 	"GET /topics/{topic}/delete":                       deletionForms,
-	"POST /topics/{topic}/delete":                      deleteRecords,
+	"POST /topics/{topic}/delete":                      change(deleteRecords),
 	"GET /topics/{topic}/partitions":                   partitions,
-	"POST /topics/{topic}/partitions":                  addPartitions,
+	"POST /topics/{topic}/partitions":                  change(addPartitions),
 	"GET /topics/{topic}/producers":                    topicProducers,
 	"GET /topics/{topic}/waiting":                      topicWaiting,
 	"GET /topics/{topic}/groups":                       topicGroups,
@@ -37,39 +39,39 @@ var views = map[string]view{
 	"GET /groups":        groups,
 	"GET /group":         group,
 	"GET /group/waiting": groupWaiting,
-	"POST /group:reset":  resetGroup,
-	"POST /group:delete": deleteGroup,
+	"POST /group:reset":  change(resetGroup),
+	"POST /group:delete": change(deleteGroup),
 
 	"GET /schemas":        subjects,
 	"GET /schema":         subject,
 	"GET /schemas:new":    newSchema,
-	"POST /schemas":       registerSchema,
-	"POST /schema:config": configureSchema,
-	"POST /schema:delete": deleteSchema,
+	"POST /schemas":       change(registerSchema),
+	"POST /schema:config": change(configureSchema),
+	"POST /schema:delete": change(deleteSchema),
 
 	"GET /brokers":                 brokers,
-	"POST /brokers:elect":          electLeaders,
+	"POST /brokers:elect":          change(electLeaders),
 	"GET /brokers/{node}":          broker,
-	"POST /brokers/{node}/drain":   drainBroker,
-	"POST /brokers/{node}/undrain": undrainBroker,
+	"POST /brokers/{node}/drain":   change(drainBroker),
+	"POST /brokers/{node}/undrain": change(undrainBroker),
 
 	"GET /backups":        backups,
 	"GET /tiered-storage": tieredStorage,
 	"GET /links":          clusterLinks,
 
 	"GET /configs":  configsPage,
-	"POST /configs": alterConfig,
+	"POST /configs": change(alterConfig),
 
 	"GET /access":               acls,
-	"POST /access":              addACL,
-	"GET /access/remove":        removeACL,
-	"POST /access/remove":       removeACL,
+	"POST /access":              change(addACL),
+	"GET /access/remove":        change(removeACL),
+	"POST /access/remove":       change(removeACL),
 	"GET /access/users":         users,
-	"POST /access/users":        setPassword,
-	"GET /access/users/remove":  removeUser,
-	"POST /access/users/remove": removeUser,
+	"POST /access/users":        change(setPassword),
+	"GET /access/users/remove":  change(removeUser),
+	"POST /access/users/remove": change(removeUser),
 	"GET /access/quotas":        quotas,
-	"POST /access/quotas":       setQuota,
+	"POST /access/quotas":       change(setQuota),
 
 	"GET /audit":                  auditEvents,
 	"GET /diagnostics":            slowRequests,
@@ -77,16 +79,16 @@ var views = map[string]view{
 	"GET /diagnostics/listeners":  listeners,
 	"GET /diagnostics/production": productionReadiness,
 	"GET /diagnostics/log":        logLevels,
-	"POST /diagnostics/log":       setLogLevel,
+	"POST /diagnostics/log":       change(setLogLevel),
 	"GET /diagnostics/bundle":     bundleForm,
 	"POST /diagnostics/bundle":    collectBundle,
 
 	"GET /transactions":                transactions,
-	"GET /transactions/abort":          terminate,
-	"POST /transactions/abort":         terminate,
+	"GET /transactions/abort":          change(terminate),
+	"POST /transactions/abort":         change(terminate),
 	"GET /transactions/hanging":        hanging,
-	"GET /transactions/hanging/abort":  abortHanging,
-	"POST /transactions/hanging/abort": abortHanging,
+	"GET /transactions/hanging/abort":  change(abortHanging),
+	"POST /transactions/hanging/abort": change(abortHanging),
 }
 
 // entry is an item of the navigation menu. Icon is an SVG path in a 16 by 16 view box.

@@ -77,7 +77,7 @@ func topicWaiting(v *visit) error {
 
 // groupWaiting lists a share group's records in redelivery backoff.
 func groupWaiting(v *visit) error {
-	name := v.get("name")
+	name := v.exact("name")
 	token := v.get("page")
 	v.Title = "Records in backoff"
 	v.Parent = link{name, groupPage(name)}

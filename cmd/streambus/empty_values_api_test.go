@@ -159,9 +159,15 @@ func TestEmptyValuesSelectNothingInTheConsole(t *testing.T) {
 			t.Fatal(err)
 		}
 		post := func(fields url.Values) (int, string) {
-			return c.send("POST "+path, "application/x-www-form-urlencoded", fields.Encode()+"&sure=yes")
+			status, page := c.send("POST "+path, "application/x-www-form-urlencoded", fields.Encode())
+			_, rest, previewed := strings.Cut(page, `name="ticket" value="`)
+			if !previewed || status != http.StatusOK {
+				return status, page
+			}
+			ticket, _, _ := strings.Cut(rest, `"`)
+			return c.send("POST "+path, "application/x-www-form-urlencoded", "ticket="+ticket)
 		}
-		if status, page := post(valid); status != http.StatusSeeOther {
+		if status, page := post(valid); status != http.StatusSeeOther && !strings.Contains(page, "1 offset reset") {
 			t.Errorf("%s: status %d: %s", form, status, page)
 		}
 		want := c.state()
