@@ -119,6 +119,11 @@ func DescribeTopicsWithoutConfigs(ctx context.Context, t Target, names []string)
 	return describeTopics(ctx, t, names, addOffsets)
 }
 
+// DescribeTopicMetadata is DescribeTopics without configs and offsets. It does not wait for partition leaders.
+func DescribeTopicMetadata(ctx context.Context, t Target, names []string) (TopicDescriptions, error) {
+	return describeTopics(ctx, t, names)
+}
+
 func describeTopics(ctx context.Context, t Target, names []string, parts ...func(context.Context, *kadm.Client, TopicDescriptions)) (TopicDescriptions, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {
@@ -148,7 +153,9 @@ func describeTopics(ctx context.Context, t Target, names []string, parts ...func
 	for _, add := range parts {
 		add(ctx, admin, list)
 	}
-	addDelayed(ctx, client, list)
+	if len(parts) > 0 {
+		addDelayed(ctx, client, list)
+	}
 	return list, errors.Join(errs...)
 }
 

@@ -32,6 +32,8 @@ type consoleChange struct {
 	stale       []string // what happens between the preview and its confirmation
 	survives    bool     // the plan is still valid then, and has the same effect
 	onTopic     bool     // recreating the topic invalidates the plan
+	recreate    []string // the steps for that, if the topic is not NAME
+	final       bool     // a plan that is invalid has no successor
 }
 
 const (
@@ -48,13 +50,15 @@ const (
 var consoleChanges = []consoleChange{
 	{route: "/brokers/{node}/drain", setup: []string{undrainNode3, `POST /v1/topics {"topic":"NAME-3","replicaAssignment":"3"}`},
 		page: "/brokers/3", action: "/brokers/3/drain", fields: "move=replicas", state: "/v1/topics/NAME-3", text: `"replicas":[3]`,
-		stale: []string{`POST /v1/topics {"topic":"NAME-new","replicaAssignment":"3"}`}},
+		stale:   []string{`POST /v1/topics {"topic":"NAME-new","replicaAssignment":"3"}`},
+		onTopic: true, recreate: []string{"DELETE /v1/topics/NAME-3", `POST /v1/topics {"topic":"NAME-3","replicaAssignment":"3"}`}},
 	{route: "/brokers/{node}/undrain", setup: []string{undrainNode3, `POST /v1/nodes/3/drain {"forRestart":true}`, "await leaders"},
 		page: "/brokers/3", action: "/brokers/3/undrain", state: "/v1/configs/broker?default=true", text: `"value":"3"`, stale: []string{`POST /v1/nodes/3/drain {}`, "await replicas"}},
 	{route: "/brokers:elect", setup: []string{"demote NAME-a"}, page: "/brokers", action: "/brokers:elect",
-		state: "/v1/topics/NAME-a", text: `"leader":2`, count: 1, stale: []string{"demote NAME-b"}},
+		state: "/v1/topics/NAME-a", text: `"leader":2`, count: 1, stale: []string{"demote NAME-b"}, survives: true,
+		onTopic: true, recreate: []string{"DELETE /v1/topics/NAME-a", "demote NAME-a"}},
 	{route: "/topics", page: "/topics:new", action: "/topics", fields: "topic=NAME-new&partitions=2&replicas=1",
-		state: "/v1/topics?filter=NAME-new", text: `"partitions":2`, count: 1, stale: []string{`POST /v1/topics {"topic":"NAME-new","partitions":1}`}},
+		state: "/v1/topics?filter=NAME-new", text: `"partitions":2`, count: 1, stale: []string{`POST /v1/topics {"topic":"NAME-new","partitions":1}`}, final: true},
 	{route: "/topics:delete", page: "/topics/NAME/delete", action: "/topics:delete",
 		state: "/v1/topics?filter=NAME", text: `"NAME"`, stale: []string{appendRecord}, survives: true, onTopic: true},
 	{route: "/topics/{topic}", page: "/topics/NAME/records/0/0", action: "/topics/NAME",
@@ -63,6 +67,8 @@ var consoleChanges = []consoleChange{
 		state: "/v1/topics/NAME-copy/records", text: `"offset"`, count: 3, stale: []string{appendRecord}, survives: true, onTopic: true},
 	{route: "/topics/{topic}/delete", page: "/topics/NAME/delete", action: "/topics/NAME/delete", fields: "before=time&time=CUTOFF",
 		state: "/v1/topics/NAME/records", text: `"old`, count: 1, stale: []string{appendRecord}, survives: true, onTopic: true},
+	{route: "/topics/{topic}/delete", page: "/topics/NAME/delete", action: "/topics/NAME/delete", fields: "before=end",
+		state: "/v1/topics/NAME", text: `"start":3`, count: 1, stale: []string{appendRecord}, survives: true, onTopic: true},
 	{route: "/topics/{topic}/partitions", page: "/topics/NAME/partitions", action: "/topics/NAME/partitions", fields: "count=3",
 		state: "/v1/topics/NAME", text: `"partition":`, count: 3, stale: []string{`PATCH /v1/topics/NAME {"partitions":2}`}, onTopic: true},
 	{route: "/configs", page: "/topics/NAME/configs", action: "/configs", fields: "key=retention.ms&value=5400000",
@@ -81,7 +87,7 @@ var consoleChanges = []consoleChange{
 		state: "/v1/acls?topics=NAME", text: "DENY", count: 1, stale: []string{allowReading}},
 	{route: "/access/remove", setup: []string{allowReading}, action: "/access/remove",
 		page:  "/access/remove?resource=TOPIC&name=NAME&pattern=LITERAL&principal=User:NAME&host=*&operation=READ&permission=ALLOW",
-		state: "/v1/acls?topics=NAME", text: "ALLOW", stale: []string{"DELETE /v1/acls?topics=NAME"}},
+		state: "/v1/acls?topics=NAME", text: "ALLOW", stale: []string{"DELETE /v1/acls?topics=NAME"}, final: true},
 	{route: "/access/quotas", page: "/access/quotas", action: "/access/quotas", fields: "user=NAME&quota=producer_byte_rate&value=5000",
 		state: "/v1/quotas?user=NAME", text: "5000", count: 1, stale: []string{`PATCH /v1/quotas {"user":"NAME","set":{"producer_byte_rate":7000}}`}},
 	{route: "/access/users", page: "/access/users", action: "/access/users", fields: "user=NAME&password=secret",
@@ -95,7 +101,7 @@ var consoleChanges = []consoleChange{
 		state: "/v1/transactions/NAME", text: "Ongoing", stale: []string{"begin NAME"}},
 	{route: "/transactions/hanging/abort", setup: []string{"hang NAME"}, page: "/transactions/hanging/abort?topic=NAME&partition=0&offset=3",
 		action: "/transactions/hanging/abort", state: "/v1/topics/NAME/producers", text: `"transactionStart":3`,
-		stale: []string{`POST /v1/transactions:abort {"topic":"NAME","partition":0,"startOffset":3}`}, onTopic: true},
+		stale: []string{`POST /v1/transactions:abort {"topic":"NAME","partition":0,"startOffset":3}`}, final: true, onTopic: true},
 }
 
 func TestEveryConsoleChangeIsTried(t *testing.T) {
@@ -113,6 +119,7 @@ func TestEveryConsoleChangeIsTried(t *testing.T) {
 	}
 	slices.Sort(served)
 	slices.Sort(tried)
+	tried = slices.Compact(tried)
 	if !slices.Equal(served, tried) {
 		t.Errorf("the console serves\n%q, but consoleChanges has\n%q", served, tried)
 	}
@@ -266,6 +273,7 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 		applies = change.survives
 	case "recreated topic":
 		run("DELETE /v1/topics/NAME", "create NAME")
+		run(change.recreate...)
 		if change.route == "/group:reset" || change.route == "/transactions/hanging/abort" { // the same offsets exist again
 			run(change.setup...)
 		}
@@ -293,6 +301,12 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 	if got := count(); got != want {
 		t.Errorf("%s has %s %d times, want %d", change.state, change.text, got, want)
 	}
+	if !applies && !change.final && (change.route != "/group:delete" || disturbance == "stale page") { // a group can end with its topic
+		page = c.submit(t, `window.form = document.querySelector("[name=ticket]").form; `+singleClick)
+		if strings.Contains(page, "Not applied") {
+			t.Errorf("the new preview cannot be confirmed: %s", page)
+		}
+	}
 }
 
 func TestConsoleAppliesPlansOnce(t *testing.T) {
@@ -303,5 +317,34 @@ func TestConsoleAppliesPlansOnce(t *testing.T) {
 				c.try(t, change, disturbance, fmt.Sprintf("orders-%d-%d", i, j))
 			})
 		}
+	}
+}
+
+func TestConsoleResumesReplayAfterPageAndNodeAreGone(t *testing.T) {
+	const records, batch = 5000, 500
+	script := axe(t)
+	b, browser := startConsole(t)
+	var lines strings.Builder
+	for i := range records {
+		fmt.Fprintf(&lines, `{"value":"v%d"}`+"\n", i)
+	}
+	b.call("POST", "/v1/topics", `{"topic":"dead","partitions":1}`)
+	b.call("POST", "/v1/records?topic=dead", lines.String())
+	b.call("PATCH", "/v1/quotas", `{"defaultClientId":true,"set":{"producer_byte_rate":500}}`) // so that each batch takes time
+	browse(t, browser, b.consolePage("/topics/dead/replay?into=empty"), activate("[name=ticket] ~ button"),
+		pageSatisfies(`document.querySelectorAll(".checkpoint button").length > 2`))
+	b.kill9()
+	browse(t, browser, chromedp.Navigate("about:blank"))
+	b.start()
+	b.call("PATCH", "/v1/quotas", `{"defaultClientId":true,"remove":["producer_byte_rate"]}`)
+
+	browse(t, browser, b.consolePage("/topics/dead/replay"))
+	auditPage(t, browser, script, "/replay/incomplete")
+	browse(t, browser, activate(".incomplete .primary"), pageSatisfies(`document.body.innerText.includes("its node has stopped")`))
+	auditPage(t, browser, script, "/replay/remaining")
+	browse(t, browser, activate("[name=ticket] ~ button"), pageSatisfies(`document.body.innerText.includes("Done: ") && localStorage.length === 0`))
+	values := regexp.MustCompile(`"v\d+"`).FindAllString(b.call("GET", "/v1/topics/empty/records", ""), -1)
+	if distinct := len(slices.Compact(slices.Sorted(slices.Values(values)))); distinct != records || len(values) > records+batch {
+		t.Errorf("%d records were produced, of which %d are distinct; want %d", len(values), distinct, records)
 	}
 }

@@ -102,6 +102,7 @@ var gateTests = []string{
 
 	// The console and single sign-on, in a browser
 	"TestCompanyLogins/browser",
+	"TestEveryConsoleChangeIsTried",
 
 	// REST, gRPC, metrics, Kafka's tools and the built-in ones
 	"TestDeliveryContract",

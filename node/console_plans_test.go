@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -80,7 +81,12 @@ func TestCopyReplayAndExportPreserveRecords(t *testing.T) {
 		}
 		u.confirm("/topics/orders/replay", "into", "replayed")
 		export := u.must("GET "+html.UnescapeString(exportLink.FindStringSubmatch(u.must("GET /topics/orders", ""))[1]), "")
-		u.must("POST /v1/records", strings.ReplaceAll(export, `"topic":"orders"`, `"topic":"imported"`))
+		options := cli.NewProduceOptions("imported")
+		options.Input = cli.InputJSON
+		_, err := cli.Produce(t.Context(), cli.Target{Client: client(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()))}, options, strings.NewReader(export))
+		if err != nil {
+			t.Fatal(err)
+		}
 		for _, r := range originals {
 			status, page := u.post("/topics/orders", submitted(u.must(fmt.Sprintf("GET /topics/orders/records/%d/%d", r.Partition, r.Offset), ""))...)
 			u.expectPage(status, page, 200)
@@ -191,19 +197,88 @@ func TestConsoleResumesInterruptedReplay(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		u.must("PATCH /v1/quotas", `{"defaultClientId":true,"remove":["producer_byte_rate"]}`)
 
-		u.header = http.Header{"Cookie": {resp.Cookies()[0].Name + "=" + resp.Cookies()[0].Value}}
-		status, offer := u.call("GET "+path, "")
-		u.expectPage(status, offer, 200, "Resume the last replay")
-		status, result := u.post(path, fieldsOf(offer)...)
+		status, result := u.post(path, append(ticket, "at", "0:500-3000")...)
 		u.expectPage(status, result, 200, "Done: 3,000 records produced")
 		values := regexp.MustCompile(`"v\d+"`)
 		if got := values.FindAllString(u.must("GET /v1/topics/orders/records", ""), -1); !slices.Equal(got, values.FindAllString(lines.String(), -1)) {
 			t.Errorf("the %d replayed records differ from the %d originals", len(got), records)
 		}
 
-		status, offer = restarted.post(path, append(ticket, "at", "0:500-3000")...)
-		u.expectPage(status, offer, 409, "its node has stopped", "Replay 2,500 records")
+		status, offer := restarted.post(path, append(ticket, "at", "0:500-3000")...)
+		u.expectPage(status, offer, 409, "possibly by an earlier confirmation", "Replay 2,500 records")
 		status, result = restarted.post(path, fieldsOf(offer)...)
 		u.expectPage(status, result, 200, "Done: 2,500 records produced")
+	})
+}
+
+func TestConsoleDoesNotApplyUnknownOrReplacedPlans(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		_, restarted := startAPI(t)
+		_, preview := u.post("/access/quotas", "user", "alice", "quota", "producer_byte_rate", "value", "5000")
+		status, page := restarted.post("/access/quotas", fieldsOf(preview)...)
+		u.expectPage(status, page, 409, "its node has stopped", `name="ticket"`)
+
+		u.must("PATCH /v1/quotas", `{"user":"alice","set":{"producer_byte_rate":7000}}`)
+		status, page = u.post("/access/quotas", fieldsOf(preview)...)
+		u.expectPage(status, page, 409, "the current value")
+		u.must("PATCH /v1/quotas", `{"user":"alice","remove":["producer_byte_rate"]}`)
+		status, page = u.post("/access/quotas", fieldsOf(preview)...)
+		u.expectPage(status, page, 409, "was submitted before")
+	})
+}
+
+func TestConsoleDoesNotRestoreOffsetsOfRecreatedTopic(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		fill(u)
+		_, result := u.confirm("/group:reset", "name", "billing", "all", "true", "to", "current")
+		u.must("DELETE /v1/topics/orders", "")
+		u.must("POST /v1/topics", `{"topic":"orders","partitions":2}`)
+		status, page := u.post("/group:reset", submitted(result)...)
+		u.expectPage(status, page, 400, "was recreated")
+	})
+}
+
+func TestConsoleWarnsAboutFirstAndLastACL(t *testing.T) {
+	t.Parallel()
+	for _, open := range []bool{true, false} {
+		bubble.Test(t, func(t *testing.T) {
+			_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
+				fmt.Sprint("allow.everyone.if.no.acl.found=", open), "cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
+			u.user = "admin"
+			u.password = "admin-secret"
+			for _, c := range []struct {
+				path, principal, pattern string
+				sole                     bool
+			}{
+				{"/access", "User:a", "literal", true}, {"/access", "User:b", "literal", false}, {"/access", "User:a", "prefixed", true},
+				{"/access/remove", "User:a", "prefixed", true}, {"/access/remove", "User:a", "literal", false}, {"/access/remove", "User:b", "literal", true},
+			} {
+				_, page := u.post(c.path, "principal", c.principal, "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "orders", "pattern", c.pattern, "host", "*")
+				if strings.Contains(page, "allow.everyone") != (open && c.sole) || strings.Contains(page, "could not be read") {
+					t.Errorf("%v, %+v: %s", open, c, page)
+				}
+				status, page := u.post(c.path, fieldsOf(page)...)
+				u.expectPage(status, page, 200)
+			}
+		})
+	}
+}
+
+func TestConsoleReportsIncompleteReplayCount(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"dead","configs":{"compression.type":"uncompressed"}}`)
+		for range 40 {
+			u.must("POST /v1/topics/dead/records", strings.Repeat("x", 500_000))
+		}
+		u.must("POST /v1/topics/dead/records", "needle")
+		u.must("PATCH /v1/quotas", `{"defaultClientId":true,"set":{"consumer_byte_rate":100000}}`)
+		status, page := u.call("GET /topics/dead/replay?filter=needle&into=dead", "")
+		u.expectPage(status, page, 200, "Count incomplete", "Continue counting", `name="at"`)
 	})
 }

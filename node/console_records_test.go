@@ -210,10 +210,12 @@ func TestConsoleIsolationLevel(t *testing.T) {
 			}
 			plan := u.must("GET /topics/orders/replay?into=copy&"+query, "")
 			_, result := u.post("/topics/orders/replay", fieldsOf(plan)...)
-			if !strings.Contains(plan, fmt.Sprintf("Replay %d record", want)) || !strings.Contains(result, fmt.Sprintf("Done: %d record", want)) {
-				t.Errorf("%q: want %d records in the plan %s", query, want, plan)
+			if !strings.Contains(plan, "Replay 1 record") || !strings.Contains(result, "Done: 1 record") {
+				t.Errorf("%q: want the committed record in the plan %s", query, plan)
 			}
 		}
+		status, result := u.confirm("/topics/orders/replay", "into", "copy", "isolation", "read_uncommitted")
+		u.expectPage(status, result, 200, "Done: 2 records")
 		u.expect("GET /topics/orders?isolation=committed", "", 400, "neither read_uncommitted nor read_committed")
 		if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr()); err != nil {
 			t.Fatal(err)

@@ -188,9 +188,13 @@ func TestConsoleRequiresPermission(t *testing.T) {
 			t.Errorf("a reader is offered deletion: %s", page)
 		}
 		bob.expect("GET /topics/orders/delete", "", 403, "requires DELETE")
-		status, response = bob.post("/topics/orders/delete", fieldsOf(deleteRecords)...)
+		admin.must("POST /v1/acls", `{"topics":["orders"],"allowPrincipals":["bob"],"operations":["delete"]}`)
+		_, revokedTopic := bob.post("/topics:delete", "topic", "orders")
+		_, revokedRecords := bob.post("/topics/orders/delete", "before", "end", "partition", "0")
+		admin.must("DELETE /v1/acls?topics=orders&operations=delete", "")
+		status, response = bob.post("/topics/orders/delete", fieldsOf(revokedRecords)...)
 		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
-		status, response = bob.post("/topics:delete", fieldsOf(deleteTopic)...)
+		status, response = bob.post("/topics:delete", fieldsOf(revokedTopic)...)
 		bob.expectPage(status, response, 403, "TOPIC_AUTHORIZATION_FAILED")
 
 		admin.header = http.Header{"Origin": {"https://evil.example"}}

@@ -80,6 +80,9 @@ func (topicService) DescribeTopics(ctx context.Context, req *v1.DescribeTopicsRe
 	if req.WithoutConfigs {
 		describe = cli.DescribeTopicsWithoutConfigs
 	}
+	if req.MetadataOnly {
+		describe = cli.DescribeTopicMetadata
+	}
 	list, err := describe(ctx, target(ctx), distinct(req.Topics))
 	if len(list) == 0 && err != nil {
 		return nil, err

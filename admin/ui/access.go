@@ -173,10 +173,14 @@ func addACL(v *visit) (*plan, error) {
 	v.Curl = v.shell.curlJSON("POST", "/v1/acls", r)
 	p := &plan{
 		button: "Add ACL", additive: a.Permission == "ALLOW", denied: !v.allowed().withCluster("ALTER"), editor: &part{Heading: "Edit", Folded: true, Form: v.aclForm()},
-		apply: v.calling(v1.AccessServiceAddACLsProcedure, r), next: buildURL("/access", "principal", a.Principal),
+		apply: v.calling(v1.AccessServiceAddACLsProcedure, r), next: buildURL("/access", "principal", a.Principal), depends: dependencies{},
 	}
-	if a.Permission == "DENY" {
-		p.depends, err = v.previewDenial(a)
+	if p.denied {
+		return p, nil
+	}
+	err = v.previewSoleACL(p, a, false)
+	if err == nil && a.Permission == "DENY" {
+		err = v.previewDenial(p, a)
 	}
 	return p, err
 }
@@ -208,10 +212,11 @@ func removeACL(v *visit) (*plan, error) {
 	}
 	v.add("").Table = aclTable(a)
 	v.Command = aclCommand("remove", a)
-	return &plan{
+	p := &plan{
 		button: "Remove 1 ACL", denied: !v.allowed().withCluster("ALTER"), depends: dependencies{}.on("the ACL", a),
 		apply: v.calling(v1.AccessServiceRemoveACLsProcedure, request), next: "/access",
-	}, nil
+	}
+	return p, v.previewSoleACL(p, a, true)
 }
 
 func aclCommand(verb string, a cli.ACL) string {

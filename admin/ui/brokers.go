@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
+	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
@@ -84,6 +86,9 @@ func canElect(v *visit) bool {
 	return err != nil || slices.ContainsFunc(plan.Elections, func(e *v1.Election) bool { return e.Next != e.Leader })
 }
 
+// partitionKeyLength lets 80,000 partitions fit into a ticket. A collision changes a dependency, and so only causes a new preview.
+const partitionKeyLength = 8
+
 // electLeaders plans to give partitions their preferred leaders.
 func electLeaders(v *visit) (*plan, error) {
 	v.Title = "Elect preferred leaders"
@@ -95,13 +100,21 @@ func electLeaders(v *visit) (*plan, error) {
 	v.errors(response.Errors)
 	preview := v.add("")
 	preview.Table = &table{Head: head("Topic", "Partition#", "Current leader#", "New leader#", "Result"), Empty: "No leader can move: each preferred replica already leads, or is not in sync."}
-	var moving []string
+	var moving, topics []string
+	previewed := map[string]bool{} // more partitions become electable while a broker catches up
+	for name := range strings.FieldsSeq(v.pinned.Get("partitions")) {
+		previewed[name] = true
+	}
+	var pinned strings.Builder
 	depends := dependencies{}
 	for _, e := range response.Elections {
-		if e.Next == e.Leader {
+		key := digest(e.Topic, e.Partition)[:partitionKeyLength]
+		if e.Next == e.Leader || v.pinned != nil && !previewed[key] {
 			continue
 		}
 		moving = append(moving, fmt.Sprintf("%s:%d", e.Topic, e.Partition))
+		topics = append(topics, e.Topic)
+		pinned.WriteString(key + " ")
 		depends.on("the leaders", e.Topic, e.Partition, e.Leader, e.Next)
 		if len(moving) <= pageSize {
 			preview.Table.Rows = append(preview.Table.Rows, []cell{text(e.Topic), number(e.Partition), node(e.Leader), node(e.Next), text(e.Result)})
@@ -114,7 +127,11 @@ func electLeaders(v *visit) (*plan, error) {
 	if len(moving) == 0 {
 		return nil, nil
 	}
-	return &plan{button: "Elect leaders for " + plural(len(moving), "partition"), depends: depends, next: "/brokers", apply: func(ctx context.Context) error {
+	if err := v.dependOnTopics(depends, topics); err != nil {
+		return nil, err
+	}
+	button := "Elect leaders for " + plural(len(moving), "partition")
+	return &plan{button: button, pinned: url.Values{"partitions": {pinned.String()}}, depends: depends, next: "/brokers", apply: func(ctx context.Context) error {
 		for chunk := range slices.Chunk(moving, maxRequestRows) {
 			if err := v.calling(v1.TopicServiceElectLeadersProcedure, &v1.ElectLeadersRequest{Partitions: chunk, Type: request.Type})(ctx); err != nil {
 				return err

@@ -59,7 +59,9 @@ func drainBroker(v *visit) (*plan, error) {
 	p := &plan{
 		button: "Drain " + move, pinned: url.Values{}, depends: dependencies{}, apply: v.calling(v1.BrokerServiceDrainBrokerProcedure, request), next: brokerPage(id),
 	}
+	var topics []string
 	for i, m := range response.Moves {
+		topics = append(topics, m.Topic)
 		p.depends.on("the broker's replicas", m.Topic, m.Partition, m.From)
 		if i < maxNames { // the preview shows fewer
 			pinned, _ := json.Marshal(&v1.PartitionMove{Topic: m.Topic, Partition: m.Partition, From: m.From, To: m.To})
@@ -67,7 +69,7 @@ func drainBroker(v *visit) (*plan, error) {
 			p.depends.on("the target replicas", m.To)
 		}
 	}
-	return p, nil
+	return p, v.dependOnTopics(p.depends, topics)
 }
 
 func reassignmentPlan(moves []*v1.PartitionMove) *part {

@@ -53,9 +53,14 @@ func resetGroup(v *visit) (*plan, error) {
 		topics = append(topics, o.Topic)
 		targets = append(targets, &v1.CommitOffset{Topic: o.Topic, Partition: o.Partition, Offset: o.Offset})
 	}
-	_, depends, err := v.lookUpTopics(slices.Compact(topics)...)
+	described, depends, err := v.lookUpTopics(slices.Compact(topics)...)
 	if err != nil {
 		return nil, err
+	}
+	for _, before := range v.r.Form["topicID"] {
+		if topic, id, _ := strings.Cut(before, " "); described[topic] != nil && described[topic].Id != id {
+			return nil, invalid("topic %s was recreated after the reset, so the previous offsets belong to other records", topic)
+		}
 	}
 	for _, o := range offsets {
 		depends.on("the group's offsets", o.Topic, o.Partition, o.Before).on("the available offsets", o.Offset)
@@ -67,7 +72,7 @@ func resetGroup(v *visit) (*plan, error) {
 		button: "Reset " + plural(len(offsets), "offset"), pinned: url.Values{"offsets": formatOffsets(targets)}, depends: depends, next: groupPage(name),
 		apply: func(ctx context.Context) error {
 			committed, err := v.resetOffsets(ctx, name, targets, false)
-			v.reportReset(name, committed, len(targets))
+			v.reportReset(name, committed, len(targets), described)
 			return err
 		},
 	}, nil
@@ -86,7 +91,7 @@ func (v *visit) resolveReset(group string) ([]*v1.ResetOffset, error) {
 		}
 		return v.resetOffsets(v.r.Context(), group, targets, true)
 	}
-	to, at, err := v.position("to", "earliest", "latest")
+	to, at, err := v.position("to", "earliest", "latest", "current")
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +128,7 @@ func (v *visit) resetOffsets(ctx context.Context, group string, targets []*v1.Co
 }
 
 // reportReset shows the previous offsets, and offers to restore them.
-func (v *visit) reportReset(group string, committed []*v1.ResetOffset, planned int) {
+func (v *visit) reportReset(group string, committed []*v1.ResetOffset, planned int, topics map[string]*v1.TopicDescription) {
 	if len(committed) == 0 {
 		return
 	}
@@ -145,6 +150,9 @@ func (v *visit) reportReset(group string, committed []*v1.ResetOffset, planned i
 	}
 	if len(previous) > 0 {
 		fields := append(hidden("name", group), hidden("offsets", formatOffsets(previous)...)...)
+		for name, t := range topics {
+			fields = append(fields, hidden("topicID", name+" "+t.Id)...)
+		}
 		undo.Form = &form{To: "/group:reset", Post: true, Button: "Restore previous offsets…", Fields: fields}
 	}
 	v.outcome.Report = undo
@@ -204,7 +212,7 @@ func resetArgs(request *v1.ResetOffsetsRequest) []string {
 	}
 	_, notNumber := strconv.ParseInt(request.To, 10, 64)
 	switch to := request.To; {
-	case to == "earliest", to == "latest":
+	case to == "earliest", to == "latest", to == "current":
 		words = append(words, "--to-"+to)
 	case notNumber == nil && (to[0] == '+' || to[0] == '-'):
 		words = append(words, "--shift-by="+to)

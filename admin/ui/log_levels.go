@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -46,13 +47,18 @@ func logLevels(v *visit) error {
 	if !may.withCluster("ALTER_CONFIGS") || len(found.Resources) == 0 {
 		return nil
 	}
-	editor := v.add("Set log level")
+	v.include(v.logLevelEditor(nodes))
+	return nil
+}
+
+func (v *visit) logLevelEditor(nodes []string) *part {
+	editor := &part{Heading: "Set log level"}
 	editor.addLine("faint", link{"The change applies immediately, to the nodes that are running. After a restart, the node uses log.level again.", ""})
 	editor.Form = v.withTicket(&form{To: "/diagnostics/log", Post: true, Button: "Set", Fields: []field{
 		{Name: "node", Label: "Node", Kind: "choice", Choices: nodes},
-		{Name: "level", Label: "Level", Kind: "choice", Value: "INFO", Choices: []string{"ERROR", "WARN", "INFO", "DEBUG"}},
+		{Name: "level", Label: "Level", Kind: "choice", Value: cmp.Or(v.get("level"), "INFO"), Choices: []string{"ERROR", "WARN", "INFO", "DEBUG"}},
 	}}, nil)
-	return nil
+	return editor
 }
 
 func (v *visit) loggers() (*v1.DescribeConfigsResponse, error) {
@@ -61,7 +67,9 @@ func (v *visit) loggers() (*v1.DescribeConfigsResponse, error) {
 
 // setLogLevel plans to set the level of one node, or that of all.
 func setLogLevel(v *visit) (*plan, error) {
+	v.Title = "Log levels"
 	nodes := []string{v.get("node")}
+	editor := v.logLevelEditor(nodes)
 	if nodes[0] == everyNode {
 		found, err := v.loggers()
 		if err != nil {
@@ -72,7 +80,8 @@ func setLogLevel(v *visit) (*plan, error) {
 			nodes = append(nodes, r.Name)
 		}
 	}
-	return &plan{next: "/diagnostics/log", apply: func(ctx context.Context) error {
+	p := &plan{editor: editor, next: "/diagnostics/log"}
+	p.apply = func(ctx context.Context) error {
 		for _, node := range nodes {
 			request := &v1.AlterConfigsRequest{Kind: nodeLoggers, Name: node, Set: map[string]string{"root": v.get("level")}}
 			if err := v.calling(v1.ConfigServiceAlterConfigsProcedure, request)(ctx); err != nil {
@@ -80,8 +89,10 @@ func setLogLevel(v *visit) (*plan, error) {
 			}
 		}
 		if len(v.Errors) > 0 {
+			p.editor = nil
 			return logLevels(v)
 		}
 		return nil
-	}}, nil
+	}
+	return p, nil
 }

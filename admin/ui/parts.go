@@ -25,6 +25,8 @@ type page struct {
 	Parts   []*part
 	// Command and Curl are the shell equivalents of the page.
 	Command, Curl string
+	// ReplayID is set on the pages of a replay. A new preview of its remaining records has the same one.
+	ReplayID string
 }
 
 type link struct{ Text, To string }
@@ -48,6 +50,7 @@ type part struct {
 	Form     *form
 	Table    *table
 	Help     *help
+	Replayed string // the ID of a replay that has no records left
 }
 
 // choice is one of several links that select a view.

@@ -12,12 +12,12 @@ import (
 // maxNames is the API's limit on the resources of a request, and on the rows of a page.
 const maxNames = 1000
 
-// lookUpTopics describes the topics that a plan depends on. It omits those that do not exist or that the user may not describe.
+// lookUpTopics returns the metadata of the topics that a plan depends on. It omits those that do not exist or that the user may not describe.
 func (v *visit) lookUpTopics(names ...string) (map[string]*v1.TopicDescription, dependencies, error) {
 	byName := map[string]*v1.TopicDescription{}
 	depends := dependencies{}
 	for chunk := range slices.Chunk(names, maxNames) {
-		found, err := invoke[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: chunk, WithoutConfigs: true})
+		found, err := invoke[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: chunk, MetadataOnly: true})
 		if err != nil && !denied(err) && rpc.DetailOf(rpc.Error(err)).Name != "UNKNOWN_TOPIC_OR_PARTITION" {
 			return nil, nil, err
 		}
@@ -27,6 +27,13 @@ func (v *visit) lookUpTopics(names ...string) (map[string]*v1.TopicDescription, 
 		}
 	}
 	return byName, depends, nil
+}
+
+// dependOnTopics adds one dependency for any number of topics, which keeps a ticket small.
+func (v *visit) dependOnTopics(depends dependencies, names []string) error {
+	_, each, err := v.lookUpTopics(slices.Compact(names)...)
+	depends.on("the topic IDs", each)
+	return err
 }
 
 // protectedTopics names the content of the topics whose records the console does not change.

@@ -25,7 +25,8 @@ import (
 //     it has resolved, such as the offsets of "latest", and names the state that the plan depends on, such as topic IDs.
 //  2. The confirmation carries these in a ticket, so that any node can apply it.
 //  3. That node claims the ticket in the ledger (package plans). A second confirmation waits for the first, and shows its outcome.
-//  4. It runs the planner with the pinned values, and applies the plan if its dependencies are unchanged. Otherwise it shows a new preview.
+//  4. It runs the planner with the pinned values, and applies the plan if its dependencies are unchanged. Otherwise it shows a new preview,
+//     as it does if the ledger cannot tell whether the plan has been applied.
 //
 // Kafka's requests are not conditional, so a change by another client between the two halves of step 4 goes unnoticed.
 // Tickets are not signed: editing one achieves nothing that its user could not do with the API.
@@ -33,6 +34,7 @@ import (
 const (
 	claimTimeout  = 10 * time.Second // for another request that is applying the same plan
 	claimInterval = 100 * time.Millisecond
+	applyTimeout  = time.Minute
 	// maxRequestRows is the number of partitions that fit into one request of the API, with the longest topic names.
 	maxRequestRows = 2000
 )
@@ -46,7 +48,6 @@ type plan struct {
 	button   string // of the confirmation; empty if the form itself is the confirmation, see visit.withTicket
 	additive bool   // it removes nothing
 	denied   bool   // the user has followed a link, and is not authorized
-	appends  bool   // applying it again would repeat its effect, even if its dependencies are unchanged
 	pinned   url.Values
 	depends  dependencies
 	editor   *part // the form, shown with the preview and after a failure; may be nil
@@ -86,16 +87,13 @@ type outcome struct {
 	Replay *replayCheckpoint `json:",omitempty"` // set until a replay is complete
 }
 
-func outcomeOf(e plans.Entry) (o outcome) {
-	_ = json.Unmarshal(e.Result, &o) // empty for a new plan
-	return o
-}
-
 // confirmation is the state of a request that applies a plan.
 type confirmation struct {
 	pinned  url.Values // nil for a preview
 	claim   plans.Entry
 	outcome outcome
+	// outdated is set if the rest of an interrupted plan needs a new preview.
+	outdated bool
 }
 
 // change returns the view that previews and applies a planner's plans.
@@ -144,6 +142,8 @@ func (v *visit) confirm(prepare planner) error {
 		v.showEarlierAttempt()
 		return nil
 	}
+	release := v.Plans.Hold(v.claim)
+	defer release()
 	blank := v.page
 	v.pinned = t.Pinned
 	p, err := prepare(v)
@@ -152,26 +152,32 @@ func (v *visit) confirm(prepare planner) error {
 		v.Parts = nil
 		return v.apply(p)
 	}
-	v.Plans.Update(v.claim, plans.Open)
 	v.page = blank
 	v.pinned = nil
 	v.status = http.StatusConflict
 	v.add("").Banner = obstacle
-	if p, err = prepare(v); err != nil || p == nil {
+	v.include(v.outcome.Report)
+	p, err = prepare(v)
+	if err != nil {
+		obstacle.Text = "" // the page shows the error
+	}
+	if err != nil || p == nil {
+		v.Plans.Update(v.claim, plans.Open)
 		return err
 	}
+	v.Plans.Update(v.claim, plans.Unknown) // only its successor may be applied
 	return v.offer(p)
 }
 
 func (v *visit) awaitClaim(t ticket) {
 	submitted := maps.Clone(v.r.Form)
-	submitted.Del("password")
+	submitted.Del("password") // the digest is sent to another node, and is fast to guess from
 	content := digest(v.r.URL.Path, t.Pinned, submitted)
 	deadline := time.Now().Add(claimTimeout)
 	for {
 		v.claim = v.Plans.Claim(t.ID, v.principal, content)
 		if v.claim.State != plans.Busy || time.Now().After(deadline) || v.r.Context().Err() != nil {
-			v.outcome = outcomeOf(v.claim)
+			_ = json.Unmarshal(v.claim.Result, &v.outcome) // empty for a new plan
 			return
 		}
 		time.Sleep(claimInterval)
@@ -193,8 +199,14 @@ func (v *visit) showEarlierAttempt() {
 		return
 	}
 	p.Banner = &banner{good, "Already applied", "This change was applied once, and has not been repeated."}
+	if v.r.PostForm.Has("password") {
+		p.Banner = &banner{warn, "Already applied", "The password that you first submitted with this form was set. If you have edited it since, set it again."}
+	}
 	p.addLine("", link{"Show the result", v.outcome.Next})
-	v.include(v.outcome.Report)
+	if report := v.outcome.Report; report != nil {
+		v.ReplayID = report.Replayed
+		v.include(report)
+	}
 }
 
 // obstacle explains why a ticket cannot be applied, given the planner's result for it. It returns nil if it can.
@@ -208,23 +220,26 @@ func (v *visit) obstacle(t ticket, p *plan, err error) *banner {
 		return &banner{warn, title, "The previewed change is no longer valid: " + errorText(err)}
 	case p == nil:
 		return &banner{warn, title, "The previewed change is no longer possible or needed."}
-	case p.appends && v.claim.State == plans.Unknown:
-		return &banner{warn, title, "The page has expired, or its node has stopped. If you have submitted it before, some records below may already have been produced."}
 	}
 	if changed := p.depends.differences(t.Depends); len(changed) > 0 {
 		return &banner{warn, title, "Changed since the page was shown: " + shortened(strings.Join(changed, "; "), shortValue) + ". Review and confirm again."}
+	}
+	if v.claim.State == plans.Unknown {
+		return &banner{warn, title, "The page was submitted before, or has expired, or its node has stopped. Confirming again can repeat what was already done."}
 	}
 	return nil
 }
 
 // apply makes a change, and records its outcome.
 func (v *visit) apply(p *plan) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), plans.Lease)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), applyTimeout)
 	defer cancel()
 	v.Errors = nil
 	v.outcome.Next = p.next
 	err := p.apply(ctx)
 	switch {
+	case v.outdated:
+		v.saveOutcome(plans.Unknown)
 	case v.outcome.Replay != nil:
 		v.saveOutcome(plans.Open)
 	case err == nil && len(v.Errors) == 0:
@@ -233,7 +248,7 @@ func (v *visit) apply(p *plan) error {
 			v.redirectTo = v.outcome.Next
 		}
 	default: // a part of it may have been applied
-		v.Plans.Update(v.claim, plans.Unknown)
+		v.saveOutcome(plans.Unknown)
 		v.include(p.editor)
 	}
 	v.include(v.outcome.Report)

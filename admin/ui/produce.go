@@ -14,14 +14,18 @@ import (
 	"github.com/streambus/streambus/admin/internal/budget"
 )
 
-const byKey = "by key"
+const (
+	byKey = "by key"
+	// partitionPrefix makes a node of release 0.6.0 reject the form. It would produce escapes as text.
+	partitionPrefix = "partition "
+)
 
 // produceEditor returns the form that produces a record, with the given values. t is nil if the topic does not exist.
 func (v *visit) produceEditor(heading string, t *v1.TopicDescription, given url.Values) *part {
 	name := v.r.PathValue("topic")
 	partitions := []string{byKey}
 	for _, p := range t.GetPartitions() {
-		partitions = append(partitions, strconv.Itoa(int(p.Partition)))
+		partitions = append(partitions, partitionPrefix+strconv.Itoa(int(p.Partition)))
 	}
 	f := &form{To: topicPage(name, ""), Post: true, Button: "Produce", Fields: []field{
 		{Name: "key", Label: "Key", Value: given.Get("key"), Hint: "null"},
@@ -67,7 +71,7 @@ func produce(v *visit) (*plan, error) {
 		v.include(editor)
 		return nil, err
 	}
-	return &plan{appends: true, editor: editor, depends: dependencies{}.onTopic(name, topics[name].GetId()), apply: func(ctx context.Context) error {
+	return &plan{editor: editor, depends: dependencies{}.onTopic(name, topics[name].GetId()), apply: func(ctx context.Context) error {
 		request := &v1.ProduceRequest{Topic: name, Records: []*v1.Record{record}}
 		response, err := invokeContext[*v1.ProduceResponse](ctx, v, v1.RecordServiceProduceProcedure, request)
 		if err == nil { // the call fails if all of its records do

@@ -67,7 +67,7 @@ func parseBytes(text string, escaped bool) ([]byte, error) {
 
 // recordFields returns the values of the produce form that recordToWrite converts back to r.
 func recordFields(r *v1.Record) url.Values {
-	fields := url.Values{"into": {strconv.Itoa(int(r.GetPartition()))}}
+	fields := url.Values{"into": {partitionPrefix + strconv.Itoa(int(r.GetPartition()))}}
 	set := func(name, plain, escaped string, lossy bool) {
 		fields.Set(name, plain)
 		if lossy || !isText([]byte(plain)) || strings.Contains(plain, "\r") {
@@ -136,7 +136,7 @@ func recordToWrite(posted url.Values) (*v1.Record, error) {
 	}
 	record.Headers, headersErr = parseHeaders(form("headers"))
 	if into := strings.TrimSpace(posted.Get("into")); into != "" && into != byKey {
-		n, err := strconv.ParseInt(into, 10, 32)
+		n, err := strconv.ParseInt(strings.TrimPrefix(into, partitionPrefix), 10, 32)
 		if err != nil {
 			return nil, invalid("partition: %.40q is not a number", into)
 		}

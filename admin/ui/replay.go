@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -59,6 +60,7 @@ func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
 		return nil, err
 	}
 	if !v.r.Form.Has("record") && !v.r.Form.Has("selected") { // a browser sends nothing for unticked boxes
+		r.readRequest.ReadCommitted = v.get("isolation") != "read_uncommitted"
 		return r, nil
 	}
 	r.selected = map[recordPosition]bool{}
@@ -166,15 +168,15 @@ func isTopic(s string) bool {
 func replayRecords(v *visit) (*plan, error) {
 	name := v.topic()
 	v.Title = "Replay records from " + name
+	v.ReplayID = cmp.Or(v.get("id"), rand.Text())
+	v.r.Form.Set("id", v.ReplayID)
 	source, err := v.describeTopic(name)
 	if err != nil {
 		return nil, err
 	}
 	// The new preview of an interrupted replay covers only the remaining records.
-	if c := v.outcome.Replay; c != nil {
-		v.r.Form.Set("at", cmp.Or(c.Remaining, "0:0-0"))
-	} else if v.r.PostForm.Has("at") {
-		v.r.Form.Set("at", v.r.PostForm.Get("at"))
+	if at := latestPosition(v.outcome.Replay, v.r.PostForm.Get("at")); at != "" {
+		v.r.Form.Set("at", at)
 	}
 	r, err := v.replayOf(source)
 	if err != nil {
@@ -203,14 +205,13 @@ func replayRecords(v *visit) (*plan, error) {
 		button += " and the uncounted rest"
 	}
 	return &plan{
-		button: button, appends: true, pinned: pinned, depends: depends, next: topicPage(name, ""),
+		button: button, pinned: pinned, depends: depends, next: topicPage(name, ""),
 		apply: func(context.Context) error { return run.run() },
 	}, checkUnprotected(pinned["target"]...)
 }
 
 // previewReplay prompts for the destination, and counts the records for each topic. It pins the offsets, so that later records are not replayed.
 func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned url.Values, targets map[string]*v1.TopicDescription, err error) {
-	v.offerResume()
 	if c := v.outcome.Replay; c != nil {
 		v.add("").Lines = r.retries(c.Failed)
 	}
@@ -231,10 +232,15 @@ func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned ur
 		v.add("").addLine("caution", link{plural(missing, "selected record") + " not found in the topic.", ""})
 	}
 	if p.records == 0 {
-		v.add("").addLine("empty", link{"No records to replay.", ""})
+		v.showNoMatches(p)
 		return nil, nil, nil
 	}
-	v.replayForm(p)
+	where := v.add("")
+	where.addLine("", link{plural(int(p.records), "record") + " selected from ", ""}, link{source.Name, topicPage(source.Name, "")}, link{". Choose a destination.", ""})
+	if !p.done {
+		where.addLine("caution", link{fmt.Sprintf("Counting stopped after %v. The remaining matches will also be replayed.", previewTimeout), ""})
+	}
+	where.Form = v.replayForm(p)
 	if r.into == "" && r.header == "" {
 		return nil, nil, nil
 	}
@@ -243,6 +249,22 @@ func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned ur
 	}
 	v.include(p.destinations(source, targets, v.allowed(topicsOf(p.counts)...), pinned))
 	return pinned, targets, nil
+}
+
+// showNoMatches distinguishes an empty selection from a count that has timed out before its first match.
+func (v *visit) showNoMatches(p *replayCount) {
+	result := v.add("")
+	if p.done {
+		result.addLine("empty", link{"No records to replay.", ""})
+		result.Replayed = v.ReplayID
+		return
+	}
+	result.Banner = &banner{warn, "Count incomplete", fmt.Sprintf("No record has matched within %v, but not all were read.", previewTimeout)}
+	if at := p.formatRanges(p.remaining); at != "" {
+		v.r.Form.Set("at", at)
+	}
+	result.Form = v.replayForm(p)
+	result.Form.Button = "Continue counting"
 }
 
 // destinations shows what happens to the records for each topic. It pins the topics that receive theirs, and the number of these records.
@@ -272,6 +294,9 @@ func (p *replayCount) destinations(source *v1.TopicDescription, targets map[stri
 			records += p.counts[name]
 			pinned.Add("target", name)
 		}
+		if note.Class == "bad" && isTopic(name) {
+			pinned.Add("skipped", name)
+		}
 		preview.Table.addRow(cell{Text: name, To: topicPage(name, "")}, number(p.counts[name]), note)
 	}
 	pinned.Set("records", strconv.FormatInt(records, 10))
@@ -282,8 +307,10 @@ func (p *replayCount) destinations(source *v1.TopicDescription, targets map[stri
 	if p.times != nil && p.times.End < math.MaxInt64 {
 		preview.addLine("faint", link{"To " + describeTime(time.UnixMilli(p.times.End-1)) + ".", ""})
 	}
-	if !p.done {
-		preview.addLine("caution", link{fmt.Sprintf("Counting stopped after %v. The remaining records for these topics will also be replayed.", previewTimeout), ""})
+	if p.readRequest.ReadCommitted {
+		preview.addLine("faint", link{"Aborted records are omitted, and each partition ends at its first open transaction.", ""})
+	} else {
+		preview.addLine("faint", link{"Any selected records of aborted or open transactions become committed records.", ""})
 	}
 	return preview
 }
@@ -297,15 +324,20 @@ func topicsOf(counts map[string]int64) (topics []string) {
 	return topics
 }
 
-func (v *visit) replayForm(p *replayCount) {
-	topic := p.readRequest.Topic
-	where := v.add("")
-	where.addLine("", link{plural(int(p.records), "record") + " selected from ", ""}, link{topic, topicPage(topic, "")}, link{". Choose a destination.", ""})
-	where.Form = &form{To: v.r.URL.EscapedPath(), Button: "Preview", Post: len(v.get("at")) > maxRangesBytes}
-	for _, name := range []string{"record", "at", "from", "to", "partition", "filter", "isolation"} {
-		where.Form.Fields = append(where.Form.Fields, hidden(name, v.r.Form[name]...)...)
+func (v *visit) replayForm(p *replayCount) *form {
+	f := &form{To: v.r.URL.EscapedPath(), Button: "Preview", Post: len(v.get("at")) > maxRangesBytes}
+	for _, name := range append([]string{"record", "at", "from", "to", "partition", "filter"}, when(v.get("at") != "", "id")...) {
+		f.Fields = append(f.Fields, hidden(name, v.r.Form[name]...)...)
 	}
-	where.Form.Fields = append(where.Form.Fields, field{Name: "into", Label: "Destination topic", Class: "grow", Value: p.into, Choices: v.topicSuggestions()},
-		field{Name: "header", Label: "Or take the topic from a header", Kind: "choice", Value: p.header, Choices: append([]string{""}, slices.Sorted(maps.Keys(p.headers))...)},
-		field{Name: "partitioning", Label: "Partitions", Kind: "choice", Value: p.partitioning, Choices: []string{"auto", "keep", "key"}, Labels: partitioningLabels})
+	p.headers[""] = true
+	p.headers[p.header] = true
+	isolation := "read_uncommitted"
+	if p.readRequest.ReadCommitted {
+		isolation = "read_committed"
+	}
+	f.Fields = append(f.Fields, field{Name: "into", Label: "Destination topic", Class: "grow", Value: p.into, Choices: v.topicSuggestions()},
+		field{Name: "header", Label: "Or take the topic from a header", Kind: "choice", Value: p.header, Choices: slices.Sorted(maps.Keys(p.headers))},
+		field{Name: "partitioning", Label: "Partitions", Kind: "choice", Value: p.partitioning, Choices: []string{"auto", "keep", "key"}, Labels: partitioningLabels},
+		field{Name: "isolation", Label: "Isolation", Kind: "choice", Value: isolation, Choices: isolationLevels})
+	return f
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,11 +16,13 @@ import (
 	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 // A replay runs within its request, and so under the user's limits and credential. After each batch, it saves a checkpoint in two places:
-//   - The ledger. Submitting the same ticket again, on any node, continues exactly there. A cookie leads back to it after the page was closed.
-//   - The page, as a button that submits the ticket with the remaining ranges. If the ledger's node has failed, these get a new preview.
+//   - The ledger. Submitting the same ticket again, on any node, continues exactly there.
+//   - The page, as a button that submits the ticket with the remaining ranges. If a node has failed, these get a new preview.
+//     replay.js keeps the last button in the browser, for when the page has been closed.
 
 const (
 	replayBatch    = 500     // records that are written at a time
@@ -29,16 +30,32 @@ const (
 	maxFailures    = 500     // further failed records stop a request
 	maxRetries     = 5000    // failed records that a checkpoint keeps; earlier ones are only on the pages that reported them
 	retriesPerLink = 200     // fit into the 8 KiB of a request line in nginx
-	replayCookie   = "streambus-replay"
 )
 
 // replayCheckpoint is the progress of a replay.
 type replayCheckpoint struct {
-	Ticket            string
 	Remaining         string // ranges, as in the field "at"
 	Produced, Skipped int
 	Failures          int
 	Failed            []string // partition:offset
+}
+
+// latestPosition returns the remaining ranges of a checkpoint or of a resume button, whichever is further ahead. Both are optional.
+func latestPosition(saved *replayCheckpoint, button string) string {
+	if saved == nil || button != "" && countOffsets(button) < countOffsets(saved.Remaining) {
+		return button
+	}
+	return cmp.Or(saved.Remaining, "0:0-0")
+}
+
+// countOffsets returns 0 for malformed ranges, which the read rejects.
+func countOffsets(at string) (n int64) {
+	offsets, _, _ := timetext.CutRange(strings.Split(at, ","))
+	spans, _ := cli.ParseRanges(offsets)
+	for _, span := range spans {
+		n += span.End - span.Start
+	}
+	return n
 }
 
 // replayRun produces the selected records in batches, and reports the result of each batch on the page.
@@ -50,25 +67,23 @@ type replayRun struct {
 	batch     []*v1.Record
 	positions []string // source partition:offset of each record in the batch
 	bytes     int
-	skipped   int // since the checkpoint
-	failures  int // of this request
-	unlinked  int // batches since the last resume button
-	last      error
+	skipped   int   // since the checkpoint
+	failures  int   // of this request
+	unlinked  int   // batches since the last resume button
+	last      error // of a failed record
+	stopped   error // of Send, whose caller may ignore one
 }
 
 // run replays the remaining records. It leaves visit.outcome.Replay set if there still are some.
 func (r *replayRun) run() error {
 	v := r.v
-	r.replayCheckpoint = cmp.Or(v.outcome.Replay, &replayCheckpoint{Ticket: v.r.PostForm.Get(ticketField), Remaining: v.pinned.Get("at")})
+	r.replayCheckpoint = cmp.Or(v.outcome.Replay, &replayCheckpoint{Remaining: v.pinned.Get("at")})
 	v.outcome.Replay = r.replayCheckpoint
-	http.SetCookie(v.w, &http.Cookie{
-		Name: replayCookie, Value: v.claim.ID, Path: v.r.URL.EscapedPath(), MaxAge: 7 * 24 * 3600, HttpOnly: true, Secure: v.r.TLS != nil, SameSite: http.SameSiteLaxMode,
-	})
 	if err := v.begin(); err != nil {
 		return err
 	}
 	// Errors of writes to the page are ignored, because they also cancel the read.
-	_ = v.send("resume form", v.ticketForm(r.Ticket, ""))
+	_ = v.send("resume form", v.ticketForm(v.r.PostForm.Get(ticketField), ""))
 	_ = r.resumeLine("Close this page to stop the replay. If it is interrupted, resume from the last line.")
 	r.showRetries(r.Failed)
 	var err error
@@ -76,31 +91,50 @@ func (r *replayRun) run() error {
 		r.restrict(r.Remaining)
 		err = v.Server.Call(v.r.Context(), v1.RecordServiceReadProcedure, nil, r) // its last message is a progress, which writes the last batch
 	}
-	r.end(err)
+	r.end(cmp.Or(r.stopped, err))
 	return nil
 }
 
 // Send implements connect.ServerStream.
 func (r *replayRun) Send(msg any) error {
-	m := msg.(*v1.ReadResponse)
-	if m.Progress != nil {
-		if m.Progress.GetUndecoded() > 0 && !r.v.pinned.Has("undecoded") { // the filter would select other records than in the preview
-			return errors.New("cannot decode " + m.Progress.GetDecodeError())
-		}
-		if gap := m.Progress.Skipped; gap != nil && gap.Reason != "deleted" { // the offsets now belong to other records
-			return errors.New("topic " + gap.Message)
-		}
-		r.applyProgress(m.Progress)
-		return r.write()
+	switch m := msg.(*v1.ReadResponse); {
+	case r.stopped != nil:
+	case m.Progress != nil:
+		r.stopped = r.onProgress(m.Progress)
+	default:
+		r.stopped = r.onRecord(m.Record)
 	}
-	record := m.Record
+	return r.stopped
+}
+
+func (r *replayRun) onProgress(p *v1.ReadProgress) error {
+	if p.GetUndecoded() > 0 && !r.v.pinned.Has("undecoded") { // the filter would select other records than in the preview
+		return r.needsPreview("cannot decode " + p.GetDecodeError())
+	}
+	if gap := p.Skipped; gap != nil && gap.Reason != "deleted" { // the offsets now belong to other records
+		return r.needsPreview("topic " + gap.Message)
+	}
+	r.applyProgress(p)
+	return r.write()
+}
+
+// needsPreview returns the error that stops a replay at something that its preview has not shown.
+func (r *replayRun) needsPreview(reason string) error {
+	r.v.outdated = true
+	return errors.New(reason + "; resume to preview the rest")
+}
+
+func (r *replayRun) onRecord(record *v1.Record) error {
+	target := r.target(record)
+	keepsPartition, planned := r.targets[target]
+	if r.wants(record) && !planned && isTopic(target) && !slices.Contains(r.v.pinned["skipped"], target) { // the count was incomplete
+		return cmp.Or(r.write(), r.needsPreview("topic "+target+" was not in the preview"))
+	}
 	span := r.remaining[record.GetPartition()]
 	r.remaining[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: span.End}
 	if !r.wants(record) {
 		return nil
 	}
-	target := r.target(record)
-	keepsPartition, planned := r.targets[target]
 	if !planned {
 		r.skipped++
 		return nil
@@ -118,7 +152,7 @@ func (r *replayRun) Send(msg any) error {
 	return nil
 }
 
-// transientCodes are the errors after which a batch stays among the remaining records. After others, the replay must get past it.
+// transientCodes are the errors after which an unwritten batch stays among the remaining records. After others, the replay must get past it.
 var transientCodes = []connect.Code{connect.CodeUnavailable, connect.CodeDeadlineExceeded, connect.CodeCanceled, connect.CodeUnauthenticated}
 
 // write produces the batch, which may be empty, and saves a checkpoint. Closing the page does not interrupt it, so that the outcome is known.
@@ -134,10 +168,16 @@ func (r *replayRun) write() error {
 	if err == nil {
 		return r.report(response.Records)
 	}
-	if slices.Contains(transientCodes, rpc.Error(err).Code()) {
+	return r.failBatch(err)
+}
+
+func (r *replayRun) failBatch(err error) error {
+	failure := rpc.Error(err)
+	detail := rpc.DetailOf(failure)
+	if slices.Contains(transientCodes, failure.Code()) && !detail.GetMayBeStored() {
 		return err
 	}
-	return r.report(slices.Repeat([]*v1.Acknowledgement{{Error: rpc.DetailOf(rpc.Error(err))}}, len(r.batch)))
+	return r.report(slices.Repeat([]*v1.Acknowledgement{{Error: detail}}, len(r.batch)))
 }
 
 func (r *replayRun) save() error {
@@ -191,7 +231,7 @@ func (r *replayRun) resumeLine(text string) error {
 func (r *replay) retries(positions []string) (lines []line) {
 	for chunk := range slices.Chunk(positions, retriesPerLink) {
 		to := buildURL(topicPage(r.readRequest.Topic, "/replay"), "into", r.into, "header", r.header, "partitioning", r.partitioning, "record", strings.Join(chunk, " "))
-		lines = append(lines, line{"", []link{{plural(len(chunk), "record") + " not acknowledged: ", ""}, {"retry", to}}})
+		lines = append(lines, line{"retry", []link{{plural(len(chunk), "record") + " not acknowledged: ", ""}, {"retry", to}}})
 	}
 	return lines
 }
@@ -229,6 +269,9 @@ func (r *replayRun) end(err error) {
 	} else {
 		report.addLine("bad", link{"Replay incomplete: " + strings.Join(reasons, "; ") + ". " + produced, ""})
 	}
+	if r.Remaining == "" {
+		report.Replayed = v.ReplayID
+	}
 	_ = v.send("part", report)
 	if r.Remaining == "" {
 		report.Lines = append(report.Lines, r.retries(r.Failed)...)
@@ -238,17 +281,4 @@ func (r *replayRun) end(err error) {
 		_ = r.resumeLine("Some records remain.")
 	}
 	_ = v.send("end", &v.page)
-}
-
-// offerResume shows this browser's last replay from the topic, if that is incomplete.
-func (v *visit) offerResume() {
-	cookie, err := v.r.Cookie(replayCookie)
-	if err != nil || v.r.Method != http.MethodGet {
-		return
-	}
-	if c := outcomeOf(v.Plans.Read(cookie.Value, v.principal)).Replay; c != nil {
-		p := v.add("")
-		p.Banner = &banner{warn, "Incomplete replay", "Your last replay from this topic has produced " + plural(c.Produced, "record") + ". A new one may repeat them."}
-		p.Form = v.ticketForm(c.Ticket, "Resume the last replay")
-	}
 }

@@ -10,9 +10,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/delivery"
 )
 
 func startReplay(remaining ranges, pinned url.Values) (*replayRun, *httptest.ResponseRecorder) {
@@ -98,6 +101,40 @@ func TestReplayAbortsOnDecodeErrorsThatWereNotPreviewed(t *testing.T) {
 		err := r.Send(&v1.ReadResponse{Progress: &v1.ReadProgress{Undecoded: ptr(int64(1)), DecodeError: ptr("offset 5")}})
 		if (err != nil) != aborts {
 			t.Errorf("%q: %v", query, err)
+		}
+	}
+}
+
+func TestReplayStopsAtWhatWasNotPreviewed(t *testing.T) {
+	recordFor := func(topic string) *v1.ReadResponse {
+		return &v1.ReadResponse{Record: &v1.Record{Offset: ptr(int64(5)), Headers: []*v1.Header{{Key: []byte("from"), Value: []byte(topic)}}}}
+	}
+	for _, m := range []*v1.ReadResponse{recordFor("uncounted"), {Progress: &v1.ReadProgress{Skipped: &v1.SkippedOffsets{Reason: "truncated"}}}} {
+		r, _ := startReplay(ranges{0: {Start: 5, End: 9}}, nil)
+		r.header = "from"
+		_ = r.Send(m)
+		err := r.Send(recordFor("orders"))
+		if err == nil || len(r.batch) > 0 || !r.v.outdated || r.Remaining != "0:5-9" {
+			t.Errorf("after %v: error %v, batch %v, remaining %s", m, err, r.batch, r.Remaining)
+		}
+	}
+}
+
+func TestReplayDoesNotResendBatchThatMayBeStored(t *testing.T) {
+	for stored, want := range map[bool]string{false: "0:5-9 []", true: "0:6-9 [0:5]"} {
+		r, _ := startReplay(ranges{0: {Start: 5, End: 9}}, nil)
+		_ = r.Send(&v1.ReadResponse{Record: &v1.Record{Offset: ptr(int64(5))}})
+		err := r.failBatch(&delivery.ProduceError{Code: kerr.RequestTimedOut, MayBeStored: stored})
+		if got := fmt.Sprint(r.Remaining, " ", r.Failed); err == nil || got != want {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	}
+}
+
+func TestReplayResumesAtLatestPosition(t *testing.T) {
+	for _, c := range [][3]string{{"0:5-9", "0:7-9", "0:7-9"}, {"1:0-3", "0:8-9,1:0-3", "1:0-3"}, {"0:5-9", "", "0:5-9"}, {"", "0:7-9", "0:0-0"}} {
+		if got := latestPosition(&replayCheckpoint{Remaining: c[0]}, c[1]); got != c[2] {
+			t.Errorf("%q: got %q", c, got)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/url"
@@ -276,9 +277,15 @@ func deleteTopics(v *visit) (*plan, error) {
 	if len(response.Deleted) == 0 {
 		return nil, nil
 	}
-	details, depends, err := v.lookUpTopics(response.Deleted...)
+	found, err := invoke[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: response.Deleted, WithoutConfigs: true})
 	if err != nil {
 		return nil, err
+	}
+	details := map[string]*v1.TopicDescription{}
+	depends := dependencies{}
+	for _, t := range found.Topics {
+		details[t.Name] = t
+		depends.onTopic(t.Name, t.Id)
 	}
 	preview := v.add("")
 	preview.addLine("", link{fmt.Sprintf("%s will be deleted, including all records. This cannot be undone.", plural(len(response.Deleted), "topic")), ""})
@@ -298,9 +305,14 @@ func deleteTopics(v *visit) (*plan, error) {
 	}
 	v.Command = command(words...)
 	v.Curl = v.shell.curlDelete("/v1/topics"+segment(response.Deleted[0]), "topics", response.Deleted[1:])
-	return &plan{
-		button: "Delete " + plural(len(request.Topics), "topic"), depends: depends, apply: v.calling(v1.TopicServiceDeleteTopicsProcedure, request), next: "/topics",
-	}, nil
+	return &plan{button: "Delete " + plural(len(request.Topics), "topic"), depends: depends, next: "/topics", apply: func(ctx context.Context) error {
+		response, err := invokeContext[*v1.DeleteTopicsResponse](ctx, v, v1.TopicServiceDeleteTopicsProcedure, request)
+		if err == nil {
+			v.errors(response.Errors)
+			v.add("").addLine("", link{"Deleted: " + strings.Join(response.Deleted, ", "), ""})
+		}
+		return err
+	}}, nil
 }
 
 func invalid(format string, args ...any) error {

@@ -2,7 +2,7 @@
 // their content, which the browser holds. Package admin/ui drives it.
 //
 // The node that issued a plan's ID keeps its entry in memory (ledger.go), and the other nodes call that node (remote.go). An entry that was
-// evicted, or whose node is unreachable or has restarted, is Unknown and never Open.
+// evicted, whose claim has expired, or whose node is unreachable or has restarted, is Unknown and never Open.
 package plans
 
 import (
@@ -18,7 +18,7 @@ type State string
 
 // The states of an entry.
 const (
-	Unknown State = ""
+	Unknown State = ""        // possibly applied; Entry.Result is the last that was saved
 	Open    State = "open"    // not applied, or interrupted at Entry.Result
 	Claimed State = "claimed" // the caller is applying it
 	Busy    State = "busy"    // another request is
@@ -26,8 +26,8 @@ const (
 )
 
 const (
-	// Lease is how long a claim lasts without an update. It frees the plans of a node that fails while it applies them.
-	Lease = time.Minute
+	// lease is how long a claim lasts without a renewal. It ends the claims of a node that has failed.
+	lease = 30 * time.Second
 	// maxBytes limits the entries of all users. Beyond it, the user with the largest share loses entries.
 	maxBytes       = 16 << 20
 	maxResultBytes = 1 << 20
@@ -39,7 +39,7 @@ type Entry struct {
 	ID     string `json:"id"`
 	User   string `json:"user"`
 	Digest string `json:"digest"` // of the submitted plan; other content under the same ID is Unknown
-	Epoch  int    `json:"epoch"`  // counts the claims, and fences an expired one
+	Epoch  int    `json:"epoch"`  // counts the claims, and fences an earlier one; only the holder learns it
 	State  State  `json:"state"`
 	Result []byte `json:"result"` // the outcome, or a checkpoint
 
@@ -113,44 +113,44 @@ func (l *Ledger) execute(operation string, request Entry) Entry {
 	if e == nil || e.User != request.User {
 		return Entry{}
 	}
-	if operation == opUpdate {
-		return l.update(e, request)
+	if operation == opClaim {
+		return e.claim(request.Digest)
 	}
-	seen := *e
-	switch {
-	case e.State != Claimed:
-	case time.Since(e.updated) < Lease:
-		seen.State = Busy
-	case e.Result != nil:
-		seen.State = Open
-	default:
-		seen.State = Unknown
-	}
-	switch {
-	case operation != opClaim:
-	case e.Result != nil && e.Digest != request.Digest:
-		return Entry{}
-	case seen.State == Open:
-		e.State = Claimed
-		e.Digest = request.Digest
-		e.Epoch++
-		e.updated = time.Now()
-		return *e
-	}
-	return seen
-}
-
-func (l *Ledger) update(e *Entry, request Entry) Entry {
 	if e.State != Claimed || e.Epoch != request.Epoch {
 		return Entry{}
 	}
+	e.updated = time.Now()
+	if operation == opUpdate {
+		l.update(e, request)
+	}
+	return Entry{State: e.State}
+}
+
+func (e *Entry) claim(digest string) Entry {
+	if e.State == Claimed && time.Since(e.updated) >= lease {
+		e.State = Unknown
+	}
+	switch {
+	case e.Result != nil && e.Digest != digest:
+		return Entry{}
+	case e.State == Claimed:
+		return Entry{State: Busy}
+	case e.State != Open:
+		return Entry{State: e.State, Result: e.Result}
+	}
+	e.State = Claimed
+	e.Digest = digest
+	e.Epoch++
+	e.updated = time.Now()
+	return *e
+}
+
+func (l *Ledger) update(e *Entry, request Entry) {
 	if len(request.Result) > maxResultBytes {
 		request = Entry{}
 	}
 	growth := len(request.Result) - len(e.Result)
 	e.State = request.State
 	e.Result = request.Result
-	e.updated = time.Now()
 	l.charge(e.User, growth)
-	return Entry{State: e.State}
 }

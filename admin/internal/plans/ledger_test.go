@@ -27,20 +27,34 @@ func TestPlanIsClaimedOnce(t *testing.T) {
 	expect(t, New(1, nil).Claim(id, "alice", "a"), Unknown)
 }
 
-func TestExpiredClaimResumesOnlyFromACheckpoint(t *testing.T) {
+func TestExpiredClaimIsNeverReopened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(1, nil)
-		plain := l.Claim(l.Issue("alice"), "alice", "a")
-		replay := l.Claim(l.Issue("alice"), "alice", "a")
-		replay.Result = []byte("checkpoint")
-		l.Update(replay, Claimed)
-		time.Sleep(Lease)
-		expect(t, l.Claim(plain.ID, "alice", "a"), Unknown)
-		successor := expect(t, l.Claim(replay.ID, "alice", "a"), Claimed)
-		renewed := l.Update(replay, Claimed)
-		if renewed || string(successor.Result) != "checkpoint" {
-			t.Errorf("the expired claim was renewed: %v; its successor starts at %q", renewed, successor.Result)
+		claim := l.Claim(l.Issue("alice"), "alice", "a")
+		claim.Result = []byte("checkpoint")
+		l.Update(claim, Claimed)
+		time.Sleep(lease)
+		seen := expect(t, l.Claim(claim.ID, "alice", "a"), Unknown)
+		if string(seen.Result) != "checkpoint" {
+			t.Errorf("the checkpoint is %q", seen.Result)
 		}
+		l.Update(seen, Open)
+		l.Update(claim, Open)
+		expect(t, l.Claim(claim.ID, "alice", "a"), Unknown)
+	})
+}
+
+func TestHeldClaimOutlastsItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New(1, nil)
+		claim := l.Claim(l.Issue("alice"), "alice", "a")
+		release := l.Hold(claim)
+		time.Sleep(10 * lease)
+		l.Update(expect(t, l.Claim(claim.ID, "alice", "a"), Busy), Open)
+		expect(t, l.Claim(claim.ID, "alice", "a"), Busy)
+		release()
+		time.Sleep(2 * lease)
+		expect(t, l.Claim(claim.ID, "alice", "a"), Unknown)
 	})
 }
 
@@ -51,6 +65,6 @@ func TestUserEvictsOnlyOwnPlans(t *testing.T) {
 	for range maxBytes / entryBytes {
 		l.Issue("bob")
 	}
-	expect(t, l.Read(oldest, "bob"), Unknown)
-	expect(t, l.Read(other, "alice"), Open)
+	expect(t, l.Claim(oldest, "bob", ""), Unknown)
+	expect(t, l.Claim(other, "alice", ""), Claimed)
 }

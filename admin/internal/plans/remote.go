@@ -16,7 +16,7 @@ import (
 const Route = "POST /plans/{operation}"
 
 const (
-	opRead   = "read"
+	opRenew  = "renew"
 	opClaim  = "claim"
 	opUpdate = "update"
 
@@ -24,15 +24,29 @@ const (
 	maxMessageBytes = 2 * maxResultBytes
 )
 
-// Read returns the entry of a user's plan.
-func (l *Ledger) Read(id, user string) Entry { return l.call(opRead, Entry{ID: id, User: user}) }
-
-// Claim is Read, but reserves an open plan for the caller, who then must Update the entry within the Lease.
+// Claim returns the entry of a user's plan. It reserves an open plan for the caller, who then must Hold and Update the entry.
 func (l *Ledger) Claim(id, user, digest string) Entry {
 	return l.call(opClaim, Entry{ID: id, User: user, Digest: digest})
 }
 
-// Update stores the result of a claimed entry, and reports whether the claim was still valid. The state Claimed renews it, and any other ends it.
+// Hold renews a claim until release is called, however long a step of its plan takes.
+func (l *Ledger) Hold(claim Entry) (release func()) {
+	claim.Result = nil
+	released := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-released:
+				return
+			case <-time.After(lease / 6):
+				l.call(opRenew, claim)
+			}
+		}
+	}()
+	return func() { close(released) }
+}
+
+// Update stores the result of a claimed entry, and reports whether the claim was still valid. The state Claimed keeps it, and any other ends it.
 func (l *Ledger) Update(claim Entry, state State) bool {
 	claim.State = state
 	return l.call(opUpdate, claim).State == state

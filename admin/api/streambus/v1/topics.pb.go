@@ -309,8 +309,10 @@ type DescribeTopicsRequest struct {
 	Topics []string `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
 	// Leave the configs out, which is faster.
 	WithoutConfigs bool `protobuf:"varint,2,opt,name=without_configs,json=withoutConfigs,proto3" json:"without_configs,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Leave the configs and offsets out, and so wait for no partition leader.
+	MetadataOnly  bool `protobuf:"varint,3,opt,name=metadata_only,json=metadataOnly,proto3" json:"metadata_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeTopicsRequest) Reset() {
@@ -353,6 +355,13 @@ func (x *DescribeTopicsRequest) GetTopics() []string {
 func (x *DescribeTopicsRequest) GetWithoutConfigs() bool {
 	if x != nil {
 		return x.WithoutConfigs
+	}
+	return false
+}
+
+func (x *DescribeTopicsRequest) GetMetadataOnly() bool {
+	if x != nil {
+		return x.MetadataOnly
 	}
 	return false
 }
@@ -2106,10 +2115,11 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\x10_retention_bytesB\x11\n" +
 	"\x0f_cleanup_policyB\t\n" +
 	"\a_tieredB\v\n" +
-	"\t_diskless\"X\n" +
+	"\t_diskless\"}\n" +
 	"\x15DescribeTopicsRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12'\n" +
-	"\x0fwithout_configs\x18\x02 \x01(\bR\x0ewithoutConfigs\"}\n" +
+	"\x0fwithout_configs\x18\x02 \x01(\bR\x0ewithoutConfigs\x12#\n" +
+	"\rmetadata_only\x18\x03 \x01(\bR\fmetadataOnly\"}\n" +
 	"\x16DescribeTopicsResponse\x126\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1e.streambus.v1.TopicDescriptionR\x06topics\x12+\n" +
 	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xbd\x02\n" +

@@ -10,10 +10,8 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// previewDenial lists the ALLOW ACLs that a new DENY overrides, and so the principals that lose access.
-func (v *visit) previewDenial(deny cli.ACL) (dependencies, error) {
-	var overridden []cli.ACL
-	var principals []string
+// aclsOfType lists all ACLs for a type of resource.
+func (v *visit) aclsOfType(resourceType string) (list []cli.ACL, err error) {
 	request := &v1.ListACLsRequest{PageSize: maxNames}
 	for {
 		found, err := invoke[*v1.ListACLsResponse](v, v1.AccessServiceListACLsProcedure, request)
@@ -21,15 +19,69 @@ func (v *visit) previewDenial(deny cli.ACL) (dependencies, error) {
 			return nil, err
 		}
 		for _, a := range found.Acls {
-			if allow := aclOf(a); overrides(deny, allow) {
-				overridden = append(overridden, allow)
-				principals = append(principals, a.Principal)
+			if a.ResourceType == resourceType {
+				list = append(list, aclOf(a))
 			}
 		}
 		request.PageToken = found.NextPageToken
 		if request.PageToken == "" {
-			break
+			return list, nil
 		}
+	}
+}
+
+const allowEveryone = "allow.everyone.if.no.acl.found"
+
+// allowEveryoneClause begins a sentence about the effect of allowEveryone. It returns "" if that is known to be false.
+func (v *visit) allowEveryoneClause() string {
+	found, _ := invokeWithTimeout[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, &v1.DescribeConfigsRequest{Kind: "broker", All: true})
+	clause := "If " + allowEveryone + " is true (it could not be read), "
+	for _, broker := range found.GetResources() {
+		for _, c := range broker.Configs {
+			switch {
+			case c.Name != allowEveryone || c.Value == nil:
+			case strings.EqualFold(*c.Value, "true"):
+				return "Because " + allowEveryone + " is true, "
+			default:
+				clause = ""
+			}
+		}
+	}
+	return clause
+}
+
+// previewSoleACL warns if a resource gets its first ACL or loses its last, which changes every user's access under allowEveryone.
+func (v *visit) previewSoleACL(p *plan, a cli.ACL, removing bool) error {
+	clause := v.allowEveryoneClause()
+	if clause == "" {
+		return nil
+	}
+	existing, err := v.aclsOfType(a.ResourceType)
+	if err != nil || slices.ContainsFunc(existing, func(other cli.ACL) bool { return coversName(other, a) && (other != a || !removing) }) {
+		return err
+	}
+	warning := &banner{warn, "Locks out", clause + "every user can now access the matching resources that have no ACL. " +
+		"With this first ACL, all access that it does not allow ends, including yours. Only super users are exempt."}
+	if removing {
+		warning = &banner{warn, "Opens access", clause + "every user will have full access to the matching resources that have no other ACL."}
+	}
+	v.add("").Banner = warning
+	p.additive = false
+	p.depends.on("whether the resource has other ACLs")
+	return nil
+}
+
+// previewDenial lists the ALLOW ACLs that a new DENY overrides, and so the principals that lose access.
+func (v *visit) previewDenial(p *plan, deny cli.ACL) error {
+	existing, err := v.aclsOfType(deny.ResourceType)
+	if err != nil {
+		return err
+	}
+	overridden := slices.DeleteFunc(existing, func(a cli.ACL) bool { return !overrides(deny, a) })
+	var principals []string
+	for _, a := range overridden {
+		principals = append(principals, a.Principal)
+		p.depends.on("the overridden ACLs", a)
 	}
 	who := deny.Principal
 	switch {
@@ -55,7 +107,7 @@ func (v *visit) previewDenial(deny cli.ACL) (dependencies, error) {
 	if isGroup(deny.Principal) || slices.ContainsFunc(principals, isGroup) {
 		list.addLine("faint", link{"Group memberships are known only at login, so any user counts as a possible member.", ""})
 	}
-	return dependencies{}.on("the overridden ACLs", overridden), nil
+	return nil
 }
 
 const allUsers = "User:*"
@@ -76,7 +128,7 @@ func coversName(a, b cli.ACL) bool {
 	if a.PatternType == "PREFIXED" {
 		return strings.HasPrefix(b.ResourceName, a.ResourceName)
 	}
-	return a.ResourceName == "*" || a.ResourceName == b.ResourceName
+	return a.ResourceName == "*" || a.ResourceName == b.ResourceName && b.PatternType != "PREFIXED"
 }
 
 func coversPrincipal(a, b cli.ACL) bool {
