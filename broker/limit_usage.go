@@ -16,7 +16,7 @@ func (s *Server) LimitUsage() map[string]float64 {
 	return map[string]float64{
 		"groups":            m.groups.ledger.Usage(),
 		"transactional_ids": m.transactions.ledger.Usage(),
-		"producer_ids":      float64(m.producers.Measure()) / float64(m.producers.Limit),
+		"producer_ids":      float64(m.producerPeak.add(s.env.Clock.Now(), m.producers.Measure())) / float64(m.producers.Limit),
 		"request_size":      float64(m.largestCost.add(s.env.Clock.Now(), 0)) / float64(m.maxCost),
 		"sessions":          max(m.quotaUsage(clientSessions), m.quotaUsage(followerSessions)),
 	}

@@ -43,7 +43,8 @@ type memoryPools struct {
 	groups       stateLimit
 	transactions stateLimit
 	producers    fairshare.Ceiling
-	maxCost      int64 // of one request; see requestCost
+	producerPeak recentPeak // the size falls sharply whenever the logs pack their producers, which would hide a rejection
+	maxCost      int64      // of one request; see requestCost
 	largestCost  recentPeak
 	patterns     sync.Mutex    // held while a request has a compiled regular expression
 	storeLookups chan struct{} // has an element for each concurrent lookup; see offsetListing.start

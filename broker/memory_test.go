@@ -173,13 +173,15 @@ func TestProducerIDsAreLimited(t *testing.T) {
 		}
 	}
 	wantCode(t, "a new producer", produce(18, 0), kafkaproto.ErrPolicyViolation)
-	if usage := b.server.LimitUsage(); usage["producer_ids"] < 1 || usage["groups"] != 0 {
-		t.Errorf("usage %v", usage)
-	}
 	if code := produce(0, 1); code != 0 {
 		t.Errorf("a known producer: error %d", code)
 	}
 	c.mustProduce("t", 0, "not idempotent")
+	b.deleteTopic("t")
+	testwait.Until(t, "the producers' state is gone", func() bool { return b.server.memory.producers.Measure() == 0 })
+	if usage := b.server.LimitUsage(); usage["producer_ids"] < 1 || usage["groups"] != 0 {
+		t.Errorf("usage %v shortly after the rejection", usage)
+	}
 }
 
 func TestPartitionsOfTransactionsAreLimited(t *testing.T) {
