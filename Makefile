@@ -35,9 +35,15 @@ export CGO_ENABLED := 0
 # Trades memory for less CPU in the compiler, the linker and the linters.
 TOOL_GOGC := 300
 
+EVERYDAY := run|cluster|build|quick|test|check
+DESCRIBE := awk -F ':.*\#\# ' '{printf "  make %-17s %s\n", $$1, $$2}'
+
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-14s %s\n", $$1, $$2}'
+	@echo 'Everyday targets:'
+	@grep -hE '^($(EVERYDAY)):.*## ' $(MAKEFILE_LIST) | $(DESCRIBE)
+	@printf '\nOther targets:\n'
+	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | grep -vE '^($(EVERYDAY)):' | sort | $(DESCRIBE)
 	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat, kubernetes-test), DEBUG=1 (build)"
 
 .PHONY: run
@@ -160,12 +166,20 @@ using = go run ./internal/testing/selecttests using $(1) $$(go list $(2) | sed "
 # costs skip under the race detector, so those stay here.
 SHORT_PACKAGES = $(if $(WITH_RACE),$(filter-out $(shell go list $(CONCURRENT)),$(shell go list ./...)),./...)
 
+# A package's short tests take a few minutes at most. After this timeout, a hung one ends with the stacks of its goroutines.
+SHORT := -short -timeout=15m
+
+.PHONY: quick
+quick: bin/gotestsum ## Run the short tests of the packages changed since BASE=HEAD, and check the layers and the manual
+	@packages="$$(go run ./internal/testing/selecttests packages '$(or $(BASE),HEAD)')" && \
+	  $(call gotest,quick) $(SHORT) ./internal/arch ./docs $$packages
+
 .PHONY: test
 test: build bin/gotestsum ## Run the short Go tests, and smoke tests of the binary with stock clients
 	@compat-tests/setup.sh smoke
-	@$(call gotest,short) -p=4 -short $(SHORT_PACKAGES)
+	@$(call gotest,short) -p=4 $(SHORT) $(SHORT_PACKAGES)
 ifdef WITH_RACE
-	@tests="$$($(call using,invariants.Instrumented,$(CONCURRENT)))" && $(call gotest,costs) -short $$tests
+	@tests="$$($(call using,invariants.Instrumented,$(CONCURRENT)))" && $(call gotest,costs) $(SHORT) $$tests
 endif
 	@cd compat-tests && $(call gotest,smoke) . -args -tier=smoke
 

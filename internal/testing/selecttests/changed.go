@@ -14,16 +14,12 @@ import (
 // printChanged prints a line for each package of the checkout at root with tests that differ from the commit base. Uncommitted and
 // untracked files count. A test also differs if one of its helpers does.
 func printChanged(out io.Writer, root, base string) error {
-	modified, err := git(root, "diff", "-z", "--name-only", "--no-renames", base, "--", "*_test.go")
-	if err != nil {
-		return err
-	}
-	untracked, err := git(root, "ls-files", "-z", "--others", "--exclude-standard", "--", "*_test.go")
+	paths, err := changedFiles(root, base, "*_test.go")
 	if err != nil {
 		return err
 	}
 	dirs := map[string]bool{}
-	for _, path := range splitPaths(modified + untracked) {
+	for _, path := range paths {
 		dirs[filepath.Dir(path)] = true
 	}
 	selected := false
@@ -44,6 +40,16 @@ func printChanged(out io.Writer, root, base string) error {
 		return fmt.Errorf("no test differs from %s; name an earlier commit with BASE=", base)
 	}
 	return nil
+}
+
+// changedFiles returns the modified, deleted and untracked files that match a Git pathspec.
+func changedFiles(root, base, pathspec string) ([]string, error) {
+	modified, err := git(root, "diff", "-z", "--name-only", "--no-renames", base, "--", pathspec)
+	if err != nil {
+		return nil, err
+	}
+	untracked, err := git(root, "ls-files", "-z", "--others", "--exclude-standard", "--", pathspec)
+	return splitPaths(modified + untracked), err
 }
 
 // changedPattern returns the -run pattern of the changed tests in dir, or "" if there are none.

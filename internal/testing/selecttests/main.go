@@ -2,6 +2,7 @@
 //
 //	selecttests using NAME DIR...   the tests that use a name such as testing.Short, as arguments of `go test`
 //	selecttests changed BASE        the tests that differ from the commit BASE, as one "DIR REGEXP" line per package
+//	selecttests packages BASE       the packages with any file that differs from that commit, as arguments of `go test`
 //
 // It parses only test files, and follows helpers by name, so it may select too much but not too little.
 package main
@@ -25,6 +26,8 @@ func run(args []string) error {
 		return printUsing(os.Stdout, args[1], args[2:])
 	case len(args) == 2 && args[0] == "changed":
 		return printChanged(os.Stdout, ".", args[1])
+	case len(args) == 2 && args[0] == "packages":
+		return printPackages(os.Stdout, os.Stderr, ".", args[1])
 	}
-	return errors.New("usage: selecttests using NAME DIR... | selecttests changed BASE")
+	return errors.New("usage: selecttests using NAME DIR... | selecttests changed BASE | selecttests packages BASE")
 }
