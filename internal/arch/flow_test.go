@@ -292,12 +292,12 @@ func (p *program) bindCalls() (changed bool) {
 	return changed
 }
 
-// reachable returns the blocks that the entry points may call, other than through the function with the full name avoid.
-func (p *program) reachable(isEntry func(*program, ast.Node) bool, avoid string) map[ast.Node]bool {
+// reachable returns the blocks that the entry points may call, other than through the functions whose full names are in avoid.
+func (p *program) reachable(isEntry func(*program, ast.Node) bool, avoid ...string) map[ast.Node]bool {
 	reached := map[ast.Node]bool{}
 	var visit func(ast.Node)
 	visit = func(block ast.Node) {
-		if !reached[block] && p.fullName(block) != avoid {
+		if !reached[block] && !slices.Contains(avoid, p.fullName(block)) {
 			reached[block] = true
 			for _, callee := range p.callees[block] {
 				visit(callee)

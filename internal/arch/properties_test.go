@@ -124,7 +124,7 @@ func (r propertyReads) note(name string, way int, at readTime) {
 var accessors = []string{"get", "String", "Secret", "Bool", "Int", "Int64", "Float", "List", "Duration"}
 
 func findReads(p *program) propertyReads {
-	running := p.reachable(isEntryPoint, module+"/node.start")
+	running := p.reachable(isEntryPoint, module+"/node.start", module+"/config.Load")
 	reads := propertyReads{}
 	for _, site := range p.sites {
 		way, name := propertyName(p, site)
