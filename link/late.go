@@ -18,6 +18,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -168,13 +169,20 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*
 		}
 	}
 	ends, err := s.listOffsetsOf(ctx, partitions, partition.LatestTimestamp)
+	partitions = nil
 	for _, end := range ends {
 		if tail := tails[end.topicPartition]; end.Offset > tail.boundary.End {
 			tail.end = end.Offset
-			grown = append(grown, tail)
+			partitions = append(partitions, end.topicPartition)
 		}
 	}
-	return grown, errors.Join(err, s.checkUnlisted(ctx, slices.Sorted(maps.Values(unlisted))))
+	starts, startsErr := s.listOffsetsOf(ctx, partitions, partition.EarliestTimestamp)
+	for _, start := range starts {
+		tail := tails[start.topicPartition]
+		tail.start = start.Offset
+		grown = append(grown, tail)
+	}
+	return grown, errors.Join(err, startsErr, s.checkUnlisted(ctx, slices.Sorted(maps.Values(unlisted))))
 }
 
 // findLateWrites adds to record.Unsaved, and returns that list as text, also with an error. It advances the record past
@@ -182,21 +190,26 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*
 func (s *source) findLateWrites(ctx context.Context, record *switchRecord) (topics string, err error) {
 	grown, err := s.grownLogs(ctx, record)
 	errFound := errors.New("found a late write")
-	late := record.Unsaved
-	for _, tail := range grown {
-		if slices.Contains(late, tail.Topic) {
-			continue
+	var mu sync.Mutex // guards record and err
+	inParallel(grown, maxConcurrentTails, func(tail *sourceTail) {
+		mu.Lock()
+		known := slices.Contains(record.Unsaved, tail.Topic)
+		mu.Unlock()
+		if known {
+			return
 		}
 		readErr := s.readTail(ctx, tail, func([]byte) error { return errFound })
-		if errors.Is(readErr, errFound) || tail.expired > 0 || tail.blocked {
-			late = append(late, tail.Topic)
-		} else {
+		mu.Lock()
+		defer mu.Unlock()
+		switch {
+		case !errors.Is(readErr, errFound) && tail.expired == 0 && !tail.blocked:
 			err = errors.Join(err, wrapError(tail.String(), readErr))
 			record.advance(tail)
+		case !slices.Contains(record.Unsaved, tail.Topic):
+			record.Unsaved = append(record.Unsaved, tail.Topic)
 		}
-	}
-	record.Unsaved = late
-	return listOf(late), err
+	})
+	return listOf(record.Unsaved), err
 }
 
 func (s *source) lateWritesError(topics string) error {
@@ -276,19 +289,24 @@ func (s *Service) save(ctx context.Context, r *request) (any, error) {
 			notes = append(notes, fmt.Sprintf("warning: %s had late writes: those not in %s are gone from the source, or excluded", name, name+lostSuffix))
 		}
 	}
-	for _, tail := range grown {
+	var saved []string
+	var mu sync.Mutex // guards notes, saved and err
+	inParallel(grown, maxConcurrentTails, func(tail *sourceTail) {
 		records, saveErr := run.saveTail(ctx, tail, deadline, r.DryRun)
+		mu.Lock()
+		defer mu.Unlock()
 		if records > 0 {
-			notes = append(notes, fmt.Sprintf("%d records of %s are saved in %s", records, tail, tail.Topic+lostSuffix))
+			saved = append(saved, fmt.Sprintf("%d records of %s are saved in %s", records, tail, tail.Topic+lostSuffix))
 		}
 		if tail.expired > 0 {
-			notes = slices.Insert(notes, 0, fmt.Sprintf("warning: the source has already deleted up to %d late records of %s", tail.expired, tail))
+			notes = append(notes, fmt.Sprintf("warning: the source has already deleted up to %d late records of %s", tail.expired, tail))
 		}
-		err = errors.Join(err, wrapError(tail.String(), saveErr))
-		if errors.Is(saveErr, errSaveAgain) {
-			break
+		if !errors.Is(saveErr, errSaveAgain) || !errors.Is(err, errSaveAgain) {
+			err = errors.Join(err, wrapError(tail.String(), saveErr))
 		}
-	}
+	})
+	slices.Sort(saved)
+	notes = append(notes, saved...)
 	if !r.DryRun {
 		err = errors.Join(err, run.updateProgress(ctx, func(next *progress) { next.Switch.markSaved(grown, err == nil) }))
 	}
@@ -315,6 +333,9 @@ var errSaveAgain = errors.New("more records remain: run `link save` again")
 // saveTail copies the late writes of a partition to TOPIC.lost, and returns their number. Afterwards tail.next is the
 // offset at which the next call must continue.
 func (s *source) saveTail(ctx context.Context, tail *sourceTail, deadline time.Time, dryRun bool) (records int, err error) {
+	if s.now().After(deadline) {
+		return 0, errSaveAgain
+	}
 	shape := s.mirrorOf(tail.topic, len(slices.Collect(s.Quorum.Image().Brokers())))
 	rewriter := lostRewriter{topic: tail.topic.TopicID, from: kafkaproto.Offset(tail.boundary.first())}
 	err = s.readTail(ctx, tail, func(late []byte) error {

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/partition"
 )
 
 // sourceTail is the part of a source's partition that may have late writes.
@@ -19,6 +18,7 @@ type sourceTail struct {
 	topic    *kmsg.MetadataResponseTopic
 	leader   int32
 	boundary boundary
+	start    int64 // the source's log start offset
 	end      int64 // the source's high watermark
 
 	// readTail sets these.
@@ -27,14 +27,13 @@ type sourceTail struct {
 	blocked bool  // an open transaction at next hides records that may be late writes
 }
 
+// maxConcurrentTails limits the partitions that are read at once. Each may hold lostBytes.
+const maxConcurrentTails = 32
+
 // readTail passes the late writes of a partition to visit, some batches at a time. It stops without an error before
 // t.end if a transaction is open there.
 func (s *source) readTail(ctx context.Context, t *sourceTail, visit func(batches []byte) error) error {
-	starts, err := s.listOffsetsOf(ctx, []topicPartition{t.topicPartition}, partition.EarliestTimestamp)
-	if err != nil {
-		return err
-	}
-	t.next = max(t.boundary.first(), starts[0].Offset)
+	t.next = max(t.boundary.first(), t.start)
 	t.expired = t.next - t.boundary.first()
 	for t.next < t.end {
 		p, err := s.fetchTail(ctx, t, t.next, true)

@@ -307,6 +307,28 @@ func TestLateWritesBlockDeletionUntilSaved(t *testing.T) {
 	standby.accepts(deleteLink)
 }
 
+func TestLateWritesOfManyPartitionsAreSavedOnce(t *testing.T) {
+	t.Parallel()
+	const partitions = 40
+	source, standby := startMigration(t)
+	standby.accepts(switchLink)
+	_, err := source.admin.CreateTopic(t.Context(), partitions, 1, nil, "wide")
+	must(t, err)
+	var records []*kgo.Record
+	for p := range int32(partitions) {
+		records = append(records, &kgo.Record{Topic: "wide", Partition: p})
+	}
+	must(t, source.client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), records...).FirstErr())
+	standby.rejects(deleteLink, "in wide:")
+	standby.accepts(saveLink)
+	ends, err := standby.admin.ListEndOffsets(t.Context(), "wide.lost")
+	must(t, err)
+	for p := range int32(partitions) {
+		must(t, equal(ends["wide.lost"][p].Offset, 1))
+	}
+	standby.accepts(deleteLink)
+}
+
 func TestAbortsAndRetiredSourceDoNotBlockDeletion(t *testing.T) {
 	t.Parallel()
 	source, standby := startMigration(t)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,14 +22,15 @@ func (s *source) pruneEverywhere(ctx context.Context, dryRun bool) (pruned []str
 	if !s.prunesOffsets() {
 		return nil, nil
 	}
-	for _, id := range unfencedBrokers(s.Quorum.Image()) {
-		names, err := callNode[[]string](ctx, s, id, opPrune, request{LinkRequest: wire.LinkRequest{DryRun: dryRun}})
-		if err != nil {
-			return nil, wrapError("finding the offsets that the source has deleted", err)
-		}
+	var mu sync.Mutex
+	inParallel(unfencedBrokers(s.Quorum.Image()), maxConcurrentPartitions, func(id int32) {
+		names, nodeErr := callNode[[]string](ctx, s, id, opPrune, request{LinkRequest: wire.LinkRequest{DryRun: dryRun}})
+		mu.Lock()
+		defer mu.Unlock()
 		pruned = append(pruned, names...)
-	}
-	return pruned, nil
+		err = errors.Join(err, nodeErr)
+	})
+	return pruned, wrapError("finding the offsets that the source has deleted", err)
 }
 
 func (s *source) prunesOffsets() bool { return s.standby && s.copiesOffsets() && s.hasMigrationLevel() }
