@@ -126,7 +126,8 @@ var authorizers = []string{
 func withoutAuthorizer(c *Config) []Warning {
 	class := c.String("authorizer.class.name")
 	if slices.Contains(authorizers[1:], class) {
-		return []Warning{{Key: "authorizer.class.name", Text: "Kafka 4 no longer has this class; use " + authorizers[0] + " and recreate the ACLs that were in ZooKeeper"}}
+		return []Warning{{Key: "authorizer.class.name", Text: "it selects the built-in authorizer, which has ZooKeeper's ACLs only if an import or a link has copied them. " +
+			"Keep this value while you may go back to Kafka; afterwards use " + authorizers[0]}}
 	}
 	var warnings []Warning
 	for _, key := range []string{"super.users", "allow.everyone.if.no.acl.found"} {

@@ -22,8 +22,8 @@ func TestProtectionThatIsNotThereStopsTheStart(t *testing.T) {
 func TestProtectionWithoutEffectIsTold(t *testing.T) {
 	for setting, want := range map[string]string{
 		"super.users=User:admin": "all access is allowed",
-		"authorizer.class.name=kafka.security.authorizer.AclAuthorizer": "recreate the ACLs",
-		"authorizer.class.name=kafka.security.auth.SimpleAclAuthorizer": "recreate the ACLs",
+		"authorizer.class.name=kafka.security.authorizer.AclAuthorizer": "Keep this value while",
+		"authorizer.class.name=kafka.security.auth.SimpleAclAuthorizer": "Keep this value while",
 		"ssl.client.auth=required":                                      "no listener has TLS",
 		"listener.name.plaintext.ssl.client.auth=required":              "the listener is PLAINTEXT, which has no TLS",
 	} {
