@@ -137,6 +137,8 @@ type NodeStatus struct {
 	VoterLagging bool `json:"-"`
 	// ControllerRole is set if process.roles has "controller".
 	ControllerRole bool `json:"controllerRole,omitempty"`
+	// CanGoBack is set if the node has the files for `import back`.
+	CanGoBack bool `json:"canGoBack,omitempty"`
 
 	Stalls        []Stall       `json:"stalls,omitempty"`
 	ReplicaFaults ReplicaFaults `json:"replicaFaults,omitzero"`

@@ -27,7 +27,6 @@ func (o *Options) version() string {
 func (n *Node) connectMonitor() {
 	n.monitor.Connect(monitor.Options{
 		Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers, Partitions: n.manager, Liveness: n.liveness,
-		CanGoBack: n.kafka.canGoBack.Load,
 	})
 }
 
@@ -42,7 +41,7 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
-		IdentityProviders: sasl.MonitorProviders(builders...), LimitUsage: n.limitUsage,
+		IdentityProviders: sasl.MonitorProviders(builders...), LimitUsage: n.limitUsage, CanGoBack: n.kafka.canGoBack,
 	}
 	if !slices.Contains(n.layout.Logs, n.layout.Metadata) {
 		s.MetadataDir = n.layout.Metadata.Path

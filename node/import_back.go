@@ -48,7 +48,6 @@ type rollbackStep struct {
 func (n *Node) watchImportRollback() *importRollback {
 	w := &importRollback{n: n, origin: sync.OnceValues(func() (*controller.Image, error) { return takeover.Origin(n.quorum.Image()) })}
 	if n.quorum.Image().Config(controller.OriginConfig, "") != nil {
-		n.watchImportFinish()
 		n.quorum.Watch(func(next *controller.Image, _ controller.Changes) { w.begin(next.BackStep()) })
 	}
 	return w

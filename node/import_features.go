@@ -2,38 +2,20 @@ package node
 
 import (
 	"strings"
-	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/takeover"
 )
 
-// finishPollInterval is how often a node checks whether `import finish`, which is another process, has run.
-const finishPollInterval = 2 * time.Second
+// canGoBack reports whether this node was imported from KRaft, and `import finish` has not run on it.
+func (k *kafkaMigration) canGoBack() bool { return k.imported != nil && k.imported.HasKafkaFiles() }
 
-// watchImportFinish keeps canGoBack current, so that health checks need not touch a disk, which may be stalled.
-func (n *Node) watchImportFinish() {
-	imported := n.kafka.imported
-	if imported == nil || !imported.HasKafkaFiles() {
-		return
-	}
-	n.kafka.canGoBack.Store(true)
-	n.running.Go(func() {
-		defer n.kafka.canGoBack.Store(false)
-		for imported.HasKafkaFiles() {
-			if !env.Sleep(n.ctx, n.o.Env.Clock, finishPollInterval) {
-				return
-			}
-		}
-	})
-}
-
-// checkFeatureUpdates rejects feature levels that would prevent `import back`, until `import finish` has run on this node.
+// checkFeatureUpdates rejects feature levels that would prevent `import back`, until `import finish` has run on all running nodes.
+// It queries the other nodes, because this one may have joined after the import.
 func (n *Node) checkFeatureUpdates(updates []controller.FeatureUpdate) error {
 	image := n.quorum.Image()
-	if n.kafka.imported == nil || image.Config(controller.OriginConfig, "") == nil || !n.kafka.imported.HasKafkaFiles() {
+	if image.Config(controller.OriginConfig, "") == nil {
 		return nil
 	}
 	origin, err := takeover.Origin(image)
@@ -50,6 +32,14 @@ func (n *Node) checkFeatureUpdates(updates []controller.FeatureUpdate) error {
 	if len(raised) == 0 {
 		return nil
 	}
+	unfinished := []int32{n.settings.nodeID} // a node that is still starting reports no status
+	if !n.kafka.canGoBack() {
+		unfinished, err = n.monitor.UnfinishedImports(n.ctx)
+	}
+	if len(unfinished) == 0 {
+		return err
+	}
 	return kafkaproto.ErrInvalidUpdateVersion.With("Raising %s would prevent the rollback to Kafka (import back). "+
-		"When you no longer need that, run streambus import finish on each node, then repeat this command.", strings.Join(raised, ", "))
+		"When you no longer need that, run streambus import finish on each node, then repeat this command. Node %d still has Kafka's files.",
+		strings.Join(raised, ", "), unfinished[0])
 }

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -40,25 +40,27 @@ func startImportedNode(t *testing.T, more ...string) (*Node, *disk.Layout) {
 
 func TestFeatureUpgradeWaitsForImportFinish(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		n, layout := startImportedNode(t)
-		expect := func(recommended bool, result string) {
+		imported, layout := startImportedNode(t, "cluster.listener=127.0.0.1:9001")
+		added := startNode(t, env.NewMem(), "node.id=2", "process.roles=broker", "controller.quorum.bootstrap.servers=127.0.0.1:9001")
+		expect := func(n *Node, recommended bool, result string) {
 			t.Helper()
 			report, err := n.monitor.Report(t.Context(), health.Options{})
 			if err != nil || strings.Contains(fmt.Sprint(report.Findings), "feature upgrade") != recommended {
 				t.Errorf("want a recommendation: %v, got %v, %v", recommended, report, err)
 			}
-			_, err = cli.UpdateFeatures(t.Context(), target(t, n), cli.UpdateFeaturesOptions{Levels: []string{"transaction.version"}})
-			if !strings.Contains(fmt.Sprint(err), result) {
-				t.Errorf("want %s, got %v", result, err)
+			local := n.checkFeatureUpdates([]controller.FeatureUpdate{{Name: controller.TransactionVersion, Level: 2}})
+			_, err = cli.UpdateFeatures(t.Context(), target(t, n), cli.UpdateFeaturesOptions{Levels: []string{"transaction.version"}}) // at any broker
+			if !strings.Contains(fmt.Sprint(local), result) || !strings.Contains(fmt.Sprint(err), result) {
+				t.Errorf("want %s, got %v and %v", result, local, err)
 			}
 		}
-		expect(false, "import finish")
+		expect(imported, false, "import finish")
+		expect(added, false, "Node 1 still has")
 		_, err := layout.Finish(disk.FinishOptions{Confirm: func(*disk.Finished) error { return nil }, Progress: func(int64, int64) {}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * finishPollInterval)
-		expect(true, "<nil>")
+		expect(added, true, "<nil>")
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/metadatadir"
@@ -18,7 +17,6 @@ import (
 type kafkaMigration struct {
 	imported  *disk.Imported // nil unless the node runs on imported directories
 	mixedDirs []string       // data directories that hold both Kafka's and StreamBus's files
-	canGoBack atomic.Bool    // the import is from KRaft, and not finished on this node
 }
 
 // errKafkaData means that a data directory holds Apache Kafka data that was not imported.

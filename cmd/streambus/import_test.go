@@ -48,33 +48,57 @@ func TestImportDryRunListsConfigAndMetadataObjectionsTogether(t *testing.T) {
 
 // The node runs on the real file system, because a simulated one has no reserve files.
 func TestImportedNodeWritesOnlyToItsOwnDirectory(t *testing.T) {
-	for name, own := range map[string]string{
-		"kafka":                  ".streambus",
-		strings.Repeat("k", 250): "/__cluster_metadata-+1/streambus", // no suffix fits behind this name
+	const inside = "__cluster_metadata-+1"
+	long := strings.Repeat("k", 250) // no suffix fits behind this name
+	for _, c := range []struct{ logs, metadata, own string }{
+		{"kafka", "kafka", "kafka.streambus"},
+		{long, long, long + "/" + inside + "/streambus"},
+		{"kafka", "metadata", "metadata/" + inside + "/streambus"},
 	} {
-		dir := filepath.Join(t.TempDir(), name)
-		writeKafkaDirectory(t, dir)
+		root := t.TempDir()
+		logs, metadata := filepath.Join(root, c.logs), filepath.Join(root, c.metadata)
+		files := kafka.Files{}
+		files.AddDirectory(logs, 1)
+		files[logs+"/meta.properties"] = []byte("version=1\ncluster.id=the-cluster\nnode.id=1\n") // both paths would get the same directory.id
+		if err := files.Write(env.System().FS); err != nil {
+			t.Fatal(err)
+		}
+		writeKafkaDirectory(t, metadata)
+		list := func() []string {
+			inLogs, _ := filepath.Glob(logs + "/*")
+			inMetadata, _ := filepath.Glob(metadata + "/*")
+			return slices.DeleteFunc(append(inLogs, inMetadata...), func(path string) bool {
+				return filepath.Base(path) == inside || filepath.Base(path) == ".lock"
+			})
+		}
+		before := list()
+		if startAndStopOn(t, logs, metadata) == nil {
+			t.Fatal("a node has started on Kafka's data without an import")
+		}
 		var out strings.Builder
-		if run([]string{"import", "--data-dir", dir, "--node-id", "1"}, stdio{out: &out, err: &out}) != 0 {
+		if run([]string{"import", "--data-dir", logs, "--set", "metadata.log.dir=" + metadata, "--node-id", "1"}, stdio{out: &out, err: &out}) != 0 {
 			t.Fatal(&out)
 		}
-		before, _ := env.System().FS.List(dir)
-		cfg, _, err := config.Load(config.Sources{Set: []string{
-			"log.dirs=" + dir, "node.id=1", "listeners=PLAINTEXT://127.0.0.1:0", "cluster.listener=127.0.0.1:0", "admin.listener=",
-		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		n, err := node.Start(t.Context(), node.Options{Config: cfg, Env: env.System(), Logger: slog.New(slog.DiscardHandler)})
+		err := startAndStopOn(t, logs, metadata)
 		if err == nil {
-			err = n.Stop(context.Background())
+			_, err = os.Stat(filepath.Join(root, c.own, "reserve"))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		after, _ := env.System().FS.List(dir)
-		if _, err := os.Stat(dir + own + "/reserve"); err != nil || !slices.Equal(before, after) {
-			t.Errorf("Kafka's directory had %q and has %q; the node's own reserve: %v", before, after, err)
+		if after := list(); err != nil || !slices.Equal(before, after) {
+			t.Errorf("Kafka's directories had %q and have %q: %v", before, after, err)
 		}
 	}
+}
+
+func startAndStopOn(t *testing.T, logs, metadata string) error {
+	cfg, _, err := config.Load(config.Sources{Set: []string{
+		"log.dirs=" + logs, "metadata.log.dir=" + metadata, "node.id=1", "listeners=PLAINTEXT://127.0.0.1:0", "cluster.listener=127.0.0.1:0", "admin.listener=",
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := node.Start(t.Context(), node.Options{Config: cfg, Env: env.System(), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	return n.Stop(context.Background())
 }

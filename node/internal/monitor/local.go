@@ -50,6 +50,8 @@ type Sources struct {
 	Production func() *production.Node
 	// LimitUsage returns the used fractions of the limits on clients. It may be nil.
 	LimitUsage func() map[string]float64
+	// CanGoBack reports whether the node has the files for `import back`. It may be nil.
+	CanGoBack func() bool
 	// Diskless is nil on a dedicated controller.
 	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.
@@ -207,6 +209,7 @@ func (l *Local) collect() {
 	s := l.sources.Load()
 	status := l.newStatus(health.NodeUp)
 	status.ControllerRole = slices.Contains(s.Config.List("process.roles"), "controller")
+	status.CanGoBack = s.CanGoBack != nil && s.CanGoBack()
 	status.Backup = l.backupStatus(s)
 	status.OverdueDeletions = map[string]int{}
 	for i := range s.Dirs {

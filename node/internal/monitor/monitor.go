@@ -48,8 +48,6 @@ type Options struct {
 	Config *config.Config
 	NodeID int32
 	Quorum *quorum.Quorum
-	// CanGoBack reports whether an import keeps Kafka's feature levels for its rollback. It may be nil.
-	CanGoBack func() bool
 	// The remaining fields are nil on a dedicated controller.
 	Peers      *peer.Pool
 	Partitions *partition.Manager
@@ -99,6 +97,24 @@ func (m *Monitor) CheckRestart(ctx context.Context, node int32, o health.Options
 		return nil, kafkaproto.ErrBrokerIDNotRegistered.With("%w", err)
 	}
 	return r, nil
+}
+
+// UnfinishedImports returns the running nodes that still have the files for `import back`.
+func (m *Monitor) UnfinishedImports(ctx context.Context) ([]int32, error) {
+	c, err := m.snapshot(ctx, nil, health.Options{})
+	if err != nil {
+		return nil, err
+	}
+	return unfinishedImports(c), nil
+}
+
+func unfinishedImports(c *health.Cluster) (nodes []int32) {
+	for i := range c.Nodes {
+		if c.Nodes[i].CanGoBack {
+			nodes = append(nodes, c.Nodes[i].ID)
+		}
+	}
+	return nodes
 }
 
 // LocalStatus returns the status of this node.
@@ -162,9 +178,6 @@ func (m *Monitor) collect() {
 	m.addStatuses(statuses, members, image)
 
 	c := fromImage(image, m.o.Config)
-	if m.o.CanGoBack != nil && m.o.CanGoBack() {
-		c.Features = slices.DeleteFunc(c.Features, func(f health.Feature) bool { return f.Name != controller.StreambusVersion })
-	}
 	c.Now = m.o.Clock.Now().UTC()
 	c.MetadataStale = image.LastIndex() < newest
 	if quorumErr == nil {
@@ -183,6 +196,9 @@ func (m *Monitor) collect() {
 		s.VoterLagging = voterLagging(&state, id)
 		addRegistration(&s.Node, image)
 		c.Nodes = append(c.Nodes, *s)
+	}
+	if len(unfinishedImports(c)) > 0 { // the rollback needs Kafka's levels
+		c.Features = slices.DeleteFunc(c.Features, func(f health.Feature) bool { return f.Name != controller.StreambusVersion })
 	}
 	m.lastProduction.Store(checklist)
 	m.last.Store(c)
