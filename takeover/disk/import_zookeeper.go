@@ -80,10 +80,7 @@ func (im *importer) parseFile(path string, parse func(text string) error) error 
 	if err != nil {
 		return err
 	}
-	info, err := im.fs.VFS().Stat(path)
-	if err == nil && time.Unix(im.state.LastRun, 0).Sub(info.ModTime()) > time.Hour { // probably left from a rehearsal
-		im.note("Kafka ran for more than an hour after %s was saved: later changes are missing, unless you save it again", path)
-	}
+	im.checkAge(path)
 	sum := sha256.Sum256(fmt.Append(nil, im.state.Digest, strings.Fields(string(text)))) // a copy may have other line ends
 	im.state.Digest = fmt.Sprintf("%x", sum[:8])
 	err = parse(string(text))
@@ -91,4 +88,19 @@ func (im *importer) parseFile(path string, parse func(text string) error) error 
 		return fmt.Errorf("%s is %w", path, err)
 	}
 	return nil
+}
+
+// checkAge rejects a file that is probably left from a rehearsal. It could restore revoked passwords, ACLs or a shorter retention.
+func (im *importer) checkAge(path string) {
+	info, err := im.fs.VFS().Stat(path)
+	switch {
+	case err != nil:
+		im.object(err)
+	case !info.Mode().IsRegular() || time.Unix(im.state.LastRun, 0).Sub(info.ModTime()) <= time.Hour:
+	case im.running:
+		im.note("%s is more than an hour old: save it again just before you stop Kafka, or the import rejects it", path)
+	default:
+		im.object(fmt.Errorf("%s was saved more than an hour before Kafka stopped: start Kafka and save all files again, "+
+			"or touch this one if nothing in it has changed since", path))
+	}
 }

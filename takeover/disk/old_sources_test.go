@@ -9,10 +9,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 	"unicode/utf16"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/security"
@@ -85,6 +87,22 @@ func TestOutdatedTopicsFileIsRejected(t *testing.T) {
 		_, err := l.Import(toolFiles)
 		refused(t, err, "save all files again")
 	}
+}
+
+func TestFileFromRehearsalIsRejected(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		files := changed(withZooKeeper, set("/k/a/"+highWatermarksFile, []byte("0\n0\n")))
+		l, f := layoutWith(t, files)
+		time.Sleep(2 * time.Hour)
+		for _, path := range []string{"/topics", "/configs", "/k/a/" + highWatermarksFile} {
+			check(t, f.WriteFileAtomic(path, files[path]))
+		}
+		_, err := l.Import(toolFiles)
+		refused(t, err, "/acls was saved more than an hour before")
+		check(t, f.WriteFileAtomic("/acls", files["/acls"]))
+		_, err = l.Import(toolFiles)
+		check(t, err)
+	})
 }
 
 func TestInitialUsersAreAddedAndReplaceNone(t *testing.T) {
