@@ -93,8 +93,13 @@ function search(box) {
       } else {
         box.querySelector(".caution").textContent = "With this many partitions, the live tail skips records that arrive while it is not connected. Select a partition to avoid that.";
       }
-    } else {
+    } else if (at !== "") {
       query.set("at", at);
+    } else { // the position is not known yet, or too long for a URL, so the page's search begins again
+      const form = new URLSearchParams(location.search);
+      ["from", "to", "at"].forEach((name) => query.set(name, form.get(name) ?? ""));
+      Object.keys(sums).forEach((name) => query.delete(name));
+      body.replaceChildren();
     }
     const [path, given] = box.dataset.stream.split("?");
     source = new EventSource(path + "?" + query + (given ? "&" + given : ""));
@@ -156,7 +161,7 @@ function search(box) {
   });
   exporter(box);
   going.addEventListener("click", () => (source ? stop() : start(false)));
-  following.addEventListener("click", () => (source ? stop() : start(true)));
+  following.addEventListener("click", () => (source && follows ? stop() : start(true)));
   box.querySelector("a:not([download])")?.remove();
   following.hidden = false;
   stop();
