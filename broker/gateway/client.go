@@ -28,7 +28,7 @@ import (
 // Options holds a Client's dependencies on its node and its connection. All fields but Diskless, DialShared and Disconnected must be set.
 type Options struct {
 	Clock  env.Clock
-	NodeID int32
+	NodeID int32 // negative if Image and Dial are those of an Upstream
 	Image  func() *controller.Image
 	// Dial connects to the broker of a node, possibly the local one, on behalf of the client. fetches is true if the
 	// connection carries only Fetch requests.
@@ -63,6 +63,9 @@ type Request struct {
 	// Uploaded is set for a Produce request in which the caller replaces batches with references, and is closed when it
 	// has. Leaders trust all references in such a request.
 	Uploaded <-chan struct{}
+	// Reject may be nil. It is called for each partition, group or transactional id by which the request is routed, except in a Serial
+	// request. If it returns an error, that is the item's result, and the item is not sent.
+	Reject func(id, topic string, partition int32) error
 	// Done is called once, from any goroutine. It must not block.
 	Done func(Response)
 }

@@ -18,7 +18,7 @@ var errFirstBatchPending = errors.New("the producer's first batch has not arrive
 
 // produce sends each batch to its leader. Requests to one node keep their order, because they share a link.
 func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
-	find, batches, links := c.finder(byPartition), idempotentBatches(req), map[int32]*link{}
+	find, batches, links := r.unlessRejected(c.finder(byPartition)), idempotentBatches(req), map[int32]*link{}
 	linkTo := func(node int32) *link {
 		if links[node] == nil {
 			links[node] = c.linkFor(linkKey{node: node}, r.Uploaded != nil)
@@ -28,15 +28,22 @@ func (c *Client) produce(r Request, req *kmsg.ProduceRequest) {
 	queued := c.uploads.busy()
 	d := split(req, partitionLists, c.o.NodeID, func(it item) int32 {
 		node := find(it)
-		if b := batches[it]; b != nil && !c.firstBatches.admit(it, b, linkTo(node), c.o.Clock.Now(), queued) {
+		switch b, code := batches[it], rejectionCode(node); {
+		case b == nil:
+		case code != 0 && b.BaseSequence() == 0: // the next batch may arrive before the other parts have their responses
+			c.firstBatches.recordResult(it, b, code, c.o.Clock.Now())
+		case code == 0 && !c.firstBatches.admit(it, b, linkTo(node), c.o.Clock.Now(), queued):
 			return noNode
 		}
 		return node
 	})
 	for _, p := range d.parts {
-		if p.node == noNode {
+		switch code := rejectionCode(p.node); {
+		case code != 0:
+			p.resp = c.errorResponse(p.req, kafkaproto.ErrorForCode(code))
+		case p.node == noNode:
 			p.err = errFirstBatchPending
-		} else {
+		default:
 			p.link = linkTo(p.node)
 		}
 	}
@@ -66,7 +73,7 @@ func (c *Client) finishProduce(p *part, batches map[item]kafkaproto.Batch) {
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			out := &t.Partitions[i]
-			if out.CurrentLeader.Default(); p.err != nil {
+			if out.CurrentLeader.Default(); p.err != nil || p.link == nil {
 				out.BaseOffset = int64(kafkaproto.NoOffset)
 			}
 			it := item{topic: t.Topic, topicID: t.TopicID, partition: out.Partition}

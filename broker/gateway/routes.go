@@ -184,11 +184,14 @@ type part struct {
 
 // toAll adds a part with req for the local node and each unfenced broker, unless it already has one.
 func (c *Client) toAll(parts []*part, req kmsg.Request) []*part {
-	nodes := []int32{c.o.NodeID}
+	var nodes []int32
 	for b := range c.o.Image().Brokers() {
 		if !b.Fenced {
 			nodes = append(nodes, b.ID)
 		}
+	}
+	if c.o.NodeID >= 0 || len(nodes) == 0 {
+		nodes = append(nodes, c.o.NodeID)
 	}
 	slices.Sort(nodes)
 	for _, node := range nodes {
@@ -226,13 +229,17 @@ func (c *Client) forwardBy(by *route, r Request) {
 	if by.owner == nil {
 		d.parts = c.toAll(nil, r.Body)
 	} else {
-		d = split(r.Body, by.requestLists, c.o.NodeID, c.finder(by))
+		d = split(r.Body, by.requestLists, c.o.NodeID, r.unlessRejected(c.finder(by)))
 	}
 	for _, p := range d.parts {
-		p.link = c.link(linkKey{node: p.node})
+		if code := rejectionCode(p.node); code != 0 {
+			p.resp = c.errorResponse(p.req, kafkaproto.ErrorForCode(code))
+		} else {
+			p.link = c.link(linkKey{node: p.node})
+		}
 	}
 	stop := func() bool { return false }
-	if key := kmsg.Key(r.Body.Key()); key == kmsg.JoinGroup || key == kmsg.SyncGroup { // they may wait for minutes
+	if key := kmsg.Key(r.Body.Key()); (key == kmsg.JoinGroup || key == kmsg.SyncGroup) && d.parts[0].link != nil { // they may wait for minutes
 		stop = context.AfterFunc(c.draining, func() { d.parts[0].link.fail(errClosed) })
 	}
 	sendAll(r, d.parts, func() {
