@@ -111,7 +111,7 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	if none.err != nil {
 		return none
 	}
-	if c, ok := coordinatorOfStandby(r, req.CoordinatorType, key); ok {
+	if c, ok := coordinatorOfStandby(r, req.CoordinatorType, name, key); ok {
 		return c
 	}
 	topic := s.coordinatorTopic(name)

@@ -57,6 +57,10 @@ func handleAPIVersions(s *Server, r *request) {
 	if req.Version >= 3 {
 		s.addFeatures(resp, req.Version)
 	}
+	if err := limitToSource(r, resp); err != nil {
+		r.closeInsteadOfReply(err)
+		return
+	}
 	r.reply(resp)
 }
 

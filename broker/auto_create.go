@@ -29,7 +29,11 @@ func (s *Server) createOnDemand(topics []controller.CreateTopic) ([]controller.C
 // it. It returns the error for each topic that was not created. All are retriable, except those for invalid names and
 // missing permissions.
 func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string]error {
-	if requestsAllTopics(req) || !s.config.Bool("auto.create.topics.enable") || req.Version >= 4 && !req.AllowAutoTopicCreation || s.quorum.Image().Standby() != nil {
+	if image := s.quorum.Image(); image.Standby() != nil {
+		createAtSource(r, req, image)
+		return nil
+	}
+	if requestsAllTopics(req) || !s.config.Bool("auto.create.topics.enable") || req.Version >= 4 && !req.AllowAutoTopicCreation {
 		return nil
 	}
 	failed := map[string]error{}

@@ -57,6 +57,7 @@ type conn struct {
 	gateway  *gateway.Client // nil until a request is forwarded; reader only
 	caughtUp atomic.Bool     // the last forwarded fetch returned few records
 	diskless disklessConn
+	source   *sourceConn // nil unless a forwarding standby has served the client; reader only
 
 	mu           sync.Mutex
 	changed      sync.Cond // on mu: a response became ready or was written, or the connection ended
@@ -379,6 +380,7 @@ func (c *conn) finish() {
 	if c.gateway != nil {
 		c.gateway.Close()
 	}
+	c.source.close()
 	c.s.clientMetrics.Remove(c.metricsClient)
 	c.s.sharing.disconnected(c)
 	c.s.removeConn(c)

@@ -272,6 +272,9 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	if f.replica < 0 && redirectLink(f.r, f.session.image) != nil && standbyClient(f.r).PollsMetadata {
 		currentEpoch, lastEpoch = kafkaproto.NoLeaderEpoch, kafkaproto.NoLeaderEpoch
 	}
+	if f.replica < 0 && lastEpoch >= 0 && upstreamFor(f.r, f.session.image) != nil { // a lagging mirror would report a truncation
+		lastEpoch = kafkaproto.NoLeaderEpoch
+	}
 	if budget.scarce {
 		p.cursor = log.Cursor{} // frees the index entries that it has read ahead
 	}
@@ -294,6 +297,9 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 		Overbooked: budget.overbooked(),
 	})
 	p.gotCorrupt = false
+	if f.replica < 0 && p.result.Err != nil {
+		awaitMirror(f.r, p.part, p.offset, &p.result)
+	}
 	if p.result.Err != nil {
 		p.part.CountFetch(0, f.replica >= 0, true)
 		f.session.followerSession.Forget(p.part)

@@ -145,18 +145,21 @@ func newGatewayClient(c *conn) *gateway.Client {
 				s.liveness.AwaitFencing(c.ctx)
 			}
 		},
-		Go: func(f func()) {
-			go func() {
-				defer func() {
-					if p := recover(); p != nil {
-						s.logPanic(p, "peer", c.remote)
-						c.close(fmt.Errorf("internal gateway error: %v", p))
-					}
-				}()
-				f()
-			}()
-		},
+		Go: c.spawn,
 	})
+}
+
+// spawn starts a goroutine in which a panic closes only this connection.
+func (c *conn) spawn(f func()) {
+	go func() {
+		defer func() {
+			if p := recover(); p != nil {
+				c.s.logPanic(p, "peer", c.remote)
+				c.close(fmt.Errorf("internal gateway error: %v", p))
+			}
+		}()
+		f()
+	}()
 }
 
 // endFetchWait completes the delayed fetch at the tail of the queue, because another request has arrived. A gateway

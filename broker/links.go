@@ -5,7 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/changes"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/requester"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -16,12 +18,19 @@ type Links interface {
 	// operation and a description for the audit log. mayAlterUser returns an error if the client may not set a user's
 	// credentials.
 	Serve(ctx context.Context, request []byte, authorize func(need kmsg.ACLOperation, what string) error, mayAlterUser func(name string) error) ([]byte, error)
-	// AskSource sends Metadata or FindCoordinator to the active cluster, with a timeout.
+	// AskSource sends Metadata or FindCoordinator to the active cluster, with a timeout. The caller must have
+	// authorized the creation of topics, if the request allows it.
 	AskSource(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
 	// Relay sends Produce, OffsetCommit, Heartbeat or LeaveGroup to the leaders or the coordinator in the active
 	// cluster, with a timeout. Topics need both a name and an id. A Produce response has one entry per batch, in
 	// request order. If Relay returns an error, no batch was written.
 	Relay(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
+}
+
+// forwardingLinks is implemented by Links that support forwarding standbys.
+type forwardingLinks interface {
+	// Upstream returns nil unless the link forwards its clients' requests. It does not block.
+	Upstream(*controller.Link) gateway.Upstream
 }
 
 // serveLinks is the callHandler of extension.Link.

@@ -11,6 +11,8 @@ package broker
 //     so the client would ignore that cluster's metadata from then on.
 //   - During a switchover, when the clusters exchange roles, requests wait. Afterwards some are proxied; see
 //     standby_relay.go.
+//
+// A forwarding standby keeps its clients instead; see standby_forward.go.
 
 import (
 	"errors"
@@ -38,7 +40,7 @@ func standbyClient(r *request) standby.Client {
 // redirectLink returns the link to the active cluster if the request's client must be redirected there, and nil
 // otherwise.
 func redirectLink(r *request, image *controller.Image) *controller.Link {
-	if l := image.Standby(); l != nil && !isStandbyLocal(r) {
+	if l := image.Standby(); l != nil && !isStandbyLocal(r) && r.conn.s.upstream(image) == nil {
 		return l
 	}
 	return nil
@@ -73,6 +75,11 @@ func awaitSwitch(r *request) (l *controller.Link, waited bool) {
 // enqueued and completed the request, and false if the normal handler must run.
 func handledByStandby(r *request) bool {
 	c, s := r.conn, r.conn.s
+	if c.source != nil || upstreamFor(r, s.quorum.Image()) != nil {
+		if handled := handledByForwarding(r); handled || redirectLink(r, s.quorum.Image()) == nil {
+			return handled
+		}
+	}
 	if standby.AlwaysServed(r.req) || isStandbyLocal(r) {
 		return false
 	}
@@ -201,8 +208,7 @@ func explainMirror(r *request, err error) error {
 }
 
 // metadataOfSource returns the active cluster's Metadata response, without the topics that this cluster's ACLs hide
-// from the client. It never auto-creates topics there. It returns nil if this cluster has become active in the
-// meantime.
+// from the client. It returns nil if this cluster has become active in the meantime.
 func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
 	sourceReq := kmsg.NewPtrMetadataRequest()
 	if !requestsAllTopics(req) {
@@ -229,6 +235,30 @@ func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.I
 		}
 	}
 	return out
+}
+
+// createAtSource is createMissing on a standby. The active cluster's auto.create.topics.enable decides. A forwarding standby also mirrors
+// the topics that exist there. After a failure the topics stay unknown, and the client retries.
+func createAtSource(r *request, req *kmsg.MetadataRequest, image *controller.Image) {
+	s, up := r.conn.s, upstreamFor(r, image)
+	if up == nil && isStandbyLocal(r) {
+		return
+	}
+	create := kmsg.NewPtrMetadataRequest()
+	create.AllowAutoTopicCreation = req.Version < 4 || req.AllowAutoTopicCreation
+	var missing []string
+	for _, t := range s.missingTopics(r, req) {
+		missing = append(missing, t.Name)
+		if create.AllowAutoTopicCreation && (r.may(createOnCluster, clusterResource) || r.may(createTopic, t.Name)) {
+			create.Topics = append(create.Topics, kmsg.MetadataRequestTopic{Topic: &t.Name})
+		}
+	}
+	if len(create.Topics) > 0 && !isPaused(s.env.Clock.Now(), image.Standby()) {
+		_, _ = s.links.AskSource(r.ctx, image.Standby().Name, create)
+	}
+	if up != nil && len(missing) > 0 {
+		up.Mirror(missing...)
+	}
 }
 
 // metadataWithoutLeaders returns LEADER_NOT_AVAILABLE for every topic. Clients then keep retrying this cluster, until

@@ -16,19 +16,24 @@ var errNoCoordinators = kafkaproto.ErrPolicyViolation.With("this cluster is a st
 
 // coordinatorOfStandby resolves one FindCoordinator key on a standby. ok is false if the caller should return this
 // cluster's own coordinator.
-func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok bool) {
+func coordinatorOfStandby(r *request, kind int8, topic, key string) (c coordinator, ok bool) {
 	s := r.conn.s
-	l := s.quorum.Image().Standby()
+	image := s.quorum.Image()
+	l := image.Standby()
 	c = coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}, err: kafkaproto.ErrCoordinatorNotAvailable}
-	switch {
-	case l == nil:
-		return c, false
-	case isStandbyLocal(r):
-		c.err, c.withMessage = errNoCoordinators, true
-		return c, l.Paired
-	}
 	sourceReq := kmsg.NewPtrFindCoordinatorRequest()
 	sourceReq.CoordinatorType, sourceReq.CoordinatorKeys = kind, []string{key}
+	switch up := upstreamFor(r, image); {
+	case l == nil, up != nil && isMirror(image, topic):
+		return c, false
+	case up != nil: // the source creates the topic on demand. If it fails, the client retries
+		_, _ = s.links.AskSource(r.ctx, l.Name, sourceReq)
+		up.Mirror(topic)
+		return c, !isMirror(s.quorum.Image(), topic)
+	case isStandbyLocal(r):
+		c.err, c.withMessage = errNoCoordinators, true
+		return c, l.Paired || s.upstream(image) != nil
+	}
 	for range switchTries {
 		result, err := s.links.AskSource(r.ctx, l.Name, sourceReq)
 		resp, ok := result.(*kmsg.FindCoordinatorResponse)
@@ -50,6 +55,11 @@ func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok 
 	return c, true
 }
 
+func isMirror(image *controller.Image, topic string) bool {
+	t, ok := image.Topic(topic)
+	return ok && t.MirroredBy() != ""
+}
+
 // keepsOldCoordinator reports whether to fail a FindCoordinator request: see standby.Conn.FailLookup.
 func keepsOldCoordinator(r *request, group string) bool {
 	s := r.conn.s
@@ -62,12 +72,12 @@ func keepsOldCoordinator(r *request, group string) bool {
 // session to time out.
 const switchTries = 200
 
-// joinAfterSwitch is submitToGroup for JoinGroup. In a cluster that is paired with a standby, it retries while the
+// joinAfterSwitch is submitToGroup for JoinGroup. In a cluster that is paired or was a standby, it retries while the
 // local coordinator is still starting.
 func (s *Server) joinAfterSwitch(group string, input any, tries int, done func(any, error)) {
 	s.submitToGroup(group, input, func(value any, err error) {
 		starts := errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress) || errors.Is(err, kafkaproto.ErrNotCoordinator)
-		if !starts || tries == 0 || !s.coordinatesInPair(group) {
+		if !starts || tries == 0 || !s.coordinatesAfterSwitch(group) {
 			done(value, err)
 			return
 		}
@@ -75,9 +85,9 @@ func (s *Server) joinAfterSwitch(group string, input any, tries int, done func(a
 	})
 }
 
-func (s *Server) coordinatesInPair(group string) bool {
+func (s *Server) coordinatesAfterSwitch(group string) bool {
 	image := s.quorum.Image()
 	topic, ok := image.Topic(kafkaproto.OffsetsTopic)
-	return ok && image.Standby() == nil && slices.ContainsFunc(image.Links(), func(l *controller.Link) bool { return l.Paired }) &&
+	return ok && image.Standby() == nil && slices.ContainsFunc(image.Links(), func(l *controller.Link) bool { return l.Standby }) &&
 		topic.Partitions[kafkaproto.CoordinatorPartition(group, int32(len(topic.Partitions)))].Leader == s.nodeID
 }

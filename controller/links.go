@@ -20,8 +20,8 @@ const (
 	LinkPromoting LinkState = "promoting"
 	// LinkLeading means that this cluster accepts the writes.
 	LinkLeading LinkState = "leading"
-	// LinkHolding means that clients wait while the other cluster copies the last records. The state ends at
-	// Link.Deadline.
+	// LinkHolding means that clients wait while the other cluster copies the last records, or while a forwarding
+	// standby verifies its copy. The state ends at Link.Deadline.
 	LinkHolding LinkState = "holding"
 )
 
@@ -35,7 +35,7 @@ type Link struct {
 	Peer     string // the ID of the other cluster
 	Standby  bool   // while following, this cluster redirects its clients to the other one
 	Paired   bool   // the other cluster has the same link, and internal topics are mirrored too
-	Deadline int64  // Unix ms: the end of LinkHolding or, in LinkFollowing, of request proxying after a switch
+	Deadline int64  // Unix ms: the end of LinkHolding or, in LinkFollowing, of relaying (paired) or of a pause in forwarding
 	Settings string // the source and what to mirror; opaque to the controller
 	Secret   config.Secret
 	Seen     []int64 // sorted hashes of the ACLs and quotas last seen at the source, to detect their removal

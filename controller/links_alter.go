@@ -14,6 +14,7 @@ import (
 //	promoting  leading    none
 //	leading    holding    topics become mirrors in the same leader epochs, so that pending appends are still acknowledged
 //	holding    leading    mirrors become ordinary topics again
+//	following  holding    only an unpaired standby: new leader epochs stop the copying; the way back has no effect
 //	any other  following  topics become mirrors, with leader epochs above those of the other cluster
 //	following  none       mirrors are deleted
 //
@@ -124,6 +125,9 @@ func (d *decision) transitionTopics(from LinkState, c *AlterLink) error {
 				d.emit(&OriginChanged{t.ID, Origin{Link: l.Name, SourceID: t.ID}})
 			}
 		}
+	case l.Standby && !l.Paired && from == LinkFollowing && to == LinkHolding:
+		d.eachMirror(l, func(t *Topic) { d.setOrigin(t, *t.Origin, 0) })
+	case !l.Paired && from == LinkHolding && to == LinkFollowing:
 	case l.Paired && to == LinkFollowing:
 		return d.followLink(c)
 	default:

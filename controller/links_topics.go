@@ -91,7 +91,7 @@ func (d *decision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation u
 		return d.followPartitions(t, m, ring)
 	case len(m.Epochs) == 0:
 		return kafkaproto.ErrUnknownTopicOrPartition
-	case exists && t.Internal && l.Paired: // a standby's internal topics have no data of their own
+	case exists && t.Internal && l.Standby: // a standby's internal topics have no data of their own
 		emitTopicDeleted(d, t)
 		if err := d.applyEmitted(); err != nil {
 			return err

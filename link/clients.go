@@ -28,9 +28,13 @@ func (s *source) checkMembers(ctx context.Context) error {
 	for _, m := range members {
 		clients[m.group] = append(clients[m.group], m.clientID+" at "+strings.TrimPrefix(m.host, "/"))
 	}
+	remedy := "stop them, or leave the group there with `link alter --exclude-groups`"
+	if s.Forwarding {
+		remedy = "point them at this cluster"
+	}
 	for _, group := range slices.Sorted(maps.Keys(clients)) {
-		errs = append(errs, fmt.Errorf("group %s has members that use the source directly (%s): stop them, or leave the group there with "+
-			"`link alter --exclude-groups`. A killed member counts until its session expires", group, listOf(clients[group])))
+		errs = append(errs, fmt.Errorf("group %s has members that use the source directly (%s): %s. A killed member counts until its session expires",
+			group, listOf(clients[group]), remedy))
 	}
 	return errors.Join(errs...)
 }
@@ -39,6 +43,11 @@ func (s *source) checkMembers(ctx context.Context) error {
 // offset in a selected topic. If the whole cluster moves, so do groups without offsets, such as Kafka Connect's.
 func (s *source) directMembers(ctx context.Context) ([]groupMember, error) {
 	members, err := s.readMembers(ctx)
+	if s.Forwarding && len(members) > 0 {
+		forwarded, _, nodesErr := s.gatherClients(ctx)
+		members = slices.DeleteFunc(members, func(m groupMember) bool { return forwarded[memberKey(m.group, m.id)] })
+		err = errors.Join(err, nodesErr)
+	}
 	if len(members) == 0 || !isPartial(&s.LinkSettings) {
 		return members, err
 	}

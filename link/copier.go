@@ -55,11 +55,12 @@ type mirror struct {
 	retryAt    time.Time
 	failures   int
 	sourceEnd  kafkaproto.Offset
-	idleSince  time.Time // when sourceEnd was first seen
-	grew       bool      // sourceEnd has changed since it was first known
-	completeAt time.Time // the mirror has everything that the source had committed by then
-	caughtUp   bool      // if set, a fetch response that omits the mirror advances completeAt
-	missing    string    // see describeMissing
+	idleSince  time.Time                       // when sourceEnd was first seen
+	grew       bool                            // sourceEnd has changed since it was first known
+	completeAt time.Time                       // the mirror has everything that the source had committed by then
+	caughtUp   bool                            // if set, a fetch response that omits the mirror advances completeAt
+	missing    string                          // see describeMissing
+	ahead      map[kafkaproto.Offset]time.Time // see upstream.EndsBefore
 
 	// Only the goroutine that owns the mirror accesses these.
 	sourceEpoch int32

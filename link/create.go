@@ -59,9 +59,12 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 	p := &plan{}
 	headline := fmt.Sprintf("link %s has the new settings", l.Name)
 	if l.State == controller.LinkFollowing && l.Peer != s.Quorum.Image().ClusterID() {
-		p = src.checkSource(ctx, old == nil, r.DryRun, f)
+		p = src.checkSource(ctx, old == nil || src.Forwarding && modeOf(old) != mode, r.DryRun, f)
 		src.checkExclusions(ctx, r, f)
 		src.noteScope(f)
+		if src.Forwarding {
+			src.noteForwarding(f)
+		}
 		headline = fmt.Sprintf("link %s (%s) copies %d topics of cluster %s", l.Name, mode, p.selected, l.Peer)
 	}
 	if err := f.err(); err != nil {
@@ -219,7 +222,11 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 	if mirrors > 0 && l.State == controller.LinkFollowing && !r.Force {
 		return nil, fmt.Errorf("link %s has %d mirrors: keep them with `link switch` or `link promote` first, or pass --delete-mirrors, which deletes their records", l.Name, mirrors)
 	}
-	notes, err := run.checkLateWrites(ctx, l).verdict(r.IgnoreLateWrites)
+	f := run.checkLateWrites(ctx, l)
+	if run.Forwarding && l.State == controller.LinkFollowing {
+		f.object(run.checkNoClients(ctx))
+	}
+	notes, err := f.verdict(r.IgnoreLateWrites)
 	if err != nil {
 		return nil, err
 	}

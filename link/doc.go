@@ -3,13 +3,14 @@
 //
 // As in Cluster Linking, and unlike in MirrorMaker, brokers copy batches byte for byte. Offsets and leader epochs are
 // preserved, so committed offsets need no translation. A link reads the source as a consumer does, and writes there
-// only the client requests that it relays just after a switchover (relay.go). It has no state of its own: links are
+// only the client requests that it forwards (forward.go) or relays (relay.go). It has no state of its own: links are
 // stored in the metadata (controller.Link), and a mirror resumes at its log end offset.
 //
 // # Terms
 //
 //   - The source is the other cluster. A mirror is a read-only local copy of one of its topics or partitions.
 //   - A standby is a cluster that has only mirrors, and redirects its clients to the source (mode.go).
+//   - A forwarding standby forwards their requests instead, so that they keep running during the switchover (README.md).
 //   - Paired clusters both store the link, so that its direction can be reversed. They also mirror the internal topics
 //     of the coordinators.
 //   - A switchover (`link switch`) moves the writes to this cluster without losing records. To the clients of paired

@@ -44,6 +44,7 @@ func settingsByFlag(settings *wire.LinkSettings) map[string]reflect.Value {
 		fields[strings.ReplaceAll(name, "_", "-")] = value.Field(i)
 	}
 	delete(fields, "readable")
+	delete(fields, "forwarding")
 	return fields
 }
 

@@ -42,6 +42,9 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 		m.setSourceEnd(resp.HighWatermark, f.now())
 		return err
 	}
+	if f.Forwarding {
+		f.upstream.noteCopied(m.topicPartition, resp.RecordBatches, f.staysAtSource)
+	}
 	last, err := m.Append(resp.RecordBatches, m.from)
 	if err == nil && last != nil {
 		err = m.resetToLogEnd()

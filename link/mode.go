@@ -10,9 +10,10 @@ import (
 
 // A link's mode determines what happens to the clients of this cluster while the link is following.
 const (
-	modeReadable = "readable"
-	modeStandby  = "standby"
-	modePaired   = "paired"
+	modeReadable   = "readable"
+	modeStandby    = "standby"
+	modePaired     = "paired"
+	modeForwarding = "forwarding"
 )
 
 // migrationLevel is the first streambus.version at which every broker serves opPrune, and copies all ACLs for a standby
@@ -27,6 +28,8 @@ func modeOf(l *controller.Link) string {
 	switch {
 	case l.Paired:
 		return modePaired
+	case storedOf(l).Forwarding:
+		return modeForwarding
 	case l.Standby:
 		return modeStandby
 	}
@@ -36,13 +39,14 @@ func modeOf(l *controller.Link) string {
 // setMode is the inverse of modeOf.
 func setMode(l *controller.Link, settings *wire.LinkSettings, mode string) error {
 	switch mode {
-	case modeReadable, modeStandby, modePaired:
+	case modeReadable, modeStandby, modePaired, modeForwarding:
 	default:
-		return fmt.Errorf("--mode takes standby, readable or paired, not %.40q", mode)
+		return fmt.Errorf("--mode takes standby, forwarding, readable or paired, not %.40q", mode)
 	}
 	l.Standby = mode != modeReadable
 	l.Paired = mode == modePaired
 	settings.Readable = !l.Standby
+	settings.Forwarding = mode == modeForwarding
 	return nil
 }
 
@@ -85,7 +89,15 @@ func (s *source) checkMode(old *controller.Link) error {
 		return errors.New("a standby keeps the names of the source's topics: --rename needs --mode readable")
 	case l.Standby && isPartial(&s.LinkSettings) && !s.hasMigrationLevel():
 		return fmt.Errorf("a standby with a filter needs %s %d", controller.StreambusVersion, migrationLevel)
+	case s.Forwarding && (s.groups != filter{} || !s.copies("groups") || !s.copies("acls")):
+		return errors.New("a forwarding link copies all groups and ACLs: it cannot have a group filter, --skip groups or --skip acls")
+	case s.Forwarding && !s.hasMigrationLevel(): // an older node would redirect its clients
+		return fmt.Errorf("a forwarding link needs %s %d", controller.StreambusVersion, migrationLevel)
 	case old == nil:
+	case storedOf(old).Forwarding && !s.Forwarding:
+		return errors.New("a forwarding link cannot change its mode, because its clients depend on this cluster: move them back, and delete the link")
+	case s.Forwarding && !old.Standby:
+		return errors.New("a readable link cannot begin to forward, because the source's groups would replace this cluster's: create the link in an empty cluster")
 	case storedOf(old).Rename != s.Rename:
 		return fmt.Errorf("the mirrors of link %s have the prefix %q, which can't be changed", l.Name, storedOf(old).Rename)
 	case modeOf(l) != modeOf(old) && old.State != controller.LinkFollowing:
@@ -98,6 +110,8 @@ func (s *source) checkMode(old *controller.Link) error {
 func (s *source) noteScope(f *findings) {
 	switch {
 	case !isPartial(&s.LinkSettings):
+	case s.Forwarding:
+		f.note("excluded topics stay at the source, and their clients must keep its address. Their transactions and share groups must pause for the switch")
 	case s.standby:
 		f.note("excluded topics and groups stay at the source: after a switch, their clients need the source's address")
 	case s.copies("acls"):

@@ -120,7 +120,7 @@ func (run *runningLink) sumGroupLags(offsets map[offsetlog.Key]int64, ends map[t
 // gatherGroupLags returns the group lags, sorted by name, and notes that explain them and list what is unknown. It
 // never fails a promotion.
 func (run *runningLink) gatherGroupLags(ctx context.Context, mirrors *report) ([]wire.LinkGroup, []string) {
-	if !run.opened.Paired && !run.copiesOffsets() {
+	if !run.mirrorsCoordinators() && !run.copiesOffsets() {
 		return nil, []string{exactlyOnceNote, "the link copies no offsets (--skip groups), so the source's groups start at their auto.offset.reset"}
 	}
 	image := run.Quorum.Image()
@@ -133,7 +133,7 @@ func (run *runningLink) gatherGroupLags(ctx context.Context, mirrors *report) ([
 	for i := range all.Groups {
 		group := &all.Groups[i]
 		group.SecondsBehind = cmp.Or(all.Ages[group.Group], -1)
-		if run.opened.Paired && partitions > 0 { // a pair copies __consumer_offsets like any topic
+		if run.mirrorsCoordinators() && partitions > 0 { // the link copies __consumer_offsets like any topic
 			if p := byPartition[topicPartition{kafkaproto.OffsetsTopic, int32(kafkaproto.CoordinatorPartition(group.Group, int32(partitions)))}]; p != nil {
 				group.SecondsBehind = p.SecondsBehind
 			}

@@ -74,6 +74,8 @@ const (
 	opShares   = "commit-shares"
 	opLimit    = "limit"
 	opSaveLost = "keep"
+	opClients  = "clients"
+	opSettle   = "settle"
 	opPrune    = "prune"
 )
 
@@ -105,6 +107,8 @@ func operations() map[string]operation {
 		opLimit:    {node, (*Service).limitOffsets},
 		opPrune:    {node, (*Service).pruneOffsets},
 		opSaveLost: {node, (*Service).saveLost},
+		opClients:  {node, (*Service).reportClients},
+		opSettle:   {node, (*Service).settle},
 	}
 }
 

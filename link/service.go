@@ -47,11 +47,12 @@ type Options struct {
 // Service runs one broker's share of all links.
 type Service struct {
 	Options
-	changed chan struct{} // signals a metadata change
-	index   atomic.Uint64 // Raft index of the latest change
-	ended   atomic.Bool   // Run has ended
-	lostMu  sync.Mutex    // makes appendLost's duplicate check and append atomic
-	commits commitOrders
+	changed  chan struct{} // signals a metadata change
+	index    atomic.Uint64 // Raft index of the latest change
+	ended    atomic.Bool   // Run has ended
+	lostMu   sync.Mutex    // makes appendLost's duplicate check and append atomic
+	commits  commitOrders
+	upstream *upstream
 
 	mu    sync.Mutex
 	links map[string]*runningLink
@@ -69,7 +70,9 @@ type runningLink struct {
 
 // New returns a Service, which is inactive until Run is called.
 func New(o Options) *Service {
-	return &Service{Options: o, changed: make(chan struct{}, 1), links: map[string]*runningLink{}}
+	s := &Service{Options: o, changed: make(chan struct{}, 1), links: map[string]*runningLink{}}
+	s.upstream = newUpstream(s)
+	return s
 }
 
 // Run starts and stops links as the metadata changes, until ctx ends.
@@ -125,6 +128,8 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 		r.close()
 	}
 	all.Go(func() { r.copier.run(ctx) })
+	all.Go(func() { r.watchUpstream(ctx) })
+	all.Go(func() { r.cancelOverdueSwitches(ctx) })
 	all.Go(func() { r.runCompactionGrants(ctx) })
 	all.Go(func() { r.runPeriodically(ctx, "state", stateInterval, r.syncState) })
 	all.Go(func() { r.runPeriodically(ctx, "metadata", metadataInterval, r.syncMetadata) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/regex"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/link/wire"
 )
 
@@ -22,10 +23,13 @@ type settings struct {
 }
 
 // filter selects names. A nil include matches every name, and a nil exclude matches none.
-type filter struct{ include, exclude *regexp.Regexp }
+type filter struct {
+	include, exclude *regexp.Regexp
+	internal         bool // the coordinators' topics are always selected
+}
 
 func (f filter) selects(name string) bool {
-	return (f.include == nil || f.include.MatchString(name)) && (f.exclude == nil || !f.exclude.MatchString(name))
+	return f.internal && kafkaproto.InternalTopic(name) || (f.include == nil || f.include.MatchString(name)) && (f.exclude == nil || !f.exclude.MatchString(name))
 }
 
 // filterLimits allow a filter to list thousands of names.
@@ -46,8 +50,8 @@ func newSettings(given wire.LinkSettings) (settings, error) {
 	}
 	s := settings{
 		LinkSettings: given,
-		topics:       filter{compile(given.Topics), compile(given.ExcludeTopics)},
-		groups:       filter{compile(given.Groups), compile(given.ExcludeGroups)},
+		topics:       filter{compile(given.Topics), compile(given.ExcludeTopics), given.Forwarding},
+		groups:       filter{compile(given.Groups), compile(given.ExcludeGroups), false},
 	}
 	for _, part := range s.Skip {
 		if !slices.Contains(wire.LinkParts, part) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -25,7 +26,10 @@ type source struct {
 	settings
 	opened controller.Link // the link when it was opened; its state may have changed since
 	client *kgo.Client
+	dial   func(ctx context.Context, address string) (net.Conn, error)
 	err    error // set if the client could not be created
+
+	aclDelays aclDelays
 }
 
 // openSource returns the source of a link. It connects on the first request.
@@ -56,6 +60,9 @@ func (s *source) open() (err error) {
 	s.user = cmp.Or(access.User, "NAME")
 	s.client, err = kgo.NewClient(append(opts, kgo.RequestRetries(3), kgo.DisableClientMetrics(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
+	if err == nil {
+		s.dial = dialer(s.client, &access)
+	}
 	return err
 }
 
@@ -199,6 +206,9 @@ func (s *Service) AskSource(ctx context.Context, name string, req kmsg.Request) 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forwardTimeout)
 	defer cancel()
 	_, r, err := s.find(ctx, name)
+	if m, ok := req.(*kmsg.MetadataRequest); ok && err == nil && m.AllowAutoTopicCreation {
+		_, err = s.upstream.awaitVersions(ctx)
+	}
 	for err == nil {
 		resp, err = r.Request(ctx, req)
 		m, ok := resp.(*kmsg.MetadataResponse)

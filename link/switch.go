@@ -21,7 +21,7 @@ package link
 // cluster leads with epoch 4. If the deadline comes first, the source leads again with epoch 3 and version 12, and
 // rejects the request.
 //
-// A source that is not paired cannot hold its writes; see switchFromIdle.
+// A source that is not paired cannot hold its writes; see switchFromIdle and switchLive.
 
 import (
 	"cmp"
@@ -71,6 +71,8 @@ func (s *Service) switchover(ctx context.Context, r *request) (any, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case run.Forwarding:
+		return run.switchLive(ctx, l, r, hold)
 	case !l.Paired:
 		return run.switchFromIdle(ctx, l, r, hold)
 	}

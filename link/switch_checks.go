@@ -20,6 +20,11 @@ func (s *source) checkSwitch(ctx context.Context, l *controller.Link) *findings 
 	if s.copies("groups") {
 		f.object(s.checkMembers(ctx))
 	}
+	if s.Forwarding {
+		f.object(s.checkDirectWrites(ctx))
+		f.object(s.checkCoordinatorLimits(ctx, f))
+		f.object(s.checkSourceRelease(ctx))
+	}
 	if l.Standby || len(storedOf(l).Progress.Users.Hashes) > 0 {
 		s.compareUsers(ctx, l, f)
 	}
@@ -85,6 +90,8 @@ func (s *source) remaining(ctx context.Context, l *controller.Link, all *report)
 	case lag.Stalled > 0 && lag.Stalled == lag.Partitions: // the source may be down, and describe must not wait for it
 	case l.Paired:
 		f.object(s.checkUsers(ctx))
+	case s.Forwarding:
+		f = s.checkSwitch(ctx, l)
 	default:
 		f = s.checkSwitch(ctx, l)
 		f.object(s.recentWrites(ctx, all, recentPeriod))

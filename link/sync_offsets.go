@@ -41,7 +41,9 @@ const recommitInterval = 10 * time.Minute
 // maxGroupsPerRequest is the max number of groups in one request.
 const maxGroupsPerRequest = 500
 
-func (s *source) copiesOffsets() bool { return !s.opened.Paired && s.copies("groups") }
+func (s *source) copiesOffsets() bool { return !s.mirrorsCoordinators() && s.copies("groups") }
+
+func (s *source) mirrorsCoordinators() bool { return s.opened.Paired || s.Forwarding }
 
 func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 	if l.State != controller.LinkFollowing || !o.copiesOffsets() {

@@ -63,6 +63,9 @@ func (s *source) planTopics(ctx context.Context) (*plan, error) {
 			p.add(image, t, set)
 		}
 	}
+	if s.Forwarding {
+		p.rejected = append(p.rejected, s.checkForwardingRights(ctx, m.Topics)...)
+	}
 	if s.opened.Paired {
 		s.planInternal(image, wanted, other, p)
 	}
@@ -81,7 +84,7 @@ func (s *source) selectTopics(image *controller.Image, topics []kmsg.MetadataRes
 	for i := range topics {
 		t, name := &topics[i], textOf(topics[i].Topic)
 		begun := copies[t.TopicID] != nil && copies[t.TopicID].MirroredBy() == s.opened.Name
-		if !begun && !s.topics.selects(name) || s.neverCopies(t, other) {
+		if !begun && !s.topics.selects(name) || s.neverCopies(t, other) && !s.takesOverCoordinators(t) {
 			continue
 		}
 		if t.TopicID == [16]byte{} {
@@ -111,6 +114,11 @@ var errNoTopicIDs = errors.New("the source's topics have no ids: set inter.broke
 func (s *source) neverCopies(t *kmsg.MetadataResponseTopic, other *peerState) bool {
 	name := textOf(t.Topic)
 	return len(t.Partitions) == 0 || slices.Contains(other.Lost, name) || !s.opened.Paired && (t.IsInternal || kafkaproto.InternalTopic(s.Rename+name))
+}
+
+// takesOverCoordinators reports whether a forwarding link makes an exception from neverCopies.
+func (s *source) takesOverCoordinators(t *kmsg.MetadataResponseTopic) bool {
+	return s.Forwarding && len(t.Partitions) > 0 && kafkaproto.InternalTopic(textOf(t.Topic))
 }
 
 func (s *source) mirrorOf(t *kmsg.MetadataResponseTopic, brokers int) controller.MirrorTopic {

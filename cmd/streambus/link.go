@@ -138,7 +138,7 @@ The brokers store the link's credentials and never return them.`,
 	})
 }
 
-const linkModeUsage = "standby: redirect clients to the source; readable: serve consumers here"
+const linkModeUsage = "standby: redirect clients to the source; forwarding: forward their requests, for a live switch; readable: serve consumers here"
 
 // linkSettingFlags returns the flags of the settings that can be altered.
 func linkSettingFlags(s *cli.LinkSettings) *pflag.FlagSet {
@@ -207,7 +207,8 @@ func newLinkSwitch(a *app) *cobra.Command {
 		Short: "Move the writes to this cluster without losing a record",
 		Long: `Makes this cluster the active one. A paired source (link create --back) pauses client requests until all records are copied,
 then becomes the standby. To switch back, run the same command on the other cluster.
-With an unpaired source, such as Apache Kafka, stop its producers, consumers and schema registry first. The switch is rejected
+With a forwarding link, the clients of this cluster keep running.
+With an unpaired source, such as Apache Kafka, stop its direct clients and its schema registry first. The switch is rejected
 while it finds clients there, or users that differ. Afterwards the link reports late writes to the source: see "link save".`,
 		Example: `  streambus link switch regions -b west-1:9092`,
 	}
@@ -265,6 +266,6 @@ Records that the source received after a switch must be saved first, with "link 
 	}
 	r := &cli.LinkRequest{}
 	c.Flags().BoolVar(&r.Force, "delete-mirrors", false, "delete the mirrors too, with their records")
-	c.Flags().BoolVar(&r.IgnoreLateWrites, "force", false, "delete the link although the source has late writes that are not saved")
+	c.Flags().BoolVar(&r.IgnoreLateWrites, "force", false, "delete the link although the source has unsaved late writes, or clients are being forwarded")
 	return a.changeLink(c, r, nil)
 }

@@ -150,6 +150,6 @@ var LinkRules = []Rule[string]{
 	{[]string{"release", "hand-over"}, "Needs the link's version of the hold."},
 	{[]string{"hold"}, "Needs a leading link. A copy pauses writes until its hold expires."},
 	{[]string{"pair"}, "Needs the same peer cluster, and checks that cluster's current state."},
-	{[]string{"describe", "peer", "report"}, readOnly},
+	{[]string{"describe", "peer", "report", "clients", "settle"}, readOnly},
 	{[]string{"create", "alter", "switch", "promote", "save", "delete", "users"}, fromClient},
 }

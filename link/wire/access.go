@@ -47,7 +47,7 @@ func (a *LinkAccess) Options() ([]kgo.Opt, error) {
 		return nil, err
 	}
 	opts := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.ClientID(kafkaproto.LinkClient), kgo.DialTimeout(clientconfig.DialTimeout)}
-	mechanism, err := a.mechanism()
+	mechanism, err := a.SASL()
 	if mechanism != nil {
 		opts = append(opts, kgo.SASL(mechanism))
 	}
@@ -67,8 +67,8 @@ func (a *LinkAccess) Options() ([]kgo.Opt, error) {
 	return append(opts, kgo.DialTLSConfig(c)), err
 }
 
-// mechanism returns the link's SASL mechanism, or nil. It never falls back to the broker's own krb5.conf or ticket cache.
-func (a *LinkAccess) mechanism() (sasl.Mechanism, error) {
+// SASL returns the link's SASL mechanism, or nil. It never falls back to the broker's own krb5.conf or ticket cache.
+func (a *LinkAccess) SASL() (sasl.Mechanism, error) {
 	settings := clientconfig.SASL{Mechanism: a.Mechanism, User: a.User, Token: a.Token}
 	if settings == (clientconfig.SASL{}) && a.Password == "" {
 		return nil, nil

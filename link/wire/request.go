@@ -12,7 +12,7 @@ type LinkRequest struct {
 	// is reachable, switch proceeds although the source has clients or other users, and delete removes the mirrors.
 	Force bool `json:"force,omitempty"`
 
-	// Mode is standby, readable or paired. If it is empty, an existing link keeps its mode, and a new one is a standby
+	// Mode is standby, forwarding, readable or paired. If it is empty, an existing link keeps its mode, and a new one is a standby
 	// unless it has a filter or a prefix.
 	Mode string `json:"mode,omitempty"`
 	// Changed lists the Settings that alter applies, by the names of their flags, such as exclude-topics.
@@ -57,6 +57,7 @@ type LinkSettings struct {
 	Bandwidth     int64    `json:"bandwidth,omitempty"` // bytes per second and broker; 0 means no limit
 	Replicas      int16    `json:"replicas,omitempty"`  // 0 means the source's, limited to the number of brokers
 	Readable      bool     `json:"readable,omitempty"`
+	Forwarding    bool     `json:"forwarding,omitempty"` // set by the broker, from LinkRequest.Mode
 }
 
 // LinkParts are the kinds of metadata that a link copies besides topics.

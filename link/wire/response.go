@@ -24,7 +24,7 @@ type LinkGroup struct {
 type LinkStatus struct {
 	Name     string       `json:"name"`
 	State    string       `json:"state"` // following, promoting, leading or holding
-	Mode     string       `json:"mode"`  // readable, standby or paired
+	Mode     string       `json:"mode"`  // readable, standby, forwarding or paired
 	Epoch    int32        `json:"epoch"`
 	Peer     string       `json:"peer"` // ID of the other cluster
 	Settings LinkSettings `json:"settings"`

@@ -1,0 +1,330 @@
+package link
+
+// The connection of a forwarding standby to its source. README.md has the invariants.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/rawconn"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/wire"
+)
+
+// upstream implements gateway.Upstream. A node has one, which outlives changes of the link's settings.
+type upstream struct {
+	s        *Service
+	mode     atomic.Pointer[linkMode]
+	routes   reloaded[controller.Image]
+	versions reloaded[gateway.Versions]
+	topics   reloaded[struct{}] // a load creates the missing mirrors
+	pending  atomic.Int64
+	clientLedger
+}
+
+// linkMode saves parsing the settings for every request.
+type linkMode struct {
+	of       *controller.Link
+	forwards bool
+}
+
+func newUpstream(s *Service) *upstream {
+	u := &upstream{s: s, clientLedger: clientLedger{now: s.now}}
+	u.routes = reloaded[controller.Image]{u: u, load: (*source).readRoutes}
+	u.versions = reloaded[gateway.Versions]{u: u, load: func(s *source, ctx context.Context) (*gateway.Versions, error) {
+		versions, err := s.readVersions(ctx)
+		if run := s.runningFor(&s.opened); run != nil && s.Forwarding {
+			run.problems.set("forwarding", lines(err))
+		}
+		return versions, err
+	}}
+	u.topics = reloaded[struct{}]{u: u, load: func(s *source, ctx context.Context) (*struct{}, error) {
+		p, err := s.planTopics(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return nil, s.mirrorTopics(ctx, p.topics)
+	}}
+	return u
+}
+
+// Upstream returns the source of a forwarding link, and nil for any other link. It is for package broker.
+func (s *Service) Upstream(l *controller.Link) gateway.Upstream {
+	mode := s.upstream.mode.Load()
+	if mode == nil || mode.of != l {
+		mode = &linkMode{l, storedOf(l).Forwarding}
+		s.upstream.mode.Store(mode)
+	}
+	if !mode.forwards {
+		return nil
+	}
+	return s.upstream
+}
+
+// with calls do with the running link and a timeout. The context is no client's, because cancelling a request closes a shared connection.
+func (u *upstream) with(do func(context.Context, *source) error) error {
+	l := u.s.Quorum.Image().Standby()
+	if l == nil {
+		return errors.New("this cluster is no longer a standby")
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), nodeTimeout)
+	defer cancel()
+	_, run, err := u.s.find(ctx, l.Name)
+	if err == nil {
+		err = run.err
+	}
+	if err == nil {
+		err = do(ctx, run.source)
+	}
+	if err != nil && u.s.Retrying != nil && u.s.Upstream(l) != nil {
+		u.s.Retrying("link_forward", err, "link", l.Name)
+	}
+	return err
+}
+
+var noRoutes = controller.NewImage()
+
+// watchUpstream repeats the checks of a forwarding node while it has no clients, so that its problem is current.
+func (r *runningLink) watchUpstream(ctx context.Context) {
+	for r.Forwarding && env.Sleep(ctx, r.Env.Clock, metadataInterval) {
+		if r.Quorum.Image().Standby() == nil {
+			r.problems.set("forwarding", nil)
+		} else if r.upstream.versions.get() == nil {
+			r.upstream.versions.reload()
+		}
+	}
+}
+
+// Routes implements gateway.Upstream.
+func (u *upstream) Routes() *controller.Image {
+	return cmp.Or(u.routes.get(), noRoutes)
+}
+
+// Refresh implements gateway.Upstream.
+func (u *upstream) Refresh(wait bool) {
+	if done := u.routes.reload(); wait {
+		<-done
+	}
+}
+
+// readRoutes omits the partitions without a mirror, because a switch would lose what is written to them.
+func (s *source) readRoutes(ctx context.Context) (*controller.Image, error) {
+	m, err := s.metadata(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	var events []controller.Event
+	for _, b := range m.Brokers {
+		events = append(events, &controller.BrokerRegistered{Broker: controller.Broker{ID: b.NodeID, Listeners: []controller.Listener{{Host: b.Host, Port: b.Port}}}})
+	}
+	image := s.Quorum.Image()
+	for _, t := range m.Topics {
+		mirror, ok := image.TopicByID(t.TopicID)
+		if !ok || mirror.MirroredBy() != s.opened.Name {
+			continue
+		}
+		leaders := slices.Repeat([]int32{controller.NoLeader}, len(mirror.Partitions))
+		for _, p := range t.Partitions {
+			if p.Partition >= 0 && int(p.Partition) < len(leaders) {
+				leaders[p.Partition] = max(p.Leader, controller.NoLeader)
+			}
+		}
+		events = append(events, &controller.TopicCreated{ID: mirror.ID, Name: mirror.Name})
+		for n, leader := range leaders {
+			events = append(events, &controller.PartitionChanged{Topic: mirror.ID, Partition: controller.Partition{ID: kafkaproto.PartitionID(n), Leader: leader}})
+		}
+	}
+	routes, _, err := controller.NewImage().Replay(events)
+	return routes, err
+}
+
+// Dial implements gateway.Upstream.
+func (u *upstream) Dial(broker int32) (nc net.Conn, err error) {
+	b, ok := u.Routes().Broker(broker)
+	if !ok {
+		return nil, kafkaproto.ErrLeaderNotAvailable
+	}
+	address := net.JoinHostPort(b.Listeners[0].Host, strconv.Itoa(int(b.Listeners[0].Port)))
+	err = u.with(func(ctx context.Context, s *source) (err error) {
+		nc, err = s.dial(ctx, address)
+		return err
+	})
+	return nc, err
+}
+
+// dialer returns a function that connects and authenticates as client does.
+func dialer(client *kgo.Client, access *wire.LinkAccess) func(context.Context, string) (net.Conn, error) {
+	connect := client.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
+	loadMechanism := sync.OnceValues(access.SASL)
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		mechanism, err := loadMechanism()
+		if err != nil {
+			return nil, err
+		}
+		nc, err := connect(ctx, "tcp", address)
+		if err != nil || mechanism == nil {
+			return nc, err
+		}
+		defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+		raw := rawconn.New(nc, nc, rawconn.Options{ClientID: kafkaproto.LinkClient, MaxResponseBytes: 1 << 20})
+		if err := raw.Authenticate(ctx, mechanism, address); err != nil {
+			return nil, errors.Join(err, nc.Close())
+		}
+		return nc, nil
+	}
+}
+
+// Versions implements gateway.Upstream.
+func (u *upstream) Versions() (*gateway.Versions, error) {
+	return u.awaitVersions(context.Background())
+}
+
+// awaitVersions succeeds only if this node may change the source for its clients; see readVersions.
+func (u *upstream) awaitVersions(ctx context.Context) (*gateway.Versions, error) {
+	if v := u.versions.get(); v != nil {
+		return v, nil
+	}
+	select {
+	case <-u.versions.reload():
+	case <-ctx.Done():
+	}
+	if v := u.versions.get(); v != nil {
+		return v, nil
+	}
+	return nil, errors.New("cannot forward to the link's source: see `streambus link describe`")
+}
+
+// readVersions skips the brokers that do not respond. Without its result a node forwards nothing, so it also checks this node's ACLs.
+func (s *source) readVersions(ctx context.Context) (*gateway.Versions, error) {
+	if err := s.checkEnforcesACLs(ctx); err != nil {
+		return nil, err
+	}
+	m, err := s.metadata(ctx, []string{})
+	if err != nil {
+		return nil, err
+	}
+	var common *gateway.Versions
+	var mu sync.Mutex
+	inParallel(m.Brokers, maxConcurrentPartitions, func(b kmsg.MetadataResponseBroker) {
+		req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "streambus", ClientSoftwareVersion: "link", NodeID: -1}
+		resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(b.NodeID))})
+		if err == nil && resp.ErrorCode == 0 {
+			mu.Lock()
+			defer mu.Unlock()
+			common = intersectVersions(common, resp)
+		}
+	})
+	if common == nil {
+		return nil, errors.New("no broker of the source has reported its API versions")
+	}
+	return common, nil
+}
+
+// intersectVersions returns what a broker has in common with others, which may be nil.
+func intersectVersions(others *gateway.Versions, resp *kmsg.ApiVersionsResponse) *gateway.Versions {
+	v := &gateway.Versions{APIs: map[int16]kmsg.ApiVersionsResponseApiKey{}}
+	for _, k := range resp.ApiKeys {
+		v.APIs[k.ApiKey] = k
+	}
+	for _, f := range resp.FinalizedFeatures {
+		if f.Name == controller.TransactionVersion {
+			v.Transactions = f.MaxVersionLevel
+		}
+	}
+	if others == nil {
+		return v
+	}
+	v.Transactions = min(v.Transactions, others.Transactions)
+	for key, k := range maps.Clone(v.APIs) {
+		if other, ok := others.APIs[key]; ok {
+			v.APIs[key] = kmsg.ApiVersionsResponseApiKey{ApiKey: key, MinVersion: max(k.MinVersion, other.MinVersion), MaxVersion: min(k.MaxVersion, other.MaxVersion)}
+		} else {
+			delete(v.APIs, key)
+		}
+	}
+	return v
+}
+
+// Mirror implements gateway.Upstream.
+func (u *upstream) Mirror(topics ...string) {
+	_ = u.with(func(ctx context.Context, s *source) error { // the periodic sync catches up after an error
+		m, err := s.metadata(ctx, topics)
+		if err == nil && slices.ContainsFunc(m.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == 0 && s.lacksMirror(textOf(t.Topic)) }) {
+			<-u.topics.reload()
+		}
+		return err
+	})
+}
+
+func (s *source) lacksMirror(topic string) bool {
+	t, ok := s.Quorum.Image().Topic(topic)
+	return (!ok || t.MirroredBy() == "") && s.topics.selects(topic)
+}
+
+// CreateTopics implements gateway.Upstream. It reports a topic as created only once it has a mirror, which a switch then keeps.
+func (u *upstream) CreateTopics(req *kmsg.CreateTopicsRequest) (resp *kmsg.CreateTopicsResponse, err error) {
+	err = u.with(func(ctx context.Context, s *source) (err error) {
+		resp, err = req.RequestWith(ctx, s)
+		if err != nil || req.ValidateOnly {
+			return err
+		}
+		return s.retry(ctx, settleTimeout, func() error {
+			for _, t := range resp.Topics {
+				if t.ErrorCode == 0 && s.lacksMirror(t.Topic) {
+					<-u.topics.reload()
+					return errors.New("the new topic " + t.Topic + " has no mirror")
+				}
+			}
+			return nil
+		})
+	})
+	return resp, err
+}
+
+// maxOffsetsAhead limits mirror.ahead.
+const maxOffsetsAhead = 64
+
+// EndsBefore implements gateway.Upstream. The proof is a fetch of the link that was sent after a consumer had first requested the offset.
+func (u *upstream) EndsBefore(id kafkaproto.TopicPartition, offset kafkaproto.Offset) bool {
+	l := u.s.Quorum.Image().Standby()
+	if l == nil {
+		return false
+	}
+	run := u.s.runningFor(l)
+	if run == nil {
+		return false
+	}
+	run.copier.mu.Lock()
+	defer run.copier.mu.Unlock()
+	m := run.copier.mirrors[id]
+	if m == nil {
+		return false
+	}
+	now := u.s.now()
+	maps.DeleteFunc(m.ahead, func(_ kafkaproto.Offset, since time.Time) bool { return now.Sub(since) > requestTimeout })
+	switch since, known := m.ahead[offset]; {
+	case known:
+		return offset > m.sourceEnd && m.caughtUp && m.completeTime().After(since)
+	case m.ahead == nil || len(m.ahead) >= maxOffsetsAhead:
+		m.ahead = map[kafkaproto.Offset]time.Time{}
+	}
+	m.ahead[offset] = now
+	return false
+}
+
+// AddPending implements gateway.Upstream.
+func (u *upstream) AddPending(delta int64) { u.pending.Add(delta) }
