@@ -118,7 +118,7 @@ func hasAnchor(page, anchor string) bool {
 }
 
 func TestLinksAndAnchorsResolve(t *testing.T) {
-	for _, page := range append(pages(t), glob(t, "../*/docs/format/*.md", "../*/*/docs/format/*.md", "../internal/*/README.md", "../log/README.md", "../bench/*.md")...) {
+	for _, page := range append(pages(t), glob(t, "../*/docs/format/*.md", "../*/*/docs/format/*.md", "../internal/*/README.md", "../log/README.md", "../diskless/README.md", "../bench/*.md")...) {
 		for _, m := range markdownLink.FindAllStringSubmatch(codeSpan.ReplaceAllString(read(t, page), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
