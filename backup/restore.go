@@ -120,7 +120,7 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	if len(pl.gaps) > 0 && !o.AcceptGaps {
 		return r.found, gapsError(pl.gaps)
 	}
-	if o.Planned != nil {
+	if o.Planned != nil && (earlier == nil || earlier.At.Equal(p.At)) { // begin rejects another point
 		o.Planned(p.At)
 	}
 	if o.DryRun {
@@ -156,20 +156,21 @@ func (r *restore) writeDirectories(ctx context.Context, p Point) (err error) {
 	}
 	resumable := r.resumes
 	if err == nil {
+		resumable = true
 		err = r.run(ctx, p)
-		resumable = r.state.Plan != ""
 	}
-	for _, e := range r.engines {
-		err = errors.Join(err, e.Close())
-	}
+	err = errors.Join(err, r.closeEngines())
 	if err == nil {
 		err = writeImage(r.o.Env.FS, r.o.Dirs[0], r.image)
 	}
+	if err == nil {
+		err = r.removeState()
+	}
 	switch {
 	case err == nil:
-		return r.removeState()
+		return nil
 	case resumable:
-		return fmt.Errorf("%w\nThe restore is unfinished: %s", err, r.state.Remedy())
+		return fmt.Errorf("%w; the restore is unfinished: %s", err, r.state.Remedy())
 	}
 	return errors.Join(err, empty(r.o.Env.FS, r.o.Dirs[:len(r.dirs)]))
 }
@@ -236,11 +237,12 @@ func (r *restore) lockDirectories() error {
 		r.dirs = append(r.dirs, d)
 	}
 	if r.resumes {
-		return r.checkUnchanged()
+		return r.reloadState()
 	}
 	return nil
 }
 
+// openEngines also saves r.state.
 func (r *restore) openEngines() error {
 	for _, d := range r.dirs {
 		if err := d.MarkForked(); err != nil {
@@ -258,6 +260,14 @@ func (r *restore) openEngines() error {
 	return r.saveState()
 }
 
+func (r *restore) closeEngines() (err error) {
+	for _, e := range r.engines {
+		err = errors.Join(err, e.Close())
+	}
+	r.engines = nil
+	return err
+}
+
 func (r *restore) openDirectory(path string, id [16]byte) (*log.Directory, error) {
 	if !r.resumes {
 		return log.CreateDirectory(r.o.Env, path, r.o.NodeID, id, r.c.Cluster)
@@ -272,33 +282,35 @@ func (r *restore) openDirectory(path string, id [16]byte) (*log.Directory, error
 // scratchDir is emptied by each run, and when the node starts.
 func (r *restore) scratchDir() string { return filepath.Join(r.o.Dirs[0], "cold") }
 
-func (r *restore) run(ctx context.Context, p Point) (err error) {
+func (r *restore) run(ctx context.Context, p Point) error {
+	if err := r.createLogs(); err != nil {
+		return err
+	}
+	if r.state.Ending == nil {
+		if err := r.copyRecords(ctx, p); err != nil {
+			return err
+		}
+		if err := r.planEnding(); err != nil {
+			return err
+		}
+	}
+	r.found.Bytes = r.state.Ending.Bytes
+	r.found.Tiered = r.state.Ending.Tiered
+	return r.eachLog(r.applyEnding)
+}
+
+func (r *restore) copyRecords(ctx context.Context, p Point) (err error) {
 	r.carrier, err = r.c.openCarrier(p, r.o.Env, r.scratchDir())
 	if err != nil {
 		return err
 	}
 	defer r.carrier.Close()
-	if err := r.createLogs(); err != nil {
-		return err
-	}
 	for _, step := range []func(context.Context) error{r.cutTiers, r.replayLogs, r.adoptAll, r.stageUntiered, r.fill} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	if err := r.eachLog(r.appendUntiered); err != nil {
-		return err
-	}
-	for _, e := range r.engines { // the long sync comes while the restore can still resume
-		if err := e.Flush(); err != nil {
-			return err
-		}
-	}
-	r.state.Plan = ""
-	if err := r.saveState(); err != nil {
-		return err
-	}
-	return r.eachLog(r.settle)
+	return r.eachLog(r.appendUntiered)
 }
 
 func (r *restore) eachLog(do func(*restoredLog) error) error {
@@ -310,9 +322,10 @@ func (r *restore) eachLog(do func(*restoredLog) error) error {
 	return nil
 }
 
-// createLogs creates the logs that this node has replicas of.
+// createLogs creates or opens the logs that this node has replicas of.
 func (r *restore) createLogs() error {
 	n := 0
+	r.found.Topics = 0
 	for t := range r.image.Topics() {
 		r.found.Topics++
 		byEngine := make([][]kafkaproto.TopicPartition, len(r.engines))
@@ -477,112 +490,4 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 	n := len(data)
 	_, err = l.log.Append(log.Append{Data: data, Follower: true, Origin: log.OriginReplication})
 	return n, err
-}
-
-// settle completes a log. A mirror must stay a prefix of its source, so nothing is appended to it.
-func (r *restore) settle(l *restoredLog) error {
-	if !l.begun && l.begin > 0 { // its records were all deleted
-		if err := l.log.AdvanceStart(l.begin); err != nil {
-			return err
-		}
-		l.next = l.begin
-		l.begun = true
-	}
-	if l.origin.Link == "" {
-		if err := r.reconcile(l); err != nil {
-			return err
-		}
-	}
-	if l.start > l.log.Ends().Start {
-		return l.log.AdvanceStart(min(l.start, l.next))
-	}
-	return nil
-}
-
-// reconcile appends the markers and coordinator records that make a log consistent with the others.
-func (r *restore) reconcile(l *restoredLog) error {
-	part, _ := r.image.Partition(l.id)
-	add := func(b kafkaproto.Batch) error {
-		b.SetBaseOffset(l.next)
-		b.SetPartitionLeaderEpoch(part.LeaderEpoch)
-		l.end = b.NextOffset()
-		_, err := l.append(nil, b)
-		return err
-	}
-	for _, p := range l.log.Producers() {
-		if p.TxnStart < 0 {
-			continue
-		}
-		if m := r.outcomes.marker(l.place(), p, l.lastMarker(r.outcomes, p.ID, l.upTo)); m != nil {
-			if err := add(m); err != nil {
-				return err
-			}
-		}
-	}
-	var records []kafkaproto.Record
-	var err error
-	switch l.topic {
-	case kafkaproto.OffsetsTopic:
-		records, err = l.commits.ahead(r.end)
-	case kafkaproto.TransactionsTopic:
-		records = r.outcomes.renewed(l.id, r.newProducerID(l.id))
-	}
-	if err == nil && len(records) > 0 {
-		err = add(r.batch(records))
-	}
-	if err == nil && l.log.Ends().Next < l.end { // the last records are an accepted gap; their offsets must not be used again
-		l.next = l.end - 1
-		err = add(leaderChange(r.at))
-	}
-	return err
-}
-
-// end returns where a partition ends.
-func (r *restore) end(at place) (kafkaproto.Offset, bool) {
-	t, ok := r.image.Topic(at.topic)
-	if !ok {
-		return 0, false
-	}
-	h := r.logs[kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(at.partition)}]
-	if h == nil {
-		return 0, false
-	}
-	return h.end, true
-}
-
-// reservedIDs is how many producer ids a partition of __transaction_state may give out in a restore.
-const reservedIDs = 1 << 20
-
-// newProducerID returns a function that gives out producer ids for a partition of __transaction_state, below those that brokers will get.
-func (r *restore) newProducerID(log kafkaproto.TopicPartition) func() int64 {
-	next := producerIDs(r.c.root, r.at) + int64(log.Partition)*reservedIDs
-	return func() int64 {
-		next++
-		return next
-	}
-}
-
-func (r *restore) batch(records []kafkaproto.Record) kafkaproto.Batch {
-	bb := kafkaproto.NewBuilder()
-	for _, rec := range records {
-		rec.Timestamp = r.at
-		bb.Append(rec)
-	}
-	return mustBatch(bb)
-}
-
-func mustBatch(bb *kafkaproto.Builder) kafkaproto.Batch {
-	b, err := bb.Batch()
-	if err != nil {
-		panic(err) // only compression can fail, and there is none
-	}
-	return b
-}
-
-// leaderChange is a control batch that clients skip, as Kafka's own quorum writes it at the start of an epoch.
-func leaderChange(at kafkaproto.Timestamp) kafkaproto.Batch {
-	bb := kafkaproto.NewBuilder()
-	bb.Control = true
-	bb.Append(kafkaproto.Record{Timestamp: at, Key: []byte{0, 0, 0, 2}, Value: []byte{0, 0, 0xff, 0xff, 0xff, 0xff, 1, 1, 0}})
-	return mustBatch(bb)
 }

@@ -30,6 +30,11 @@ func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, e
 		return Restored{}, err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
+	if u, err := ReadUnfinished(o.Env.FS, dir); err != nil {
+		return Restored{}, err
+	} else if u != nil {
+		return Restored{}, fmt.Errorf("%s has an unfinished restore of the whole node: without --metadata, %s", dir, u.Remedy())
+	}
 	if d.ClusterID() != c.Cluster {
 		return Restored{}, fmt.Errorf("%s belongs to cluster %s, and the backup to %s", dir, d.ClusterID(), c.Cluster)
 	}

@@ -1,10 +1,10 @@
 package backup
 
-// An interrupted restore resumes without checkpoints. A plan determines the order of all appends, and the storage engine recovers a prefix
+// An interrupted restore resumes from its logs. A plan determines the order of all appends, and the storage engine recovers a prefix
 // of each log, even after a power failure. So the next run with the same plan reads those prefixes to rebuild its state, and skips their
 // pieces. It downloads those of __transaction_state again, so that it decides each transaction as the other nodes do.
 //
-// The last step, settle, appends records that are not in the backup, and cannot be repeated. It needs no request to the store.
+// Only the last step needs a checkpoint (restore_ending.go).
 
 import (
 	"cmp"
@@ -33,10 +33,12 @@ const unfinishedName = "restore.unfinished"
 type Unfinished struct {
 	Timeline string    `json:"timeline"`
 	At       time.Time `json:"at"`
-	// Plan is a hash of everything that determines the logs. It is empty once the restore cannot resume.
+	// Plan is a hash of everything that determines the logs. It is empty if the file is corrupt.
 	Plan string `json:"plan"`
 	// Gaps are those that were accepted so far.
 	Gaps []string `json:"gaps,omitempty"`
+	// Ending is set once the logs have all records of the backup.
+	Ending *ending `json:"ending,omitempty"`
 }
 
 // ReadUnfinished returns the unfinished restore in a data directory, or nil.
@@ -48,7 +50,7 @@ func ReadUnfinished(f env.FS, dir string) (*Unfinished, error) {
 		return nil, err
 	}
 	u := new(Unfinished)
-	if json.Unmarshal(data, u) != nil {
+	if json.Unmarshal(data, u) != nil || u.Ending != nil && !u.Ending.intact() {
 		return new(Unfinished), nil // it cannot resume
 	}
 	return u, nil
@@ -79,6 +81,9 @@ func findUnfinished(o Target) (*Unfinished, error) {
 		if first == nil {
 			first = u
 		}
+		if u == nil && err == nil && first != nil && first.Ending != nil && checkEmpty(o.Env.FS, []string{dir}) != nil {
+			continue // removeState was interrupted
+		}
 		if u == nil || u.Plan != first.Plan {
 			return nil, errors.Join(err, notEmpty)
 		}
@@ -105,7 +110,7 @@ func (r *restore) begin(earlier *Unfinished) error {
 	case earlier == nil:
 		return nil
 	case earlier.Plan != r.state.Plan && earlier.Timeline == r.state.Timeline && earlier.At.Equal(r.state.At):
-		return fmt.Errorf("%s is %w: its unfinished restore cannot continue, because it was in its last step, or the backup, node.id or log.dirs "+
+		return fmt.Errorf("%s is %w: its unfinished restore cannot continue, because the backup, node.id or log.dirs "+
 			"has changed; empty the data directories to start over", r.o.Dirs[0], ErrNotEmpty)
 	case earlier.Plan != r.state.Plan:
 		return fmt.Errorf("%s is %w: it has an unfinished restore that this one cannot continue; %s", r.o.Dirs[0], ErrNotEmpty, earlier.Remedy())
@@ -120,13 +125,17 @@ func (r *restore) begin(earlier *Unfinished) error {
 	return nil
 }
 
-// checkUnchanged repeats findUnfinished once the directories are locked.
-func (r *restore) checkUnchanged() error {
+// reloadState repeats findUnfinished once the directories are locked.
+func (r *restore) reloadState() error {
 	now, err := findUnfinished(r.o)
-	if err == nil && (now == nil || now.Plan != r.state.Plan || !slices.Equal(now.Gaps, r.found.Gaps)) {
+	if err != nil {
+		return err
+	}
+	if now == nil || now.Plan != r.state.Plan || !slices.Equal(now.Gaps, r.found.Gaps) {
 		return fmt.Errorf("another restore has written to %s meanwhile: repeat the command", r.o.Dirs[0])
 	}
-	return err
+	r.state.Ending = now.Ending
+	return nil
 }
 
 func (r *restore) saveState() error {
@@ -138,11 +147,15 @@ func (r *restore) saveState() error {
 	return err
 }
 
-func (r *restore) removeState() (err error) {
-	for _, dir := range r.o.Dirs {
-		err = errors.Join(err, r.o.Env.FS.Remove(filepath.Join(dir, unfinishedName)), r.o.Env.FS.SyncDir(dir))
+// removeState ends with the first directory, from which a restore resumes.
+func (r *restore) removeState() error {
+	for _, dir := range slices.Backward(r.o.Dirs) {
+		err := errors.Join(r.o.Env.FS.Remove(filepath.Join(dir, unfinishedName)), r.o.Env.FS.SyncDir(dir))
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // replayLogs continues each log after the records that an earlier run has written, and verifies their checksums.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/tier"
 )
 
@@ -22,5 +23,22 @@ func TestUnpinnedManifestIsReconstructed(t *testing.T) {
 	}
 	if want := []string{"t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 2 to 4 are missing"}; !slices.Equal(h.gaps, want) {
 		t.Errorf("gaps %q, want %q", h.gaps, want)
+	}
+}
+
+// Group offsets are limited to that end, also on nodes without the log.
+func TestAddedMarkerKeepsTheEndOfItsLog(t *testing.T) {
+	t.Parallel()
+	for end, want := range map[kafkaproto.Offset][]kafkaproto.Offset{10: {10}, 20: {10, 19}} { // the second has an accepted gap
+		r := &restore{outcomes: newOutcomes(0)}
+		l := &restoredLog{history: &history{end: end}, next: 10, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
+		batches, err := r.lastBatches(l, []log.ProducerState{{ID: 7, TxnStart: 5}}, 1)
+		var got []kafkaproto.Offset
+		for _, b := range batches {
+			got = append(got, b.BaseOffset())
+		}
+		if err != nil || !slices.Equal(got, want) || l.end != end {
+			t.Errorf("end %d became %d, with batches at %v: %v", end, l.end, got, err)
+		}
 	}
 }

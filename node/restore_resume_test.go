@@ -64,10 +64,7 @@ func onDisk(disk env.FS) env.Env {
 	return e
 }
 
-// restore is canceled as soon as stop, which may be nil, returns true for a step of its progress.
-func (r *resumeTest) restore(disk env.FS, stop func(bytes int64) bool) (backup.Restored, error) {
-	ctx, cancel := context.WithCancel(r.t.Context())
-	defer cancel()
+func (r *resumeTest) open(ctx context.Context) (*backup.Catalog, backup.Point) {
 	store, err := objstore.Open("file://"+r.store, objstore.Options{Env: env.System()})
 	r.check(err)
 	r.downloaded.Store(0)
@@ -75,6 +72,14 @@ func (r *resumeTest) restore(disk env.FS, stop func(bytes int64) bool) (backup.R
 	r.check(err)
 	p, err := c.Point(ctx, r.at)
 	r.check(err)
+	return c, p
+}
+
+// restore is canceled as soon as stop, which may be nil, returns true for a step of its progress.
+func (r *resumeTest) restore(disk env.FS, stop func(bytes int64) bool) (backup.Restored, error) {
+	ctx, cancel := context.WithCancel(r.t.Context())
+	defer cancel()
+	c, p := r.open(ctx)
 	return c.Restore(ctx, p, backup.Target{Env: onDisk(disk), NodeID: 1, Broker: true, Dirs: r.dirs, AcceptGaps: r.acceptGaps, Planned: r.planned, Progress: func(bytes int64) {
 		if stop != nil && stop(bytes) {
 			cancel()
@@ -153,6 +158,46 @@ func TestRestoreResumesAfterAnyStep(t *testing.T) {
 	})
 }
 
+// restoreCrashes records what a power failure would leave around each change of a restore's own files, once it is armed.
+type restoreCrashes struct {
+	*env.MemFS
+	armed   atomic.Bool
+	crashes []*env.MemFS
+}
+
+func (f *restoreCrashes) crashAt(name string) {
+	if f.armed.Load() && (strings.HasSuffix(name, "restore.unfinished") || strings.HasSuffix(name, "restored.metadata")) {
+		f.crashes = append(f.crashes, f.Crash(0, rand.New(rand.NewPCG(0, 0))))
+	}
+}
+
+func (f *restoreCrashes) WriteFileAtomic(name string, data []byte) error {
+	f.crashAt(name)
+	defer f.crashAt(name)
+	return f.MemFS.WriteFileAtomic(name, data)
+}
+
+func (f *restoreCrashes) Remove(name string) error {
+	f.crashAt(name)
+	return f.MemFS.Remove(name)
+}
+
+func TestRestoreResumesInItsLastStep(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newResumeTest(t)
+		want, disk := r.finish(env.NewMem()), &restoreCrashes{MemFS: env.NewMem()}
+		_, err := r.restore(disk, func(int64) bool { disk.armed.Store(true); return false })
+		if err != nil || len(disk.crashes) < 8 {
+			t.Fatalf("%d power failures: %v", len(disk.crashes), err)
+		}
+		for i, crashed := range disk.crashes {
+			if got := r.finish(crashed); !maps.Equal(got, want) {
+				t.Errorf("power failure %d:\n got %v\nwant %v", i, got, want)
+			}
+		}
+	})
+}
+
 func TestInterruptedRestoreCanOnlyBeResumed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := newResumeTest(t)
@@ -162,9 +207,14 @@ func TestInterruptedRestoreCanOnlyBeResumed(t *testing.T) {
 		disk := r.interruptedAfter(3)
 		_, err = tryNode(t, disk, append(r.settings, "log.dirs=data,second")...)
 		r.expectError(err, "has an unfinished restore: resume it")
+		catalog, point := r.open(t.Context())
+		_, err = catalog.RestoreMetadata(point, backup.Target{Env: onDisk(disk), NodeID: 1, Dirs: r.dirs}, false)
+		r.expectError(err, "without --metadata")
 		r.at = found.At.Add(-time.Second)
+		r.planned = func(at time.Time) { t.Errorf("%v is recommended for the other nodes", at) }
 		_, err = r.restore(disk, nil)
 		r.expectError(err, "cannot continue")
+		r.planned = nil
 		r.at = found.At
 		for text, dirs := range map[string][]string{"another position": {"second", "data"}, "cannot continue": {"data"}, "not empty": {"data", "third"}} {
 			r.dirs = dirs
