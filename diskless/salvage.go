@@ -29,12 +29,13 @@ type SalvageOptions struct {
 type Salvage struct {
 	Partitions int      // one more than the highest that has records
 	Omitted    int      // objects from before SalvageOptions.Since
-	Unsearched int      // objects that have no index, or were deleted during the search
+	Unsearched int      // objects that have no index
 	Corrupt    []string // objects that were skipped, and may have records of the topic
 
 	store   *objstore.Store
 	topic   kafkaproto.TopicID
 	objects []salvagedObject
+	deleted int // objects that were listed, but gone at their download
 }
 
 // salvagedObject is a WAL object with batches of the topic.
@@ -50,11 +51,15 @@ func OpenSalvage(ctx context.Context, store *objstore.Store, o SalvageOptions) (
 	if err != nil {
 		return nil, err
 	}
+	roots = slices.DeleteFunc(roots, func(root string) bool {
+		_, id := timeline.ParseRoot(root)
+		return o.Timeline != "" && id != o.Timeline
+	})
+	if len(roots) == 0 {
+		return nil, fmt.Errorf("%s has no matching timeline: check the URL, --cluster and --timeline", store)
+	}
 	s := &Salvage{store: store, topic: o.Topic}
 	for _, root := range roots {
-		if _, id := timeline.ParseRoot(root); o.Timeline != "" && id != o.Timeline {
-			continue
-		}
 		before := len(s.objects)
 		if err := s.search(ctx, root, o); err != nil {
 			return nil, err
@@ -64,8 +69,8 @@ func OpenSalvage(ctx context.Context, store *objstore.Store, o SalvageOptions) (
 		}
 	}
 	if len(s.objects) == 0 {
-		return nil, fmt.Errorf("no WAL object in %s names topic %s; %d are corrupt, %d omitted by --since, and those of releases before 0.7.0 name no topics",
-			store, o.Topic, len(s.Corrupt), s.Omitted)
+		return nil, fmt.Errorf("no WAL object in %s names topic %s; %d are corrupt, %d omitted by --since, and %d from releases before 0.7.0, which name no topics",
+			store, o.Topic, len(s.Corrupt), s.Omitted, s.Unsearched)
 	}
 	slices.SortFunc(s.objects, func(a, b salvagedObject) int {
 		return cmp.Or(a.closedAt.Compare(b.closedAt), bytes.Compare(a.sum[:], b.sum[:]))
@@ -85,12 +90,11 @@ func (s *Salvage) search(ctx context.Context, root string, o SalvageOptions) err
 			s.Omitted++
 			continue
 		}
-		s.Unsearched++
 		s.download(downloads, object, func(data []byte) error {
 			o.Progress(object.Size)
 			entries, closedAt, err := s.entriesOf(data)
-			if err != nil || !closedAt.IsZero() || len(data) == len(objectHeader) {
-				s.Unsearched--
+			if err == nil && closedAt.IsZero() && len(data) > len(objectHeader) {
+				s.Unsearched++
 			}
 			if err != nil {
 				s.Corrupt = append(s.Corrupt, object.Name)
@@ -123,10 +127,14 @@ func (s *Salvage) download(downloads *objstore.Transfers, o objstore.Object, use
 		_, err = s.store.Get(ctx, o.Name, 0, -1, &data)
 		return nil
 	}, func() error {
+		if errors.Is(err, objstore.ErrNotFound) {
+			s.deleted++
+			return nil
+		}
 		if err == nil {
 			err = use(data.Bytes())
 		}
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		if err != nil {
 			return fmt.Errorf("%s: %w", o.Name, err)
 		}
 		return nil
@@ -134,18 +142,14 @@ func (s *Salvage) download(downloads *objstore.Transfers, o objstore.Object, use
 }
 
 // Read calls emit with the records, in the order of their uploads. Their offsets are meaningless. It returns the number of objects
-// that were deleted after OpenSalvage.
+// that were deleted since their listing.
 func (s *Salvage) Read(ctx context.Context, emit func(partition int32, r kafkaproto.Record) error) (deleted int, err error) {
-	deleted = len(s.objects)
 	downloads := objstore.NewTransfers(ctx, resources.CommandTransfers())
 	for _, o := range s.objects {
-		s.download(downloads, o.Object, func(data []byte) error {
-			deleted--
-			return s.emitRecords(data, emit)
-		})
+		s.download(downloads, o.Object, func(data []byte) error { return s.emitRecords(data, emit) })
 	}
 	err = downloads.Wait()
-	return deleted, err
+	return s.deleted, err
 }
 
 func (s *Salvage) emitRecords(data []byte, emit func(int32, kafkaproto.Record) error) error {

@@ -198,6 +198,10 @@ func TestRewindByAnUncleanLeaderWithoutTheStoreCanBeSalvaged(t *testing.T) {
 		if got := z.salvage("pair"); !slices.Equal(got, []kafkaproto.Offset{1, 2, 3}) {
 			t.Errorf("salvaged the offsets %v", got)
 		}
+		z.check(os.Truncate(z.stored(tieredObjects)[0], 1000))
+		if got := z.salvage("pair"); !slices.Equal(got, []kafkaproto.Offset{2, 3}) {
+			t.Errorf("salvaged the offsets %v after a corrupt object", got)
+		}
 	})
 }
 

@@ -39,7 +39,9 @@ references. They include records that the topic still has, aborted transactions,
 	since := c.Flags().String("since", "", "omit records that were deleted before this time: 2006-01-02T15:04:05Z, or a duration ago such as 3h")
 	replicas := c.Flags().Int16("replication-factor", 0, "the new topic's replication factor (default: the original's)")
 	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		store, err := openBackupStore(args[0])
+		ctx, outages := watchOutages(ctx, a.err)
+		defer outages.cancel(nil)
+		store, err := outages.open(ctx, args[0])
 		if err == nil && *since != "" {
 			o.Since, err = cli.ParseTime(*since, time.Now())
 		}
@@ -69,8 +71,9 @@ references. They include records that the topic still has, aborted transactions,
 
 // salvageSource is a carrier.Salvage or a diskless.Salvage.
 type salvageSource struct {
-	partitions, omitted int
-	read                func(context.Context, func(int32, kafkaproto.Record) error) (deleted int, err error)
+	partitions, omitted, unsearched int
+	corrupt                         *[]string // complete after read
+	read                            func(context.Context, func(int32, kafkaproto.Record) error) (deleted int, err error)
 }
 
 func openSalvage(ctx context.Context, a *app, store *objstore.Store, o carrier.SalvageOptions, wal bool) (salvageSource, error) {
@@ -79,7 +82,7 @@ func openSalvage(ctx context.Context, a *app, store *objstore.Store, o carrier.S
 		if err != nil {
 			return salvageSource{}, err
 		}
-		return salvageSource{s.Partitions, s.Omitted, s.Read}, nil
+		return salvageSource{partitions: s.Partitions, omitted: s.Omitted, corrupt: &s.Corrupt, read: s.Read}, nil
 	}
 	bar := a.progress("B", 0)
 	s, err := diskless.OpenSalvage(ctx, store, diskless.SalvageOptions{Cluster: o.Cluster, Timeline: o.Timeline, Topic: o.Topic, Since: o.Since, Progress: bar.Add})
@@ -87,13 +90,7 @@ func openSalvage(ctx context.Context, a *app, store *objstore.Store, o carrier.S
 	if err != nil {
 		return salvageSource{}, err
 	}
-	if s.Unsearched > 0 {
-		fmt.Fprintf(a.err, "warning: records may be missing: %d WAL objects are from a release before 0.7.0, or were deleted during the search\n", s.Unsearched)
-	}
-	for _, name := range s.Corrupt {
-		fmt.Fprintln(a.err, "warning: skipping the corrupt WAL object", name)
-	}
-	return salvageSource{max(s.Partitions, o.Partitions), s.Omitted, s.Read}, nil
+	return salvageSource{partitions: max(s.Partitions, o.Partitions), omitted: s.Omitted, unsearched: s.Unsearched, corrupt: &s.Corrupt, read: s.Read}, nil
 }
 
 func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original cli.TopicDescription, name string) (cli.Printable, error) {
@@ -113,7 +110,14 @@ func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original c
 		return nil, fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", name, err)
 	}
 	result.Records, result.Bytes = w.Written()
-	return result, nil
+	for _, object := range *salvage.corrupt {
+		fmt.Fprintln(a.err, "warning: cannot read the corrupt object", object)
+	}
+	if len(*salvage.corrupt)+salvage.unsearched > 0 {
+		err = fmt.Errorf("topic %s may lack records: %d objects are corrupt, and %d are WAL objects of releases before 0.7.0, which name no topics; "+
+			"restore the rest from a backup", name, len(*salvage.corrupt), salvage.unsearched)
+	}
+	return result, err
 }
 
 type salvagedTopic struct {

@@ -32,8 +32,9 @@ type SalvageOptions struct {
 // Salvage is the tiered records of a topic that are no longer part of its logs, but still in the store: those that an unclean election
 // has displaced, and those that were deleted recently. It only reads the store.
 type Salvage struct {
-	Partitions int // includes those that only the store has
-	Omitted    int // objects from before SalvageOptions.Since
+	Partitions int      // includes those that only the store has
+	Omitted    int      // objects from before SalvageOptions.Since
+	Corrupt    []string // objects that Read has skipped, wholly or in part
 
 	store   *objstore.Store
 	lineage timeline.Lineage
@@ -104,7 +105,7 @@ func findManifests(ctx context.Context, store *objstore.Store, o SalvageOptions)
 		}
 	}
 	if len(prefixes) == 0 {
-		return "", nil, fmt.Errorf("%s has no tiered records of topic %s", store, o.Topic)
+		return "", nil, fmt.Errorf("%s has no tiered records of topic %s: check the URL, --cluster and --timeline, or try --wal for a diskless topic", store, o.Topic)
 	}
 	return found, prefixes, nil
 }
@@ -170,25 +171,28 @@ func (s *Salvage) Read(ctx context.Context, emit func(partition int32, r kafkapr
 			} else if readErr != nil {
 				return readErr
 			}
-			if err := part.emitCommitted(data, emit); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
+			intact, err := part.emitCommitted(data, emit)
+			if !intact {
+				s.Corrupt = append(s.Corrupt, name)
 			}
-			return nil
+			return err
 		})
 	}
 	err = downloads.Wait()
 	return deleted, err
 }
 
-func (p salvagedPart) emitCommitted(object []byte, emit func(int32, kafkaproto.Record) error) error {
+// emitCommitted skips the records that it cannot read, and returns only the errors of emit.
+func (p salvagedPart) emitCommitted(object []byte, emit func(int32, kafkaproto.Record) error) (intact bool, emitErr error) {
 	batches, err := batchesOf(object)
 	if err != nil {
-		return err
+		return false, nil
 	}
 	footer, err := tier.DecodeFooter(object[tier.HeaderSize+len(batches):])
 	if err != nil {
-		return err
+		return false, nil
 	}
+	intact = true
 	for b := range kafkaproto.Batches(batches) {
 		aborted := b.IsTransactional() && slices.ContainsFunc(footer.Aborted, func(a tier.Aborted) bool {
 			return a.Producer == b.ProducerID() && a.First <= b.BaseOffset() && b.BaseOffset() <= a.Last
@@ -196,9 +200,14 @@ func (p salvagedPart) emitCommitted(object []byte, emit func(int32, kafkaproto.R
 		if aborted || b.IsControl() || b.LastOffset() < p.from {
 			continue
 		}
-		if err := kafkaproto.Records(b, func(r kafkaproto.Record) error { return emit(int32(p.log.Partition), r) }); err != nil {
-			return err
+		err := kafkaproto.Records(b, func(r kafkaproto.Record) error {
+			emitErr = emit(int32(p.log.Partition), r)
+			return emitErr
+		})
+		if emitErr != nil {
+			break
 		}
+		intact = intact && err == nil
 	}
-	return nil
+	return intact, emitErr
 }
