@@ -106,10 +106,7 @@ func TestEachOffsetOfAnUnreadableBatchIsARowOrADeadLetter(t *testing.T) {
 		for err == errSink {
 			err = c.copyBatches(slices.Concat(bad, good), nil, got, &recordBuffer{maxBytes: 1})
 		}
-		var want []kafkaproto.Offset // a dead letter at the first offset without a row
-		if rows := len(got.added) - badbatch.Offsets; rows < badbatch.Offsets {
-			want = append(want, kafkaproto.Offset(rows))
-		}
+		want := []kafkaproto.Offset{kafkaproto.Offset(len(got.added) - badbatch.Offsets)} // the first offset without a row
 		if err != nil || c.Position.Offset != good.NextOffset() || !slices.Equal(got.rejected, want) {
 			t.Errorf("%s: %v at %d: %v", name, err, c.Position.Offset, *got)
 		}

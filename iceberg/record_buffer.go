@@ -33,6 +33,9 @@ func (buf *recordBuffer) each(b kafkaproto.Batch, from kafkaproto.Offset, fn fun
 	}
 	for {
 		fillErr := buf.fill(b, from)
+		if n := len(buf.records); fillErr != nil && n > 0 && buf.records[n-1].Offset == b.LastOffset() {
+			buf.records = slices.Delete(buf.records, n-1, n) // surplus records follow, and their dead letter needs an offset
+		}
 		for i := range buf.records {
 			if err := fn(&buf.records[i]); err != nil {
 				return err
