@@ -99,6 +99,34 @@ func TestShareGroupSuspendsSampling(t *testing.T) {
 	})
 }
 
+func TestShareGroupGetsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"probation","configs":{"message.validation":"sampled"}}`)
+		at := time.Now().UnixMilli()
+		for name, bad := range badbatch.Unreadable(at) {
+			topic := storeUnvalidated(t, n, u, name, at, bad)
+			u.must("PATCH /v1/topics/"+topic, `{"configs":{"message.validation":"full"}}`)
+			u.must("PATCH /v1/configs/group/"+topic, `{"set":{"share.auto.offset.reset":"earliest","share.delivery.count.limit":"2"}}`)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			member := client(t, n, kgo.ShareGroup(topic), kgo.ConsumeTopics(topic))
+			good := map[int64]bool{}
+			for len(good) < 2*badbatch.Offsets && ctx.Err() == nil {
+				for _, r := range member.PollFetches(ctx).Records() {
+					if string(r.Value) == "good" {
+						good[r.Offset] = true
+					}
+				}
+			}
+			if ctx.Err() != nil {
+				t.Errorf("%s: received only the offsets %v", name, good)
+			}
+			cancel()
+		}
+	})
+}
+
 func TestReadersSurviveUnvalidatedBatches(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -78,11 +78,18 @@ func (t *topicSettings) skippable(r *AppendRequest, now kafkaproto.Timestamp) (k
 }
 
 // NoteShareFetch suspends the topic's sampled validation for fullValidationPeriod. A share consumer acknowledges the offsets that it has
-// not decoded as gaps, so one unreadable batch can make its group discard the good records after it.
+// not decoded as gaps, so its group may discard an unreadable batch without a dead letter.
 func (p *Partition) NoteShareFetch() {
 	if t := p.topic.Load(); t.sampled {
 		t.traffic.sharedUntil.Store(p.manager.now().Add(fullValidationPeriod).UnixMilli())
 	}
+}
+
+// MayHaveUnreadableBatches reports whether sampled validation may have stored batches of a partition. The log does not record that, so it
+// includes topics that were set back to full validation, and those that a link has copied.
+func MayHaveUnreadableBatches(p *Partition) bool {
+	t := p.topic.Load()
+	return t.maybeSampled || t.mirror || t.promotedAt > 0
 }
 
 // stopSampling returns the connection and the topic to full validation.

@@ -14,18 +14,20 @@ import (
 // scanResult is a log read with the batches in it, of which only the headers have been decoded.
 type scanResult struct {
 	*log.Read
-	start     kafkaproto.Offset // log start offset
-	aborted   []log.AbortedTxn
-	batches   []batchAt
-	short     bool // the batches do not satisfy the request, and the log has more
-	postponed bool // see partition.ReadResult
-	err       error
+	start      kafkaproto.Offset // log start offset
+	aborted    []log.AbortedTxn
+	batches    []batchAt
+	short      bool // the batches do not satisfy the request, and the log has more
+	postponed  bool // see partition.ReadResult
+	unreadable bool // the last batch is, so no other may follow it in the response
+	err        error
 }
 
 type batchAt struct {
 	delivery.LogBatch
 	begin, end  int // byte positions in the read
 	recordBytes int // differs from end-begin for a reference
+	compressed  bool
 }
 
 func recordBytes(batches []batchAt) (n int) {
@@ -82,7 +84,7 @@ func (f *scanResult) scan(limit scanLimit) error {
 			return kafkaproto.ErrCorruptMessage.With("invalid batch size of %d bytes", size)
 		}
 		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
-		at := batchAt{LogBatch: batch, begin: pos, end: pos + size, recordBytes: size}
+		at := batchAt{LogBatch: batch, begin: pos, end: pos + size, recordBytes: size, compressed: b.Codec() != kafkaproto.CodecNone && !b.IsReference()}
 		if memory, ok := spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
 			at.recordBytes = diskless.RecordBytes(memory.Bytes(int64(pos), size))
 		}
@@ -93,6 +95,28 @@ func (f *scanResult) scan(limit scanLimit) error {
 		}
 		pos += size
 		window = window[min(size, len(window)):]
+	}
+	return nil
+}
+
+// endAtUnreadable drops the batches after the first unreadable one. A client stops decoding there, and would acknowledge their records as
+// gaps, or use up their deliveries.
+func (f *scanResult) endAtUnreadable() (err error) {
+	var batch kafkaproto.Batch
+	for i, at := range f.batches {
+		if !at.compressed {
+			continue
+		}
+		batch, err = (&log.Read{Spans: f.spansOf(at.begin, at.end), Bytes: at.end - at.begin}).Append(batch[:0])
+		if err != nil {
+			return kafkaproto.ErrKafkaStorageError.With("cannot read a batch to validate it: %w", err)
+		}
+		if batch.Unreadable() {
+			f.batches = f.batches[:i+1]
+			f.unreadable = true
+			f.short = false
+			break
+		}
 	}
 	return nil
 }

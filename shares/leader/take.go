@@ -220,7 +220,11 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 		return scanResult{err: res.Err}
 	}
 	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
-	if f.err = f.scan(limit); f.err != nil {
+	f.err = f.scan(limit)
+	if f.err == nil && partition.MayHaveUnreadableBatches(sp.part) {
+		f.err = f.endAtUnreadable()
+	}
+	if f.err != nil {
 		f.Release()
 	}
 	return f
