@@ -124,6 +124,34 @@ func TestSlowDiskHandsOverAndReturns(t *testing.T) {
 	})
 }
 
+func TestHandoverDoesNotWaitForTheSlowDisk(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := startSlowDiskCluster(t)
+		next := c.controller()
+		id, third := next%3+1, (next+1)%3+1
+		c.createTopic("led", id, next, third)
+		c.write(c.nodes[next], "led", "before")
+		c.disks[id].Set(env.FaultHooks{SyncData: func(name string) error {
+			if !raftFiles(name) {
+				env.Sleep(t.Context(), env.System().Clock, 5*time.Second)
+			}
+			return nil
+		}})
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		writer.Go(func() { c.write(c.nodes[next], "led", "unsynced") }) // it repeats the write every second
+		testwait.Until(t, "the disk counts as slow", func() bool {
+			disks := c.nodes[id].manager.SlowDisks()
+			return len(disks) == 1 && disks[0].Outlier
+		})
+		time.Sleep(time.Second) // virtual, and half a round of an ordinary handover
+		if leader := partitionOf(c.nodes[next].quorum.Image(), "led").Leader; leader != next {
+			t.Errorf("broker %d still leads", leader)
+		}
+	})
+}
+
 func TestSlowDirectoryLeavesOthersAlone(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -27,6 +28,9 @@ var errPauseExpired = errors.New("no new leader was announced in time, so this b
 
 const (
 	handoverPollInterval = time.Millisecond
+	// slowDiskHandoverWait lets the followers of a leader with a slow disk fetch what it has written. The rest would wait for that disk's
+	// syncs, and so prolong the stall that the change of leader ends.
+	slowDiskHandoverWait = 200 * time.Millisecond
 	// handoverTimeout limits the connection, and the times in its request.
 	handoverTimeout = 30 * time.Second
 )
@@ -67,6 +71,10 @@ func (m *Manager) handOver(req handover.Request) (resp handover.Response) {
 		p.beginPause(kafkaproto.LeaderEpoch(named.LeaderEpoch), until)
 		paused = append(paused, p)
 	}
+	slow := m.anyOnSlowDisk(paused)
+	if slow {
+		deadline = min(deadline, m.elapsed()+slowDiskHandoverWait)
+	}
 	// All ends are read before the first wait for followers, because acks=0 keeps moving them.
 	ends := make([]kafkaproto.Offset, len(paused))
 	for i, p := range paused {
@@ -79,8 +87,14 @@ func (m *Manager) handOver(req handover.Request) (resp handover.Response) {
 			resp.Lagging++
 		}
 	}
-	resp.CatchingUp = resp.Lagging > 0 && unreplicatedRecords(paused, ends) < before
+	resp.CatchingUp = resp.Lagging > 0 && !slow && unreplicatedRecords(paused, ends) < before
 	return resp
+}
+
+func (m *Manager) anyOnSlowDisk(partitions []*Partition) bool {
+	return slices.ContainsFunc(m.SlowDisks(), func(disk SlowDisk) bool {
+		return disk.Outlier && slices.ContainsFunc(partitions, func(p *Partition) bool { return p.Dir() == disk.Dir })
+	})
 }
 
 // unreplicatedRecords counts the offsets below ends that a follower lacks.
