@@ -161,7 +161,8 @@ func (v *visit) confirm(prepare planner) error {
 	if err != nil {
 		obstacle.Text = "" // the page shows the error
 	}
-	if err != nil || p == nil {
+	// A double click cancels the first request, whose lookups then fail. The second must still be able to apply the plan.
+	if err != nil || p == nil || v.r.Context().Err() != nil {
 		v.Plans.Update(v.claim, plans.Open)
 		return err
 	}

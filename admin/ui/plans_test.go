@@ -1,12 +1,16 @@
 package ui
 
 import (
+	"context"
+	"net/http/httptest"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/cli"
 )
 
@@ -37,5 +41,30 @@ func TestDenyOverridesOverlappingACLs(t *testing.T) {
 		if overrides(parse("DENY", deny), allow) != want {
 			t.Errorf("%s: want %v", deny, want)
 		}
+	}
+}
+
+func TestCanceledConfirmationLeavesPlanOpen(t *testing.T) {
+	c := &console{Options{Plans: plans.New(1, nil)}}
+	encoded := ticket{ID: c.Plans.Issue(""), Depends: dependencies{}.on("a lookup", true)}.encode()
+	applied := 0
+	prepare := func(v *visit) (*plan, error) {
+		return &plan{button: "Apply", depends: dependencies{}.on("a lookup", v.r.Context().Err() == nil), apply: func(context.Context) error {
+			applied++
+			return nil
+		}}, nil
+	}
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, ctx := range []context.Context{canceled, t.Context(), t.Context()} {
+		v := &visit{console: c, r: httptest.NewRequestWithContext(ctx, "POST", "/configs", nil)}
+		v.r.PostForm = url.Values{ticketField: {encoded}}
+		err := v.confirm(prepare)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if applied != 1 {
+		t.Errorf("the plan was applied %d times", applied)
 	}
 }
