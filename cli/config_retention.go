@@ -44,12 +44,13 @@ func addConsequences(ctx context.Context, client *kgo.Client, r ConfigResource, 
 	if i < 0 {
 		return
 	}
-	if r.kmsgType() == kmsg.ConfigResourceTypeBroker {
-		changes[i].Consequence = "This applies to the existing records of every topic without an override, and can remove them."
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
+	if r.kmsgType() == kmsg.ConfigResourceTypeBroker {
+		changes[i].Consequence = "This applies to the existing records of every topic without an override, and can remove them." +
+			describeInheritors(ctx, client, changes[i])
+		return
+	}
 	before, after, err := retentionChange(ctx, client, r, changes)
 	if err != nil {
 		changes[i].Consequence = fmt.Sprintf("Records may be removed (%v).", err)
@@ -57,15 +58,60 @@ func addConsequences(ctx context.Context, client *kgo.Client, r ConfigResource, 
 	}
 	var sentences []string
 	if lowersLimit(before.ms, after.ms) {
-		sentences = append(sentences, describeExpiry(ctx, client, r.Name, time.UnixMilli(max(time.Now().UnixMilli()-after.ms, 0))))
+		sentences = append(sentences, describeExpiry(ctx, client, after.ms, r.Name))
 	}
 	if lowersLimit(before.bytes, after.bytes) {
 		sentences = append(sentences, describeExcess(ctx, client, r.Name, after.bytes))
 	}
 	if after.compact && !before.compact {
-		sentences = append(sentences, "Compaction will remove all but the latest record of each key.")
+		sentences = append(sentences, "Compaction will remove all but the latest record of each key, and all records without a key.")
 	}
 	changes[i].Consequence = strings.Join(sentences, " ")
+}
+
+// describeInheritors names the topics that would keep fewer records with a new broker default. It returns "" if it finds none.
+func describeInheritors(ctx context.Context, client *kgo.Client, c ConfigChange) string {
+	const maxTopics = 1000 // each has dozens of configs
+	const unknown = " The affected topics were not determined."
+	topics, err := kadm.NewClient(client).ListTopics(ctx)
+	if err != nil || len(topics) > maxTopics || c.Op != ConfigSet {
+		return unknown
+	}
+	var resources []ConfigResource
+	for _, name := range topics.Names() {
+		resources = append(resources, ConfigResource{"topic", name})
+	}
+	found, err := fetchConfigs(ctx, client, resources, false)
+	if err != nil {
+		return unknown
+	}
+	var affected []string
+	var retentionMs int64
+	for _, r := range resources {
+		current := map[string]string{}
+		next := map[string]string{}
+		for _, e := range found[r] {
+			current[e.Name] = value(e.Value)
+			next[e.Name] = value(e.Value)
+			if "log."+e.Name == c.Name && e.Source != kmsg.ConfigSourceDynamicTopicConfig {
+				next[e.Name] = value(c.Value)
+			}
+		}
+		before := retentionOf(current)
+		after := retentionOf(next)
+		if lowersLimit(before.ms, after.ms) || lowersLimit(before.bytes, after.bytes) || after.compact && !before.compact {
+			affected = append(affected, r.Name)
+			retentionMs = after.ms
+		}
+	}
+	if len(affected) == 0 {
+		return ""
+	}
+	text := " Affected topics: " + summarizeNames(affected) + "."
+	if c.Name == "log.retention.ms" {
+		text += " " + describeExpiry(ctx, client, retentionMs, affected...)
+	}
+	return text
 }
 
 func retentionChange(ctx context.Context, client *kgo.Client, topic ConfigResource, changes []ConfigChange) (before, after retention, err error) {
@@ -103,15 +149,21 @@ func retentionChange(ctx context.Context, client *kgo.Client, topic ConfigResour
 	return before, retentionOf(configs), nil
 }
 
-func describeExpiry(ctx context.Context, client *kgo.Client, topic string, cutoff time.Time) string {
+func describeExpiry(ctx context.Context, client *kgo.Client, retentionMs int64, topics ...string) string {
+	cutoff := time.UnixMilli(max(time.Now().UnixMilli()-retentionMs, 0))
+	var selection []PartitionSelection
+	for _, topic := range topics {
+		selection = append(selection, PartitionSelection{Topic: topic})
+	}
 	sentence := "Records older than " + timetext.Format(cutoff) + " will be deleted"
 	admin := kadm.NewClient(client)
-	partitions, err := partitionsOf(ctx, admin, []PartitionSelection{{Topic: topic}})
+	partitions, err := partitionsOf(ctx, admin, selection)
 	var bounds map[topicPartition]offsetBounds
 	if err == nil {
 		bounds, err = fetchOffsetBounds(ctx, admin, partitions, &resetScenario{kind: resetToEarliest})
 	}
 	if err == nil {
+		includeWaiting(ctx, client, bounds, func(topicPartition) int64 { return NoEnd })
 		err = findByTimestamp(ctx, client, bounds, cutoff)
 	}
 	if err != nil {

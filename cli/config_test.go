@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -82,10 +83,10 @@ func TestADryRunChangesNoProperty(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, altered), `
+	golden(t, regexp.MustCompile(`\d{4}-\S+Z`).ReplaceAllString(table(t, altered), "TIME"), `
 	would change: topic a
 	KEY           CHANGE  VALUE  BEFORE
-	retention.ms  set     1000   604800000
+	retention.ms  set     1000   604800000  Records older than TIME will be deleted: up to 0 of 0 now.
 	`)
 	if got := overrides(t, target, "a"); got != "" {
 		t.Errorf("set: %s", got)

@@ -190,7 +190,7 @@ func (s *resetScenario) offset(group string, p topicPartition, l offsetBounds, c
 		if committed == nil {
 			return newOffset{}, ErrNoOffset
 		}
-		return l.clamp(*committed + s.number), nil
+		return l.clamp(*committed + min(s.number, NoEnd-max(*committed, 0))), nil
 	case resetToTime:
 		if !l.timeFound {
 			return newOffset{l.end, "no record at or after this time, using the end offset"}, nil

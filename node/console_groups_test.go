@@ -48,6 +48,7 @@ func TestConsoleShowsMembersOfEachProtocol(t *testing.T) {
 				return strings.Contains(page, "<dt>Type</dt><dd>"+group+"<") && strings.Contains(page, stable) && strings.Contains(page, "orders: 0")
 			})
 			u.expect("GET /groups?type="+group, "", 200, ">"+group+"</a></td><td>"+group+"</td><td>"+stable+"</td><td class=\"number\">1</td>")
+			u.expect("GET /group?name="+group, "", 200, "Reset offsets")
 		}
 	})
 }

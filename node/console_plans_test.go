@@ -131,7 +131,10 @@ func TestConsoleResetsToPreviewedOffsetsAndRestores(t *testing.T) {
 		status, result = u.post("/group:reset", fieldsOf(preview)...) // the offsets are those of the preview again
 		u.expectPage(status, result, 200, "Already applied", "Restore previous offsets")
 		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":2`)
-		for _, c := range [][3]string{{"time", "1999-12-31T12:00", "1999-12-31 12:00:00 UTC"}, {"age", "7d", "(7 days ago)"}, {"age", "7", "no unit"}, {"offset", "-1", "not a valid offset"}} {
+		for _, c := range [][3]string{
+			{"time", "946641600000", "1999-12-31 12:00:00 UTC"}, {"shift", "9223372036854775807", "skip 2"},
+			{"time", "1999-12-31T12:00", "1999-12-31 12:00:00 UTC"}, {"age", "7d", "(7 days ago)"}, {"age", "7", "no unit"}, {"offset", "-1", "not a valid offset"},
+		} {
 			if _, page := u.post("/group:reset", "name", "billing", "all", "true", "to", c[0], c[0], c[1]); !strings.Contains(page, c[2]) {
 				t.Errorf("%q: %s", c, page)
 			}
@@ -147,7 +150,7 @@ func TestConsolePreviewsConsequences(t *testing.T) {
 		time.Sleep(time.Second)
 		for config, want := range map[string]string{
 			"retention.ms=7": "up to 2 of 2 now", "retention.ms=8": "8 ms", "retention.ms=3600000": "up to 0 of 2 now", "retention.ms=-1": "",
-			"retention.bytes=1": "local bytes now", "cleanup.policy=compact": "all but the latest", "segment.ms=60000": "",
+			"retention.bytes=1": "local bytes now", "cleanup.policy=compact": "without a key", "retention.ms=2 hours": "7200000", "segment.ms=60000": "",
 		} {
 			key, value, _ := strings.Cut(config, "=")
 			_, page := u.post("/configs", "kind", "topic", "name", "orders", "key", key, "value", value)
@@ -159,7 +162,7 @@ func TestConsolePreviewsConsequences(t *testing.T) {
 		u.expect("PATCH /v1/topics/_schemas", `{"deleteConfigs":["cleanup.policy"],"dryRun":true}`, 200, "Records older than")
 		for _, topic := range []string{"__consumer_offsets", "_schemas"} {
 			for _, path := range []string{"/topics:delete", "/configs", "/topics/" + topic, "/topics/" + topic + "/delete", "/topics/" + topic + "/partitions"} {
-				status, page := u.post(path, "topic", topic, "kind", "topic", "name", topic, "key", "cleanup.policy", "value", "delete", "before", "end", "partition", "all", "count", "99")
+				status, page := u.post(path, "topic", topic, "kind", "topic", "name", topic, "key", "max.message.bytes", "value", "1", "before", "end", "partition", "all", "count", "99")
 				if status < 400 || !strings.Contains(page, "the internal topic "+topic) {
 					t.Errorf("%s of %s: %d %s", path, topic, status, page)
 				}
@@ -280,5 +283,26 @@ func TestConsoleReportsIncompleteReplayCount(t *testing.T) {
 		u.must("PATCH /v1/quotas", `{"defaultClientId":true,"set":{"consumer_byte_rate":100000}}`)
 		status, page := u.call("GET /topics/dead/replay?filter=needle&into=dead", "")
 		u.expectPage(status, page, 200, "Count incomplete", "Continue counting", `name="at"`)
+	})
+}
+
+func TestConsolePreviewsCountHiddenRecords(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		n, u := startAPI(t)
+		fill(u)
+		u.must("POST /v1/topics", `{"topic":"delayed","configs":{"delivery.delay.ms":"60000"}}`)
+		u.must("POST /v1/topics/delayed/records", "waiting")
+		u.expect("GET /topics/delayed", "", 200, "omit 1 waiting record")
+		u.expect("GET /topics/delayed/replay", "", 200, "omit 1 waiting record")
+		status, page := u.post("/configs", "kind", "broker", "default", "true", "key", "log.retention.ms", "value", "1h")
+		u.expectPage(status, page, 200, "Affected topics: delayed.", "up to 0 of 1 now")
+
+		producer := client(t, n, kgo.TransactionalID("job"))
+		err := cmp.Or(producer.BeginTransaction(), producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		u.expect("GET /topics/orders/replay", "", 200, "hold back 1 offset")
 	})
 }

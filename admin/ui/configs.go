@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/internal/timetext"
 )
 
 const defaultSource = "DEFAULT_CONFIG"
@@ -79,7 +81,7 @@ func (v *visit) mayConfigure(kind, name string) bool {
 	const operation = "ALTER_CONFIGS"
 	switch kind {
 	case "topic":
-		return v.allowed(name).with(name, operation)
+		return protectedTopics[name] == "" && v.allowed(name).with(name, operation)
 	case "group":
 		return v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}}).withGroup(name, operation)
 	}
@@ -123,6 +125,12 @@ func alterConfig(v *visit) (*plan, error) {
 	if name == "" && v.get("default") != "true" {
 		return nil, invalid("the resource name is empty")
 	}
+	if name == "" {
+		v.Title = "Change the cluster-wide " + key
+	}
+	if d, err := timetext.ParseDuration(value); err == nil && d > 0 && d%time.Millisecond == 0 && strings.HasSuffix(key, ".ms") {
+		value = strconv.FormatInt(d.Milliseconds(), 10)
+	}
 	request := &v1.AlterConfigsRequest{Kind: kind, Name: name}
 	words := []string{"config", "set", kind, positional(name), positional(key + "=" + value)}
 	if v.get("unset") != "" {
@@ -141,7 +149,7 @@ func alterConfig(v *visit) (*plan, error) {
 	depends := dependencies{}
 	next := buildURL("/configs", "kind", kind, "name", name)
 	if response.Kind == "topic" {
-		if err := checkUnprotected(name); err != nil && (key == "cleanup.policy" || strings.HasPrefix(key, "retention.")) {
+		if err := checkUnprotected(name); err != nil {
 			return nil, err
 		}
 		if _, depends, err = v.lookUpTopics(name); err != nil {
@@ -152,6 +160,9 @@ func alterConfig(v *visit) (*plan, error) {
 	preview := v.add("")
 	if response.Warning != nil {
 		preview.Banner = &banner{warn, "No effect", *response.Warning}
+	}
+	if key == "delivery.delay.ms" {
+		preview.addLine("caution", link{"The delay also applies to existing records. A shorter one can release waiting records at once.", ""})
 	}
 	preview.Table = &table{Head: head("Name", "Current value", "New value")}
 	for _, c := range response.Changes {

@@ -130,7 +130,7 @@ func group(v *visit) error {
 	}
 	v.refreshAll()
 	may := v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}})
-	if g.Type != "share" && may.withGroup(name, "READ") && may.withAnyTopic("READ") {
+	if may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
 		reset.addLine("faint", link{"Stop the consumers first.", ""})
 		reset.Form = v.resetForm(name, g)

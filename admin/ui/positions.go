@@ -57,6 +57,7 @@ func (v *visit) position(name string, keywords ...string) (text string, at time.
 		return strconv.FormatInt(n, 10), at, nil
 	case kind == "shift" || kind == "offset":
 		return "", at, invalid("%.40q is not a valid %s", text, kind)
+	case kind == "time": // a number is epoch milliseconds
 	case name == kind && notNumber == nil:
 		return "", at, invalid("%s: %s has no unit, as in 15m or 7d", name, text)
 	case notNumber == nil || slices.Contains(keywords, kind):

@@ -72,6 +72,7 @@ func records(v *visit) error {
 	if missing := unavailablePartitions(t, request.Partitions); len(missing) > 0 {
 		found.addLine("caution", link{"The records of these partitions are missing, because no leader responds: " + shortened(ids(missing), shortValue), ""})
 	}
+	found.Lines = append(found.Lines, waitingCaution(t)...)
 	if s.selectable {
 		found.Form = &form{To: topicPage(name, "/replay"), Button: "Replay selected records…", Below: true, Fields: []field{
 			{Name: "selected", Kind: "hidden", Value: "true"},

@@ -121,10 +121,11 @@ func (r *replay) target(m *v1.Record) string {
 // replayCount counts the records for each destination topic.
 type replayCount struct {
 	*replay
-	counts  map[string]int64
-	headers map[string]bool // those whose values may be names of topics
-	records int64
-	highest map[string]int32 // source partition, by destination
+	counts   map[string]int64
+	headers  map[string]bool // those whose values may be names of topics
+	records  int64
+	unstable int64            // offsets that open transactions hide
+	highest  map[string]int32 // source partition, by destination
 }
 
 // Send implements connect.ServerStream.
@@ -132,6 +133,7 @@ func (p *replayCount) Send(msg any) error {
 	m := msg.(*v1.ReadResponse)
 	if m.Progress != nil {
 		p.applyProgress(m.Progress)
+		p.unstable = m.Progress.GetUnstableOffsets()
 		return nil
 	}
 	if !p.wants(m.Record) {
@@ -216,6 +218,7 @@ func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned ur
 		v.add("").Lines = r.retries(c.Failed)
 	}
 	p := &replayCount{replay: r, counts: map[string]int64{}, headers: map[string]bool{}, highest: map[string]int32{}}
+	r.readRequest.Progress = true
 	ctx, cancel := context.WithTimeout(v.r.Context(), previewTimeout)
 	defer cancel()
 	if err = v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, p); err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -230,6 +233,12 @@ func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned ur
 	}
 	if missing := len(r.selected) - int(p.records); missing > 0 && p.done && v.get("at") == "" {
 		v.add("").addLine("caution", link{plural(missing, "selected record") + " not found in the topic.", ""})
+	}
+	if p.unstable > 0 {
+		v.add("").addLine("caution", link{"Open transactions hold back " + plural(int(p.unstable), "offset") + ", which will not be replayed.", ""})
+	}
+	if lines := waitingCaution(source); lines != nil {
+		v.add("").Lines = lines
 	}
 	if p.records == 0 {
 		v.showNoMatches(p)
@@ -256,7 +265,9 @@ func (v *visit) showNoMatches(p *replayCount) {
 	result := v.add("")
 	if p.done {
 		result.addLine("empty", link{"No records to replay.", ""})
-		result.Replayed = v.ReplayID
+		if p.unstable == 0 {
+			result.Replayed = v.ReplayID
+		}
 		return
 	}
 	result.Banner = &banner{warn, "Count incomplete", fmt.Sprintf("No record has matched within %v, but not all were read.", previewTimeout)}

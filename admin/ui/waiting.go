@@ -163,3 +163,15 @@ func showWaitingRecord(v *visit, topic string, partition int32, offset int64) (b
 	}
 	return true, nil
 }
+
+// waitingCaution warns that a read of a delayed topic ends before its waiting records.
+func waitingCaution(t *v1.TopicDescription) []line {
+	var records int64
+	for _, p := range t.Partitions {
+		records += p.GetWaiting().GetRecords()
+	}
+	if records == 0 {
+		return nil
+	}
+	return []line{{"caution", []link{{"Searches, exports and replays omit " + plural(int(records), "waiting record") + ".", ""}}}}
+}
