@@ -27,6 +27,8 @@ type routineApplication struct {
 	read func() ([]string, error)
 	// stored returns how often the cluster has each word, after the last write.
 	stored func() map[string]int
+	// restart stops the application, and starts it with the cluster's current addresses.
+	restart func()
 }
 
 func wordRecords(words []string) (records []sentRecord) {
@@ -89,6 +91,11 @@ func (c routineCluster) defaultApplication(of client) routineApplication {
 		return err
 	}
 	start()
+	a.restart = func() {
+		d.must("leave", nil, nil)
+		d.kill()
+		start()
+	}
 	a.write = func(words []string) error {
 		return restartIfEnded(d.ask("send", fields{"topic": a.name, "records": wordRecords(words)}, nil))
 	}
@@ -130,6 +137,11 @@ func (c routineCluster) transactionalApplication(of client) routineApplication {
 	a.exactlyOnce = true
 	var opened struct{ Producer int }
 	open := false
+	a.restart = func() {
+		d.kill()
+		d = c.connect(of)
+		open = false
+	}
 	a.write = func(words []string) (err error) {
 		if !open {
 			err = d.ask("txn_open", fields{"transactional_id": a.name, "timeout_ms": 60_000}, &opened)
@@ -150,25 +162,37 @@ func (c routineCluster) transactionalApplication(of client) routineApplication {
 		step("txn_commit", fields{})
 		open = err == nil
 		if !open {
-			d.kill()
-			d = c.connect(of)
+			a.restart()
 		}
 		return err
 	}
 	return a
 }
 
-// streamsApplication counts the words with Kafka Streams, exactly once. Its input and output use franz-go.
-func (c routineCluster) streamsApplication(t *testing.T) routineApplication {
+// streamsApplication counts the words with Kafka Streams, exactly once. Its input and output use franz-go. args returns the
+// protocol and further properties.
+func (c routineCluster) streamsApplication(t *testing.T, args func() []string) routineApplication {
 	createTopic(t, c, "lines", 1)
 	createTopic(t, c, "counts", 1)
-	app := newJVM(t, "Kafka Streams", withSource(t, "WordCount.java", javaArgs(t, "512m", "WordCount", c.bootstrap(), t.TempDir(), "streams")))
-	app.start()
-	client := openClient(t, c, kgo.DefaultProduceTopic("lines"), kgo.ConsumeTopics("counts"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.MetadataMinAge(100*time.Millisecond))
+	command := withSource(t, "WordCount.java", javaArgs(t, "512m", "WordCount"))
+	var app *jvm
+	var client *kgo.Client
+	var next int64
+	start := func() {
+		app = newJVM(t, "Kafka Streams", slices.Concat(command, []string{c.bootstrap(), t.TempDir()}, args()))
+		app.start()
+		client = openClient(t, c, kgo.DefaultProduceTopic("lines"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.MetadataMinAge(100*time.Millisecond),
+			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"counts": {0: kgo.NewOffset().At(next)}}))
+	}
+	start()
 	counts := map[string]int{}
 	a := routineApplication{name: "kafka-streams", client: "kafka-clients-4.4.0", interval: 200 * time.Millisecond, stored: func() map[string]int { return counts }}
 	a.exactlyOnce = true
+	a.restart = func() {
+		app.end(waitTimeout)
+		client.Close()
+		start()
+	}
 	a.write = func(words []string) error {
 		if !app.running() {
 			defer app.start()
@@ -182,6 +206,7 @@ func (c routineCluster) streamsApplication(t *testing.T) routineApplication {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			next = r.Offset + 1
 			word := string(r.Key)
 			words = append(words, word)
 			counts[word] = max(counts[word]+1, int(binary.BigEndian.Uint64(r.Value))) // written twice, or counted twice

@@ -67,7 +67,7 @@ func TestRoutineOperations(t *testing.T) {
 	}
 	selected := regexp.MustCompile(os.Getenv("ROUTINE_CLIENTS"))
 	if selected.MatchString("kafka-streams") {
-		add(c.streamsApplication(t))
+		add(c.streamsApplication(t, func() []string { return []string{"streams"} }))
 	}
 	for _, of := range allClients(t) {
 		if !selected.MatchString(of.Name) {

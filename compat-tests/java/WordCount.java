@@ -9,7 +9,7 @@ import org.apache.kafka.streams.StreamsConfig;
 import org.apache.kafka.streams.kstream.Produced;
 
 /**
- * Counts words of ASCII letters with Kafka Streams, exactly once: BOOTSTRAP STATE_DIR PROTOCOL, from the topic "lines" to the topic "counts". The protocol is
+ * Counts words of ASCII letters with Kafka Streams, exactly once: BOOTSTRAP STATE_DIR PROTOCOL [KEY=VALUE]..., from the topic "lines" to the topic "counts". The protocol is
  * classic, or streams (KIP-1071): then the broker assigns the tasks.
  */
 public final class WordCount {
@@ -30,6 +30,10 @@ public final class WordCount {
             p.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 500);
         }
         p.put(StreamsConfig.producerPrefix("linger.ms"), 0); // 100 would be most of a transaction's time
+        for (int i = 3; i < args.length; i++) {
+            String[] property = args[i].split("=", 2);
+            p.put(property[0], property[1]);
+        }
         StreamsBuilder builder = new StreamsBuilder();
         builder.<String, String>stream("lines")
             .flatMapValues(line -> BETWEEN_WORDS.splitAsStream(line).filter(word -> !word.isEmpty())
