@@ -81,7 +81,7 @@ func handledByStandby(r *request) bool {
 		}
 	}
 	if standby.AlwaysServed(r.req) || isStandbyLocal(r) {
-		return false
+		return rejectedForTool(r)
 	}
 	l, waited := awaitSwitch(r)
 	var resp kmsg.Response

@@ -102,6 +102,19 @@ func handledByForwarding(r *request) bool {
 	return true
 }
 
+// rejectedForTool fails the requests of this cluster's own tools that a forwarding standby would serve wrongly, and reports whether it did.
+// No application could use a local topic, and the lists would be empty.
+func rejectedForTool(r *request) bool {
+	c, key := r.conn, kmsg.Key(r.req.Key())
+	lists := (key == kmsg.ListGroups || key == kmsg.ListTransactions) && !c.preauthenticated && textOf(r.header.ClientID) == kafkaproto.CommandLineClient
+	if !lists && key != kmsg.CreateTopics || c.s.upstream(c.s.quorum.Image()) == nil {
+		return false
+	}
+	c.enqueue(r)
+	r.reply(errorResponse(r.req, errNotForwarded))
+	return true
+}
+
 // droppedAfterSwitch closes a connection whose request must not be served, and reports whether it did.
 func droppedAfterSwitch(r *request, image *controller.Image) bool {
 	c := r.conn
@@ -141,6 +154,7 @@ type forwarding struct {
 	reject func(id, topic string, partition int32) error // see gateway.Request
 
 	refreshed bool // see isAtSource
+	rejected  bool // the response has errors of this node too
 }
 
 func (f *forwarding) start() {
@@ -182,7 +196,16 @@ func (f *forwarding) start() {
 	} else {
 		r.releaseFrame()
 	}
-	c.source.client.Forward(gateway.Request{Header: r.header, Body: r.req, Reject: f.reject, Done: done})
+	c.source.client.Forward(gateway.Request{Header: r.header, Body: r.req, Reject: f.rejectItem, Done: done})
+}
+
+func (f *forwarding) rejectItem(id, topic string, partition int32) error {
+	if f.reject == nil {
+		return nil
+	}
+	err := f.reject(id, topic, partition)
+	f.rejected = f.rejected || err != nil
+	return err
 }
 
 // fail rejects the request. It closes the connection if no response can carry the error, because an empty one looks like success.
@@ -212,9 +235,13 @@ func (f *forwarding) finish(resp kmsg.Response) {
 		return
 	}
 	eachField(reflect.ValueOf(resp).Elem(), "ErrorCode", func(code reflect.Value) {
-		switch kafkaproto.ErrorForCode(int16(code.Int())) {
+		switch err := kafkaproto.ErrorForCode(int16(code.Int())); err {
 		case kafkaproto.ErrNotLeaderOrFollower, kafkaproto.ErrNotCoordinator:
 			f.up.Refresh(false)
+		case kafkaproto.ErrTopicAuthorizationFailed, kafkaproto.ErrGroupAuthorizationFailed, kafkaproto.ErrTransactionalIDAuthorizationFailed:
+			if !f.rejected {
+				f.up.NoteDenied(kmsg.Key(r.req.Key()), err)
+			}
 		}
 	})
 	f.filter(resp)

@@ -271,6 +271,7 @@ func (f *forwarding) createTopics(req kmsg.CreateTopicsRequest) kmsg.Response {
 		}
 		return err != nil
 	})
+	f.rejected = len(rejected) > 0
 	if len(req.Topics) == 0 {
 		return &kmsg.CreateTopicsResponse{Topics: rejected}
 	}

@@ -43,7 +43,7 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 		return err
 	}
 	if f.Forwarding {
-		f.upstream.noteCopied(m.topicPartition, resp.RecordBatches, f.staysAtSource)
+		f.upstream.noteCopied(m.topicPartition, resp.RecordBatches, m.from, f.staysAtSource)
 	}
 	last, err := m.Append(resp.RecordBatches, m.from)
 	if err == nil && last != nil {

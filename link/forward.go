@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -33,6 +34,7 @@ type upstream struct {
 	versions reloaded[gateway.Versions]
 	topics   reloaded[struct{}] // a load creates the missing mirrors
 	pending  atomic.Int64
+	deniedAt atomic.Int64 // Unix ms; see NoteDenied
 	clientLedger
 }
 
@@ -98,9 +100,12 @@ func (u *upstream) with(do func(context.Context, *source) error) error {
 
 var noRoutes = controller.NewImage()
 
-// watchUpstream repeats the checks of a forwarding node while it has no clients, so that its problem is current.
+// watchUpstream repeats the checks of a forwarding node while it has no clients, so that its problems are current.
 func (r *runningLink) watchUpstream(ctx context.Context) {
 	for r.Forwarding && env.Sleep(ctx, r.Env.Clock, metadataInterval) {
+		if r.now().Sub(time.UnixMilli(r.upstream.deniedAt.Load())) > denialPeriod || r.Quorum.Image().Standby() == nil {
+			r.problems.set("denied", nil)
+		}
 		if r.Quorum.Image().Standby() == nil {
 			r.problems.set("forwarding", nil)
 		} else if r.upstream.versions.get() == nil {
@@ -324,6 +329,27 @@ func (u *upstream) EndsBefore(id kafkaproto.TopicPartition, offset kafkaproto.Of
 	}
 	m.ahead[offset] = now
 	return false
+}
+
+// denialPeriod is how long a denial stays a problem of the link. A client that it has stopped does not repeat it.
+const denialPeriod = 5 * time.Minute
+
+// NoteDenied implements gateway.Upstream.
+func (u *upstream) NoteDenied(api kmsg.Key, err error) {
+	l := u.s.Quorum.Image().Standby()
+	if l == nil {
+		return
+	}
+	run := u.s.runningFor(l)
+	if run == nil {
+		return
+	}
+	u.deniedAt.Store(u.s.now().UnixMilli())
+	began := run.problems.set("denied", []string{fmt.Sprintf("the source has denied a forwarded %s request within %v (%v): "+
+		"give the link's user the permissions in docs/live-switch.md", api.Name(), denialPeriod, err)})
+	if began {
+		u.s.Logger.Warn("the source denied a forwarded request to the link's user", "link", l.Name, "api", api.Name(), "error", err)
+	}
 }
 
 // AddPending implements gateway.Upstream.

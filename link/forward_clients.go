@@ -103,12 +103,12 @@ func (c *clientLedger) NoteBatch(topic string, partition int32, producer kafkapr
 }
 
 // noteCopied matches a mirror's new batches with forwarded ones. It uses the newer counts first, so that those of failed requests expire.
-func (c *clientLedger) noteCopied(at topicPartition, records []byte, staysAtSource func(topic string) bool) {
+func (c *clientLedger) noteCopied(at topicPartition, records []byte, from kafkaproto.Offset, staysAtSource func(topic string) bool) {
 	now := c.lock()
 	defer c.mu.Unlock()
 	for b, rest, err := kafkaproto.NextBatch(records); err == nil; b, rest, err = kafkaproto.NextBatch(rest) {
 		switch key := batchKey(at, b.ProducerID()); {
-		case b.IsControl():
+		case b.IsControl(), b.NextOffset() <= from: // the first fetch of a session overlaps the mirror
 		case at.Topic == kafkaproto.OffsetsTopic:
 			for _, commit := range commitsIn(b) {
 				if !staysAtSource(commit.Topic) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"strings"
 	"testing"
@@ -128,6 +129,9 @@ func TestForwardedRequestsHaveOnlyTheClientsRights(t *testing.T) {
 			t.Errorf("got %s, want only %s", got, want)
 		}
 	}
+	_, err := standby.admin.DeleteACLs(t.Context(), kadm.NewACLs().Deny("User:*").DenyHosts().Clusters().Operations(kadm.OpDescribe).ResourcePatternType(kadm.ACLPatternLiteral))
+	must(t, err)
+	wantError(t, standby.describes("the source has denied"), `no "the source has denied"`)
 }
 
 func TestStandbyCreatesTopicsForAuthorizedClients(t *testing.T) {
@@ -330,4 +334,38 @@ func TestNodeForwardsNothingBeforeTheACLsAreCopied(t *testing.T) {
 	standby.awaitDescribed("not forwarded until the source's ACLs are copied")
 	allow(kadm.OpAll)
 	testwait.NoError(t, func() error { return standby.connect().RoundTrip(&kmsg.EndTxnRequest{}, &kmsg.EndTxnResponse{}) })
+}
+
+func TestForwardingStandbyRefersItsToolsToTheSource(t *testing.T) {
+	t.Parallel()
+	standby, _ := startForwarding(startSource(t), embedded.Options{})
+	_, err := standby.admin.CreateTopic(t.Context(), 1, 1, nil, "local")
+	wantError(t, err, "POLICY_VIOLATION")
+	_, err = cli.ListGroups(t.Context(), cli.Target{Bootstrap: standby.Addrs(), Timeout: timeout}, cli.ListGroupsOptions{})
+	wantError(t, err, "POLICY_VIOLATION")
+}
+
+func TestForwardingReportsRightsThatTheLinksUserLacks(t *testing.T) {
+	t.Parallel()
+	source := startWith(t, embedded.Options{Config: allowByDefault.Config, Topics: map[string]int{topic: 1}})
+	source.beginTransaction("")
+	_, err := source.admin.CreateACLs(t.Context(), kadm.NewACLs().Deny("User:*").TransactionalIDs("secret").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral))
+	must(t, err)
+	config := maps.Clone(allowByDefault.Config)
+	config["super.users"] = "User:ANONYMOUS"
+	standby, _ := startForwarding(source, embedded.Options{Config: config})
+	testwait.NoError(t, func() error {
+		err := standby.connect().RoundTrip(&kmsg.EndTxnRequest{TransactionalID: "secret"}, &kmsg.EndTxnResponse{})
+		return cmp.Or(err, standby.describes("the source has denied a forwarded EndTxn request"))
+	})
+}
+
+func TestRestartedNodeTakesNoForwardedWriteForDirect(t *testing.T) {
+	t.Parallel()
+	standby, _ := startForwarding(startSource(t), embedded.Options{})
+	standby.produce(standby.client(), "a=1")
+	standby.awaitLog("a=1")
+	standby.whileDown(func() {})
+	_, err := standby.command(cli.LinkRequest{Op: "switch"})
+	must(t, err)
 }

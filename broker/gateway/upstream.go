@@ -27,6 +27,9 @@ type Upstream interface {
 	// EndsBefore reports whether the source's log is known to end before an offset. The first call for an offset returns false.
 	EndsBefore(kafkaproto.TopicPartition, kafkaproto.Offset) bool
 
+	// NoteDenied reports that the source has denied a request that this cluster had authorized.
+	NoteDenied(api kmsg.Key, err error)
+
 	// AddPending counts the forwarded requests that a switch waits for.
 	AddPending(delta int64)
 	// NoteMember, NoteCommit and NoteBatch record the clients of this node, so that a switch can find those that bypass this cluster.
