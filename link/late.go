@@ -290,11 +290,16 @@ func (s *Service) save(ctx context.Context, r *request) (any, error) {
 		}
 	}
 	var saved []string
-	var mu sync.Mutex // guards notes, saved and err
+	listedAll := err == nil
+	unfinished := map[string]bool{}
+	var mu sync.Mutex // guards notes, saved, unfinished and err
 	inParallel(grown, maxConcurrentTails, func(tail *sourceTail) {
 		records, saveErr := run.saveTail(ctx, tail, deadline, r.DryRun)
 		mu.Lock()
 		defer mu.Unlock()
+		if saveErr != nil {
+			unfinished[tail.Topic] = true
+		}
 		if records > 0 {
 			saved = append(saved, fmt.Sprintf("%d records of %s are saved in %s", records, tail, tail.Topic+lostSuffix))
 		}
@@ -308,7 +313,8 @@ func (s *Service) save(ctx context.Context, r *request) (any, error) {
 	slices.Sort(saved)
 	notes = append(notes, saved...)
 	if !r.DryRun {
-		err = errors.Join(err, run.updateProgress(ctx, func(next *progress) { next.Switch.markSaved(grown, err == nil) }))
+		isSaved := func(topic string) bool { return listedAll && !unfinished[topic] }
+		err = errors.Join(err, run.updateProgress(ctx, func(next *progress) { next.Switch.markSaved(grown, isSaved) }))
 	}
 	if err != nil {
 		return nil, errors.New(summary(append(lines(err), firstLines(notes)...)))
@@ -316,16 +322,14 @@ func (s *Service) save(ctx context.Context, r *request) (any, error) {
 	return commandResponse(r, append(firstLines(notes), "the source has no unsaved late writes")...), nil
 }
 
-func (r *switchRecord) markSaved(tails []*sourceTail, complete bool) {
+func (r *switchRecord) markSaved(tails []*sourceTail, isSaved func(topic string) bool) {
 	if r == nil { // the link was deleted and created again
 		return
 	}
 	for _, tail := range tails {
 		r.advance(tail)
 	}
-	if complete {
-		r.Unsaved = nil
-	}
+	r.Unsaved = slices.DeleteFunc(r.Unsaved, isSaved)
 }
 
 var errSaveAgain = errors.New("more records remain: run `link save` again")
@@ -355,7 +359,8 @@ func (s *source) saveTail(ctx context.Context, tail *sourceTail, deadline time.T
 	})
 	switch {
 	case tail.blocked:
-		err = errors.New("a transaction is open at the source: run `link save` again when it has ended")
+		err = errors.New("a transaction is open at the source: run `link save` again when it has ended. One that spanned a live switch " +
+			"ends there only at its transaction.timeout.ms")
 	case err != nil && !errors.Is(err, errSaveAgain): // the last batches may or may not have been appended
 		tail.next = 0
 	}

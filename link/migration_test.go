@@ -348,6 +348,22 @@ func TestAbortsAndRetiredSourceDoNotBlockDeletion(t *testing.T) {
 	standby.accepts(deleteLink, "warning: cannot check")
 }
 
+func TestRepeatedSaveReportsNoLossInSavedTopics(t *testing.T) {
+	t.Parallel()
+	source, standby := startMigration(t)
+	standby.accepts(switchLink)
+	writer := source.beginTransaction("a=open")
+	source.createTopics("new")
+	must(t, source.local.ProduceSync(t.Context(), &kgo.Record{Topic: "new"}).FirstErr())
+	standby.awaitDescribed("in events, new")
+	standby.rejects(saveLink, "a transaction is open")
+	must(t, writer.EndTransaction(t.Context(), kgo.TryCommit))
+	source.awaitCommitted("a=open")
+	resp, err := standby.command(saveLink)
+	must(t, err)
+	must(t, equal(strings.Contains(strings.Join(resp.Notes, " "), "warning"), false))
+}
+
 func TestExpiredLateWritesAreReported(t *testing.T) {
 	t.Parallel()
 	source, standby := startMigration(t)

@@ -61,7 +61,9 @@ func (s *Service) switchover(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	other, err := run.readPeerState(ctx, false)
+	limited, cancel := context.WithTimeout(ctx, nodeTimeout) // or the command would time out first, without an outcome
+	defer cancel()
+	other, err := run.readPeerState(limited, false)
 	if err == nil && l.Paired && !r.DryRun {
 		err = run.renumberCoordinators(ctx)
 	}
