@@ -33,6 +33,7 @@ var apiChanges = map[protoreflect.Name]struct {
 	"DeleteTopics":          {"DELETE /v1/topics/{topics}", `{"topics":"obsolete"}`, 200},
 	"DrainBroker":           {"POST /v1/nodes/{node}/drain", `{"node":"2"}`, 400},
 	"ElectLeaders":          {"POST /v1/partitions:elect", `{"partitions":"orders:0"}`, 200},
+	"Poll":                  {"POST /v1/groups/{group}/records:poll?topics=other&untilEnd=true&instanceId=one", `{"group":"poller"}`, 200},
 	"Produce":               {"POST /v1/topics/{topic}/records", `{"topic":"sink"}`, 200},
 	"ProduceBatches":        {"POST /v1/batches", `{"topic":"sink","records":[{"value":"x"}]}`, 200},
 	"ProduceStream":         {"POST /v1/records", `{"topic":"sink","value":"x"}`, 200},
@@ -90,6 +91,9 @@ func (c selectionCluster) rest(route string, fields map[string]any) (status int,
 	if len(query) > 0 {
 		route += "?" + query.Encode()
 	}
+	if strings.Contains(route, ":poll") {
+		return c.send(route, "application/json", "")
+	}
 	data, err := json.Marshal(body)
 	if err != nil {
 		c.t.Fatal(err)
@@ -117,7 +121,7 @@ func TestEmptyValuesSelectNothingInTheAPI(t *testing.T) {
 		fields := m.Input().Fields()
 		for i := range fields.Len() {
 			name := fields.Get(i).JSONName()
-			if m.IsStreamingClient() && valid[name] == nil {
+			if m.IsStreamingServer() && valid[name] == nil {
 				continue
 			}
 			for _, empty := range []any{"", " ", []any{}, []any{""}, []any{" "}, map[string]any{}} {
