@@ -148,6 +148,7 @@ type routineLoad struct {
 	words     map[string]*routineWord
 	unread    int       // acknowledged words that the consumer has not received
 	completed time.Time // when the latest word was sent that is acknowledged and, if there is a consumer, consumed
+	hungAt    time.Time // the start of the last wait in which it made no progress
 }
 
 // hangTimeout is how long an application may make no progress on a healthy cluster. It exceeds the clients' request and session timeouts.
@@ -216,6 +217,7 @@ func (l *routineLoad) readWords() {
 }
 
 // awaitRoutineProgress waits until each application has completed a word that it sent after the call, or counts a hang.
+// It does not wait for one that still hangs, or count that hang again.
 func awaitRoutineProgress(loads []*routineLoad) {
 	began := time.Now()
 	for _, l := range loads {
@@ -226,11 +228,12 @@ func awaitRoutineProgress(loads []*routineLoad) {
 		progressed := pollUntil(timeout-time.Since(began), func() bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return l.completed.After(began)
+			return l.completed.After(began) || l.completed.Before(l.hungAt)
 		})
 		if !progressed {
 			l.mu.Lock()
 			l.counts[l.current.Load()].hangs++
+			l.hungAt = began
 			l.mu.Unlock()
 		}
 	}
