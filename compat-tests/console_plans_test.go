@@ -249,9 +249,7 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 	}
 	run("create NAME", `POST /v1/topics {"topic":"NAME-copy","replicaAssignment":"1"}`)
 	run(change.setup...)
-	if count() == change.count {
-		t.Fatal("the change would have no visible effect")
-	}
+	eventually(t, "the state differs from the result of the change", func() bool { return count() != change.count })
 	var confirms bool
 	browse(t, c.browser, chromedp.Navigate(c.url+expand(change.page)), chromedp.Evaluate(expand(fmt.Sprintf(`
 		window.form = [...document.querySelectorAll('form[action=%q]')].at(-1);
