@@ -89,12 +89,12 @@ func (v *visit) mayConfigure(kind, name string) bool {
 }
 
 func configForm(kind, name, key, value string, keys ...string) *form {
-	return &form{To: "/configs", Post: true, Button: "Change…", Fields: []field{
-		{Name: "kind", Kind: "hidden", Value: kind}, {Name: "name", Kind: "hidden", Value: name},
+	return namedForm("/configs", name, "Change…", []field{
+		{Name: "kind", Kind: "hidden", Value: kind},
 		{Name: "default", Kind: "hidden", Value: strconv.FormatBool(name == "")},
 		{Name: "key", Label: "Name", Value: key, Choices: keys, Required: true}, {Name: "value", Label: "Value", Value: value},
 		{Name: "unset", Label: "Reset to default", Kind: "check", Value: "true"},
-	}}
+	}...)
 }
 
 func configValue(c *v1.ConfigValue) string {

@@ -23,13 +23,13 @@ func (v *visit) resetForm(name string, g *v1.GroupDescription) *form {
 		partitions = append(partitions, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
 	}
 	scope.Choices = append(scope.Choices, partitions[:min(len(partitions), maxNames)]...)
-	fields := hidden("name", name)
+	var fields []field
 	if len(scope.Choices) > 0 {
 		fields = append(fields, scope, field{Name: "all", Label: "All topics", Kind: "check", Value: "true", Checked: v.get("all") != ""})
 	}
 	fields = append(fields, field{Name: "other", Label: "Other topics", Value: v.get("other"), Hint: "e.g. orders:0,3-5", Choices: v.topicSuggestions()})
 	fields = append(fields, v.positionFields("to", "Reset to", "earliest", "latest", "time", "age", "offset", "shift")...)
-	return &form{To: "/group:reset", Post: true, Button: "Reset…", Fields: fields}
+	return namedForm("/group:reset", name, "Reset…", fields...)
 }
 
 // resetGroup plans a reset to a target, or to the offsets that a group had before an earlier reset.
@@ -149,11 +149,11 @@ func (v *visit) reportReset(group string, committed []*v1.ResetOffset, planned i
 		undo.addLine("faint", link{plural(n, "partition") + " had no offset to restore.", ""})
 	}
 	if len(previous) > 0 {
-		fields := append(hidden("name", group), hidden("offsets", formatOffsets(previous)...)...)
+		fields := hidden("offsets", formatOffsets(previous)...)
 		for name, t := range topics {
 			fields = append(fields, hidden("topicID", name+" "+t.Id)...)
 		}
-		undo.Form = &form{To: "/group:reset", Post: true, Button: "Restore previous offsets…", Fields: fields}
+		undo.Form = namedForm("/group:reset", group, "Restore previous offsets…", fields...)
 	}
 	v.outcome.Report = undo
 }

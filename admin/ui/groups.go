@@ -136,7 +136,9 @@ func group(v *visit) error {
 		reset.Form = v.resetForm(name, g)
 	}
 	if may.withGroup(name, "DELETE") {
-		v.add("Delete group").Form = &form{To: "/group:delete", Post: true, Button: "Delete group…", Danger: true, Fields: []field{{Name: "name", Kind: "hidden", Value: name}}}
+		deletion := namedForm("/group:delete", name, "Delete group…")
+		deletion.Danger = true
+		v.add("Delete group").Form = deletion
 	}
 	return nil
 }

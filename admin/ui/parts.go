@@ -151,6 +151,14 @@ func hidden(name string, values ...string) (fields []field) {
 	return fields
 }
 
+// namedForm returns a form that changes the resource with a name. One that a browser would alter in a hidden field goes into the URL instead.
+func namedForm(path, name, button string, fields ...field) *form {
+	if strings.ContainsAny(name, "\r\n\x00") {
+		return &form{To: buildURL(path, "name", name), Post: true, Button: button, Fields: fields}
+	}
+	return &form{To: path, Post: true, Button: button, Fields: append(hidden("name", name), fields...)}
+}
+
 type table struct {
 	Class  string
 	Head   []cell

@@ -68,3 +68,10 @@ func TestCanceledConfirmationLeavesPlanOpen(t *testing.T) {
 		t.Errorf("the plan was applied %d times", applied)
 	}
 }
+
+func TestFormKeepsLineBreaksOfAName(t *testing.T) {
+	f := namedForm("/group:delete", "o\nx", "Delete")
+	if name := httptest.NewRequest("POST", f.To, nil).FormValue("name"); name != "o\nx" || len(f.Fields) > 0 {
+		t.Errorf("the form names %q, and has the fields %v", name, f.Fields)
+	}
+}
