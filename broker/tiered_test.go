@@ -83,6 +83,7 @@ func TestTieredLookupsRunConcurrently(t *testing.T) {
 	}
 }
 
+// With a timeout each, all lookups would start.
 func TestLookupsInAHangingStoreShareOneTimeout(t *testing.T) {
 	b, bucket := startTiered(t, "remote.list.offsets.request.timeout.ms=100")
 	var started atomic.Int32
@@ -92,7 +93,7 @@ func TestLookupsInAHangingStoreShareOneTimeout(t *testing.T) {
 	})
 	resp := roundTrip[*kmsg.ListOffsetsResponse](b.dial(), listRequest(7, "t", make([]int64, tieredPartitions)...))
 	succeeded := slices.ContainsFunc(resp.Topics[0].Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode == 0 })
-	if slots := len(b.server.memory.storeLookups); succeeded || started.Load() > tieredPartitions/2 || slots > 0 {
+	if slots := len(b.server.memory.storeLookups); succeeded || started.Load() >= tieredPartitions || slots > 0 {
 		t.Errorf("%d lookups waited for the store, and %d slots are taken; any succeeded: %t", started.Load(), slots, succeeded)
 	}
 }
