@@ -99,7 +99,8 @@ func (s *ACLSelection) resources() ([]ACL, error) {
 			}
 			if kind.name == "USER" && name != "*" && !s.ExactUsers {
 				var err error
-				if name, err = s.principal(name); err != nil {
+				name, err = s.principal(name)
+				if err != nil {
 					return nil, err
 				}
 			}

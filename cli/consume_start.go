@@ -114,7 +114,8 @@ func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int
 	}
 	var highWatermarks kadm.ListedOffsets
 	if o.Unstable != nil && o.ReadCommitted && o.UntilEnd { // first, so that records that arrive in between do not count
-		if highWatermarks, err = listOffsets(ctx, o, admin.ListEndOffsets); err != nil {
+		highWatermarks, err = listOffsets(ctx, o, admin.ListEndOffsets)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -130,7 +131,8 @@ func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int
 	times := timeRange(ctx, client, o, ends[o.Topic])
 	logEnds := maps.Clone(ends[o.Topic])
 	if times == nil || o.Start.kind == fromEnd { // -N counts back from the first later record
-		if ends, err = o.End.limit(ctx, admin, o, ends); err != nil {
+		ends, err = o.End.limit(ctx, admin, o, ends)
+		if err != nil {
 			return nil, nil, err
 		}
 	}

@@ -115,12 +115,14 @@ func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSel
 		return s, invalid("pageSize %d is not between 1 and %d", req.PageSize, maxPageSize)
 	}
 	if req.From != "" {
-		if s.from, err = cli.ParseTime(req.From, now.UTC()); err != nil {
+		s.from, err = cli.ParseTime(req.From, now.UTC())
+		if err != nil {
 			return s, invalid("from: %w", err)
 		}
 	}
 	if req.To != "" {
-		if s.to, err = cli.ParseTime(req.To, now.UTC()); err != nil {
+		s.to, err = cli.ParseTime(req.To, now.UTC())
+		if err != nil {
 			return s, invalid("to: %w", err)
 		}
 	}

@@ -90,7 +90,8 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 		o.Planned = append(o.Planned, cli.ResetOffset{Group: req.Group, Topic: p.Topic, Partition: p.Partition, Offset: p.Offset})
 	}
 	if len(req.Offsets) == 0 || req.To != "" {
-		if o.To, err = resetTo(req.To); err != nil {
+		o.To, err = resetTo(req.To)
+		if err != nil {
 			return nil, err
 		}
 	}

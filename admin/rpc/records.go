@@ -96,7 +96,8 @@ func startOf(from string) (cli.Start, error) {
 	if err == nil {
 		return start, nil
 	}
-	if start, err = cli.StartAtTime(from, time.Now().UTC()); err != nil {
+	start, err = cli.StartAtTime(from, time.Now().UTC())
+	if err != nil {
 		return start, invalid("from: %.60q must be one of earliest, latest, an offset, -N, a time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m", from)
 	}
 	return start, nil
@@ -113,7 +114,8 @@ func (recordService) DeleteRecords(ctx context.Context, req *v1.DeleteRecordsReq
 	o := cli.DeleteRecordsOptions{Topic: req.Topic, Offsets: req.Offsets, DryRun: req.DryRun}
 	if req.Before != "" {
 		var err error
-		if o.Before, err = cli.ParseBefore(req.Before, time.Now().UTC()); err != nil {
+		o.Before, err = cli.ParseBefore(req.Before, time.Now().UTC())
+		if err != nil {
 			return nil, err
 		}
 	}

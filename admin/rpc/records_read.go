@@ -148,14 +148,16 @@ func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ConsumeOptions) error 
 	}
 	r.times = times
 	o.CompareTimes = func(start, end int64) { r.times = &timetext.Range{Start: start, End: end} }
-	if o.Ranges, err = cli.ParseRanges(offsets); err != nil {
+	o.Ranges, err = cli.ParseRanges(offsets)
+	if err != nil {
 		return invalid("ranges: %v", err)
 	}
 	if o.Start, err = startOf(req.From); err != nil {
 		return err
 	}
 	if req.Until != "" {
-		if o.End, err = cli.ParseEnd(req.Until, time.Now().UTC()); err != nil {
+		o.End, err = cli.ParseEnd(req.Until, time.Now().UTC())
+		if err != nil {
 			return invalid("until: %v", err)
 		}
 	}

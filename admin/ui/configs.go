@@ -152,7 +152,8 @@ func alterConfig(v *visit) (*plan, error) {
 		if err := checkUnprotected(name); err != nil {
 			return nil, err
 		}
-		if _, depends, err = v.lookUpTopics(name); err != nil {
+		_, depends, err = v.lookUpTopics(name)
+		if err != nil {
 			return nil, err
 		}
 		next = topicPage(name, "/configs")

@@ -63,7 +63,8 @@ func (v *visit) position(name string, keywords ...string) (text string, at time.
 	case notNumber == nil || slices.Contains(keywords, kind):
 		return text, at, nil
 	}
-	if at, err = timetext.Parse(text, time.Now()); err != nil {
+	at, err = timetext.Parse(text, time.Now())
+	if err != nil {
 		return "", at, invalid("%s: %v", name, err)
 	}
 	return timetext.Format(at), at, nil

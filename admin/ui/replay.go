@@ -56,7 +56,8 @@ func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
 		return nil, invalid("partitioning: %.40q must be auto, keep or key", r.partitioning)
 	}
 	var err error
-	if r.search, _, err = v.searchFor(t); err != nil {
+	r.search, _, err = v.searchFor(t)
+	if err != nil {
 		return nil, err
 	}
 	if !v.r.Form.Has("record") && !v.r.Form.Has("selected") { // a browser sends nothing for unticked boxes
@@ -253,7 +254,8 @@ func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned ur
 	if r.into == "" && r.header == "" {
 		return nil, nil, nil
 	}
-	if targets, _, err = v.lookUpTopics(topicsOf(p.counts)...); err != nil {
+	targets, _, err = v.lookUpTopics(topicsOf(p.counts)...)
+	if err != nil {
 		return nil, nil, err
 	}
 	v.include(p.destinations(source, targets, v.allowed(topicsOf(p.counts)...), pinned))

@@ -101,7 +101,8 @@ func resolveDeletion(v *visit, t *v1.TopicDescription, preview *part) ([]*v1.Del
 			offsets = append(offsets, when(selected(p.Partition), fmt.Sprintf("%d:%s", p.Partition, before))...)
 		}
 	}
-	if request.Offsets, err = cli.ParseDeleteOffsets(offsets); err != nil {
+	request.Offsets, err = cli.ParseDeleteOffsets(offsets)
+	if err != nil {
 		return nil, err
 	}
 	response, err := dryRun[*v1.DeleteRecordsResponse](v, v1.RecordServiceDeleteRecordsProcedure, request)

@@ -55,7 +55,8 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 	if times != nil {
 		o.Filter = inRange
 	}
-	if o.Ranges, err = cli.ParseRanges(offsets); err != nil {
+	o.Ranges, err = cli.ParseRanges(offsets)
+	if err != nil {
 		return err
 	}
 	if c.Flags().Changed("until") {

@@ -126,7 +126,8 @@ The brokers store the link's credentials and never return them.`,
 	f.BoolVar(&s.Readable, "readable", false, "the same as --mode readable")
 	f.BoolVar(&r.Force, "replace", false, "replace all settings and credentials of an existing link, keeping its mode and mirrors; see also link alter")
 	return a.changeLink(c, r, func() (err error) {
-		if r.Source, err = source(); err != nil {
+		r.Source, err = source()
+		if err != nil {
 			return err
 		}
 		if r.Source == nil {

@@ -467,7 +467,8 @@ func TestManyReadersFetchNothingTwice(t *testing.T) {
 				}
 				r, _, err := w.lead.Read(ReadRequest{Offset: next[i], MaxBytes: 200_000, MinOneBatch: true})
 				must(t, err)
-				if done = false; r != nil {
+				done = false
+				if r != nil {
 					next[i] = r.Next
 					r.Release()
 				}
