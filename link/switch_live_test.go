@@ -293,6 +293,10 @@ func TestLiveSwitchLeavesConsumersOfExcludedTopics(t *testing.T) {
 	standby.awaitSwitchRejected("has grown at the source")
 	must(t, <-committed)
 
+	testwait.NoError(t, func() error { // the cancelled switch has restarted the mirrors
+		_, err := standby.command(cli.LinkRequest{Op: "switch", Force: true, DryRun: true})
+		return err
+	})
 	hooks.after("sealed", func() { committed <- commit("stays") })
 	_, err = standby.command(cli.LinkRequest{Op: "switch", Force: true})
 	must(t, err)
