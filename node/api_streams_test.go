@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -109,8 +110,11 @@ func TestServerSentEvents(t *testing.T) {
 		_, u := startAPI(t)
 		u.must("POST /v1/topics/orders/records", "one")
 		u.header = http.Header{"Accept": {"text/event-stream"}}
-		events := strings.Split(strings.TrimSpace(u.must("GET /v1/topics/orders/records", "")), "\n\n")
-		if len(events) != 2 || !strings.HasPrefix(events[0], `data: {"topic":"orders"`) || events[1] != "event: progress\ndata: {\"looked\":1,\"found\":1,\"done\":true,\"remaining\":[],\"remainingOffsets\":0}" {
+		const id = `id: [\w-]+\n`
+		want := regexp.MustCompile(`^` + id + `\n` + id + `data: \{"topic":"orders".*\n\n` + id +
+			`event: progress\ndata: \{"looked":1,"found":1,"done":true,"remaining":\[\],"remainingOffsets":0,"cursor":"[\w-]+"\}$`)
+		events := strings.TrimSpace(u.must("GET /v1/topics/orders/records", ""))
+		if !want.MatchString(events) {
 			t.Errorf("%q", events)
 		}
 	})
