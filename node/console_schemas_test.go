@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -78,6 +79,23 @@ func TestSchemaChangesAndSearchFollowACLs(t *testing.T) {
 		bob.expectPage(status, page, 400)
 		_, preview := admin.post(path, append(fields, "subject", "orders-value")...)
 		status, page = bob.post(path, fieldsOf(preview)...)
+		bob.expectPage(status, page, 409, "Not applied")
+		_, own := bob.post("/topics/orders", "into", "nowhere") // returns its form, with a new ticket
+		edited := ticketOf(t, preview)
+		edited["ID"] = ticketOf(t, own)["ID"]
+		text, err := json.Marshal(edited)
+		noErrors(t, err)
+		status, page = bob.post(path, "ticket", base64.RawURLEncoding.EncodeToString(text))
 		bob.expectPage(status, page, 403)
 	}
+}
+
+// ticketOf decodes the first ticket on a page.
+func ticketOf(t *testing.T, page string) (ticket map[string]any) {
+	t.Helper()
+	_, rest, _ := strings.Cut(page, `name="ticket" value="`)
+	encoded, _, _ := strings.Cut(rest, `"`)
+	text, err := base64.RawURLEncoding.DecodeString(encoded)
+	noErrors(t, err, json.Unmarshal(text, &ticket))
+	return ticket
 }
