@@ -54,7 +54,7 @@ func fillIn(name, value string) chromedp.Action {
 	return pageSatisfies(fmt.Sprintf(`document.readyState === "complete" && !!(document.querySelector("[name=%s]:not([type=hidden])").value = %q)`, name, value))
 }
 
-const confirmButton = `[name=sure] ~ button`
+const confirmButton = `[name=ticket] ~ button`
 
 func checkInConsole(b *broker, subject, format, schema string) chromedp.Tasks {
 	return chromedp.Tasks{b.consolePage("/schemas:new?subject=" + url.QueryEscape(subject)), fillIn("type", format), fillIn("schema", schema), activate("button.primary")}
@@ -114,7 +114,7 @@ func editSchemas(t *testing.T, b *broker, browser context.Context, script string
 	second := strings.TrimSuffix(first, "]}") + `,{"name":"coupon","type":"string"}]}`
 	browse(t, browser, checkInConsole(b, subject, "AVRO", "{broken"), shows("42201"), pageSatisfies(`document.querySelector("[name=schema]").value === "{broken"`),
 		checkInConsole(b, subject, "AVRO", first), shows("first version"), activate(confirmButton), shows("Version 1"),
-		checkInConsole(b, subject, "AVRO", second), shows("Incompatible"), shows("unchanged lines"), pageSatisfies(`!document.querySelector("[name=sure]")`))
+		checkInConsole(b, subject, "AVRO", second), shows("Incompatible"), shows("unchanged lines"), pageSatisfies(`!document.querySelector("[name=ticket]")`))
 	auditPage(t, browser, script, "/schema-incompatible")
 	browse(t, browser, b.consolePage("/schema?subject="+url.QueryEscape(subject)), fillIn("level", "FORWARD"), activate(`[action="/schema:config"] button`),
 		shows("BACKWARD\tFORWARD"), activate(confirmButton), shows("Compatibility\nFORWARD"), checkInConsole(b, subject, "AVRO", second), shows("Compatible"))
