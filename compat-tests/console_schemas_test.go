@@ -119,13 +119,14 @@ func editSchemas(t *testing.T, b *broker, browser context.Context, script string
 	browse(t, browser, b.consolePage("/schema?subject="+url.QueryEscape(subject)), fillIn("level", "FORWARD"), activate(`[action="/schema:config"] button`),
 		shows("BACKWARD\tFORWARD"), activate(confirmButton), shows("Compatibility\nFORWARD"), checkInConsole(b, subject, "AVRO", second), shows("Compatible"))
 	runFooter(t, b, browser)
-	browse(t, browser, activate(confirmButton), shows("Versions\n2"))
+	// The footer's commands have made the change, so the preview is stale.
+	browse(t, browser, activate(confirmButton), shows("Not applied"), b.consolePage("/schema?subject="+url.QueryEscape(subject)), shows("Versions\n2"))
 	runFooter(t, b, browser)
 	browse(t, browser, activate(`[action="/schema:delete"] button`), shows("soft-deleted: 2."), activate(confirmButton), shows("Versions\n1"),
 		fillIn("level", "inherit"), activate(`[action="/schema:config"] button`), activate(confirmButton), shows("Compatibility\nBACKWARD"),
 		b.consolePage("/schemas"), fillIn("level", "FULL"), activate(`[action="/schema:config"] button`), shows("BACKWARD\tFULL"))
 	runFooter(t, b, browser)
-	browse(t, browser, activate(confirmButton), shows("AVRO\tFULL"))
+	browse(t, browser, activate(confirmButton), shows("Not applied"), b.consolePage("/schemas"), shows("AVRO\tFULL"))
 }
 
 func searchDecodedRecords(t *testing.T, b *broker, browser context.Context) {
