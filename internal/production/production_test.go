@@ -25,9 +25,9 @@ func TestChecklistPageIsCurrent(t *testing.T) {
 	const marker = "<!-- The rest is generated from internal/production/checks.go: go test ./internal/production -update -->\n"
 	page := readFile(t, path)
 	want, _, _ := strings.Cut(page, marker)
-	want += marker
+	want += marker + "\n| Check | Requirement |\n|---|---|\n"
 	for _, c := range checks {
-		want += fmt.Sprintf("\n### %s\n`%s`: %s\n\n- **Why:** %s\n- **Fix:** %s See [the manual](%s).\n", c.Title, c.Name, c.Requirement, c.Why, c.Fix, c.Manual)
+		want += fmt.Sprintf("| [%s](%s)<br> `%s` | %s |\n", c.Title, c.Manual, c.Name, c.Requirement)
 	}
 	if *update {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
