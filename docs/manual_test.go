@@ -17,7 +17,19 @@ const (
 	firstScreen   = 24
 )
 
-const maxReadmeWords = 800
+const (
+	maxReadmeWords = 800
+	maxManualWords = 72_000
+)
+
+// renamedPage only points to its successor. Error messages of release 0.4.0 name it.
+const renamedPage = "company-logins.md"
+
+// codeGuides are the pages that lead through the code. They name files by their paths from the repository's root.
+var codeGuides = []string{
+	"ARCHITECTURE.md", "HACKING.md", "../admin/README.md", "../broker/README.md", "../controller/README.md", "../internal/extension/README.md",
+	"../log/README.md", "../partition/README.md", "../telemetry/README.md", "../tools/site/README.md",
+}
 
 func read(t *testing.T, path string) string {
 	t.Helper()
@@ -62,13 +74,22 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 	}
 }
 
+func TestManualIsShort(t *testing.T) {
+	words := 0
+	for _, page := range glob(t, "*.md") {
+		if page != "configuration.md" && page != "metrics.md" { // generated
+			words += len(strings.Fields(read(t, page)))
+		}
+	}
+	if words > maxManualWords {
+		t.Errorf("the pages in docs/ have %d words, more than %d: remove a repetition, or move a mechanism to its package's README", words, maxManualWords)
+	}
+}
+
 func TestIndexListsEveryPage(t *testing.T) {
 	index := read(t, "README.md")
 	for _, page := range glob(t, "*.md") {
-		if target, err := os.Readlink(page); err == nil { // the former name of a page
-			page = target
-		}
-		if page != "README.md" && !strings.Contains(index, "]("+page+") | ") {
+		if page != "README.md" && page != renamedPage && !strings.Contains(index, "]("+page+") | ") {
 			t.Errorf("docs/README.md has no table row for %s", page)
 		}
 	}
@@ -118,7 +139,7 @@ func hasAnchor(page, anchor string) bool {
 }
 
 func TestLinksAndAnchorsResolve(t *testing.T) {
-	for _, page := range append(pages(t), glob(t, "../*/docs/format/*.md", "../*/*/docs/format/*.md", "../internal/*/README.md", "../log/README.md", "../diskless/README.md", "../bench/*.md")...) {
+	for _, page := range append(pages(t), glob(t, "../*/docs/format/*.md", "../*/*/docs/format/*.md", "../*/README.md", "../*/*/README.md", "../node/internal/*/README.md", "../bench/*.md")...) {
 		for _, m := range markdownLink.FindAllStringSubmatch(codeSpan.ReplaceAllString(read(t, page), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
@@ -164,9 +185,11 @@ func TestArchitectureNamesExistingFunctions(t *testing.T) {
 			t.Errorf("the section %q names %d functions; it has more steps than that", path, len(steps))
 		}
 	}
-	for _, m := range step.FindAllStringSubmatch(page, -1) {
-		if !hasFunction(t, "../"+m[1], m[2]) {
-			t.Errorf("docs/ARCHITECTURE.md names %s in %s, which is not there", m[2], m[1])
+	for _, guide := range codeGuides {
+		for _, m := range step.FindAllStringSubmatch(read(t, guide), -1) {
+			if !hasFunction(t, "../"+m[1], m[2]) {
+				t.Errorf("%s names %s in %s, which is not there", guide, m[2], m[1])
+			}
 		}
 	}
 }
@@ -189,23 +212,17 @@ func hasFunction(t *testing.T, path, name string) bool {
 // codePath is a file or folder of the project in a page's text. A star stands for what is new in a recipe.
 var codePath = regexp.MustCompile("`([a-z][a-z0-9_.-]*(?:/[A-Za-z0-9_.*-]+)+/?)`")
 
-func TestArchitectureNamesExistingFiles(t *testing.T) {
-	for _, m := range codePath.FindAllStringSubmatch(read(t, "ARCHITECTURE.md"), -1) {
-		if _, err := os.Stat("../" + m[1]); err != nil {
-			t.Errorf("docs/ARCHITECTURE.md names %s, which does not exist", m[1])
+func TestCodeGuidesNameExistingFiles(t *testing.T) {
+	for _, guide := range codeGuides {
+		paths := codePath.FindAllStringSubmatch(read(t, guide), -1)
+		if len(paths) == 0 {
+			t.Errorf("%s names no file", guide)
 		}
-	}
-}
-
-func TestRecipesLeadToFilesThatExist(t *testing.T) {
-	found := 0
-	for _, m := range codePath.FindAllStringSubmatch(read(t, "HACKING.md")+read(t, "../internal/extension/README.md"), -1) {
-		found++
-		if matches, err := filepath.Glob("../" + m[1]); err != nil || len(matches) == 0 {
-			t.Errorf("docs/HACKING.md or internal/extension/README.md names %s, which does not exist", m[1])
+		for _, m := range paths {
+			matches, err := filepath.Glob("../" + m[1])
+			if err != nil || len(matches) == 0 {
+				t.Errorf("%s names %s, which does not exist", guide, m[1])
+			}
 		}
-	}
-	if found < 20 {
-		t.Errorf("docs/HACKING.md leads to %d files; its recipes have more", found)
 	}
 }

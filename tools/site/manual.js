@@ -25,7 +25,7 @@ function resolve(from, link) {
   let file = path.join(path.dirname(from), decodeURI(link))
   if (fs.statSync(file, { throwIfNoEntry: false })?.isDirectory()) file = path.join(file, 'README.md')
   if (file.startsWith('../') || !fs.existsSync(file)) throw new Error(`${from} links to ${link}, but the repository has no ${file}`)
-  return path.relative('.', fs.realpathSync(file)) // a symbolic link is the former name of a page
+  return file
 }
 
 // codeOrLink matches a fenced block, inline code, or a link or image, of which it captures the start and the path. Code is matched so that it is skipped.
