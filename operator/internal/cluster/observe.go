@@ -96,16 +96,16 @@ func describeQuorumBy(ctx context.Context, broker kmsg.Requestor) (*plan.Cluster
 	return view, nil
 }
 
-func checkRestart(ctx context.Context, broker kmsg.Requestor, node int32, acceptDowntime bool) plan.Check {
+// checkRestart leaves the verdict to the broker. To accept a downtime, it asks again without the check that has found it.
+func checkRestart(ctx context.Context, broker kmsg.Requestor, node int32, acceptDowntime bool, ignore ...string) plan.Check {
 	var result health.Restart
-	err := extension.Health.Do(ctx, broker, health.Request{Restart: &node}, &result)
+	err := extension.Health.Do(ctx, broker, health.Request{Restart: &node, Ignore: ignore}, &result)
 	switch {
 	case errors.Is(err, kerr.BrokerIDNotRegistered):
 		return plan.Check{SafeToStop: true, Findings: "it has not joined the cluster"}
 	case err != nil:
 		return plan.Check{Findings: "the restart check failed: " + err.Error()}
 	}
-	check := plan.Check{CaughtUp: result.CaughtUp, SafeToStop: true}
 	var findings []string
 	for _, f := range result.Findings {
 		text := f.Check + ": " + f.Summary
@@ -114,14 +114,13 @@ func checkRestart(ctx context.Context, broker kmsg.Requestor, node int32, accept
 		}
 		if f.Check == "no_redundancy" {
 			if acceptDowntime {
+				check := checkRestart(ctx, broker, node, false, f.Check)
 				check.Downtime = text
-				continue
+				return check
 			}
 			text += "; add replicas, or set operator.acceptDowntime"
 		}
-		check.SafeToStop = check.SafeToStop && f.Check == "not_caught_up"
 		findings = append(findings, text)
 	}
-	check.Findings = strings.Join(findings, "; ")
-	return check
+	return plan.Check{CaughtUp: result.CaughtUp, SafeToStop: result.SafeToStop, Findings: strings.Join(findings, "; ")}
 }
