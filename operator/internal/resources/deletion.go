@@ -3,101 +3,44 @@ package resources
 // Deleting a resource only schedules the deletion of its topic or user. The resource disappears at once, so that a tool that waits for that can
 // apply a renamed or restored one during the grace period, which cancels the deletion.
 //
-// The schedule is an annotation of the operator's Service. It thus survives a restart of the operator, but not an uninstall, and the age of the
-// Service is that of the installation. sweep.go runs the schedule.
+// The age of the operator's Service is that of the installation. A deletion that began earlier may be the side effect of an uninstall, so
+// a topic is kept. A revocation is only postponed, because a Service that a tool has deleted and created again looks the same.
+//
+// schedule.go stores the schedule, and sweep.go runs it.
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/client-go/util/retry"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// maxScheduled keeps the schedules of both kinds below Kubernetes' limit of 256 KiB for annotations. Further deletions wait for a place.
-const maxScheduled = 150
-
-// deletion is an entry of the schedule. It is stored, so fields may only be added.
-type deletion struct {
-	Target     string    `json:"target"`
-	APIVersion string    `json:"apiVersion"` // of the resource
-	Began      time.Time `json:"began"`
-	Due        time.Time `json:"due"`
-}
-
-// schedule has the pending deletions of one kind, by topic ID or principal name.
-type schedule map[string]deletion
-
-func (c *reconciler) scheduleKey() string {
-	return "streambus.io/deleted-" + strings.ToLower(c.kind) + "s"
-}
-
-// readSchedule falls back on its memory if the annotation is missing, because `kubectl replace` of the Service must not cancel a revocation.
-func (c *reconciler) readSchedule(ctx context.Context) (*corev1.Service, schedule, error) {
-	service, pending := &corev1.Service{}, schedule{}
-	err := c.api.Get(ctx, client.ObjectKey{Namespace: c.Namespace, Name: c.Cluster + "-operator"}, service)
-	text := service.Annotations[c.scheduleKey()]
-	if last := c.lastSchedule.Load(); text == "" && last != nil {
-		text = *last
-	}
-	if text != "" && err == nil {
-		c.lastSchedule.CompareAndSwap(nil, &text)
-		err = json.Unmarshal([]byte(text), &pending)
-	}
-	if err != nil {
-		return nil, nil, notReady(reasonKubernetesError, "Cannot read the annotation %s of the operator's Service: %v", c.scheduleKey(), err)
-	}
-	return service, pending, nil
-}
-
-func (c *reconciler) updateSchedule(ctx context.Context, change func(schedule) error) error {
-	c.scheduleMu.Lock()
-	defer c.scheduleMu.Unlock()
-	return retry.RetryOnConflict(retry.DefaultBackoff, func() error {
-		service, pending, err := c.readSchedule(ctx)
-		if err != nil {
-			return err
-		}
-		if err := change(pending); err != nil {
-			return err
-		}
-		text, err := json.Marshal(pending)
-		if err != nil {
-			return err
-		}
-		patch := client.MergeFromWithOptions(service.DeepCopy(), client.MergeFromWithOptimisticLock{})
-		metav1.SetMetaDataAnnotation(&service.ObjectMeta, c.scheduleKey(), string(text))
-		if err := c.api.Patch(ctx, service, patch); err != nil {
-			return err
-		}
-		c.lastSchedule.Store(new(string(text)))
-		return nil
-	})
-}
+// reinstallGracePeriod is the time for applying the users' resources again after an uninstall was undone.
+const reinstallGracePeriod = time.Hour
 
 // finalize does the work that must precede the removal of the finalizer.
 func (c *reconciler) finalize(ctx context.Context, r *resource) error {
 	if !c.owns(r) && !r.unmanaged() {
 		return nil
 	}
-	if err := c.handler.detach(ctx, r); err != nil || r.unmanaged() {
+	if err := c.handler.detach(ctx, r); err != nil {
 		return err
+	}
+	if r.unmanaged() {
+		return c.unschedule(ctx, r)
 	}
 	d := deletion{Target: c.handler.target(r), APIVersion: r.GetAPIVersion(), Began: r.GetDeletionTimestamp().Time}
 	grace := c.handler.gracePeriod(r)
 	d.Due = c.now().Add(grace)
 	reason := c.handler.retainReason(r)
 	if reason == "" {
-		service, _, err := c.readSchedule(ctx)
+		service, err := c.readService(ctx)
 		if err != nil {
 			return err
 		}
@@ -109,6 +52,10 @@ func (c *reconciler) finalize(ctx context.Context, r *resource) error {
 		c.event(r, corev1.EventTypeWarning, "Retained", "%s was not deleted, because %s.", d.Target, reason)
 		return nil
 	}
+	// Kubernetes accepts the manifest of a terminating resource, and still deletes it. If the manifest is unchanged, that leaves no trace.
+	remedy := "Applying the resource while it is terminating does not cancel the deletion. To keep " + d.Target +
+		", annotate the resource with streambus.io/managed=false, or apply it again as soon as it is gone."
+	r.warnings = []string{remedy}
 	if r.paused() {
 		return notReady(reasonDeletionPaused, "Reconciliation is paused. Remove that annotation to delete %s, or add streambus.io/managed=false to keep it.", d.Target)
 	}
@@ -119,26 +66,77 @@ func (c *reconciler) finalize(ctx context.Context, r *resource) error {
 		}
 	}
 	err := c.updateSchedule(ctx, func(pending schedule) error {
-		if pending[r.ownedID()] = d; len(pending) > maxScheduled {
-			return notReady(reasonDeletionQueued, "The deletion waits for %d earlier ones.", maxScheduled)
+		pending[r.ownedID()] = d
+		if limit := c.handler.maxScheduled(); len(pending) > limit {
+			return notReady(reasonDeletionQueued, "The deletion waits for %d earlier ones.", limit)
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	message := fmt.Sprintf("%s will be deleted after a grace period of %v. %s", d.Target, grace, remedy)
+	c.event(r, corev1.EventTypeWarning, reasonDeletionScheduled, "%s", message)
+	r.setConditions(condition{Type: "Ready", Status: "False", Reason: reasonDeletionScheduled, Message: message})
+	return nil
+}
+
+// unschedule cancels the deletion of a terminating resource that has become unmanaged.
+func (c *reconciler) unschedule(ctx context.Context, r *resource) error {
+	_, pending, err := c.readSchedule(ctx)
+	d, scheduled := pending[r.ownedID()]
+	if !scheduled || !d.beganWith(r) {
+		return err
+	}
+	err = c.updateSchedule(ctx, func(pending schedule) error {
+		delete(pending, r.ownedID())
+		return nil
+	})
 	if err == nil {
-		c.event(r, corev1.EventTypeNormal, "DeletionScheduled", "%s will be deleted in %v, unless a resource names it by then.", d.Target, grace)
+		c.event(r, corev1.EventTypeNormal, "Retained", "%s was not deleted, because its resource is unmanaged.", d.Target)
+		r.setConditions(condition{Type: "Unmanaged", Status: "True"})
 	}
 	return err
+}
+
+// beganWith reports whether r, which names the target, is the resource that was deleted.
+func (d deletion) beganWith(r *resource) bool {
+	return r.deleting() && r.GetDeletionTimestamp().Time.Equal(d.Began) && r.group() == d.group()
+}
+
+func (d deletion) group() string { return schema.FromAPIVersionAndKind(d.APIVersion, "").Group }
+
+func (d deletion) predates(service *corev1.Service) bool {
+	return !d.Began.After(service.CreationTimestamp.Time)
+}
+
+// postpone returns d, with a later time if there has been no chance to apply its resource again. The candidates name its target.
+func (c *reconciler) postpone(service *corev1.Service, d deletion, candidates []*resource, now time.Time) deletion {
+	uninstalling := service.DeletionTimestamp != nil
+	switch {
+	case c.kind == topicKind && slices.ContainsFunc(candidates, d.beganWith): // another finalizer holds the resource
+		if earliest := now.Add(c.TopicGracePeriod); !d.Due.After(earliest) {
+			d.Due = earliest.Add(retryInterval) // so that few sweeps write
+		}
+	case c.kind == userKind && !now.Before(d.Due) && (uninstalling || d.predates(service) && !d.Postponed):
+		d.Due = now.Add(reinstallGracePeriod)
+		d.Postponed = !uninstalling
+		c.deletionEvent(service, d, corev1.EventTypeWarning, "DeletionPostponed", fmt.Sprintf(
+			"%s keeps its access for %v, because an uninstall may have deleted its resource. Apply the resource again, and then keep or delete it.",
+			d.Target, reinstallGracePeriod))
+	}
+	return d
 }
 
 // unintended says why a deletion is only the side effect of an uninstall. It returns "" if the deletion must happen.
 func (c *reconciler) unintended(service *corev1.Service, d deletion) (string, error) {
 	switch {
-	case service.DeletionTimestamp != nil:
+	case c.kind == topicKind && service.DeletionTimestamp != nil:
 		return "the operator is being uninstalled", nil
-	case !d.Began.After(service.CreationTimestamp.Time):
+	case c.kind == topicKind && d.predates(service):
 		return "its resource was deleted before the operator was installed", nil
 	}
-	if exists, err := c.crdExists(schema.FromAPIVersionAndKind(d.APIVersion, c.kind).Group); exists || err != nil {
+	if exists, err := c.crdExists(d.group()); exists || err != nil {
 		return "", err
 	}
 	return "its resource was deleted with the CRD", nil

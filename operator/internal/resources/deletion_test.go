@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/tools/events"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 // prune deletes a resource and waits until it is gone, but not until its grace period ends.
@@ -17,6 +20,42 @@ func (f *fixture) prune(req request) {
 	f.startDeletion(req)
 	must(f.reconcilers[req.kind.Kind].Reconcile(f.Context(), req))
 	equal(f, "resource after its deletion", f.get(req), nil)
+}
+
+// replaceService keeps the Service's age, as kubectl replace does.
+func (f *fixture) replaceService(annotations map[string]string) {
+	service := &corev1.Service{}
+	check(f.api.Get(f.Context(), client.ObjectKey{Namespace: "kafka", Name: "streambus-operator"}, service))
+	service.Annotations = annotations
+	check(f.api.Update(f.Context(), service))
+}
+
+// recordEvents returns a function that returns the events since its last call.
+func (f *fixture) recordEvents(kind string) func() string {
+	recorder := events.NewFakeRecorder(100)
+	f.reconcilers[kind].events = recorder
+	return func() (text string) {
+		for len(recorder.Events) > 0 {
+			text += <-recorder.Events + "\n"
+		}
+		return text
+	}
+}
+
+func (f *fixture) expectText(got any, parts ...string) {
+	f.Helper()
+	for _, part := range parts {
+		if !strings.Contains(fmt.Sprint(got), part) {
+			f.Errorf("%q is missing from: %v", part, got)
+		}
+	}
+}
+
+// hold deletes a resource that another controller's finalizer keeps terminating.
+func (f *fixture) hold(req request) {
+	f.edit(req, func(o *unstructured.Unstructured) { o.SetFinalizers(append(o.GetFinalizers(), "example.com/other")) })
+	f.startDeletion(req)
+	must(f.reconcilers[req.kind.Kind].Reconcile(f.Context(), req))
 }
 
 // metrics returns the series that are not 0.
@@ -52,10 +91,7 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 		"service-replaced": func(f *fixture, topic, user request) bool {
 			f.prune(topic)
 			f.prune(user)
-			service, _, err := f.reconcilers[userKind].readSchedule(f.Context())
-			check(err)
-			service.Annotations = nil
-			check(f.api.Update(f.Context(), service))
+			f.replaceService(nil)
 			check(f.sweepAfter(0))
 			f.restart()
 			return false
@@ -84,6 +120,28 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 			f.created = time.Now().Unix()
 			f.edit(f.put(topic.kind, topic.name, "{}"), func(o *unstructured.Unstructured) { o.SetLabels(nil) })
 			f.annotate(f.put(user.kind, user.name, scramOnly), "streambus.io/managed", "false")
+			return true
+		},
+		"released-while-terminating": func(f *fixture, topic, user request) bool {
+			for _, req := range []request{topic, user} {
+				f.hold(req)
+				f.annotate(req, "streambus.io/managed", "false")
+				f.expect(req, "Unmanaged")
+				f.edit(req, func(o *unstructured.Unstructured) { o.SetFinalizers(nil) })
+			}
+			f.clockOffset = testGracePeriod
+			return true
+		},
+		"reinstalled-and-restored": func(f *fixture, topic, user request) bool {
+			f.prune(topic)
+			f.prune(user)
+			f.install(time.Now())
+			f.clockOffset = day
+			recorded := f.recordEvents(userKind)
+			check(f.sweepAfter(0))
+			f.expectText(recorded(), "Warning DeletionPostponed", user.name)
+			check(f.sweepAfter(time.Hour / 2))
+			f.put(user.kind, user.name, scramOnly)
 			return true
 		},
 		"unrelated-copies": func(f *fixture, topic, user request) bool {
@@ -157,6 +215,92 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 	}
 }
 
+func TestDeletedUserIsRevokedEventually(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, true)
+	for name, run := range map[string]func(f *fixture, user request){
+		"service-replaced": func(f *fixture, user request) {
+			f.prune(user)
+			f.replaceService(nil)
+		},
+		"service-recreated": func(f *fixture, user request) {
+			f.prune(user)
+			f.install(time.Now())
+		},
+		"service-recreated-while-terminating": func(f *fixture, user request) {
+			f.startDeletion(user)
+			f.install(time.Now())
+			f.reconcile(user)
+		},
+		"schedule-deleted": func(f *fixture, user request) {
+			f.prune(user)
+			check(f.api.DeleteAllOf(f.Context(), &corev1.Secret{}, client.InNamespace("kafka")))
+			check(f.sweepAfter(0))
+		},
+		"scheduled-by-last-release": func(f *fixture, user request) {
+			f.edit(user, func(o *unstructured.Unstructured) { o.SetFinalizers(nil) })
+			f.startDeletion(user)
+			f.replaceService(map[string]string{"streambus.io/deleted-kafkausers": fmt.Sprintf(
+				`{%[1]q: {"target": %[1]q, "apiVersion": "streambus.io/v1", "began": %q, "due": %q}}`,
+				user.name, time.Now().Format(time.RFC3339), time.Now().Add(testGracePeriod).Format(time.RFC3339))})
+			check(f.sweepAfter(0))
+			before := f.writes.Load()
+			check(f.sweepAfter(0))
+			equal(f, "writes of the second sweep", f.writes.Load(), before)
+			f.replaceService(nil)
+		},
+		"other-finalizer": (*fixture).hold,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, b)
+			user := f.apply(ownUser, name, userWith("type: scram-sha-512", readOrders), "Ready")
+			password := f.password(name)
+			run(f, user)
+			for _, delay := range []time.Duration{testGracePeriod, testGracePeriod + time.Hour} {
+				f.restart()
+				check(f.sweepAfter(delay))
+			}
+			equal(f, "login", f.logsIn(name, password), false)
+			equal(f, "state", f.state(name), "")
+			equal(f, "Secret exists", f.secret(name) != nil, false)
+			f.expectNoWrites(user)
+		})
+	}
+	newFixture(t, b).apply(ownUser, "streambus-deleted-users", scramOnly, reasonSecretConflict)
+}
+
+func TestTerminatingTopicWarnsAndKeepsItsGracePeriod(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, false)
+	for name, want := range map[string]string{"restored": "1", "abandoned": "missing"} {
+		f := newFixture(t, b)
+		req := f.apply(ownTopic, name, "{}", "Ready")
+		id := f.metadata(name).TopicID
+		f.reconcilers[topicKind].kafka.client.Close()
+		f.hold(req)
+		f.expectText(f.get(req).status.Conditions, reasonClusterUnavailable, "does not cancel", "streambus.io/managed=false")
+
+		f.restart()
+		recorded := f.recordEvents(topicKind)
+		f.put(ownTopic, name, "{}")
+		f.reconcile(req)
+		f.expectText(recorded(), "Warning DeletionScheduled", "does not cancel", "apply it again")
+		f.expectText(f.get(req).status.Conditions, "Ready False DeletionScheduled", "does not cancel", "streambus.io/managed=false")
+
+		f.clockOffset = 3 * testGracePeriod
+		check(f.sweepAfter(0))
+		f.edit(req, func(o *unstructured.Unstructured) { o.SetFinalizers(nil) })
+		check(f.sweepAfter(testGracePeriod / 2))
+		f.expectTopic(name, "1")
+		if name == "restored" {
+			f.apply(ownTopic, name, "{}", "Ready")
+			equal(f, "topic ID", f.metadata(name).TopicID, id)
+		}
+		check(f.sweepAfter(2 * testGracePeriod))
+		f.expectTopic(name, want)
+	}
+}
+
 func TestSuccessorOfAnotherTypeRevokesThePassword(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, startBroker(t, true))
@@ -201,7 +345,7 @@ func TestDeletionWaitsForAPlaceInTheSchedule(t *testing.T) {
 	f := newFixture(t, startBroker(t, false))
 	req := f.apply(ownTopic, "orders", "{}", "Ready")
 	check(f.reconcilers[topicKind].updateSchedule(f.Context(), func(pending schedule) error {
-		for i := range maxScheduled {
+		for i := range maxScheduledTopics {
 			pending[fmt.Sprint(i)] = deletion{Due: time.Now()}
 		}
 		return nil

@@ -152,6 +152,7 @@ type fixture struct {
 	terminating map[string]bool // kinds whose CRD is being deleted
 	// writes counts the operator's requests that change Kubernetes or Kafka. All from number killAt on fail, unless it is 0.
 	writes, killAt atomic.Int64
+	secretReads    atomic.Int64           // that bypass the cache
 	scramWrite     atomic.Pointer[string] // the last AlterUserScramCredentials request, after its correlation ID
 }
 
@@ -200,6 +201,12 @@ func (f *fixture) write(do func() error) error {
 func (f *fixture) restart() {
 	f.killAt.Store(0)
 	api := interceptor.NewClient(f.api, interceptor.Funcs{
+		Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+			if _, ok := o.(*corev1.Secret); ok {
+				f.secretReads.Add(1)
+			}
+			return c.Get(ctx, key, o, opts...)
+		},
 		Create: func(ctx context.Context, c client.WithWatch, o client.Object, opts ...client.CreateOption) error {
 			return f.write(func() error { return c.Create(ctx, o, opts...) })
 		},

@@ -44,6 +44,10 @@ type handler interface {
 	detach(ctx context.Context, r *resource) error
 	// gracePeriod is the time from the disappearance of r until remove.
 	gracePeriod(r *resource) time.Duration
+	// openSchedule reads the object that stores the pending deletions.
+	openSchedule(ctx context.Context) (storedSchedule, error)
+	// maxScheduled is the number of deletions that fit into that object.
+	maxScheduled() int
 	// remove deletes the topic with an ID, or the user with a principal name, or says why it is retained.
 	remove(ctx context.Context, s *session, id string, d deletion) (retained string, _ error)
 	// handOver runs instead of remove if another resource has the same target.
@@ -114,6 +118,9 @@ func (c *reconciler) reconcile(ctx context.Context, r *resource) (time.Duration,
 	case r.deleting():
 		if err := c.finalize(ctx, r); err != nil {
 			return c.report(ctx, r, err)
+		}
+		if err := c.saveStatus(ctx, r); err != nil { // another finalizer may hold the resource
+			return 0, err
 		}
 		return 0, c.release(ctx, r, strimziFinalizer)
 	case r.unmanaged():

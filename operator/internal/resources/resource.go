@@ -39,6 +39,7 @@ const (
 	reasonAuthorizationDisabled  = "AuthorizationDisabled"
 	reasonDeletionPaused         = "DeletionPaused"
 	reasonDeletionQueued         = "DeletionQueued"
+	reasonDeletionScheduled      = "DeletionScheduled"
 	reasonKafkaError             = "KafkaError"
 	reasonKubernetesError        = "KubernetesError"
 	reasonClusterUnavailable     = "ClusterUnavailable"

@@ -49,13 +49,23 @@ func (c *reconciler) sweep(ctx context.Context) (failure error) {
 		}
 		c.gone.Delete(uid)
 	}
-	service, pending, err := c.readSchedule(ctx)
+	service, err := c.readService(ctx)
+	if err != nil {
+		return err
+	}
+	failure = cmp.Or(failure, c.migrateSchedule(ctx, service))
+	stored, pending, err := c.readSchedule(ctx)
 	if err != nil || len(pending) == 0 {
 		return cmp.Or(err, failure)
 	}
-	if service.Annotations[c.scheduleKey()] == "" { // the Service was replaced, so a restart would lose the schedule
+	if stored.text == "" { // a restart would lose the schedule
 		failure = cmp.Or(failure, c.updateSchedule(ctx, func(schedule) error { return nil }))
 	}
+	return cmp.Or(failure, c.runSchedule(ctx, service, pending))
+}
+
+// runSchedule settles or postpones the pending deletions, and stores the result.
+func (c *reconciler) runSchedule(ctx context.Context, service *corev1.Service, pending schedule) (failure error) {
 	// The cache can lack a resource that was just created, so the API server confirms that a deletion has no successor. One that is created
 	// after the list is applied only when the deletion is complete.
 	reader, now := c.cache, c.now()
@@ -68,10 +78,16 @@ func (c *reconciler) sweep(ctx context.Context) (failure error) {
 	if err != nil {
 		return err
 	}
-	settled := schedule{}
+	changes := map[string]*deletion{} // nil: settled
 	for _, id := range slices.Sorted(maps.Keys(pending)) {
 		d := pending[id]
 		next := c.successor(d, candidates[d.Target])
+		if next == nil {
+			d = c.postpone(service, d, candidates[d.Target], now)
+		}
+		if !d.Due.Equal(pending[id].Due) {
+			changes[id] = &d
+		}
 		if next == nil && now.Before(d.Due) || next != nil && next.deleting() && next.ownedID() == id {
 			continue // in the second case, finalize has yet to decide
 		}
@@ -79,13 +95,21 @@ func (c *reconciler) sweep(ctx context.Context) (failure error) {
 			failure = cmp.Or(failure, fmt.Errorf("%s %s: %w", c.kind, d.Target, err))
 			continue
 		}
-		settled[id] = d
+		changes[id] = nil
 	}
-	if len(settled) == 0 {
+	if len(changes) == 0 {
 		return failure
 	}
-	return cmp.Or(failure, c.updateSchedule(ctx, func(pending schedule) error {
-		maps.DeleteFunc(pending, func(id string, d deletion) bool { return d.Due.Equal(settled[id].Due) }) // unless it was scheduled again
+	return cmp.Or(failure, c.updateSchedule(ctx, func(current schedule) error {
+		for id, d := range changes {
+			switch {
+			case !current[id].Due.Equal(pending[id].Due): // it was cancelled or scheduled again
+			case d == nil:
+				delete(current, id)
+			default:
+				current[id] = *d
+			}
+		}
 		return nil
 	}))
 }
@@ -142,8 +166,13 @@ func (c *reconciler) settle(ctx context.Context, service *corev1.Service, id str
 		message = fmt.Sprintf("%s was not deleted, because %s.", d.Target, retained)
 	}
 	slog.Info("scheduled deletion ended", "kind", c.kind, "outcome", message)
+	c.deletionEvent(service, d, corev1.EventTypeNormal, reason, message)
+	return nil
+}
+
+// deletionEvent records an event on the Service, because the resource is gone.
+func (c *reconciler) deletionEvent(service *corev1.Service, d deletion, severity, reason, message string) {
 	// Without the related object, the recorder would merge the events of different targets.
 	related := &corev1.ObjectReference{APIVersion: d.APIVersion, Kind: c.kind, Namespace: c.Namespace, Name: d.Target}
-	c.events.Eventf(service, related, corev1.EventTypeNormal, reason, "Delete", "%s: %s", c.kind, message)
-	return nil
+	c.events.Eventf(service, related, severity, reason, "Delete", "%s: %s", c.kind, message)
 }

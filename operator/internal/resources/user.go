@@ -50,8 +50,9 @@ type user struct {
 // users is the handler for KafkaUser.
 type users struct {
 	*reconciler
-	passwords sync.Map   // of appliedPassword, by user name
-	caMu      sync.Mutex // held while the CA is read and changed
+	passwords sync.Map                  // of appliedPassword, by user name
+	caMu      sync.Mutex                // held while the CA is read and changed
+	caSecrets map[string]*corev1.Secret // as last read, or nil if absent; guarded by caMu
 }
 
 // target is the same for NAME and CN=NAME, because both use the Secret NAME.
@@ -99,6 +100,9 @@ func (h *users) apply(ctx context.Context, s *session, r *resource) error {
 	}
 	if u.name == h.User {
 		return notReady(reasonReservedUser, "The operator logs in as User:%s. Upgrade the chart, which gives it an identity of its own.", u.name)
+	}
+	if r.GetName() == h.scheduleSecretName() {
+		return notReady(reasonSecretConflict, "The operator stores pending deletions in the Secret %s. Choose another name.", r.GetName())
 	}
 	if u.Authorization != nil && !s.authorizes() {
 		return notReady(reasonAuthorizationDisabled, "The cluster has no authorizer, so the user would have all rights. Enable sasl in the chart, or remove spec.authorization.")

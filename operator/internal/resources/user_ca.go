@@ -5,6 +5,10 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/streambus/streambus/operator/internal/clientca"
 )
@@ -27,7 +31,7 @@ func (o Options) caSecretName() string { return o.Cluster + "-users-ca" }
 func (h *users) applyCA(ctx context.Context, s *session, required bool) (*clientca.CA, error) {
 	h.caMu.Lock()
 	defer h.caMu.Unlock()
-	current, err := h.readSecret(ctx, h.caSecretName())
+	current, err := h.readCASecret(ctx, h.caSecretName())
 	if err != nil {
 		return nil, err
 	}
@@ -58,10 +62,29 @@ func (h *users) applyCA(ctx context.Context, s *session, required bool) (*client
 	if err != nil {
 		return nil, notReady(reasonInvalidCA, "The Secret %s needs a CA's certificate in ca.crt, and its unencrypted key in ca.key: %v.", next.Name, err)
 	}
+	if !equality.Semantic.DeepEqual(current, next) {
+		delete(h.caSecrets, next.Name) // the cache will be behind this write
+	}
 	if err := h.writeSecret(ctx, current, next); err != nil {
 		return nil, err
 	}
 	return ca, s.changeClusterConfig(ctx, clientCAConfig, published, strings.TrimSpace(string(clientca.Certificates(next.Data))))
+}
+
+// readCASecret is readSecret for the Secrets that all users need. It repeats a read only if the cached metadata shows another version.
+func (h *users) readCASecret(ctx context.Context, name string) (*corev1.Secret, error) {
+	cached := &metav1.PartialObjectMetadata{}
+	cached.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Secret"))
+	err := h.cache.Get(ctx, client.ObjectKey{Namespace: h.Namespace, Name: name}, cached)
+	last, known := h.caSecrets[name]
+	if known && last == nil && apierrors.IsNotFound(err) || last != nil && last.ResourceVersion == cached.ResourceVersion {
+		return last.DeepCopy(), nil
+	}
+	secret, err := h.readSecret(ctx, name)
+	if err == nil {
+		h.caSecrets[name] = secret
+	}
+	return secret.DeepCopy(), err
 }
 
 func (h *users) initializeCA(secret *corev1.Secret, strimzi clientca.Data) error {
@@ -80,11 +103,11 @@ func (h *users) readStrimziCA(ctx context.Context) (clientca.Data, error) {
 	if h.StrimziCluster == "" {
 		return nil, nil
 	}
-	certificates, err := h.readSecret(ctx, h.StrimziCluster+"-clients-ca-cert")
+	certificates, err := h.readCASecret(ctx, h.StrimziCluster+"-clients-ca-cert")
 	if certificates == nil || len(certificates.Data) == 0 {
 		return nil, err
 	}
-	key, err := h.readSecret(ctx, h.StrimziCluster+"-clients-ca")
+	key, err := h.readCASecret(ctx, h.StrimziCluster+"-clients-ca")
 	if key != nil {
 		certificates.Data[clientca.CAKey] = key.Data[clientca.CAKey]
 	}

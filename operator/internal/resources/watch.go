@@ -218,7 +218,7 @@ func (c *reconciler) setKind(name string, installed []schema.GroupVersionKind) {
 	c.kinds = slices.DeleteFunc(slices.Clone(installed), func(k schema.GroupVersionKind) bool { return k.Kind != name })
 	c.handler = topics{c}
 	if name == userKind {
-		c.handler = &users{reconciler: c}
+		c.handler = &users{reconciler: c, caSecrets: map[string]*corev1.Secret{}}
 	}
 }
 
