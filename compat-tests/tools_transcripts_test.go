@@ -104,7 +104,7 @@ const configCommands = `
 --alter --user alice --add-config producer_byte_rate=-1
 --alter --user alice --add-config producer_byte_rate=many
 --alter --ip 10.0.0.1 --add-config producer_byte_rate=1
---alter --ip not.an.address.invalid --add-config connection_creation_rate=1
+--alter --ip not-an-address..invalid --add-config connection_creation_rate=1
 --describe --entity-type users
 --describe --entity-type clients
 --describe --entity-type ips
