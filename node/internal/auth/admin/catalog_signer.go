@@ -43,6 +43,8 @@ type CatalogSigner struct {
 }
 
 // fingerprinted is the credential of a PLAIN or SCRAM user. An LDAP user has none: only a bind with the password detects a change.
+// A signed token would thus outlive a password reset or a lockout. One with the encrypted password would reveal it to a holder of the key,
+// even after the token has expired.
 type fingerprinted interface {
 	security.Credential
 	Fingerprint() config.Secret
