@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -39,71 +40,78 @@ func wantCode(t testing.TB, what string, got int16, want *kafkaproto.Error) {
 }
 
 func TestProduceIsServedInEveryVersionAndReadInEveryVersion(t *testing.T) {
-	b := startBroker(t)
-	topic := b.createTopic("t", 1)
-	c := b.dial()
-	var want []string
-	for version := int16(3); version <= 13; version++ {
-		req := produceRequest("t", 0, batchOf(fmt.Sprint("a", version), fmt.Sprint("b", version)))
-		req.Version, req.Topics[0].TopicID = version, topic.ID
-		p := c.produce(req)
-		if p.ErrorCode != 0 || p.BaseOffset != int64(len(want)) || p.LogAppendTime != -1 || version >= 5 && p.LogStartOffset != 0 {
-			t.Errorf("version %d: got %+v", version, p)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		topic := b.createTopic("t", 1)
+		c := b.dial()
+		var want []string
+		for version := int16(3); version <= 13; version++ {
+			req := produceRequest("t", 0, batchOf(fmt.Sprint("a", version), fmt.Sprint("b", version)))
+			req.Version, req.Topics[0].TopicID = version, topic.ID
+			p := c.produce(req)
+			if p.ErrorCode != 0 || p.BaseOffset != int64(len(want)) || p.LogAppendTime != -1 || version >= 5 && p.LogStartOffset != 0 {
+				t.Errorf("version %d: got %+v", version, p)
+			}
+			want = append(want, fmt.Sprint("a", version), fmt.Sprint("b", version))
 		}
-		want = append(want, fmt.Sprint("a", version), fmt.Sprint("b", version))
-	}
-	for version := int16(4); version <= 18; version++ {
-		req := fetchRequest("t", 0, 0)
-		req.Version, req.Topics[0].TopicID = version, topic.ID
-		p := c.fetch(req)
-		if got := valuesIn(t, p.RecordBatches); !slices.Equal(got, want) {
-			t.Errorf("version %d: got %v", version, got)
+		for version := int16(4); version <= 18; version++ {
+			req := fetchRequest("t", 0, 0)
+			req.Version, req.Topics[0].TopicID = version, topic.ID
+			p := c.fetch(req)
+			if got := valuesIn(t, p.RecordBatches); !slices.Equal(got, want) {
+				t.Errorf("version %d: got %v", version, got)
+			}
 		}
-	}
+	})
 }
 
 func TestMessageSetsOfOldProducersAreConvertedAndServedBack(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	c := b.dial()
-	var want []string
-	for version := int16(0); version <= 2; version++ {
-		magic := int8(min(version, 1))
-		set, err := kafkaproto.DownConvert(batchOf(fmt.Sprint("old", version)), magic)
-		must(t, err)
-		req := produceRequest("t", 0, set)
-		req.Version, req.Acks = version, 1
-		if p := c.produce(req); p.ErrorCode != 0 || p.BaseOffset != int64(version) {
-			t.Errorf("version %d: got %+v", version, p)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		c := b.dial()
+		var want []string
+		for version := int16(0); version <= 2; version++ {
+			magic := int8(min(version, 1))
+			set, err := kafkaproto.DownConvert(batchOf(fmt.Sprint("old", version)), magic)
+			must(t, err)
+			req := produceRequest("t", 0, set)
+			req.Version, req.Acks = version, 1
+			if p := c.produce(req); p.ErrorCode != 0 || p.BaseOffset != int64(version) {
+				t.Errorf("version %d: got %+v", version, p)
+			}
+			want = append(want, fmt.Sprint("old", version))
 		}
-		want = append(want, fmt.Sprint("old", version))
-	}
-	if got := valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches); !slices.Equal(got, want) {
-		t.Errorf("read %v", got)
-	}
-	for version := int16(0); version <= 3; version++ {
-		req := fetchRequest("t", 0, 0)
-		req.Version = version
-		p := c.fetch(req)
-		batch, err := kafkaproto.ConvertMessageSet(p.RecordBatches, kafkaproto.ConvertOptions{})
-		must(t, err)
-		if got := valuesIn(t, batch); p.ErrorCode != 0 || !slices.Equal(got, want) || p.RecordBatches[16] != byte(version/2) {
-			t.Errorf("fetch version %d: got %v (magic %d)", version, got, p.RecordBatches[16])
+		if got := valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches); !slices.Equal(got, want) {
+			t.Errorf("read %v", got)
 		}
-	}
+		for version := int16(0); version <= 3; version++ {
+			req := fetchRequest("t", 0, 0)
+			req.Version = version
+			p := c.fetch(req)
+			batch, err := kafkaproto.ConvertMessageSet(p.RecordBatches, kafkaproto.ConvertOptions{})
+			must(t, err)
+			if got := valuesIn(t, batch); p.ErrorCode != 0 || !slices.Equal(got, want) || p.RecordBatches[16] != byte(version/2) {
+				t.Errorf("fetch version %d: got %v (magic %d)", version, got, p.RecordBatches[16])
+			}
+		}
+	})
 }
 
 func TestMessageSetsAreRejectedFromVersion3(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	set, err := kafkaproto.DownConvert(batchOf("x"), 1)
-	must(t, err)
-	p := b.dial().produce(produceRequest("t", 0, set))
-	if p.ErrorCode == 0 {
-		t.Errorf("got %+v", p)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		set, err := kafkaproto.DownConvert(batchOf("x"), 1)
+		must(t, err)
+		p := b.dial().produce(produceRequest("t", 0, set))
+		if p.ErrorCode == 0 {
+			t.Errorf("got %+v", p)
+		}
+	})
 }
 
+// Outside a bubble: it uses zstd.
 func TestProduceErrors(t *testing.T) {
 	b := startBroker(t)
 	topic := b.createTopic("t", 1, "max.message.bytes=1000")
@@ -166,67 +174,75 @@ func TestProduceErrors(t *testing.T) {
 }
 
 func TestRecordErrorsNameTheRecordsFromVersion8On(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("compacted", 1, "cleanup.policy=compact")
-	c := b.dial()
-	for _, version := range []int16{7, 8, 9} {
-		req := produceRequest("compacted", 0, batchOf("a", "b"))
-		req.Version = version
-		p := c.produce(req)
-		wantCode(t, "null keys", p.ErrorCode, kafkaproto.ErrInvalidRecord)
-		if version < 8 {
-			continue
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("compacted", 1, "cleanup.policy=compact")
+		c := b.dial()
+		for _, version := range []int16{7, 8, 9} {
+			req := produceRequest("compacted", 0, batchOf("a", "b"))
+			req.Version = version
+			p := c.produce(req)
+			wantCode(t, "null keys", p.ErrorCode, kafkaproto.ErrInvalidRecord)
+			if version < 8 {
+				continue
+			}
+			if len(p.ErrorRecords) != 2 || p.ErrorRecords[1].RelativeOffset != 1 || p.ErrorRecords[1].ErrorMessage == nil {
+				t.Errorf("version %d: got %+v", version, p)
+			}
 		}
-		if len(p.ErrorRecords) != 2 || p.ErrorRecords[1].RelativeOffset != 1 || p.ErrorRecords[1].ErrorMessage == nil {
-			t.Errorf("version %d: got %+v", version, p)
-		}
-	}
+	})
 }
 
 func TestOnePartitionsErrorLeavesTheOthersAlone(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 2)
-	req := produceRequest("t", 0, batchOf("x"))
-	for i := range int32(3) {
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: i + 1, Records: batchOf("x")})
-	}
-	resp := roundTrip[*kmsg.ProduceResponse](b.dial(), req)
-	var codes []int16
-	for _, p := range resp.Topics[0].Partitions {
-		codes = append(codes, p.ErrorCode)
-	}
-	if !slices.Equal(codes, []int16{0, 0, 3, 3}) {
-		t.Errorf("got %v", codes)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 2)
+		req := produceRequest("t", 0, batchOf("x"))
+		for i := range int32(3) {
+			req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: i + 1, Records: batchOf("x")})
+		}
+		resp := roundTrip[*kmsg.ProduceResponse](b.dial(), req)
+		var codes []int16
+		for _, p := range resp.Topics[0].Partitions {
+			codes = append(codes, p.ErrorCode)
+		}
+		if !slices.Equal(codes, []int16{0, 0, 3, 3}) {
+			t.Errorf("got %v", codes)
+		}
+	})
 }
 
 func TestAcksZeroGetsNoResponse(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	c := b.dial()
-	req := produceRequest("t", 0, batchOf("x"))
-	req.Acks = 0
-	for range 5 {
-		c.send(req)
-	}
-	if got := c.mustProduce("t", 0, "y"); got != 5 { // the preceding acks=0 request got no response
-		t.Errorf("got offset %d", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		c := b.dial()
+		req := produceRequest("t", 0, batchOf("x"))
+		req.Acks = 0
+		for range 5 {
+			c.send(req)
+		}
+		if got := c.mustProduce("t", 0, "y"); got != 5 { // the preceding acks=0 request got no response
+			t.Errorf("got offset %d", got)
+		}
+	})
 }
 
 func TestAnErrorUnderAcksZeroClosesTheConnection(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	c := b.dial()
-	first := c.send(apiVersionsRequest(0))
-	req := produceRequest("nobody", 0, batchOf("x"))
-	req.Acks = 0
-	c.send(req)
-	c.receive(first, apiVersionsRequest(0))
-	c.mustBeClosed()
-	if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "acks=0") {
-		t.Errorf("logged %q", lines)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		c := b.dial()
+		first := c.send(apiVersionsRequest(0))
+		req := produceRequest("nobody", 0, batchOf("x"))
+		req.Acks = 0
+		c.send(req)
+		c.receive(first, apiVersionsRequest(0))
+		c.mustBeClosed()
+		if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "acks=0") {
+			t.Errorf("logged %q", lines)
+		}
+	})
 }
 
 func idempotent(sequence int32, values ...string) []byte {
@@ -234,169 +250,185 @@ func idempotent(sequence int32, values ...string) []byte {
 }
 
 func TestIdempotentProduceChecksSequencesAndDuplicates(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	c := b.dial()
-	tests := []struct {
-		sequence int32
-		code     int16
-		offset   int64
-	}{
-		{0, 0, 0}, {2, 0, 2}, {0, 0, 0}, {2, 0, 2}, {4, 0, 4}, {8, kafkaproto.ErrOutOfOrderSequenceNumber.Num, -1}, {6, 0, 6},
-	}
-	for i, test := range tests {
-		p := c.produce(produceRequest("t", 0, idempotent(test.sequence, "a", "b")))
-		if p.ErrorCode != test.code || p.BaseOffset != test.offset {
-			t.Errorf("%d: sequence %d: got %+v", i, test.sequence, p)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		c := b.dial()
+		tests := []struct {
+			sequence int32
+			code     int16
+			offset   int64
+		}{
+			{0, 0, 0}, {2, 0, 2}, {0, 0, 0}, {2, 0, 2}, {4, 0, 4}, {8, kafkaproto.ErrOutOfOrderSequenceNumber.Num, -1}, {6, 0, 6},
 		}
-	}
-	if got := len(valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches)); got != 8 {
-		t.Errorf("the log has %d records", got)
-	}
+		for i, test := range tests {
+			p := c.produce(produceRequest("t", 0, idempotent(test.sequence, "a", "b")))
+			if p.ErrorCode != test.code || p.BaseOffset != test.offset {
+				t.Errorf("%d: sequence %d: got %+v", i, test.sequence, p)
+			}
+		}
+		if got := len(valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches)); got != 8 {
+			t.Errorf("the log has %d records", got)
+		}
+	})
 }
 
 func TestABatchThatWasWrittenAfterItsTimeOutIsADuplicateOnRetry(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("first", 1)
-	b.createTopic("t", 1)
-	c := b.dial()
-	hold, writing := make(chan struct{}), make(chan struct{}, 8)
-	b.fs.Set(env.FaultHooks{WriteVAt: func(string, int64, int) (int, error) { writing <- struct{}{}; <-hold; return 1 << 30, nil }})
-	first := produceRequest("first", 0, buildBatch(func(*kafkaproto.Builder) {}, "x"))
-	first.Acks = 0
-	b.dial().send(first) // on a connection of its own, because the goroutine that writes it to the log is blocked until hold is closed
-	<-writing
-	req := produceRequest("t", 0, idempotent(0, "a"))
-	req.TimeoutMillis = 20
-	p := c.produce(req)
-	wantCode(t, "held back", p.ErrorCode, kafkaproto.ErrRequestTimedOut)
-	close(hold)
-	b.fs.Set(env.FaultHooks{})
-	req.TimeoutMillis = 10_000
-	if p := c.produce(req); p.ErrorCode != 0 || p.BaseOffset != 0 {
-		t.Errorf("retried: got %+v", p)
-	}
-	if got := valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches); !slices.Equal(got, []string{"a"}) {
-		t.Errorf("the log has %v", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("first", 1)
+		b.createTopic("t", 1)
+		c := b.dial()
+		hold, writing := make(chan struct{}), make(chan struct{}, 8)
+		b.fs.Set(env.FaultHooks{WriteVAt: func(string, int64, int) (int, error) { writing <- struct{}{}; <-hold; return 1 << 30, nil }})
+		first := produceRequest("first", 0, buildBatch(func(*kafkaproto.Builder) {}, "x"))
+		first.Acks = 0
+		b.dial().send(first) // on a connection of its own, because the goroutine that writes it to the log is blocked until hold is closed
+		<-writing
+		req := produceRequest("t", 0, idempotent(0, "a"))
+		req.TimeoutMillis = 20
+		p := c.produce(req)
+		wantCode(t, "held back", p.ErrorCode, kafkaproto.ErrRequestTimedOut)
+		close(hold)
+		b.fs.Set(env.FaultHooks{})
+		req.TimeoutMillis = 10_000
+		if p := c.produce(req); p.ErrorCode != 0 || p.BaseOffset != 0 {
+			t.Errorf("retried: got %+v", p)
+		}
+		if got := valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches); !slices.Equal(got, []string{"a"}) {
+			t.Errorf("the log has %v", got)
+		}
+	})
 }
 
 func TestLogAppendTimeIsReturnedAndStored(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1, "message.timestamp.type=LogAppendTime")
-	c := b.dial()
-	before := time.Now().UnixMilli()
-	p := c.produce(produceRequest("t", 0, batchOf("a")))
-	if p.ErrorCode != 0 || p.LogAppendTime < before || p.LogAppendTime > time.Now().UnixMilli() {
-		t.Fatalf("got %+v", p)
-	}
-	batch, _, err := kafkaproto.NextBatch(c.fetch(fetchRequest("t", 0, 0)).RecordBatches)
-	must(t, err)
-	must(t, batch.CheckCRC())
-	if batch.TimestampType() != kafkaproto.LogAppendTime || int64(batch.MaxTimestamp()) != p.LogAppendTime {
-		t.Errorf("stored with %v, answered %d", batch.MaxTimestamp(), p.LogAppendTime)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1, "message.timestamp.type=LogAppendTime")
+		c := b.dial()
+		before := time.Now().UnixMilli()
+		p := c.produce(produceRequest("t", 0, batchOf("a")))
+		if p.ErrorCode != 0 || p.LogAppendTime < before || p.LogAppendTime > time.Now().UnixMilli() {
+			t.Fatalf("got %+v", p)
+		}
+		batch, _, err := kafkaproto.NextBatch(c.fetch(fetchRequest("t", 0, 0)).RecordBatches)
+		must(t, err)
+		must(t, batch.CheckCRC())
+		if batch.TimestampType() != kafkaproto.LogAppendTime || int64(batch.MaxTimestamp()) != p.LogAppendTime {
+			t.Errorf("stored with %v, answered %d", batch.MaxTimestamp(), p.LogAppendTime)
+		}
+	})
 }
 
 func TestPipelinedProduceKeepsLogAndResponseOrder(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 3)
-	c := b.dial()
-	const n = 300
-	var frames []byte
-	var want [3][]string
-	for i := range n {
-		req := produceRequest("t", int32(i%3), batchOf(fmt.Sprint(i)))
-		req.Acks = []int16{1, -1}[i%2]
-		frames = append(frames, frameOf(req, int32(i))...)
-		want[i%3] = append(want[i%3], fmt.Sprint(i))
-	}
-	go c.sendRaw(frames)
-	for i := range n {
-		resp := c.receive(int32(i), produceRequest("t", 0, nil)).(*kmsg.ProduceResponse)
-		if p := produced(t, resp); p.ErrorCode != 0 || p.BaseOffset != int64(i/3) {
-			t.Fatalf("%d: got %+v", i, p)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 3)
+		c := b.dial()
+		const n = 300
+		var frames []byte
+		var want [3][]string
+		for i := range n {
+			req := produceRequest("t", int32(i%3), batchOf(fmt.Sprint(i)))
+			req.Acks = []int16{1, -1}[i%2]
+			frames = append(frames, frameOf(req, int32(i))...)
+			want[i%3] = append(want[i%3], fmt.Sprint(i))
 		}
-	}
-	for i := range want {
-		if got := valuesIn(t, c.fetch(fetchRequest("t", int32(i), 0)).RecordBatches); !slices.Equal(got, want[i]) {
-			t.Errorf("partition %d: got %v", i, got)
+		go c.sendRaw(frames)
+		for i := range n {
+			resp := c.receive(int32(i), produceRequest("t", 0, nil)).(*kmsg.ProduceResponse)
+			if p := produced(t, resp); p.ErrorCode != 0 || p.BaseOffset != int64(i/3) {
+				t.Fatalf("%d: got %+v", i, p)
+			}
 		}
-	}
-	testwait.Until(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+		for i := range want {
+			if got := valuesIn(t, c.fetch(fetchRequest("t", int32(i), 0)).RecordBatches); !slices.Equal(got, want[i]) {
+				t.Errorf("partition %d: got %v", i, got)
+			}
+		}
+		testwait.Idle(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+	})
 }
 
 func TestProduceTaggedFieldsArePerPartition(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 2)
-	req := produceRequest("t", 0, batchOf("a"))
-	req.Topics[0].Partitions[0].UnknownTags.Set(77, []byte("partition"))
-	req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: 1, Records: batchOf("b")})
-	req.Topics[0].UnknownTags.Set(78, []byte("topic"))
-	req.UnknownTags.Set(79, []byte("request"))
-	for version := int16(9); version <= 12; version++ {
-		req.Version = version
-		resp := roundTrip[*kmsg.ProduceResponse](b.dial(), req)
-		for _, p := range resp.Topics[0].Partitions {
-			if p.ErrorCode != 0 || p.BaseOffset != int64(version-9) || p.CurrentLeader.LeaderID != -1 {
-				t.Errorf("version %d: got %+v", version, p)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 2)
+		req := produceRequest("t", 0, batchOf("a"))
+		req.Topics[0].Partitions[0].UnknownTags.Set(77, []byte("partition"))
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: 1, Records: batchOf("b")})
+		req.Topics[0].UnknownTags.Set(78, []byte("topic"))
+		req.UnknownTags.Set(79, []byte("request"))
+		for version := int16(9); version <= 12; version++ {
+			req.Version = version
+			resp := roundTrip[*kmsg.ProduceResponse](b.dial(), req)
+			for _, p := range resp.Topics[0].Partitions {
+				if p.ErrorCode != 0 || p.BaseOffset != int64(version-9) || p.CurrentLeader.LeaderID != -1 {
+					t.Errorf("version %d: got %+v", version, p)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestFullDiskRejectsProduceAndServesReads(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	c := b.dial()
-	c.mustProduce("t", 0, "a")
-	b.fs.Set(env.FaultHooks{FreeBytes: func() uint64 { return 0 }})
-	testwait.Until(t, "the engine is full", b.engine.Full)
-	p := c.produce(produceRequest("t", 0, batchOf("b")))
-	wantCode(t, "full", p.ErrorCode, kafkaproto.ErrKafkaStorageError)
-	old := produceRequest("t", 0, batchOf("b"))
-	old.Version = 3
-	wantCode(t, "full, to a client that doesn't know the code", c.produce(old).ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
-	if got := valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches); !slices.Equal(got, []string{"a"}) {
-		t.Errorf("read %v", got)
-	}
-	b.fs.Set(env.FaultHooks{})
-	testwait.Until(t, "there is room again", func() bool { return !b.engine.Full() })
-	c.mustProduce("t", 0, "b")
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		c := b.dial()
+		c.mustProduce("t", 0, "a")
+		b.fs.Set(env.FaultHooks{FreeBytes: func() uint64 { return 0 }})
+		testwait.Until(t, "the engine is full", b.engine.Full)
+		p := c.produce(produceRequest("t", 0, batchOf("b")))
+		wantCode(t, "full", p.ErrorCode, kafkaproto.ErrKafkaStorageError)
+		old := produceRequest("t", 0, batchOf("b"))
+		old.Version = 3
+		wantCode(t, "full, to a client that doesn't know the code", c.produce(old).ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
+		if got := valuesIn(t, c.fetch(fetchRequest("t", 0, 0)).RecordBatches); !slices.Equal(got, []string{"a"}) {
+			t.Errorf("read %v", got)
+		}
+		b.fs.Set(env.FaultHooks{})
+		testwait.Until(t, "there is room again", func() bool { return !b.engine.Full() })
+		c.mustProduce("t", 0, "b")
+	})
 }
 
 func TestProduceToADeletedTopicIsUnknown(t *testing.T) {
-	b := startBroker(t)
-	first := b.createTopic("t", 1)
-	c := b.dial()
-	c.mustProduce("t", 0, "a")
-	b.deleteTopic("t")
-	wantCode(t, "by name", c.produce(produceRequest("t", 0, batchOf("b"))).ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
-	b.createTopic("t", 1)
-	byID := produceRequest("", 0, batchOf("b"))
-	byID.Version, byID.Topics[0].TopicID = 13, first.ID
-	wantCode(t, "by the old id", c.produce(byID).ErrorCode, kafkaproto.ErrUnknownTopicID)
-	if got := c.mustProduce("t", 0, "c"); got != 0 {
-		t.Errorf("the new topic goes on at %d", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		first := b.createTopic("t", 1)
+		c := b.dial()
+		c.mustProduce("t", 0, "a")
+		b.deleteTopic("t")
+		wantCode(t, "by name", c.produce(produceRequest("t", 0, batchOf("b"))).ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
+		b.createTopic("t", 1)
+		byID := produceRequest("", 0, batchOf("b"))
+		byID.Version, byID.Topics[0].TopicID = 13, first.ID
+		wantCode(t, "by the old id", c.produce(byID).ErrorCode, kafkaproto.ErrUnknownTopicID)
+		if got := c.mustProduce("t", 0, "c"); got != 0 {
+			t.Errorf("the new topic goes on at %d", got)
+		}
+	})
 }
 
 func TestFramesAreReleasedOnEveryProduceOutcome(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 4)
-	c := b.dial()
-	for range 20 {
-		req := produceRequest("t", 0, batchOf(strings.Repeat("x", 50_000)))
-		for i := range int32(6) {
-			records := batchOf(strings.Repeat("y", 10_000))
-			if i%2 == 0 {
-				records[40] ^= 1
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 4)
+		c := b.dial()
+		for range 20 {
+			req := produceRequest("t", 0, batchOf(strings.Repeat("x", 50_000)))
+			for i := range int32(6) {
+				records := batchOf(strings.Repeat("y", 10_000))
+				if i%2 == 0 {
+					records[40] ^= 1
+				}
+				req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: i, Records: records})
 			}
-			req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: i, Records: records})
+			roundTrip[*kmsg.ProduceResponse](c, req)
 		}
-		roundTrip[*kmsg.ProduceResponse](c, req)
-	}
-	testwait.Until(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+		testwait.Idle(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+	})
 }
 
 func TestFrameReferencesAreCounted(t *testing.T) {

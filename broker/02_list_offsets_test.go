@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -49,56 +50,63 @@ func (c *client) produceAt(topic string, codec kafkaproto.Codec, timestamps ...i
 }
 
 func TestListOffsetsEndsInEveryVersion(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("topic", 1)
-	c := b.dial()
-	c.mustProduce("topic", 0, "a", "b", "c")
-	for version := int16(1); version <= 11; version++ {
-		latest, earliest := c.listed(version, "topic", -1), c.listed(version, "topic", -2)
-		mustBeCode(t, "latest", latest.ErrorCode, nil)
-		if latest.Offset != 3 || latest.Timestamp != -1 || earliest.Offset != 0 || earliest.Timestamp != -1 {
-			t.Errorf("v%d: latest %+v, earliest %+v", version, latest, earliest)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("topic", 1)
+		c := b.dial()
+		c.mustProduce("topic", 0, "a", "b", "c")
+		for version := int16(1); version <= 11; version++ {
+			latest, earliest := c.listed(version, "topic", -1), c.listed(version, "topic", -2)
+			mustBeCode(t, "latest", latest.ErrorCode, nil)
+			if latest.Offset != 3 || latest.Timestamp != -1 || earliest.Offset != 0 || earliest.Timestamp != -1 {
+				t.Errorf("v%d: latest %+v, earliest %+v", version, latest, earliest)
+			}
+			if want := map[bool]int32{true: 0, false: -1}[version >= 4]; latest.LeaderEpoch != want {
+				t.Errorf("v%d: leader epoch %d", version, latest.LeaderEpoch)
+			}
 		}
-		if want := map[bool]int32{true: 0, false: -1}[version >= 4]; latest.LeaderEpoch != want {
-			t.Errorf("v%d: leader epoch %d", version, latest.LeaderEpoch)
-		}
-	}
+	})
 }
 
 func TestListOffsetsVersion0ReturnsLists(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("topic", 1)
-	c := b.dial()
-	c.produceAt("topic", kafkaproto.CodecNone, 100, 200, 300)
-	for timestamp, want := range map[int64][]int64{-1: {3, 0}, -2: {0}, 150: {1, 0}, 50: {}, 9999: {3, 0}} {
-		if got := c.listed(0, "topic", timestamp); got.ErrorCode != 0 || !slices.Equal(got.OldStyleOffsets, want) {
-			t.Errorf("%d: %+v, want %v", timestamp, got, want)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("topic", 1)
+		c := b.dial()
+		c.produceAt("topic", kafkaproto.CodecNone, 100, 200, 300)
+		for timestamp, want := range map[int64][]int64{-1: {3, 0}, -2: {0}, 150: {1, 0}, 50: {}, 9999: {3, 0}} {
+			if got := c.listed(0, "topic", timestamp); got.ErrorCode != 0 || !slices.Equal(got.OldStyleOffsets, want) {
+				t.Errorf("%d: %+v, want %v", timestamp, got, want)
+			}
 		}
-	}
-	req := listRequest(0, "topic", -1)
-	req.Topics[0].Partitions[0].MaxNumOffsets = 1
-	if got := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0].OldStyleOffsets; !slices.Equal(got, []int64{3}) {
-		t.Errorf("one offset: %v", got)
-	}
-	mustBeCode(t, "-3", c.listed(0, "topic", -3).ErrorCode, kafkaproto.ErrUnsupportedVersion)
+		req := listRequest(0, "topic", -1)
+		req.Topics[0].Partitions[0].MaxNumOffsets = 1
+		if got := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0].OldStyleOffsets; !slices.Equal(got, []int64{3}) {
+			t.Errorf("one offset: %v", got)
+		}
+		mustBeCode(t, "-3", c.listed(0, "topic", -3).ErrorCode, kafkaproto.ErrUnsupportedVersion)
+	})
 }
 
 func TestListOffsetsWithoutAMatchIsMinusOne(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("topic", 1)
-	b.createTopic("empty", 1)
-	c := b.dial()
-	c.produceAt("topic", kafkaproto.CodecNone, 100, 200)
-	for version := int16(1); version <= 11; version++ {
-		for _, topic := range []string{"topic", "empty"} {
-			got := c.listed(version, topic, 201)
-			if got.ErrorCode != 0 || got.Offset != -1 || got.Timestamp != -1 || got.LeaderEpoch != -1 {
-				t.Errorf("v%d %s: %+v", version, topic, got)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("topic", 1)
+		b.createTopic("empty", 1)
+		c := b.dial()
+		c.produceAt("topic", kafkaproto.CodecNone, 100, 200)
+		for version := int16(1); version <= 11; version++ {
+			for _, topic := range []string{"topic", "empty"} {
+				got := c.listed(version, topic, 201)
+				if got.ErrorCode != 0 || got.Offset != -1 || got.Timestamp != -1 || got.LeaderEpoch != -1 {
+					t.Errorf("v%d %s: %+v", version, topic, got)
+				}
 			}
 		}
-	}
+	})
 }
 
+// Outside a bubble: it uses zstd.
 func TestListOffsetsFindsTheRecordInsideACompressedBatch(t *testing.T) {
 	b := startBroker(t)
 	c := b.dial()
@@ -117,43 +125,47 @@ func TestListOffsetsFindsTheRecordInsideACompressedBatch(t *testing.T) {
 }
 
 func TestListOffsetsSpecialTimestampsBelongToVersions(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("topic", 1)
-	c := b.dial()
-	c.produceAt("topic", kafkaproto.CodecNone, 100, 900, 200)
-	for version := int16(1); version <= 11; version++ {
-		for timestamp, special := range map[int64]struct {
-			since      int16
-			offset, at int64
-		}{-3: {7, 1, 900}, -4: {8, 0, -1}, -5: {9, -1, -1}, -6: {11, -1, -1}, -7: {99, -1, -1}} {
-			got := c.listed(version, "topic", timestamp)
-			if version < special.since {
-				mustBeCode(t, fmt.Sprintf("v%d %d", version, timestamp), got.ErrorCode, kafkaproto.ErrUnsupportedVersion)
-				continue
-			}
-			if got.ErrorCode != 0 || got.Offset != special.offset || got.Timestamp != special.at {
-				t.Errorf("v%d %d: %+v", version, timestamp, got)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("topic", 1)
+		c := b.dial()
+		c.produceAt("topic", kafkaproto.CodecNone, 100, 900, 200)
+		for version := int16(1); version <= 11; version++ {
+			for timestamp, special := range map[int64]struct {
+				since      int16
+				offset, at int64
+			}{-3: {7, 1, 900}, -4: {8, 0, -1}, -5: {9, -1, -1}, -6: {11, -1, -1}, -7: {99, -1, -1}} {
+				got := c.listed(version, "topic", timestamp)
+				if version < special.since {
+					mustBeCode(t, fmt.Sprintf("v%d %d", version, timestamp), got.ErrorCode, kafkaproto.ErrUnsupportedVersion)
+					continue
+				}
+				if got.ErrorCode != 0 || got.Offset != special.offset || got.Timestamp != special.at {
+					t.Errorf("v%d %d: %+v", version, timestamp, got)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestListOffsetsHonoursTheIsolationLevel(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("topic", 1)
-	c := b.dial()
-	c.produceAt("topic", kafkaproto.CodecNone, 100)
-	b.openTransaction("topic", 200)
-	for isolation, want := range map[int8][2]int64{0: {2, 1}, 1: {1, -1}} {
-		for i, timestamp := range []int64{-1, 101} {
-			req := listRequest(7, "topic", timestamp)
-			req.IsolationLevel = isolation
-			got := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]
-			if got.ErrorCode != 0 || got.Offset != want[i] {
-				t.Errorf("isolation %d, timestamp %d: %+v, want %d", isolation, timestamp, got, want[i])
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("topic", 1)
+		c := b.dial()
+		c.produceAt("topic", kafkaproto.CodecNone, 100)
+		b.openTransaction("topic", 200)
+		for isolation, want := range map[int8][2]int64{0: {2, 1}, 1: {1, -1}} {
+			for i, timestamp := range []int64{-1, 101} {
+				req := listRequest(7, "topic", timestamp)
+				req.IsolationLevel = isolation
+				got := roundTrip[*kmsg.ListOffsetsResponse](c, req).Topics[0].Partitions[0]
+				if got.ErrorCode != 0 || got.Offset != want[i] {
+					t.Errorf("isolation %d, timestamp %d: %+v, want %d", isolation, timestamp, got, want[i])
+				}
 			}
 		}
-	}
+	})
 }
 
 // openTransaction writes a record with this timestamp in a transaction that stays open.
@@ -187,29 +199,31 @@ func (b *testBroker) newEpoch(topic string) int32 {
 }
 
 func TestListOffsetsErrors(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("topic", 2)
-	c := b.dial()
-	req := listRequest(7, "topic", -1, -1, -1)
-	req.Topics = append(req.Topics, listRequest(7, "absent", -1).Topics...)
-	resp := roundTrip[*kmsg.ListOffsetsResponse](c, req)
-	mustBeCode(t, "partition that is not there", resp.Topics[0].Partitions[2].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
-	mustBeCode(t, "topic that is not there", resp.Topics[1].Partitions[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("topic", 2)
+		c := b.dial()
+		req := listRequest(7, "topic", -1, -1, -1)
+		req.Topics = append(req.Topics, listRequest(7, "absent", -1).Topics...)
+		resp := roundTrip[*kmsg.ListOffsetsResponse](c, req)
+		mustBeCode(t, "partition that is not there", resp.Topics[0].Partitions[2].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
+		mustBeCode(t, "topic that is not there", resp.Topics[1].Partitions[0].ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
 
-	req = listRequest(4, "topic", -1, -1)
-	req.Topics[0].Partitions[0].CurrentLeaderEpoch = 5
-	resp = roundTrip[*kmsg.ListOffsetsResponse](c, req)
-	mustBeCode(t, "epoch of the future", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrUnknownLeaderEpoch)
-	mustBeCode(t, "no epoch", resp.Topics[0].Partitions[1].ErrorCode, nil)
-	if p := resp.Topics[0].Partitions[0]; p.Offset != -1 || p.Timestamp != -1 {
-		t.Errorf("%+v", p)
-	}
+		req = listRequest(4, "topic", -1, -1)
+		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 5
+		resp = roundTrip[*kmsg.ListOffsetsResponse](c, req)
+		mustBeCode(t, "epoch of the future", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrUnknownLeaderEpoch)
+		mustBeCode(t, "no epoch", resp.Topics[0].Partitions[1].ErrorCode, nil)
+		if p := resp.Topics[0].Partitions[0]; p.Offset != -1 || p.Timestamp != -1 {
+			t.Errorf("%+v", p)
+		}
 
-	req = listRequest(1, "topic", -1, -1)
-	req.Topics[0].Partitions[1].Partition = 0
-	resp = roundTrip[*kmsg.ListOffsetsResponse](c, req)
-	mustBeCode(t, "partition that is there twice", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrInvalidRequest)
-	if len(resp.Topics[0].Partitions) != 1 {
-		t.Errorf("%d answers for a partition that is there twice", len(resp.Topics[0].Partitions))
-	}
+		req = listRequest(1, "topic", -1, -1)
+		req.Topics[0].Partitions[1].Partition = 0
+		resp = roundTrip[*kmsg.ListOffsetsResponse](c, req)
+		mustBeCode(t, "partition that is there twice", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrInvalidRequest)
+		if len(resp.Topics[0].Partitions) != 1 {
+			t.Errorf("%d answers for a partition that is there twice", len(resp.Topics[0].Partitions))
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -45,51 +46,57 @@ func quorumRequest(version int16, topic string, partitions ...int32) *kmsg.Descr
 }
 
 func TestDescribeQuorumReportsLeaderAndOffsets(t *testing.T) {
-	c := startServer(t, nil).dial()
-	for version := range int16(3) {
-		resp := roundTrip[*kmsg.DescribeQuorumResponse](c, quorumRequest(version, "__cluster_metadata", 0))
-		p := resp.Topics[0].Partitions[0]
-		if resp.ErrorCode != 0 || p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch != 7 || p.HighWatermark != 41 || len(p.Observers) != 1 {
-			t.Fatalf("v%d: %+v", version, resp)
+	bubble.Test(t, func(t *testing.T) {
+		c := startServer(t, nil).dial()
+		for version := range int16(3) {
+			resp := roundTrip[*kmsg.DescribeQuorumResponse](c, quorumRequest(version, "__cluster_metadata", 0))
+			p := resp.Topics[0].Partitions[0]
+			if resp.ErrorCode != 0 || p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch != 7 || p.HighWatermark != 41 || len(p.Observers) != 1 {
+				t.Fatalf("v%d: %+v", version, resp)
+			}
+			first, second := p.CurrentVoters[0], p.CurrentVoters[1]
+			if first.ReplicaID != 1 || first.LogEndOffset != 42 || second.LogEndOffset != -1 {
+				t.Errorf("v%d: %+v", version, p.CurrentVoters)
+			}
+			if version >= 1 && (first.LastCaughtUpTimestamp != 1_700_000_000_000 || second.LastFetchTimestamp != -1) {
+				t.Errorf("v%d: %+v", version, p.CurrentVoters)
+			}
+			if version < 2 {
+				continue
+			}
+			if first.ReplicaDirectoryID != [16]byte{5} || len(resp.Nodes) != 2 || *resp.ErrorMessage != "" {
+				t.Fatalf("v%d: %+v", version, resp)
+			}
+			l := resp.Nodes[1].Listeners[0]
+			if resp.Nodes[1].NodeID != 2 || l.Name != "CONTROLLER" || l.Host != "::1" || l.Port != 9094 {
+				t.Errorf("%+v", resp.Nodes)
+			}
 		}
-		first, second := p.CurrentVoters[0], p.CurrentVoters[1]
-		if first.ReplicaID != 1 || first.LogEndOffset != 42 || second.LogEndOffset != -1 {
-			t.Errorf("v%d: %+v", version, p.CurrentVoters)
-		}
-		if version >= 1 && (first.LastCaughtUpTimestamp != 1_700_000_000_000 || second.LastFetchTimestamp != -1) {
-			t.Errorf("v%d: %+v", version, p.CurrentVoters)
-		}
-		if version < 2 {
-			continue
-		}
-		if first.ReplicaDirectoryID != [16]byte{5} || len(resp.Nodes) != 2 || *resp.ErrorMessage != "" {
-			t.Fatalf("v%d: %+v", version, resp)
-		}
-		l := resp.Nodes[1].Listeners[0]
-		if resp.Nodes[1].NodeID != 2 || l.Name != "CONTROLLER" || l.Host != "::1" || l.Port != 9094 {
-			t.Errorf("%+v", resp.Nodes)
-		}
-	}
+	})
 }
 
 func TestDescribeQuorumKnowsNoOtherPartition(t *testing.T) {
-	c := startServer(t, nil).dial()
-	for _, req := range []*kmsg.DescribeQuorumRequest{
-		quorumRequest(2, "__cluster_metadata", 1), quorumRequest(2, "other", 0), quorumRequest(2, "__cluster_metadata", 0, 1),
-	} {
-		resp := roundTrip[*kmsg.DescribeQuorumResponse](c, req)
-		for _, p := range resp.Topics[0].Partitions {
-			mustBeCode(t, resp.Topics[0].Topic, p.ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
+	bubble.Test(t, func(t *testing.T) {
+		c := startServer(t, nil).dial()
+		for _, req := range []*kmsg.DescribeQuorumRequest{
+			quorumRequest(2, "__cluster_metadata", 1), quorumRequest(2, "other", 0), quorumRequest(2, "__cluster_metadata", 0, 1),
+		} {
+			resp := roundTrip[*kmsg.DescribeQuorumResponse](c, req)
+			for _, p := range resp.Topics[0].Partitions {
+				mustBeCode(t, resp.Topics[0].Topic, p.ErrorCode, kafkaproto.ErrUnknownTopicOrPartition)
+			}
+			if len(resp.Topics[0].Partitions) != len(req.Topics[0].Partitions) {
+				t.Errorf("%+v", resp)
+			}
 		}
-		if len(resp.Topics[0].Partitions) != len(req.Topics[0].Partitions) {
-			t.Errorf("%+v", resp)
-		}
-	}
+	})
 }
 
 func TestDescribeQuorumOnFollowerFails(t *testing.T) {
-	b := startBroker(t)
-	b.quorum.reject = func(controller.Command) error { return kafkaproto.ErrNotLeaderOrFollower }
-	resp := roundTrip[*kmsg.DescribeQuorumResponse](b.dial(), quorumRequest(1, "__cluster_metadata", 0))
-	mustBeCode(t, "metadata", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.quorum.reject = func(controller.Command) error { return kafkaproto.ErrNotLeaderOrFollower }
+		resp := roundTrip[*kmsg.DescribeQuorumResponse](b.dial(), quorumRequest(1, "__cluster_metadata", 0))
+		mustBeCode(t, "metadata", resp.Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -82,43 +83,45 @@ type guarded struct {
 }
 
 func TestHandlersCheckDeclaredPermissions(t *testing.T) {
-	alice := security.User("alice")
-	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }, as: &alice}
-	b := startGroups(t, func(s *brokerSetup) { s.authorizer = rec }, withConfig("auto.create.topics.enable=true", "delegation.token.secret.key=k"))
-	if _, err := b.quorum.Submit(t.Context(), controller.CreateToken{Owner: security.User("bob"), Lifetime: 1e6, Renewal: 1e6}); err != nil {
-		t.Fatal(err)
-	}
-	b.createTopic("doomed", 1)
-	b.mustCommit(b.dial(), "g", "t", 0, 1)
-	mustBeCode(t, "send", b.initProducer("running").send("x"), nil)
-	requests := guardedRequests(b)
-	for _, a := range apis {
-		checked := map[permission]bool{}
-		for _, g := range requests[a.key] {
-			c := b.dial()
-			maps.Copy(checked, rec.during(func(permission) bool { return true }, func() {
-				got := errorsIn(c.receive(c.send(g.req), g.req))
-				if !slices.Equal(got, codesOf(g.want)) {
-					t.Errorf("%s without any right: errors %v, want %v", a.name, got, codesOf(g.want))
-				}
-			}))
-			onCluster := func(r permission) bool { return r.resource == kmsg.ACLResourceTypeCluster }
-			maps.Copy(checked, rec.during(onCluster, func() { c.receive(c.send(g.req), g.req) }))
-			maps.Copy(checked, rec.during(func(permission) bool { return false }, func() { c.receive(c.send(g.req), g.req) }))
+	bubble.Test(t, func(t *testing.T) {
+		alice := security.User("alice")
+		rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }, as: &alice}
+		b := startGroups(t, func(s *brokerSetup) { s.authorizer = rec }, withConfig("auto.create.topics.enable=true", "delegation.token.secret.key=k"))
+		if _, err := b.quorum.Submit(t.Context(), controller.CreateToken{Owner: security.User("bob"), Lifetime: 1e6, Renewal: 1e6}); err != nil {
+			t.Fatal(err)
 		}
-		for _, need := range a.needs.permissions {
-			if !checked[need] {
-				t.Errorf("%s: nobody checks %v %v", a.name, need.operation, need.resource)
+		b.createTopic("doomed", 1)
+		b.mustCommit(b.dial(), "g", "t", 0, 1)
+		mustBeCode(t, "send", b.initProducer("running").send("x"), nil)
+		requests := guardedRequests(b)
+		for _, a := range apis {
+			checked := map[permission]bool{}
+			for _, g := range requests[a.key] {
+				c := b.dial()
+				maps.Copy(checked, rec.during(func(permission) bool { return true }, func() {
+					got := errorsIn(c.receive(c.send(g.req), g.req))
+					if !slices.Equal(got, codesOf(g.want)) {
+						t.Errorf("%s without any right: errors %v, want %v", a.name, got, codesOf(g.want))
+					}
+				}))
+				onCluster := func(r permission) bool { return r.resource == kmsg.ACLResourceTypeCluster }
+				maps.Copy(checked, rec.during(onCluster, func() { c.receive(c.send(g.req), g.req) }))
+				maps.Copy(checked, rec.during(func(permission) bool { return false }, func() { c.receive(c.send(g.req), g.req) }))
 			}
-			delete(checked, need)
+			for _, need := range a.needs.permissions {
+				if !checked[need] {
+					t.Errorf("%s: nobody checks %v %v", a.name, need.operation, need.resource)
+				}
+				delete(checked, need)
+			}
+			if a.key == 75 {
+				continue // its response always includes the authorized operations, so it checks every permission
+			}
+			for need := range checked {
+				t.Errorf("%s: the handler checks %v %v, which its row does not name", a.name, need.operation, need.resource)
+			}
 		}
-		if a.key == 75 {
-			continue // its response always includes the authorized operations, so it checks every permission
-		}
-		for need := range checked {
-			t.Errorf("%s: the handler checks %v %v, which its row does not name", a.name, need.operation, need.resource)
-		}
-	}
+	})
 }
 
 func codesOf(errs []*kafkaproto.Error) []int16 {
@@ -306,29 +309,31 @@ func guardedRequests(b *testBroker) map[int16][]guarded {
 }
 
 func TestListingsOmitUnauthorizedResources(t *testing.T) {
-	rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
-	b := startGroups(t, func(s *brokerSetup) { s.authorizer = rec })
-	c := b.dial()
-	b.mustCommit(c, "g", "t", 0, 1)
-	rec.during(func(need permission) bool { return need != describeGroup }, func() {
-		all := at(12, metadataRequest())
-		all.Topics = nil
-		if resp := roundTrip[*kmsg.MetadataResponse](c, all); len(resp.Topics) != 0 {
-			t.Errorf("Metadata of all topics has %d", len(resp.Topics))
-		}
-		if resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(10)); len(resp.Topics) != 0 {
-			t.Errorf("DescribeTopicPartitions of all topics has %d", len(resp.Topics))
-		}
-		if resp := roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(8, "g", "")); resp.Groups[0].ErrorCode != 0 || len(resp.Groups[0].Topics) != 0 {
-			t.Errorf("OffsetFetch of all offsets: %+v", resp.Groups[0])
-		}
-		if resp := roundTrip[*kmsg.ListGroupsResponse](c, at(5, kmsg.NewPtrListGroupsRequest())); len(resp.Groups) != 1 {
-			t.Errorf("ListGroups has %d groups, want the one that may be described", len(resp.Groups))
-		}
-		cluster := kmsg.NewPtrDescribeClusterRequest()
-		cluster.IncludeClusterAuthorizedOperations = true
-		if resp := roundTrip[*kmsg.DescribeClusterResponse](c, cluster); resp.ClusterAuthorizedOperations != 0 {
-			t.Errorf("DescribeCluster tells operations %b", resp.ClusterAuthorizedOperations)
-		}
+	bubble.Test(t, func(t *testing.T) {
+		rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
+		b := startGroups(t, func(s *brokerSetup) { s.authorizer = rec })
+		c := b.dial()
+		b.mustCommit(c, "g", "t", 0, 1)
+		rec.during(func(need permission) bool { return need != describeGroup }, func() {
+			all := at(12, metadataRequest())
+			all.Topics = nil
+			if resp := roundTrip[*kmsg.MetadataResponse](c, all); len(resp.Topics) != 0 {
+				t.Errorf("Metadata of all topics has %d", len(resp.Topics))
+			}
+			if resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c, describeRequest(10)); len(resp.Topics) != 0 {
+				t.Errorf("DescribeTopicPartitions of all topics has %d", len(resp.Topics))
+			}
+			if resp := roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(8, "g", "")); resp.Groups[0].ErrorCode != 0 || len(resp.Groups[0].Topics) != 0 {
+				t.Errorf("OffsetFetch of all offsets: %+v", resp.Groups[0])
+			}
+			if resp := roundTrip[*kmsg.ListGroupsResponse](c, at(5, kmsg.NewPtrListGroupsRequest())); len(resp.Groups) != 1 {
+				t.Errorf("ListGroups has %d groups, want the one that may be described", len(resp.Groups))
+			}
+			cluster := kmsg.NewPtrDescribeClusterRequest()
+			cluster.IncludeClusterAuthorizedOperations = true
+			if resp := roundTrip[*kmsg.DescribeClusterResponse](c, cluster); resp.ClusterAuthorizedOperations != 0 {
+				t.Errorf("DescribeCluster tells operations %b", resp.ClusterAuthorizedOperations)
+			}
+		})
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -33,28 +34,29 @@ func exhaust(t *testing.T, pool *fairshare.Pool) (release func()) {
 }
 
 func TestLightProducerOvertakesAFloodOfTheSamePrincipal(t *testing.T) {
-	t.Parallel()
-	b := startBroker(t, withConfig("queued.max.request.bytes=1048576"))
-	b.createTopic("t", 1)
-	pool := &b.server.memory.pools[requestFrames]
-	release := exhaust(t, pool)
-	large := produceRequest("t", 0, batchOf(strings.Repeat("x", 60_000)))
-	var waits []func()
-	for i := range 3 {
-		c := b.dial()
-		sent := c.send(large)
-		waits = append(waits, func() { c.receive(sent, large) })
-		testwait.Until(t, "the large request waits", func() bool { return pool.Waiters() == i+1 })
-	}
-	if got := b.dial().produce(produceRequest("t", 0, batchOf("light"))); got.ErrorCode != 0 || got.BaseOffset != 0 {
-		t.Errorf("error %d, offset %d", got.ErrorCode, got.BaseOffset)
-	}
-	roundTrip[*kmsg.MetadataResponse](b.dial(), metadataRequest())
-	release()
-	for _, wait := range waits {
-		wait()
-	}
-	testwait.Until(t, "all memory is released", func() bool { return b.server.Stats().HeldBytes == 0 })
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t, withConfig("queued.max.request.bytes=1048576"))
+		b.createTopic("t", 1)
+		pool := &b.server.memory.pools[requestFrames]
+		release := exhaust(t, pool)
+		large := produceRequest("t", 0, batchOf(strings.Repeat("x", 60_000)))
+		var waits []func()
+		for i := range 3 {
+			c := b.dial()
+			sent := c.send(large)
+			waits = append(waits, func() { c.receive(sent, large) })
+			testwait.Idle(t, "the large request waits", func() bool { return pool.Waiters() == i+1 })
+		}
+		if got := b.dial().produce(produceRequest("t", 0, batchOf("light"))); got.ErrorCode != 0 || got.BaseOffset != 0 {
+			t.Errorf("error %d, offset %d", got.ErrorCode, got.BaseOffset)
+		}
+		roundTrip[*kmsg.MetadataResponse](b.dial(), metadataRequest())
+		release()
+		for _, wait := range waits {
+			wait()
+		}
+		testwait.Idle(t, "all memory is released", func() bool { return b.server.Stats().HeldBytes == 0 })
+	})
 }
 
 // shareRows names the row of each method of resources.Memory that is a share of its own.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -24,19 +24,18 @@ func withMetricsReceiver() brokerOption {
 type metricsBroker struct {
 	*testBroker
 	*client
-	clock  *env.FakeClock
 	pushed []ClientMetricsEvent
 	reject error // returned for pushed metrics
 }
 
 func startMetrics(t *testing.T, settings ...string) *metricsBroker {
-	m := &metricsBroker{clock: env.NewFakeClock(time.Unix(1_700_000_000, 0))}
+	m := &metricsBroker{}
 	take := func(e ClientMetricsEvent) error {
 		e.OTLP = bytes.Clone(e.OTLP)
 		m.pushed = append(m.pushed, e)
 		return m.reject
 	}
-	m.testBroker = startBroker(t, withClock(m.clock), withEvents(Events{ClientMetrics: take}),
+	m.testBroker = startBroker(t, withEvents(Events{ClientMetrics: take}),
 		withConfig(append(settings, "connections.max.idle.ms=1000000000")...))
 	m.client = m.dial()
 	return m
@@ -86,88 +85,99 @@ func (c *client) push(s *kmsg.GetTelemetrySubscriptionsResponse, change ...func(
 func terminating(req *kmsg.PushTelemetryRequest) { req.Terminating = true }
 
 func TestTelemetryAPIsNeedAReceiver(t *testing.T) {
-	offers := func(b *testBroker) bool {
-		resp := roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(4))
-		return slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
-			return k.ApiKey == keyGetTelemetrySubscriptions || k.ApiKey == keyPushTelemetry
-		})
-	}
-	if offers(startBroker(t)) || !offers(startMetrics(t).testBroker) {
-		t.Error("keys 71 and 72 are advertised without a receiver, or not with one")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		offers := func(b *testBroker) bool {
+			resp := roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(4))
+			return slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+				return k.ApiKey == keyGetTelemetrySubscriptions || k.ApiKey == keyPushTelemetry
+			})
+		}
+		if offers(startBroker(t)) || !offers(startMetrics(t).testBroker) {
+			t.Error("keys 71 and 72 are advertised without a receiver, or not with one")
+		}
+	})
 }
 
 func TestAClientGetsAllSubscriptionsThatMatchIt(t *testing.T) {
-	m := startMetrics(t, "telemetry.max.bytes=5000")
-	m.subscribe("a", "org.apache.kafka.producer.,org.apache.kafka.consumer.", "60000", "")
-	m.subscribe("b", "org.apache.kafka.consumer.,org.apache.kafka.admin.", "5000", "client_id=te.t,client_software_name=unknown,client_source_address=127.0.0.1")
-	m.subscribe("c", "nobody.has.this", "100", "client_id=tes")
-	got := m.mustSubscribe(clientmetrics.InstanceID{})
-	want := []string{"org.apache.kafka.admin.", "org.apache.kafka.consumer.", "org.apache.kafka.producer."}
-	if !slices.Equal(got.RequestedMetrics, want) || got.PushIntervalMillis != 5000 || got.TelemetryMaxBytes != 5000 ||
-		!slices.Equal(got.AcceptedCompressionTypes, []int8{4, 3, 1, 2}) || got.DeltaTemporality {
-		t.Errorf("got %+v", got)
-	}
-	id := clientmetrics.InstanceID(got.ClientInstanceID)
-	if id == (clientmetrics.InstanceID{}) || id[6]>>4 != 4 || id[8]>>6 != 2 {
-		t.Errorf("%x is no random UUID", id)
-	}
-	m.subscribe("d", "*", "300000", "client_instance_id="+id.String())
-	if got := m.mustSubscribe(id); !slices.Equal(got.RequestedMetrics, []string{"*"}) || got.ClientInstanceID != id {
-		t.Errorf("got %+v", got)
-	}
-	if other := m.mustSubscribe(clientmetrics.InstanceID{1}); !slices.Equal(other.RequestedMetrics, want) || other.ClientInstanceID != [16]byte{1} {
-		t.Errorf("another client got %+v", other)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		m := startMetrics(t, "telemetry.max.bytes=5000")
+		m.subscribe("a", "org.apache.kafka.producer.,org.apache.kafka.consumer.", "60000", "")
+		m.subscribe("b", "org.apache.kafka.consumer.,org.apache.kafka.admin.", "5000", "client_id=te.t,client_software_name=unknown,client_source_address=127.0.0.1")
+		m.subscribe("c", "nobody.has.this", "100", "client_id=tes")
+		got := m.mustSubscribe(clientmetrics.InstanceID{})
+		want := []string{"org.apache.kafka.admin.", "org.apache.kafka.consumer.", "org.apache.kafka.producer."}
+		if !slices.Equal(got.RequestedMetrics, want) || got.PushIntervalMillis != 5000 || got.TelemetryMaxBytes != 5000 ||
+			!slices.Equal(got.AcceptedCompressionTypes, []int8{4, 3, 1, 2}) || got.DeltaTemporality {
+			t.Errorf("got %+v", got)
+		}
+		id := clientmetrics.InstanceID(got.ClientInstanceID)
+		if id == (clientmetrics.InstanceID{}) || id[6]>>4 != 4 || id[8]>>6 != 2 {
+			t.Errorf("%x is no random UUID", id)
+		}
+		m.subscribe("d", "*", "300000", "client_instance_id="+id.String())
+		if got := m.mustSubscribe(id); !slices.Equal(got.RequestedMetrics, []string{"*"}) || got.ClientInstanceID != id {
+			t.Errorf("got %+v", got)
+		}
+		if other := m.mustSubscribe(clientmetrics.InstanceID{1}); !slices.Equal(other.RequestedMetrics, want) || other.ClientInstanceID != [16]byte{1} {
+			t.Errorf("another client got %+v", other)
+		}
+	})
 }
 
 func TestWithoutSubscriptionsClientsHaveNothingToPush(t *testing.T) {
-	got := startMetrics(t).mustSubscribe(clientmetrics.InstanceID{})
-	if len(got.RequestedMetrics) != 0 || got.PushIntervalMillis != 300_000 {
-		t.Errorf("got %+v", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		got := startMetrics(t).mustSubscribe(clientmetrics.InstanceID{})
+		if len(got.RequestedMetrics) != 0 || got.PushIntervalMillis != 300_000 {
+			t.Errorf("got %+v", got)
+		}
+	})
 }
 
 func TestTelemetryIsLimitedToOncePerInterval(t *testing.T) {
-	m := startMetrics(t)
-	m.subscribe("a", "*", "1000", "")
-	s := m.mustSubscribe(clientmetrics.InstanceID{})
-	id := clientmetrics.InstanceID(s.ClientInstanceID)
-	mustBeCode(t, "asked again at once", m.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
-	m.clock.Advance(500 * time.Millisecond)
-	mustBeCode(t, "the first push", m.push(s), nil)
-	mustBeCode(t, "the second one", m.push(s), kafkaproto.ErrThrottlingQuotaExceeded)
-	m.clock.Advance(time.Second)
-	mustBeCode(t, "after the interval", m.push(s), nil)
-	mustBeCode(t, "asked after a push", m.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
-	mustBeCode(t, "the last one", m.push(s, terminating), nil)
-	mustBeCode(t, "after the last one", m.push(s), kafkaproto.ErrInvalidRequest)
-	if len(m.pushed) != 3 || m.pushed[0].ClientID != "test" || m.pushed[0].Instance != id.String() || m.pushed[0].Software != "unknown" ||
-		m.pushed[0].Expiry != time.Minute || string(m.pushed[0].OTLP) != "metrics" {
-		t.Errorf("got %+v", m.pushed)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		m := startMetrics(t)
+		m.subscribe("a", "*", "1000", "")
+		s := m.mustSubscribe(clientmetrics.InstanceID{})
+		id := clientmetrics.InstanceID(s.ClientInstanceID)
+		mustBeCode(t, "asked again at once", m.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
+		advance(500 * time.Millisecond)
+		mustBeCode(t, "the first push", m.push(s), nil)
+		mustBeCode(t, "the second one", m.push(s), kafkaproto.ErrThrottlingQuotaExceeded)
+		advance(time.Second)
+		mustBeCode(t, "after the interval", m.push(s), nil)
+		mustBeCode(t, "asked after a push", m.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
+		mustBeCode(t, "the last one", m.push(s, terminating), nil)
+		mustBeCode(t, "after the last one", m.push(s), kafkaproto.ErrInvalidRequest)
+		if len(m.pushed) != 3 || m.pushed[0].ClientID != "test" || m.pushed[0].Instance != id.String() || m.pushed[0].Software != "unknown" ||
+			m.pushed[0].Expiry != time.Minute || string(m.pushed[0].OTLP) != "metrics" {
+			t.Errorf("got %+v", m.pushed)
+		}
+	})
 }
 
 func TestChangedSubscriptionCanBeFetchedImmediately(t *testing.T) {
-	m := startMetrics(t)
-	m.subscribe("a", "*", "60000", "")
-	s := m.mustSubscribe(clientmetrics.InstanceID{})
-	mustBeCode(t, "push", m.push(s), nil)
-	m.subscribe("a", "org.apache.kafka.producer.", "60000", "")
-	mustBeCode(t, "old subscription", m.push(s), kafkaproto.ErrUnknownSubscriptionID)
-	next := m.mustSubscribe(s.ClientInstanceID)
-	if next.SubscriptionID == s.SubscriptionID {
-		t.Error("the subscription has the same id")
-	}
-	m.clock.Advance(time.Minute)
-	mustBeCode(t, "new subscription", m.push(next), nil)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMetrics(t)
+		m.subscribe("a", "*", "60000", "")
+		s := m.mustSubscribe(clientmetrics.InstanceID{})
+		mustBeCode(t, "push", m.push(s), nil)
+		m.subscribe("a", "org.apache.kafka.producer.", "60000", "")
+		mustBeCode(t, "old subscription", m.push(s), kafkaproto.ErrUnknownSubscriptionID)
+		next := m.mustSubscribe(s.ClientInstanceID)
+		if next.SubscriptionID == s.SubscriptionID {
+			t.Error("the subscription has the same id")
+		}
+		advance(time.Minute)
+		mustBeCode(t, "new subscription", m.push(next), nil)
 
-	m.set("a", opDelete, nil, nil, nil)
-	if got := m.mustSubscribe(s.ClientInstanceID); len(got.RequestedMetrics) != 0 {
-		t.Errorf("a deleted subscription asks for %v", got.RequestedMetrics)
-	}
+		m.set("a", opDelete, nil, nil, nil)
+		if got := m.mustSubscribe(s.ClientInstanceID); len(got.RequestedMetrics) != 0 {
+			t.Errorf("a deleted subscription asks for %v", got.RequestedMetrics)
+		}
+	})
 }
 
+// Outside a bubble: it uses zstd.
 func TestPushTelemetryErrors(t *testing.T) {
 	m := startMetrics(t, "telemetry.max.bytes=100")
 	m.subscribe("a", "*", "1000", "")
@@ -205,11 +215,13 @@ func TestPushTelemetryErrors(t *testing.T) {
 }
 
 func TestMetricsClientIsForgottenWithItsConnection(t *testing.T) {
-	m := startMetrics(t)
-	id := clientmetrics.InstanceID{1}
-	m.mustSubscribe(id)
-	other := m.dial()
-	mustBeCode(t, "a known client", other.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
-	m.client.nc.Close()
-	testwait.Until(t, "the client is forgotten", func() bool { return other.subscription(id).ErrorCode == 0 })
+	bubble.Test(t, func(t *testing.T) {
+		m := startMetrics(t)
+		id := clientmetrics.InstanceID{1}
+		m.mustSubscribe(id)
+		other := m.dial()
+		mustBeCode(t, "a known client", other.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
+		m.client.nc.Close()
+		testwait.Idle(t, "the client is forgotten", func() bool { return other.subscription(id).ErrorCode == 0 })
+	})
 }

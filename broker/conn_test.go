@@ -11,12 +11,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -30,10 +32,9 @@ func startServer(t testing.TB, rows []api, options ...brokerOption) *testBroker 
 	}
 	cfg, _, err := config.Load(config.Sources{Set: append([]string{"node.id=1"}, set.settings...)})
 	must(t, err)
-	b := &testBroker{t: t, env: env.System(), logged: &logBuffer{}}
+	b := &testBroker{t: t, env: bubble.Env(t), prompt: set.prompt, logged: &logBuffer{}}
 	b.env.Clock = set.clock
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := bubble.Listen(t)
 	b.addr = l.Addr().String()
 	b.quorum = newTestQuorum(t, b.env.Clock, [16]byte{7}, l.Addr().(*net.TCPAddr).Port)
 	b.server = NewServer(Options{
@@ -103,125 +104,125 @@ func TestResponsesFollowRequestOrder(t *testing.T) {
 }
 
 func TestNonPipelinedRequestBlocksTheNext(t *testing.T) {
-	row, held := heldRow(false)
-	b := startServer(t, []api{row})
-	c := b.dial()
-	first, second := c.send(metadataRequest()), c.send(metadataRequest())
-	r := <-held
-	select {
-	case <-held:
-		t.Fatal("the second request started before the first was answered")
-	case <-time.After(20 * time.Millisecond):
-	}
-	completeHeld(r)
-	c.receive(first, metadataRequest())
-	completeHeld(<-held)
-	c.receive(second, metadataRequest())
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(false)
+		b := startServer(t, []api{row})
+		c := b.dial()
+		first, second := c.send(metadataRequest()), c.send(metadataRequest())
+		r := <-held
+		synctest.Wait()
+		if len(held) > 0 {
+			t.Fatal("the second request started before the first was answered")
+		}
+		completeHeld(r)
+		c.receive(first, metadataRequest())
+		completeHeld(<-held)
+		c.receive(second, metadataRequest())
+	})
 }
 
 func TestARequestSeesWhatTheOnesBeforeItDid(t *testing.T) {
-	row, held := heldRow(true)
-	started := make(chan *request, 1)
-	serial := api{key: 60, name: "serial", maxVersion: 2, handle: func(_ *Server, r *request) { started <- r }}
-	b := startServer(t, []api{row, serial})
-	c := b.dial()
-	c.send(metadataRequest())
-	c.send(kmsg.NewPtrDescribeClusterRequest())
-	r := <-held
-	select {
-	case <-started:
-		t.Fatal("ListOffsets, say, started while the Produce before it was not answered")
-	case <-time.After(20 * time.Millisecond):
-	}
-	completeHeld(r)
-	(<-started).reply(kmsg.NewPtrDescribeClusterResponse())
-	c.frame()
-	c.frame()
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		started := make(chan *request, 1)
+		serial := api{key: 60, name: "serial", maxVersion: 2, handle: func(_ *Server, r *request) { started <- r }}
+		b := startServer(t, []api{row, serial})
+		c := b.dial()
+		c.send(metadataRequest())
+		c.send(kmsg.NewPtrDescribeClusterRequest())
+		r := <-held
+		synctest.Wait()
+		if len(started) > 0 {
+			t.Fatal("ListOffsets, say, started while the Produce before it was not answered")
+		}
+		completeHeld(r)
+		(<-started).reply(kmsg.NewPtrDescribeClusterResponse())
+		c.frame()
+		c.frame()
+	})
 }
 
 func TestBlockingHandlerDoesNotDelayEarlierResponse(t *testing.T) {
-	row, held := heldRow(false)
-	b := startServer(t, []api{row})
-	c := b.dial()
-	c.sendRaw(append(frameOf(apiVersionsRequest(0), 1), frameOf(metadataRequest(), 2)...))
-	if got, _ := c.frame(); got != 1 {
-		t.Fatalf("got the answer to %d first", got)
-	}
-	completeHeld(<-held)
-	c.frame()
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(false)
+		b := startServer(t, []api{row})
+		c := b.dial()
+		c.sendRaw(append(frameOf(apiVersionsRequest(0), 1), frameOf(metadataRequest(), 2)...))
+		if got, _ := c.frame(); got != 1 {
+			t.Fatalf("got the answer to %d first", got)
+		}
+		completeHeld(<-held)
+		c.frame()
+	})
 }
 
 func TestSlowReaderDoesNotBlockOtherClients(t *testing.T) {
-	big := strings.Repeat("x", 1<<20)
-	row := api{key: 3, name: "big", maxVersion: 13, pipelined: true, handle: func(_ *Server, r *request) {
-		resp := kmsg.NewPtrMetadataResponse()
-		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr(big[:30000])}}
-		for range 34 {
-			resp.Topics = append(resp.Topics, resp.Topics[0])
+	bubble.Test(t, func(t *testing.T) {
+		topic := kmsg.MetadataResponseTopic{Topic: new(strings.Repeat("x", 30000))}
+		row := api{key: 3, name: "big", maxVersion: 13, pipelined: true, handle: func(_ *Server, r *request) {
+			resp := kmsg.NewPtrMetadataResponse()
+			resp.Topics = slices.Repeat([]kmsg.MetadataResponseTopic{topic}, 35)
+			if testing.Short() && r.header.CorrelationID >= 20 { // the earlier responses exceed maxPendingBytes
+				resp.Topics = resp.Topics[:1]
+			}
+			go r.reply(resp)
+		}}
+		b := startServer(t, []api{row})
+		slow := b.dial()
+		var frames []byte
+		for i := range 2 * maxQueuedRequests {
+			frames = append(frames, frameOf(metadataRequest(), int32(i))...)
 		}
-		go r.reply(resp)
-	}}
-	b := startServer(t, []api{row})
-	slow := b.dial()
-	var frames []byte
-	for i := range 2 * maxQueuedRequests {
-		frames = append(frames, frameOf(metadataRequest(), int32(i))...)
-	}
-	slow.sendRaw(frames)
-	other := b.dial()
-	for range 10 {
-		roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
-	}
-	for i := range 2 * maxQueuedRequests { // the slow client still gets all responses
-		if got, _ := slow.frame(); got != int32(i) {
-			t.Fatalf("answer %d came at the place of %d", got, i)
+		slow.sendRaw(frames)
+		synctest.Wait()
+		other := b.dial()
+		for range 10 {
+			roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
 		}
-	}
+		for i := range 2 * maxQueuedRequests { // the slow client still gets all responses
+			if got, _ := slow.frame(); got != int32(i) {
+				t.Fatalf("answer %d came at the place of %d", got, i)
+			}
+		}
+	})
 }
 
 func TestRequestsInFlightOfAConnectionAreBounded(t *testing.T) {
-	row, held := heldRow(true)
-	b := startServer(t, []api{row})
-	c := b.dial()
-	var frames []byte
-	for i := range 3 * maxQueuedRequests {
-		frames = append(frames, frameOf(metadataRequest(), int32(i))...)
-	}
-	c.sendRaw(frames)
-	testwait.Until(t, "the queue is full", func() bool { return len(held) >= maxQueuedRequests })
-	testwait.Until(t, "the reader blocks", func() bool {
-		b.server.mu.Lock()
-		defer b.server.mu.Unlock()
-		for sc := range b.server.conns {
-			sc.mu.Lock()
-			blocked := sc.current == nil // the reader clears it only before it blocks
-			sc.mu.Unlock()
-			return blocked
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		b := startServer(t, []api{row})
+		c := b.dial()
+		var frames []byte
+		for i := range 3 * maxQueuedRequests {
+			frames = append(frames, frameOf(metadataRequest(), int32(i))...)
 		}
-		return false
+		c.sendRaw(frames)
+		synctest.Wait()
+		if n := len(held); n != maxQueuedRequests {
+			t.Fatalf("%d requests are in flight, want %d", n, maxQueuedRequests)
+		}
+		for i := range 3 * maxQueuedRequests {
+			completeHeld(<-held)
+			if got, _ := c.frame(); got != int32(i) {
+				t.Fatalf("answer %d came at the place of %d", got, i)
+			}
+		}
 	})
-	if n := len(held); n != maxQueuedRequests {
-		t.Fatalf("%d requests are in flight, want %d", n, maxQueuedRequests)
-	}
-	for i := range 3 * maxQueuedRequests {
-		completeHeld(<-held)
-		if got, _ := c.frame(); got != int32(i) {
-			t.Fatalf("answer %d came at the place of %d", got, i)
-		}
-	}
 }
 
 func TestAPanicInAHandlerCostsItsConnectionOnly(t *testing.T) {
-	row := api{key: 3, name: "broken", maxVersion: 13, handle: func(*Server, *request) { panic("broken on purpose") }}
-	b := startServer(t, []api{row})
-	c, other := b.dial(), b.dial()
-	c.send(metadataRequest())
-	c.mustBeClosed()
-	roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
-	testwait.Until(t, "its frame is free", func() bool { return b.server.Stats().HeldBytes == 0 })
-	if lines := strings.Join(b.logged.lines(), "\n"); !strings.Contains(lines, "broken on purpose") || !strings.Contains(lines, "conn_test.go") {
-		t.Errorf("the log has no stack: %s", lines)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		row := api{key: 3, name: "broken", maxVersion: 13, handle: func(*Server, *request) { panic("broken on purpose") }}
+		b := startServer(t, []api{row})
+		c, other := b.dial(), b.dial()
+		c.send(metadataRequest())
+		c.mustBeClosed()
+		roundTrip[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
+		testwait.Idle(t, "its frame is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+		if lines := strings.Join(b.logged.lines(), "\n"); !strings.Contains(lines, "broken on purpose") || !strings.Contains(lines, "conn_test.go") {
+			t.Errorf("the log has no stack: %s", lines)
+		}
+	})
 }
 
 func TestBadFramesCloseTheConnectionWithOneLogLine(t *testing.T) {
@@ -241,22 +242,19 @@ func TestBadFramesCloseTheConnectionWithOneLogLine(t *testing.T) {
 		{"an HTTP request", []byte("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"), "HTTP"},
 		{"a TLS handshake", []byte{0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00}, "TLS"},
 	}
-	row, _ := heldRow(true)
-	b := startServer(t, []api{row})
 	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			before := len(b.logged.lines())
-			b.resetLogLimiter()
+		bubble.Run(t, test.name, func(t *testing.T) {
+			row, _ := heldRow(true)
+			b := startServer(t, []api{row})
 			c := b.dial()
 			c.sendRaw(test.send)
 			c.mustBeClosed()
-			lines := b.logged.lines()[before:]
-			if len(lines) != 1 || !strings.Contains(lines[0], test.log) {
+			if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], test.log) {
 				t.Errorf("logged %q, want one line with %q", lines, test.log)
 			}
+			roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 		})
 	}
-	roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 }
 
 // frameHeader is the start of a frame of size bytes with an empty client id.
@@ -268,62 +266,67 @@ func frameHeader(key, version int16, size int32) []byte {
 }
 
 func TestClientDisconnectIsNotLogged(t *testing.T) {
-	b := startServer(t, nil)
-	c := b.dial()
-	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
-	c.nc.Close()
-	testwait.Until(t, "the connection is gone", func() bool { return b.server.Stats().Connections == 0 })
-	if lines := b.logged.lines(); len(lines) != 0 {
-		t.Errorf("logged %q", lines)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startServer(t, nil)
+		c := b.dial()
+		roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
+		c.nc.Close()
+		testwait.Idle(t, "the connection is gone", func() bool { return b.server.Stats().Connections == 0 })
+		if lines := b.logged.lines(); len(lines) != 0 {
+			t.Errorf("logged %q", lines)
+		}
+	})
 }
 
 func TestALargeFrameArrivesWhole(t *testing.T) {
-	var got string
-	row := api{key: 3, name: "echo", maxVersion: 13, handle: func(_ *Server, r *request) {
-		got = *r.req.(*kmsg.MetadataRequest).Topics[0].Topic + "/" + *r.req.(*kmsg.MetadataRequest).Topics[99].Topic
-		completeHeld(r)
-	}}
-	b := startServer(t, []api{row})
-	c := b.dial()
-	req := metadataRequest()
-	for i := range 100 {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(strings.Repeat(fmt.Sprint(i%10), 30000))})
-	}
-	for range 2 { // the first frame's memory grows, the second gets it at once
-		roundTrip[*kmsg.MetadataResponse](c, req)
-		if want := strings.Repeat("0", 30000) + "/" + strings.Repeat("9", 30000); got != want {
-			t.Fatal("the frame did not arrive as it was sent")
+	bubble.Test(t, func(t *testing.T) {
+		var got string
+		row := api{key: 3, name: "echo", maxVersion: 13, handle: func(_ *Server, r *request) {
+			got = *r.req.(*kmsg.MetadataRequest).Topics[0].Topic + "/" + *r.req.(*kmsg.MetadataRequest).Topics[99].Topic
+			completeHeld(r)
+		}}
+		b := startServer(t, []api{row})
+		c := b.dial()
+		req := metadataRequest()
+		for i := range 100 {
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(strings.Repeat(fmt.Sprint(i%10), 30000))})
 		}
-	}
-	testwait.Until(t, "the memory is free again", func() bool { return b.server.Stats().HeldBytes == 0 })
+		for range 2 { // the first frame's memory grows, the second gets it at once
+			roundTrip[*kmsg.MetadataResponse](c, req)
+			if want := strings.Repeat("0", 30000) + "/" + strings.Repeat("9", 30000); got != want {
+				t.Fatal("the frame did not arrive as it was sent")
+			}
+		}
+		testwait.Idle(t, "the memory is free again", func() bool { return b.server.Stats().HeldBytes == 0 })
+	})
 }
 
 func TestMemoryOfRequestsIsBoundedOverAllConnections(t *testing.T) {
-	row, held := heldRow(true)
-	b := startServer(t, []api{row}, withConfig("queued.max.request.bytes=100000"))
-	req := metadataRequest()
-	for range 2 {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(strings.Repeat("x", 30000))})
-	}
-	first, second := b.dial(), b.dial()
-	sent := first.send(req)
-	r := <-held
-	second.send(req)
-	select {
-	case <-held:
-		t.Fatal("the second request was read beyond the limit")
-	case <-time.After(20 * time.Millisecond):
-	}
-	completeHeld(r)
-	first.receive(sent, req)
-	completeHeld(<-held)
-	second.frame()
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		b := startServer(t, []api{row}, withConfig("queued.max.request.bytes=100000"))
+		req := metadataRequest()
+		for range 2 {
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(strings.Repeat("x", 30000))})
+		}
+		first, second := b.dial(), b.dial()
+		sent := first.send(req)
+		r := <-held
+		second.send(req)
+		synctest.Wait()
+		if len(held) > 0 {
+			t.Fatal("the second request was read beyond the limit")
+		}
+		completeHeld(r)
+		first.receive(sent, req)
+		completeHeld(<-held)
+		second.frame()
+	})
 }
 
 func TestConnectionsAreLimited(t *testing.T) {
 	for _, limit := range []string{"max.connections", "max.connections.per.ip"} {
-		t.Run(limit, func(t *testing.T) {
+		bubble.Run(t, limit, func(t *testing.T) {
 			b := startServer(t, nil, withConfig(limit+"=2"))
 			first, second := b.dial(), b.dial()
 			roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
@@ -333,101 +336,96 @@ func TestConnectionsAreLimited(t *testing.T) {
 				t.Errorf("logged %q", lines)
 			}
 			first.nc.Close()
-			testwait.Until(t, "there is room again", func() bool { return b.server.Stats().Connections == 1 })
+			testwait.Idle(t, "there is room again", func() bool { return b.server.Stats().Connections == 1 })
 			roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 		})
 	}
 }
 
 func TestOverridesReplaceTheLimitOfAnAddress(t *testing.T) {
-	for overrides, welcome := range map[string]bool{"127.0.0.1:1": true, "127.0.0.1:0": false, "10.9.9.9:5": false} {
-		b := startServer(t, nil, withConfig("max.connections.per.ip=0", "max.connections.per.ip.overrides="+overrides))
-		first := b.dial()
-		if !welcome {
-			first.mustBeClosed()
-			continue
+	bubble.Test(t, func(t *testing.T) {
+		for overrides, welcome := range map[string]bool{"127.0.0.1:1": true, "127.0.0.1:0": false, "10.9.9.9:5": false} {
+			b := startServer(t, nil, withConfig("max.connections.per.ip=0", "max.connections.per.ip.overrides="+overrides))
+			first := b.dial()
+			if !welcome {
+				first.mustBeClosed()
+				continue
+			}
+			roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
+			b.dial().mustBeClosed()
 		}
-		roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
-		b.dial().mustBeClosed()
-	}
+	})
 }
 
 func TestBrokersAreAdmittedAtMaxConnections(t *testing.T) {
-	b := startServer(t, nil, withConfig("max.connections=2", "inter.broker.listener.name=PLAINTEXT",
-		"listeners=CLIENTS://127.0.0.1:19092,PLAINTEXT://127.0.0.1:19093", "listener.security.protocol.map=CLIENTS:PLAINTEXT,PLAINTEXT:PLAINTEXT"))
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	go b.server.Serve(l, "CLIENTS")
-	clients := &testBroker{t: t, addr: l.Addr().String()}
-	works := func(c *client) { roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3)) }
+	bubble.Test(t, func(t *testing.T) {
+		b := startServer(t, nil, withConfig("max.connections=2", "inter.broker.listener.name=PLAINTEXT",
+			"listeners=CLIENTS://127.0.0.1:19092,PLAINTEXT://127.0.0.1:19093", "listener.security.protocol.map=CLIENTS:PLAINTEXT,PLAINTEXT:PLAINTEXT"))
+		l := bubble.Listen(t)
+		go b.server.Serve(l, "CLIENTS")
+		clients := &testBroker{t: t, addr: l.Addr().String()}
+		works := func(c *client) { roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3)) }
 
-	first, second := clients.dial(), clients.dial()
-	works(first)
-	works(second)
-	awaitIdle(t) // the response counts as activity, which is recorded after the client has received it
-	works(first)
-	clients.dial().mustBeClosed()
+		first, second := clients.dial(), clients.dial()
+		works(first)
+		works(second)
+		advance(time.Second)
+		works(first)
+		clients.dial().mustBeClosed()
 
-	broker := b.dial()
-	works(broker)
-	second.mustBeClosed() // it was idle for longer than first
-	awaitIdle(t)          // the server forgets a connection after closing it
-	another := b.dial()
-	works(another)
-	first.mustBeClosed()
-	works(b.dial()) // exceeds the limit, because there is no client's connection left to close
-	works(broker)
-	clients.dial().mustBeClosed()
+		broker := b.dial()
+		works(broker)
+		second.mustBeClosed() // it was idle for longer than first
+		synctest.Wait()       // the server forgets a connection after closing it
+		another := b.dial()
+		works(another)
+		first.mustBeClosed()
+		works(b.dial()) // exceeds the limit, because there is no client's connection left to close
+		works(broker)
+		clients.dial().mustBeClosed()
+	})
 }
 
 func TestIdleAndStalledConnectionsAreClosed(t *testing.T) {
-	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
-	row, held := heldRow(true)
-	b := startServer(t, []api{row}, withClock(clock), withConfig("connections.max.idle.ms=60000"))
-	idle, waiting, stalled := b.dial(), b.dial(), b.dial()
-	roundTrip[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3))
-	sent := waiting.send(metadataRequest())
-	r := <-held
-	stalled.sendRaw(frameHeader(3, 1, 14))
-	testwait.Until(t, "the frame has begun", func() bool {
-		b.server.mu.Lock()
-		defer b.server.mu.Unlock()
-		for c := range b.server.conns {
-			if c.readingSince.Load() != 0 {
-				return true
-			}
-		}
-		return false
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		b := startServer(t, []api{row}, withPromptResponses(), withConfig("connections.max.idle.ms=60000"))
+		idle, waiting, stalled := b.dial(), b.dial(), b.dial()
+		roundTrip[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3))
+		sent := waiting.send(metadataRequest())
+		r := <-held
+		stalled.sendRaw(frameHeader(3, 1, 14))
+		advance(frameStall + 2*sweepInterval)
+		stalled.mustBeClosed()
+		roundTrip[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3)) // not idle for long enough
+		advance(70 * time.Second)
+		idle.mustBeClosed()
+		completeHeld(r) // a connection with a request in flight is not idle
+		waiting.receive(sent, metadataRequest())
 	})
-	advance(t, clock, frameStall+2*sweepInterval)
-	stalled.mustBeClosed()
-	roundTrip[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3)) // not idle for long enough
-	advance(t, clock, 70*time.Second)
-	idle.mustBeClosed()
-	completeHeld(r) // a connection with a request in flight is not idle
-	waiting.receive(sent, metadataRequest())
 }
 
 func TestSlowButSteadyRequestIsNotClosed(t *testing.T) {
-	clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
-	b := startServer(t, nil, withClock(clock), withConfig("connections.max.idle.ms=60000"))
-	c := b.dial()
-	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
-	c.sendRaw(append([]byte{0, 1, 0, 0}, make([]byte, 2*readBufferBytes)...))
-	for range 6 {
-		c.sendRaw(make([]byte, 100))
-		testwait.Until(t, "the progress is noted", func() bool {
-			b.server.mu.Lock()
-			defer b.server.mu.Unlock()
-			for c := range b.server.conns {
-				return c.readingSince.Load() == clock.Now().UnixNano()
-			}
-			return false
-		})
-		advance(t, clock, frameStall/2)
-	}
-	advance(t, clock, frameStall+2*sweepInterval)
-	c.mustBeClosed()
+	bubble.Test(t, func(t *testing.T) {
+		b := startServer(t, nil, withPromptResponses(), withConfig("connections.max.idle.ms=60000"))
+		c := b.dial()
+		roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
+		c.sendRaw(append([]byte{0, 1, 0, 0}, make([]byte, 2*readBufferBytes)...))
+		for range 6 {
+			c.sendRaw(make([]byte, 100))
+			testwait.Idle(t, "the progress is noted", func() bool {
+				b.server.mu.Lock()
+				defer b.server.mu.Unlock()
+				for c := range b.server.conns {
+					return c.readingSince.Load() == time.Now().UnixNano()
+				}
+				return false
+			})
+			advance(frameStall / 2)
+		}
+		advance(frameStall + 2*sweepInterval)
+		c.mustBeClosed()
+	})
 }
 
 func TestDrainCompletesInFlightRequestsAndCloses(t *testing.T) {
@@ -441,13 +439,12 @@ func TestDrainCompletesInFlightRequestsAndCloses(t *testing.T) {
 		drained := make(chan error, 1)
 		go func() { drained <- b.server.Drain(context.Background()) }()
 		idle.mustBeClosed()
-		if _, err := net.Dial("tcp", b.addr); err == nil {
+		if _, err := bubble.Dial(t, b.addr); err == nil {
 			t.Error("a draining broker accepts connections")
 		}
-		select {
-		case <-drained:
+		synctest.Wait()
+		if len(drained) > 0 {
 			t.Fatal("drained with a request in flight")
-		default:
 		}
 		completeHeld(r)
 		busy.receive(sent, metadataRequest())
@@ -466,7 +463,7 @@ func TestDrainEndsTheStreamThoughMoreRequestsCome(t *testing.T) {
 		r := <-held
 		drained := make(chan error, 1)
 		go func() { drained <- b.server.Drain(context.Background()) }()
-		testwait.Until(t, "it drains", func() bool {
+		testwait.Idle(t, "it drains", func() bool {
 			r.conn.mu.Lock()
 			defer r.conn.mu.Unlock()
 			return r.conn.draining
@@ -484,35 +481,40 @@ func TestDrainEndsTheStreamThoughMoreRequestsCome(t *testing.T) {
 }
 
 func TestDrainTimesOut(t *testing.T) {
-	row, held := heldRow(true)
-	b := startServer(t, []api{row})
-	c := b.dial()
-	c.send(metadataRequest())
-	r := <-held
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
-	defer cancel()
-	if err := b.server.Drain(ctx); err != context.DeadlineExceeded {
-		t.Fatalf("got %v", err)
-	}
-	c.mustBeClosed()
-	completeHeld(r) // has no effect after the connection was closed
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		b := startServer(t, []api{row})
+		c := b.dial()
+		c.send(metadataRequest())
+		r := <-held
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
+		defer cancel()
+		if err := b.server.Drain(ctx); err != context.DeadlineExceeded {
+			t.Fatalf("got %v", err)
+		}
+		c.mustBeClosed()
+		completeHeld(r) // has no effect after the connection was closed
+	})
 }
 
 func TestEventsCountRequestsAndBytes(t *testing.T) {
-	events := make(chan RequestEvent, 10)
-	b := startServer(t, nil, withEvents(Events{Request: func(e RequestEvent) { events <- e }}))
-	c := b.dial()
-	frame := frameOf(apiVersionsRequest(3), 1)
-	c.sendRaw(frame)
-	_, body := c.frame()
-	e := <-events
-	if e.Key != 18 || e.Version != 3 || e.BytesIn != len(frame)-4 || e.BytesOut != len(body)+8 || e.Total < e.Handling {
-		t.Errorf("got %+v", e)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		events := make(chan RequestEvent, 10)
+		b := startServer(t, nil, withEvents(Events{Request: func(e RequestEvent) { events <- e }}))
+		c := b.dial()
+		frame := frameOf(apiVersionsRequest(3), 1)
+		c.sendRaw(frame)
+		_, body := c.frame()
+		e := <-events
+		if e.Key != 18 || e.Version != 3 || e.BytesIn != len(frame)-4 || e.BytesOut != len(body)+8 || e.Total < e.Handling {
+			t.Errorf("got %+v", e)
+		}
+	})
 }
 
+// Outside a bubble: sendfile needs a real socket.
 func TestAFileIsSentAsItIsBySendfileAndByReading(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, options ...brokerOption) {
+	for _, options := range [][]brokerOption{nil, {withTLS()}} {
 		fs := env.System().FS
 		name := t.TempDir() + "/file"
 		want := make([]byte, 3<<20)
@@ -547,63 +549,67 @@ func TestAFileIsSentAsItIsBySendfileAndByReading(t *testing.T) {
 			}
 			<-released
 		}
-	})
+	}
 }
 
 func TestDisconnectReleasesResponseResources(t *testing.T) {
-	row, held := heldRow(true)
-	b := startServer(t, []api{row})
-	c := b.dial()
-	c.send(metadataRequest())
-	c.send(metadataRequest())
-	first, second := <-held, <-held
-	released := make(chan int, 2)
-	second.replyChunks([]kafkaproto.Chunk{{Bytes: []byte{0, 0, 0, 0}}}, 4, func() { released <- 2 })
-	c.nc.Close()
-	if n := <-released; n != 2 {
-		t.Fatal(n)
-	}
-	first.replyChunks([]kafkaproto.Chunk{{Bytes: []byte{0, 0, 0, 0}}}, 4, func() { released <- 1 })
-	if n := <-released; n != 1 {
-		t.Fatal(n)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		b := startServer(t, []api{row})
+		c := b.dial()
+		c.send(metadataRequest())
+		c.send(metadataRequest())
+		first, second := <-held, <-held
+		released := make(chan int, 2)
+		second.replyChunks([]kafkaproto.Chunk{{Bytes: []byte{0, 0, 0, 0}}}, 4, func() { released <- 2 })
+		c.nc.Close()
+		if n := <-released; n != 2 {
+			t.Fatal(n)
+		}
+		first.replyChunks([]kafkaproto.Chunk{{Bytes: []byte{0, 0, 0, 0}}}, 4, func() { released <- 1 })
+		if n := <-released; n != 1 {
+			t.Fatal(n)
+		}
+	})
 }
 
 func TestAListenerHasALimitOfItsOwn(t *testing.T) {
-	b := startServer(t, nil, withConfig("listener.name.plaintext.max.connections=1"))
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	go b.server.Serve(l, "OTHER")
-	other := &testBroker{t: t, addr: l.Addr().String()}
-	first := b.dial()
-	roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
-	b.dial().mustBeClosed()
-	if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "listener.name.plaintext.max.connections") {
-		t.Errorf("logged %q", lines)
-	}
-	roundTrip[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
-	roundTrip[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
-	first.nc.Close()
-	testwait.Until(t, "there is room again", func() bool { return b.server.Stats().Connections == 2 })
-	roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+	bubble.Test(t, func(t *testing.T) {
+		b := startServer(t, nil, withConfig("listener.name.plaintext.max.connections=1"))
+		l := bubble.Listen(t)
+		go b.server.Serve(l, "OTHER")
+		other := &testBroker{t: t, addr: l.Addr().String()}
+		first := b.dial()
+		roundTrip[*kmsg.ApiVersionsResponse](first, apiVersionsRequest(3))
+		b.dial().mustBeClosed()
+		if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "listener.name.plaintext.max.connections") {
+			t.Errorf("logged %q", lines)
+		}
+		roundTrip[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
+		roundTrip[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
+		first.nc.Close()
+		testwait.Idle(t, "there is room again", func() bool { return b.server.Stats().Connections == 2 })
+		roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+	})
 }
 
 func TestConnectionsBeyondTheRateWait(t *testing.T) {
-	for _, setting := range []string{"max.connection.creation.rate=1", "listener.name.plaintext.max.connection.creation.rate=1"} {
-		clock := env.NewFakeClock(time.Unix(1_700_000_000, 0))
-		b := startServer(t, nil, withClock(clock), withConfig(setting))
-		for range 10 { // the unused allowance of the last ten seconds
-			roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+	bubble.Test(t, func(t *testing.T) {
+		for _, setting := range []string{"max.connection.creation.rate=1", "listener.name.plaintext.max.connection.creation.rate=1"} {
+			b := startServer(t, nil, withPromptResponses(), withConfig(setting))
+			for range 10 { // the unused allowance of the last ten seconds
+				roundTrip[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
+			}
+			late := b.dial()
+			sent := late.send(apiVersionsRequest(3))
+			late.mustBeWaiting()
+			if b.server.Stats().Connections != 10 {
+				t.Errorf("%s: %d connections", setting, b.server.Stats().Connections)
+			}
+			advance(time.Second)
+			late.receive(sent, apiVersionsRequest(3))
 		}
-		late := b.dial()
-		sent := late.send(apiVersionsRequest(3))
-		testwait.Until(t, "the next one waits", func() bool { return clock.Pending() == 2 }) // beside the sweeper
-		if b.server.Stats().Connections != 10 {
-			t.Errorf("%s: %d connections", setting, b.server.Stats().Connections)
-		}
-		clock.Advance(time.Second)
-		late.receive(sent, apiVersionsRequest(3))
-	}
+	})
 }
 
 func TestTheRateOfConnectionsCountsTheLastSeconds(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/security"
 )
@@ -28,13 +28,13 @@ func TestDeliberateDisconnectSendsPendingResponses(t *testing.T) {
 		"oversized frame": func(c *client, _ *conn) { c.sendRaw([]byte{0x7f, 0xff, 0xff, 0xff}) },
 		"short header":    func(c *client, _ *conn) { c.sendRaw([]byte{0, 0, 0, 1, 0}) },
 	} {
-		t.Run(name, func(t *testing.T) {
+		bubble.Run(t, name, func(t *testing.T) {
 			row, held := heldRow(true)
 			c := startServer(t, []api{row}).dial()
 			id := c.send(metadataRequest())
 			r := <-held
 			disconnect(c, r.conn)
-			testwait.Until(t, "the disconnect", r.conn.isEnding)
+			testwait.Idle(t, "the disconnect", r.conn.isEnding)
 			c.send(metadataRequest())
 			completeHeld(r)
 			c.receive(id, metadataRequest())
@@ -47,41 +47,46 @@ func TestDeliberateDisconnectSendsPendingResponses(t *testing.T) {
 }
 
 func TestRevokedLoginStartsNoWaitingRequest(t *testing.T) {
-	row, held := heldRow(true)
-	serial := api{key: 60, name: "serial", maxVersion: 2, handle: func(_ *Server, r *request) { r.reply(kmsg.NewPtrDescribeClusterResponse()) }}
-	b := startServer(t, []api{row, serial})
-	c := b.dial()
-	id := c.send(metadataRequest())
-	c.send(kmsg.NewPtrDescribeClusterRequest())
-	r := <-held
-	testwait.Until(t, "both requests are read", func() bool { return b.server.counters.requests.Load() == 2 })
-	revoke(r.conn)
-	testwait.Until(t, "the disconnect", r.conn.isEnding)
-	completeHeld(r)
-	c.receive(id, metadataRequest())
-	c.mustBeClosed()
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		serial := api{key: 60, name: "serial", maxVersion: 2, handle: func(_ *Server, r *request) { r.reply(kmsg.NewPtrDescribeClusterResponse()) }}
+		b := startServer(t, []api{row, serial})
+		c := b.dial()
+		id := c.send(metadataRequest())
+		c.send(kmsg.NewPtrDescribeClusterRequest())
+		r := <-held
+		testwait.Idle(t, "both requests are read", func() bool { return b.server.counters.requests.Load() == 2 })
+		revoke(r.conn)
+		testwait.Idle(t, "the disconnect", r.conn.isEnding)
+		completeHeld(r)
+		c.receive(id, metadataRequest())
+		c.mustBeClosed()
+	})
 }
 
 func TestDrainingConnectionClosesAfterATimeout(t *testing.T) {
-	clock := env.NewFakeClock(time.Now())
-	row, held := heldRow(true)
-	c := startServer(t, []api{row}, withClock(clock)).dial()
-	c.send(metadataRequest())
-	(<-held).conn.drain(errRedirected)
-	clock.Advance(drainTimeout)
-	c.mustBeClosed()
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		c := startServer(t, []api{row}, withPromptResponses()).dial()
+		c.send(metadataRequest())
+		(<-held).conn.drain(errRedirected)
+		advance(drainTimeout)
+		c.mustBeClosed()
+	})
 }
 
 func TestDrainingConnectionWaitsForAcks(t *testing.T) {
-	row, held := heldRow(true)
-	row.key = kmsg.Produce.Int16()
-	c := startServer(t, []api{row}).dial()
-	req := produceRequest("orders", 0, batchOf("slow"))
-	id := c.send(req)
-	r := <-held
-	r.conn.drain(errIdle)
-	r.conn.drainTimedOut(errIdle)
-	r.reply(req.ResponseKind())
-	c.receive(id, req)
-	c.mustBeClosed()
+	bubble.Test(t, func(t *testing.T) {
+		row, held := heldRow(true)
+		row.key = kmsg.Produce.Int16()
+		c := startServer(t, []api{row}).dial()
+		req := produceRequest("orders", 0, batchOf("slow"))
+		id := c.send(req)
+		r := <-held
+		r.conn.drain(errIdle)
+		r.conn.drainTimedOut(errIdle)
+		r.reply(req.ResponseKind())
+		c.receive(id, req)
+		c.mustBeClosed()
+	})
 }

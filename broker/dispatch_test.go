@@ -6,53 +6,58 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestUnsupportedKeysAndVersionsGetATypedErrorAndKeepTheConnection(t *testing.T) {
-	row := api{key: 3, name: "old", minVersion: 1, maxVersion: 4, handle: func(_ *Server, r *request) { completeHeld(r) }}
-	c := startServer(t, []api{row}).dial()
-	unsupported := kafkaproto.ErrUnsupportedVersion.Num
+	bubble.Test(t, func(t *testing.T) {
+		row := api{key: 3, name: "old", minVersion: 1, maxVersion: 4, handle: func(_ *Server, r *request) { completeHeld(r) }}
+		c := startServer(t, []api{row}).dial()
+		unsupported := kafkaproto.ErrUnsupportedVersion.Num
 
-	begin := kmsg.NewPtrBeginQuorumEpochRequest() // not served: a top-level error
-	if resp := roundTrip[*kmsg.BeginQuorumEpochResponse](c, begin); resp.ErrorCode != unsupported {
-		t.Errorf("an unserved key: %+v", resp)
-	}
-	metadata := metadataRequest() // below the version range: an error for each topic
-	metadata.Version, metadata.Topics = 0, []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("a")}, {Topic: kmsg.StringPtr("b")}}
-	resp := roundTrip[*kmsg.MetadataResponse](c, metadata)
-	if len(resp.Topics) != 2 || *resp.Topics[1].Topic != "b" || resp.Topics[0].ErrorCode != unsupported || resp.Topics[1].ErrorCode != unsupported {
-		t.Errorf("below the range: %+v", resp)
-	}
-	metadata.Version = 12 // above it
-	if resp := roundTrip[*kmsg.MetadataResponse](c, metadata); len(resp.Topics) != 2 || resp.Topics[0].ErrorCode != unsupported {
-		t.Errorf("above the range: %+v", resp)
-	}
-	c.sendRaw(unknownVersion(0, 99)) // an unknown version gets a response in the nearest known one
-	_, body := c.frame()
-	produce := kmsg.NewPtrProduceResponse()
-	produce.Version = kmsg.NewPtrProduceRequest().MaxVersion()
-	must(t, produce.ReadFrom(body[1:]))
-	if len(produce.Topics) != 1 || produce.Topics[0].Partitions[0].ErrorCode != unsupported {
-		t.Errorf("an unknown version: %+v", produce)
-	}
-	metadata.Version = 4
-	roundTrip[*kmsg.MetadataResponse](c, metadata)
+		begin := kmsg.NewPtrBeginQuorumEpochRequest() // not served: a top-level error
+		if resp := roundTrip[*kmsg.BeginQuorumEpochResponse](c, begin); resp.ErrorCode != unsupported {
+			t.Errorf("an unserved key: %+v", resp)
+		}
+		metadata := metadataRequest() // below the version range: an error for each topic
+		metadata.Version, metadata.Topics = 0, []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("a")}, {Topic: kmsg.StringPtr("b")}}
+		resp := roundTrip[*kmsg.MetadataResponse](c, metadata)
+		if len(resp.Topics) != 2 || *resp.Topics[1].Topic != "b" || resp.Topics[0].ErrorCode != unsupported || resp.Topics[1].ErrorCode != unsupported {
+			t.Errorf("below the range: %+v", resp)
+		}
+		metadata.Version = 12 // above it
+		if resp := roundTrip[*kmsg.MetadataResponse](c, metadata); len(resp.Topics) != 2 || resp.Topics[0].ErrorCode != unsupported {
+			t.Errorf("above the range: %+v", resp)
+		}
+		c.sendRaw(unknownVersion(0, 99)) // an unknown version gets a response in the nearest known one
+		_, body := c.frame()
+		produce := kmsg.NewPtrProduceResponse()
+		produce.Version = kmsg.NewPtrProduceRequest().MaxVersion()
+		must(t, produce.ReadFrom(body[1:]))
+		if len(produce.Topics) != 1 || produce.Topics[0].Partitions[0].ErrorCode != unsupported {
+			t.Errorf("an unknown version: %+v", produce)
+		}
+		metadata.Version = 4
+		roundTrip[*kmsg.MetadataResponse](c, metadata)
+	})
 }
 
 func TestKeysOfBrokersAndControllersAreNotServed(t *testing.T) {
-	c := startServer(t, nil).dial()
-	for _, key := range []int16{52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82} {
-		req := kmsg.RequestForKey(key)
-		if req == nil {
-			continue
+	bubble.Test(t, func(t *testing.T) {
+		c := startServer(t, nil).dial()
+		for _, key := range []int16{52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82} {
+			req := kmsg.RequestForKey(key)
+			if req == nil {
+				continue
+			}
+			correlation := c.send(req)
+			if got, _ := c.frame(); got != correlation {
+				t.Errorf("key %d: got the answer to %d", key, got)
+			}
 		}
-		correlation := c.send(req)
-		if got, _ := c.frame(); got != correlation {
-			t.Errorf("key %d: got the answer to %d", key, got)
-		}
-	}
-	roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(0))
+		roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(0))
+	})
 }
 
 // Every request kind that kmsg knows can be failed as a whole, in every version, and the client can read it.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -16,24 +16,23 @@ const (
 	idleWait     = 2500 * time.Millisecond
 )
 
-// idleFollower is a follower with a stopped clock. A fetch whose timer is later than the test expects never returns.
+// idleFollower is a follower that needs prompt responses. A fetch whose timer is later than the test expects fails it.
 type idleFollower struct {
 	*parkedFollower
-	clock     *env.FakeClock
 	leaseless atomic.Bool
 }
 
 func openIdleFollower(t *testing.T, partitions int) *idleFollower {
-	f := &idleFollower{clock: env.NewFakeClock(time.Unix(1_700_000_000, 0))}
+	f := &idleFollower{}
 	lease := func(s *brokerSetup) {
 		s.lease = func() time.Time {
 			if f.leaseless.Load() {
 				return time.Time{}
 			}
-			return f.clock.Now().Add(5 * time.Second)
+			return time.Now().Add(5 * time.Second)
 		}
 	}
-	f.parkedFollower = openFollower(t, partitions, withClock(f.clock), lease)
+	f.parkedFollower = openFollower(t, partitions, withPromptResponses(), lease)
 	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(0))
 	return f
 }
@@ -70,7 +69,7 @@ func (f *idleFollower) mustTimeOut(req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	if held {
 		f.b.t.Fatal("the fetch is held")
 	}
-	f.clock.Advance(followerWait)
+	advance(followerWait)
 	return response()
 }
 
@@ -79,7 +78,7 @@ func TestIdleFollowerFetchIsHeld(t *testing.T) {
 		"until the idle wait ends": func(t *testing.T, f *idleFollower) {
 			for range 3 {
 				response := f.mustHold(f.idleFetch())
-				f.clock.Advance(idleWait)
+				advance(idleWait)
 				if got := partitionsIn(response()); len(got) > 0 {
 					t.Errorf("the response names %v", got)
 				}
@@ -87,7 +86,7 @@ func TestIdleFollowerFetchIsHeld(t *testing.T) {
 		},
 		"until a record arrives": func(t *testing.T, f *idleFollower) {
 			response := f.mustHold(f.idleFetch())
-			f.clock.Advance(3 * followerWait)
+			advance(3 * followerWait)
 			f.write(0, "a")
 			if p := fetched(t, response()); len(p.RecordBatches) == 0 {
 				t.Errorf("got %+v", p)
@@ -97,7 +96,7 @@ func TestIdleFollowerFetchIsHeld(t *testing.T) {
 			req := f.idleFetch()
 			req.MinBytes = 1 << 19
 			response := f.mustHold(req)
-			f.clock.Advance(followerWait)
+			advance(followerWait)
 			f.write(0, "a")
 			if p := fetched(t, response()); len(p.RecordBatches) == 0 {
 				t.Errorf("got %+v", p)
@@ -123,12 +122,12 @@ func TestIdleFollowerFetchIsHeld(t *testing.T) {
 		"also without a lease": func(_ *testing.T, f *idleFollower) {
 			f.leaseless.Store(true)
 			response := f.mustHold(f.idleFetch())
-			f.clock.Advance(idleWait)
+			advance(idleWait)
 			response()
 		},
 	}
 	for name, run := range cases {
-		t.Run(name+", not parked", func(t *testing.T) { run(t, openIdleFollower(t, 1)) })
-		t.Run(name+", parked", func(t *testing.T) { run(t, openIdleFollower(t, minFollowerParking)) })
+		bubble.Run(t, name+", not parked", func(t *testing.T) { run(t, openIdleFollower(t, 1)) })
+		bubble.Run(t, name+", parked", func(t *testing.T) { run(t, openIdleFollower(t, minFollowerParking)) })
 	}
 }

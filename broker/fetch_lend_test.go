@@ -3,10 +3,11 @@ package broker
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -22,7 +23,7 @@ func TestLentFilesAreReturnedOnAllReceived(t *testing.T) {
 		"another fetch is there": {follower: true, reportsReceived: true, otherFetch: true},
 		"a client says so":       {reportsReceived: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		bubble.Run(t, name, func(t *testing.T) {
 			b := startBroker(t)
 			b.createTopic("t", 1)
 			b.createTopic("other", 1)
@@ -52,11 +53,10 @@ func TestLentFilesAreReturnedOnAllReceived(t *testing.T) {
 			}
 			must(t, newFetch(b.server, &request{conn: &conn{s: b.server}}, req).openSession(req))
 			b.deleteTopic("t")
-			for end := time.Now().Add(readTimeout); b.engine.Stats().Unlinks == 0; time.Sleep(time.Millisecond) {
-				if must(t, b.engine.Retain()); time.Now().After(end) {
-					t.Fatal("no file was removed")
-				}
-			}
+			testwait.Until(t, "a file is removed", func() bool {
+				must(t, b.engine.Retain())
+				return b.engine.Stats().Unlinks > 0
+			})
 			if got := b.engine.Stats(); int64(got.Spares) == got.Unlinks != c.returned { // nothing was read in the last file, so it may always be kept
 				t.Errorf("of %d removed files, %d are kept to be written again", got.Unlinks, got.Spares)
 			}

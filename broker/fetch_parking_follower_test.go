@@ -5,10 +5,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -82,72 +84,81 @@ func (f *parkedFollower) copyOne(partition int32) {
 
 // The partitions are few, so that each has its waiter from an earlier record. A response has the high watermark of the record before.
 func TestEachRecordWakesFollowerWithOnlyItsPartition(t *testing.T) {
-	f := openParkedFollower(t)
-	dice := rand.New(rand.NewPCG(1, 2))
-	var ends [4]int64
-	last := int32(0)
-	for i := range 500 {
-		n, when := int32(dice.IntN(len(ends))), dice.IntN(3)
-		req := f.having(last, ends[last], 600_000)
-		if when == 0 {
-			f.write(n, fmt.Sprint(i))
+	bubble.Test(t, func(t *testing.T) {
+		f := openParkedFollower(t)
+		dice := rand.New(rand.NewPCG(1, 2))
+		var ends [4]int64
+		last := int32(0)
+		for i := range 500 {
+			n, when := int32(dice.IntN(len(ends))), dice.IntN(3)
+			req := f.having(last, ends[last], 600_000)
+			if when == 0 {
+				f.write(n, fmt.Sprint(i))
+			}
+			sent := f.c.send(req)
+			if when == 1 {
+				f.b.waits(1)
+			}
+			if when > 0 {
+				f.write(n, fmt.Sprint(i))
+			}
+			p := fetched(t, f.c.receive(sent, req).(*kmsg.FetchResponse))
+			if got := valuesIn(t, p.RecordBatches); p.Partition != n || !slices.Equal(got, []string{fmt.Sprint(i)}) || p.HighWatermark != ends[n] {
+				t.Fatalf("record %d went to partition %d at %d; partition %d has %v, and the high watermark %d", i, n, ends[n], p.Partition, got, p.HighWatermark)
+			}
+			ends[n]++
+			last = n
 		}
-		sent := f.c.send(req)
-		if when == 1 {
-			f.b.waits(1)
-		}
-		if when > 0 {
-			f.write(n, fmt.Sprint(i))
-		}
-		p := fetched(t, f.c.receive(sent, req).(*kmsg.FetchResponse))
-		if got := valuesIn(t, p.RecordBatches); p.Partition != n || !slices.Equal(got, []string{fmt.Sprint(i)}) || p.HighWatermark != ends[n] {
-			t.Fatalf("record %d went to partition %d at %d; partition %d has %v, and the high watermark %d", i, n, ends[n], p.Partition, got, p.HighWatermark)
-		}
-		ends[n]++
-		last = n
-	}
+	})
 }
 
 func TestAFollowerLearnsTheLastHighWatermarkWhenItsWaitEnds(t *testing.T) {
-	f := openParkedFollower(t)
-	f.copyOne(7)
-	if p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))); p.Partition != 7 || p.HighWatermark != 1 {
-		t.Errorf("got %+v", p)
-	}
-	if got := partitionsIn(roundTrip[*kmsg.FetchResponse](f.c, f.fetch(20))); len(got) > 0 || f.session().parking.parked != parkedPartitions {
-		t.Errorf("the next response names %v, and %d partitions are parked", got, f.session().parking.parked)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := openParkedFollower(t)
+		f.copyOne(7)
+		if p := fetched(t, roundTrip[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))); p.Partition != 7 || p.HighWatermark != 1 {
+			t.Errorf("got %+v", p)
+		}
+		if got := partitionsIn(roundTrip[*kmsg.FetchResponse](f.c, f.fetch(20))); len(got) > 0 || f.session().parking.parked != parkedPartitions {
+			t.Errorf("the next response names %v, and %d partitions are parked", got, f.session().parking.parked)
+		}
+	})
 }
 
 // Records of another partition end each wait at once.
 func TestABusyFollowerLearnsTheLastHighWatermark(t *testing.T) {
-	f := openParkedFollower(t)
-	f.copyOne(7)
-	req := f.having(7, 1, 100)
-	for end := int64(1); end < 100_000; end++ {
-		f.write(8, "b")
-		for _, p := range roundTrip[*kmsg.FetchResponse](f.c, req).Topics[0].Partitions {
-			if p.Partition == 7 && p.HighWatermark == 1 {
-				return
+	bubble.Test(t, func(t *testing.T) {
+		f := openParkedFollower(t)
+		f.copyOne(7)
+		req := f.having(7, 1, 100)
+		for end := int64(1); end < 100; end++ {
+			advance(10 * time.Millisecond)
+			f.write(8, "b")
+			for _, p := range roundTrip[*kmsg.FetchResponse](f.c, req).Topics[0].Partitions {
+				if p.Partition == 7 && p.HighWatermark == 1 {
+					return
+				}
 			}
+			req = f.having(8, end, 100)
 		}
-		req = f.having(8, end, 100)
-	}
-	t.Error("it was never told")
+		t.Error("it was never told")
+	})
 }
 
 func TestFollowerLearnsLogStartInNextResponse(t *testing.T) {
-	f := openParkedFollower(t)
-	f.copyOne(7)
-	roundTrip[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))
-	roundTrip[*kmsg.FetchResponse](f.c, f.fetch(1))
-	_, err := f.b.partition("t", 7).DeleteRecords(1)
-	must(t, err)
-	f.write(8, "b")
-	rows := roundTrip[*kmsg.FetchResponse](f.c, f.fetch(600_000)).Topics[0].Partitions
-	if !slices.ContainsFunc(rows, func(p kmsg.FetchResponseTopicPartition) bool { return p.Partition == 7 && p.LogStartOffset == 1 }) {
-		t.Errorf("got %+v", rows)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := openParkedFollower(t)
+		f.copyOne(7)
+		roundTrip[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))
+		roundTrip[*kmsg.FetchResponse](f.c, f.fetch(1))
+		_, err := f.b.partition("t", 7).DeleteRecords(1)
+		must(t, err)
+		f.write(8, "b")
+		rows := roundTrip[*kmsg.FetchResponse](f.c, f.fetch(600_000)).Topics[0].Partitions
+		if !slices.ContainsFunc(rows, func(p kmsg.FetchResponseTopicPartition) bool { return p.Partition == 7 && p.LogStartOffset == 1 }) {
+			t.Errorf("got %+v", rows)
+		}
+	})
 }
 
 func TestRecordsCountAsFlushedOnlyIfFollowerReportsIt(t *testing.T) {
@@ -157,7 +168,7 @@ func TestRecordsCountAsFlushedOnlyIfFollowerReportsIt(t *testing.T) {
 			req.Topics[0].Partitions[0].UnknownTags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, 0))
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		bubble.Run(t, name, func(t *testing.T) {
 			f := openParkedFollower(t)
 			f.copyOne(7)
 			req := f.having(7, 1, 1)
@@ -170,21 +181,23 @@ func TestRecordsCountAsFlushedOnlyIfFollowerReportsIt(t *testing.T) {
 }
 
 func TestPipelinedFetchDoesNotRepeatRecords(t *testing.T) {
-	f := openParkedFollower(t)
-	pipelined := func(written, flushed int64) *kmsg.FetchResponse {
-		req := f.having(7, written, 600_000)
-		req.UnknownTags.Set(kafkaproto.TagPipelined, nil)
-		req.Topics[0].Partitions[0].UnknownTags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, flushed))
-		return roundTrip[*kmsg.FetchResponse](f.c, req)
-	}
-	f.copyOne(7)
-	f.write(7, "b")
-	for i, want := range []struct {
-		flushed int64
-		records bool
-	}{{0, false}, {0, true}, {1, false}} {
-		if p := fetched(t, pipelined(1, want.flushed)); p.HighWatermark != want.flushed || (len(p.RecordBatches) > 0) != want.records {
-			t.Errorf("response %d: high watermark %d, %d bytes, want %+v", i, p.HighWatermark, len(p.RecordBatches), want)
+	bubble.Test(t, func(t *testing.T) {
+		f := openParkedFollower(t)
+		pipelined := func(written, flushed int64) *kmsg.FetchResponse {
+			req := f.having(7, written, 600_000)
+			req.UnknownTags.Set(kafkaproto.TagPipelined, nil)
+			req.Topics[0].Partitions[0].UnknownTags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, flushed))
+			return roundTrip[*kmsg.FetchResponse](f.c, req)
 		}
-	}
+		f.copyOne(7)
+		f.write(7, "b")
+		for i, want := range []struct {
+			flushed int64
+			records bool
+		}{{0, false}, {0, true}, {1, false}} {
+			if p := fetched(t, pipelined(1, want.flushed)); p.HighWatermark != want.flushed || (len(p.RecordBatches) > 0) != want.records {
+				t.Errorf("response %d: high watermark %d, %d bytes, want %+v", i, p.HighWatermark, len(p.RecordBatches), want)
+			}
+		}
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -208,7 +209,7 @@ func (c *client) described(group string) kmsg.DescribeGroupsResponseGroup {
 func (c *client) awaitState(group, state string, members int) kmsg.DescribeGroupsResponseGroup {
 	c.t.Helper()
 	var d kmsg.DescribeGroupsResponseGroup
-	testwait.Until(c.t, fmt.Sprintf("%s is %s with %d members", group, state, members), func() bool {
+	testwait.Idle(c.t, fmt.Sprintf("%s is %s with %d members", group, state, members), func() bool {
 		d = c.described(group)
 		return d.State == state && len(d.Members) == members
 	})
@@ -286,153 +287,167 @@ func errorPlace(req kmsg.Request) string {
 }
 
 func TestCoordinatorErrorFieldsByVersion(t *testing.T) {
-	var result error
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(nil, result) }})
-	c := b.dial()
-	for _, err := range []*kafkaproto.Error{
-		kafkaproto.ErrNotCoordinator, kafkaproto.ErrCoordinatorLoadInProgress, kafkaproto.ErrCoordinatorNotAvailable,
-	} {
-		result = err
-		for _, req := range groupRequests(b) {
-			want := err.Num
-			if _, ok := req.(*kmsg.HeartbeatRequest); ok && err == kafkaproto.ErrCoordinatorLoadInProgress {
-				want = 0
-			}
-			resp := roundTrip[kmsg.Response](c, req)
-			places := map[string]int16{}
-			errorPlaces(reflect.ValueOf(resp).Elem(), "", places)
-			for place, code := range places {
-				if place == errorPlace(req) && code != want || place != errorPlace(req) && code != 0 {
-					t.Errorf("%s: key %d version %d has %d at %q", err.Name, req.Key(), req.GetVersion(), code, place)
+	bubble.Test(t, func(t *testing.T) {
+		var result error
+		b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(nil, result) }})
+		c := b.dial()
+		for _, err := range []*kafkaproto.Error{
+			kafkaproto.ErrNotCoordinator, kafkaproto.ErrCoordinatorLoadInProgress, kafkaproto.ErrCoordinatorNotAvailable,
+		} {
+			result = err
+			for _, req := range groupRequests(b) {
+				want := err.Num
+				if _, ok := req.(*kmsg.HeartbeatRequest); ok && err == kafkaproto.ErrCoordinatorLoadInProgress {
+					want = 0
+				}
+				resp := roundTrip[kmsg.Response](c, req)
+				places := map[string]int16{}
+				errorPlaces(reflect.ValueOf(resp).Elem(), "", places)
+				for place, code := range places {
+					if place == errorPlace(req) && code != want || place != errorPlace(req) && code != 0 {
+						t.Errorf("%s: key %d version %d has %d at %q", err.Name, req.Key(), req.GetVersion(), code, place)
+					}
+				}
+				if _, ok := places[errorPlace(req)]; !ok {
+					t.Errorf("key %d version %d has no error at %q: %+v", req.Key(), req.GetVersion(), errorPlace(req), resp)
 				}
 			}
-			if _, ok := places[errorPlace(req)]; !ok {
-				t.Errorf("key %d version %d has no error at %q: %+v", req.Key(), req.GetVersion(), errorPlace(req), resp)
-			}
 		}
-	}
+	})
 }
 
 func TestNoGroupsWithoutOffsetsTopic(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 2)
-	c := b.dial()
-	list := roundTrip[*kmsg.ListGroupsResponse](c, kmsg.NewPtrListGroupsRequest())
-	if list.ErrorCode != 0 || len(list.Groups) != 0 {
-		t.Errorf("ListGroups: %+v", list)
-	}
-	mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", "m", 1)).ErrorCode, kafkaproto.ErrNotCoordinator)
-	mustBeCode(t, "join", roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(5, "g", "", "range")).ErrorCode, kafkaproto.ErrNotCoordinator)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 2)
+		c := b.dial()
+		list := roundTrip[*kmsg.ListGroupsResponse](c, kmsg.NewPtrListGroupsRequest())
+		if list.ErrorCode != 0 || len(list.Groups) != 0 {
+			t.Errorf("ListGroups: %+v", list)
+		}
+		mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", "m", 1)).ErrorCode, kafkaproto.ErrNotCoordinator)
+		mustBeCode(t, "join", roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(5, "g", "", "range")).ErrorCode, kafkaproto.ErrNotCoordinator)
+	})
 }
 
 func TestGroupRequestsGoToTheirCoordinatorPartition(t *testing.T) {
-	requested := map[string]int32{}
-	b := startFakeGroups(t, &fakeGroups{submit: func(partition int32, input any, done func(any, error)) {
-		requested[input.(classic.DescribeGroup).Group] = partition
-		done(classic.DescribedGroup{State: "Empty"}, nil)
-	}})
-	req := kmsg.NewPtrDescribeGroupsRequest()
-	for i := range 20 {
-		req.Groups = append(req.Groups, fmt.Sprint("group-", i))
-	}
-	resp := roundTrip[*kmsg.DescribeGroupsResponse](b.dial(), req)
-	for i, g := range resp.Groups {
-		if g.Group != req.Groups[i] || requested[g.Group] != kafkaproto.CoordinatorPartition(g.Group, 3) {
-			t.Errorf("row %d: %s was asked of partition %d", i, g.Group, requested[g.Group])
+	bubble.Test(t, func(t *testing.T) {
+		requested := map[string]int32{}
+		b := startFakeGroups(t, &fakeGroups{submit: func(partition int32, input any, done func(any, error)) {
+			requested[input.(classic.DescribeGroup).Group] = partition
+			done(classic.DescribedGroup{State: "Empty"}, nil)
+		}})
+		req := kmsg.NewPtrDescribeGroupsRequest()
+		for i := range 20 {
+			req.Groups = append(req.Groups, fmt.Sprint("group-", i))
 		}
-	}
+		resp := roundTrip[*kmsg.DescribeGroupsResponse](b.dial(), req)
+		for i, g := range resp.Groups {
+			if g.Group != req.Groups[i] || requested[g.Group] != kafkaproto.CoordinatorPartition(g.Group, 3) {
+				t.Errorf("row %d: %s was asked of partition %d", i, g.Group, requested[g.Group])
+			}
+		}
+	})
 }
 
 func TestWrongReplyTypeIsAnErrorNotAPanic(t *testing.T) {
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(42, nil) }})
-	c := b.dial()
-	for _, req := range groupRequests(b) {
-		switch req.(type) {
-		case *kmsg.HeartbeatRequest, *kmsg.DeleteGroupsRequest: // their coordinator replies have no value
-			continue
+	bubble.Test(t, func(t *testing.T) {
+		b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { done(42, nil) }})
+		c := b.dial()
+		for _, req := range groupRequests(b) {
+			switch req.(type) {
+			case *kmsg.HeartbeatRequest, *kmsg.DeleteGroupsRequest: // their coordinator replies have no value
+				continue
+			}
+			places := map[string]int16{}
+			errorPlaces(reflect.ValueOf(roundTrip[kmsg.Response](c, req)).Elem(), "", places)
+			if places[errorPlace(req)] != kafkaproto.ErrUnknownServerError.Num {
+				t.Errorf("key %d version %d: %v", req.Key(), req.GetVersion(), places)
+			}
 		}
-		places := map[string]int16{}
-		errorPlaces(reflect.ValueOf(roundTrip[kmsg.Response](c, req)).Elem(), "", places)
-		if places[errorPlace(req)] != kafkaproto.ErrUnknownServerError.Num {
-			t.Errorf("key %d version %d: %v", req.Key(), req.GetVersion(), places)
+		if lines := b.logged.lines(); len(lines) > 0 {
+			t.Errorf("logged: %v", lines)
 		}
-	}
-	if lines := b.logged.lines(); len(lines) > 0 {
-		t.Errorf("logged: %v", lines)
-	}
+	})
 }
 
 func TestDrainCompletesWaitingJoin(t *testing.T) {
-	later := make(chan func(any, error), 2)
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { later <- done }})
-	joins, syncs := b.dial(), b.dial()
-	join := joinRequest(5, "g", "m", "range")
-	joined := joins.send(join)
-	first := <-later
-	sync := syncRequest(5, "g", "m", 1)
-	synced := syncs.send(sync)
-	second := <-later
-	drained := make(chan error, 1)
-	go func() { drained <- b.server.Drain(t.Context()) }()
-	resp := joins.receive(joined, join).(*kmsg.JoinGroupResponse)
-	mustBeCode(t, "join", resp.ErrorCode, kafkaproto.ErrNotCoordinator)
-	if resp.MemberID != "m" || resp.Generation != -1 {
-		t.Errorf("join: %+v", resp)
-	}
-	mustBeCode(t, "sync", syncs.receive(synced, sync).(*kmsg.SyncGroupResponse).ErrorCode, kafkaproto.ErrNotCoordinator)
-	must(t, <-drained)
-	first(classic.JoinGroupResponse{}, nil) // ignored, because the drain has already completed the request
-	second(classic.SyncGroupResponse{}, nil)
+	bubble.Test(t, func(t *testing.T) {
+		later := make(chan func(any, error), 2)
+		b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { later <- done }})
+		joins, syncs := b.dial(), b.dial()
+		join := joinRequest(5, "g", "m", "range")
+		joined := joins.send(join)
+		first := <-later
+		sync := syncRequest(5, "g", "m", 1)
+		synced := syncs.send(sync)
+		second := <-later
+		drained := make(chan error, 1)
+		go func() { drained <- b.server.Drain(t.Context()) }()
+		resp := joins.receive(joined, join).(*kmsg.JoinGroupResponse)
+		mustBeCode(t, "join", resp.ErrorCode, kafkaproto.ErrNotCoordinator)
+		if resp.MemberID != "m" || resp.Generation != -1 {
+			t.Errorf("join: %+v", resp)
+		}
+		mustBeCode(t, "sync", syncs.receive(synced, sync).(*kmsg.SyncGroupResponse).ErrorCode, kafkaproto.ErrNotCoordinator)
+		must(t, <-drained)
+		first(classic.JoinGroupResponse{}, nil) // ignored, because the drain has already completed the request
+		second(classic.SyncGroupResponse{}, nil)
+	})
 }
 
 func TestWaitingJoinOutlivesItsConnection(t *testing.T) {
-	later := make(chan func(any, error), 1)
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { later <- done }})
-	c := b.dial()
-	c.send(joinRequest(5, "g", "m", "range"))
-	done := <-later
-	c.nc.Close()
-	done(classic.JoinGroupResponse{MemberID: "m"}, nil)
-	testwait.Until(t, "the connection is forgotten", func() bool { return b.server.Stats().Connections == 0 })
-	if held := b.server.Stats().HeldBytes; held != 0 {
-		t.Errorf("%d bytes of requests are held", held)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		later := make(chan func(any, error), 1)
+		b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) { later <- done }})
+		c := b.dial()
+		c.send(joinRequest(5, "g", "m", "range"))
+		done := <-later
+		c.nc.Close()
+		done(classic.JoinGroupResponse{MemberID: "m"}, nil)
+		testwait.Idle(t, "the connection is forgotten", func() bool { return b.server.Stats().Connections == 0 })
+		if held := b.server.Stats().HeldBytes; held != 0 {
+			t.Errorf("%d bytes of requests are held", held)
+		}
+	})
 }
 
 func TestMultiGroupRequestWaitsForAllCoordinators(t *testing.T) {
-	const count = 5000
-	var waiting []func(any, error)
-	requested := make(chan struct{})
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) {
-		if waiting = append(waiting, done); len(waiting) == count {
-			close(requested)
+	bubble.Test(t, func(t *testing.T) {
+		const count = 5000
+		var waiting []func(any, error)
+		requested := make(chan struct{})
+		b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) {
+			if waiting = append(waiting, done); len(waiting) == count {
+				close(requested)
+			}
+		}})
+		req := kmsg.NewPtrDescribeGroupsRequest()
+		req.Version = 6
+		for i := range count {
+			req.Groups = append(req.Groups, fmt.Sprint(i))
 		}
-	}})
-	req := kmsg.NewPtrDescribeGroupsRequest()
-	req.Version = 6
-	for i := range count {
-		req.Groups = append(req.Groups, fmt.Sprint(i))
-	}
-	c := b.dial()
-	id := c.send(req)
-	<-requested
-	for i, done := range waiting {
-		if i%2 == 0 {
-			go done(classic.DescribedGroup{State: "Empty"}, nil)
-		} else {
-			done(nil, kafkaproto.ErrNotCoordinator)
+		c := b.dial()
+		id := c.send(req)
+		<-requested
+		for i, done := range waiting {
+			if i%2 == 0 {
+				go done(classic.DescribedGroup{State: "Empty"}, nil)
+			} else {
+				done(nil, kafkaproto.ErrNotCoordinator)
+			}
 		}
-	}
-	resp := c.receive(id, req).(*kmsg.DescribeGroupsResponse)
-	for i, g := range resp.Groups {
-		want := int16(0)
-		if i%2 == 1 {
-			want = kafkaproto.ErrNotCoordinator.Num
+		resp := c.receive(id, req).(*kmsg.DescribeGroupsResponse)
+		for i, g := range resp.Groups {
+			want := int16(0)
+			if i%2 == 1 {
+				want = kafkaproto.ErrNotCoordinator.Num
+			}
+			if g.Group != fmt.Sprint(i) || g.ErrorCode != want {
+				t.Fatalf("row %d: %+v", i, g)
+			}
 		}
-		if g.Group != fmt.Sprint(i) || g.ErrorCode != want {
-			t.Fatalf("row %d: %+v", i, g)
-		}
-	}
+	})
 }
 
 func TestNewMemberIDsAreRandomUUIDsAfterTheClientOrInstance(t *testing.T) {
@@ -461,34 +476,38 @@ func TestHostsOfMembersAreWrittenAsJavaDoes(t *testing.T) {
 }
 
 func TestGroupsAndTheirOffsetsOutliveAChangeOfLeaders(t *testing.T) {
-	b := startGroups(t)
-	c := b.dial()
-	member := b.joinAlone(c, "g")
-	for i := range 20 {
-		b.mustCommit(c, fmt.Sprint("simple-", i), "t", 1, int64(i))
-	}
-	before := c.described("g")
-	b.reregister()
-	b.awaitGroups()
-	after := c.described("g")
-	if !reflect.DeepEqual(before, after) || after.State != "Stable" || string(after.Members[0].MemberAssignment) != "all" {
-		t.Errorf("before %+v\nafter %+v", before, after)
-	}
-	mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", member.id, member.generation)).ErrorCode, nil)
-	for i := range 20 {
-		if got := b.committed(c, fmt.Sprint("simple-", i), "t", 1); got != int64(i) {
-			t.Errorf("simple-%d: %d", i, got)
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t)
+		c := b.dial()
+		member := b.joinAlone(c, "g")
+		for i := range 20 {
+			b.mustCommit(c, fmt.Sprint("simple-", i), "t", 1, int64(i))
 		}
-	}
+		before := c.described("g")
+		b.reregister()
+		b.awaitGroups()
+		after := c.described("g")
+		if !reflect.DeepEqual(before, after) || after.State != "Stable" || string(after.Members[0].MemberAssignment) != "all" {
+			t.Errorf("before %+v\nafter %+v", before, after)
+		}
+		mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](c, heartbeatRequest(4, "g", member.id, member.generation)).ErrorCode, nil)
+		for i := range 20 {
+			if got := b.committed(c, fmt.Sprint("simple-", i), "t", 1); got != int64(i) {
+				t.Errorf("simple-%d: %d", i, got)
+			}
+		}
+	})
 }
 
 func TestAHeartbeatSucceedsWhileItsGroupIsBeingLoaded(t *testing.T) {
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) {
-		done(nil, kafkaproto.ErrCoordinatorLoadInProgress)
-	}})
-	for v := range int16(5) {
-		mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](b.dial(), heartbeatRequest(v, "g", "m", 1)).ErrorCode, nil)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, _ any, done func(any, error)) {
+			done(nil, kafkaproto.ErrCoordinatorLoadInProgress)
+		}})
+		for v := range int16(5) {
+			mustBeCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](b.dial(), heartbeatRequest(v, "g", "m", 1)).ErrorCode, nil)
+		}
+	})
 }
 
 // joined is a member of a group as its client knows it.
@@ -510,20 +529,22 @@ func (b *testBroker) joinAlone(c *client, group string) joined {
 var _ Coordinators = (*fakeGroups)(nil)
 
 func TestOffsetsOfADeletedTopicGoToo(t *testing.T) {
-	b := startGroups(t)
-	c := b.dial()
-	b.mustCommit(c, "g", "t", 0, 5)
-	b.mustCommit(c, "g", "other", 0, 6)
-	b.deleteTopic("t")
-	b.createTopic("t", 2)
-	if got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(5, "g", ""))); len(got) != 1 || !strings.HasPrefix(got[0], "other:0 6") {
-		t.Errorf("offsets %v", got)
-	}
-	_, err := b.quorum.Submit(t.Context(), controller.DeleteTopics{Topics: []controller.DeleteTopic{{Name: "other"}}})
-	must(t, err)
-	if got := b.committed(c, "g", "other", 0); got != -1 {
-		t.Errorf("committed %d", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t)
+		c := b.dial()
+		b.mustCommit(c, "g", "t", 0, 5)
+		b.mustCommit(c, "g", "other", 0, 6)
+		b.deleteTopic("t")
+		b.createTopic("t", 2)
+		if got := b.offsetsIn(roundTrip[*kmsg.OffsetFetchResponse](c, b.fetchOffsetsRequest(5, "g", ""))); len(got) != 1 || !strings.HasPrefix(got[0], "other:0 6") {
+			t.Errorf("offsets %v", got)
+		}
+		_, err := b.quorum.Submit(t.Context(), controller.DeleteTopics{Topics: []controller.DeleteTopic{{Name: "other"}}})
+		must(t, err)
+		if got := b.committed(c, "g", "other", 0); got != -1 {
+			t.Errorf("committed %d", got)
+		}
+	})
 }
 
 // drainingRand drains the broker while a handler reads random bytes, and then writes over the frame's memory if it was released.
@@ -539,46 +560,50 @@ func (r drainingRand) Read(p []byte) {
 
 // A drain may complete a request while its handler is still reading the frame.
 func TestJoinMetadataIsCopiedBeforeDrainReleasesFrame(t *testing.T) {
-	metadata := make(chan string, 1)
-	b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, in any, _ func(any, error)) {
-		metadata <- string(in.(classic.JoinGroup).Protocols[0].Metadata)
-	}})
-	b.server.env.Rand = drainingRand{b.env.Rand, func() {
-		for c := range b.server.conns {
-			c.drain(errServerClosed)
+	bubble.Test(t, func(t *testing.T) {
+		metadata := make(chan string, 1)
+		b := startFakeGroups(t, &fakeGroups{submit: func(_ int32, in any, _ func(any, error)) {
+			metadata <- string(in.(classic.JoinGroup).Protocols[0].Metadata)
+		}})
+		b.server.env.Rand = drainingRand{b.env.Rand, func() {
+			for c := range b.server.conns {
+				c.drain(errServerClosed)
+			}
+			for range 10 {
+				copy(bufferpool.Get(bufferpool.MinBytes), bytes.Repeat([]byte("X"), bufferpool.MinBytes))
+			}
+		}}
+		req := joinRequest(5, "g", "", "range")
+		req.Protocols[0].Metadata = []byte("mine")
+		c := b.dial()
+		resp := c.receive(c.send(req), req).(*kmsg.JoinGroupResponse)
+		mustBeCode(t, "join", resp.ErrorCode, kafkaproto.ErrNotCoordinator)
+		must(t, b.server.Drain(t.Context())) // the handler has ended
+		select {
+		case got := <-metadata:
+			if got != "mine" {
+				t.Errorf("the member says %q", got)
+			}
+		default: // the drain completed the request before it reached the coordinator
 		}
-		for range 10 {
-			copy(bufferpool.Get(bufferpool.MinBytes), bytes.Repeat([]byte("X"), bufferpool.MinBytes))
-		}
-	}}
-	req := joinRequest(5, "g", "", "range")
-	req.Protocols[0].Metadata = []byte("mine")
-	c := b.dial()
-	resp := c.receive(c.send(req), req).(*kmsg.JoinGroupResponse)
-	mustBeCode(t, "join", resp.ErrorCode, kafkaproto.ErrNotCoordinator)
-	must(t, b.server.Drain(t.Context())) // the handler has ended
-	select {
-	case got := <-metadata:
-		if got != "mine" {
-			t.Errorf("the member says %q", got)
-		}
-	default: // the drain completed the request before it reached the coordinator
-	}
+	})
 }
 
 // More partitions would give groups other coordinators, which know nothing of them.
 func TestCoordinatorsTopicsDoNotGrow(t *testing.T) {
-	b := startGroups(t)
-	c := b.dial()
-	for i := range 10 {
-		b.mustCommit(c, fmt.Sprint("g", i), "t", 0, int64(i))
-	}
-	resp := roundTrip[*kmsg.CreatePartitionsResponse](c, growRequest(3, grow(kafkaproto.OffsetsTopic, 5)))
-	mustBeCode(t, "grow", resp.Topics[0].ErrorCode, kafkaproto.ErrInvalidPartitions)
-	b.awaitGroups()
-	for i := range 10 {
-		if got := b.committed(c, fmt.Sprint("g", i), "t", 0); got != int64(i) {
-			t.Errorf("g%d has committed %d", i, got)
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t)
+		c := b.dial()
+		for i := range 10 {
+			b.mustCommit(c, fmt.Sprint("g", i), "t", 0, int64(i))
 		}
-	}
+		resp := roundTrip[*kmsg.CreatePartitionsResponse](c, growRequest(3, grow(kafkaproto.OffsetsTopic, 5)))
+		mustBeCode(t, "grow", resp.Topics[0].ErrorCode, kafkaproto.ErrInvalidPartitions)
+		b.awaitGroups()
+		for i := range 10 {
+			if got := b.committed(c, fmt.Sprint("g", i), "t", 0); got != int64(i) {
+				t.Errorf("g%d has committed %d", i, got)
+			}
+		}
+	})
 }

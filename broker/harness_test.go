@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +23,7 @@ import (
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/cluster"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -38,9 +40,11 @@ import (
 	"github.com/streambus/streambus/txns/courier"
 )
 
-// testBroker is a node in one process: a Server on a loopback listener over a real partition manager, real group
-// coordinators and a real engine on a file system in memory, with a metadata machine in the place of the quorum. Made by
-// startBroker.
+// testBroker is a node in one process: a Server over a real partition manager, real group coordinators and a real engine on a file system
+// in memory, with a metadata machine in the place of the quorum. Made by startBroker.
+//
+// Tests run it in bubble.Test, with virtual time and an in-memory network. Outside a bubble it listens on a real socket. That is for tests
+// of sendfile and the kernel's buffers, for measurements and fuzzing, and for zstd, whose pooled codecs must not enter a bubble.
 type testBroker struct {
 	t       testing.TB
 	server  *Server
@@ -56,12 +60,14 @@ type testBroker struct {
 	quorum  *testQuorum
 	logged  *logBuffer
 	tls     *certs.TLS // nil if the listener has no TLS
+	prompt  bool       // see withPromptResponses
 }
 
 // brokerSetup is what startBroker's options change.
 type brokerSetup struct {
 	settings  []string // key=value, as --set
-	clock     env.Clock
+	prompt    bool
+	clock     env.Clock // only for startServer, outside a bubble
 	events    Events
 	verifier  partition.Verifier
 	carrier   *carrier.Carrier
@@ -85,7 +91,9 @@ func withConfig(settings ...string) brokerOption {
 	return func(s *brokerSetup) { s.settings = append(s.settings, settings...) }
 }
 
-func withClock(c env.Clock) brokerOption { return func(s *brokerSetup) { s.clock = c } }
+// withPromptResponses lets almost no virtual time pass while a client reads. The test moves the clock with advance, and fails if a
+// response or a disconnect needs a later timer.
+func withPromptResponses() brokerOption { return func(s *brokerSetup) { s.prompt = true } }
 
 func withEvents(e Events) brokerOption { return func(s *brokerSetup) { s.events = e } }
 
@@ -114,15 +122,15 @@ func (openTransactions) Verify(_ partition.VerifyRequest, done func(error)) { do
 // startBroker starts a broker (node id 1) that is stopped with the test.
 func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	t.Helper()
-	set := brokerSetup{clock: env.System().Clock, logLevel: slog.LevelWarn}
+	set := brokerSetup{logLevel: slog.LevelWarn}
 	for _, o := range options {
 		o(&set)
 	}
 	// The log and the partitions must use the same log.flush.policy.
 	cfg, _, err := config.Load(config.Sources{Set: append([]string{"node.id=1", "log.flush.policy=never"}, set.settings...)})
 	must(t, err)
-	b := &testBroker{t: t, env: env.System(), fs: env.NewFaultFS(env.NewMem()), logged: &logBuffer{}}
-	b.env.FS, b.env.Clock = b.fs, set.clock
+	b := &testBroker{t: t, env: bubble.Env(t), prompt: set.prompt, fs: env.NewFaultFS(env.NewMem()), logged: &logBuffer{}}
+	b.env.FS = b.fs
 	path := "data"
 	if set.onDisk {
 		b.env.FS, path = env.System().FS, t.TempDir()
@@ -143,8 +151,7 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	managing.Carrier = set.carrier
 	managing.Lease = set.lease
 	b.manager = partition.NewManager(managing)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := bubble.Listen(t)
 	b.addr = l.Addr().String()
 	b.quorum = newTestQuorum(t, b.env.Clock, dir.ID(), l.Addr().(*net.TCPAddr).Port)
 	b.quorum.watch(followDynamic(cfg))
@@ -265,6 +272,12 @@ func must(t testing.TB, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// advance moves the bubble's clock, and waits until the broker has handled the timers that were due.
+func advance(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
 }
 
 // createTopic makes a topic with configs given as "key=value".
@@ -408,20 +421,29 @@ type client struct {
 	in          *bufio.Reader
 	correlation int32
 	id          string // client id
+	prompt      bool   // see withPromptResponses
 }
 
 // readTimeout is how long a test waits for an expected response.
 const readTimeout = 20 * time.Second
 
+func (c *client) setReadDeadline() {
+	timeout := readTimeout
+	if c.prompt {
+		timeout = time.Millisecond
+	}
+	_ = c.nc.SetReadDeadline(time.Now().Add(timeout))
+}
+
 func (b *testBroker) dial() *client {
 	b.t.Helper()
-	nc, err := net.Dial("tcp", b.addr)
+	nc, err := bubble.Dial(b.t, b.addr)
 	must(b.t, err)
 	b.t.Cleanup(func() { nc.Close() })
 	if b.tls != nil {
 		nc = b.tls.Connect(nc, "localhost")
 	}
-	return &client{t: b.t, nc: nc, in: bufio.NewReader(nc), id: "test"}
+	return &client{t: b.t, nc: nc, in: bufio.NewReader(nc), id: "test", prompt: b.prompt}
 }
 
 // dialAs is dial with another client id.
@@ -464,7 +486,7 @@ func (c *client) exchange(frame []byte) {
 // frame reads the next response, and returns its correlation id and the bytes after it.
 func (c *client) frame() (correlation int32, body []byte) {
 	c.t.Helper()
-	_ = c.nc.SetReadDeadline(time.Now().Add(readTimeout))
+	c.setReadDeadline()
 	var size [4]byte
 	_, err := io.ReadFull(c.in, size[:])
 	must(c.t, err)
@@ -497,10 +519,23 @@ func roundTrip[R kmsg.Response](c *client, req kmsg.Request) R {
 	return c.receive(c.send(req), req).(R)
 }
 
+// mustBeWaiting requires that the broker becomes idle without sending anything or closing the connection.
+func (c *client) mustBeWaiting() {
+	c.t.Helper()
+	_ = c.nc.SetReadDeadline(time.Now().Add(time.Nanosecond)) // the clock moves only when the bubble is idle
+	_, err := c.in.Peek(1)
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.t.Fatalf("the broker has responded or disconnected too early (error: %v)", err)
+	}
+}
+
 // mustBeClosed waits until the broker closes the connection. It must not send any bytes before.
 func (c *client) mustBeClosed() {
 	c.t.Helper()
-	_ = c.nc.SetReadDeadline(time.Now().Add(readTimeout))
+	c.setReadDeadline()
+	if bubble.Inside(c.t) && !c.prompt {
+		_ = c.nc.SetReadDeadline(time.Now().Add(time.Second)) // before authTimeout or drainTimeout closes it anyway
+	}
 	n, err := io.Copy(io.Discard, c.in)
 	if n != 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Fatalf("the connection is still open (%d bytes came, %v)", n, err)

@@ -15,6 +15,7 @@ import (
 )
 
 // One connection's goroutine writes small responses to another client, which stops reading for a while.
+// Outside a bubble: inline writes depend on the kernel's send buffer.
 func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
 	const requests = 40 * maxQueuedRequests // enough for the responses to overflow the socket's buffer
 	held := make(chan *request, requests)

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -32,41 +33,45 @@ func (b *testBroker) createElsewhere(name string) *controller.Topic {
 }
 
 func TestProduceReturnsLeaderHint(t *testing.T) {
-	b := startBroker(t)
-	topic := b.createElsewhere("t")
-	c := b.dial()
-	for version := int16(3); version <= 13; version++ {
-		req := produceRequest("t", 0, batchOf("x"))
-		req.Version, req.Topics[0].TopicID = version, topic.ID
-		resp := roundTrip[*kmsg.ProduceResponse](c, req)
-		p := produced(t, resp)
-		wantCode(t, "elsewhere", p.ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
-		if version < 10 {
-			continue
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		topic := b.createElsewhere("t")
+		c := b.dial()
+		for version := int16(3); version <= 13; version++ {
+			req := produceRequest("t", 0, batchOf("x"))
+			req.Version, req.Topics[0].TopicID = version, topic.ID
+			resp := roundTrip[*kmsg.ProduceResponse](c, req)
+			p := produced(t, resp)
+			wantCode(t, "elsewhere", p.ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
+			if version < 10 {
+				continue
+			}
+			if p.CurrentLeader.LeaderID != 2 || p.CurrentLeader.LeaderEpoch != int32(topic.Partitions[0].LeaderEpoch) {
+				t.Errorf("version %d: got %+v", version, p)
+			}
+			if len(resp.Brokers) != 1 || resp.Brokers[0].NodeID != 2 || resp.Brokers[0].Host != "kafka2" ||
+				resp.Brokers[0].Port != 9999 || *resp.Brokers[0].Rack != "r2" {
+				t.Errorf("version %d: got %+v", version, resp.Brokers)
+			}
 		}
-		if p.CurrentLeader.LeaderID != 2 || p.CurrentLeader.LeaderEpoch != int32(topic.Partitions[0].LeaderEpoch) {
-			t.Errorf("version %d: got %+v", version, p)
-		}
-		if len(resp.Brokers) != 1 || resp.Brokers[0].NodeID != 2 || resp.Brokers[0].Host != "kafka2" ||
-			resp.Brokers[0].Port != 9999 || *resp.Brokers[0].Rack != "r2" {
-			t.Errorf("version %d: got %+v", version, resp.Brokers)
-		}
-	}
+	})
 }
 
 func TestFetchReturnsLeaderHint(t *testing.T) {
-	b := startBroker(t)
-	topic := b.createElsewhere("t")
-	c := b.dial()
-	for version := int16(4); version <= 18; version++ {
-		req := fetchRequest("t", 0, 0)
-		req.Version, req.Topics[0].TopicID = version, topic.ID
-		addFetch(req, "t", topic.ID, 0, 0) // a duplicate gets a single entry
-		resp := roundTrip[*kmsg.FetchResponse](c, req)
-		p := fetched(t, resp)
-		wantCode(t, "elsewhere", p.ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
-		if hinted := p.CurrentLeader.LeaderID == 2 && len(resp.Brokers) == 1 && resp.Brokers[0].Host == "kafka2"; hinted != (version >= 16) {
-			t.Errorf("version %d: got %+v", version, resp)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		topic := b.createElsewhere("t")
+		c := b.dial()
+		for version := int16(4); version <= 18; version++ {
+			req := fetchRequest("t", 0, 0)
+			req.Version, req.Topics[0].TopicID = version, topic.ID
+			addFetch(req, "t", topic.ID, 0, 0) // a duplicate gets a single entry
+			resp := roundTrip[*kmsg.FetchResponse](c, req)
+			p := fetched(t, resp)
+			wantCode(t, "elsewhere", p.ErrorCode, kafkaproto.ErrNotLeaderOrFollower)
+			if hinted := p.CurrentLeader.LeaderID == 2 && len(resp.Brokers) == 1 && resp.Brokers[0].Host == "kafka2"; hinted != (version >= 16) {
+				t.Errorf("version %d: got %+v", version, resp)
+			}
 		}
-	}
+	})
 }

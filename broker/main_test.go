@@ -3,12 +3,14 @@ package broker
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 )
 
-// TestMain fails the package if goroutines of a broker outlive the tests that started it.
+// TestMain fails the package if goroutines of a broker outlive the tests that started it. A bubble checks that itself, so this is for
+// the tests on real sockets.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if code == 0 {
@@ -36,4 +38,14 @@ func leftGoroutines() string {
 		time.Sleep(20 * time.Millisecond)
 	}
 	return strings.Join(left, "\n\n")
+}
+
+// otherGoroutines returns the stacks of all goroutines except the caller.
+func otherGoroutines() []string {
+	for size := 1 << 18; ; size *= 2 {
+		buf := make([]byte, size)
+		if n := runtime.Stack(buf, true); n < size {
+			return strings.Split(string(buf[:n]), "\n\n")[1:]
+		}
+	}
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
@@ -27,126 +26,120 @@ func (b *testBroker) setQuota(kind security.QuotaKind, limit float64) {
 }
 
 func TestProducerOverQuotaGetsResponseThenIsMuted(t *testing.T) {
-	clock := env.NewFakeClock(time.Now())
-	b := startBroker(t, withClock(clock))
-	b.createTopic("t", 1)
-	b.setQuota(security.ProducerByteRate, 1_450) // measured over ten seconds
-	c := b.dial()
-	c.produce(produceRequest("t", 0, batchOf("small")))
-	large := produceRequest("t", 0, batchOf(strings.Repeat("x", 15_000)))
-	first := roundTrip[*kmsg.ProduceResponse](c, large) // the clock stands still, so the response precedes the throttle time
-	if first.ThrottleMillis < 200 {
-		t.Fatalf("throttled for %d ms", first.ThrottleMillis)
-	}
-	throttle := time.Duration(first.ThrottleMillis) * time.Millisecond
-	began := clock.Now()
-	next := c.send(metadataRequest())
-	responded := make(chan struct{})
-	go func() {
-		defer close(responded)
-		_, _ = c.in.Peek(1) // receive reports an error
-	}()
-	testwait.Until(t, "the next request gets a response", func() bool {
-		select {
-		case <-responded:
-			return true
-		default:
-			clock.Advance(throttle / 100)
-			return false
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t, withPromptResponses())
+		b.createTopic("t", 1)
+		b.setQuota(security.ProducerByteRate, 1_450) // measured over ten seconds
+		c := b.dial()
+		c.produce(produceRequest("t", 0, batchOf("small")))
+		large := produceRequest("t", 0, batchOf(strings.Repeat("x", 15_000)))
+		first := roundTrip[*kmsg.ProduceResponse](c, large) // the response precedes the throttle time
+		if first.ThrottleMillis < 200 {
+			t.Fatalf("throttled for %d ms", first.ThrottleMillis)
 		}
+		throttle := time.Duration(first.ThrottleMillis) * time.Millisecond
+		next := c.send(metadataRequest())
+		advance(throttle - time.Microsecond)
+		c.mustBeWaiting()
+		advance(time.Millisecond)
+		c.receive(next, metadataRequest())
 	})
-	c.receive(next, metadataRequest())
-	if muted := clock.Now().Sub(began); muted < throttle {
-		t.Errorf("the connection was muted for %v, want %v", muted, throttle)
-	}
 }
 
 func TestEachRequestOfAProducerAboveItsQuotaHasItsOwnWait(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	b.setQuota(security.ProducerByteRate, 10_000) // 100,000 at once
-	c := b.dial()
-	first := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(strings.Repeat("x", 100_500))))
-	if first.ThrottleMillis == 0 {
-		t.Fatalf("%+v", first)
-	}
-	began := time.Now()
-	next := produceRequest("t", 0, batchOf(strings.Repeat("x", 800)))
-	var sent []int32
-	for range 5 {
-		sent = append(sent, c.send(next))
-	}
-	var waits time.Duration
-	for _, id := range sent[:4] {
-		waits += time.Duration(c.receive(id, next).(*kmsg.ProduceResponse).ThrottleMillis) * time.Millisecond
-	}
-	c.receive(sent[4], next)
-	if took := time.Since(began); took < waits*9/10 {
-		t.Errorf("the fifth request was answered after %v, and those before had waits of %v together", took, waits)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		b.setQuota(security.ProducerByteRate, 10_000) // 100,000 at once
+		c := b.dial()
+		first := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(strings.Repeat("x", 100_500))))
+		if first.ThrottleMillis == 0 {
+			t.Fatalf("%+v", first)
+		}
+		began := time.Now()
+		next := produceRequest("t", 0, batchOf(strings.Repeat("x", 800)))
+		var sent []int32
+		for range 5 {
+			sent = append(sent, c.send(next))
+		}
+		var waits time.Duration
+		for _, id := range sent[:4] {
+			waits += time.Duration(c.receive(id, next).(*kmsg.ProduceResponse).ThrottleMillis) * time.Millisecond
+		}
+		c.receive(sent[4], next)
+		if took := time.Since(began); took < waits*9/10 {
+			t.Errorf("the fifth request was answered after %v, and those before had waits of %v together", took, waits)
+		}
+	})
 }
 
 func TestAConsumerAboveItsQuotaGetsNothingForAWhile(t *testing.T) {
-	b := startBroker(t)
-	b.createTopic("t", 1)
-	c := b.dial()
-	for range 3 {
-		c.produce(produceRequest("t", 0, batchOf(strings.Repeat("x", 8_000))))
-	}
-	b.setQuota(security.ConsumerByteRate, 1_000)
-	var got []int
-	for range 2 {
-		req := fetchRequest("t", 0, 0)
-		req.Version = 12
-		resp := roundTrip[*kmsg.FetchResponse](c, req)
-		n := 0
-		for _, topic := range resp.Topics {
-			n += len(topic.Partitions[0].RecordBatches)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		c := b.dial()
+		for range 3 {
+			c.produce(produceRequest("t", 0, batchOf(strings.Repeat("x", 8_000))))
 		}
-		got = append(got, n)
-		if n == 0 {
-			if resp.ThrottleMillis == 0 {
-				t.Error("no records, and no reason for it")
+		b.setQuota(security.ConsumerByteRate, 1_000)
+		var got []int
+		for range 2 {
+			req := fetchRequest("t", 0, 0)
+			req.Version = 12
+			resp := roundTrip[*kmsg.FetchResponse](c, req)
+			n := 0
+			for _, topic := range resp.Topics {
+				n += len(topic.Partitions[0].RecordBatches)
 			}
-			return
+			got = append(got, n)
+			if n == 0 {
+				if resp.ThrottleMillis == 0 {
+					t.Error("no records, and no reason for it")
+				}
+				return
+			}
 		}
-	}
-	t.Errorf("got %v bytes", got)
+		t.Errorf("got %v bytes", got)
+	})
 }
 
 func TestChangesOfTopicsWaitForTheirQuota(t *testing.T) {
-	b := startBroker(t)
-	b.setQuota(security.ControllerMutationRate, 1)
-	c := b.dial()
-	create := func(version int16, name string) *kmsg.CreateTopicsResponse {
-		return roundTrip[*kmsg.CreateTopicsResponse](c, createRequest(version, newTopicRequest(name, 30, 1)))
-	}
-	if resp := create(7, "a"); resp.Topics[0].ErrorCode != 0 {
-		t.Fatalf("the first change is refused: %+v", resp.Topics[0])
-	}
-	resp := create(7, "b")
-	mustBeCode(t, "second", resp.Topics[0].ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
-	if resp.ThrottleMillis == 0 {
-		t.Error("the answer does not say how long to wait")
-	}
-	other := b.dial()
-	if resp := roundTrip[*kmsg.CreateTopicsResponse](other, createRequest(5, newTopicRequest("c", 1, 1))); resp.Topics[0].ErrorCode != 0 || resp.ThrottleMillis == 0 {
-		t.Errorf("an older client: %+v", resp)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.setQuota(security.ControllerMutationRate, 1)
+		c := b.dial()
+		create := func(version int16, name string) *kmsg.CreateTopicsResponse {
+			return roundTrip[*kmsg.CreateTopicsResponse](c, createRequest(version, newTopicRequest(name, 30, 1)))
+		}
+		if resp := create(7, "a"); resp.Topics[0].ErrorCode != 0 {
+			t.Fatalf("the first change is refused: %+v", resp.Topics[0])
+		}
+		resp := create(7, "b")
+		mustBeCode(t, "second", resp.Topics[0].ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
+		if resp.ThrottleMillis == 0 {
+			t.Error("the answer does not say how long to wait")
+		}
+		other := b.dial()
+		if resp := roundTrip[*kmsg.CreateTopicsResponse](other, createRequest(5, newTopicRequest("c", 1, 1))); resp.Topics[0].ErrorCode != 0 || resp.ThrottleMillis == 0 {
+			t.Errorf("an older client: %+v", resp)
+		}
+	})
 }
 
 func TestNodesHaveNoQuota(t *testing.T) {
-	secret, err := nodes.ParseSecret([]byte("0123456789abcdef"))
-	must(t, err)
-	b := startBroker(t, func(s *brokerSetup) {
-		s.nodeLogin = &LoginMechanism{Name: nodes.MechanismName, Begin: func() security.Mechanism { return nodes.NewMechanism(secret, 1) }}
+	bubble.Test(t, func(t *testing.T) {
+		secret, err := nodes.ParseSecret([]byte("0123456789abcdef"))
+		must(t, err)
+		b := startBroker(t, func(s *brokerSetup) {
+			s.nodeLogin = &LoginMechanism{Name: nodes.MechanismName, Begin: func() security.Mechanism { return nodes.NewMechanism(secret, 1) }}
+		})
+		b.createTopic("t", 1)
+		b.setQuota(security.ProducerByteRate, 1)
+		c := b.dial()
+		c.shake(1, nodes.MechanismName)
+		must(t, nodes.LogIn(secret, 2, func(message []byte) ([]byte, error) { return c.authenticate(string(message)).SASLAuthBytes, nil }))
+		if resp := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("x"))); resp.ThrottleMillis != 0 {
+			t.Errorf("another broker has to wait for %d ms", resp.ThrottleMillis)
+		}
 	})
-	b.createTopic("t", 1)
-	b.setQuota(security.ProducerByteRate, 1)
-	c := b.dial()
-	c.shake(1, nodes.MechanismName)
-	must(t, nodes.LogIn(secret, 2, func(message []byte) ([]byte, error) { return c.authenticate(string(message)).SASLAuthBytes, nil }))
-	if resp := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf("x"))); resp.ThrottleMillis != 0 {
-		t.Errorf("another broker has to wait for %d ms", resp.ThrottleMillis)
-	}
 }

@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -32,61 +32,62 @@ func fillInterleaved(b *testBroker, partitions int32, batches int) *kmsg.FetchRe
 }
 
 func TestMinBytesDoesNotDelayALimitedFetch(t *testing.T) {
-	t.Parallel()
-	b := startBroker(t)
-	req := fillInterleaved(b, 1, 1100)
-	req.MaxWaitMillis = 3_600_000
-	for _, limit := range []int32{1000, 500_000} { // ends at the partition's byte limit; at the span limit
-		req.MinBytes = limit
-		req.Topics[0].Partitions[0].PartitionMaxBytes = limit
-		if n := len(b.dial().fetch(req).RecordBatches); n == 0 || n >= int(limit) {
-			t.Errorf("limit %d: got %d bytes", limit, n)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		req := fillInterleaved(b, 1, 1100)
+		req.MaxWaitMillis = 3_600_000
+		for _, limit := range []int32{1000, 500_000} { // ends at the partition's byte limit; at the span limit
+			req.MinBytes = limit
+			req.Topics[0].Partitions[0].PartitionMaxBytes = limit
+			if n := len(b.dial().fetch(req).RecordBatches); n == 0 || n >= int(limit) {
+				t.Errorf("limit %d: got %d bytes", limit, n)
+			}
 		}
-	}
+	})
 }
 
 func TestExhaustedPoolStillServesEveryPartition(t *testing.T) {
-	t.Parallel()
-	const partitions, batches = 3, 200
-	b := startBroker(t)
-	req := fillInterleaved(b, partitions, batches)
-	pool := &b.server.memory.responses.clients
-	pool.charge(int(pool.limit))
-	c := b.dial()
-	for total := 0; total < partitions*batches; {
-		before := total
-		for _, p := range roundTrip[*kmsg.FetchResponse](c, req).Topics[0].Partitions {
-			offset := &req.Topics[p.Partition].Partitions[0].FetchOffset
-			if len(p.RecordBatches) == 0 && *offset < batches {
-				t.Fatalf("partition %d got nothing at offset %d", p.Partition, *offset)
-			}
-			for _, value := range valuesIn(t, p.RecordBatches) {
-				if want := fmt.Sprint(p.Partition, "-", *offset); value != want {
-					t.Fatalf("got %s, want %s", value, want)
+	bubble.Test(t, func(t *testing.T) {
+		const partitions, batches = 3, 200
+		b := startBroker(t)
+		req := fillInterleaved(b, partitions, batches)
+		pool := &b.server.memory.responses.clients
+		pool.charge(int(pool.limit))
+		c := b.dial()
+		for total := 0; total < partitions*batches; {
+			before := total
+			for _, p := range roundTrip[*kmsg.FetchResponse](c, req).Topics[0].Partitions {
+				offset := &req.Topics[p.Partition].Partitions[0].FetchOffset
+				if len(p.RecordBatches) == 0 && *offset < batches {
+					t.Fatalf("partition %d got nothing at offset %d", p.Partition, *offset)
 				}
-				*offset++
-				total++
+				for _, value := range valuesIn(t, p.RecordBatches) {
+					if want := fmt.Sprint(p.Partition, "-", *offset); value != want {
+						t.Fatalf("got %s, want %s", value, want)
+					}
+					*offset++
+					total++
+				}
+			}
+			if total-before > minResponseSpans+partitions {
+				t.Fatalf("%d batches in one response", total-before)
 			}
 		}
-		if total-before > minResponseSpans+partitions {
-			t.Fatalf("%d batches in one response", total-before)
+		follower := request{conn: &conn{s: b.server}, req: &kmsg.FetchRequest{ReplicaID: 2}}
+		if n := follower.responsePool().spanAllowance(); n != maxReplicaSpans {
+			t.Errorf("a follower gets %d spans", n)
 		}
-	}
-	follower := request{conn: &conn{s: b.server}, req: &kmsg.FetchRequest{ReplicaID: 2}}
-	if n := follower.responsePool().spanAllowance(); n != maxReplicaSpans {
-		t.Errorf("a follower gets %d spans", n)
-	}
-	testwait.Until(t, "the responses are released", func() bool { return b.server.Stats().ResponseBytes == pool.limit })
+		testwait.Idle(t, "the responses are released", func() bool { return b.server.Stats().ResponseBytes == pool.limit })
+	})
 }
 
 func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
-	t.Parallel()
-	t.Run("memory", func(t *testing.T) {
+	bubble.Run(t, "memory", func(t *testing.T) {
 		testStalledConsumer(t, func(b *testBroker) {
 			b.server.memory.responses.clients.charge(int(b.server.memory.responses.clients.limit))
 		})
 	})
-	t.Run("disk space", func(t *testing.T) { // without any producer that is rejected
+	bubble.Run(t, "disk space", func(t *testing.T) { // without any producer that is rejected
 		testStalledConsumer(t, func(b *testBroker) {
 			b.fs.Set(env.FaultHooks{FreeBytes: func() uint64 { return 0 }})
 			testwait.Until(t, "the disk is full", b.engine.Full)
@@ -97,14 +98,9 @@ func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
 func testStalledConsumer(t *testing.T, exhaust func(*testBroker)) {
 	b := startBroker(t)
 	req := fillInterleaved(b, 1, 10)
-	client, server := net.Pipe() // unbuffered, so the response stalls
-	defer client.Close()
-	c := newConn(b.server, server, "PLAINTEXT", "127.0.0.1")
-	c.secure()
-	c.start()
-	_, err := client.Write(frameOf(req, 1))
-	must(t, err)
-	testwait.Until(t, "the response is being sent", func() bool { return c.sendingSince.Load() != 0 })
+	client, c := pipeTo(t, b) // unbuffered, so the response stalls
+	writeChunks(t, client, frameOf(req, 1))
+	testwait.Idle(t, "the response is being sent", func() bool { return c.sendingSince.Load() != 0 })
 	c.sendingSince.Add(-int64(stalledResponseTimeout + time.Second))
 	b.server.sweep()
 	if c.ctx.Err() != nil {
@@ -114,20 +110,21 @@ func testStalledConsumer(t *testing.T, exhaust func(*testBroker)) {
 	exhaust(b)
 	others := b.server.Stats().ResponseBytes - held
 	b.server.sweep()
-	testwait.Until(t, "the connection is closed", func() bool { return c.ctx.Err() != nil && b.server.Stats().ResponseBytes == others })
+	testwait.Idle(t, "the connection is closed", func() bool { return c.ctx.Err() != nil && b.server.Stats().ResponseBytes == others })
 }
 
 func TestFetchDoesNotWaitForProducersMemory(t *testing.T) {
-	t.Parallel()
-	b := startBroker(t)
-	req := fillInterleaved(b, 1, 1)
-	pool := &b.server.memory.pools[requestFrames]
-	exhaust(t, pool)
-	b.dial().send(produceRequest("t", 0, batchOf("waits")))
-	testwait.Until(t, "the producer waits", func() bool { return pool.Waiters() == 1 })
-	if got := valuesIn(t, b.dial().fetch(req).RecordBatches); len(got) != 1 {
-		t.Errorf("got %q", got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		req := fillInterleaved(b, 1, 1)
+		pool := &b.server.memory.pools[requestFrames]
+		exhaust(t, pool)
+		b.dial().send(produceRequest("t", 0, batchOf("waits")))
+		testwait.Idle(t, "the producer waits", func() bool { return pool.Waiters() == 1 })
+		if got := valuesIn(t, b.dial().fetch(req).RecordBatches); len(got) != 1 {
+			t.Errorf("got %q", got)
+		}
+	})
 }
 
 type unreadableFile struct{ env.File }
@@ -135,7 +132,6 @@ type unreadableFile struct{ env.File }
 func (unreadableFile) ReadAt([]byte, int64) (int, error) { return 0, errors.New("I/O error") }
 
 func TestFailedReadSendsNoStaleBytes(t *testing.T) {
-	t.Parallel()
 	span := env.InMemory(make([]byte, 10), 0, 10)
 	span.File = unreadableFile{span.File}
 	w := responseWriter{c: &conn{}, limit: maxBufferBytes, buf: []byte(strings.Repeat("secret", 10))[:0]}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/shares"
@@ -90,75 +91,83 @@ func produceNumbered(c *client, first, records int, codec kafkaproto.Codec) {
 }
 
 func TestScatteredRetriesShareAResponseWithNewRecords(t *testing.T) {
-	for _, codec := range []kafkaproto.Codec{0, 3} { // none and lz4
-		b := startBackoff(t)
-		b.setGroup("g", "share.partition.max.record.locks", "100")
-		producer, anna := b.dial(), b.share("anna")
-		for i := range 4 {
-			produceNumbered(producer, i*100, 100, codec)
-			if got, want := anna.await(), fmt.Sprintf("0: %d-%d/1 ", i*100, i*100+99); !strings.HasPrefix(got, want) {
-				t.Fatalf("behind waiting records: got %.40q, want %q", got, want)
+	bubble.Test(t, func(t *testing.T) {
+		for _, codec := range []kafkaproto.Codec{0, 3} { // none and lz4
+			b := startBackoff(t)
+			b.setGroup("g", "share.partition.max.record.locks", "100")
+			producer, anna := b.dial(), b.share("anna")
+			for i := range 4 {
+				produceNumbered(producer, i*100, 100, codec)
+				if got, want := anna.await(), fmt.Sprintf("0: %d-%d/1 ", i*100, i*100+99); !strings.HasPrefix(got, want) {
+					t.Fatalf("behind waiting records: got %.40q, want %q", got, want)
+				}
+				anna.acknowledge(int64(i*100), strings.Repeat("1", 7)+[]string{"211", "111", "212", "122"}[i]+strings.Repeat("1", 90))
 			}
-			anna.acknowledge(int64(i*100), strings.Repeat("1", 7)+[]string{"211", "111", "212", "122"}[i]+strings.Repeat("1", 90))
+			b.awaitBackoffs("7-7 207-207 209-209 308-309")
+			anna.wants(anna.poll(), "")
+			producer.mustProduce("t", 0, "new")
+			b.endBackoffs()
+			anna.wants(anna.await(), "0: 7-7/2 207-207/2 209-209/2 308-309/2 400-400/1 [7 207 209 308 309 new]")
 		}
-		b.awaitBackoffs("7-7 207-207 209-209 308-309")
-		anna.wants(anna.poll(), "")
-		producer.mustProduce("t", 0, "new")
-		b.endBackoffs()
-		anna.wants(anna.await(), "0: 7-7/2 207-207/2 209-209/2 308-309/2 400-400/1 [7 207 209 308 309 new]")
-	}
+	})
 }
 
 func TestBatchWithDueAndNewRecordsIsSentOnce(t *testing.T) {
-	b := startBackoff(t)
-	b.dial().mustProduce("t", 0, "a", "b", "c", "d")
-	b.dial().mustProduce("t", 0, "e")
-	anna := b.share("anna")
-	first := anna.request()
-	first.MaxWaitMillis, first.MaxRecords, first.ShareAcquireMode = 60_000, 2, 1
-	anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, first)), "0: 0-1/1 [a b c d]")
-	anna.acknowledge(0, "21")
-	b.endBackoffs()
-	anna.wants(anna.await(), "0: 0-0/2 2-4/1 [a b c d e]")
+	bubble.Test(t, func(t *testing.T) {
+		b := startBackoff(t)
+		b.dial().mustProduce("t", 0, "a", "b", "c", "d")
+		b.dial().mustProduce("t", 0, "e")
+		anna := b.share("anna")
+		first := anna.request()
+		first.MaxWaitMillis, first.MaxRecords, first.ShareAcquireMode = 60_000, 2, 1
+		anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, first)), "0: 0-1/1 [a b c d]")
+		anna.acknowledge(0, "21")
+		b.endBackoffs()
+		anna.wants(anna.await(), "0: 0-0/2 2-4/1 [a b c d e]")
+	})
 }
 
 func TestIsolatedRetriesAlternateWithNewRecords(t *testing.T) {
-	b := startBackoff(t)
-	b.setGroup("g", "share.delivery.count.limit", "3")
-	producer, anna := b.dial(), b.share("anna")
-	producer.mustProduce("t", 0, "a", "b", "c")
-	b.setGroup("g", "share.redelivery.backoff.ms", "1")
-	for _, want := range []string{"0: 0-2/1 [a b c]", "0: 0-2/2 [a b c]"} {
-		anna.wants(anna.await(), want)
-		release := anna.request("0:0-2:2")
-		release.MaxWaitMillis, release.MaxRecords = 0, 0
-		anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, release)), "0:")
-	}
-	b.awaitBackoffs("")
-	producer.mustProduce("t", 0, "new")
-	for _, want := range []string{"0: 0-0/3 [a b c]", "0: 3-3/1 [new]", "0: 1-1/3 [a b c]", "0: 2-2/3 [a b c]"} {
-		anna.wants(anna.await(), want)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBackoff(t)
+		b.setGroup("g", "share.delivery.count.limit", "3")
+		producer, anna := b.dial(), b.share("anna")
+		producer.mustProduce("t", 0, "a", "b", "c")
+		b.setGroup("g", "share.redelivery.backoff.ms", "1")
+		for _, want := range []string{"0: 0-2/1 [a b c]", "0: 0-2/2 [a b c]"} {
+			anna.wants(anna.await(), want)
+			release := anna.request("0:0-2:2")
+			release.MaxWaitMillis, release.MaxRecords = 0, 0
+			anna.wants(anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, release)), "0:")
+		}
+		b.awaitBackoffs("")
+		producer.mustProduce("t", 0, "new")
+		for _, want := range []string{"0: 0-0/3 [a b c]", "0: 3-3/1 [new]", "0: 1-1/3 [a b c]", "0: 2-2/3 [a b c]"} {
+			anna.wants(anna.await(), want)
+		}
+	})
 }
 
 func TestRetriesRespectMaxBytes(t *testing.T) {
-	b := startBackoff(t)
-	producer, large := b.dial(), strings.Repeat("x", 1000)
-	for range 3 {
-		producer.mustProduce("t", 0, large)
-	}
-	anna := b.share("anna")
-	anna.await()
-	anna.acknowledge(0, "212")
-	producer.mustProduce("t", 0, large)
-	b.endBackoffs()
-	for _, want := range []string{"0: 0-0/2 [", "0: 2-2/2 [", "0: 3-3/1 ["} {
-		req := anna.request()
-		req.MaxBytes = 1500
-		if got := anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, req)); got != want+large+"]" {
-			t.Fatalf("got %.30q of %d bytes, want %q", got, len(got), want)
+	bubble.Test(t, func(t *testing.T) {
+		b := startBackoff(t)
+		producer, large := b.dial(), strings.Repeat("x", 1000)
+		for range 3 {
+			producer.mustProduce("t", 0, large)
 		}
-	}
+		anna := b.share("anna")
+		anna.await()
+		anna.acknowledge(0, "212")
+		producer.mustProduce("t", 0, large)
+		b.endBackoffs()
+		for _, want := range []string{"0: 0-0/2 [", "0: 2-2/2 [", "0: 3-3/1 ["} {
+			req := anna.request()
+			req.MaxBytes = 1500
+			if got := anna.show(roundTrip[*kmsg.ShareFetchResponse](anna.client, req)); got != want+large+"]" {
+				t.Fatalf("got %.30q of %d bytes, want %q", got, len(got), want)
+			}
+		}
+	})
 }
 
 func TestOnlyFailedRecordsBackOffWhenAMemberCloses(t *testing.T) {
@@ -168,7 +177,7 @@ func TestOnlyFailedRecordsBackOffWhenAMemberCloses(t *testing.T) {
 		{"franz-go releases the rest", "kgo", "12222", "", "1-4/2"},
 		{"franz-go after a failure", "kgo", "21222", "0-0", "2-4/2"},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		bubble.Run(t, test.name, func(t *testing.T) {
 			b := startBackoff(t)
 			b.dial().mustProduce("t", 0, "a", "b", "c", "d", "e")
 			anna, bert := b.share("anna"), b.share("bert")
@@ -184,63 +193,71 @@ func TestOnlyFailedRecordsBackOffWhenAMemberCloses(t *testing.T) {
 }
 
 func TestRecordsOfALostConnectionBackOff(t *testing.T) {
-	b := startBackoff(t)
-	b.dial().mustProduce("t", 0, "a", "b")
-	anna := b.share("anna")
-	anna.wants(anna.await(), "0: 0-1/1 [a b]")
-	anna.nc.Close()
-	b.awaitBackoffs("0-1")
+	bubble.Test(t, func(t *testing.T) {
+		b := startBackoff(t)
+		b.dial().mustProduce("t", 0, "a", "b")
+		anna := b.share("anna")
+		anna.wants(anna.await(), "0: 0-1/1 [a b]")
+		anna.nc.Close()
+		b.awaitBackoffs("0-1")
+	})
 }
 
 func TestFullBacklogIsReportedAndEndsByItself(t *testing.T) {
-	b := startBackoff(t, withConfig("group.share.partition.max.backoff.records=100"))
-	producer, anna, deliveries := b.dial(), b.share("anna"), b.server.sharing.deliveries
-	produceNumbered(producer, 0, 100, 0)
-	producer.mustProduce("t", 0, "new")
-	anna.await()
-	anna.acknowledge(0, strings.Repeat("2", 100))
-	anna.wants(anna.poll(), "")
-	waiting, _ := deliveries.Waiting(b.shareKey())
-	if records, paused := deliveries.Backlog(); records != 100 || paused != 1 || !waiting.AtLimit {
-		t.Errorf("%d records wait, and %d partitions are paused", records, paused)
-	}
-	b.endBackoffs()
-	if got := anna.await(); !strings.HasPrefix(got, "0: 0-99/2 [") {
-		t.Fatalf("got %.40q", got)
-	}
-	anna.wants(anna.await(), "0: 100-100/1 [new]")
+	bubble.Test(t, func(t *testing.T) {
+		b := startBackoff(t, withConfig("group.share.partition.max.backoff.records=100"))
+		producer, anna, deliveries := b.dial(), b.share("anna"), b.server.sharing.deliveries
+		produceNumbered(producer, 0, 100, 0)
+		producer.mustProduce("t", 0, "new")
+		anna.await()
+		anna.acknowledge(0, strings.Repeat("2", 100))
+		anna.wants(anna.poll(), "")
+		waiting, _ := deliveries.Waiting(b.shareKey())
+		if records, paused := deliveries.Backlog(); records != 100 || paused != 1 || !waiting.AtLimit {
+			t.Errorf("%d records wait, and %d partitions are paused", records, paused)
+		}
+		b.endBackoffs()
+		if got := anna.await(); !strings.HasPrefix(got, "0: 0-99/2 [") {
+			t.Fatalf("got %.40q", got)
+		}
+		anna.wants(anna.await(), "0: 100-100/1 [new]")
+	})
 }
 
 func TestDeletedRecordsStopWaiting(t *testing.T) {
-	b := startBackoff(t)
-	producer, anna := b.dial(), b.share("anna")
-	producer.mustProduce("t", 0, "a", "b")
-	producer.mustProduce("t", 0, "c", "d")
-	anna.await()
-	anna.acknowledge(0, "2121")
-	_, err := b.partition("t", 0).DeleteRecords(2)
-	must(t, err)
-	b.endBackoffs()
-	anna.wants(anna.await(), "0: 2-2/2 [c d]")
-	anna.acknowledge(2, "1")
-	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
-	if p := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](producer, req).Groups[0].Topics[0].Partitions[0]; p.StartOffset != 4 || p.Lag != 0 {
-		t.Errorf("start offset %d, lag %d", p.StartOffset, p.Lag)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startBackoff(t)
+		producer, anna := b.dial(), b.share("anna")
+		producer.mustProduce("t", 0, "a", "b")
+		producer.mustProduce("t", 0, "c", "d")
+		anna.await()
+		anna.acknowledge(0, "2121")
+		_, err := b.partition("t", 0).DeleteRecords(2)
+		must(t, err)
+		b.endBackoffs()
+		anna.wants(anna.await(), "0: 2-2/2 [c d]")
+		anna.acknowledge(2, "1")
+		req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
+		if p := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](producer, req).Groups[0].Topics[0].Partitions[0]; p.StartOffset != 4 || p.Lag != 0 {
+			t.Errorf("start offset %d, lag %d", p.StartOffset, p.Lag)
+		}
+	})
 }
 
 func TestDeletingWaitingRecordsEndsThePause(t *testing.T) {
-	b := startBackoff(t, withConfig("group.share.partition.max.backoff.records=100"))
-	producer, anna := b.dial(), b.share("anna")
-	produceNumbered(producer, 0, 100, 0)
-	producer.mustProduce("t", 0, "new")
-	anna.await()
-	anna.acknowledge(0, strings.Repeat("2", 100))
-	anna.wants(anna.poll(), "")
-	_, err := b.partition("t", 0).DeleteRecords(40)
-	must(t, err)
-	anna.wants(anna.await(), "0: 100-100/1 [new]")
-	b.awaitBackoffs("40-99")
+	bubble.Test(t, func(t *testing.T) {
+		b := startBackoff(t, withConfig("group.share.partition.max.backoff.records=100"))
+		producer, anna := b.dial(), b.share("anna")
+		produceNumbered(producer, 0, 100, 0)
+		producer.mustProduce("t", 0, "new")
+		anna.await()
+		anna.acknowledge(0, strings.Repeat("2", 100))
+		anna.wants(anna.poll(), "")
+		_, err := b.partition("t", 0).DeleteRecords(40)
+		must(t, err)
+		anna.wants(anna.await(), "0: 100-100/1 [new]")
+		b.awaitBackoffs("40-99")
+	})
 }
 
 func TestNoRecordsWaitAfterTheOffsetsWereResetOrDeleted(t *testing.T) {
@@ -248,7 +265,7 @@ func TestNoRecordsWaitAfterTheOffsetsWereResetOrDeleted(t *testing.T) {
 		"reset":   func(k shares.Key) any { return shares.Initialize{Key: k, StateEpoch: 1000} },
 		"deleted": func(k shares.Key) any { return shares.Delete{Key: k} },
 	} {
-		t.Run(name, func(t *testing.T) {
+		bubble.Run(t, name, func(t *testing.T) {
 			b := startBackoff(t)
 			b.dial().mustProduce("t", 0, "a", "b")
 			anna, deliveries := b.share("anna"), b.server.sharing.deliveries

@@ -6,24 +6,20 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 func TestSilentLibrdkafkaIsDisconnectedAfterAddOffsets(t *testing.T) {
-	clock := env.NewFakeClock(time.Now())
-	conns := make(chan *conn, 1)
-	row := api{key: kmsg.AddOffsetsToTxn.Int16(), name: "AddOffsetsToTxn", handle: func(_ *Server, r *request) {
-		r.reply(r.req.ResponseKind())
-		conns <- r.conn
-	}}
-	c := startServer(t, []api{row}, withClock(clock)).dial()
-	roundTrip[*kmsg.ApiVersionsResponse](c, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "librdkafka", ClientSoftwareVersion: "2.16.0"})
-	roundTrip[*kmsg.AddOffsetsToTxnResponse](c, kmsg.NewPtrAddOffsetsToTxnRequest())
-	served := <-conns
-	served.awaitWriter()
-	clock.Advance(staleCoordinatorSilence + sweepInterval)
-	served.s.sweep()
-	c.mustBeClosed()
+	bubble.Test(t, func(t *testing.T) {
+		row := api{key: kmsg.AddOffsetsToTxn.Int16(), name: "AddOffsetsToTxn", handle: func(_ *Server, r *request) {
+			r.reply(r.req.ResponseKind())
+		}}
+		c := startServer(t, []api{row}, withPromptResponses()).dial()
+		roundTrip[*kmsg.ApiVersionsResponse](c, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "librdkafka", ClientSoftwareVersion: "2.16.0"})
+		roundTrip[*kmsg.AddOffsetsToTxnResponse](c, kmsg.NewPtrAddOffsetsToTxnRequest())
+		advance(staleCoordinatorSilence + sweepInterval)
+		c.mustBeClosed()
+	})
 }
 
 func TestOnlyClientsThatMayHangAreDisconnected(t *testing.T) {

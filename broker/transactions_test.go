@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -59,25 +60,29 @@ func (p *txnProducer) end(commit bool) int16 {
 }
 
 func TestTransactionsFollowOneAnother(t *testing.T) {
-	b := startGroups(t)
-	p := b.initProducer("mover")
-	for i := range 50 {
-		mustBeCode(t, "send", p.send("x"), nil)
-		mustBeCode(t, "end", p.end(i%2 == 0), nil)
-	}
-	if p.epoch != 50 {
-		t.Errorf("epoch %d after 50 transactions", p.epoch)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t)
+		p := b.initProducer("mover")
+		for i := range 50 {
+			mustBeCode(t, "send", p.send("x"), nil)
+			mustBeCode(t, "end", p.end(i%2 == 0), nil)
+		}
+		if p.epoch != 50 {
+			t.Errorf("epoch %d after 50 transactions", p.epoch)
+		}
+	})
 }
 
 func TestTheTopicOfTheCoordinatorsHasKafkasConfigs(t *testing.T) {
-	b := startGroups(t)
-	b.initProducer("x")
-	want := map[string]string{
-		"cleanup.policy": "compact", "compression.type": "uncompressed", "unclean.leader.election.enable": "false",
-		"segment.bytes": "104857600", "min.insync.replicas": "1",
-	}
-	if got := b.quorum.Image().Config(controller.TopicConfig, kafkaproto.TransactionsTopic); !maps.Equal(got, want) {
-		t.Errorf("configs %v, want %v", got, want)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t)
+		b.initProducer("x")
+		want := map[string]string{
+			"cleanup.policy": "compact", "compression.type": "uncompressed", "unclean.leader.election.enable": "false",
+			"segment.bytes": "104857600", "min.insync.replicas": "1",
+		}
+		if got := b.quorum.Image().Config(controller.TopicConfig, kafkaproto.TransactionsTopic); !maps.Equal(got, want) {
+			t.Errorf("configs %v, want %v", got, want)
+		}
+	})
 }

@@ -11,39 +11,44 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/security"
 )
 
 // An unauthenticated client can cause errors at any rate.
 func TestUnauthenticatedErrorsAreRateLimitedInLog(t *testing.T) {
-	b := startServer(t, nil, withLogin(plainLogin(0)))
-	for range 5 {
-		c := b.dial()
-		c.sendRaw(binary.BigEndian.AppendUint32(nil, 1<<31))
-		c.mustBeClosed()
-	}
-	if n := strings.Count(strings.Join(b.logged.lines(), "\n"), "connection closed"); n != 1 {
-		t.Errorf("%d lines about five mistakes of one address", n)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startServer(t, nil, withLogin(plainLogin(0)))
+		for range 5 {
+			c := b.dial()
+			c.sendRaw(binary.BigEndian.AppendUint32(nil, 1<<31))
+			c.mustBeClosed()
+		}
+		if n := strings.Count(strings.Join(b.logged.lines(), "\n"), "connection closed"); n != 1 {
+			t.Errorf("%d lines about five mistakes of one address", n)
+		}
+	})
 }
 
 // Large requests that never finish arriving must block neither new authentications nor authenticated clients.
 func TestPartialUnauthenticatedRequestsDoNotBlockOthers(t *testing.T) {
-	b := startServer(t, nil, withLogin(plainLogin(0)), withConfig("queued.max.request.bytes=100000"))
-	ready := b.dial()
-	ready.authenticatePlain("alice")
-	const size = 500_000
-	for range 5 + b.server.memory.pools[unauthenticatedFrames].Limit/size {
-		c := b.dial()
-		go func() { _, _ = c.nc.Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size-1)...)) }()
-	}
-	testwait.Until(t, "their memory is used up", func() bool { return b.server.memory.pools[unauthenticatedFrames].Waiters() > 0 })
-	roundTrip[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
-	b.dial().authenticatePlain("bob")
-	if held := b.server.Stats().HeldBytes; held != 0 {
-		t.Errorf("strangers hold %d bytes of all requests'", held)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := startServer(t, nil, withLogin(plainLogin(0)), withConfig("queued.max.request.bytes=100000"))
+		ready := b.dial()
+		ready.authenticatePlain("alice")
+		const size = 500_000
+		for range 5 + b.server.memory.pools[unauthenticatedFrames].Limit/size {
+			c := b.dial()
+			go func() { _, _ = c.nc.Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size-1)...)) }()
+		}
+		testwait.Idle(t, "their memory is used up", func() bool { return b.server.memory.pools[unauthenticatedFrames].Waiters() > 0 })
+		roundTrip[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
+		b.dial().authenticatePlain("bob")
+		if held := b.server.Stats().HeldBytes; held != 0 {
+			t.Errorf("strangers hold %d bytes of all requests'", held)
+		}
+	})
 }
 
 // FuzzBeforeLogin sends arbitrary bytes to a SASL listener. Authentication must not succeed without the password, no
