@@ -148,8 +148,8 @@ func (l *offsetListing) storeTimeout() time.Duration {
 }
 
 func (l *offsetListing) searchStore(part *partition.Partition, query partition.ListRequest) (partition.ListResult, error) {
-	query.Timeout = l.deadline.Sub(l.s.env.Clock.Now())
-	if query.Timeout <= 0 {
+	query.Deadline = l.deadline
+	if !l.s.env.Clock.Now().Before(l.deadline) {
 		return partition.ListResult{}, kafkaproto.ErrRequestTimedOut
 	}
 	return part.ListOffset(query)

@@ -135,7 +135,7 @@ func (p *Partition) ReadLog(epoch kafkaproto.LeaderEpoch, from kafkaproto.Offset
 		return nil, v.err
 	}
 	if p.HasReferences() {
-		return p.awaitRecords(from, p.log().Ends().Written, maxBytes, p.manager.storeDeadline(0))
+		return p.awaitRecords(from, p.log().Ends().Written, maxBytes, p.manager.storeDeadline())
 	}
 	read, err := p.readLog(log.ReadRequest{
 		From: from, UpTo: p.log().Ends().Written, MaxBytes: maxBytes, MinOneBatch: true, Cursor: cursor,

@@ -126,12 +126,9 @@ func (r *ReadResult) referTo(at carrier.Location) {
 	r.referencedBytes = len(batches) - r.Read.Bytes
 }
 
-// storeDeadline returns the end of a wait for the object store that begins now. timeout is as in ListRequest.
-func (m *Manager) storeDeadline(timeout time.Duration) time.Time {
-	if timeout == 0 {
-		timeout = m.config.Duration("remote.list.offsets.request.timeout.ms")
-	}
-	return m.now().Add(timeout)
+// storeDeadline returns the end of a wait for the object store that begins now.
+func (m *Manager) storeDeadline() time.Time {
+	return m.now().Add(m.config.Duration("remote.list.offsets.request.timeout.ms"))
 }
 
 // storeContext limits a wait for the object store.

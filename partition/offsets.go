@@ -26,8 +26,8 @@ type ListRequest struct {
 	Undelayed          bool                   // ignore delivery.delay.ms
 	Replica            bool                   // sent by a follower: the latest offset is the log end offset
 	CurrentLeaderEpoch kafkaproto.LeaderEpoch // -1: none
-	// Timeout limits all waits for the object store together. 0 selects remote.list.offsets.request.timeout.ms.
-	Timeout time.Duration
+	// Deadline ends all waits for the object store. The zero value selects remote.list.offsets.request.timeout.ms from now.
+	Deadline time.Time
 }
 
 // ListResult is an offset with the timestamp and the leader epoch of its record. All three are -1 if there is no such
@@ -49,7 +49,10 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 	if v.err != nil {
 		return noListResult, v.err
 	}
-	deadline := p.manager.storeDeadline(r.Timeout)
+	deadline := r.Deadline
+	if deadline.IsZero() {
+		deadline = p.manager.storeDeadline()
+	}
 	bound := v.high
 	if r.ReadCommitted {
 		bound = p.lastStable(bound)
@@ -246,7 +249,7 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 	}
 	if upTo == kafkaproto.NoOffset {
 		var err error
-		if upTo, err = p.Gate.awaitDue(v.high, p.manager.storeDeadline(0)); err != nil { // only an explicit offset deletes records that clients cannot see yet
+		if upTo, err = p.Gate.awaitDue(v.high, p.manager.storeDeadline()); err != nil { // only an explicit offset deletes records that clients cannot see yet
 			return kafkaproto.NoOffset, err
 		}
 	}
