@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"reflect"
 	"slices"
 	"time"
 
@@ -168,7 +167,7 @@ func (f *forwarding) start() {
 		f.fail(err)
 		return
 	}
-	eachField(reflect.ValueOf(r.req).Elem(), "UnknownTags", reflect.Value.SetZero)
+	clearUnknownTags(r.req)
 	pending := int64(1)
 	if key := kmsg.Key(r.req.Key()); key == kmsg.JoinGroup || key == kmsg.SyncGroup { // they wait for requests that a switch holds
 		pending = 0
@@ -211,7 +210,7 @@ func (f *forwarding) rejectItem(id, topic string, partition int32) error {
 // fail rejects the request. It closes the connection if no response can carry the error, because an empty one looks like success.
 func (f *forwarding) fail(err error) {
 	resp, hasError := errorResponse(f.r.req, err), false
-	eachField(reflect.ValueOf(resp), "ErrorCode", func(code reflect.Value) { hasError = hasError || code.Int() != 0 })
+	eachErrorCode(resp, func(code int16) { hasError = hasError || code != 0 })
 	if produce, ok := f.r.req.(*kmsg.ProduceRequest); !hasError || ok && produce.Acks == 0 {
 		f.r.closeInsteadOfReply(err)
 		return
@@ -234,8 +233,8 @@ func (f *forwarding) finish(resp kmsg.Response) {
 		})
 		return
 	}
-	eachField(reflect.ValueOf(resp).Elem(), "ErrorCode", func(code reflect.Value) {
-		switch err := kafkaproto.ErrorForCode(int16(code.Int())); err {
+	eachErrorCode(resp, func(code int16) {
+		switch err := kafkaproto.ErrorForCode(code); err {
 		case kafkaproto.ErrNotLeaderOrFollower, kafkaproto.ErrNotCoordinator:
 			f.up.Refresh(false)
 		case kafkaproto.ErrTopicAuthorizationFailed, kafkaproto.ErrGroupAuthorizationFailed, kafkaproto.ErrTransactionalIDAuthorizationFailed:
@@ -246,25 +245,6 @@ func (f *forwarding) finish(resp kmsg.Response) {
 	})
 	f.filter(resp)
 	r.reply(resp)
-}
-
-// eachField visits the fields with a name in a message, at any depth.
-func eachField(v reflect.Value, name string, visit func(reflect.Value)) {
-	switch v.Kind() {
-	case reflect.Pointer:
-		eachField(v.Elem(), name, visit)
-	case reflect.Slice:
-		for i := 0; v.Type().Elem().Kind() == reflect.Struct && i < v.Len(); i++ {
-			eachField(v.Index(i), name, visit)
-		}
-	case reflect.Struct:
-		if field := v.FieldByName(name); field.IsValid() {
-			visit(field)
-		}
-		for i := range v.NumField() {
-			eachField(v.Field(i), name, visit)
-		}
-	}
 }
 
 func newSourceClient(c *conn, up gateway.Upstream) *gateway.Client {
