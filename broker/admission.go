@@ -123,7 +123,7 @@ func (m *memoryPools) admit(r *request, shape kafkaproto.RequestShape, handling 
 			r.bytesIn, shape.Elements, cost, m.maxCost)
 	}
 	if cost > freeCost {
-		m.largestCost.add(r.received, cost)
+		m.largestCost.Add(r.received, cost)
 	}
 	free := int64(freeCost)
 	switch {

@@ -13,11 +13,13 @@ const usageWait = 200 * time.Millisecond
 func (s *Server) LimitUsage() map[string]float64 {
 	m := &s.memory
 	s.refreshLedgers()
+	now := s.env.Clock.Now()
+	m.producers.Measure() // updates producerPeak
 	return map[string]float64{
 		"groups":            m.groups.ledger.Usage(),
 		"transactional_ids": m.transactions.ledger.Usage(),
-		"producer_ids":      float64(m.producerPeak.add(s.env.Clock.Now(), m.producers.Measure())) / float64(m.producers.Limit),
-		"request_size":      float64(m.largestCost.add(s.env.Clock.Now(), 0)) / float64(m.maxCost),
+		"producer_ids":      float64(m.producerPeak.Value(now)) / float64(m.producers.Limit),
+		"request_size":      float64(m.largestCost.Value(now)) / float64(m.maxCost),
 		"sessions":          max(m.quotaUsage(clientSessions), m.quotaUsage(followerSessions)),
 	}
 }
@@ -47,24 +49,4 @@ func (m *memoryPools) quotaUsage(id quotaID) (usage float64) {
 		usage = max(usage, m.quotas[id].Usage(&a.quotas[id]))
 	}
 	return usage
-}
-
-const peakLifetime = 10 * time.Minute
-
-// recentPeak keeps the highest value for peakLifetime.
-type recentPeak struct {
-	mu    sync.Mutex
-	value int64
-	at    time.Time
-}
-
-// add returns the peak.
-func (p *recentPeak) add(now time.Time, value int64) int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if value >= p.value || now.Sub(p.at) > peakLifetime {
-		p.value = value
-		p.at = now
-	}
-	return p.value
 }

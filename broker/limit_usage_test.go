@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/peak"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -20,8 +21,9 @@ func TestLargeRequestShowsInLimitUsageForAWhile(t *testing.T) {
 		if usage := b.server.LimitUsage()["request_size"]; usage <= 0 || usage >= 1 {
 			t.Errorf("usage %v", usage)
 		}
-		if peak := b.server.memory.largestCost.add(b.server.env.Clock.Now().Add(peakLifetime+time.Second), 0); peak != 0 {
-			t.Errorf("the peak is still %d", peak)
+		advance(peak.Lifetime + time.Second)
+		if usage := b.server.LimitUsage()["request_size"]; usage != 0 {
+			t.Errorf("the usage is still %v", usage)
 		}
 	})
 }

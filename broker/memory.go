@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/internal/peak"
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/security"
 )
@@ -43,9 +44,9 @@ type memoryPools struct {
 	groups       stateLimit
 	transactions stateLimit
 	producers    fairshare.Ceiling
-	producerPeak recentPeak // the size falls sharply whenever the logs pack their producers, which would hide a rejection
-	maxCost      int64      // of one request; see requestCost
-	largestCost  recentPeak
+	producerPeak peak.Recent[int64] // the size falls sharply whenever the logs pack their producers, which would hide a rejection
+	maxCost      int64              // of one request; see requestCost
+	largestCost  peak.Recent[int64]
 	patterns     sync.Mutex    // held while a request has a compiled regular expression
 	storeLookups chan struct{} // has an element for each concurrent lookup; see offsetListing.start
 

@@ -43,7 +43,7 @@ func (m *memoryPools) initStateLimits(s *Server, limit int64) {
 				bytes += d.Engine.Stats().ProducerBytes
 			}
 		}
-		m.producerPeak.add(s.env.Clock.Now(), bytes)
+		m.producerPeak.Add(s.env.Clock.Now(), bytes)
 		return bytes
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/internal/peak"
 	"github.com/streambus/streambus/security"
 )
 
@@ -31,11 +32,8 @@ type Pool struct {
 	held    map[security.Principal]int
 	waiters map[security.Principal][]*waiter // oldest first; never empty
 
-	longestWait    time.Duration
-	longestWaitEnd time.Time
+	longestWait peak.Recent[time.Duration]
 }
-
-const waitMemory = 10 * time.Minute
 
 type waiter struct {
 	n       int
@@ -77,7 +75,8 @@ func (p *Pool) Acquire(ctx context.Context, who security.Principal, n int) bool 
 	w := &waiter{n, make(chan struct{})}
 	p.waiters[who] = append(p.waiters[who], w)
 	p.mu.Unlock()
-	defer p.recordWait(time.Now())
+	began := time.Now()
+	defer func() { p.longestWait.Add(time.Now(), time.Since(began)) }()
 	select {
 	case <-w.granted:
 		return true
@@ -104,24 +103,13 @@ func (p *Pool) Usage() (usage float64) {
 	return usage
 }
 
-// recordWait keeps the longest wait for waitMemory.
-func (p *Pool) recordWait(since time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if wait := time.Since(since); wait >= p.longestWait || time.Since(p.longestWaitEnd) > waitMemory {
-		p.longestWait = wait
-		p.longestWaitEnd = time.Now()
-	}
-}
-
 // waitUsage returns the longest recent wait, as a fraction of its timeout.
 func (p *Pool) waitUsage(timeout time.Duration) float64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.longestWaitEnd) > waitMemory {
+	wait := p.longestWait.Value(time.Now())
+	if wait == 0 { // the timeout may be 0 too
 		return 0
 	}
-	return p.longestWait.Seconds() / timeout.Seconds()
+	return wait.Seconds() / timeout.Seconds()
 }
 
 // Waiting reports whether a principal is waiting for units.

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/peak"
 	"github.com/streambus/streambus/security"
 )
 
@@ -31,7 +32,7 @@ func TestWaitUsageKeepsTheLongestRecentWait(t *testing.T) {
 		go l.workers.Acquire(t.Context(), alice, 1)
 		time.Sleep(45 * time.Second)
 		l.workers.Release(alice, 1)
-		time.Sleep(waitMemory)
+		time.Sleep(peak.Lifetime)
 		recent := l.WaitUsage()
 		time.Sleep(time.Second)
 		if later := l.WaitUsage(); recent != 0.75 || later != 0 {
