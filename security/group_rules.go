@@ -36,12 +36,12 @@ func (r *groupRules) toggled(group string, a *ACL, last bool) *groupRules {
 	if number == nil {
 		number = new(r.unusedNumber())
 		next.used.SetBit(&next.used, *number, 1)
-		next.numbers = *r.numbers.with(group, func(n *node[int]) { n.literal = number })
+		next.numbers = *withNode(&r.numbers, group, func(n *node[int]) { n.literal = number })
 	} else if last {
 		next.used.SetBit(&next.used, *number, 0)
-		next.numbers = *r.numbers.with(group, func(n *node[int]) { n.literal = nil })
+		next.numbers = *withNode(&r.numbers, group, func(n *node[int]) { n.literal = nil })
 	}
-	next.grants = *r.grants.with(a, func(old *[]groupGrant) *[]groupGrant { return toggleGrant(old, *number, a) })
+	next.grants = *withPattern(&r.grants, a, func(old *[]groupGrant) *[]groupGrant { return toggleGrant(old, *number, a) })
 	return next
 }
 

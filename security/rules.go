@@ -124,15 +124,15 @@ func (t *resourceTypes[V]) find(on kmsg.ACLResourceType, name string, visit func
 	}
 }
 
-// with returns a copy in which change was applied to what there is for the pattern of an ACL. Nil stands for nothing.
-func (t *resourceTypes[V]) with(a *ACL, change func(*V) *V) *resourceTypes[V] {
+// withPattern returns a copy in which change was applied to what there is for the pattern of an ACL. Nil stands for nothing.
+func withPattern[V any](t *resourceTypes[V], a *ACL, change func(*V) *V) *resourceTypes[V] {
 	next := *t
 	of := &next[a.Resource]
 	if a.MatchesAllNames() {
 		of.all = change(of.all)
 		return &next
 	}
-	of.names = of.names.with(a.Name, func(n *node[V]) {
+	of.names = withNode(of.names, a.Name, func(n *node[V]) {
 		if a.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 			n.prefixed = change(n.prefixed)
 		} else {
@@ -165,7 +165,7 @@ func (r *Rules) Without(a *ACL) *Rules {
 
 func (r *Rules) changed(a *ACL, by int, change func([]*ACL) []*ACL) *Rules {
 	next := &Rules{count: r.count + by, groups: r.groups}
-	next.named = *r.named.with(a, func(n *int) *int {
+	next.named = *withPattern(&r.named, a, func(n *int) *int {
 		sum := by
 		if n != nil {
 			sum += *n
@@ -175,12 +175,12 @@ func (r *Rules) changed(a *ACL, by int, change func([]*ACL) []*ACL) *Rules {
 		}
 		return &sum
 	})
-	next.principals = *r.principals.with(a.Principal, func(n *node[principalRules]) {
+	next.principals = *withNode(&r.principals, a.Principal, func(n *node[principalRules]) {
 		p := n.literal
 		if p == nil {
 			p = &principalRules{}
 		}
-		p = p.with(a, func(g *grants) *grants {
+		p = withPattern(p, a, func(g *grants) *grants {
 			if g == nil {
 				g = &grants{}
 			}

@@ -13,6 +13,8 @@ import (
 // many rules that is most of what a decision costs.
 //
 // The root's own text is empty. Every other node has a value or at least two children. A nil tree is empty.
+//
+// Changes are functions rather than methods, because every importing package compiles the methods of a generic type again.
 type node[V any] struct {
 	labels   byteSet // the first byte of each child's text
 	children []node[V]
@@ -66,8 +68,8 @@ func (n *node[V]) get(key string) *V {
 	return n.literal
 }
 
-// with returns a tree in which change was applied to the node of a key. The root stays, even if nothing is left.
-func (n *node[V]) with(key string, change func(*node[V])) *node[V] {
+// withNode returns a tree in which change was applied to the node of a key. The root stays, even if nothing is left.
+func withNode[V any](n *node[V], key string, change func(*node[V])) *node[V] {
 	next := node[V]{}
 	if n != nil {
 		next = *n
@@ -96,7 +98,7 @@ func (n *node[V]) with(key string, change func(*node[V])) *node[V] {
 		lower.text = child.text[common:]
 		child = node[V]{text: child.text[:common], labels: byteSet{}.toggled(lower.text[0]), children: []node[V]{lower}}
 	}
-	child = child.with(key[common:], change).tidy()
+	child = tidy(withNode(&child, key[common:], change))
 	next.children = slices.Clone(next.children)
 	if child.text != "" {
 		next.children[i] = child
@@ -108,7 +110,7 @@ func (n *node[V]) with(key string, change func(*node[V])) *node[V] {
 }
 
 // tidy returns what stands for a node that may have lost its value or a child: the zero value, its only child, or itself.
-func (n *node[V]) tidy() node[V] {
+func tidy[V any](n *node[V]) node[V] {
 	if n.literal != nil || n.prefixed != nil || len(n.children) > 1 {
 		return *n
 	}

@@ -6,19 +6,23 @@ import "github.com/tidwall/btree"
 type Image struct {
 	index      index
 	settings   settings
-	contexts   *btree.Map[Context, []string] // with foreign keys
-	highestIDs *btree.Map[Context, ID]       // never decrease
+	contexts   sortedMap[Context, []string] // with foreign keys
+	highestIDs sortedMap[Context, ID]       // never decrease
 	skipped    int
 }
 
 // NewImage returns the state of an empty topic.
+//
+//go:noinline
 func NewImage() *Image {
 	return &Image{index: newIndex(), settings: newSettings(), contexts: new(btree.Map[Context, []string]), highestIDs: new(btree.Map[Context, ID])}
 }
 
 // Clone returns a copy-on-write copy in constant time. It may run concurrently with readers, but not with another Clone.
+//
+//go:noinline
 func (m *Image) Clone() *Image {
-	return &Image{index: m.index.clone(), settings: m.settings.clone(), contexts: m.contexts.Copy(), highestIDs: m.highestIDs.Copy(), skipped: m.skipped}
+	return &Image{index: m.index.clone(), settings: m.settings.clone(), contexts: copyMap(m.contexts), highestIDs: copyMap(m.highestIDs), skipped: m.skipped}
 }
 
 // Skipped returns the number of records that Replay could not apply as written.

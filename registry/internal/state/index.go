@@ -34,9 +34,9 @@ type reference struct {
 
 // index holds all versions, including soft-deleted ones.
 type index struct {
-	bySubject    *btree.BTreeG[*Version]
-	byID, byGUID *btree.BTreeG[keyed]
-	references   *btree.BTreeG[reference]
+	bySubject    tree[*Version]
+	byID, byGUID tree[keyed]
+	references   tree[reference]
 	bytes        int64
 }
 
@@ -62,15 +62,15 @@ func newIndex() index {
 }
 
 func (x *index) clone() index {
-	return index{bySubject: x.bySubject.Copy(), byID: x.byID.Copy(), byGUID: x.byGUID.Copy(), references: x.references.Copy(), bytes: x.bytes}
+	return index{bySubject: copyTree(x.bySubject), byID: copyTree(x.byID), byGUID: copyTree(x.byGUID), references: copyTree(x.references), bytes: x.bytes}
 }
 
-func newKeyedTree(breakTie func(a, b *Version) int) *btree.BTreeG[keyed] {
+func newKeyedTree(breakTie func(a, b *Version) int) tree[keyed] {
 	less := func(a, b keyed) bool { return a.key < b.key || a.key == b.key && breakTie(a.version, b.version) < 0 }
 	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 }
 
-func newTree[T any](compare func(a, b T) int) *btree.BTreeG[T] {
+func newTree[T any](compare func(a, b T) int) tree[T] {
 	return btree.NewBTreeGOptions(func(a, b T) bool { return compare(a, b) < 0 }, btree.Options{NoLocks: true})
 }
 
@@ -85,9 +85,9 @@ func compareIDs(a, b *Version) int {
 	return cmp.Or(cmp.Compare(a.Context, b.Context), compareVersions(a, b))
 }
 
-func scan(tree *btree.BTreeG[keyed], from keyed, within func(*Version) bool) iter.Seq[*Version] {
+func scan(t tree[keyed], from keyed, within func(*Version) bool) iter.Seq[*Version] {
 	return func(yield func(*Version) bool) {
-		tree.Ascend(from, func(k keyed) bool { return within(k.version) && yield(k.version) })
+		t.Ascend(from, func(k keyed) bool { return within(k.version) && yield(k.version) })
 	}
 }
 

@@ -57,7 +57,7 @@ type setting struct {
 
 // settings holds the configs and modes of all scopes.
 type settings struct {
-	configs, modes *btree.Map[Subject, setting]
+	configs, modes sortedMap[Subject, setting]
 	bytes          int64
 }
 
@@ -66,10 +66,10 @@ func newSettings() settings {
 }
 
 func (all *settings) clone() settings {
-	return settings{configs: all.configs.Copy(), modes: all.modes.Copy(), bytes: all.bytes}
+	return settings{configs: copyMap(all.configs), modes: copyMap(all.modes), bytes: all.bytes}
 }
 
-func (all *settings) ofType(t keyType) *btree.Map[Subject, setting] {
+func (all *settings) ofType(t keyType) sortedMap[Subject, setting] {
 	if t == modeKey {
 		return all.modes
 	}
