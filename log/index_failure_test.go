@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // Closing the last iterator of an old version takes the mutex that Pebble holds when it finds a fatal error.
@@ -30,6 +31,11 @@ func TestIndexFailureReleasesReaders(t *testing.T) {
 		if e.sealActive() == nil {
 			t.Error("the file was sealed without a MANIFEST")
 		}
+		// sealActive returns when the engine has failed, which is just before its index does.
+		testwait.Until(t, "the index has failed", func() bool {
+			_, err := e.index.engineState()
+			return err != nil
+		})
 		return false, nil
 	})
 	_, later := e.index.engineState()
