@@ -101,16 +101,28 @@ func TestShareGroupSuspendsSampling(t *testing.T) {
 
 func TestShareGroupGetsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
 	t.Parallel()
+	const removed = `{"deleteConfigs":["message.validation"]}`
+	t.Run("full validation", func(t *testing.T) { checkSharingAfterUnreadable(t, `{"configs":{"message.validation":"full"}}`, "") })
+	t.Run("setting removed", func(t *testing.T) { checkSharingAfterUnreadable(t, removed, "") })
+	t.Run("backoff", func(t *testing.T) { checkSharingAfterUnreadable(t, removed, `,"share.redelivery.backoff.ms":"1000"`) })
+	t.Run("record limit", func(t *testing.T) {
+		checkSharingAfterUnreadable(t, removed, "", kgo.ShareMaxRecords(5), kgo.ShareMaxRecordsStrict())
+	})
+}
+
+func checkSharingAfterUnreadable(t *testing.T, topicChange, groupConfigs string, opts ...kgo.Opt) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t)
 		u.must("POST /v1/topics", `{"topic":"probation","configs":{"message.validation":"sampled"}}`)
 		at := time.Now().UnixMilli()
-		for name, bad := range badbatch.Unreadable(at) {
+		all := badbatch.Unreadable(at)
+		all["shifted"] = badbatch.Shifted(at)
+		for name, bad := range all {
 			topic := storeUnvalidated(t, n, u, name, at, bad)
-			u.must("PATCH /v1/topics/"+topic, `{"configs":{"message.validation":"full"}}`)
-			u.must("PATCH /v1/configs/group/"+topic, `{"set":{"share.auto.offset.reset":"earliest","share.delivery.count.limit":"2"}}`)
+			u.must("PATCH /v1/topics/"+topic, topicChange)
+			u.must("PATCH /v1/configs/group/"+topic, `{"set":{"share.auto.offset.reset":"earliest","share.delivery.count.limit":"2"`+groupConfigs+`}}`)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			member := client(t, n, kgo.ShareGroup(topic), kgo.ConsumeTopics(topic))
+			member := client(t, n, append(opts, kgo.ShareGroup(topic), kgo.ConsumeTopics(topic))...)
 			good := map[int64]bool{}
 			for len(good) < 2*badbatch.Offsets && ctx.Err() == nil {
 				for _, r := range member.PollFetches(ctx).Records() {

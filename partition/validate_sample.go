@@ -86,7 +86,7 @@ func (p *Partition) NoteShareFetch() {
 }
 
 // MayHaveUnreadableBatches reports whether sampled validation may have stored batches of a partition. The log does not record that, so it
-// includes topics that were set back to full validation, and those that a link has copied.
+// includes topics that were set back to full validation, and those that a link has copied. It is a hint: it misses a removed setting.
 func MayHaveUnreadableBatches(p *Partition) bool {
 	t := p.topic.Load()
 	return t.maybeSampled || t.mirror || t.promotedAt > 0

@@ -2,7 +2,7 @@
 // Package delivery decides which records are acquired; this package reads the log, persists the state and runs the
 // timers. Package broker calls it for requests, and the metadata watcher calls Apply.
 //
-// Read leader.go for the API, share_partition.go for the state of a share partition, then load.go, take.go and scan.go.
+// Read leader.go for the API, share_partition.go for the state of a share partition, then load.go, take.go, scan.go and validate.go.
 // backoff.go and retries.go serve groups with a redelivery backoff.
 package leader
 

@@ -28,6 +28,8 @@ type batchAt struct {
 	begin, end  int // byte positions in the read
 	recordBytes int // differs from end-begin for a reference
 	compressed  bool
+	reference   bool
+	compacted   bool // it has fewer records than offsets
 }
 
 func recordBytes(batches []batchAt) (n int) {
@@ -52,6 +54,7 @@ const headerBytes = 4 << 10
 type scanLimit struct {
 	records    int
 	from, upTo kafkaproto.Offset
+	delivered  kafkaproto.Offset // batches that begin below it may have been delivered before
 }
 
 // reachedWith counts a batch, and reports whether the limit has been reached.
@@ -85,6 +88,8 @@ func (f *scanResult) scan(limit scanLimit) error {
 		}
 		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
 		at := batchAt{LogBatch: batch, begin: pos, end: pos + size, recordBytes: size, compressed: b.Codec() != kafkaproto.CodecNone && !b.IsReference()}
+		at.reference = b.IsReference()
+		at.compacted = b.NumRecords() <= b.LastOffsetDelta()
 		if memory, ok := spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
 			at.recordBytes = diskless.RecordBytes(memory.Bytes(int64(pos), size))
 		}
@@ -95,28 +100,6 @@ func (f *scanResult) scan(limit scanLimit) error {
 		}
 		pos += size
 		window = window[min(size, len(window)):]
-	}
-	return nil
-}
-
-// endAtUnreadable drops the batches after the first unreadable one. A client stops decoding there, and would acknowledge their records as
-// gaps, or use up their deliveries.
-func (f *scanResult) endAtUnreadable() (err error) {
-	var batch kafkaproto.Batch
-	for i, at := range f.batches {
-		if !at.compressed {
-			continue
-		}
-		batch, err = (&log.Read{Spans: f.spansOf(at.begin, at.end), Bytes: at.end - at.begin}).Append(batch[:0])
-		if err != nil {
-			return kafkaproto.ErrKafkaStorageError.With("cannot read a batch to validate it: %w", err)
-		}
-		if batch.Unreadable() {
-			f.batches = f.batches[:i+1]
-			f.unreadable = true
-			f.short = false
-			break
-		}
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ type sharePartition struct {
 	epoch         kafkaproto.LeaderEpoch
 	cursor        log.Cursor // owned by the goroutine that has set reading
 	lastReadBytes int        // likewise; the bytes that the last read needed
+	validator     validator  // likewise
 	// newFirst is owned likewise. It is set after retries that had to be delivered apart from other records, so that they
 	// take only every second request.
 	newFirst bool

@@ -35,6 +35,11 @@ func Unreadable(timestamp int64) map[string][]byte {
 	return all
 }
 
+// Shifted returns an unreadable batch whose last record claims the first offset of the next batch.
+func Shifted(timestamp int64) []byte {
+	return batch(timestamp, timestamp, zip(records("bad", 1, 2, 3)))
+}
+
 // Bomb returns an unreadable batch of 300 KB whose first record has 300 MiB.
 func Bomb(timestamp int64) []byte {
 	const mebibytes = 300
