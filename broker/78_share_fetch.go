@@ -180,11 +180,14 @@ func (rules ackRules) check(batches []delivery.Ack) error {
 // leaderFor returns the leader hint for a partition's error, and calls add with the leader's endpoint unless the
 // response already has it. On success both results are 0, as in Kafka. For errors unrelated to leadership they are -1.
 // Kafka returns 0 there too, but franz-go takes that for a node id and never returns to the partition.
+//
+// franz-go gets no hint at all, and refreshes its metadata instead. It ignores a hint's epoch, and unchanged metadata does not correct a hint. A
+// new leader that has not yet learned of its election would send it back to the failed one, for as long as that is down.
 func (s *shareServer) leaderFor(r *request, tp partitionKey, err error, known func(id int32) bool, add func(id int32, l controller.Listener, rack *string)) (id, epoch int32) {
 	if err == nil {
 		return 0, 0
 	}
-	if !needsLeaderHint(err) {
+	if !needsLeaderHint(err) || r.conn.software == "kgo" {
 		return -1, int32(kafkaproto.NoLeaderEpoch)
 	}
 	image := s.quorum.Image()
