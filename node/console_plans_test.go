@@ -306,3 +306,29 @@ func TestConsolePreviewsCountHiddenRecords(t *testing.T) {
 		u.expect("GET /topics/orders/replay", "", 200, "hold back 1 offset")
 	})
 }
+
+func TestConsolePreviewsTheValueAfterAReset(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "log.retention.hours=5", "message.max.bytes=777777")
+		u.must("POST /v1/topics", `{"topic":"orders","configs":{"retention.ms":"1000","max.message.bytes":"1000"}}`)
+		u.must("PATCH /v1/configs/broker", `{"set":{"message.max.bytes":"888888","log.roll.ms":"99999"}}`)
+		u.must("PATCH /v1/configs/broker/1", `{"set":{"message.max.bytes":"999999"}}`)
+		u.must("PATCH /v1/configs/group/workers", `{"set":{"share.auto.offset.reset":"earliest"}}`)
+		for _, c := range []struct{ kind, name, key, want string }{
+			{"topic", "orders", "retention.ms", "log.retention.hours=5"},
+			{"topic", "orders", "max.message.bytes", "999999"},
+			{"topic", "orders", "segment.ms", "99999"},
+			{"broker", "1", "message.max.bytes", "888888"},
+			{"broker", "", "message.max.bytes", "777777"},
+			{"broker", "", "log.roll.ms", "log.roll.hours=168"},
+			{"group", "workers", "share.auto.offset.reset", "latest"},
+		} {
+			_, page := u.post("/configs", "kind", c.kind, "name", c.name, "default", "true", "key", c.key, "unset", "true")
+			newValue, _, _ := strings.Cut(page[strings.LastIndex(page, "<td")+1:], "</td>")
+			if !strings.Contains(newValue, c.want) {
+				t.Errorf("%v: %s", c, newValue)
+			}
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -300,5 +301,27 @@ func TestConsoleConfirmationSparesRecreatedTopic(t *testing.T) {
 			u.expectPage(status, page, 409, "Not applied", "the ID of topic orders")
 		}
 		u.expect("GET /v1/topics/orders/records", "", 200, `"new"`)
+	})
+}
+
+func TestLiveTailWarnsWhileAPartitionIsOffline(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		nodes, disks, join := startThree(t, "admin.listener=127.0.0.1:0")
+		u := apiUser{t: t, address: nodes[1].AdminAddr()}
+		u.must("POST /v1/topics", `{"topic":"orders","partitions":3,"replicationFactor":1}`)
+		steps := []func(){func() { stopNode(t, nodes[3]) }, func() { startNode(t, disks[3], "node.id=3", join) }, func() {}}
+		done := 0
+		deadline := time.Now().Add(2 * time.Minute)
+		last, _ := events(t, u, "/topics/orders/stream?follow=true", func(f found) bool {
+			if strings.Contains(f.Text, "waiting for offline partitions") == (done == 1) {
+				steps[done]()
+				done++
+			}
+			return done == len(steps) || time.Now().After(deadline)
+		})
+		if done < len(steps) {
+			t.Errorf("after %d steps, the status is %q", done, last.Text)
+		}
 	})
 }

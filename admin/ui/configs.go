@@ -171,14 +171,14 @@ func alterConfig(v *visit) (*plan, error) {
 		if c.Consequence != nil {
 			preview.Banner = &banner{warn, "Affects existing records", *c.Consequence}
 		}
-		before, after := text("–"), text("(default)")
+		before, after := text("–"), text("(sensitive)")
 		if c.Before != nil {
 			before = configCell(c.Name, *c.Before)
 		}
 		if c.Value != nil {
 			after = configCell(c.Name, *c.Value)
-		} else if request.Set != nil {
-			after = text("(sensitive)")
+		} else if request.Set == nil {
+			after = v.valueAfterReset(response.Kind, name, key)
 		}
 		preview.Table.Rows = append(preview.Table.Rows, []cell{text(c.Name), before, after})
 	}

@@ -17,6 +17,9 @@ func parseForm(r *http.Request) error {
 	if err := r.ParseForm(); err != nil {
 		return cmp.Or(request.Failure(), invalid("invalid form data: %w", err))
 	}
+	if err := unescapeFields(r.Form, r.PostForm); err != nil {
+		return err
+	}
 	size, count, err := measureForm(r.Pattern, r.PostForm)
 	if err != nil || count == 0 {
 		return err

@@ -144,18 +144,8 @@ func (f field) LabelOf(option string) string {
 	return f.Labels[option]
 }
 
-func hidden(name string, values ...string) (fields []field) {
-	for _, value := range values {
-		fields = append(fields, field{Name: name, Kind: "hidden", Value: value})
-	}
-	return fields
-}
-
-// namedForm returns a form that changes the resource with a name. One that a browser would alter in a hidden field goes into the URL instead.
+// namedForm returns a form that changes the resource with a name.
 func namedForm(path, name, button string, fields ...field) *form {
-	if strings.ContainsAny(name, "\r\n\x00") {
-		return &form{To: buildURL(path, "name", name), Post: true, Button: button, Fields: fields}
-	}
 	return &form{To: path, Post: true, Button: button, Fields: append(hidden("name", name), fields...)}
 }
 

@@ -13,7 +13,7 @@ const (
 	maxTicketBytes = 1 << 20
 )
 
-// ticket is a plan as the browser holds it. It is one opaque field, because browsers change the line breaks in hidden fields.
+// ticket is a plan as the browser holds it, in one opaque field.
 type ticket struct {
 	ID      string
 	Input   url.Values // the form of the preview; nil if the ticket is submitted with its form

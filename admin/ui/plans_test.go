@@ -2,6 +2,8 @@ package ui
 
 import (
 	"context"
+	"errors"
+	"html"
 	"net/http/httptest"
 	"net/url"
 	"os"
@@ -69,9 +71,22 @@ func TestCanceledConfirmationLeavesPlanOpen(t *testing.T) {
 	}
 }
 
-func TestFormKeepsLineBreaksOfAName(t *testing.T) {
-	f := namedForm("/group:delete", "o\nx", "Delete")
-	if name := httptest.NewRequest("POST", f.To, nil).FormValue("name"); name != "o\nx" || len(f.Fields) > 0 {
-		t.Errorf("the form names %q, and has the fields %v", name, f.Fields)
+func TestHiddenFieldsSurviveABrowser(t *testing.T) {
+	browser := strings.NewReplacer("\r\n", "\r\n", "\r", "\r\n", "\n", "\r\n", "\xff", "\ufffd")
+	input := regexp.MustCompile(`name="([^"]*)" value="([^"]*)"`)
+	for _, value := range []string{"a%0A+b", "a\nb=c&d", "a\r", "a\x00", "a\xff"} {
+		var page strings.Builder
+		if err := pageTemplate.ExecuteTemplate(&page, "fields", &form{Fields: hidden("subject", value)}); err != nil {
+			t.Fatal(err)
+		}
+		rendered := input.FindStringSubmatch(page.String())
+		submitted := url.Values{rendered[1]: {browser.Replace(html.UnescapeString(rendered[2]))}}.Encode()
+		get := httptest.NewRequest("GET", "/?"+submitted, nil)
+		post := httptest.NewRequest("POST", "/", strings.NewReader(submitted))
+		post.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		err := errors.Join(parseForm(get), parseForm(post))
+		if err != nil || get.Form.Get("subject") != value || post.Form.Get("subject") != value || post.PostForm.Get("subject") != value {
+			t.Errorf("%q became %q and %q, %v", value, get.Form, post.Form, err)
+		}
 	}
 }

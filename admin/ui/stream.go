@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 
 // updateInterval is how often the script receives rows. Rendering each record on arrival would saturate the browser.
 const updateInterval = 250 * time.Millisecond
+
+// leaderCheckInterval is how often a live tail looks for offline partitions.
+const leaderCheckInterval = 5 * time.Second
 
 // followedRows limits the rows that the script receives per interval; more would scroll away before the user could read them. If
 // consecutive intervals exceed it, the limit is floodRows, about one screen, because rendering more would make the page unresponsive.
@@ -64,9 +68,17 @@ func streamRecords(v *visit) error {
 	v.w.Header().Set("Content-Type", "text/event-stream")
 	v.streamed = true
 	sent := time.Now()
+	var checked time.Time
+	var offline string
 	send := func(state string) error {
 		sent = time.Now()
-		return sendEvent(v.w, "", s.update(v.r.Context(), state, request.Follow, before))
+		if request.Follow && time.Since(checked) >= leaderCheckInterval {
+			offline = v.offlineNotice(request)
+			checked = time.Now()
+		}
+		u := s.update(v.r.Context(), state, request.Follow, before)
+		u.Text += offline
+		return sendEvent(v.w, "", u)
 	}
 	flush := func() error {
 		if time.Since(sent) < updateInterval || s.initial == nil {
@@ -90,6 +102,24 @@ func streamRecords(v *visit) error {
 		return sendEvent(v.w, "problem", rpc.Error(err).Error())
 	}
 	return send("done")
+}
+
+// offlineNotice returns an addition to the status of a live tail, or "" if all its partitions have a leader.
+func (v *visit) offlineNotice(request *v1.ReadRequest) string {
+	topics, _, err := v.lookUpTopics(request.Topic)
+	if err != nil {
+		return " · cannot check for offline partitions: " + errorText(err)
+	}
+	var offline []int32
+	for _, p := range topics[request.Topic].GetPartitions() {
+		if p.Leader < 0 && (len(request.Partitions) == 0 || slices.Contains(request.Partitions, p.Partition)) {
+			offline = append(offline, p.Partition)
+		}
+	}
+	if len(offline) == 0 {
+		return ""
+	}
+	return " · waiting for offline partitions: " + shortened(ids(offline), shortValue)
 }
 
 // update takes the rows that a search has found since the last one. before has the totals of its earlier requests.
