@@ -46,21 +46,21 @@ type linkMode struct {
 
 func newUpstream(s *Service) *upstream {
 	u := &upstream{s: s, clientLedger: clientLedger{now: s.now}}
-	u.routes = reloaded[controller.Image]{u: u, load: (*source).readRoutes}
-	u.versions = reloaded[gateway.Versions]{u: u, load: func(s *source, ctx context.Context) (*gateway.Versions, error) {
+	u.routes.init(u, (*source).readRoutes)
+	u.versions.init(u, func(s *source, ctx context.Context) (*gateway.Versions, error) {
 		versions, err := s.readVersions(ctx)
 		if run := s.runningFor(&s.opened); run != nil && s.Forwarding {
 			run.problems.set("forwarding", lines(err))
 		}
 		return versions, err
-	}}
-	u.topics = reloaded[struct{}]{u: u, load: func(s *source, ctx context.Context) (*struct{}, error) {
+	})
+	u.topics.init(u, func(s *source, ctx context.Context) (*struct{}, error) {
 		p, err := s.planTopics(ctx)
 		if err != nil {
 			return nil, err
 		}
 		return nil, s.mirrorTopics(ctx, p.topics)
-	}}
+	})
 	return u
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -14,15 +15,22 @@ const minReloadInterval = 100 * time.Millisecond
 
 // reloaded is a value that a node reads from the source for all its clients. A failed load keeps the old value, unless it needs an operator.
 type reloaded[T any] struct {
-	u       *upstream
-	load    func(*source, context.Context) (*T, error)
-	loading sync.Mutex // held during a load and the pause after it; taken before mu
+	u     *upstream
+	loads coalesce.Group
 
 	mu      sync.Mutex
 	value   *T
-	cluster string        // the source of value
-	at      time.Time     // when the last load was requested
-	next    chan struct{} // closed by the load that has not begun yet; nil if there is none
+	cluster string    // the source of value
+	at      time.Time // when the last load was requested
+}
+
+func (r *reloaded[T]) init(u *upstream, load func(*source, context.Context) (*T, error)) {
+	r.u = u
+	r.loads = coalesce.Group{
+		Work:  func() { r.run(load) },
+		Go:    func(f func()) { go f() },
+		Pause: func() { env.Sleep(context.Background(), u.s.Env.Clock, minReloadInterval) },
+	}
 }
 
 // get returns the value, or nil. It reloads an old one in the background.
@@ -44,22 +52,13 @@ func (r *reloaded[T]) get() *T {
 func (r *reloaded[T]) reload() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.next == nil {
-		r.next = make(chan struct{})
-		r.at = r.u.s.now()
-		go r.run(r.next)
-	}
-	return r.next
+	r.at = r.u.s.now()
+	return r.loads.Start()
 }
 
-func (r *reloaded[T]) run(done chan struct{}) {
-	r.loading.Lock()
-	defer r.loading.Unlock()
-	r.mu.Lock()
-	r.next = nil
-	r.mu.Unlock()
+func (r *reloaded[T]) run(load func(*source, context.Context) (*T, error)) {
 	_ = r.u.with(func(ctx context.Context, s *source) error { // with reports the error
-		value, err := r.load(s, ctx)
+		value, err := load(s, ctx)
 		if err == nil || errors.As(err, &stoppedError{}) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -68,6 +67,4 @@ func (r *reloaded[T]) run(done chan struct{}) {
 		}
 		return err
 	})
-	close(done)
-	env.Sleep(context.Background(), r.u.s.Env.Clock, minReloadInterval)
 }

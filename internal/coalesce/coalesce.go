@@ -13,6 +13,8 @@ import (
 type Group struct {
 	Work func()
 	Go   func(func()) // starts a goroutine
+	// Pause, if set, is called after each run. It delays the next run, but not the callers of this one.
+	Pause func()
 
 	mu       sync.Mutex
 	running  *run
@@ -24,7 +26,16 @@ type run struct{ done chan struct{} } // closed at its end
 
 // Wait returns at the end of a run that began after the call of Wait, or when ctx ends.
 func (r *Group) Wait(ctx context.Context) {
+	select {
+	case <-r.Start():
+	case <-ctx.Done():
+	}
+}
+
+// Start returns a channel that is closed at the end of a run that begins after the call.
+func (r *Group) Start() <-chan struct{} {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	mine := r.upcoming
 	if mine == nil {
 		mine = &run{done: make(chan struct{})}
@@ -35,11 +46,7 @@ func (r *Group) Wait(ctx context.Context) {
 			r.upcoming = mine
 		}
 	}
-	r.mu.Unlock()
-	select {
-	case <-mine.done:
-	case <-ctx.Done():
-	}
+	return mine.done
 }
 
 // runAll performs a run, and then further ones while callers wait for them.
@@ -47,6 +54,9 @@ func (r *Group) runAll(current *run) {
 	for current != nil {
 		r.Work()
 		close(current.done)
+		if r.Pause != nil {
+			r.Pause()
+		}
 		r.mu.Lock()
 		current = r.upcoming
 		r.running, r.upcoming = current, nil
