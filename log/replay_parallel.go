@@ -86,7 +86,7 @@ func (r *replay) visitIntact(s *scanner, each func(h *frameHeader, payload []byt
 func (r *replay) survey() error {
 	files := prefetch(r.e, r.chain, func(s *scanner) (offsets []uint32) {
 		intact := r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
-			if h.kind == frameControl && needsReadAhead(payload) {
+			if needsReadAhead(h, payload) {
 				offsets = append(offsets, uint32(h.at.off()))
 			}
 			return true
@@ -108,16 +108,13 @@ func (r *replay) survey() error {
 	return nil
 }
 
-// needsReadAhead reports whether a control frame has a record that the callers of replay.controls use, or an invalid one.
-func needsReadAhead(payload []byte) bool {
-	for len(payload) > 0 {
-		c, rest, err := nextControl(payload)
-		if err != nil || c.kind == ctlEnd || c.kind == ctlSorted || c.kind == ctlUnlink || c.kind == ctlCreate || c.kind == ctlCheckpoint {
-			return true
-		}
-		payload = rest
-	}
-	return false
+// needsReadAhead reports whether a frame has a control record that the callers of replay.controls use, or an invalid one.
+func needsReadAhead(h *frameHeader, payload []byte) (needed bool) {
+	err := visitControls(h, payload, func(_ *frameHeader, c *control) error {
+		needed = needed || c.kind == ctlEnd || c.kind == ctlSorted || c.kind == ctlUnlink || c.kind == ctlCreate || c.kind == ctlCheckpoint
+		return nil
+	})
+	return needed || err != nil
 }
 
 // verifiedFrame is an intact frame. The batches in the payload of a data frame have only their headers, except for control batches.
