@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 
 // gathering holds the appends that wait for others.
 type gathering struct {
-	running chan struct{} // a lock that keeps the appends in order
+	running fifolock.Mutex // keeps the appends in order
 
 	mu      sync.Mutex
 	appends []func()
@@ -42,8 +43,8 @@ func (s *Service) Gather(references []byte, appendReferences func()) {
 
 // run returns when the appends of all earlier calls of Gather have run.
 func (g *gathering) run() {
-	g.running <- struct{}{}
-	defer func() { <-g.running }()
+	g.running.Lock()
+	defer g.running.Unlock()
 	g.mu.Lock()
 	appends := g.appends
 	if g.timer != nil {

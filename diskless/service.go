@@ -74,7 +74,6 @@ func New(ctx context.Context, o Options) *Service {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	eighth := o.MemoryBytes / 8
 	s.writer = writer{s: s, maxBytes: 2 * eighth, window: initialWindow}
-	s.gathering.running = make(chan struct{}, 1)
 	// Uploads and downloads each have their own limit of requests, so that neither waits for the other or for tiered storage.
 	s.uploader = uploader{s: s, ctx: ctx, store: o.Store.Separate(1, o.Observe)}
 	s.downloads = downloads{

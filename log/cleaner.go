@@ -143,7 +143,7 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 func (c *cleaner) claim(j *job, due []dirtyPart) ([]dirtyPart, error) {
 	e := c.e
 	e.rewrite.lockPlanning()
-	defer e.rewrite.planning.unlock()
+	defer e.rewrite.planning.Unlock()
 	claimed := c.claims()
 	var logs []*Log
 	var bytes, memory int64

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/streambus/streambus/internal/fifolock"
 )
 
 // Background rewriting. Live frames are immutable, so every reorganization copies records to new sorted files:
@@ -61,28 +63,17 @@ type rewriter struct {
 
 	enableErasure sync.Once
 
-	compacting fifoLock // held while the index is compacted
-	installing fifoLock // held while sorted files are checked and installed
+	compacting fifolock.Mutex // held while the index is compacted
+	installing fifolock.Mutex // held while sorted files are checked and installed
 
 	planningWaiters atomic.Int32
-	planning        fifoLock // held during a round, and while a cleaner claims logs; guards the next two fields
+	planning        fifolock.Mutex // held during a round, and while a cleaner claims logs; guards the next two fields
 	stepCount       int
 	wasLow          bool
 }
 
-// fifoLock is a mutex that is granted in request order, and may be held while waiting for the clock or the disk.
-type fifoLock chan struct{}
-
-func newFIFOLock() fifoLock       { return make(fifoLock, 1) }
-func (l fifoLock) lock()          { l <- struct{}{} }
-func (l fifoLock) unlock()        { <-l }
-func (l fifoLock) isLocked() bool { return len(l) > 0 }
-
 func (c *rewriter) init() {
 	c.stop = make(chan struct{})
-	c.planning = newFIFOLock()
-	c.compacting = newFIFOLock()
-	c.installing = newFIFOLock()
 	c.faults.init(c.e)
 	c.cleaner.e = c.e
 	c.cleaner.claimed = map[tp]offset{}
@@ -168,7 +159,7 @@ func (c *rewriter) hurryBefore() time.Time {
 func (c *rewriter) lockPlanning() {
 	c.planningWaiters.Add(1)
 	defer c.planningWaiters.Add(-1)
-	c.planning.lock()
+	c.planning.Lock()
 }
 
 // pick returns the next step beside the running ones, and the bytes that wait to be copied.
@@ -194,7 +185,7 @@ func (c *rewriter) pick(running ...*step) (s step, backlog int64) {
 // After an error it only waits for the running steps.
 func (c *rewriter) round(background bool) (more bool, err error) {
 	c.lockPlanning()
-	defer c.planning.unlock()
+	defer c.planning.Unlock()
 	type result struct {
 		step *step
 		err  error
@@ -228,16 +219,16 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 
 // compactIndex drops the index's deleted keys if that is due. It can take minutes, so in the background the steps do not wait for it.
 func (c *rewriter) compactIndex(running []*step, background bool) {
-	if c.e.index.garbage.bytes.Load() < minIndexGarbage || background && c.compacting.isLocked() {
+	if c.e.index.garbage.bytes.Load() < minIndexGarbage || background && c.compacting.IsLocked() {
 		return
 	}
 	space := c.picker().reclaimSpace
 	for _, s := range running {
 		space -= s.bytes
 	}
-	c.compacting.lock()
+	c.compacting.Lock()
 	compact := func() {
-		defer c.compacting.unlock()
+		defer c.compacting.Unlock()
 		c.report("compact the index", c.e.index.dropGarbage(space, c.stop))
 	}
 	if background {

@@ -124,7 +124,7 @@ func TestCleanerWaitsOnlyForRunningSteps(t *testing.T) {
 		var steps int
 		claimed := inBackground(func() error {
 			e.rewrite.lockPlanning()
-			defer e.rewrite.planning.unlock()
+			defer e.rewrite.planning.Unlock()
 			steps = e.rewrite.stepCount
 			return nil
 		})

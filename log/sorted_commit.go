@@ -34,8 +34,8 @@ import (
 // install makes durable sorted files valid. It runs on the sealer's goroutine. valid reports whether the files may be
 // valid now, in which case they must not be removed, even if there is an error.
 func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
-	s.e.rewrite.installing.lock()
-	defer s.e.rewrite.installing.unlock()
+	s.e.rewrite.installing.Lock()
+	defer s.e.rewrite.installing.Unlock()
 	if err := s.commitPending(); err != nil {
 		return false, err
 	}

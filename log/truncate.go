@@ -79,8 +79,8 @@ func (l *Log) PauseCompaction() (resume func(), err error) {
 		defer l.mu.Unlock()
 		l.mutableRare().cleanPauses += delta
 	}
-	l.e.rewrite.installing.lock()
-	defer l.e.rewrite.installing.unlock()
+	l.e.rewrite.installing.Lock()
+	defer l.e.rewrite.installing.Unlock()
 	if l.e.seal.hasPending.Load() {
 		return nil, errInstallPending
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/streambus/streambus/internal/fifolock"
 )
 
 // How deletions reach the index, and how files without live records leave the disk.
@@ -32,7 +34,7 @@ type unlinker struct {
 	mu       sync.Mutex
 	reported []deletion
 
-	running fifoLock // guards the fields below
+	running fifolock.Mutex // guards the fields below
 	// The deletions that are not in the index yet.
 	newest    uint32           // WAL file with the last of them, 0 if there are none
 	dead      map[uint32]int64 // their bytes, by the file that holds the records
@@ -53,7 +55,6 @@ type deletion struct {
 
 func (u *unlinker) init(e *Engine) {
 	u.e = e
-	u.running = newFIFOLock()
 	u.dead = map[uint32]int64{}
 	u.swept = e.env.Clock.Now()
 }
@@ -96,16 +97,16 @@ func (u *unlinker) report(d deletion) {
 
 // run unlinks the files without live records.
 func (u *unlinker) run() error {
-	u.running.lock()
-	defer u.running.unlock()
+	u.running.Lock()
+	defer u.running.Unlock()
 	u.deferred = nil
 	return errors.Join(u.retryRemovals(), u.sealDeletions(), u.unlinkDead()) // a seal that fails for lack of space must not prevent unlinking
 }
 
 // runThrottled is run for background work. It also enforces the deletion deadline for files that are not in the index.
 func (u *unlinker) runThrottled() error {
-	u.running.lock()
-	defer u.running.unlock()
+	u.running.Lock()
+	defer u.running.Unlock()
 	now := u.e.env.Clock.Now()
 	err := errors.Join(u.retryRemovals(), u.sealDeletions(), u.sweep(now))
 	if now.Before(u.nextCheckpoint) && !u.e.disk.low.Load() {

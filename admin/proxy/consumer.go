@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/fetches"
 	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -39,7 +40,7 @@ type consumer struct {
 	userGroups security.Groups     // with which its client connects
 	credential security.Credential // of the latest request, or nil; guarded by consumers.mu
 
-	busy    chan struct{} // full while a request is handled; guards the fields below
+	busy    fifolock.Mutex // held while a request is handled; guards the fields below
 	used    time.Time
 	ended   bool     // closed or deleted: no request may use it any more
 	reading *session // nil without a subscription or an assignment
@@ -168,42 +169,29 @@ func (c *consumer) delete(r *http.Request) (any, error) {
 }
 
 func (c *consumer) close() {
-	c.busy <- struct{}{}
-	defer c.unlock()
+	c.busy.Lock()
+	defer c.busy.Unlock()
 	c.ended = true
 	c.stop()
 }
 
 func (c *consumer) expired(now time.Time) bool {
-	if !c.tryLock() {
+	if !c.busy.TryLock() {
 		return false // a request is running
 	}
-	defer c.unlock()
+	defer c.busy.Unlock()
 	idle := now.Sub(c.used)
 	return idle > instanceIdleTimeout || idle > stallTimeout && c.reading != nil && c.reading.memory.BlocksOthers()
 }
 
 // lock waits until no other request uses the consumer, or until ctx ends.
 func (c *consumer) lock(ctx context.Context) error {
-	if c.tryLock() {
+	if c.busy.TryLock() {
 		return nil
 	}
 	budget.Of(ctx).Yield()
-	select {
-	case c.busy <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !c.busy.LockContext(ctx) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
-
-func (c *consumer) tryLock() bool {
-	select {
-	case c.busy <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-func (c *consumer) unlock() { <-c.busy }

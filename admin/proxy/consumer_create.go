@@ -127,7 +127,7 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 	}
 	one := &consumer{
 		server: s, key: consumerKey{user.Principal, group, name}, settings: settings,
-		userGroups: user.Groups, credential: user.Credential, busy: make(chan struct{}, 1), used: time.Now(),
+		userGroups: user.Groups, credential: user.Credential, used: time.Now(),
 	}
 	if err := s.consumers.add(one.key, one); err != nil {
 		return nil, err

@@ -136,7 +136,7 @@ func (s *Server) withConsumer(handle func(*consumer, *http.Request) (any, error)
 		if err := one.lock(r.Context()); err != nil {
 			return nil, err
 		}
-		defer one.unlock()
+		defer one.busy.Unlock()
 		if one.ended { // while this request waited
 			return nil, errNoConsumer
 		}

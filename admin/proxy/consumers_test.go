@@ -13,7 +13,7 @@ import (
 func serverWithConsumer(t *testing.T) (*Server, *consumer, *http.Request) {
 	t.Helper()
 	s := New(nil)
-	one := &consumer{server: s, busy: make(chan struct{}, 1), key: consumerKey{group: "g", instance: "one"}}
+	one := &consumer{server: s, key: consumerKey{group: "g", instance: "one"}}
 	if err := s.consumers.add(one.key, one); err != nil {
 		t.Fatal(err)
 	}

@@ -203,12 +203,10 @@ type pendingCommit struct {
 
 // commitOnce sends one request. It returns the partitions to retry with the reason, and the first failure that a retry does not change.
 func (c *Consumer) commitOnce(ctx context.Context, partitions []*partition) (retry []*partition, rejected, reason error) {
-	select {
-	case c.committing <- struct{}{}:
-		defer func() { <-c.committing }()
-	case <-ctx.Done():
+	if !c.committing.LockContext(ctx) {
 		return partitions, nil, ctx.Err()
 	}
+	defer c.committing.Unlock()
 	var commits []*pendingCommit
 	c.mu.Lock()
 	member := c.identity() // with the lock, so that the ownership below is that of this generation

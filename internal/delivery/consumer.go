@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/fifolock"
 )
 
 // Offsets with a special meaning. They are those of ListOffsets.
@@ -80,7 +82,7 @@ type Consumer struct {
 	background sync.WaitGroup
 	lookUp     trigger
 	commit     trigger
-	committing chan struct{} // full during a commit, so that commits cannot overtake each other
+	committing fifolock.Mutex // held during a commit, so that commits cannot overtake each other
 
 	mu         sync.Mutex
 	changed    signal
@@ -115,7 +117,7 @@ func NewConsumer(ctx context.Context, o ConsumerOptions) (*Consumer, error) {
 	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
 	o.ReadOnly = o.ReadOnly || o.Group == ""
 	c := &Consumer{
-		o: o, lookUp: newTrigger(), commit: newTrigger(), committing: make(chan struct{}, 1), window: math.MaxInt,
+		o: o, lookUp: newTrigger(), commit: newTrigger(), window: math.MaxInt,
 		partitions: map[TopicPartition]*partition{}, topics: map[string]*topicState{}, member: memberState{assigned: map[TopicPartition]bool{}, early: map[TopicPartition]int64{}},
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())

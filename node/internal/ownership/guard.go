@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/timeline"
 )
@@ -66,9 +67,8 @@ type Guard struct {
 	last      atomic.Pointer[outcome]
 	stale     atomic.Bool // the result of the last comparison with an existing token
 
-	// stepping is a lock that serializes the steps of the protocol, and guards claim. Its holder waits for timeouts, which a wait for a
-	// mutex would block in the tests' virtual time.
-	stepping chan struct{}
+	// stepping serializes the steps of the protocol, and guards claim.
+	stepping fifolock.Mutex
 	claim    claim
 }
 
@@ -82,7 +82,7 @@ type outcome struct {
 // one that a clone may share. The guard permits nothing after ctx has ended.
 func New(ctx context.Context, o Options) *Guard {
 	image := o.Image()
-	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID, stepping: make(chan struct{}, 1)}
+	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID}
 	g.claim.initial = g.token().ID
 	g.object = tokenPrefix + timeline.Root(image.ClusterID(), g.timeline)
 	if o.Warehouse {

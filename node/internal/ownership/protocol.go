@@ -28,8 +28,8 @@ const maxSteps = 8
 // refresh runs steps until writes are permitted or denied, or the result depends on a pending challenge. A lease counts
 // from before the step's read of the store, so a slow response cannot extend it past a challenger's timeout.
 func (g *Guard) refresh() {
-	g.stepping <- struct{}{}
-	defer func() { <-g.stepping }()
+	g.stepping.Lock()
+	defer g.stepping.Unlock()
 	ctx, cancel := context.WithTimeout(g.ctx, requestTimeout)
 	defer cancel()
 	for range maxSteps {
@@ -205,8 +205,8 @@ func (g *Guard) successor(own controller.WriterToken, stored storedToken) contro
 // Release advances the token when the cluster shuts down, after the guard's context has ended. That makes all earlier
 // snapshots stale. It marks the stored token as released, so that the next startup needs no challenge.
 func (g *Guard) Release(ctx context.Context) error {
-	g.stepping <- struct{}{}
-	defer func() { <-g.stepping }()
+	g.stepping.Lock()
+	defer g.stepping.Unlock()
 	if !g.claim.owner {
 		return nil
 	}

@@ -129,10 +129,8 @@ func (s *Service) startJob(req consistency.Request, id kafkaproto.TopicPartition
 	s.jobs[jobID(req)] = j
 	s.running.Go(func() {
 		defer close(j.done)
-		select {
-		case s.commandSlot <- struct{}{}:
-			defer func() { <-s.commandSlot }()
-		case <-ctx.Done(): // the check reports the interruption
+		if s.commandSlot.LockContext(ctx) { // otherwise the check reports the interruption
+			defer s.commandSlot.Unlock()
 		}
 		c := check{s: s, ctx: ctx, id: id}
 		j.result = c.run(req)

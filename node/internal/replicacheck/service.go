@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -39,7 +40,7 @@ type Service struct {
 	ctx   context.Context
 	state *state
 
-	commandSlot chan struct{} // commands check one partition at a time, which bounds their memory
+	commandSlot fifolock.Mutex // commands check one partition at a time, which bounds their memory
 	running     sync.WaitGroup
 	mu          sync.Mutex
 	jobs        map[jobID]*job
@@ -53,7 +54,7 @@ func New(ctx context.Context, o Options) *Service {
 			dirs = append(dirs, d.Path)
 		}
 	}
-	return &Service{o: o, ctx: ctx, state: loadState(o.Env.FS, dirs, o.Logger), commandSlot: make(chan struct{}, 1), jobs: map[jobID]*job{}}
+	return &Service{o: o, ctx: ctx, state: loadState(o.Env.FS, dirs, o.Logger), jobs: map[jobID]*job{}}
 }
 
 // Run performs the background checks and stores the state. It returns when the context has ended and all checks have stopped.

@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -30,13 +31,13 @@ const (
 type SlowBypass struct {
 	roles Roles
 
-	lock   chan struct{} // held during bypass.Resign and bypass.Submit; a mutex would block virtual time
+	lock   fifolock.Mutex // held during bypass.Resign and bypass.Submit
 	bypass quorum.DiskBypass
 }
 
 // NewSlowBypass returns the partition.Options.DiskBypass of a node.
 func (d *Detector) NewSlowBypass() *SlowBypass {
-	return &SlowBypass{roles: d.roles, lock: make(chan struct{}, 1), bypass: quorum.DiskBypass{Quorum: d.roles.Quorum}}
+	return &SlowBypass{roles: d.roles, bypass: quorum.DiskBypass{Quorum: d.roles.Quorum}}
 }
 
 // Submit implements partition.Quorum for commands without a result.
@@ -54,8 +55,8 @@ func (s *SlowBypass) send(ctx context.Context, c controller.Command, slow bool) 
 }
 
 func (s *SlowBypass) submit(ctx context.Context, c controller.Command, resign bool) (err error) {
-	s.lock <- struct{}{}
-	defer func() { <-s.lock }()
+	s.lock.Lock()
+	defer s.lock.Unlock()
 	if resign {
 		limited, cancel := context.WithTimeout(ctx, slowPoll) // a successor with a slow disk responds late
 		err = s.bypass.Resign(limited)

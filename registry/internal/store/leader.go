@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/internal/state"
@@ -61,7 +62,7 @@ type Leader struct {
 	lease      func() time.Time
 
 	// The turn queues writers, so that the nearest broker can't starve the others. Safety does not depend on it.
-	turn    chan struct{}
+	turn    fifolock.Mutex
 	mu      sync.Mutex
 	holder  int32
 	release func() // ends the holder's turn; idempotent
@@ -69,7 +70,7 @@ type Leader struct {
 
 // NewLeader returns an idle Leader. lease returns until when no other broker can have taken over this one's partitions.
 func NewLeader(partitions *partition.Manager, clock env.Clock, lease func() time.Time) *Leader {
-	return &Leader{partitions: partitions, clock: clock, lease: lease, turn: make(chan struct{}, 1), release: func() {}}
+	return &Leader{partitions: partitions, clock: clock, lease: lease, release: func() {}}
 }
 
 func (l *Leader) handle(ctx context.Context, req *request) *response {
@@ -94,12 +95,10 @@ func (l *Leader) handle(ctx context.Context, req *request) *response {
 }
 
 func (l *Leader) takeTurn(ctx context.Context, node int32) error {
-	select {
-	case l.turn <- struct{}{}:
-	case <-ctx.Done():
+	if !l.turn.LockContext(ctx) {
 		return ctx.Err()
 	}
-	free := sync.OnceFunc(func() { <-l.turn })
+	free := sync.OnceFunc(l.turn.Unlock)
 	timer := l.clock.AfterFunc(turnTime, free)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/registry/internal/state"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -65,7 +66,7 @@ type Store struct {
 	parser  *state.Parser
 	current atomic.Pointer[snapshot]
 	rounds  coalesce.Group // of catch-ups, the only writers of current
-	writer  chan struct{}  // held by the request that queues at the leader
+	writer  fifolock.Mutex // held by the request that queues at the leader
 	idle    chan *connection
 	check   schemaCheck
 }
@@ -81,7 +82,7 @@ type snapshot struct {
 
 // New returns an empty store that works until ctx ends.
 func New(ctx context.Context, o Options) *Store {
-	s := &Store{o: o, ctx: ctx, parser: state.NewParser(o.Limits), writer: make(chan struct{}, 1), idle: make(chan *connection, maxIdle)}
+	s := &Store{o: o, ctx: ctx, parser: state.NewParser(o.Limits), idle: make(chan *connection, maxIdle)}
 	s.current.Store(&snapshot{image: state.NewImage()})
 	s.rounds.Go = func(run func()) { go run() }
 	s.rounds.Work = func() {

@@ -60,12 +60,10 @@ func (u *update) attempt(ctx context.Context) error {
 	if err != nil || len(records) == 0 {
 		return err
 	}
-	select {
-	case u.writer <- struct{}{}:
-		defer func() { <-u.writer }()
-	case <-ctx.Done():
+	if !u.writer.LockContext(ctx) {
 		return errors.New("timed out behind other changes")
 	}
+	defer u.writer.Unlock()
 	topic, err := u.writableTopic(ctx)
 	if err != nil {
 		return err

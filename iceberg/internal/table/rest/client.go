@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/internal/textfile"
 )
 
@@ -44,7 +45,7 @@ type Client struct {
 	signer *signer // nil without SigV4
 	routes atomic.Pointer[routes]
 
-	tokenLock chan struct{} // guards token and renewAt; a channel, so that waiting ends with the context
+	tokenLock fifolock.Mutex // guards token and renewAt
 	token     string
 	renewAt   time.Time
 }
@@ -91,7 +92,7 @@ func New(e env.Env, config Config) (*Client, error) {
 	// Following a redirect would send credentials to an address that was not configured.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client := &http.Client{Transport: transport, Timeout: requestTimeout, CheckRedirect: noRedirect}
-	return &Client{config: config, clock: e.Clock, http: client, signer: signer, tokenLock: make(chan struct{}, 1)}, nil
+	return &Client{config: config, clock: e.Clock, http: client, signer: signer}, nil
 }
 
 func validURL(address string) bool {

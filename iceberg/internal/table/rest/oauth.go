@@ -17,12 +17,10 @@ func (c *Client) accessToken(ctx context.Context, rejected string) (string, erro
 	if c.config.Credential == "" {
 		return c.config.Token, nil
 	}
-	select {
-	case c.tokenLock <- struct{}{}:
-		defer func() { <-c.tokenLock }()
-	case <-ctx.Done():
+	if !c.tokenLock.LockContext(ctx) {
 		return "", context.Cause(ctx)
 	}
+	defer c.tokenLock.Unlock()
 	if c.token == rejected || !c.clock.Now().Before(c.renewAt) {
 		if err := c.renewToken(ctx); err != nil {
 			// Not wrapped: the token endpoint's 404 must not be taken for a missing table.

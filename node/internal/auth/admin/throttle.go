@@ -5,6 +5,8 @@ import (
 	"hash/maphash"
 	"net/netip"
 	"time"
+
+	"github.com/streambus/streambus/internal/fifolock"
 )
 
 const (
@@ -23,16 +25,12 @@ type throttle struct {
 }
 
 type attemptQueue struct {
-	busy   chan struct{} // full during an attempt and its delay; guards failed
+	busy   fifolock.Mutex // held during an attempt and its delay; guards failed
 	failed failures
 }
 
 func newThrottle() *throttle {
-	t := &throttle{seed: maphash.MakeSeed(), afterFunc: time.AfterFunc}
-	for i := range t.queues {
-		t.queues[i].busy = make(chan struct{}, 1)
-	}
-	return t
+	return &throttle{seed: maphash.MakeSeed(), afterFunc: time.AfterFunc}
 }
 
 func (t *throttle) queueOf(from netip.Addr) *attemptQueue {
@@ -45,9 +43,7 @@ func (t *throttle) queueOf(from netip.Addr) *attemptQueue {
 // acquire waits until an address may make an attempt. The caller reports its outcome to release.
 func (t *throttle) acquire(ctx context.Context, now time.Time, from netip.Addr) (release func(failed bool), err error) {
 	q := t.queueOf(from)
-	select {
-	case q.busy <- struct{}{}:
-	case <-ctx.Done():
+	if !q.busy.LockContext(ctx) {
 		return nil, ctx.Err()
 	}
 	return func(failed bool) {
@@ -55,10 +51,10 @@ func (t *throttle) acquire(ctx context.Context, now time.Time, from netip.Addr) 
 			q.failed = failures{q.failed.countAt(now) + 1, now}
 		}
 		if failed && q.failed.count > failureBurst {
-			t.afterFunc(failureDelay, func() { <-q.busy })
+			t.afterFunc(failureDelay, q.busy.Unlock)
 			return
 		}
-		<-q.busy
+		q.busy.Unlock()
 	}, nil
 }
 

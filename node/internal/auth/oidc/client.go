@@ -117,7 +117,7 @@ func (c *Client) Finish(ctx context.Context, a Attempt, query url.Values) (*secu
 	if err != nil {
 		return nil, err
 	}
-	g := &grant{client: c, flow: flow, lock: make(chan struct{}, 1), identity: id, refreshToken: config.NewSecret(token.RefreshToken)}
+	g := &grant{client: c, flow: flow, identity: id, refreshToken: config.NewSecret(token.RefreshToken)}
 	return &security.Login{Principal: id.login.Principal, Groups: id.login.Groups, Credential: g}, nil
 }
 

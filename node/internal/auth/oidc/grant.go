@@ -9,6 +9,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/internal/openid"
 	"github.com/streambus/streambus/security"
 )
@@ -25,7 +26,7 @@ type grant struct {
 	client *Client
 	flow   *oauth2.Config
 
-	lock         chan struct{} // held during a refresh, because a provider may accept a refresh token only once
+	lock         fifolock.Mutex // held during a refresh, because a provider may accept a refresh token only once
 	identity     identity
 	refreshToken config.Secret
 	failure      error // of the last refresh
@@ -41,8 +42,8 @@ func (g *grant) Check(now time.Time) error {
 // Renew returns the current login. It refreshes a token that has expired, or whose key was withdrawn. Every failure but
 // security.ErrProviderUnavailable is final.
 func (g *grant) Renew(now time.Time) (*security.Login, error) {
-	g.lock <- struct{}{}
-	defer func() { <-g.lock }()
+	g.lock.Lock()
+	defer g.lock.Unlock()
 	if g.failure != nil && (isFinal(g.failure) || g.client.Now().Sub(g.failedAt) < retryPause) {
 		return nil, g.failure
 	}
