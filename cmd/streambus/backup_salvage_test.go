@@ -18,7 +18,11 @@ func TestIncompleteSalvageCopiesTheRestAndFails(t *testing.T) {
 		if err != nil || entry.IsDir() || !strings.Contains(name, "/wal/") {
 			return nil
 		}
-		return os.WriteFile(name, []byte("corrupt"), 0o600)
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(name, make([]byte, info.Size()), 0o600) // the broker's audit would repair an object of another size
 	})
 	if err != nil {
 		t.Fatal(err)
