@@ -107,6 +107,9 @@ func TestRewindKeepsWhatAnOlderRetentionDeletes(t *testing.T) {
 		restore := z.saveMetadata()
 		z.check(z.alter("retention.ms", new("-1")))
 		z.produce(z.direct(), 0, 3)
+		for _, name := range z.walObjects() { // they must be older than the rewind, also if real time has overtaken the bubble's
+			z.check(os.Chtimes(name, time.Time{}, time.Now()))
+		}
 		z.settings = append(z.settings, "backup.enable=false")
 		restore()
 		time.Sleep(45 * time.Second)
