@@ -3,10 +3,12 @@ package link_test
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -187,6 +189,9 @@ func startWithListener(t *testing.T, o embedded.Options, advertised string) (*cl
 		}}
 	})
 	nodes, err := embedded.Start(ctx, o)
+	if errors.Is(err, syscall.EADDRINUSE) { // another socket has taken the port meanwhile
+		return startWithListener(t, o, advertised)
+	}
 	must(t, err)
 	t.Cleanup(func() { must(t, nodes.Close()) })
 	return &cluster{t: t, Cluster: nodes}, address
@@ -366,6 +371,6 @@ func TestRestartedNodeTakesNoForwardedWriteForDirect(t *testing.T) {
 	standby.produce(standby.client(), "a=1")
 	standby.awaitLog("a=1")
 	standby.whileDown(func() {})
-	_, err := standby.command(cli.LinkRequest{Op: "switch"})
+	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch"})
 	must(t, err)
 }

@@ -70,7 +70,7 @@ func TestLiveSwitchFromDistantSourceWithManyPartitions(t *testing.T) {
 		t.Logf("%s took %v", what, time.Since(began).Round(time.Millisecond))
 	}
 	command := func(r cli.LinkRequest) error {
-		resp, err := standby.command(r)
+		resp, err := standby.commandWhenReady(r)
 		t.Logf("%s: %+v %v", r.Op, resp, err)
 		return err
 	}

@@ -139,7 +139,7 @@ func TestLiveSwitchKeepsTransactionsAndMembers(t *testing.T) {
 	admin := kadm.NewClient(standby.client())
 	testwait.NoError(t, func() error { return admin.CommitAllOffsets(t.Context(), "other", offsetAt(1)) })
 	heartbeat := source.joinAlone()
-	_, err := standby.command(cli.LinkRequest{Op: "switch"})
+	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch"})
 	wantError(t, err, "group readers has members that use the source directly")
 	standby.awaitHeartbeat(heartbeat, nil)
 
@@ -153,7 +153,7 @@ func TestLiveSwitchKeepsTransactionsAndMembers(t *testing.T) {
 
 	source.beginTransaction("") // aborts the source's copy, which is no late write
 	source.awaitLog("a=before MARKER")
-	_, err = standby.command(cli.LinkRequest{Op: "delete"})
+	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "delete"})
 	must(t, err)
 }
 
@@ -164,7 +164,7 @@ func TestLiveSwitchFindsDirectProducers(t *testing.T) {
 	forwarded, direct := standby.client(kgo.DisableIdempotentWrite()), source.client(kgo.DisableIdempotentWrite())
 	standby.produce(forwarded, "a=forwarded")
 	hooks.after("sealed", func() { direct.ProduceSync(t.Context(), kgo.KeyStringRecord("b", "direct")) })
-	_, err := standby.command(cli.LinkRequest{Op: "switch"})
+	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch"})
 	wantError(t, err, "events-0 has grown at the source during the switch")
 	standby.produce(forwarded, "c=forwarded")
 	standby.awaitLog("a=forwarded b=direct c=forwarded")
@@ -172,11 +172,11 @@ func TestLiveSwitchFindsDirectProducers(t *testing.T) {
 	standby.awaitSwitchRejected("for group assigned, topic events")
 
 	hooks.after("verified", func() { direct.ProduceSync(t.Context(), kgo.KeyStringRecord("d", "late")) })
-	_, err = standby.command(cli.LinkRequest{Op: "switch", Force: true})
+	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true})
 	must(t, err)
 	standby.produce(forwarded, "e=local")
 	standby.awaitLog("a=forwarded b=direct c=forwarded e=local")
-	_, err = standby.command(cli.LinkRequest{Op: "delete"})
+	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "delete"})
 	wantError(t, err, "events")
 }
 
@@ -196,7 +196,7 @@ func TestLiveSwitchDiscardsResponsesAfterTheSeal(t *testing.T) {
 		}
 		received <- err
 	})
-	_, err := standby.command(cli.LinkRequest{Op: "switch", Force: true})
+	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true})
 	must(t, err)
 	if err := <-received; !errors.Is(err, rawconn.ErrClosed) {
 		t.Fatalf("got %v for a generation that only the source has, want a closed connection", err)
@@ -298,7 +298,7 @@ func TestLiveSwitchLeavesConsumersOfExcludedTopics(t *testing.T) {
 		return err
 	})
 	hooks.after("sealed", func() { committed <- commit("stays") })
-	_, err = standby.command(cli.LinkRequest{Op: "switch", Force: true})
+	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true})
 	must(t, err)
 	must(t, <-committed)
 	standby.awaitOffset("readers", 7)
