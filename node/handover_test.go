@@ -130,6 +130,26 @@ func TestPlannedLeaderChangeKeepsExactlyTheAcknowledgedRecords(t *testing.T) {
 	}
 }
 
+func TestShutdownKeepsRecordsThatASilentSuccessorLacks(t *testing.T) {
+	t.Parallel()
+	for name, silence := range map[string]time.Duration{"it returns": 2500 * time.Millisecond, "it is fenced": 10 * time.Second} {
+		bubble.Run(t, name, func(t *testing.T) {
+			nodes, lan := startWithDedicatedControllerOn(t, env.System().Clock)
+			c := client(t, nodes[1], kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+			produce(t, c, "orders", "one")
+			lan.isolate(2)
+			time.AfterFunc(silence, func() { lan.isolate(0) })
+			produce(t, c, "orders", "two")
+			stopNode(t, nodes[1])
+			time.Sleep(20 * time.Second)
+			p := leader(t, nodes[partitionOf(nodes[3].quorum.Image(), "orders").Leader], "orders", 0)
+			if end := p.Status().End; end != 2 {
+				t.Errorf("the new leader has %d of 2 records", end)
+			}
+		})
+	}
+}
+
 func TestShutdownWaitsBehindAnotherBrokersHandover(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -88,3 +88,22 @@ func TestPauseDoesNotCountTowardsTransactionTimeout(t *testing.T) {
 		testwait.Until(t, "the transaction times out", func() bool { return state() == "CompleteAbort" })
 	})
 }
+
+func TestPauseDoesNotEndAControlledShutdown(t *testing.T) {
+	t.Parallel()
+	for _, length := range []time.Duration{0, 6 * time.Second} {
+		bubble.Test(t, func(t *testing.T) {
+			clock := &pausingClock{Clock: env.System().Clock}
+			nodes, lan := startWithDedicatedControllerOn(t, clock)
+			lan.isolate(dedicatedController)
+			var gaveUp atomic.Bool
+			go nodes[1].session.keepAlive(t.Context(), time.Second, func() { gaveUp.Store(true) })
+			clock.pause(length)
+			time.Sleep(2 * time.Second)
+			if gaveUp.Load() != (length == 0) {
+				t.Errorf("after a pause of %v, the broker gave up: %v", length, gaveUp.Load())
+			}
+			testwait.Until(t, "the broker gives up", gaveUp.Load)
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/node/internal/stall"
 )
 
@@ -216,10 +217,19 @@ func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 	return err == nil
 }
 
-// keepAlive renews the session of a stopping broker until ctx ends. It calls giveUp after timeout without a renewal.
+// keepAlive renews the session of a stopping broker until ctx ends. It calls giveUp after timeout without a renewal, unless a pause of
+// this process explains that.
 func (s *brokerSession) keepAlive(ctx context.Context, timeout time.Duration, giveUp func()) {
 	n := s.node
-	silence := n.o.Env.Clock.AfterFunc(timeout, giveUp)
+	var silence env.Timer
+	silence = n.o.Env.Clock.AfterFunc(time.Hour, func() {
+		if pause.JustResumed(n.o.Env.Clock) {
+			silence.Reset(timeout)
+			return
+		}
+		giveUp()
+	})
+	silence.Reset(timeout) // only now may the function read silence
 	defer silence.Stop()
 	for env.Sleep(ctx, n.o.Env.Clock, n.settings.heartbeatInterval) {
 		if b, ok := n.quorum.Image().Broker(n.settings.nodeID); !ok || b.Fenced {

@@ -71,30 +71,30 @@ func (m *Manager) handOver(req handover.Request) (resp handover.Response) {
 		p.beginPause(kafkaproto.LeaderEpoch(named.LeaderEpoch), until)
 		paused = append(paused, p)
 	}
-	slow := m.anyOnSlowDisk(paused)
-	if slow {
-		deadline = min(deadline, m.elapsed()+slowDiskHandoverWait)
+	deadlines := slices.Repeat([]time.Duration{deadline}, len(paused))
+	slow := false
+	for _, disk := range m.SlowDisks() {
+		for i, p := range paused {
+			if disk.Outlier && p.Dir() == disk.Dir {
+				deadlines[i] = min(deadline, m.elapsed()+slowDiskHandoverWait)
+				slow = true
+			}
+		}
 	}
 	// All ends are read before the first wait for followers, because acks=0 keeps moving them.
 	ends := make([]kafkaproto.Offset, len(paused))
 	for i, p := range paused {
-		p.awaitWhilePaused(deadline, func() bool { return p.appending == 0 })
+		p.awaitWhilePaused(deadlines[i], func() bool { return p.appending == 0 })
 		ends[i] = p.log().Ends().Next
 	}
 	before := unreplicatedRecords(paused, ends)
 	for i, p := range paused {
-		if !p.awaitWhilePaused(deadline, func() bool { return p.appending == 0 && p.leader.ReplicatedEnd() >= ends[i] }) {
+		if !p.awaitWhilePaused(deadlines[i], func() bool { return p.appending == 0 && p.leader.ReplicatedEnd() >= ends[i] }) {
 			resp.Lagging++
 		}
 	}
 	resp.CatchingUp = resp.Lagging > 0 && !slow && unreplicatedRecords(paused, ends) < before
 	return resp
-}
-
-func (m *Manager) anyOnSlowDisk(partitions []*Partition) bool {
-	return slices.ContainsFunc(m.SlowDisks(), func(disk SlowDisk) bool {
-		return disk.Outlier && slices.ContainsFunc(partitions, func(p *Partition) bool { return p.Dir() == disk.Dir })
-	})
 }
 
 // unreplicatedRecords counts the offsets below ends that a follower lacks.

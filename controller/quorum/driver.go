@@ -111,7 +111,7 @@ type driver struct {
 	observed   chan raft.Observation // the leader may have changed
 	crashed    chan struct{}         // see interruptHandover
 
-	lastHeartbeats sync.Map // from broker ID to running time; see mayExtendHandover
+	lastHeartbeats sync.Map // from broker ID to running time; see handover.go
 }
 
 // slowBatchDelay is how long heartbeats wait for the batch in flight. Waiting lets their senders catch up with that
@@ -272,6 +272,9 @@ func (d *driver) takeOver(term uint64) {
 	d.term = term
 	d.machine = controller.NewMachine(d.q.fsm.image.Load(), d.q.options.Defaults)
 	d.step(controller.Input{Command: controller.TakeOver{}})
+	for b := range d.machine.Image().Brokers() { // their sessions begin now
+		d.lastHeartbeats.Store(b.ID, pause.RunningTime(d.q.options.Env.Clock))
+	}
 	d.mustProbeMembers = true
 	switch image := d.machine.Image(); {
 	case image.ClusterID() == "":
@@ -384,7 +387,7 @@ func (d *driver) startBatch(calls []*call, drainQueues bool) {
 	data := base.Batch(d.term, b.events).Encode(nil)
 	b.bytes = len(data)
 	planned := plannedHandovers(base, d.machine.Image(), b.events)
-	b.handsOver = len(planned) > 0
+	b.handsOver = len(planned.byLeader) > 0
 	if !b.handsOver {
 		b.future = d.q.raft.Load().Apply(data, 0)
 	}

@@ -7,8 +7,8 @@ package quorum
 // running leader:
 //
 //  1. It asks that leader to pause the partitions (partition/handover.go).
-//  2. The leader responds once its ISR has all records, which also completes their produce requests. If a backlog takes
-//     longer than one round but is shrinking, steps 1 and 2 are repeated.
+//  2. The leader responds once its ISR has all records, which also completes their produce requests. If that takes longer
+//     than one round but can still succeed (worthRepeating), steps 1 and 2 are repeated.
 //  3. The driver proposes the batch. When the old leader applies it, it redirects the producers that have been waiting.
 //
 // The invariants are:
@@ -52,18 +52,21 @@ const (
 	handoverRoundTrips = 6
 )
 
-// handovers holds partitions by the broker that is about to lose their leadership.
-type handovers map[int32][]handover.Partition
+// handovers are the planned leader changes of one batch.
+type handovers struct {
+	byLeader   map[int32][]handover.Partition // by the broker that is about to lose their leadership
+	successors map[int32]bool
+}
 
 // plannedHandovers returns the leaderships that running brokers lose through events, which turn base into next. It omits internal topics,
 // because the clients of coordinators can safely retry.
 func plannedHandovers(base, next *controller.Image, events []controller.Event) handovers {
-	planned := handovers{}
+	planned := handovers{byLeader: map[int32][]handover.Partition{}, successors: map[int32]bool{}}
 	for _, event := range events {
 		switch e := event.(type) {
 		case *controller.BrokerChanged:
 			if e.Fenced && base.Active(e.ID) {
-				return nil
+				return handovers{}
 			}
 		case *controller.PartitionChanged:
 			id := kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID}
@@ -72,7 +75,10 @@ func plannedHandovers(base, next *controller.Image, events []controller.Event) h
 			if !existed || !exists || topic.Internal || topic.Partitions[id.Partition].Leader == old.Leader || !keepsRunning(base, next, old.Leader) {
 				continue
 			}
-			planned[old.Leader] = append(planned[old.Leader], handover.Partition{
+			if successor := topic.Partitions[id.Partition].Leader; next.Active(successor) {
+				planned.successors[successor] = true
+			}
+			planned.byLeader[old.Leader] = append(planned.byLeader[old.Leader], handover.Partition{
 				Topic: e.Topic[:], Partition: int32(id.Partition), LeaderEpoch: int32(old.LeaderEpoch),
 			})
 		}
@@ -88,12 +94,16 @@ func keepsRunning(base, next *controller.Image, id int32) bool {
 	return existed && exists && !before.Fenced && before.Epoch == after.Epoch
 }
 
-var errCatchingUp = errors.New("still catching up")
+var (
+	errCatchingUp   = errors.New("still catching up")
+	errLagging      = errors.New("not caught up")
+	errBrokerFailed = errors.New("a broker has failed meanwhile")
+)
 
 // await performs steps 1 and 2. It returns false if the quorum is closing.
 func (h handovers) await(q *Quorum, events int) bool {
 	err := h.round(q, events)
-	for rounds := 1; rounds < maxHandoverRounds && errors.Is(err, errCatchingUp) && q.driver.mayExtendHandover(); rounds++ {
+	for rounds := 1; rounds < maxHandoverRounds && h.worthRepeating(q, err) && q.driver.mayExtendHandover(); rounds++ {
 		err = h.round(q, events)
 	}
 	if err == errClosed {
@@ -105,27 +115,54 @@ func (h handovers) await(q *Quorum, events int) bool {
 	return true
 }
 
+// worthRepeating reports whether another round may save records, after one that has ended with err.
+//
+// A successor that sends no heartbeats may be frozen. If it were elected and then resumed, the other replicas would truncate the records
+// that it lacks. So the wait lasts until it resumes and fetches them, or until its session expires and another replica takes its place.
+func (h handovers) worthRepeating(q *Quorum, err error) bool {
+	switch {
+	case err == nil || err == errClosed || err == errBrokerFailed:
+		return false
+	case errors.Is(err, errCatchingUp) || pause.JustResumed(q.options.Env.Clock):
+		return true
+	case !errors.Is(err, errLagging):
+		return false
+	}
+	now := pause.RunningTime(q.options.Env.Clock)
+	for id := range h.successors {
+		at, known := q.driver.lastHeartbeats.Load(id)
+		if known && now.Sub(at.(time.Time)) >= handoverWait(q) {
+			return true
+		}
+	}
+	return false
+}
+
+func handoverWait(q *Quorum) time.Duration {
+	return min(maxHandoverWait, q.options.Defaults.Session()/2)
+}
+
 // round sends the request to all leaders at once. Those that were ready in an earlier round extend their pause.
 func (h handovers) round(q *Quorum, events int) error {
-	wait := min(maxHandoverWait, q.options.Defaults.Session()/2)
+	wait := handoverWait(q)
 	network := handoverMargin + handoverRoundTrips*q.RoundTrip()
 	paused := wait + handoverCommitTime + time.Duration(events)*handoverTimePerEvent + 2*network
 	deadline := time.Now().Add(wait + network)
-	results := make(chan error, len(h))
-	for leader, partitions := range h {
+	results := make(chan error, len(h.byLeader))
+	for leader, partitions := range h.byLeader {
 		req := handover.Request{WaitMillis: wait.Milliseconds(), PauseMillis: paused.Milliseconds(), Partitions: partitions}
 		go func() { results <- requestHandover(q, leader, req, deadline) }()
 	}
 	expired := time.After(time.Until(deadline)) // CallBroker's timeout applies to each step of the handshake
 	var failures error
-	for pending := len(h); pending > 0; pending-- {
+	for pending := len(h.byLeader); pending > 0; pending-- {
 		select {
 		case err := <-results:
 			failures = errors.Join(failures, err)
 		case <-expired:
 			return errors.Join(failures, fmt.Errorf("%d leaders did not respond: %w", pending, os.ErrDeadlineExceeded))
 		case <-q.driver.crashed:
-			return errors.New("a broker has failed meanwhile")
+			return errBrokerFailed
 		case <-q.closing:
 			return errClosed
 		}
@@ -191,7 +228,7 @@ func requestHandover(q *Quorum, leader int32, req handover.Request, deadline tim
 	case resp.CatchingUp:
 		return fmt.Errorf("the followers of broker %d are %w in %d partitions", leader, errCatchingUp, resp.Lagging)
 	case resp.Lagging > 0:
-		return fmt.Errorf("the followers of broker %d have not caught up in %d partitions", leader, resp.Lagging)
+		return fmt.Errorf("the followers of broker %d have %w in %d partitions", leader, errLagging, resp.Lagging)
 	}
 	return nil
 }
