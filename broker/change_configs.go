@@ -118,7 +118,7 @@ func (s *Server) changeConfigs(r *request, changes []configChange, validateOnly 
 // warnOfIgnoredTopicConfigs logs the configs without effect among those that a request has set. A nil value is a deletion.
 func warnOfIgnoredTopicConfigs(log *slog.Logger, topic string, set map[string]*string) {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
-		if k, ok := config.LookupTopic(name); ok && k.Meaning == config.Accepted && set[name] != nil {
+		if k, ok := config.LookupTopic(name); ok && set[name] != nil && (k.Meaning == config.Accepted || config.IgnoresValue(name, *set[name])) {
 			log.Warn("topic config has no effect in StreamBus", "topic", topic, "key", name)
 		}
 	}
@@ -216,7 +216,7 @@ func (s *Server) checkBrokerChange(image *controller.Image, c *configChange) err
 		}
 	}
 	for name := range c.Set {
-		if next[name] != "" && !config.HasDynamicEffect(name) {
+		if next[name] != "" && !config.HasDynamicEffect(name) || config.IgnoresValue(name, next[name]) {
 			s.log.Warn("dynamic broker config has no effect in StreamBus", "key", name)
 		}
 	}

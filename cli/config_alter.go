@@ -130,8 +130,8 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 	}
 	var set []string
 	for _, c := range o.Changes {
-		if c.Op != ConfigUnset {
-			set = append(set, c.Name)
+		if c.Op != ConfigUnset && c.Value != nil {
+			set = append(set, c.Name+"="+*c.Value)
 		}
 	}
 	a.Warning = ignoredWarning(o.Resource.kmsgType(), set)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,9 +9,18 @@ import (
 )
 
 // ignoredWarning names the properties that a broker accepts only for compatibility, or returns "". The Kafka protocol has no warnings,
-// so the client uses its own table.
-func ignoredWarning(kind kmsg.ConfigResourceType, names []string) string {
-	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isIgnored(kind, name) })
+// so the client uses its own table. The pairs are NAME=VALUE.
+func ignoredWarning(kind kmsg.ConfigResourceType, pairs []string) string {
+	var names []string
+	for _, pair := range pairs {
+		name, value, _ := strings.Cut(pair, "=")
+		switch {
+		case isIgnored(kind, name):
+			names = append(names, name)
+		case config.IgnoresValue(name, value):
+			names = append(names, pair)
+		}
+	}
 	if len(names) == 0 {
 		return ""
 	}

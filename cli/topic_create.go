@@ -84,11 +84,7 @@ func createdTopic(o CreateTopicOptions, r *kmsg.CreateTopicsResponseTopic) (*Cre
 	if err != nil {
 		return nil, fmt.Errorf("create topic %s: %w", o.Name, err)
 	}
-	names := make([]string, len(o.Configs))
-	for i, pair := range o.Configs {
-		names[i], _, _ = strings.Cut(pair, "=")
-	}
-	c.Warning = ignoredWarning(kmsg.ConfigResourceTypeTopic, names)
+	c.Warning = ignoredWarning(kmsg.ConfigResourceTypeTopic, o.Configs)
 	return c, nil
 }
 

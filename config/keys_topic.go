@@ -31,7 +31,7 @@ var topicKeys = []Key{
 	{Name: "file.delete.delay.ms", Type: Long, Default: "60000", Valid: atLeast(0), Meaning: Accepted,
 		Doc: "Delay before a deleted file is removed from disk."},
 	{Name: "flush.messages", Type: Long, Default: "9223372036854775807", Valid: atLeast(1), Meaning: Served,
-		Doc: "1 flushes before every acknowledgement, regardless of flush.policy."},
+		Doc: "1 flushes before every acknowledgement, regardless of flush.policy. Larger numbers have no effect."},
 	{Name: "flush.ms", Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Meaning: Served,
 		Doc: "Time between flushes. On a topic that does not set flush.policy, it selects the policy interval."},
 	{Name: "flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "adaptive", "interval", "never"}, Meaning: Own,

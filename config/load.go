@@ -159,6 +159,8 @@ func (c *Config) assign(s setting) (warning string, err error) {
 	switch {
 	case s.unresolved != "":
 		return fmt.Sprintf("%s (%s)", s.unresolved, s.source), nil
+	case IgnoresValue(k.Name, format(parsed)):
+		return fmt.Sprintf("this value has no effect in StreamBus and is ignored (%s)", s.source), nil
 	case k.Meaning != Accepted || format(parsed) == k.defaultValue().text || s.key != k.Name: // those of listeners: see withoutListener
 		return "", nil
 	case withoutEffect[k.Name] != "":

@@ -1,6 +1,11 @@
 package config
 
-import "time"
+import (
+	"math"
+	"strconv"
+	"strings"
+	"time"
+)
 
 // Values of message.timestamp.type.
 const (
@@ -82,4 +87,13 @@ type TopicTiering struct {
 	LocalRetentionBytes int64         // RetentionBytes if local.retention.bytes is -2
 	CopyLag             time.Duration // LocalRetention if remote.copy.lag.ms is -1
 	CopyLagBytes        int64         // LocalRetentionBytes if remote.copy.lag.bytes is -1
+}
+
+// IgnoresValue reports whether a topic or broker property that is otherwise served has no effect with this value.
+func IgnoresValue(name, value string) bool {
+	if name != "flush.messages" && name != "log.flush.interval.messages" {
+		return false
+	}
+	count, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+	return err == nil && count > 1 && count < math.MaxInt64
 }

@@ -24,6 +24,8 @@ func TestSettingAPropertyWithoutEffectWarns(t *testing.T) {
 		{"config set broker 1 num.io.threads=9", "num.io.threads"},
 		{"config set group g streams.assignor.name=sticky", "streams.assignor.name"},
 		{"config set topic t retention.ms=7", ""},
+		{"config set topic t flush.messages=100", "flush.messages=100"},
+		{"config set topic t flush.messages=1", ""},
 		{"config unset topic t preallocate", ""},
 	} {
 		out := must(t, "", append(strings.Fields(c.command), "-o", "json", "-b", address)...)
