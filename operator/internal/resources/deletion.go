@@ -55,6 +55,9 @@ func (c *reconciler) finalize(ctx context.Context, r *resource) error {
 	// Kubernetes accepts the manifest of a terminating resource, and still deletes it. If the manifest is unchanged, that leaves no trace.
 	remedy := "Applying the resource while it is terminating does not cancel the deletion. To keep " + d.Target +
 		", annotate the resource with streambus.io/managed=false, or apply it again as soon as it is gone."
+	if c.kind == userKind {
+		remedy += " The grace period of a user does not wait for other finalizers."
+	}
 	r.warnings = []string{remedy}
 	if r.paused() {
 		return notReady(reasonDeletionPaused, "Reconciliation is paused. Remove that annotation to delete %s, or add streambus.io/managed=false to keep it.", d.Target)
@@ -118,9 +121,9 @@ func (c *reconciler) postpone(service *corev1.Service, d deletion, candidates []
 		if earliest := now.Add(c.TopicGracePeriod); !d.Due.After(earliest) {
 			d.Due = earliest.Add(retryInterval) // so that few sweeps write
 		}
-	case c.kind == userKind && !now.Before(d.Due) && (uninstalling || d.predates(service) && !d.Postponed):
+	case c.kind == userKind && !now.Before(d.Due) && (uninstalling || d.predates(service) && !d.PostponedFor.Equal(service.CreationTimestamp.Time)):
 		d.Due = now.Add(reinstallGracePeriod)
-		d.Postponed = !uninstalling
+		d.PostponedFor = service.CreationTimestamp.Time
 		c.deletionEvent(service, d, corev1.EventTypeWarning, "DeletionPostponed", fmt.Sprintf(
 			"%s keeps its access for %v, because an uninstall may have deleted its resource. Apply the resource again, and then keep or delete it.",
 			d.Target, reinstallGracePeriod))

@@ -141,6 +141,9 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 			check(f.sweepAfter(0))
 			f.expectText(recorded(), "Warning DeletionPostponed", user.name)
 			check(f.sweepAfter(time.Hour / 2))
+			f.install(time.Now().Add(day)) // each installation gets the whole period
+			f.clockOffset = 2 * day
+			check(f.sweepAfter(0))
 			f.put(user.kind, user.name, scramOnly)
 			return true
 		},

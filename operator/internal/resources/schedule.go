@@ -32,7 +32,8 @@ type deletion struct {
 	APIVersion string    `json:"apiVersion"` // of the resource
 	Began      time.Time `json:"began"`
 	Due        time.Time `json:"due"`
-	Postponed  bool      `json:"postponed,omitempty"` // Due includes reinstallGracePeriod
+	// PostponedFor is the creation time of the Service whose reinstallGracePeriod is included in Due.
+	PostponedFor time.Time `json:"postponedFor,omitzero"`
 }
 
 // schedule has the pending deletions of one kind, by topic ID or principal name.
