@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -76,7 +77,8 @@ func testIOErrors(t *testing.T, mode WALIO) {
 }
 
 // ioSelection selects the cases to run. The sample has one in 200 (800 under -short), and a momentary lack of space at
-// each file that a rewrite creates, and a failure of the first hole.
+// each file that a rewrite creates, and a failure of the first hole. A short run leaves those two kinds to the build without
+// the race detector, under which Pebble records a stack for every iterator.
 func ioSelection(t *testing.T) func(*ioInjector) bool {
 	sample := "1/200"
 	if testing.Short() {
@@ -86,12 +88,13 @@ func ioSelection(t *testing.T) func(*ioInjector) bool {
 	if _, err := fmt.Sscanf(cmp.Or(*flagIOErrors, sample), "%d/%d", &part, &parts); err != nil || part < 1 || part > parts {
 		t.Fatalf("-log.io-errors=%s is not K/N with K from 1 to N", *flagIOErrors)
 	}
+	withExtras := *flagIOErrors == "" && !(testing.Short() && invariants.Instrumented)
 	return func(in *ioInjector) bool {
 		rewrite := in.point.activity == "rewrite" || in.point.activity == "clean" || in.point.activity == "overlap"
-		if *flagIOErrors == "" && rewrite && in.point.op == "create" && in.point.file != "sst" && in.fault.name == "ENOSPC" && in.duration == ioOnce {
+		if withExtras && rewrite && in.point.op == "create" && in.point.file != "sst" && in.fault.name == "ENOSPC" && in.duration == ioOnce {
 			return true
 		}
-		if *flagIOErrors == "" && in.point.op == "punch" && in.point.nth == 1 && in.duration == ioOnce {
+		if withExtras && in.point.op == "punch" && in.point.nth == 1 && in.duration == ioOnce {
 			return true
 		}
 		return crc32.ChecksumIEEE([]byte(in.name()))%parts == part-1

@@ -16,6 +16,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rest"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -98,6 +99,9 @@ func TestAPIReadEndsOnTopicDeletion(t *testing.T) {
 
 // A client that stops reading neither blocks other clients nor ties up the node's memory.
 func TestStalledAPIReaderUsesBoundedMemory(t *testing.T) {
+	if invariants.Instrumented {
+		t.Skip("measures costs: runs without the race detector")
+	}
 	_, u := startAPI(t)
 	value := strings.Repeat("v", 500_000)
 	for range 100 {

@@ -22,6 +22,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rest"
+	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -34,6 +35,9 @@ func scaled(clients int) int {
 }
 
 func TestLargestBodies(t *testing.T) {
+	if invariants.Instrumented {
+		t.Skip("measures costs: runs without the race detector")
+	}
 	s := start(t)
 	text := repeat("<", rest.MostBytes-100)
 	elements := strings.Repeat("{},", budget.MaxElements/2-10) + "{}"

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/streambus/streambus/admin/api"
+	"github.com/streambus/streambus/internal/invariants"
 )
 
 // row is a line of testdata/routes.txt.
@@ -87,6 +88,9 @@ func TestEveryRouteIsListed(t *testing.T) {
 
 // Each route gets its filled requests concurrently, at a tenth of the limits and then at the limits.
 func TestFilledRequests(t *testing.T) {
+	if invariants.Instrumented {
+		t.Skip("measures costs: runs without the race detector")
+	}
 	const (
 		scale    = 10
 		cpuSlack = time.Second // for garbage collections and the node's background work
