@@ -68,16 +68,14 @@ func streamRecords(v *visit) error {
 	v.w.Header().Set("Content-Type", "text/event-stream")
 	v.streamed = true
 	sent := time.Now()
-	var checked time.Time
-	var offline string
+	leaders := leaderCheck{v: v, request: request}
+	defer leaders.calls.wait()
 	send := func(state string) error {
 		sent = time.Now()
-		if request.Follow && time.Since(checked) >= leaderCheckInterval {
-			offline = v.offlineNotice(request)
-			checked = time.Now()
-		}
 		u := s.update(v.r.Context(), state, request.Follow, before)
-		u.Text += offline
+		if request.Follow {
+			u.Text += leaders.notice()
+		}
 		return sendEvent(v.w, "", u)
 	}
 	flush := func() error {
@@ -102,6 +100,32 @@ func streamRecords(v *visit) error {
 		return sendEvent(v.w, "problem", rpc.Error(err).Error())
 	}
 	return send("done")
+}
+
+// leaderCheck repeats offlineNotice in the background, so that slow metadata does not hold back the records of healthy partitions.
+type leaderCheck struct {
+	v       *visit
+	request *v1.ReadRequest
+	calls   callGroup
+	pending chan string // nil between two checks
+	last    string
+	checked time.Time
+}
+
+// notice returns the result of the last check, and starts the next one when it is due.
+func (c *leaderCheck) notice() string {
+	select {
+	case c.last = <-c.pending:
+		c.pending = nil
+		c.checked = time.Now()
+	default:
+	}
+	if c.pending == nil && time.Since(c.checked) >= leaderCheckInterval {
+		result := make(chan string, 1)
+		c.pending = result
+		c.calls.start(func() { result <- c.v.offlineNotice(c.request) })
+	}
+	return c.last
 }
 
 // offlineNotice returns an addition to the status of a live tail, or "" if all its partitions have a leader.
