@@ -65,7 +65,7 @@ func (s *Server) runHealthRequest(r *request, req health.Request) (any, error) {
 			Production *production.Node `json:"production,omitempty"`
 		}
 		trailer.ReceivedAt = s.env.Clock.Now()
-		if hasChecklist {
+		if hasChecklist && !req.Brief {
 			trailer.Production = checklist.LocalProduction()
 		}
 		trailer.SentAt = s.env.Clock.Now()

@@ -16,6 +16,8 @@ type Request struct {
 	Local bool `json:"local,omitempty"`
 	// Clock, together with Local, selects the broker's ClockReading. Release 0.4.0 ignores it.
 	Clock bool `json:"clock,omitempty"`
+	// Brief, together with Clock, omits the broker's production checks. Older releases ignore it.
+	Brief bool `json:"brief,omitempty"`
 	// Production selects the report of docs/production.md. Older releases ignore it.
 	Production bool `json:"production,omitempty"`
 }

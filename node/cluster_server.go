@@ -39,8 +39,8 @@ func (n *Node) isReady() bool {
 // serviceHandler returns the handler of a private service, or nil if this node does not run it.
 func (n *Node) serviceHandler(service *extension.Service) func(net.Conn) {
 	switch {
-	case service == extension.NodeStatus:
-		return func(c net.Conn) { n.monitor.Local.ServeStatus(c, n.o.Env.Clock) }
+	case service == extension.NodeStatus, service == extension.BriefStatus:
+		return func(c net.Conn) { n.monitor.Local.ServeStatus(c, n.o.Env.Clock, service == extension.NodeStatus) }
 	case service == extension.SchemaRegistry && n.http.registry.service != nil:
 		return func(c net.Conn) { n.http.registry.service.ServeBroker(n.ctx, c) }
 	case service == extension.IcebergTasks && n.stores.iceberg != nil:

@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 )
 
-// productionChecker runs production.NodeChecks on this node's configuration. It does no I/O, because every status response includes its result.
+// productionChecker runs production.NodeChecks on this node's configuration. It does no I/O, because a status response waits for it.
 type productionChecker struct {
 	config   *config.Config
 	settings *settings

@@ -150,11 +150,15 @@ type Service struct {
 }
 
 // Services lists every service.
-var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport, DisklessLookup, GatewayStreams, LeaderHandover}
+var Services = []*Service{
+	NodeStatus, BriefStatus, SchemaRegistry, AdminAPI, IcebergTasks, NodeKeys, DisklessReport, DisklessLookup, GatewayStreams, LeaderHandover,
+}
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
 	NodeStatus = &Service{Name: "health", BeforeReady: true, Late: readOnly}
+	// BriefStatus is NodeStatus without the production checks. Releases before 0.7.0 close the connection.
+	BriefStatus = &Service{Name: "brief health", BeforeReady: true, Late: readOnly}
 	// SchemaRegistry carries reads and appends to the leader of _schemas (registry/internal/store/transport.go).
 	SchemaRegistry = &Service{Name: "schema registry", Late: "An append needs the log end offset and leader epoch that its sender has read."}
 	// AdminAPI carries HTTP requests to another node's admin API, within the limits of the admin listener.

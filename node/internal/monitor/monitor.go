@@ -4,7 +4,7 @@
 //
 // monitor.go assembles the snapshot, remote.go exchanges statuses, local.go collects this node's status, progress.go
 // detects offsets that do not advance, unserved.go finds leaders that cannot serve, and probes.go has the checks of the
-// unauthenticated HTTP endpoints. production.go evaluates the production checklist on the same snapshot.
+// unauthenticated HTTP endpoints. production.go evaluates the production checklist on a snapshot that includes each node's own checks.
 package monitor
 
 import (
@@ -58,19 +58,25 @@ type Options struct {
 type Monitor struct {
 	Local *Local
 
-	o           Options
-	ctx         context.Context
-	collections coalesce.Group
-	last        atomic.Pointer[health.Cluster]
-	caughtUp    atomic.Bool // CaughtUp has succeeded since startup
+	o        Options
+	ctx      context.Context
+	caughtUp atomic.Bool // CaughtUp has succeeded since startup
 
-	lastProduction atomic.Pointer[productionInput]
+	brief, withProduction snapshots
+}
+
+// snapshots collects one kind of snapshot.
+type snapshots struct {
+	collections coalesce.Group
+	last        atomic.Pointer[productionInput]
 }
 
 // New returns a Monitor that works until ctx ends. Only its Local may be used before Connect.
 func New(ctx context.Context, version string, now time.Time) *Monitor {
 	m := &Monitor{Local: newLocal(ctx, version, now), ctx: ctx}
-	m.collections = coalesce.Group{Work: m.collect, Go: func(f func()) { go f() }}
+	spawn := func(f func()) { go f() }
+	m.brief.collections = coalesce.Group{Work: func() { m.collect(&m.brief, false) }, Go: spawn}
+	m.withProduction.collections = coalesce.Group{Work: func() { m.collect(&m.withProduction, true) }, Go: spawn}
 	return m
 }
 
@@ -123,36 +129,45 @@ func (m *Monitor) LocalStatus(ctx context.Context) health.NodeStatus { return m.
 // Recent returns a report for a metrics scrape, which must not wait for unreachable nodes. It is nil if no recent snapshot exists yet.
 func (m *Monitor) Recent() *health.Report {
 	within := func(age time.Duration) bool {
-		c := m.last.Load()
-		return c != nil && m.o.Clock.Now().Sub(c.Now) < age
+		last := m.brief.last.Load()
+		return last != nil && m.o.Clock.Now().Sub(last.cluster.Now) < age
 	}
 	if !within(scrapeReuse) {
 		ctx, cancel := context.WithTimeout(m.ctx, scrapeWait)
 		defer cancel()
-		m.collections.Wait(ctx)
+		m.brief.collections.Wait(ctx)
 	}
 	if !within(scrapeMaxAge) {
 		return nil
 	}
-	return health.Evaluate(m.last.Load(), health.Options{})
+	return health.Evaluate(m.brief.last.Load().cluster, health.Options{})
 }
 
 func (m *Monitor) snapshot(ctx context.Context, checks []*health.Check, o health.Options) (*health.Cluster, error) {
 	if err := health.ValidateNames(checks, o.Ignore); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
 	}
-	m.collections.Wait(ctx)
+	in, err := m.await(ctx, &m.brief)
+	if err != nil {
+		return nil, err
+	}
+	return in.cluster, nil
+}
+
+// await returns a snapshot that is collected after the call.
+func (m *Monitor) await(ctx context.Context, s *snapshots) (*productionInput, error) {
+	s.collections.Wait(ctx)
 	if m.ctx.Err() != nil {
 		return nil, kafkaproto.ErrBrokerNotAvailable.With("node %d is stopping", m.o.NodeID)
 	}
-	return m.last.Load(), ctx.Err()
+	return s.last.Load(), ctx.Err()
 }
 
 // collect takes a snapshot. It reads the metadata last, and waits until that is as new as any node's, because older
 // metadata could list a broker in ISRs that it left when it restarted.
-func (m *Monitor) collect() {
-	if last := m.last.Load(); last != nil {
-		env.Sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.Now)))
+func (m *Monitor) collect(into *snapshots, withProduction bool) {
+	if last := into.last.Load(); last != nil {
+		env.Sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.cluster.Now)))
 	}
 	if m.ctx.Err() != nil {
 		return
@@ -165,7 +180,7 @@ func (m *Monitor) collect() {
 	described.Go(func() { state, quorumErr = m.o.Quorum.Describe() })
 	statuses := map[int32]*response{}
 	members := m.o.Quorum.Members()
-	m.addStatuses(statuses, members, m.o.Quorum.Image())
+	m.addStatuses(statuses, members, m.o.Quorum.Image(), withProduction)
 	described.Wait()
 	for _, v := range state.Voters {
 		members[v.ID] = true
@@ -175,7 +190,7 @@ func (m *Monitor) collect() {
 		newest = max(newest, s.status.MetadataIndex)
 	}
 	image := m.awaitMetadata(newest)
-	m.addStatuses(statuses, members, image)
+	m.addStatuses(statuses, members, image, withProduction)
 
 	c := fromImage(image, m.o.Config)
 	c.Now = m.o.Clock.Now().UTC()
@@ -200,12 +215,11 @@ func (m *Monitor) collect() {
 	if len(unfinishedImports(c)) > 0 { // the rollback needs Kafka's levels
 		c.Features = slices.DeleteFunc(c.Features, func(f health.Feature) bool { return f.Name != controller.StreambusVersion })
 	}
-	m.lastProduction.Store(checklist)
-	m.last.Store(c)
+	into.last.Store(checklist)
 }
 
 // addStatuses concurrently requests the status of each quorum member and registered broker that is not in statuses yet.
-func (m *Monitor) addStatuses(statuses map[int32]*response, members map[int32]bool, image *controller.Image) {
+func (m *Monitor) addStatuses(statuses map[int32]*response, members map[int32]bool, image *controller.Image, withProduction bool) {
 	ids := slices.Collect(maps.Keys(members))
 	for b := range image.Brokers() {
 		ids = append(ids, b.ID)
@@ -215,7 +229,7 @@ func (m *Monitor) addStatuses(statuses map[int32]*response, members map[int32]bo
 		if statuses[id] == nil {
 			s := new(response)
 			statuses[id] = s
-			requests.Go(func() { *s = m.status(id) })
+			requests.Go(func() { *s = m.status(id, withProduction) })
 		}
 	}
 	requests.Wait()

@@ -24,18 +24,19 @@ type productionInput struct {
 
 // CheckProduction runs the production checklist on a snapshot that is collected after the call. It uses only o.MayDescribe, which must be set.
 func (m *Monitor) CheckProduction(ctx context.Context, o health.Options) (*production.Report, error) {
-	if _, err := m.snapshot(ctx, nil, health.Options{}); err != nil {
+	in, err := m.await(ctx, &m.withProduction)
+	if err != nil {
 		return nil, err
 	}
-	return m.lastProduction.Load().evaluate(func(topic string) bool { return o.MayDescribe(health.KindTopic, topic) }), nil
+	return in.evaluate(func(topic string) bool { return o.MayDescribe(health.KindTopic, topic) }), nil
 }
 
 // LocalProduction returns this node's own results, or nil while it starts.
-func (m *Monitor) LocalProduction() *production.Node { return m.Local.production() }
+func (m *Monitor) LocalProduction() *production.Node { return m.Local.productionIf(true) }
 
-func (l *Local) production() *production.Node {
+func (l *Local) productionIf(wanted bool) *production.Node {
 	s := l.sources.Load()
-	if s == nil || s.Production == nil {
+	if !wanted || s == nil || s.Production == nil {
 		return nil
 	}
 	result := s.Production()

@@ -28,16 +28,16 @@ type trailer struct {
 	Production *production.Node `json:"production,omitempty"`
 }
 
-// ServeStatus serves extension.NodeStatus. The response is two JSON values: the status, and a trailer, which release 0.4.0
-// neither sends nor reads.
-func (l *Local) ServeStatus(c net.Conn, clock env.Clock) {
+// ServeStatus serves extension.NodeStatus and extension.BriefStatus. The response is two JSON values: the status, and a trailer, which
+// release 0.4.0 neither sends nor reads.
+func (l *Local) ServeStatus(c net.Conn, clock env.Clock, withProduction bool) {
 	defer c.Close()
 	received := clock.Now()
 	status := l.Status(l.ctx)
 	_ = c.SetWriteDeadline(time.Now().Add(statusTimeout))
 	out := json.NewEncoder(c)
 	if out.Encode(status) == nil { // the requesting node reports a failure
-		_ = out.Encode(trailer{Production: l.production(), ClockReading: health.ClockReading{ReceivedAt: received, SentAt: clock.Now()}})
+		_ = out.Encode(trailer{Production: l.productionIf(withProduction), ClockReading: health.ClockReading{ReceivedAt: received, SentAt: clock.Now()}})
 	}
 }
 
@@ -61,15 +61,15 @@ func withoutStatus(state health.NodeState, reason string) health.NodeStatus {
 }
 
 // status returns a node's status, or the reason why there is none, within statusTimeout plus the network's round trips.
-func (m *Monitor) status(id int32) response {
+func (m *Monitor) status(id int32, withProduction bool) response {
 	timeout := statusTimeout + (statusRoundTrips * m.o.Quorum.RoundTrip()).Truncate(100*time.Millisecond)
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
 	if id == m.o.NodeID {
-		return response{m.LocalStatus(ctx), &health.ClockOffset{}, m.LocalProduction()}
+		return response{m.LocalStatus(ctx), &health.ClockOffset{}, m.Local.productionIf(withProduction)}
 	}
 	result := make(chan response, 1)
-	go func() { result <- m.requestStatus(ctx, id) }() // CallBroker's timeout applies to each step of the handshake
+	go func() { result <- m.requestStatus(ctx, id, withProduction) }() // CallBroker's timeout applies to each step of the handshake
 	select {
 	case s := <-result:
 		return s
@@ -82,11 +82,21 @@ func timedOut(after time.Duration) health.NodeStatus {
 	return withoutStatus(health.NodeUnreachable, fmt.Sprintf("no response within %s", after))
 }
 
-func (m *Monitor) requestStatus(ctx context.Context, id int32) response {
+func (m *Monitor) requestStatus(ctx context.Context, id int32, withProduction bool) response {
+	if !withProduction {
+		r := m.callStatus(ctx, id, extension.BriefStatus)
+		if r.status.Error != olderRelease {
+			return r
+		}
+	}
+	return m.callStatus(ctx, id, extension.NodeStatus)
+}
+
+func (m *Monitor) callStatus(ctx context.Context, id int32, service *extension.Service) response {
 	requested := m.o.Clock.Now()
-	c, err := m.o.Quorum.CallBroker(id, extension.NodeStatus.Name, statusTimeout)
+	c, err := m.o.Quorum.CallBroker(id, service.Name, statusTimeout)
 	if quorum.IsRejection(err) {
-		return m.addBrokerTrailer(ctx, id, m.requestFromBroker(ctx, id, err))
+		return m.addBrokerTrailer(ctx, id, m.requestFromBroker(ctx, id, err), service == extension.BriefStatus)
 	}
 	if err != nil {
 		return response{status: withoutStatus(health.NodeUnreachable, err.Error())}
@@ -130,7 +140,7 @@ func (m *Monitor) requestFromBroker(ctx context.Context, id int32, rejection err
 }
 
 // addBrokerTrailer reads the trailer of a broker whose status came from requestFromBroker. It gives up in time to return that status.
-func (m *Monitor) addBrokerTrailer(ctx context.Context, id int32, s health.NodeStatus) response {
+func (m *Monitor) addBrokerTrailer(ctx context.Context, id int32, s health.NodeStatus, brief bool) response {
 	if s.State == health.NodeUnknown {
 		return response{status: s}
 	}
@@ -139,7 +149,7 @@ func (m *Monitor) addBrokerTrailer(ctx context.Context, id int32, s health.NodeS
 	defer cancel()
 	requested := m.o.Clock.Now()
 	var reading trailer
-	if extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true, Clock: true}, &reading) != nil {
+	if extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true, Clock: true, Brief: brief}, &reading) != nil {
 		return response{status: s}
 	}
 	return m.withTrailer(s, reading, requested)

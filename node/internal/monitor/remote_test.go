@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/production"
 )
 
 func TestReadStatus(t *testing.T) {
@@ -27,7 +28,7 @@ func TestStatusCarriesClockOffset(t *testing.T) {
 	m := &Monitor{o: Options{Clock: env.NewFakeClock(now)}}
 	client, server := net.Pipe()
 	defer client.Close()
-	go newLocal(t.Context(), "v", now).ServeStatus(server, env.NewFakeClock(now.Add(time.Minute)))
+	go newLocal(t.Context(), "v", now).ServeStatus(server, env.NewFakeClock(now.Add(time.Minute)), false)
 	status, reading := readStatus(client)
 	got := m.withTrailer(status, reading, now.Add(-time.Second))
 	if want := (health.ClockOffset{Min: time.Minute, Max: time.Minute + time.Second}); got.clock == nil || *got.clock != want || status.Version != "v" {
@@ -46,8 +47,30 @@ func TestStartingNodeReportsDivergedMetadata(t *testing.T) {
 	local.WatchDivergence(func() bool { return true })
 	client, server := net.Pipe()
 	defer client.Close()
-	go local.ServeStatus(server, env.NewFakeClock(now))
+	go local.ServeStatus(server, env.NewFakeClock(now), false)
 	if status, _ := readStatus(client); status.State != health.NodeStarting || !status.ReplicaFaults.MetadataDiverged {
 		t.Errorf("got %+v", status)
+	}
+}
+
+func TestStatusRunsProductionChecksOnlyOnRequest(t *testing.T) {
+	for _, wanted := range []bool{false, true} {
+		now := time.Unix(1e9, 0)
+		ran := false
+		local := newLocal(t.Context(), "v", now)
+		local.Attach(Sources{
+			Stalls: func() []health.Stall { return []health.Stall{{}} }, // so the status needs no other source
+			Production: func() *production.Node {
+				ran = true
+				return production.NewNode("")
+			},
+		})
+		client, server := net.Pipe()
+		go local.ServeStatus(server, env.NewFakeClock(now), wanted)
+		_, reading := readStatus(client)
+		_ = client.Close()
+		if ran != wanted || (reading.Production != nil) != wanted {
+			t.Errorf("wanted: %v, ran: %v, result: %v", wanted, ran, reading.Production)
+		}
 	}
 }
