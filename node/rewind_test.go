@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
 )
 
@@ -138,13 +139,17 @@ func (z *zones) salvage(name string) (offsets []kafkaproto.Offset) {
 // startTieredPair returns zones with a tiered topic "pair" on the brokers 2 and 3, which has one record.
 func startTieredPair(t *testing.T) *zones {
 	z := startZones(t, nil)
-	_, err := z.nodes[1].quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
+	z.createTieredPair()
+	z.produceToPair(0, 1)
+	return z
+}
+
+func (z *zones) createTieredPair() {
+	_, err := z.nodes[1].quorum.Submit(z.t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
 		Name: "pair", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{2, 3}}},
 		Configs: map[string]*string{"remote.storage.enable": new("true"), "min.insync.replicas": new("1"), "internal.segment.bytes": new("25000")},
 	}}})
 	z.check(err)
-	z.produceToPair(0, 1)
-	return z
 }
 
 func (z *zones) produceToPair(from, to int) {
@@ -274,5 +279,51 @@ func TestWALObjectsOfLeadersAndGatewaysCanBeSalvaged(t *testing.T) {
 		if err != nil || !slices.Equal(got, []string{tracedValue(0), tracedValue(1)}) {
 			t.Errorf("salvaged %d records: %v", len(got), err)
 		}
+	})
+}
+
+func TestUncleanDisklessLeaderWaitsAfterARejectedManifest(t *testing.T) {
+	testRejectedManifest(t, (*zones).leaveStaleReplica)
+}
+
+func TestEmptyLeaderWaitsAfterARejectedManifest(t *testing.T) {
+	testRejectedManifest(t, func(z *zones) {
+		z.createTieredPair()
+		z.awaitMetadata()
+		stopNode(z.t, z.nodes[3])
+		z.produceToPair(0, 5)
+		time.Sleep(5 * time.Second)
+		stopNode(z.t, z.nodes[2])
+		z.start(3)
+	})
+}
+
+// testRejectedManifest elects broker 3 after prepare has tiered the offsets 0 to 3 of "pair".
+func testRejectedManifest(t *testing.T, prepare func(*zones)) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		prepare(z)
+		topic, _ := z.nodes[1].quorum.Image().Topic("pair")
+		name := z.stored(tier.LogPrefix(kafkaproto.TopicPartition{Topic: topic.ID}) + tier.ManifestName)[0]
+		own, err := os.ReadFile(name)
+		z.check(err)
+		foreign, err := tier.DecodeManifest(own)
+		z.check(err)
+		foreign.Incarnation[0]++
+		z.check(os.WriteFile(name, foreign.Encode(), 0o600))
+		z.elect("pair", "unclean", 3)
+		time.Sleep(15 * time.Second)
+		early := client(t, z.nodes[1], kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
+		r, err := early.ProduceSync(t.Context(), &kgo.Record{Topic: "pair"}).First()
+		if err == nil {
+			t.Fatalf("a new record has taken the offset %d of a tiered one", r.Offset)
+		}
+		z.awaitFinding("store_unusable", "restart the node")
+
+		stopNode(t, z.nodes[3])
+		z.check(os.WriteFile(name, own, 0o600))
+		z.start(3)
+		z.produce(z.producer("pair"), 4, 5)
+		z.expect(z.direct(kgo.ConsumeTopics("pair")), 0, 5)
 	})
 }

@@ -6,6 +6,9 @@ package partition
 //   - It appends nothing, not even markers, because new records would take the offsets of the tiered ones.
 //   - Its high watermark stays, so that it can still discard an uncommitted end that contradicts them.
 //   - Its ISR stays. A follower would lack the same records, and would not wait for the store if it were elected.
+//
+// In a timeline conflict, the derived manifest ends the hold (carrier/foreign.go). Waiting would gain nothing: the further records may be the
+// other cluster's, so not even the next timeline adopts them. They stay in the old one.
 
 import (
 	"time"
@@ -30,11 +33,15 @@ const (
 	// heldWhileCopying follows an unclean election. The operator can end it with remote.log.copy.disable, and so give up the tiered
 	// records that the leader lacks.
 	heldWhileCopying
-	// heldIndefinitely is for the only in-sync replica of a diskless topic, which cannot be written without the store anyway. It also
-	// applies if that replica's log is empty and has no tiering state: its disk may have been replaced, and appending at offset 0 would
-	// discard everything in the store.
+	// heldIndefinitely is for the only in-sync replica of a diskless topic, which cannot be written without the store anyway.
 	heldIndefinitely
+	// heldUntilCompared is for that replica after an unclean election. It also applies to any sole in-sync replica whose log is empty and
+	// has no tiering state: its disk may have been replaced, and appending at offset 0 would discard everything in the store.
+	heldUntilCompared
 )
+
+// needsManifest reports whether the hold outlasts a manifest that the leader rejects, such as a foreign or fenced one.
+func (h storeHold) needsManifest() bool { return h == heldWhileCopying || h == heldUntilCompared }
 
 var errAwaitingTieredStorage = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
 
@@ -46,7 +53,9 @@ func (p *Partition) storeWait(a replication.Assignment) storeHold {
 	_, recorded := log.Carry(p.log()).Tiered()
 	empty, alone := a.Epoch > 0 && p.log().Ends().Next == 0, len(a.ISR) == 1 && len(a.Replicas) > 1
 	switch {
-	case empty && len(a.ISR) == 1 && !recorded, alone && a.Epoch > 0 && p.Diskless():
+	case empty && len(a.ISR) == 1 && !recorded, alone && p.Diskless() && p.followsUncleanElection():
+		return heldUntilCompared
+	case alone && a.Epoch > 0 && p.Diskless():
 		return heldIndefinitely
 	case len(a.ISR) == 1 && !p.topic.Load().config.Tiering.CopyDisable && p.followsUncleanElection():
 		return heldWhileCopying

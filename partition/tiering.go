@@ -150,7 +150,7 @@ func (t *tiering) mutateLog(do func(*log.Log) error) error {
 // Arrived implements carrier.Source.
 func (t *tiering) Arrived() {
 	// A lead that has stopped before its comparison is ready too, but has no manifest.
-	if t.waits.Load() && t.lead.Ready() && (t.hold != heldWhileCopying || t.lead.Manifest() != nil) {
+	if t.waits.Load() && t.lead.Ready() && (!t.hold.needsManifest() || t.lead.Manifest() != nil) {
 		t.endWait()
 	}
 	downloadWaiter{t.p}.Arrived()
