@@ -129,6 +129,7 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	d.assignToOwner(f)
 	err = copyToFile(f, &contextReader{ctx, io.NewSectionReader(content, 0, content.Size())})
 	if err == nil && d.groupReadable {
 		err = f.Chmod(0o640)
@@ -141,6 +142,18 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 		return "", err
 	}
 	return f.Name(), nil
+}
+
+// assignToOwner gives a new file of the superuser to the owner of the store, so that the nodes can read what a command writes under sudo.
+func (d *dirStore) assignToOwner(f *os.File) {
+	if os.Geteuid() != 0 {
+		return
+	}
+	var root syscall.Stat_t
+	err := syscall.Stat(d.root, &root)
+	if err == nil && root.Uid != 0 {
+		_ = f.Chown(int(root.Uid), int(root.Gid)) // a network file system may not permit it
+	}
 }
 
 // writeOutBytes is how much of an object is written to a local disk at a time.

@@ -6,7 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // hookedContext calls a function whenever an operation checks for cancellation.
@@ -52,5 +56,19 @@ func TestRootIsNeverCreated(t *testing.T) {
 		if existing, err := d.mkdirAll(d.path("a/b")); err != nil || existing != want {
 			t.Errorf("got %q, %v, want %q", existing, err, want)
 		}
+	}
+}
+
+func TestObjectOfTheSuperuserBelongsToTheOwnerOfTheStore(t *testing.T) {
+	const owner = 1234
+	d := &dirStore{root: t.TempDir(), clock: env.System().Clock}
+	if err := os.Chown(d.root, owner, owner); err != nil {
+		t.Skip("needs the superuser:", err)
+	}
+	_, err := d.put(t.Context(), "a", strings.NewReader("x"), Absent)
+	var file syscall.Stat_t
+	err = errors.Join(err, syscall.Stat(d.path("a"), &file))
+	if err != nil || file.Uid != owner {
+		t.Errorf("the owner is %d: %v", file.Uid, err)
 	}
 }
