@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/backup/internal/gc"
@@ -29,6 +30,8 @@ type Verified struct {
 	Warnings []string
 	// Newest has the newest restore point of each timeline.
 	Newest []NewestPoint
+
+	outcomes map[string]backupOutcome // by root
 }
 
 // NewestPoint is the latest time to which a timeline can be restored.
@@ -51,6 +54,8 @@ type verification struct {
 	oldest Point // that is retained; zero if there is none
 	// unrestorable says why the timeline has no restore point, unless the cause is missing or corrupt data.
 	unrestorable []string
+	// noKey and wrongKey are set if an object could not be decrypted. The second can also be corruption.
+	noKey, wrongKey atomic.Bool
 }
 
 // VerifyAll verifies the backups of all clusters in a store.
@@ -59,6 +64,7 @@ func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read f
 	if err != nil {
 		return all, err
 	}
+	all.outcomes = map[string]backupOutcome{}
 	for o, err := range s.List(ctx, "") {
 		if err != nil {
 			return all, err
@@ -66,10 +72,12 @@ func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read f
 		if root, _, ok := strings.Cut(o.Name, dataFolder); ok && !slices.Contains(roots, root) {
 			roots = append(roots, root)
 			all.Problems = append(all.Problems, clustersFolder+root+": it is missing")
+			all.outcomes[root] = backupOutcome{problems: 1}
 		}
 	}
 	restorable := false
 	for _, root := range roots {
+		before := len(all.Problems)
 		d, err := timeline.Read(ctx, s, root)
 		if err != nil {
 			all.Problems = append(all.Problems, err.Error())
@@ -97,12 +105,26 @@ func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read f
 		} else {
 			all.Problems = append(all.Problems, v.unrestorable...)
 		}
+		all.outcomes[root] = v.outcome(all.outcomes[root].problems + len(all.Problems) - before)
 	}
 	if !restorable {
 		all.Problems = append(all.Problems, all.Warnings...)
 		all.Warnings = nil
 	}
 	return all, ctx.Err()
+}
+
+func (v *verification) outcome(problems int) backupOutcome {
+	o := backupOutcome{problems: problems}
+	switch {
+	case v.noKey.Load(), v.wrongKey.Load() && v.found.Chunks == 0:
+		o.inconclusive = "the backup's key is missing or wrong"
+	case problems == 0 && len(v.unrestorable) > 0:
+		o.inconclusive = "it has no restore point"
+	case len(v.found.Newest) > 0:
+		o.restorePoint = v.found.Newest[0].At
+	}
+	return o
 }
 
 // shortLived reports whether a timeline's last write came soon after its backup began, as with an abandoned restore.
@@ -162,9 +184,13 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 
 // lacksKey reports whether an object is only encrypted. That says nothing about the object, so all of them become one problem.
 func (v *verification) lacksKey(err error) bool {
+	if errors.Is(err, ErrKey) {
+		v.wrongKey.Store(true)
+	}
 	if !errors.Is(err, errNoKey) {
 		return false
 	}
+	v.noKey.Store(true)
 	v.problem("the backup %s is encrypted, and was not verified: pass --key-file", v.c.root)
 	return true
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -131,7 +132,7 @@ func requestHealthFrom(ctx context.Context, t Target, req health.Request, result
 	return extension.Health.Do(ctx, client.SeedBrokers()[0], req, result)
 }
 
-// WriteTable prints the status, the findings and the nodes.
+// WriteTable prints the status, the findings, the nodes and the results of the verifiers.
 func (r *HealthReport) WriteTable(w io.Writer) error {
 	fmt.Fprintf(w, "cluster %s: %s\n", EscapeControl(r.ClusterID), EscapeControl(r.Status))
 	writeFindings(w, r.Findings)
@@ -145,6 +146,26 @@ func (r *HealthReport) WriteTable(w io.Writer) error {
 		}
 		disk, free := n.WorstDisk()
 		t.Row(n.ID, state, orDash(n.Version), n.Leaders, n.Replicas, orDash(string(disk)), sizeCell(w, free))
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	return writeVerifications(w, r.Verifications)
+}
+
+func writeVerifications(w io.Writer, list []health.Verification) error {
+	if len(list) == 0 {
+		_, err := fmt.Fprintln(w, "no results of verifiers: the responding node runs an older release")
+		return err
+	}
+	t := NewTableWriter(w, "VERIFIER", "RESULT", "LAST-RUN", "DETAIL")
+	for _, v := range list {
+		lastRun := "-"
+		if !v.LastRun.IsZero() {
+			lastRun = v.LastRun.Format(time.RFC3339)
+		}
+		t.Row(v.Name, v.Result, lastRun, v.Detail)
 	}
 	return t.Flush()
 }

@@ -183,7 +183,7 @@ var ClusterChecks = []*Check{
 	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, certificateExpiring,
-	clockSkew, identityProviderDegraded, backupObjectsLost, disklessGCBlocked,
+	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
 	notChecked,
 	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,

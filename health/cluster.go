@@ -26,6 +26,8 @@ type Cluster struct {
 	Features      []Feature
 	// ClockOffsets has the nodes that reported their time, by id.
 	ClockOffsets map[int32]ClockOffset
+	// StoreVerification is nil if the node that took the snapshot has no object store.
+	StoreVerification *StoreVerification
 }
 
 // Topic is the replication state of a topic.
@@ -139,6 +141,8 @@ type NodeStatus struct {
 	ControllerRole bool `json:"controllerRole,omitempty"`
 	// CanGoBack is set if the node has the files for `import back`.
 	CanGoBack bool `json:"canGoBack,omitempty"`
+	// Compared covers the replicated partitions that the node leads. Releases before 0.7.0 omit it.
+	Compared *ComparedPartitions `json:"compared,omitempty"`
 
 	Stalls        []Stall       `json:"stalls,omitempty"`
 	ReplicaFaults ReplicaFaults `json:"replicaFaults,omitzero"`

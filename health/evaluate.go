@@ -40,8 +40,10 @@ func Evaluate(c *Cluster, o Options) *Report {
 	fs.checkClocks(c)
 	fs.checkIdentityRules(c)
 	fs.checkUpgrade(c)
+	ofStore := fs.checkStoreVerification(c)
 
 	r := &Report{Status: Healthy, ClusterID: c.ID, Controller: c.Controller, CheckedAt: c.Now, Findings: fs.list(ClusterChecks), Nodes: c.countReplicas()}
+	r.Verifications = append([]Verification{fs.replicaVerification(c)}, ofStore...)
 	if len(r.Findings) > 0 && r.Findings[0].Severity != Info {
 		r.Status = string(r.Findings[0].Severity)
 	}

@@ -34,6 +34,8 @@ type Report struct {
 	CheckedAt  time.Time `json:"checkedAt"`
 	Findings   []Finding `json:"findings"`
 	Nodes      []Node    `json:"nodes"`
+	// Verifications is empty if the responding node runs a release before 0.7.0.
+	Verifications []Verification `json:"verifications"`
 }
 
 // MaxObjects limits the objects that a finding lists.

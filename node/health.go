@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/node/internal/eventlog"
 	"github.com/streambus/streambus/node/internal/monitor"
+	"github.com/streambus/streambus/node/internal/replicacheck"
 	"github.com/streambus/streambus/telemetry"
 )
 
@@ -25,14 +26,18 @@ func (o *Options) version() string {
 }
 
 func (n *Node) connectMonitor() {
-	n.monitor.Connect(monitor.Options{
+	o := monitor.Options{
 		Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers, Partitions: n.manager, Liveness: n.liveness,
-	})
+	}
+	if n.stores.store != nil {
+		o.Store = n.stores.store.Separate(2, nil) // health must not queue behind transfers
+	}
+	n.monitor.Connect(o)
 }
 
 // startMonitoring is the last step of startup: from here on, the node reports itself as up. Both arguments are nil on a
 // dedicated controller.
-func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas func() []health.PartitionIssue) {
+func (n *Node) startMonitoring(links telemetry.LinkFigures, replicaCheck *replicacheck.Service) {
 	builders := []*sasl.Builder{n.listenerSecurity.saslBuilder}
 	if tools := n.listenerSecurity.tools; tools != nil {
 		builders = append(builders, tools.listenerSecurity.saslBuilder)
@@ -40,7 +45,7 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, differingReplicas fu
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
-		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.stores.guards.Conflict,
+		Probation: n.disks.ProbationLeft, ReplicaCheck: replicaCheck, TimelineConflict: n.stores.guards.Conflict,
 		IdentityProviders: sasl.MonitorProviders(builders...), LimitUsage: n.limitUsage, CanGoBack: n.kafka.canGoBack,
 	}
 	if !slices.Contains(n.layout.Logs, n.layout.Metadata) {

@@ -287,3 +287,39 @@ func TestVerifyReportsTopicsHiddenByACLs(t *testing.T) {
 		}
 	})
 }
+
+func (o onCall) verifier(name, result, detail string) {
+	o.t.Helper()
+	o.await([]string{name, result, detail}, func(r *health.Report) bool {
+		return slices.ContainsFunc(r.Verifications, func(v health.Verification) bool {
+			return v.Name == name && v.Result == result && strings.Contains(v.Detail, detail) && v.LastRun.IsZero() == (result == "never")
+		})
+	})
+}
+
+func TestHealthReportsWhichReplicasWereCompared(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		f := startReplicaFixture(t)
+		f.create("good", "delete", "abc")
+		f.create("bad", "delete", "abc")
+		f.onCall.verifier("replicas", "never", "0 of 2")
+		f.expect(cli.VerifyReplicasOptions{Topic: "good"}, true)
+		f.onCall.verifier("replicas", "partial", "1 of 2")
+
+		f.tamper(2, map[string]batchEdit{"bad": dropAt(1)})
+		f.onCall.verifier("replicas", "partial", "1 of 2") // from the next leader
+		f.lead()
+		f.onCall.verifier("replicas", "partial", "1 of 2") // from the disk
+		f.expect(cli.VerifyReplicasOptions{}, false)
+		f.expect(cli.VerifyReplicasOptions{Topic: "good"}, true)
+		onCallAt(t, f.nodes[3]).verifier("replicas", "failed", "different: 1")
+
+		stopNode(t, f.nodes[2])
+		f.expect(cli.VerifyReplicasOptions{}, false, "2 incomplete")
+		f.onCall.verifier("replicas", "failed", "different: 1")
+		_, err := adminOf(t, f.nodes[1]).DeleteTopic(t.Context(), "bad")
+		f.onCall.check(err)
+		f.onCall.verifier("replicas", "passed", "1 of 1")
+	})
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/tier/carrier"
 )
 
 // stored returns the files of the store that match a pattern below the timeline's root.
@@ -152,4 +153,68 @@ func TestAuditReportsWhatOnlyOlderRestorePointsNeed(t *testing.T) {
 			z.awaitFinding("backup_objects_lost", "may be incomplete")
 		})
 	}
+}
+
+func TestHealthCarriesTheResultOfBackupVerify(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, map[string]string{"segment.ms": "1"}, "admin.listener=127.0.0.1:0", "backup.enable=true")
+		store, o := z.nodes[1].stores.unguarded, onCallAt(t, z.nodes[3])
+		verify := func(deep bool, key *backup.Key) error {
+			started := time.Now()
+			tiered, err := carrier.Verify(t.Context(), store, deep, func(int64) {})
+			z.check(err)
+			v, err := backup.VerifyAll(t.Context(), store, key, deep, func(int64) {})
+			z.check(err)
+			return v.Record(t.Context(), store, tiered.Problems, deep, started, time.Now())
+		}
+		flip := func(name string, fromEnd int) {
+			data, err := os.ReadFile(name)
+			z.check(err)
+			data[len(data)-fromEnd] ^= 1
+			z.check(os.WriteFile(name, data, 0o600))
+		}
+		z.produce(z.direct(), 0, 1)
+		time.Sleep(35 * time.Second)
+		o.verifier("backup", "never", "backup verify")
+		z.check(verify(false, nil))
+		o.verifier("backup", "passed", "restorable up to")
+		o.verifier("backup_deep", "never", "--deep")
+
+		metadata := z.stored("backup/metadata/*")[0]
+		flip(metadata, 1)
+		z.check(verify(false, nil))
+		o.finds("backup_verify_failed cluster")
+		if got := z.backupFindings(); !strings.Contains(got, "backup_verify_failed") {
+			t.Errorf("the production check found %s", got)
+		}
+		flip(metadata, 1)
+		z.check(verify(true, nil))
+		z.awaitNoFinding("backup_verify_failed")
+
+		keyFile := filepath.Join(t.TempDir(), "key")
+		z.check(os.WriteFile(keyFile, []byte("the key of another cluster"), 0o600))
+		wrongKey, err := backup.ReadKey(keyFile)
+		z.check(err)
+		if err := verify(true, wrongKey); err == nil {
+			t.Error("a run with the wrong key was recorded")
+		}
+		o.verifier("backup_deep", "passed", "checksums")
+
+		flip(z.stored(tieredObjects)[0], 1000)
+		z.check(verify(true, nil))
+		z.check(verify(false, nil))
+		o.verifier("backup", "passed", "")
+		o.finds("backup_verify_failed topic orders")
+
+		records, err := filepath.Glob(filepath.Join(z.store, "verified-*"))
+		z.check(err)
+		flip(records[0], 1)
+		o.finds("backup_verify_failed topic orders", "not_checked verified-")
+		z.check(verify(true, nil))
+		o.verifier("backup_deep", "failed", "problems: 1")
+		_, err = z.admin.DeleteTopic(t.Context(), "orders")
+		z.check(err)
+		o.verifier("backup_deep", "passed", "")
+		z.awaitNoFinding("backup_verify_failed")
+	})
 }

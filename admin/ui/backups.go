@@ -27,7 +27,8 @@ func backups(v *visit) error {
 	for _, n := range report.Nodes {
 		t.addRow(append([]cell{nodeLink(n.Id)}, backupStatus(n)...)...)
 	}
-	v.include(&part{Findings: findingsOf(report.Findings, "backup_late", "restore_point_late", "backup_objects_lost"), Table: t})
+	v.include(&part{Findings: findingsOf(report.Findings, "backup_late", "restore_point_late", "backup_objects_lost", "backup_verify_failed"), Table: t})
+	addVerifications(v, report, "backup")
 	v.refreshAll()
 	restore := v.add("Verify and restore")
 	restore.addLine("faint", link{"These commands read the object store directly. URL is the value of remote.log.storage.url.", ""})

@@ -46,6 +46,20 @@ func healthBanner(report *v1.GetHealthResponse, err error) *banner {
 	return &banner{toneOf(report.Status), capitalized(report.Status), summary + " at " + formatClock(report.CheckedAt.AsTime())}
 }
 
+// addVerifications shows the latest results of the verifiers whose names have a prefix. report may be nil.
+func addVerifications(v *visit, report *v1.GetHealthResponse, prefix string) {
+	t := &table{Head: head("Verifier", "Result", "Last run", "Detail")}
+	for _, r := range report.GetVerifications() {
+		if strings.HasPrefix(r.Name, prefix) {
+			name := capitalized(strings.ReplaceAll(r.Name, "_", ", "))
+			t.addRow(text(name), stateBadge(r.Result), timestamp(r.LastRun), text(capitalized(strings.ReplaceAll(r.Detail, "`", ""))))
+		}
+	}
+	if len(t.Rows) > 0 {
+		v.add("Verification").Table = t
+	}
+}
+
 // findingsOf returns the findings of the given checks, or all if none is given. Consequences go beneath their cause, which takes the
 // place and the severity of the most severe among them.
 func findingsOf(found []*v1.HealthFinding, checks ...string) (list []finding) {

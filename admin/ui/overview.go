@@ -28,6 +28,7 @@ func overview(v *visit) error {
 		v.add("").Notice = &notice{Title: "No topics yet", Text: "Create a topic, then produce and consume records here or with any Kafka client.", Link: link{"Go to topics", "/topics"}}
 	}
 	v.include(charts, c.nodeList(), changes)
+	addVerifications(v, c.health, "")
 	v.refreshAll()
 	return nil
 }

@@ -163,7 +163,7 @@ func newBackupVerify(a *app) *cobra.Command {
 		Use:   "verify URL",
 		Short: "Verify backups and tiered topics in an object store",
 		Long: `Checks that every object exists with the right size, and that a restore would have no gaps. With --deep it also verifies
-all checksums. The cluster may be running.`,
+all checksums. The cluster may be running. The result is saved in the store, and "cluster health" reports it.`,
 		Example: "  streambus backup verify 's3://bucket/prefix?region=eu-west-1' --deep",
 		Args:    takes(1, 1),
 	}

@@ -21,7 +21,8 @@ func newClusterHealth(a *app) *cobra.Command {
 		Use:   "health",
 		Short: "Check the health of the cluster",
 		Long: `Checks the quorum, nodes, partitions, disks, transactions, groups, tiered storage, backups, links, certificates and versions.
-Each finding has a severity, the affected objects and the next step.
+Each finding has a severity, the affected objects and the next step. The report ends with the latest results of
+"cluster verify" and "backup verify".
 
 The exit code is 0 if the cluster is healthy, and 1 after a critical, warning or unknown finding. Info findings do not count.`,
 		Example: `  streambus cluster health

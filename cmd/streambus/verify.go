@@ -24,7 +24,8 @@ A gap in the offsets of a partition is a problem if the directory shows that rec
 another node could explain are only counted; --gaps lists them.
 
 For an object store (remote.log.storage.url), checks that all tiered and backup objects exist and have the expected
-size. --deep also reads and verifies their contents. The cluster can keep running.`,
+size. --deep also reads and verifies their contents. The cluster can keep running. The result is saved in the store, and
+"cluster health" reports it.`,
 		Example: `  streambus verify ./data
   streambus verify 's3://bucket/prefix?region=eu-west-1'
   streambus verify /var/lib/streambus -o json`,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/backup"
@@ -17,7 +18,10 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// verifyStore verifies the tiered topics, diskless topics and backups in an object store.
+// recordTimeout keeps a store that accepts no writes from delaying the output.
+const recordTimeout = 30 * time.Second
+
+// verifyStore verifies the tiered topics, diskless topics and backups in an object store, and leaves the result there for the health report.
 func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep, expectBackup bool, f cli.Format) error {
 	ctx, outages := watchOutages(ctx, a.err)
 	defer outages.cancel(nil)
@@ -25,6 +29,7 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
+	started := time.Now()
 	bar := a.progress("B", 0)
 	found, err := carrier.Verify(ctx, s, deep, bar.Add)
 	var chunks backup.Verified
@@ -51,6 +56,7 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	if deep {
 		v.WALObjects = len(found.WALObjects)
 	}
+	inObjects := len(v.Problems)
 	if v.BackupChunks == 0 && len(v.Problems) == 0 && v.Logs == 0 {
 		if err := checkInUse(ctx, s); err != nil {
 			v.Problems = append(v.Problems, err.Error())
@@ -62,6 +68,14 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 			v.Problems = append(v.Problems, noBackup)
 		} else { // the command also serves clusters that only tier their topics
 			v.Warnings = append(v.Warnings, noBackup)
+		}
+	}
+	if len(v.Problems) == inObjects { // else there was nothing to verify
+		ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+		defer cancel()
+		err := chunks.Record(ctx, s, slices.Concat(found.Problems, walProblems), deep, started, time.Now())
+		if err != nil { // as with read-only credentials
+			v.Warnings = append(v.Warnings, "`cluster health` will not show this result: "+strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 	}
 	if err := cli.Print(a.out, f, &v); err != nil {

@@ -1,6 +1,7 @@
 package carrier
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -10,27 +11,28 @@ import (
 )
 
 // archivedObjects counts the StreamBus objects that a lifecycle rule has made unreadable. One rule affects many
-// objects, so they are reported as one problem.
-type archivedObjects struct {
+// objects, so they are reported as one problem for each timeline.
+type archivedObjects map[string]archivedCount
+
+type archivedCount struct {
 	count int
 	first string
 }
 
-func (a *archivedObjects) add(o objstore.Object) {
+func (a archivedObjects) add(o objstore.Object) {
 	used := strings.Contains(o.Name, "/"+tier.LogFolder) || strings.Contains(o.Name, "/backup/") || strings.Contains(o.Name, "/"+timeline.WALFolder) ||
 		strings.HasPrefix(o.Name, timeline.MarkersFolder)
 	if !o.Archived || !used {
 		return
 	}
-	if a.count++; a.count == 1 {
-		a.first = o.Name
-	}
+	root, _, _ := strings.Cut(o.Name, "/")
+	a[root] = archivedCount{a[root].count + 1, cmp.Or(a[root].first, o.Name)}
 }
 
-func (a *archivedObjects) problems() []string {
-	if a.count == 0 {
-		return nil
+func (a archivedObjects) problems() (problems []string) {
+	for _, c := range a {
+		problems = append(problems, fmt.Sprintf("%s: archived, so consumers and restores cannot read it (archived objects: %d); "+
+			"remove the lifecycle rule, and move the objects back to a storage class with immediate access", c.first, c.count))
 	}
-	return []string{fmt.Sprintf("%s: archived, so consumers and restores cannot read it (archived objects: %d); "+
-		"remove the lifecycle rule, and move the objects back to a storage class with immediate access", a.first, a.count)}
+	return problems
 }

@@ -26,7 +26,7 @@ type Verified struct {
 	Bytes         int64
 	Unnamed       int      // unreferenced objects: orphans and dropped objects, which are deleted later
 	WALObjects    []string // the names of those of diskless topics, for diskless.Verify
-	Problems      []string
+	Problems      []string // those of a timeline's objects begin with the object's name
 }
 
 // Verify checks that every log with objects has a manifest, and that every object in a manifest exists with the right
@@ -35,7 +35,7 @@ type Verified struct {
 func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes int64)) (Verified, error) {
 	v := verification{ctx: objstore.Bulk(ctx), s: s, deep: deep, read: read}
 	logs := map[string]map[string]int64{} // object sizes by log prefix and name
-	var archived archivedObjects
+	archived := archivedObjects{}
 	for o, err := range s.List(ctx, "") {
 		if err != nil {
 			return v.found, err

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/link/wire"
+	"github.com/streambus/streambus/node/internal/replicacheck"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/telemetry"
@@ -55,12 +56,11 @@ type Sources struct {
 	// Diskless is nil on a dedicated controller.
 	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.
-	Partitions *partition.Manager
-	Lag        *lag.Sampler
-	Links      telemetry.LinkFigures
-	Iceberg    func() []icebergstatus.Topic
-	// DifferingReplicas returns the findings of the replica consistency check.
-	DifferingReplicas func() []health.PartitionIssue
+	Partitions   *partition.Manager
+	Lag          *lag.Sampler
+	Links        telemetry.LinkFigures
+	Iceberg      func() []icebergstatus.Topic
+	ReplicaCheck *replicacheck.Service
 	// SkippedSchemaRecords and InvalidSchemas are nil without the schema registry.
 	SkippedSchemaRecords func() int
 	InvalidSchemas       func() (list []health.Object, complete bool)
@@ -250,8 +250,9 @@ func (l *Local) collect() {
 	if s.Iceberg != nil {
 		status.ObjectStores.IcebergTables = icebergTables(s.Iceberg(), s.Env.Clock.Now())
 	}
-	if s.DifferingReplicas != nil {
-		status.ReplicaFaults.Differing = s.DifferingReplicas()
+	if s.ReplicaCheck != nil {
+		status.ReplicaFaults.Differing = s.ReplicaCheck.Findings()
+		status.Compared = s.ReplicaCheck.Compared()
 	}
 	if s.SkippedSchemaRecords != nil {
 		status.SchemaRegistry.SkippedRecords = s.SkippedSchemaRecords()

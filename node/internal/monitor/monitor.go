@@ -26,6 +26,7 @@ import (
 	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/liveness"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
 )
@@ -48,6 +49,7 @@ type Options struct {
 	Config *config.Config
 	NodeID int32
 	Quorum *quorum.Quorum
+	Store  *objstore.Store // may be nil
 	// The remaining fields are nil on a dedicated controller.
 	Peers      *peer.Pool
 	Partitions *partition.Manager
@@ -63,6 +65,9 @@ type Monitor struct {
 	caughtUp atomic.Bool // CaughtUp has succeeded since startup
 
 	brief, withProduction snapshots
+
+	storeReads       coalesce.Group // so a hung mount blocks only one goroutine
+	lastVerification atomic.Pointer[health.StoreVerification]
 }
 
 // snapshots collects one kind of snapshot.
@@ -77,6 +82,7 @@ func New(ctx context.Context, version string, now time.Time) *Monitor {
 	spawn := func(f func()) { go f() }
 	m.brief.collections = coalesce.Group{Work: func() { m.collect(&m.brief, false) }, Go: spawn}
 	m.withProduction.collections = coalesce.Group{Work: func() { m.collect(&m.withProduction, true) }, Go: spawn}
+	m.storeReads = coalesce.Group{Work: m.readStoreVerification, Go: spawn}
 	return m
 }
 
@@ -175,9 +181,11 @@ func (m *Monitor) collect(into *snapshots, withProduction bool) {
 	var (
 		state     controller.QuorumState
 		quorumErr error
+		verified  *health.StoreVerification
 		described sync.WaitGroup
 	)
 	described.Go(func() { state, quorumErr = m.o.Quorum.Describe() })
+	described.Go(func() { verified = m.storeVerification() })
 	statuses := map[int32]*response{}
 	members := m.o.Quorum.Members()
 	m.addStatuses(statuses, members, m.o.Quorum.Image(), withProduction)
@@ -194,6 +202,7 @@ func (m *Monitor) collect(into *snapshots, withProduction bool) {
 
 	c := fromImage(image, m.o.Config)
 	c.Now = m.o.Clock.Now().UTC()
+	c.StoreVerification = verified
 	c.MetadataStale = image.LastIndex() < newest
 	if quorumErr == nil {
 		c.Controller = state.LeaderID

@@ -87,6 +87,9 @@ func (in *productionInput) evaluate(mayDescribe func(topic string) bool) *produc
 		if f.Check == "tiered_data_unavailable" || f.Check == "diskless_unavailable" || f.Check == "store_unusable" { // their objects name topics
 			r.Fail(production.Backups, "records in the object store are unavailable: see %s in `streambus cluster health`", f.Check)
 		}
+		if f.Check == "backup_verify_failed" {
+			r.Fail(production.Backups, "the last verification found problems: see %s in `streambus cluster health`", f.Check)
+		}
 		if check, ok := failedByHealth[f.Check]; ok {
 			for _, o := range f.Objects {
 				r.Fail(check, "%s", o)

@@ -61,10 +61,13 @@ func New(ctx context.Context, o Options) *Service {
 func (s *Service) Run() {
 	s.running.Go(s.runBackground)
 	for s.ctx.Err() == nil {
+		timer := s.o.Env.Clock.NewTimer(saveInterval)
 		select {
 		case <-s.state.changed:
+		case <-timer.C():
 		case <-s.ctx.Done():
 		}
+		timer.Stop()
 		if err := s.state.save(s.o.Image()); err != nil {
 			s.o.Retrying("replica_check_state", err)
 			env.Sleep(s.ctx, s.o.Env.Clock, waitTimeout)
@@ -125,7 +128,15 @@ func (s *Service) noteCompacted(image *controller.Image, c controller.Changes) {
 	}
 }
 
+// setFinding stores the result of a conclusive check. detail is empty if the replicas agree.
 func (s *Service) setFinding(id kafkaproto.TopicPartition, detail string) {
+	p, ok := s.o.Image().Partition(id)
+	if !ok {
+		return
+	}
+	if len(p.Replicas) > 1 {
+		s.state.noteCompared(id, s.o.Env.Clock.Now())
+	}
 	same := func(f finding) bool { return f.id() == id }
 	if detail == "" && !slices.ContainsFunc(s.state.findings(), same) {
 		return
@@ -144,6 +155,22 @@ func (s *Service) Findings() (issues []health.PartitionIssue) {
 		issues = append(issues, health.PartitionIssue{Topic: s.topicName(f.id()), Partition: int32(f.Partition), Detail: f.Detail})
 	}
 	return issues
+}
+
+// Compared sums up the comparisons of the replicated partitions that this broker leads, including those by earlier leaders.
+func (s *Service) Compared() *health.ComparedPartitions {
+	var all health.ComparedPartitions
+	for t := range s.o.Image().Topics() {
+		for _, p := range t.Partitions {
+			if p.Leader != s.o.NodeID || len(p.Replicas) < 2 {
+				continue
+			}
+			if at, ok := s.state.lastCompared(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}); ok {
+				all.Add(health.ComparedPartitions{Count: 1, Oldest: at, Newest: at})
+			}
+		}
+	}
+	return &all
 }
 
 func (s *Service) topicName(id kafkaproto.TopicPartition) string {

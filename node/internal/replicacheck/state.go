@@ -19,6 +19,8 @@ import (
 const (
 	stateFile    = "replica-check.json"
 	stateVersion = 1
+	// saveInterval is how long the time of a comparison may stay unsaved.
+	saveInterval = time.Minute
 )
 
 // stored is the content of stateFile (log/docs/format/meta.md).
@@ -27,6 +29,8 @@ type stored struct {
 	Sequence  int64           `json:"sequence"`  // the highest one marks the newest copy
 	Compacted map[string]bool `json:"compacted"` // the ids of topics that were ever compacted
 	Findings  []finding       `json:"findings"`  // replaced, never modified
+	// Compared has the Unix time in seconds of each local replica's last conclusive comparison, by kafkaproto.TopicPartition.String.
+	Compared map[string]int64 `json:"compared,omitempty"`
 	// RunStarted is when the last background run began. ResumeAt is the topic that it has reached, and empty once it is complete.
 	RunStarted time.Time `json:"runStarted,omitzero"`
 	ResumeAt   string    `json:"resumeAt,omitempty"`
@@ -68,6 +72,9 @@ func loadState(files env.FS, dirs []string, logger *slog.Logger) *state {
 	if s.data.Compacted == nil {
 		s.data.Compacted = map[string]bool{}
 	}
+	if s.data.Compared == nil {
+		s.data.Compared = map[string]int64{}
+	}
 	s.saved = s.data.Sequence
 	return s
 }
@@ -89,6 +96,38 @@ func (s *state) update(change func(*stored)) {
 	change(&s.data)
 	s.data.Sequence++
 	s.signal()
+}
+
+// noteCompared does not signal, because a run would then rewrite the file once per partition.
+func (s *state) noteCompared(id kafkaproto.TopicPartition, at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.data.Compared[id.String()] = at.Unix()
+	s.data.Sequence++
+}
+
+func (s *state) lastCompared(id kafkaproto.TopicPartition) (time.Time, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seconds, ok := s.data.Compared[id.String()]
+	return time.Unix(seconds, 0).UTC(), ok
+}
+
+// dropDeleted forgets the comparisons of deleted partitions. mu is held.
+func (s *state) dropDeleted(image *controller.Image) {
+	if len(s.data.Compared) == 0 {
+		return
+	}
+	kept := make(map[string]int64, len(s.data.Compared))
+	for t := range image.Topics() {
+		for _, p := range t.Partitions {
+			key := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}.String()
+			if at, ok := s.data.Compared[key]; ok {
+				kept[key] = at
+			}
+		}
+	}
+	s.data.Compared = kept
 }
 
 func (s *state) signal() {
@@ -120,12 +159,15 @@ func (s *state) lastRun() (started time.Time, resumeAt string) {
 // one goroutine calls it.
 func (s *state) save(image *controller.Image) error {
 	s.mu.Lock()
-	data := s.data
-	data.Compacted = maps.Clone(data.Compacted)
-	s.mu.Unlock()
-	if data.Sequence == s.saved {
+	if s.data.Sequence == s.saved {
+		s.mu.Unlock()
 		return nil
 	}
+	s.dropDeleted(image)
+	data := s.data
+	data.Compacted = maps.Clone(data.Compacted)
+	data.Compared = maps.Clone(data.Compared)
+	s.mu.Unlock()
 	compacted := data.Compacted
 	data.Compacted = map[string]bool{}
 	for t := range image.Topics() {

@@ -79,6 +79,7 @@ type GetHealthResponse struct {
 	// The most severe first.
 	Findings      []*HealthFinding `protobuf:"bytes,6,rep,name=findings,proto3" json:"findings,omitempty"`
 	Nodes         []*NodeHealth    `protobuf:"bytes,7,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Verifications []*Verification  `protobuf:"bytes,8,rep,name=verifications,proto3" json:"verifications,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +163,85 @@ func (x *GetHealthResponse) GetNodes() []*NodeHealth {
 	return nil
 }
 
+func (x *GetHealthResponse) GetVerifications() []*Verification {
+	if x != nil {
+		return x.Verifications
+	}
+	return nil
+}
+
+// Verification is the latest result of a verifier.
+type Verification struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// replicas and, with an object store, backup and backup_deep.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// passed, failed, partial, never or unknown.
+	Result  string                 `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	LastRun *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`
+	// What it covered and found.
+	Detail        string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Verification) Reset() {
+	*x = Verification{}
+	mi := &file_streambus_v1_health_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Verification) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Verification) ProtoMessage() {}
+
+func (x *Verification) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_health_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Verification.ProtoReflect.Descriptor instead.
+func (*Verification) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Verification) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Verification) GetResult() string {
+	if x != nil {
+		return x.Result
+	}
+	return ""
+}
+
+func (x *Verification) GetLastRun() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastRun
+	}
+	return nil
+}
+
+func (x *Verification) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 type HealthFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A stable name, such as disk_full.
@@ -182,7 +262,7 @@ type HealthFinding struct {
 
 func (x *HealthFinding) Reset() {
 	*x = HealthFinding{}
-	mi := &file_streambus_v1_health_proto_msgTypes[2]
+	mi := &file_streambus_v1_health_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -194,7 +274,7 @@ func (x *HealthFinding) String() string {
 func (*HealthFinding) ProtoMessage() {}
 
 func (x *HealthFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[2]
+	mi := &file_streambus_v1_health_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -207,7 +287,7 @@ func (x *HealthFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthFinding.ProtoReflect.Descriptor instead.
 func (*HealthFinding) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{2}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HealthFinding) GetCheck() string {
@@ -275,7 +355,7 @@ type HealthObject struct {
 
 func (x *HealthObject) Reset() {
 	*x = HealthObject{}
-	mi := &file_streambus_v1_health_proto_msgTypes[3]
+	mi := &file_streambus_v1_health_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -287,7 +367,7 @@ func (x *HealthObject) String() string {
 func (*HealthObject) ProtoMessage() {}
 
 func (x *HealthObject) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[3]
+	mi := &file_streambus_v1_health_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -300,7 +380,7 @@ func (x *HealthObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthObject.ProtoReflect.Descriptor instead.
 func (*HealthObject) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HealthObject) GetKind() string {
@@ -368,7 +448,7 @@ type NodeHealth struct {
 
 func (x *NodeHealth) Reset() {
 	*x = NodeHealth{}
-	mi := &file_streambus_v1_health_proto_msgTypes[4]
+	mi := &file_streambus_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -380,7 +460,7 @@ func (x *NodeHealth) String() string {
 func (*NodeHealth) ProtoMessage() {}
 
 func (x *NodeHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[4]
+	mi := &file_streambus_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -393,7 +473,7 @@ func (x *NodeHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHealth.ProtoReflect.Descriptor instead.
 func (*NodeHealth) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{4}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NodeHealth) GetId() int32 {
@@ -520,7 +600,7 @@ type SyncWait struct {
 
 func (x *SyncWait) Reset() {
 	*x = SyncWait{}
-	mi := &file_streambus_v1_health_proto_msgTypes[5]
+	mi := &file_streambus_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +612,7 @@ func (x *SyncWait) String() string {
 func (*SyncWait) ProtoMessage() {}
 
 func (x *SyncWait) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[5]
+	mi := &file_streambus_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +625,7 @@ func (x *SyncWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncWait.ProtoReflect.Descriptor instead.
 func (*SyncWait) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{5}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SyncWait) GetPercent() int32 {
@@ -580,7 +660,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_streambus_v1_health_proto_msgTypes[6]
+	mi := &file_streambus_v1_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -592,7 +672,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[6]
+	mi := &file_streambus_v1_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -605,7 +685,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Disk) GetPath() string {
@@ -667,7 +747,7 @@ type ListenerCertificate struct {
 
 func (x *ListenerCertificate) Reset() {
 	*x = ListenerCertificate{}
-	mi := &file_streambus_v1_health_proto_msgTypes[7]
+	mi := &file_streambus_v1_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -679,7 +759,7 @@ func (x *ListenerCertificate) String() string {
 func (*ListenerCertificate) ProtoMessage() {}
 
 func (x *ListenerCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[7]
+	mi := &file_streambus_v1_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -692,7 +772,7 @@ func (x *ListenerCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerCertificate.ProtoReflect.Descriptor instead.
 func (*ListenerCertificate) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListenerCertificate) GetListener() string {
@@ -728,7 +808,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	mi := &file_streambus_v1_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +820,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	mi := &file_streambus_v1_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +833,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BackupStatus) GetIntervalMs() int64 {
@@ -812,7 +892,7 @@ type RestorePointStatus struct {
 
 func (x *RestorePointStatus) Reset() {
 	*x = RestorePointStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[9]
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +904,7 @@ func (x *RestorePointStatus) String() string {
 func (*RestorePointStatus) ProtoMessage() {}
 
 func (x *RestorePointStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[9]
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +917,7 @@ func (x *RestorePointStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePointStatus.ProtoReflect.Descriptor instead.
 func (*RestorePointStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RestorePointStatus) GetAgeMs() int64 {
@@ -875,7 +955,7 @@ type TieringStatus struct {
 
 func (x *TieringStatus) Reset() {
 	*x = TieringStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +967,7 @@ func (x *TieringStatus) String() string {
 func (*TieringStatus) ProtoMessage() {}
 
 func (x *TieringStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +980,7 @@ func (x *TieringStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringStatus.ProtoReflect.Descriptor instead.
 func (*TieringStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TieringStatus) GetRemoteBytes() int64 {
@@ -942,7 +1022,7 @@ type CheckRestartRequest struct {
 
 func (x *CheckRestartRequest) Reset() {
 	*x = CheckRestartRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1034,7 @@ func (x *CheckRestartRequest) String() string {
 func (*CheckRestartRequest) ProtoMessage() {}
 
 func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1047,7 @@ func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartRequest.ProtoReflect.Descriptor instead.
 func (*CheckRestartRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckRestartRequest) GetNode() int32 {
@@ -1000,7 +1080,7 @@ type CheckRestartResponse struct {
 
 func (x *CheckRestartResponse) Reset() {
 	*x = CheckRestartResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +1092,7 @@ func (x *CheckRestartResponse) String() string {
 func (*CheckRestartResponse) ProtoMessage() {}
 
 func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +1105,7 @@ func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartResponse.ProtoReflect.Descriptor instead.
 func (*CheckRestartResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CheckRestartResponse) GetNode() int32 {
@@ -1071,7 +1151,7 @@ type ListLinksRequest struct {
 
 func (x *ListLinksRequest) Reset() {
 	*x = ListLinksRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1163,7 @@ func (x *ListLinksRequest) String() string {
 func (*ListLinksRequest) ProtoMessage() {}
 
 func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1176,7 @@ func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksRequest.ProtoReflect.Descriptor instead.
 func (*ListLinksRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 type ListLinksResponse struct {
@@ -1108,7 +1188,7 @@ type ListLinksResponse struct {
 
 func (x *ListLinksResponse) Reset() {
 	*x = ListLinksResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[14]
+	mi := &file_streambus_v1_health_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1200,7 @@ func (x *ListLinksResponse) String() string {
 func (*ListLinksResponse) ProtoMessage() {}
 
 func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[14]
+	mi := &file_streambus_v1_health_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1213,7 @@ func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksResponse.ProtoReflect.Descriptor instead.
 func (*ListLinksResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListLinksResponse) GetLinks() []*Link {
@@ -1167,7 +1247,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_streambus_v1_health_proto_msgTypes[15]
+	mi := &file_streambus_v1_health_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1259,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[15]
+	mi := &file_streambus_v1_health_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1272,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Link) GetName() string {
@@ -1278,7 +1358,7 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"\x19streambus/v1/health.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"*\n" +
 	"\x10GetHealthRequest\x12\x16\n" +
-	"\x06ignore\x18\x01 \x03(\tR\x06ignore\"\xa8\x02\n" +
+	"\x06ignore\x18\x01 \x03(\tR\x06ignore\"\xea\x02\n" +
 	"\x11GetHealthResponse\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\tR\x06status\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\bR\ahealthy\x12\x1d\n" +
@@ -1290,7 +1370,13 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"checked_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcheckedAt\x127\n" +
 	"\bfindings\x18\x06 \x03(\v2\x1b.streambus.v1.HealthFindingR\bfindings\x12.\n" +
-	"\x05nodes\x18\a \x03(\v2\x18.streambus.v1.NodeHealthR\x05nodes\"\xf4\x01\n" +
+	"\x05nodes\x18\a \x03(\v2\x18.streambus.v1.NodeHealthR\x05nodes\x12@\n" +
+	"\rverifications\x18\b \x03(\v2\x1a.streambus.v1.VerificationR\rverifications\"\x89\x01\n" +
+	"\fVerification\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06result\x18\x02 \x01(\tR\x06result\x125\n" +
+	"\blast_run\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\alastRun\x12\x16\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\"\xf4\x01\n" +
 	"\rHealthFinding\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x1a\n" +
 	"\bseverity\x18\x02 \x01(\tR\bseverity\x12\x18\n" +
@@ -1420,54 +1506,57 @@ func file_streambus_v1_health_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_health_proto_rawDescData
 }
 
-var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_streambus_v1_health_proto_goTypes = []any{
 	(*GetHealthRequest)(nil),      // 0: streambus.v1.GetHealthRequest
 	(*GetHealthResponse)(nil),     // 1: streambus.v1.GetHealthResponse
-	(*HealthFinding)(nil),         // 2: streambus.v1.HealthFinding
-	(*HealthObject)(nil),          // 3: streambus.v1.HealthObject
-	(*NodeHealth)(nil),            // 4: streambus.v1.NodeHealth
-	(*SyncWait)(nil),              // 5: streambus.v1.SyncWait
-	(*Disk)(nil),                  // 6: streambus.v1.Disk
-	(*ListenerCertificate)(nil),   // 7: streambus.v1.ListenerCertificate
-	(*BackupStatus)(nil),          // 8: streambus.v1.BackupStatus
-	(*RestorePointStatus)(nil),    // 9: streambus.v1.RestorePointStatus
-	(*TieringStatus)(nil),         // 10: streambus.v1.TieringStatus
-	(*CheckRestartRequest)(nil),   // 11: streambus.v1.CheckRestartRequest
-	(*CheckRestartResponse)(nil),  // 12: streambus.v1.CheckRestartResponse
-	(*ListLinksRequest)(nil),      // 13: streambus.v1.ListLinksRequest
-	(*ListLinksResponse)(nil),     // 14: streambus.v1.ListLinksResponse
-	(*Link)(nil),                  // 15: streambus.v1.Link
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*Verification)(nil),          // 2: streambus.v1.Verification
+	(*HealthFinding)(nil),         // 3: streambus.v1.HealthFinding
+	(*HealthObject)(nil),          // 4: streambus.v1.HealthObject
+	(*NodeHealth)(nil),            // 5: streambus.v1.NodeHealth
+	(*SyncWait)(nil),              // 6: streambus.v1.SyncWait
+	(*Disk)(nil),                  // 7: streambus.v1.Disk
+	(*ListenerCertificate)(nil),   // 8: streambus.v1.ListenerCertificate
+	(*BackupStatus)(nil),          // 9: streambus.v1.BackupStatus
+	(*RestorePointStatus)(nil),    // 10: streambus.v1.RestorePointStatus
+	(*TieringStatus)(nil),         // 11: streambus.v1.TieringStatus
+	(*CheckRestartRequest)(nil),   // 12: streambus.v1.CheckRestartRequest
+	(*CheckRestartResponse)(nil),  // 13: streambus.v1.CheckRestartResponse
+	(*ListLinksRequest)(nil),      // 14: streambus.v1.ListLinksRequest
+	(*ListLinksResponse)(nil),     // 15: streambus.v1.ListLinksResponse
+	(*Link)(nil),                  // 16: streambus.v1.Link
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
 }
 var file_streambus_v1_health_proto_depIdxs = []int32{
-	16, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
-	2,  // 1: streambus.v1.GetHealthResponse.findings:type_name -> streambus.v1.HealthFinding
-	4,  // 2: streambus.v1.GetHealthResponse.nodes:type_name -> streambus.v1.NodeHealth
-	3,  // 3: streambus.v1.HealthFinding.objects:type_name -> streambus.v1.HealthObject
-	16, // 4: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
-	6,  // 5: streambus.v1.NodeHealth.disks:type_name -> streambus.v1.Disk
-	7,  // 6: streambus.v1.NodeHealth.certificates:type_name -> streambus.v1.ListenerCertificate
-	8,  // 7: streambus.v1.NodeHealth.backup:type_name -> streambus.v1.BackupStatus
-	10, // 8: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
-	5,  // 9: streambus.v1.NodeHealth.sync_wait:type_name -> streambus.v1.SyncWait
-	16, // 10: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
-	16, // 11: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
-	9,  // 12: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
-	16, // 13: streambus.v1.BackupStatus.lost_from:type_name -> google.protobuf.Timestamp
-	2,  // 14: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
-	15, // 15: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
-	0,  // 16: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
-	11, // 17: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
-	13, // 18: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
-	1,  // 19: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
-	12, // 20: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
-	14, // 21: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
-	19, // [19:22] is the sub-list for method output_type
-	16, // [16:19] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	17, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
+	3,  // 1: streambus.v1.GetHealthResponse.findings:type_name -> streambus.v1.HealthFinding
+	5,  // 2: streambus.v1.GetHealthResponse.nodes:type_name -> streambus.v1.NodeHealth
+	2,  // 3: streambus.v1.GetHealthResponse.verifications:type_name -> streambus.v1.Verification
+	17, // 4: streambus.v1.Verification.last_run:type_name -> google.protobuf.Timestamp
+	4,  // 5: streambus.v1.HealthFinding.objects:type_name -> streambus.v1.HealthObject
+	17, // 6: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
+	7,  // 7: streambus.v1.NodeHealth.disks:type_name -> streambus.v1.Disk
+	8,  // 8: streambus.v1.NodeHealth.certificates:type_name -> streambus.v1.ListenerCertificate
+	9,  // 9: streambus.v1.NodeHealth.backup:type_name -> streambus.v1.BackupStatus
+	11, // 10: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
+	6,  // 11: streambus.v1.NodeHealth.sync_wait:type_name -> streambus.v1.SyncWait
+	17, // 12: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
+	17, // 13: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
+	10, // 14: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
+	17, // 15: streambus.v1.BackupStatus.lost_from:type_name -> google.protobuf.Timestamp
+	3,  // 16: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
+	16, // 17: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
+	0,  // 18: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
+	12, // 19: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
+	14, // 20: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
+	1,  // 21: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
+	13, // 22: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
+	15, // 23: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
+	21, // [21:24] is the sub-list for method output_type
+	18, // [18:21] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_health_proto_init() }
@@ -1475,19 +1564,19 @@ func file_streambus_v1_health_proto_init() {
 	if File_streambus_v1_health_proto != nil {
 		return
 	}
-	file_streambus_v1_health_proto_msgTypes[2].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[3].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[4].OneofWrappers = []any{}
-	file_streambus_v1_health_proto_msgTypes[6].OneofWrappers = []any{}
-	file_streambus_v1_health_proto_msgTypes[8].OneofWrappers = []any{}
+	file_streambus_v1_health_proto_msgTypes[5].OneofWrappers = []any{}
+	file_streambus_v1_health_proto_msgTypes[7].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[9].OneofWrappers = []any{}
+	file_streambus_v1_health_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_health_proto_rawDesc), len(file_streambus_v1_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -284,6 +284,13 @@ groups:
           severity: warning
         annotations:
           summary: "The object store has lost parts of the backup. Find what deletes objects, such as a lifecycle rule. The brokers copy their records again, but some earlier restore points stay incomplete: run streambus backup verify"
+      - alert: StreambusBackupVerifyFailed
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"backup_verify_failed\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last verification of the object store found problems. Run streambus backup verify URL --deep with all keys to list them. Put the objects back from a copy, or wait until they have expired. The finding ends when that command passes"
       - alert: StreambusDisklessGCBlocked
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"diskless_gc_blocked\"}) > 0"
         for: 10m
