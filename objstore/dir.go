@@ -112,7 +112,10 @@ func (d *dirStore) mkdirAll(dir string) (existing string, err error) {
 	if existing, err = d.mkdirAll(filepath.Dir(dir)); err != nil {
 		return "", err
 	}
-	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+	err = os.Mkdir(dir, 0o750)
+	if err == nil {
+		d.assignToOwner(func(uid, gid int) error { return os.Lchown(dir, uid, gid) })
+	} else if !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}
 	return existing, nil
@@ -129,7 +132,7 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	d.assignToOwner(f)
+	d.assignToOwner(f.Chown)
 	err = copyToFile(f, &contextReader{ctx, io.NewSectionReader(content, 0, content.Size())})
 	if err == nil && d.groupReadable {
 		err = f.Chmod(0o640)
@@ -145,15 +148,29 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 }
 
 // assignToOwner gives a new file of the superuser to the owner of the store, so that the nodes can read what a command writes under sudo.
-func (d *dirStore) assignToOwner(f *os.File) {
+// If the root belongs to the superuser, the owner is the first writer, which has created .tmp.
+func (d *dirStore) assignToOwner(chown func(uid, gid int) error) {
 	if os.Geteuid() != 0 {
 		return
 	}
-	var root syscall.Stat_t
-	err := syscall.Stat(d.root, &root)
-	if err == nil && root.Uid != 0 {
-		_ = f.Chown(int(root.Uid), int(root.Gid)) // a network file system may not permit it
+	for _, dir := range []string{d.root, filepath.Join(d.root, ".tmp")} {
+		var info syscall.Stat_t
+		err := syscall.Stat(dir, &info)
+		if err == nil && info.Uid != 0 {
+			_ = chown(int(info.Uid), int(info.Gid)) // a network file system may not permit it
+			return
+		}
 	}
+}
+
+func (d *dirStore) openLockFile() (*os.File, error) {
+	path := filepath.Join(d.root, ".lock")
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	}
+	d.assignToOwner(f.Chown)
+	return f, nil
 }
 
 // writeOutBytes is how much of an object is written to a local disk at a time.
@@ -233,7 +250,7 @@ func (d *dirStore) lock(ctx context.Context) (unlock func(), err error) {
 			d.mu.Unlock()
 		}
 	}()
-	f, err := os.OpenFile(filepath.Join(d.root, ".lock"), os.O_RDWR|os.O_CREATE, 0o644)
+	f, err := d.openLockFile()
 	if err != nil {
 		return nil, err
 	}

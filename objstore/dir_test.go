@@ -66,9 +66,13 @@ func TestObjectOfTheSuperuserBelongsToTheOwnerOfTheStore(t *testing.T) {
 		t.Skip("needs the superuser:", err)
 	}
 	_, err := d.put(t.Context(), "a", strings.NewReader("x"), Absent)
-	var file syscall.Stat_t
-	err = errors.Join(err, syscall.Stat(d.path("a"), &file))
-	if err != nil || file.Uid != owner {
-		t.Errorf("the owner is %d: %v", file.Uid, err)
+	err = errors.Join(err, os.Chown(d.root, 0, 0))
+	_, second := d.put(t.Context(), "b", strings.NewReader("x"), Absent)
+	for _, name := range []string{"a", "b", ".tmp", ".lock"} {
+		var file syscall.Stat_t
+		err = errors.Join(err, second, syscall.Stat(filepath.Join(d.root, name), &file))
+		if err != nil || file.Uid != owner {
+			t.Errorf("the owner of %s is %d: %v", name, file.Uid, err)
+		}
 	}
 }
