@@ -30,6 +30,8 @@ type Verified struct {
 	Warnings []string
 	// Newest has the newest restore point of each timeline.
 	Newest []NewestPoint
+	// Empty keeps Record from storing a pass. The caller sets it if the store lacks what it expected.
+	Empty bool
 
 	outcomes map[string]backupOutcome // by root
 }
@@ -118,9 +120,9 @@ func (v *verification) outcome(problems int) backupOutcome {
 	o := backupOutcome{problems: problems}
 	switch {
 	case v.noKey.Load(), v.wrongKey.Load() && v.found.Chunks == 0:
-		o.inconclusive = "the backup's key is missing or wrong"
+		return backupOutcome{inconclusive: ErrKey}
 	case problems == 0 && len(v.unrestorable) > 0:
-		o.inconclusive = "it has no restore point"
+		o.inconclusive = errNothingVerified
 	case len(v.found.Newest) > 0:
 		o.restorePoint = v.found.Newest[0].At
 	}

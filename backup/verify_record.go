@@ -31,6 +31,8 @@ type verifyRecord struct {
 	Version int       `json:"version"`
 	Shallow verifyRun `json:"shallow,omitzero"`
 	Deep    verifyRun `json:"deep,omitzero"`
+	// HadBackup is set once a run has found a restore point. From then on, the lack of one is a problem.
+	HadBackup bool `json:"hadBackup,omitempty"`
 }
 
 type verifyRun struct {
@@ -63,7 +65,7 @@ func (r *verifyRecord) add(run verifyRun, started time.Time, deep bool) {
 type backupOutcome struct {
 	problems     int
 	restorePoint time.Time
-	inconclusive string // why the outcome must not replace an earlier one
+	inconclusive error // why the outcome must not replace an earlier one
 }
 
 // Record stores the result of a complete VerifyAll for each timeline that is not retired. objectProblems are those of the tiered and WAL
@@ -79,21 +81,51 @@ func (v Verified) Record(ctx context.Context, s *objstore.Store, objectProblems 
 	slices.Sort(roots)
 	var errs []error
 	for _, root := range slices.Compact(roots) {
-		outcome := v.outcomes[root]
-		if outcome.inconclusive != "" {
-			errs = append(errs, fmt.Errorf("%s: %s", root, outcome.inconclusive))
+		d, err := timeline.Read(ctx, s, root)
+		if strings.Contains(root, "/") || err == nil && d.Retired {
 			continue
+		}
+		outcome := v.outcomes[root]
+		if v.Empty && outcome.inconclusive == nil {
+			outcome.inconclusive = errNothingVerified
 		}
 		run := verifyRun{Ended: ended.UTC(), RestorePoint: outcome.restorePoint.UTC(), OtherProblems: outcome.problems}
 		run.count(root, objectProblems)
-		if d, err := timeline.Read(ctx, s, root); err != nil {
+		if err != nil {
 			run.OtherProblems = max(run.OtherProblems, 1)
-		} else if d.Retired {
-			continue
 		}
-		errs = append(errs, updateVerifyRecord(ctx, s, root, func(r *verifyRecord) { r.add(run, started, deep) }))
+		errs = append(errs, updateVerifyRecord(ctx, s, root, func(r *verifyRecord) error {
+			if d.Heartbeat.IsZero() && run.RestorePoint.IsZero() && !r.HadBackup { // the URL may be wrong
+				return errors.New("it is not a cluster's timeline")
+			}
+			return r.apply(run, outcome.inconclusive, started, deep)
+		}))
 	}
 	return errors.Join(errs...)
+}
+
+var errNothingVerified = errors.New("it has no restore point")
+
+// apply adds a run, or returns why it does not count. An inconclusive run can add problems, but clears none.
+func (r *verifyRecord) apply(run verifyRun, inconclusive error, started time.Time, deep bool) error {
+	if !run.RestorePoint.IsZero() {
+		r.HadBackup = true
+	} else if r.HadBackup && !errors.Is(inconclusive, ErrKey) {
+		run.OtherProblems = max(run.OtherProblems, 1)
+	}
+	last := &r.Shallow
+	if deep {
+		last = &r.Deep
+	}
+	switch {
+	case inconclusive == nil:
+		r.add(run, started, deep)
+	case run.failed() && !last.failed():
+		*last = run
+	default:
+		return inconclusive
+	}
+	return nil
 }
 
 // count adds the problems of the objects below a root.
@@ -110,7 +142,7 @@ func (r *verifyRun) count(root string, problems []string) {
 }
 
 // updateVerifyRecord replaces a corrupt record, and starts over if another verification writes first.
-func updateVerifyRecord(ctx context.Context, s *objstore.Store, root string, change func(*verifyRecord)) error {
+func updateVerifyRecord(ctx context.Context, s *objstore.Store, root string, change func(*verifyRecord) error) error {
 	const maxAttempts = 5
 	for attempt := 1; ; attempt++ {
 		r, version, err := readVerifyRecord(ctx, s, root)
@@ -118,7 +150,10 @@ func updateVerifyRecord(ctx context.Context, s *objstore.Store, root string, cha
 			return err
 		}
 		r.Version = verifyRecordVersion
-		change(&r)
+		err = change(&r)
+		if err != nil {
+			return fmt.Errorf("%s: %w", root, err)
+		}
 		data, err := json.Marshal(r)
 		if err != nil {
 			return err

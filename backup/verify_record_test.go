@@ -33,3 +33,25 @@ func TestVerificationCountsOnlyTheProblemsOfItsTimeline(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 }
+
+func TestVanishedBackupFailsVerification(t *testing.T) {
+	now := time.Unix(10, 0)
+	for _, inconclusive := range []error{nil, errNothingVerified, ErrKey} {
+		var r verifyRecord
+		_ = r.apply(verifyRun{Ended: now, RestorePoint: now}, nil, now, true)
+		err := r.apply(verifyRun{Ended: now}, inconclusive, now, true)
+		if r.Deep.failed() == (inconclusive == ErrKey) {
+			t.Errorf("%v: got %+v, %v", inconclusive, r, err)
+		}
+	}
+}
+
+func TestVerificationWithoutTheKeyOnlyAddsProblems(t *testing.T) {
+	r := verifyRecord{Shallow: verifyRun{OtherProblems: 1}}
+	for _, problems := range []int{1, 0} {
+		err := r.apply(verifyRun{OtherProblems: problems}, ErrKey, time.Time{}, true)
+		if !r.Deep.failed() || !r.Shallow.failed() {
+			t.Errorf("got %+v, %v", r, err)
+		}
+	}
+}

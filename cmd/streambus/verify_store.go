@@ -70,13 +70,12 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 			v.Warnings = append(v.Warnings, noBackup)
 		}
 	}
-	if len(v.Problems) == inObjects { // else there was nothing to verify
-		ctx, cancel := context.WithTimeout(ctx, recordTimeout)
-		defer cancel()
-		err := chunks.Record(ctx, s, slices.Concat(found.Problems, walProblems), deep, started, time.Now())
-		if err != nil { // as with read-only credentials
-			v.Warnings = append(v.Warnings, "`cluster health` will not show this result: "+strings.ReplaceAll(err.Error(), "\n", "; "))
-		}
+	chunks.Empty = len(v.Problems) > inObjects
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	err = chunks.Record(ctx, s, slices.Concat(found.Problems, walProblems), deep, started, time.Now())
+	if err != nil { // as with read-only credentials
+		v.Warnings = append(v.Warnings, "`cluster health` will not show this result: "+strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	if err := cli.Print(a.out, f, &v); err != nil {
 		return err

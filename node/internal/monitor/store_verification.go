@@ -27,7 +27,7 @@ func (m *Monitor) storeVerification() *health.StoreVerification {
 	defer cancel()
 	m.storeReads.Wait(ctx)
 	if ctx.Err() != nil {
-		return m.lastKnownVerification(storeUnavailable, true)
+		return m.lastKnownVerification("the object store has not responded within a second", true)
 	}
 	return m.lastVerification.Load()
 }
