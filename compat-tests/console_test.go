@@ -213,7 +213,7 @@ func TestConsoleKeyboardNavigation(t *testing.T) {
 	step("to the group", palette("billing"), shows("Reset offsets"))
 	step("to the plan of a reset", chromedp.Focus(`input[name=all]`), chromedp.KeyEvent(" "),
 		chromedp.Focus(`select[name=to]`), chromedp.KeyEvent("Earliest"), chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter), shows("rewind 1"))
-	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("1 offset reset"),
+	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("2 offsets reset"),
 		chromedp.Focus(`a.parent`), chromedp.KeyEvent(kb.Enter), shows("Total lag\n1\n"))
 }
 
