@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -40,12 +41,18 @@ var flagKeys = []struct{ flag, key, text string }{
 	{"log-format", "log.format", "text or json"},
 }
 
+// defaultConfig is shared by the help of several commands, which every invocation builds.
+var defaultConfig = sync.OnceValues(func() (*config.Config, error) {
+	defaults, _, err := config.Load(config.Sources{})
+	return defaults, err
+})
+
 func (s *sourceFlags) add(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&s.file, "config", "", "Kafka server.properties file")
 	f.StringArrayVar(&s.set, "set", nil, "set a property, key=value; repeatable")
 	f.StringArrayVar(&s.users, "add-scram", nil, "initial user of a new cluster, SCRAM-SHA-512=[name=NAME,password=PASSWORD], or @FILE with one per line; repeatable")
-	defaults, _, err := config.Load(config.Sources{})
+	defaults, err := defaultConfig()
 	for _, k := range flagKeys {
 		text := k.text + " (" + k.key
 		if err == nil && defaults.String(k.key) != "" {
