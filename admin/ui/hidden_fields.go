@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// escapedField carries the name and the value of a hidden field that a browser would alter.
-const escapedField = "escaped"
+// escapedField carries the name and the value of a hidden field that a browser would alter. No form may have a field of this name.
+const escapedField = "hiddenPair"
 
 func hidden(name string, values ...string) (fields []field) {
 	for _, value := range values {
