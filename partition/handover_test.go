@@ -42,6 +42,31 @@ func TestHandoverWaitsForFollowersWithinItsLimit(t *testing.T) {
 	}
 }
 
+func TestSlowDiskShortensOnlyItsOwnHandovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=3600000")
+		id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", 1, 2, 3)}
+		c.mustProduce(id, "one")
+		c.net.isolate(2, true)
+		if got := c.produceTo(1, id, 1, batch("two")); got.Err != nil {
+			t.Fatal(got.Err)
+		}
+		p := c.on(1, id)
+		disks := &p.manager.proposals.disks
+		for _, slow := range []*Dir{new(Dir), p.Dir()} {
+			synctest.Wait() // the monitor's next check replaces the status
+			disks.mu.Lock()
+			disks.dirs[0].status = SlowDisk{Dir: slow, Latency: time.Second, Outlier: true}
+			disks.mu.Unlock()
+			began := time.Now()
+			p.manager.handOver(handoverOf(p))
+			if waited, own := time.Since(began), slow == p.Dir(); (waited < 2*slowDiskHandoverWait) != own {
+				t.Errorf("waited for %v; the partition's own disk is slow: %v", waited, own)
+			}
+		}
+	})
+}
+
 func TestPausedLeaderNamesItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
