@@ -31,9 +31,3 @@ func CheckSampledValidation(set map[string]string, c *TopicConfig) error {
 	return &Error{Key: MessageValidationKey, Value: "sampled",
 		Text: MessageValidationKey + "=sampled cannot be combined with " + conflict + ". Set " + MessageValidationKey + "=full on the topic."}
 }
-
-// ValidationConfigured reports whether a topic's own configs or the broker set message.validation, to either value.
-func ValidationConfigured(broker *Config, set map[string]string) bool {
-	_, own := set[MessageValidationKey]
-	return own || broker.Origin("log.message.validation") != OriginDefault
-}

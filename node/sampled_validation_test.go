@@ -128,6 +128,9 @@ func checkSharingAfterUnreadable(t *testing.T, topicChange, groupConfigs string,
 				for _, r := range member.PollFetches(ctx).Records() {
 					if string(r.Value) == "good" {
 						good[r.Offset] = true
+						if r.DeliveryCount() != 1 {
+							t.Errorf("%s: offset %d was first acquired behind the unreadable batch", name, r.Offset)
+						}
 					}
 				}
 			}

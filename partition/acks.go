@@ -35,6 +35,7 @@ type pendingAppend struct {
 	client        bool          // sent by a producer, so it counts as a Produce request
 	uploaded      bool          // the append continues after an upload, when Append has returned
 	duplicate     bool          // the log already has these records, so it keeps no bytes and does not call logDone
+	sampled       bool          // the topic had sampled validation when the batches were checked
 	writeFailures uint32        // Partition.writeFailures when the log received the append
 
 	refs atomic.Int32 // how many of the two events are outstanding

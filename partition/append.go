@@ -117,6 +117,7 @@ func (p *Partition) Append(r AppendRequest) {
 		pd.reject(ErrMirror)
 		return
 	}
+	pd.sampled = t.sampled
 	data, err := t.validateWithSchemas(p, &r, kafkaproto.Timestamp(now.UnixMilli()))
 	if err == nil && r.AdmitProducer != nil {
 		err = admitProducers(data, p.log(), r.AdmitProducer)
@@ -262,6 +263,9 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	a.NoWait = isReference || p.Diskless()
 	if pd.timer.began != 0 {
 		pd.timer.queued = p.manager.elapsed() // back-pressure is a wait for earlier syncs
+	}
+	if pd.sampled {
+		p.unvalidated.Store(true)
 	}
 	appended, err := p.appendAsLeader(l, a)
 	if err != nil {

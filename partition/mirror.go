@@ -146,6 +146,7 @@ func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkapro
 				return err
 			}
 		}
+		m.P.unvalidated.Store(true)
 		done, err := l.Append(log.Append{Data: records, Follower: true, Origin: log.OriginReplication, Done: func(err error) { written <- err }})
 		if err == nil {
 			m.P.topic.Load().traffic.appended(done.First, done.Last+1, size)

@@ -24,7 +24,6 @@ type topicSettings struct {
 
 	logAppendTime bool // message.timestamp.type
 	sampled       bool // message.validation; see validate_sample.go
-	maybeSampled  bool // now or earlier; see MayHaveUnreadableBatches
 	adaptive      bool // the flush policy; see adaptive.go
 	writesBlocked bool // during a rollback to Apache Kafka; see errImportRollback
 
@@ -66,7 +65,6 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	t.registryOwned = topicconfig.Owned(overrides)
 	t.validation = topicconfig.ValidationOf(overrides)
 	t.sampled = c.SampledValidation && err == nil && config.CheckSampledValidation(overrides, &c) == nil
-	t.maybeSampled = config.ValidationConfigured(broker, overrides)
 	t.throttledIn, t.throttledOut = newReplicaNames(c.FollowerThrottledReplicas), newReplicaNames(c.LeaderThrottledReplicas)
 	policy, interval := topicFlushPolicy(&c, overrides)
 	t.log.Policy = logFlushPolicy(policy)

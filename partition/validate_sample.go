@@ -13,6 +13,7 @@ package partition
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -85,11 +86,15 @@ func (p *Partition) NoteShareFetch() {
 	}
 }
 
-// MayHaveUnreadableBatches reports whether sampled validation may have stored batches of a partition. The log does not record that, so it
-// includes topics that were set back to full validation, and those that a link has copied. It is a hint: it misses a removed setting.
-func MayHaveUnreadableBatches(p *Partition) bool {
-	t := p.topic.Load()
-	return t.maybeSampled || t.mirror || t.promotedAt > 0
+// ValidatedFrom returns the offset from which this node has fully validated every batch, as the leader of an epoch. The log does not record
+// how earlier ones were validated. The result covers the batches that were read before the call.
+func (p *Partition) ValidatedFrom(epoch kafkaproto.LeaderEpoch) kafkaproto.Offset {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.leading || p.leader.Epoch() != epoch || p.unvalidated.Load() {
+		return math.MaxInt64
+	}
+	return p.leader.EpochStart()
 }
 
 // stopSampling returns the connection and the topic to full validation.

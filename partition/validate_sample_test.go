@@ -1,10 +1,12 @@
 package partition
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
@@ -120,4 +122,44 @@ func TestSamplingAppliesOnlyWhereNoRecordIsNeeded(t *testing.T) {
 	if strict.accepts(strict.one("t"), trusted(), garbage()) {
 		t.Error("sampling is the default")
 	}
+}
+
+func TestLeaderKnowsWhichBatchesItHasValidated(t *testing.T) {
+	n := startNode(t, "never")
+	p := n.one("t")
+	epoch, _ := p.Epoch()
+	expect := func(when string, want kafkaproto.Offset) {
+		t.Helper()
+		if got := p.ValidatedFrom(epoch); got != want {
+			t.Errorf("%s: validated from %d, want %d", when, got, want)
+		}
+	}
+	n.send(p, 1, batch("validated")).waitOK()
+	expect("by default", 0)
+
+	n.happen(setConfigs("t", "message.validation", "sampled")...)
+	if !n.accepts(p, trusted(), garbage()) {
+		t.Fatal("the batch was validated")
+	}
+	n.happen(setConfigs("t", "message.validation", "full")...)
+	expect("after sampling", math.MaxInt64)
+
+	n.bump()
+	n.manager.Apply(n.img, controller.Changes{All: true})
+	expect("for the previous epoch", math.MaxInt64)
+	epoch, _ = p.Epoch()
+	expect("in the next epoch", 1+badbatch.Offsets)
+
+	n.bump()
+	n.manager.Apply(n.img, controller.Changes{All: true})
+	epoch, _ = p.Epoch()
+	mirrored := *p.topic.Load()
+	mirrored.mirror = true
+	p.topic.Store(&mirrored)
+	copied := kafkaproto.Batch(garbage())
+	copied.SetBaseOffset(1 + badbatch.Offsets)
+	copied.SetPartitionLeaderEpoch(epoch - 1)
+	_, err := Mirror{p, epoch}.Append(copied, copied.BaseOffset())
+	n.must(err)
+	expect("on a mirror", math.MaxInt64)
 }

@@ -132,39 +132,11 @@ func (d *Delivery) check(member string, a *Ack, next kafkaproto.Offset) (kafkapr
 	return a.Last + 1, nil
 }
 
-// decoding is how far a member's view of its acquired records can be trusted.
-type decoding int8
-
-const (
-	reliable decoding = iota
-	// unvalidated records were delivered in or after a batch with LogBatch.Unvalidated. The log has no gaps among them.
-	unvalidated
-	// misread records are unvalidated ones from a reported gap on. The member has missed them, or may have taken records with wrong offsets
-	// for them, so any outcome releases them.
-	misread
-)
-
-func (d *Delivery) markMisread(gap *span) {
-	for i := range d.spans {
-		if s := &d.spans[i]; s.first >= gap.first && s.member == gap.member && s.decoding == unvalidated {
-			s.decoding = misread
-		}
-	}
-}
-
 // apply applies one acknowledgement type to a range. It reports whether the change must be persisted.
 func (d *Delivery) apply(now time.Time, r Taken, t AckType) bool {
 	spans := d.between(max(r.First, d.start), r.Last)
 	for i := range spans {
-		s := &spans[i]
-		if t == Gap && s.decoding == unvalidated {
-			d.markMisread(s)
-		}
-		effect := t
-		if s.decoding == misread && t != Renew {
-			effect = Release
-		}
-		switch effect {
+		switch s := &spans[i]; t {
 		case Renew:
 			s.lockExpiry = now.Add(d.o.LockFor)
 			continue

@@ -48,7 +48,6 @@ type span struct {
 	firstDeliverySize int64 // size of the range in which the records were first delivered
 	pendingWrite      int64 // pending write that confirms state, or 0; until then, member keeps the records
 	cause             Cause
-	decoding          decoding     // of the current acquisition
 	sending           bool         // its dead-letter records are being written
 	backoff           backoffState // only for available records
 	releasedAlone     bool         // a member has released this single record; see redeliveryLimit
@@ -223,7 +222,6 @@ func (d *Delivery) Expire(now time.Time) bool {
 		if s := &d.spans[i]; s.state == shares.Acquired && !s.lockExpiry.After(now) {
 			d.transition(s, shares.Available, 0) // takes effect even if it cannot be stored
 			s.member, s.lockExpiry, s.releasedAlone = "", time.Time{}, false
-			s.decoding = reliable
 			d.beginBackoff(now, s)
 			changed = true
 		}

@@ -12,7 +12,6 @@
 //	Acquired   Acquired      the member renews the lock
 //	Acquired   Acknowledged  the member accepts it
 //	Acquired   Available     the member releases it, its session ends, or the lock expires
-//	Acquired   Available     the member reports a gap in or before it, after an unvalidated batch: see decoding
 //	Acquired   Archived      the member rejects it or reports a gap, or it is released at the delivery limit
 //	Acquired   Archiving     it is rejected or reaches the delivery limit, and the group has a dead-letter queue
 //	Archiving  Archived      its dead-letter record was written or dropped

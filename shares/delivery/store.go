@@ -81,7 +81,6 @@ func (d *Delivery) Written(now time.Time, ok bool) int64 {
 		}
 		if s.pendingWrite = 0; ok {
 			s.member, s.lockExpiry = "", time.Time{}
-			s.decoding = reliable
 			if !s.handedBack {
 				d.beginBackoff(now, s)
 			}

@@ -24,8 +24,6 @@ type Wanted struct {
 type LogBatch struct {
 	First, Last kafkaproto.Offset
 	Skip        bool // a control batch or aborted batch, which is not delivered
-	// Unvalidated is set if the batch may be unreadable, and so may keep a member from decoding the later ones.
-	Unvalidated bool
 }
 
 // Taken is a range of records that a member has acquired. Kafka: AcquiredRecords.
@@ -65,9 +63,6 @@ func (d *Delivery) TakeMore(now time.Time, w *Wanted, taken []Taken) (all []Take
 		}
 		d.skip(next, b.First-1)
 		next = max(next, b.First)
-		if b.Unvalidated {
-			t.decoding = unvalidated
-		}
 		if b.Skip {
 			d.skip(next, b.Last)
 		} else if more = t.acquireBatch(next, b.Last); !more {
@@ -119,7 +114,6 @@ type acquisition struct {
 	lockExpiry time.Time
 	remaining  int64
 	out        []Taken
-	decoding   decoding // of the records from the current batch on
 
 	parked bool  // the limits of a backoff apply
 	full   bool  // MaxWaiting has been reached
@@ -206,7 +200,6 @@ func (t *acquisition) redeliveryLimit(s *span) int64 {
 func (t *acquisition) acquire(s *span) {
 	s.state, s.member, s.lockExpiry = shares.Acquired, t.w.Member, t.lockExpiry
 	s.count++
-	s.decoding = t.decoding
 	t.storeAcquisition(s)
 	t.remaining -= int64(s.last-s.first) + 1
 	t.locks -= int64(s.last-s.first) + 1

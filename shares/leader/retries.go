@@ -52,7 +52,7 @@ func (sp *sharePartition) acquireRetries(o *Options, w *Wanted) (r retries) {
 		if !ok || first >= sp.d.End() {
 			break
 		}
-		limit := scanLimit{records: w.Records - r.records, from: first, upTo: last, delivered: sp.d.End()}
+		limit := scanLimit{records: w.Records - r.records, from: first, upTo: last}
 		maxBytes := 1
 		if last > first {
 			maxBytes = min(w.MaxBytes-len(r.data), maxRetryReadBytes-readBytes, int(last-first+1)*headerBytes)

@@ -29,7 +29,6 @@ type batchAt struct {
 	recordBytes int // differs from end-begin for a reference
 	compressed  bool
 	reference   bool
-	compacted   bool // it has fewer records than offsets
 }
 
 func recordBytes(batches []batchAt) (n int) {
@@ -54,7 +53,6 @@ const headerBytes = 4 << 10
 type scanLimit struct {
 	records    int
 	from, upTo kafkaproto.Offset
-	delivered  kafkaproto.Offset // batches that begin below it may have been delivered before
 }
 
 // reachedWith counts a batch, and reports whether the limit has been reached.
@@ -89,7 +87,6 @@ func (f *scanResult) scan(limit scanLimit) error {
 		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
 		at := batchAt{LogBatch: batch, begin: pos, end: pos + size, recordBytes: size, compressed: b.Codec() != kafkaproto.CodecNone && !b.IsReference()}
 		at.reference = b.IsReference()
-		at.compacted = b.NumRecords() <= b.LastOffsetDelta()
 		if memory, ok := spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
 			at.recordBytes = diskless.RecordBytes(memory.Bytes(int64(pos), size))
 		}

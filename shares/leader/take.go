@@ -24,7 +24,7 @@ type Wanted struct {
 	Size     int  // see delivery.Wanted
 	// Waiter is fired when records may have become available. It is nil if the request does not wait.
 	Waiter *partition.Waiter
-	// References applies to diskless topics. Redelivered records are always resolved.
+	// References applies to diskless topics. Records that are due after a backoff, or need validation, are always resolved.
 	References partition.ReferenceMode
 	Overbooked int // see partition.ReadRequest
 }
@@ -147,11 +147,11 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 	rest := *w
 	rest.MaxBytes -= len(due.data)
 	rest.OneBatch = w.OneBatch && len(due.data) == 0
-	limit := scanLimit{records: w.Records - due.records, from: sp.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records), delivered: sp.d.End()}
-	if from < limit.delivered {
-		rest.References = partition.ResolveReferences // for validation
-	}
+	limit := scanLimit{records: w.Records - due.records, from: sp.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records)}
 	sp.mu.Unlock()
+	if from < sp.part.ValidatedFrom(sp.epoch) {
+		rest.References = partition.ResolveReferences
+	}
 	read := sp.readEnough(from, limit, o, &rest)
 	sp.mu.Lock()
 	switch {
@@ -224,12 +224,8 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	}
 	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
 	f.err = f.scan(limit)
-	validateBelow := limit.delivered
-	if partition.MayHaveUnreadableBatches(sp.part) { // so that good records lose no delivery
-		validateBelow = math.MaxInt64
-	}
 	if f.err == nil {
-		f.err = sp.validator.validate(&f, validateBelow)
+		f.err = sp.validator.validate(&f, sp.part.ValidatedFrom(sp.epoch))
 	}
 	if f.err != nil {
 		f.Release()

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
@@ -12,22 +11,18 @@ import (
 
 func TestBatchesAreValidatedOnceAndOnlyIfNeeded(t *testing.T) {
 	good, bad := badbatch.Good(1), badbatch.Unreadable(1)["garbage"]
-	compacted, err := kafkaproto.Batch(good).AppendFiltered(nil, []bool{true, false, true}, kafkaproto.NoTimestamp)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var v validator
 	for _, step := range []struct {
-		name        string
-		batches     [][]byte
-		below       kafkaproto.Offset
-		unvalidated []bool // of the batches that remain
+		name    string
+		batches [][]byte
+		below   kafkaproto.Offset
+		remain  int
 	}{
-		{"first delivery", [][]byte{good, bad, good}, 0, []bool{true, true, false}},
-		{"redelivery of one batch", [][]byte{good, bad, good}, 3, []bool{false, true, false}},
-		{"redelivery of all", [][]byte{good, bad, good}, 9, []bool{false, false}},
-		{"real gaps", [][]byte{good, bad, compacted}, 0, []bool{false, false}},
-		{"the first batch is not read again", [][]byte{bad, good, good}, 9, []bool{false, false, false}},
+		{"validated on append", [][]byte{good, bad, good}, 0, 3},
+		{"one older batch", [][]byte{good, bad, good}, 3, 3},
+		{"an unreadable older batch", [][]byte{good, bad, good}, 6, 2},
+		{"it is not remembered as readable", [][]byte{good, bad, good}, 9, 2},
+		{"the first batch is not read again", [][]byte{bad, good, good}, 9, 3},
 	} {
 		var data []byte
 		for i, batch := range step.batches {
@@ -39,7 +34,7 @@ func TestBatchesAreValidatedOnceAndOnlyIfNeeded(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := v.validate(&f, step.below)
-		if err != nil || !slices.EqualFunc(f.batches, step.unvalidated, func(b batchAt, want bool) bool { return b.Unvalidated == want }) {
+		if err != nil || len(f.batches) != step.remain {
 			t.Errorf("%s: %+v, %v", step.name, f.logBatches(), err)
 		}
 	}
