@@ -22,6 +22,9 @@ func TestUnreadableBatchesYieldOnlyCorrectOffsetsAndAnError(t *testing.T) {
 		if !b.HasPlausibleHeader(ValidateOptions{Now: 5}) || !b.Unreadable() {
 			t.Errorf("%s: not a plausible, unreadable batch", name)
 		}
+		if b.Malformed() != (name != "bomb") {
+			t.Errorf("%s: malformed is %v", name, b.Malformed())
+		}
 		next := Offset(0)
 		err := Records(b, func(r Record) error {
 			if r.Offset != next || next >= badbatch.Offsets {

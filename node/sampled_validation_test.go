@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
@@ -99,7 +100,7 @@ func TestShareGroupSuspendsSampling(t *testing.T) {
 	})
 }
 
-func TestShareGroupGetsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
+func TestShareGroupGetsTheRecordsAroundAnUnreadableBatch(t *testing.T) {
 	t.Parallel()
 	const removed = `{"deleteConfigs":["message.validation"]}`
 	t.Run("full validation", func(t *testing.T) { checkSharingAfterUnreadable(t, `{"configs":{"message.validation":"full"}}`, "") })
@@ -120,24 +121,31 @@ func checkSharingAfterUnreadable(t *testing.T, topicChange, groupConfigs string,
 		for name, bad := range all {
 			topic := storeUnvalidated(t, n, u, name, at, bad)
 			u.must("PATCH /v1/topics/"+topic, topicChange)
-			u.must("PATCH /v1/configs/group/"+topic, `{"set":{"share.auto.offset.reset":"earliest","share.delivery.count.limit":"2"`+groupConfigs+`}}`)
+			u.must("POST /v1/topics", `{"topic":"dlq.`+topic+`","configs":{"errors.deadletterqueue.group.enable":"true"}}`)
+			u.must("PATCH /v1/configs/group/"+topic, `{"set":{"errors.deadletterqueue.topic.name":"dlq.`+topic+`",
+				"share.auto.offset.reset":"earliest","share.delivery.count.limit":"2"`+groupConfigs+`}}`)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			member := client(t, n, append(opts, kgo.ShareGroup(topic), kgo.ConsumeTopics(topic))...)
 			good := map[int64]bool{}
 			for len(good) < 2*badbatch.Offsets && ctx.Err() == nil {
-				for _, r := range member.PollFetches(ctx).Records() {
-					if string(r.Value) == "good" {
-						good[r.Offset] = true
-						if r.DeliveryCount() != 1 {
-							t.Errorf("%s: offset %d was first acquired behind the unreadable batch", name, r.Offset)
-						}
+				fetches := member.PollFetches(ctx)
+				if err := fetches.Err(); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+				for _, r := range fetches.Records() {
+					if string(r.Value) != "good" || r.DeliveryCount() != 1 {
+						t.Errorf("%s: delivery %d of offset %d has %q", name, r.DeliveryCount(), r.Offset, r.Value)
 					}
+					good[r.Offset] = true
 				}
 			}
 			if ctx.Err() != nil {
 				t.Errorf("%s: received only the offsets %v", name, good)
 			}
 			cancel()
+			testwait.Until(t, name+" has a dead letter for each offset", func() bool {
+				return strings.Count(u.must("GET /v1/topics/dlq."+topic+"/records?from=0", ""), "malformed batch") == badbatch.Offsets
+			})
 		}
 	})
 }

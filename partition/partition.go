@@ -33,7 +33,7 @@ type Partition struct {
 	// mayLackTombstones is set if the log may have lost markers or tombstones, and has not been in sync since
 	// (rollback.go).
 	mayLackTombstones atomic.Bool
-	unvalidated       atomic.Bool  // this leader epoch has sampled or mirrored batches; set under roleMu before they are appended
+	unvalidated       atomic.Bool  // this leader epoch has sampled, mirrored or adopted batches; set under roleMu before they are appended
 	compactable       atomic.Int64 // the offset below which a mirror may compact; see CompactionGrant
 
 	uploads         atomic.Int32 // appends that wait for a WAL object

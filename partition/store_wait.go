@@ -145,6 +145,7 @@ func (t *tiering) Adopt(s carrier.State) (err error) {
 			return err
 		}
 	}
+	p.unvalidated.Store(true)
 	return log.Carry(p.log()).Adopt(s.Tiered, s.Epochs, s.Producers)
 }
 

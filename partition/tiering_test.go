@@ -238,6 +238,9 @@ func TestLeaderWithNewDiskResumesAfterTieredEnd(t *testing.T) {
 		if at := c.mustProduce(id, "next"); at != stored {
 			t.Errorf("the next record has offset %d, and the store has the log up to %d", at, stored)
 		}
+		if from := c.on(1, id).ValidatedFrom(c.state(id).LeaderEpoch); from < stored {
+			t.Errorf("adopted records count as validated from offset %d", from)
+		}
 		got := c.consume(id)
 		if n := len(got) - len(batch("next")); !bytes.Equal(got[:n], want[:n]) {
 			t.Error("a consumer gets something else than was committed")

@@ -78,8 +78,8 @@ func (t *topicSettings) skippable(r *AppendRequest, now kafkaproto.Timestamp) (k
 	return b, len(b) <= t.segmentBytes() && b.HasPlausibleHeader(t.validateOptions(r, now))
 }
 
-// NoteShareFetch suspends the topic's sampled validation for fullValidationPeriod. A share consumer acknowledges the offsets that it has
-// not decoded as gaps, so its group may discard an unreadable batch without a dead letter.
+// NoteShareFetch suspends the topic's sampled validation for fullValidationPeriod. A share group rejects a malformed batch,
+// and its producer would not learn of that.
 func (p *Partition) NoteShareFetch() {
 	if t := p.topic.Load(); t.sampled {
 		t.traffic.sharedUntil.Store(p.manager.now().Add(fullValidationPeriod).UnixMilli())

@@ -8,7 +8,8 @@
 //
 //	From       To            When
 //	Available  Acquired      Take locks it for a member, and increments its delivery count
-//	Available  Archived      Take finds a control batch, an aborted transaction or a gap in the log
+//	Available  Archived      Take finds a control batch, an aborted transaction, a gap in the log or a malformed batch
+//	Available  Archiving     Take finds a malformed batch, and the group has a dead-letter queue
 //	Acquired   Acquired      the member renews the lock
 //	Acquired   Acknowledged  the member accepts it
 //	Acquired   Available     the member releases it, its session ends, or the lock expires

@@ -101,8 +101,9 @@ type Cause int8
 
 // The causes of a dead letter. TooOften means that the record has reached the delivery limit.
 const (
-	Rejected Cause = 1
-	TooOften Cause = 2
+	Rejected  Cause = 1
+	TooOften  Cause = 2
+	Malformed Cause = 3 // the record's batch cannot be decoded
 )
 
 // Letter is a range of records that must be written to the dead-letter queue (KIP-1191).
@@ -118,8 +119,13 @@ func (d *Delivery) TakeLetters() (out []Letter) {
 	for i := range d.spans {
 		if s := &d.spans[i]; s.state == shares.Archiving && s.pendingWrite == 0 && !s.sending {
 			if s.sending = true; s.cause == 0 { // archived by a previous leader; the cause is not persisted
-				if s.cause = Rejected; int(s.count) >= d.o.MaxDeliveries {
+				switch {
+				case s.count == 0:
+					s.cause = Malformed
+				case int(s.count) >= d.o.MaxDeliveries:
 					s.cause = TooOften
+				default:
+					s.cause = Rejected
 				}
 			}
 			out = append(out, Letter{First: s.first, Last: s.last, Count: s.count, Cause: s.cause})

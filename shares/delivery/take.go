@@ -23,7 +23,8 @@ type Wanted struct {
 // LogBatch is the offset range of a record batch in the log.
 type LogBatch struct {
 	First, Last kafkaproto.Offset
-	Skip        bool // a control batch or aborted batch, which is not delivered
+	Skip        bool  // a control, aborted or malformed batch, which is not delivered
+	Cause       Cause // of the dead letters for a batch with Skip; 0 for none
 }
 
 // Taken is a range of records that a member has acquired. Kafka: AcquiredRecords.
@@ -61,10 +62,10 @@ func (d *Delivery) TakeMore(now time.Time, w *Wanted, taken []Taken) (all []Take
 		if t.remaining <= 0 {
 			break
 		}
-		d.skip(next, b.First-1)
+		d.skip(next, b.First-1, 0)
 		next = max(next, b.First)
 		if b.Skip {
-			d.skip(next, b.Last)
+			d.skip(next, b.Last, b.Cause)
 		} else if more = t.acquireBatch(next, b.Last); !more {
 			break
 		}
@@ -83,7 +84,7 @@ func (d *Delivery) TakeMore(now time.Time, w *Wanted, taken []Taken) (all []Take
 }
 
 // skip archives the offsets from first to last that are new or acquirable.
-func (d *Delivery) skip(first, last kafkaproto.Offset) {
+func (d *Delivery) skip(first, last kafkaproto.Offset, cause Cause) {
 	if first > last {
 		return
 	}
@@ -91,12 +92,12 @@ func (d *Delivery) skip(first, last kafkaproto.Offset) {
 	spans := d.between(first, min(last, d.end-1))
 	for i := range spans {
 		if s := &spans[i]; s.acquirable() {
-			d.transition(s, shares.Archived, 0)
+			d.transition(s, shares.Archived, cause)
 		}
 	}
 	if last >= d.end {
 		s := d.add(last)
-		d.transition(s, shares.Archived, 0)
+		d.transition(s, shares.Archived, cause)
 	}
 }
 

@@ -19,7 +19,7 @@ type scanResult struct {
 	batches    []batchAt
 	short      bool // the batches do not satisfy the request, and the log has more
 	postponed  bool // see partition.ReadResult
-	unreadable bool // the last batch is, so no other may follow it in the response
+	unreadable bool // it ends at an unreadable batch, so no other read may follow it in the response
 	err        error
 }
 

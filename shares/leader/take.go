@@ -230,6 +230,10 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	if f.err != nil {
 		f.Release()
 	}
+	if f.unreadable && f.batches[0].Cause == delivery.Malformed {
+		sp.l.Logger.Warn("rejecting a malformed batch for a share group", "group", sp.key.Group, "topic", sp.part.TopicName(),
+			"partition", sp.key.Partition, "first", int64(f.batches[0].First), "last", int64(f.batches[0].Last))
+	}
 	return f
 }
 

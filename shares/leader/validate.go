@@ -3,18 +3,19 @@ package leader
 import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/shares/delivery"
 )
 
-// Any log may hold a batch that was stored under sampled validation, here or in another cluster, and cannot be read. A client then
-// acknowledges the later records of the response as gaps, uses up their deliveries, or takes records with wrong offsets for them. Such a
-// batch must therefore end its response.
+// Any log may hold a batch that was stored under sampled validation, here or in another cluster, and cannot be read. A client that receives it
+// drops the good records around it, acknowledges them as gaps, or takes records with wrong offsets for them. So the leader rejects a malformed
+// batch itself. One that is only too large to check may be valid, and is delivered apart from its neighbours.
 //
 // Finding it takes decompression, so the batches that this leader has validated on append are not checked again.
 
 // validator remembers the latest range of readable batches, so that repeated reads do not decompress them again.
 type validator struct{ first, next kafkaproto.Offset }
 
-// validate checks the batches that begin below an offset, and drops those after the first one that may be unreadable.
+// validate checks the batches that begin below an offset, and ends the read before an unreadable one, or after it if it is the first.
 func (v *validator) validate(f *scanResult, below kafkaproto.Offset) (err error) {
 	var batch kafkaproto.Batch
 	for i, at := range f.batches {
@@ -33,9 +34,13 @@ func (v *validator) validate(f *scanResult, below kafkaproto.Offset) (err error)
 			unreadable = batch.Unreadable()
 		}
 		if unreadable {
-			f.batches = f.batches[:i+1]
+			f.batches = f.batches[:max(i, 1)]
 			f.unreadable = true
 			f.short = false
+			if i == 0 && !at.Skip && at.compressed && batch.Malformed() {
+				f.batches[0].Skip = true
+				f.batches[0].Cause = delivery.Malformed
+			}
 			return nil
 		}
 		if i == 0 && at.First != v.next {

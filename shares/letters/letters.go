@@ -130,10 +130,11 @@ func newLetterBatch(s *Sender, k shares.Key, from *partition.Partition, l *deliv
 	return b
 }
 
-// causes holds Kafka's texts for the message header.
+// causes holds the texts for the message header. The first two are Kafka's.
 var causes = map[delivery.Cause]string{
-	delivery.Rejected: "Offset rejected by client.",
-	delivery.TooOften: "Offset delivery count exceeded the threshold.",
+	delivery.Rejected:  "Offset rejected by client.",
+	delivery.TooOften:  "Offset delivery count exceeded the threshold.",
+	delivery.Malformed: "Offset is in a malformed batch.",
 }
 
 func header(name, value string) kafkaproto.Header {
