@@ -42,23 +42,6 @@ func RecordTimestamps(b Batch, fn func(Record) error) error {
 	return it.run()
 }
 
-// Unreadable reports whether b is a compressed batch with a valid CRC whose records cannot be read. Sampled validation lets producers
-// store such a batch. All replicas have the same bytes, so readers must not treat it as corruption. Unreadable decompresses the batch.
-func (b Batch) Unreadable() bool { return b.readError() != nil }
-
-// Malformed reports whether b is unreadable for another reason than its decompressed size, which a client may not limit.
-func (b Batch) Malformed() bool {
-	err := b.readError()
-	return err != nil && !errors.Is(err, errBomb)
-}
-
-func (b Batch) readError() error {
-	if b.Codec() == CodecNone || !b.Codec().Valid() || b.CheckCRC() != nil {
-		return nil
-	}
-	return RecordTimestamps(b, func(Record) error { return nil })
-}
-
 // maxHeaders limits the headers that are parsed for one record. An empty header takes 40 bytes, and compresses to nothing.
 const maxHeaders = 1 << 20
 

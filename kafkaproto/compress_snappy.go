@@ -42,12 +42,12 @@ func unsnap(buf, block []byte, max int, w *workspace) ([]byte, error) {
 	if err != nil {
 		return buf, errSnappy
 	}
-	if n > max {
-		return buf, errBomb
-	}
 	// A copy makes at most 64 bytes of 3.
 	if n > 22*len(block) {
 		return buf, errSnappyLen
+	}
+	if n > max {
+		return buf, errBomb
 	}
 	if cap(buf) < n {
 		w.reserve(n)
@@ -90,6 +90,10 @@ func (x *xerialReader) Read(p []byte) (int, error) {
 }
 
 func (x *xerialReader) block() (err error) {
+	if !x.workspace.strict && len(x.src) >= xerialHeaderLen && bytes.HasPrefix(x.src, xerialMagic) { // Kafka stores concatenated streams
+		x.src = x.src[xerialHeaderLen:]
+		return nil
+	}
 	if len(x.src) < 4 {
 		return io.ErrUnexpectedEOF
 	}

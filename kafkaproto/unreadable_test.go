@@ -49,6 +49,43 @@ func TestUnreadableBatchesYieldOnlyCorrectOffsetsAndAnError(t *testing.T) {
 	}
 }
 
+func TestBatchesThatKafkaStoresAreNotMalformed(t *testing.T) {
+	good := Batch(badbatch.Good(5))
+	plain, err := Decompress(CodecGzip, nil, good.RecordBytes(), MaxDecompressed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lz4, err := Compress(CodecLZ4, nil, plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rawZstdFrame := func(windowLog byte, data []byte) []byte {
+		return append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3, byte(len(data))<<3 | 1, 0, 0}, data...)
+	}
+	head, tail := plain[:len(plain)/2], plain[len(plain)/2:]
+	padding := []byte("bytes after the stream")
+	for name, c := range map[string]struct {
+		codec     Codec
+		payload   []byte
+		malformed bool
+	}{
+		"padded gzip":            {CodecGzip, slices.Concat(good.RecordBytes(), padding), false},
+		"padded lz4":             {CodecLZ4, slices.Concat(lz4, padding), false},
+		"two xerial streams":     {CodecSnappy, compressXerial(compressXerial(nil, head), tail), false},
+		"large later window":     {CodecZstd, slices.Concat(rawZstdFrame(20, head), rawZstdFrame(26, tail)), false},
+		"missing zstd frame":     {CodecZstd, rawZstdFrame(20, head), true},
+		"impossible snappy size": {CodecSnappy, []byte{0xff, 0xff, 0xff, 0xff, 0x07}, true},
+	} {
+		b := slices.Concat(good[:BatchHeaderLen], c.payload)
+		binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
+		b[22] = byte(c.codec)
+		b.stampCRC()
+		if records, err := b.countReadable(); b.Malformed() != c.malformed || records == 0 && !c.malformed {
+			t.Errorf("%s: malformed is %v after %d records: %v", name, b.Malformed(), records, err)
+		}
+	}
+}
+
 func TestImplausibleHeaders(t *testing.T) {
 	const now = 10_000
 	count := func(b Batch, n, lastDelta uint32) {

@@ -14,13 +14,13 @@ import (
 // scanResult is a log read with the batches in it, of which only the headers have been decoded.
 type scanResult struct {
 	*log.Read
-	start      kafkaproto.Offset // log start offset
-	aborted    []log.AbortedTxn
-	batches    []batchAt
-	short      bool // the batches do not satisfy the request, and the log has more
-	postponed  bool // see partition.ReadResult
-	unreadable bool // it ends at an unreadable batch, so no other read may follow it in the response
-	err        error
+	start     kafkaproto.Offset // log start offset
+	aborted   []log.AbortedTxn
+	batches   []batchAt
+	short     bool // the batches do not satisfy the request, and the log has more
+	postponed bool // see partition.ReadResult
+	apart     bool // its only batch may be unreadable, so it must not be combined with other reads
+	err       error
 }
 
 type batchAt struct {

@@ -160,6 +160,10 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 	case sp.closeErr != nil:
 		read.Release()
 		return got, sp.closeErr
+	case read.apart && len(due.taken) > 0:
+		read.Release()
+		sp.newFirst = true
+		return got, nil
 	}
 	sp.d.StartMoved(read.start)
 	taken, _ := sp.d.TakeMore(sp.now(), w.from(from, &read), due.taken)
@@ -230,7 +234,7 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	if f.err != nil {
 		f.Release()
 	}
-	if f.unreadable && f.batches[0].Cause == delivery.Malformed {
+	if len(f.batches) > 0 && f.batches[0].Cause == delivery.Malformed && sp.l.Logger != nil {
 		sp.l.Logger.Warn("rejecting a malformed batch for a share group", "group", sp.key.Group, "topic", sp.part.TopicName(),
 			"partition", sp.key.Partition, "first", int64(f.batches[0].First), "last", int64(f.batches[0].Last))
 	}

@@ -8,7 +8,7 @@ import (
 
 // Any log may hold a batch that was stored under sampled validation, here or in another cluster, and cannot be read. A client that receives it
 // drops the good records around it, acknowledges them as gaps, or takes records with wrong offsets for them. So the leader rejects a malformed
-// batch itself. One that is only too large to check may be valid, and is delivered apart from its neighbours.
+// batch itself. One that a client may be able to read is delivered apart from its neighbours.
 //
 // Finding it takes decompression, so the batches that this leader has validated on append are not checked again.
 
@@ -35,11 +35,14 @@ func (v *validator) validate(f *scanResult, below kafkaproto.Offset) (err error)
 		}
 		if unreadable {
 			f.batches = f.batches[:max(i, 1)]
-			f.unreadable = true
 			f.short = false
-			if i == 0 && !at.Skip && at.compressed && batch.Malformed() {
+			switch {
+			case i > 0 || at.Skip:
+			case at.compressed && batch.Malformed():
 				f.batches[0].Skip = true
 				f.batches[0].Cause = delivery.Malformed
+			default:
+				f.apart = true
 			}
 			return nil
 		}
