@@ -63,14 +63,13 @@ func TestBatchesThatKafkaStoresAreNotMalformed(t *testing.T) {
 		return append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3, byte(len(data))<<3 | 1, 0, 0}, data...)
 	}
 	head, tail := plain[:len(plain)/2], plain[len(plain)/2:]
-	padding := []byte("bytes after the stream")
 	for name, c := range map[string]struct {
 		codec     Codec
 		payload   []byte
 		malformed bool
 	}{
-		"padded gzip":            {CodecGzip, slices.Concat(good.RecordBytes(), padding), false},
-		"padded lz4":             {CodecLZ4, slices.Concat(lz4, padding), false},
+		"padded gzip":            {CodecGzip, badbatch.Padded(5)[BatchHeaderLen:], false},
+		"padded lz4":             {CodecLZ4, append(lz4, "padding"...), false},
 		"two xerial streams":     {CodecSnappy, compressXerial(compressXerial(nil, head), tail), false},
 		"large later window":     {CodecZstd, slices.Concat(rawZstdFrame(20, head), rawZstdFrame(26, tail)), false},
 		"missing zstd frame":     {CodecZstd, rawZstdFrame(20, head), true},

@@ -40,6 +40,11 @@ func Shifted(timestamp int64) []byte {
 	return batch(timestamp, timestamp, zip(records("bad", 1, 2, 3)))
 }
 
+// Padded returns an unreadable batch with valid records, whose compressed stream is followed by other bytes.
+func Padded(timestamp int64) []byte {
+	return batch(timestamp, timestamp, append(zip(records("bad", 0, 1, 2)), "bytes after the stream"...))
+}
+
 // Bomb returns an unreadable batch of 300 KB whose first record has 300 MiB.
 func Bomb(timestamp int64) []byte {
 	const mebibytes = 300
