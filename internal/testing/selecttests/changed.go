@@ -3,8 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
+	"go/build"
 	"io"
 	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -18,8 +20,15 @@ func printChanged(out io.Writer, root, base string) error {
 	if err != nil {
 		return err
 	}
+	withRace := build.Default
+	withRace.BuildTags = []string{"race"}
 	dirs := map[string]bool{}
 	for _, path := range paths {
+		included, err := withRace.MatchFile(filepath.Split(filepath.Join(root, path)))
+		if err == nil && !included { // a deleted file still counts
+			fmt.Fprintf(os.Stderr, "skipping %s, which build constraints exclude\n", path)
+			continue
+		}
 		dirs[filepath.Dir(path)] = true
 	}
 	selected := false

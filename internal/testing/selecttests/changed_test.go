@@ -24,6 +24,7 @@ func TestChangedTestsAreSelected(t *testing.T) {
 		"untracked file": {map[string]string{"b/c/new_test.go": "func TestNew(t *testing.T) {}"}, "./b/c ^(TestNew)$\n"},
 		"TestMain":       {map[string]string{"a/main_test.go": "func TestMain(m *testing.M) {}"}, "./a .\n"},
 		"moved helper":   {map[string]string{"a/a_test.go": tests, "a/helpers_test.go": helper}, ""},
+		"excluded file":  {map[string]string{"b/b_plan9_test.go": "func TestNew(t *testing.T) {}"}, ""},
 		"nothing":        {nil, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
