@@ -3,9 +3,7 @@ package modeltest
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"strings"
-	"sync/atomic"
 
 	"github.com/streambus/streambus/cli"
 )
@@ -32,30 +30,4 @@ func (r *run) verifyConsistency() {
 		}
 		return fmt.Errorf("%v\n%s", err, &table)
 	})
-}
-
-// differenceWatcher stores the first difference that a node logs.
-type differenceWatcher struct {
-	slog.Handler
-	first *atomic.Pointer[string]
-}
-
-func (w differenceWatcher) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= slog.LevelError || w.Handler.Enabled(ctx, level)
-}
-
-func (w differenceWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return differenceWatcher{w.Handler.WithAttrs(attrs), w.first}
-}
-
-func (w differenceWatcher) Handle(ctx context.Context, record slog.Record) error {
-	if record.Message == "replicas differ" {
-		text := record.Message
-		record.Attrs(func(a slog.Attr) bool {
-			text += " " + a.String()
-			return true
-		})
-		w.first.CompareAndSwap(nil, &text)
-	}
-	return w.Handler.Handle(ctx, record)
 }

@@ -81,6 +81,9 @@ func (e *environment) withDiskless(node int, o pernode.Overrides) pernode.Overri
 	if !e.keepObjects.Load() {
 		config["remote.log.delete.delay.ms"] = fmt.Sprint(deleteDelay.Milliseconds())
 	}
+	if e.shortQuarantine.Load() {
+		config["log.quarantine.ms"] = "1000"
+	}
 	maps.Copy(config, o.Config)
 	o.Config = config
 	o.Listeners = []string{"GATEWAY://" + gatewayAddr}
@@ -146,7 +149,10 @@ func (r *run) awaitLeader(p *partition) (leader int32) {
 
 // verifyWALObjectsExpire lets all diskless records expire. The cluster must then delete all its WAL objects, including those of failed writes.
 func (r *run) verifyWALObjectsExpire() {
-	if r.keepObjects.Swap(false) {
+	delayed := r.keepObjects.Swap(false)
+	quarantined := r.uncleanElection.Load() // it keeps the earlier objects
+	r.shortQuarantine.Store(quarantined)
+	if delayed || quarantined {
 		r.killAll()
 		r.restartAll(r.site)
 	}

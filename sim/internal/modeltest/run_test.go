@@ -83,7 +83,9 @@ type environment struct {
 	points      []*restorePoint
 	timelines   map[*site]backup.Selection
 
-	difference atomic.Pointer[string] // the first one that a replica check has logged
+	difference      atomic.Pointer[string] // the first one that a replica check has logged
+	uncleanElection atomic.Bool            // a node has logged one
+	shortQuarantine atomic.Bool            // nodes start with the lowest log.quarantine.ms
 }
 
 func newRun(t *testing.T, p plan) *run {

@@ -82,7 +82,7 @@ func (r *run) startSite(name, dir string) *site {
 		ctx = hosts.attach(ctx)
 		r.liveness.configure(config)
 	}
-	logger := slog.New(differenceWatcher{r.log.Handler(), &r.difference}).With("site", name)
+	logger := slog.New(logWatcher{r.log.Handler(), r.environment}).With("site", name)
 	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: nodes, Dir: dir, LogDirs: logDirs, Config: config, Logger: logger, Admin: r.warehouse != ""})
 	r.must("cluster starts", err)
 	s := &site{client: newClient(cluster.Addrs()[:len(nodeIDs)]), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir, volumes: volumes}
