@@ -33,7 +33,7 @@ var apiChanges = map[protoreflect.Name]struct {
 	"DeleteTopics":          {"DELETE /v1/topics/{topics}", `{"topics":"obsolete"}`, 200},
 	"DrainBroker":           {"POST /v1/nodes/{node}/drain", `{"node":"2"}`, 400},
 	"ElectLeaders":          {"POST /v1/partitions:elect", `{"partitions":"orders:0"}`, 200},
-	"Poll":                  {"POST /v1/groups/{group}/records:poll?topics=other&untilEnd=true&instanceId=one", `{"group":"poller"}`, 200},
+	"Poll":                  {"POST /v1/groups/{group}/records:poll?topics=other&untilEnd=true&instanceId=one&ackTimeoutSeconds=300", `{"group":"poller"}`, 200},
 	"Produce":               {"POST /v1/topics/{topic}/records", `{"topic":"sink"}`, 200},
 	"ProduceBatches":        {"POST /v1/batches", `{"topic":"sink","records":[{"value":"x"}]}`, 200},
 	"ProduceStream":         {"POST /v1/records", `{"topic":"sink","value":"x"}`, 200},
@@ -103,7 +103,7 @@ func (c selectionCluster) rest(route string, fields map[string]any) (status int,
 
 func TestEmptyValuesSelectNothingInTheAPI(t *testing.T) {
 	t.Parallel()
-	c := startSelectionCluster(t)
+	shared := startSelectionCluster(t)
 	forEachMethod(func(procedure string, m protoreflect.MethodDescriptor) {
 		if m.Options().(*descriptorpb.MethodOptions).GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS {
 			return
@@ -113,6 +113,10 @@ func TestEmptyValuesSelectNothingInTheAPI(t *testing.T) {
 		if !listed || json.Unmarshal([]byte(change.fields), &valid) != nil {
 			t.Errorf("add a valid request for %s to apiChanges", m.Name())
 			return
+		}
+		c := shared
+		if m.Name() == "Poll" { // its member would expire during the check of a later method
+			c = startSelectionCluster(t)
 		}
 		if status, response := c.rest(change.route, valid); status != change.status {
 			t.Errorf("%s: status %d, want %d: %s", m.Name(), status, change.status, response)
