@@ -77,6 +77,7 @@ type environment struct {
 	backups     bool
 	hungDisks   bool           // the plan has disk operations
 	slowWALs    bool           // the plan has flush operations
+	fastDisks   bool           // no operation of the plan delays a disk
 	liveness    *livenessSetup // nil unless the plan has liveness operations
 	onDisk      bool           // new clusters are not in memory, because the plan writes to their directories
 	directIO    bool           // the WAL is written with O_DIRECT
@@ -104,6 +105,7 @@ func newRun(t *testing.T, p plan) *run {
 	}
 	r.hungDisks = p.count(diskOperations) > 0
 	r.slowWALs = p.count(flushOperations) > 0
+	r.fastDisks = !r.hungDisks && !r.slowWALs && !p.has(&slowDisk{})
 	r.liveness = r.newLivenessSetup(p)
 	r.onDisk = p.has(&restoreNode{})
 	// Half of the plans, by their first operation, which minimisation normally keeps. This bit gives the fixed seeds both writers.

@@ -55,6 +55,9 @@ func (r *run) startSite(name, dir string) *site {
 	disks := new(disks)
 	volumes := new(volumes)
 	ctx = env.WithFSWrapper(ctx, volumes.wrap)
+	if r.fastDisks { // on a busy machine, a node that waits for the CPU would refuse to lead for minutes
+		config["log.dir.slow.sync.ms"] = "10000"
+	}
 	if r.hungDisks {
 		config["log.dir.stall.timeout.ms"] = "1000"
 	}
