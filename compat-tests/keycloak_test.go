@@ -148,11 +148,10 @@ func (k *keycloak) logInByDevice(t *testing.T, listener, user string) (profiles 
 	return profiles
 }
 
-// TestKeycloak uses the manual's properties with Keycloak.
+// TestKeycloak uses the manual's properties with Keycloak. It is serial, because a login gives Keycloak only seconds to respond.
 func TestKeycloak(t *testing.T) {
 	notKafka(t)
 	needJava(t)
-	t.Parallel()
 	k := prepareKeycloak(t)
 	properties := []string{"super.users=User:ANONYMOUS", "listener.name.sasl_plaintext.sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.required.claim=groups=/kafka"}
 	for _, line := range manualProperties(t, "### Keycloak") {
@@ -179,7 +178,7 @@ func TestKeycloak(t *testing.T) {
 			_, listed := httpCall(t, browser, http.MethodGet, console+"/v1/topics", "")
 			printed := runWithProfiles(k.logInByDevice(t, sasl, user), "topic list")
 			if topicsIn(listed) != want || topicsIn(printed) != want {
-				t.Errorf("%s, want %q:\nconsole: %s\ncommand line: %s", user, want, listed, printed)
+				t.Errorf("%s, want %q:\nconsole: %s\ncommand line: %s\npage after the login: %s", user, want, listed, printed, page)
 			}
 			if reason := "may not log in"; want == "" && (!strings.Contains(page, reason) || !strings.Contains(printed, reason)) {
 				t.Errorf("%s is not told the reason:\nconsole: %s\ncommand line: %s", user, page, printed)
