@@ -127,7 +127,7 @@ func TestClusterServesDuringOutages(t *testing.T) {
 }
 
 // A failure must be reproducible from its seed. If the machine has delayed a run, Go's scheduler may have changed it,
-// so further runs are compared until two are the same. If it has delayed nearly all, the result is inconclusive, which fails only with CI=true.
+// so further runs are compared until two are the same.
 func TestSeedIsDeterministic(t *testing.T) {
 	if invariants.Instrumented {
 		t.Skip("builds with invariants or the race detector are not deterministic")
@@ -140,23 +140,16 @@ func TestSeedIsDeterministic(t *testing.T) {
 	}
 	for seed := uint64(2000); seed < 2000+uint64(few(8)); seed++ {
 		seen := map[outcome]bool{}
-		same, disturbed := false, 0
-		for !same && (len(seen) < fewRuns || disturbed > 0 && len(seen) < maxRuns) {
+		same, disturbed := false, false
+		for !same && (len(seen) < fewRuns || disturbed && len(seen) < maxRuns) {
 			r := run(t, Options{Seed: seed, Liveness: seed%4 == 0})
 			o := outcome{r.Hash, r.Steps}
-			same = seen[o]
+			same, disturbed = seen[o], disturbed || r.Disturbed
 			seen[o] = true
-			if r.Disturbed {
-				disturbed++
-			}
 		}
-		if same {
-			continue
+		if !same {
+			t.Errorf("seed %d: its runs are %+v; held up by the machine: %v", seed, seen, disturbed)
 		}
-		if len(seen)-disturbed < 2 && os.Getenv("CI") != "true" {
-			t.Skipf("seed %d: the machine has delayed %d of %d runs, which leaves no two to compare", seed, disturbed, len(seen))
-		}
-		t.Errorf("seed %d: its runs are %+v, of which the machine has delayed %d", seed, seen, disturbed)
 	}
 }
 
