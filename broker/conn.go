@@ -154,7 +154,6 @@ func (c *conn) serve() {
 		return
 	}
 	for {
-		c.awaitUnmuted()
 		f, err := c.in.next()
 		if err != nil {
 			c.readEnded(err)

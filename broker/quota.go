@@ -231,26 +231,29 @@ func (c *conn) mute(d time.Duration) {
 	}
 }
 
-// awaitUnmuted writes the responses that are ready, and then blocks the reader while the connection is muted.
+// awaitUnmuted writes the responses that are ready, and then blocks the reader while the connection is muted. It
+// returns false if the connection is closed or drained before the throttle time has passed.
 //
 // For one quota window after that, requests are not pipelined but handled one at a time, as Kafka always does. Each
 // request then serves its own throttle time. With several in flight, the times would overlap and only the longest would
 // take effect.
-func (c *conn) awaitUnmuted() {
+func (c *conn) awaitUnmuted() bool {
 	until := c.mutedUntil.Load()
 	if until == 0 {
-		return
+		return true
 	}
+	c.readingSince.Store(0) // this wait must not count as a client stall
 	if c.s.env.Clock.Now().UnixNano()-until < int64(c.s.quotas.size) {
 		c.awaitWriter()
 	}
 	left := time.Duration(c.mutedUntil.Load() - c.s.env.Clock.Now().UnixNano())
 	if left <= 0 {
-		return
+		return true
 	}
 	c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	env.WaitAtMost(c.s.env.Clock, &c.changed, left, func() bool { return c.closed || c.draining })
 	c.lastActive.Store(c.s.env.Clock.Now().UnixNano()) // throttled time is not idle time
+	return !c.closed && !c.draining
 }

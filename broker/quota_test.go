@@ -46,6 +46,49 @@ func TestProducerOverQuotaGetsResponseThenIsMuted(t *testing.T) {
 	})
 }
 
+// A response that waited for the disk, a follower or new records mutes a connection whose reader is already waiting for the next request.
+func TestDelayedResponseMutesTheConnection(t *testing.T) {
+	const throttle = 2 * frameStall
+	muted := func(t *testing.T) (*client, *conn, chan *request) {
+		row, held := heldRow(true)
+		c := startServer(t, []api{row}, withPromptResponses()).dial()
+		id := c.send(metadataRequest())
+		r := <-held
+		c.mustBeWaiting()
+		r.throttleTime = throttle
+		completeHeld(r)
+		c.receive(id, metadataRequest())
+		return c, r.conn, held
+	}
+	for name, first := range map[string]int{"partial size": 2, "partial body": 6} {
+		bubble.Run(t, name, func(t *testing.T) {
+			c, _, _ := muted(t)
+			next := frameFrom(c.id, apiVersionsRequest(3), 7)
+			c.sendRaw(next[:first])
+			c.mustBeWaiting()
+			c.sendRaw(next[first:])
+			advance(throttle - time.Microsecond)
+			c.mustBeWaiting()
+			advance(time.Millisecond)
+			c.receive(7, apiVersionsRequest(3))
+		})
+	}
+	bubble.Run(t, "drained", func(t *testing.T) {
+		c, served, held := muted(t)
+		c.send(metadataRequest())
+		c.mustBeWaiting()
+		served.drain(errServerClosed)
+		advance(time.Millisecond)
+		select {
+		case r := <-held:
+			t.Error("a request was handled while the connection was muted")
+			completeHeld(r)
+		default:
+			c.mustBeClosed()
+		}
+	})
+}
+
 func TestEachRequestOfAProducerAboveItsQuotaHasItsOwnWait(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := startBroker(t)

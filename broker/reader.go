@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"net"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/kafkaproto"
@@ -91,6 +92,10 @@ func (fr *frameReader) next() (*frame, error) {
 		return nil, err
 	}
 	c := fr.c
+	unmuted := c.awaitUnmuted() // only now, because a delayed response may have muted the connection during the read
+	if !unmuted {
+		return nil, net.ErrClosed
+	}
 	if !c.receivedFrame {
 		if what := foreignProtocol(fr.buf[fr.r:fr.w]); what != "" {
 			return nil, unauthenticatedError{otherProtocol(what)}
