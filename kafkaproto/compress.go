@@ -2,6 +2,7 @@ package kafkaproto
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"slices"
 	"strconv"
@@ -134,11 +135,12 @@ func newDecompressor(codec Codec, src []byte, max int, w *workspace) (io.ReadClo
 type memoryReader struct {
 	left []byte
 	buf  []byte // where left lies, from getScratch
+	err  error  // replaces io.EOF after left
 }
 
 func (m *memoryReader) Read(p []byte) (int, error) {
 	if len(m.left) == 0 {
-		return 0, io.EOF
+		return 0, cmp.Or(m.err, io.EOF)
 	}
 	n := copy(p, m.left)
 	m.left = m.left[n:]

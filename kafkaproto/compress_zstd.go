@@ -111,9 +111,13 @@ func newZstdMemory(src []byte, max int, h *zstd.Header, w *workspace) (io.ReadCl
 		if err == nil {
 			return &memoryReader{left: out, buf: out}, nil
 		}
-		putScratch(buf)
 		known := h.HasFCS && h.FrameContentSize < uint64(size)
-		if room := size - len(out); (known || room > 2*zstdBlock) && !errors.Is(err, zstd.ErrDecoderSizeExceeded) {
+		hadSpace := known || size-len(out) > 2*zstdBlock
+		if hadSpace && errors.Is(err, io.ErrUnexpectedEOF) {
+			return &memoryReader{left: out, buf: buf, err: err}, nil // like a stream, it yields the bytes before the end
+		}
+		putScratch(buf)
+		if hadSpace && !errors.Is(err, zstd.ErrDecoderSizeExceeded) {
 			return nil, err
 		}
 		if size >= limit {

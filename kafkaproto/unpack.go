@@ -1,6 +1,7 @@
 package kafkaproto
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"sync"
@@ -13,6 +14,8 @@ var (
 	errBomb    = errors.New("decompressed size exceeds the limit")
 	errUnpack  = errors.New("records can't be decompressed")
 	errTooLong = errors.New("record runs past the end of its batch")
+
+	errNullLength = errors.New("record is malformed: a length is below -1")
 )
 
 // unpacker reads the records of a compressed batch through a window, so that the memory that it needs does not depend on the uncompressed
@@ -137,12 +140,15 @@ func (u *unpacker) check(r *rawRecord) error {
 	if err != nil {
 		return err
 	}
-	if size := n + int(length); size <= windowLen {
-		return u.next(r)
+	if n+int(length) <= windowLen {
+		err = u.next(r)
+		if !errors.Is(err, errMalformedRecord) { // otherwise checkLarge finds the exact cause
+			return err
+		}
 	}
 	u.pos += n
 	r.size = n + int(length)
-	return u.checkLarge(int(length), r)
+	return cmp.Or(u.checkLarge(int(length), r), err)
 }
 
 // checkLarge walks over a record that is larger than the window.
@@ -151,15 +157,11 @@ func (u *unpacker) checkLarge(left int, r *rawRecord) error {
 	r.tsDelta = u.varlong(&left)
 	r.offsetDelta = u.varint(&left)
 	r.key = nil
-	if key := u.varint(&left); key >= 0 {
+	shortest := u.skipNullable(&left)
+	if shortest >= 0 {
 		r.key = u.win[:0]
-		u.skip(&left, key)
-	} else if key < -1 {
-		return errMalformedRecord
 	}
-	if !u.skipNullable(&left) {
-		return errMalformedRecord
-	}
+	shortest = min(shortest, u.skipNullable(&left))
 	headers := u.varint(&left)
 	if headers < 0 || headers > int64(left/2) {
 		return errMalformedRecord
@@ -169,26 +171,28 @@ func (u *unpacker) checkLarge(left int, r *rawRecord) error {
 		if key < 0 {
 			return errMalformedRecord
 		}
-		if u.skip(&left, key); !u.skipNullable(&left) {
-			return errMalformedRecord
-		}
+		u.skip(&left, key)
+		shortest = min(shortest, u.skipNullable(&left))
 	}
+	complete := left == 0 && headers == 0
 	switch {
-	case u.err != nil && u.err != io.EOF:
+	case u.err == errBomb, !complete && u.err != nil && u.err != io.EOF:
 		return u.failure()
-	case left != 0 || headers != 0:
+	case !complete:
 		return errMalformedRecord
+	case shortest < -1:
+		return ErrInvalidRecord.With("%w", errNullLength)
 	}
-	return nil
+	return nil // the next record or finish reports a later fault of the stream
 }
 
-// skipNullable passes over nullable bytes of the record that has *left bytes to go.
-func (u *unpacker) skipNullable(left *int) bool {
+// skipNullable passes over nullable bytes of the record that has *left bytes to go, and returns their length.
+func (u *unpacker) skipNullable(left *int) int64 {
 	n := u.varint(left)
 	if n > 0 {
 		u.skip(left, n)
 	}
-	return n >= -1
+	return n
 }
 
 // skip passes over n bytes. If there are not as many, *left becomes negative and stays so.

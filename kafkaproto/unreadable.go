@@ -3,6 +3,7 @@ package kafkaproto
 import (
 	"errors"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -14,12 +15,26 @@ func (b Batch) Unreadable() bool {
 }
 
 // Malformed reports whether b is unreadable for a reason that Apache Kafka's validation also rejects. Kafka has no limit on the
-// decompressed size, and ignores some faults of the compressed stream after the last record.
+// decompressed size or on gzip's file name, reads any negative length as null, and ignores some faults of the compressed stream after
+// the last record.
 func (b Batch) Malformed() bool {
 	records, err := b.countReadable()
 	overLimit := errors.Is(err, errBomb) || errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded)
-	badTrailer := errors.Is(err, errUnpack) && records == b.NumRecords()
-	return err != nil && !overLimit && !badTrailer
+	longName := errors.Is(err, gzip.ErrHeader) && hasGzipText(b.RecordBytes())
+	badTrailer := records == b.NumRecords() && (errors.Is(err, errUnpack) || b.Codec() == CodecLZ4 && exceedsLZ4Frame(b.RecordBytes()))
+	return err != nil && !overLimit && !longName && !badTrailer && !errors.Is(err, errNullLength)
+}
+
+// hasGzipText reports whether src begins with a gzip header that has a file name or a comment. The decoder limits them to 511 bytes.
+func hasGzipText(src []byte) bool {
+	const nameOrComment = 0x08 | 0x10
+	return len(src) > 3 && string(src[:3]) == "\x1f\x8b\x08" && src[3]&nameOrComment != 0
+}
+
+// exceedsLZ4Frame reports whether src continues after its first frame, where Kafka stops reading.
+func exceedsLZ4Frame(src []byte) bool {
+	_, err := checkLZ4Frame(src)
+	return errors.Is(err, errLZ4Trailing)
 }
 
 // countReadable counts the records before the first error. It skips a batch that is uncompressed or corrupt.

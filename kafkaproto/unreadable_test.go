@@ -1,9 +1,11 @@
 package kafkaproto
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/streambus/streambus/internal/testing/badbatch"
@@ -55,32 +57,62 @@ func TestBatchesThatKafkaStoresAreNotMalformed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lz4, err := Compress(CodecLZ4, nil, plain)
-	if err != nil {
-		t.Fatal(err)
-	}
 	rawZstdFrame := func(windowLog byte, data []byte) []byte {
-		return append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3, byte(len(data))<<3 | 1, 0, 0}, data...)
+		return append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3, byte(len(data))<<3 | 1, byte(len(data) >> 5), 0}, data...)
 	}
 	head, tail := plain[:len(plain)/2], plain[len(plain)/2:]
+	compress := func(codec Codec, data []byte) []byte {
+		packed, err := Compress(codec, nil, data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return packed
+	}
+	records := func(keyLength int64, valueLength int, headers byte) (all []byte) {
+		for i := range int64(good.NumRecords()) {
+			body := binary.AppendVarint(binary.AppendVarint([]byte{0, 0}, i), keyLength)
+			body = slices.Concat(binary.AppendVarint(body, int64(valueLength)), make([]byte, valueLength), []byte{2 * headers})
+			all = append(binary.AppendVarint(all, int64(len(body))), body...)
+		}
+		return all
+	}
+	lz4, gzipped := compress(CodecLZ4, plain), compress(CodecGzip, plain)
+	named := slices.Concat(gzipped[:10], bytes.Repeat([]byte("a"), 600), []byte{0}, gzipped[10:])
+	named[3] = 0x08
+	zstdFrame := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x20, byte(len(plain))}, rawZstdFrame(10, plain)[6:]...) // with its content size
 	for name, c := range map[string]struct {
 		codec     Codec
 		payload   []byte
 		malformed bool
 	}{
-		"padded gzip":            {CodecGzip, badbatch.Padded(5)[BatchHeaderLen:], false},
-		"padded lz4":             {CodecLZ4, append(lz4, "padding"...), false},
-		"two xerial streams":     {CodecSnappy, compressXerial(compressXerial(nil, head), tail), false},
-		"large later window":     {CodecZstd, slices.Concat(rawZstdFrame(20, head), rawZstdFrame(26, tail)), false},
-		"missing zstd frame":     {CodecZstd, rawZstdFrame(20, head), true},
-		"impossible snappy size": {CodecSnappy, []byte{0xff, 0xff, 0xff, 0xff, 0x07}, true},
+		"padded gzip":               {CodecGzip, badbatch.Padded(5)[BatchHeaderLen:], false},
+		"padded lz4":                {CodecLZ4, append(lz4, "padding"...), false},
+		"two xerial streams":        {CodecSnappy, compressXerial(compressXerial(nil, head), tail), false},
+		"large later window":        {CodecZstd, slices.Concat(rawZstdFrame(20, head), rawZstdFrame(26, tail)), false},
+		"padded large record":       {CodecGzip, append(compress(CodecGzip, records(-1, 70_000, 0)), make([]byte, 16)...), false},
+		"long gzip name":            {CodecGzip, named, false},
+		"second lz4 frame":          {CodecLZ4, slices.Concat(lz4, lz4), false},
+		"partial second zstd frame": {CodecZstd, slices.Concat(zstdFrame, zstdFrame[:7]), false},
+		"byte after a zstd frame":   {CodecZstd, slices.Concat(zstdFrame, zstdFrame[:1]), false},
+		"key length -2":             {CodecGzip, compress(CodecGzip, records(-2, 1, 0)), false},
+		"large with key length -2":  {CodecGzip, compress(CodecGzip, records(-2, 70_000, 0)), false},
+		"missing header":            {CodecGzip, compress(CodecGzip, records(-2, 1, 1)), true},
+		"extra lz4 records":         {CodecLZ4, compress(CodecLZ4, slices.Concat(plain, plain)), true},
+		"partial zstd frame":        {CodecZstd, zstdFrame[:len(zstdFrame)-1], true},
+		"missing zstd frame":        {CodecZstd, rawZstdFrame(20, head), true},
+		"impossible snappy size":    {CodecSnappy, []byte{0xff, 0xff, 0xff, 0xff, 0x07}, true},
 	} {
 		b := slices.Concat(good[:BatchHeaderLen], c.payload)
 		binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
 		b[22] = byte(c.codec)
 		b.stampCRC()
-		if records, err := b.countReadable(); b.Malformed() != c.malformed || records == 0 && !c.malformed {
-			t.Errorf("%s: malformed is %v after %d records: %v", name, b.Malformed(), records, err)
+		count, err := b.countReadable()
+		failsAtOnce := name == "long gzip name" || strings.HasSuffix(name, "key length -2")
+		if b.Malformed() != c.malformed || !c.malformed && (count == 0) != failsAtOnce {
+			t.Errorf("%s: malformed is %v after %d records: %v", name, b.Malformed(), count, err)
+		}
+		if name != "two xerial streams" && b.Validate(ValidateOptions{Now: 5}) == nil {
+			t.Errorf("%s passes validation", name)
 		}
 	}
 }
