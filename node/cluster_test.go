@@ -38,13 +38,25 @@ func startThree(t *testing.T, settings ...string) (nodes [4]*Node, disks [4]*env
 // startThreeOn is startThree on given disks.
 func startThreeOn(t *testing.T, disks [4]env.FS, settings ...string) (nodes [4]*Node, join string) {
 	t.Helper()
+	return startThreeOnNetwork(t, bubble.Net(t), disks, settings...)
+}
+
+func startThreeOnNetwork(t *testing.T, lan env.Net, disks [4]env.FS, settings ...string) (nodes [4]*Node, join string) {
+	t.Helper()
 	for id := 1; id <= 3; id++ {
 		own := append([]string{fmt.Sprintf("node.id=%d", id)}, settings...)
 		if id > 1 {
 			join = "controller.quorum.bootstrap.servers=" + clusterAddr(t, nodes[1])
 			own = append(own, join)
 		}
-		nodes[id] = startNode(t, disks[id], own...)
+		e := bubble.Env(t)
+		e.FS, e.Net = disks[id], lan
+		n, err := tryNodeIn(t, e, own...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { stopNode(t, n) })
+		nodes[id] = n
 	}
 	await(t, "three active brokers", nodes[1:], func(img *controller.Image) bool { return img.Active(1) && img.Active(2) && img.Active(3) })
 	return nodes, join

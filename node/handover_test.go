@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,25 @@ func (c *stallCluster) delayLogs(id int32, d time.Duration) {
 	}
 	c.disks[id].Set(env.FaultHooks{SyncData: delay})
 	c.t.Cleanup(func() { c.disks[id].Set(env.FaultHooks{}) })
+}
+
+// slowNet delays each read of the connections that it dials. With replica.fetch.max.bytes=1, that limits the batches per second that a
+// follower gets. Slow syncs do not, because a follower may fetch ahead of them.
+type slowNet struct{ env.Net }
+
+type slowConn struct{ net.Conn }
+
+func (n slowNet) Dial(kind, address string, timeout time.Duration) (net.Conn, error) {
+	c, err := n.Net.Dial(kind, address, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return slowConn{c}, nil
+}
+
+func (c slowConn) Read(p []byte) (int, error) {
+	defer time.Sleep(7 * time.Millisecond)
+	return c.Conn.Read(p)
 }
 
 // produceUntilRejected appends a record every millisecond, with acks=1 and acks=all in turn. The result waits for the acknowledged values.
@@ -94,16 +114,19 @@ func TestPlannedLeaderChangeKeepsExactlyTheAcknowledgedRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
+				lan := bubble.Net(t)
 				if test.backlog {
-					test.setting = "replica.fetch.max.bytes=1" // one batch per sync
+					lan = slowNet{lan}
+					test.setting = "replica.fetch.max.bytes=1" // one batch per fetch
 				}
-				c := startHandoverCluster(t, test.setting, test.replicas)
+				c := startHandoverCluster(t, lan, test.setting, test.replicas)
 				old := test.replicas[0]
 				others := c.others(old)
 				acknowledged := produceUntilRejected(t, leader(t, c.nodes[old], "orders", 0))
 				if test.backlog {
 					time.Sleep(200 * time.Millisecond)
 				}
+				start := time.Now()
 				for _, command := range test.commands {
 					if _, err := others[0].quorum.Submit(t.Context(), command); err != nil {
 						t.Fatal(err)
@@ -113,6 +136,9 @@ func TestPlannedLeaderChangeKeepsExactlyTheAcknowledgedRecords(t *testing.T) {
 					stopNode(t, c.nodes[old])
 				}
 				want := acknowledged()
+				if took := time.Since(start); test.backlog && took <= 2*time.Second {
+					t.Errorf("the followers caught up in %v, within the handover's first round", took)
+				}
 				await(t, "a new leader", others, func(img *controller.Image) bool { return partitionOf(img, "orders").Leader != old })
 				p := leader(t, c.nodes[partitionOf(others[0].quorum.Image(), "orders").Leader], "orders", 0)
 				testwait.Until(t, "the log is committed", func() bool { return p.Status().HighWatermark == p.Status().End })
@@ -153,7 +179,7 @@ func TestShutdownKeepsRecordsThatASilentSuccessorLacks(t *testing.T) {
 func TestShutdownWaitsBehindAnotherBrokersHandover(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		c := startHandoverCluster(t, "replica.fetch.max.bytes=1", []int32{2, 1})
+		c := startHandoverCluster(t, slowNet{bubble.Net(t)}, "replica.fetch.max.bytes=1", []int32{2, 1})
 		c.createTopic("other", 3)
 		backlog := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
 		time.Sleep(time.Second)
@@ -172,7 +198,7 @@ func TestShutdownWaitsBehindAnotherBrokersHandover(t *testing.T) {
 func TestShutdownAcknowledgesEveryRecordOfAnUnreplicatedPartition(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		c := startHandoverCluster(t, "", []int32{2})
+		c := startHandoverCluster(t, bubble.Net(t), "", []int32{2})
 		p := leader(t, c.nodes[2], "orders", 0)
 		acknowledged := produceUntilRejected(t, p)
 		stopNode(t, c.nodes[2])
@@ -183,14 +209,14 @@ func TestShutdownAcknowledgesEveryRecordOfAnUnreplicatedPartition(t *testing.T) 
 }
 
 // startHandoverCluster starts three nodes with the topic orders, whose syncs take long enough that some are always pending.
-func startHandoverCluster(t *testing.T, setting string, replicas []int32) *stallCluster {
+func startHandoverCluster(t *testing.T, lan env.Net, setting string, replicas []int32) *stallCluster {
 	c := &stallCluster{t: t}
 	var disks [4]env.FS
 	for id := 1; id <= 3; id++ {
 		c.disks[id] = env.NewFaultFS(env.NewMem())
 		disks[id] = c.disks[id]
 	}
-	c.nodes, _ = startThreeOn(t, disks, strings.Fields(setting)...)
+	c.nodes, _ = startThreeOnNetwork(t, lan, disks, strings.Fields(setting)...)
 	testwait.Until(t, "three voters", func() bool {
 		state, err := c.nodes[1].quorum.Describe()
 		return err == nil && len(state.Voters) == 3
@@ -225,7 +251,7 @@ func TestStuckHandoverEndsAtItsLimitOrAtACrash(t *testing.T) {
 	t.Parallel()
 	for crash, want := range map[bool]time.Duration{false: 2 * time.Second, true: time.Second} {
 		bubble.Test(t, func(t *testing.T) {
-			c := startHandoverCluster(t, "log.dir.stall.timeout.ms=0", []int32{2, 1, 3})
+			c := startHandoverCluster(t, bubble.Net(t), "log.dir.stall.timeout.ms=0", []int32{2, 1, 3})
 			c.delayLogs(3, 3*time.Second)
 			acknowledged := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
 			q := c.nodes[1].quorum
