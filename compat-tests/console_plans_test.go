@@ -282,6 +282,12 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 	want := count()
 	page := c.submit(t, click)
 	audit("result")
+	defer func() {
+		if t.Failed() {
+			t.Logf("the confirmation %s led to the page:\n%s", confirmation, page)
+			t.Logf("%s returns %s", change.state, callAsAdmin(t, c.node(1), expand("GET "+change.state)))
+		}
+	}()
 	if strings.Contains(page, "Not applied") == applies {
 		t.Fatalf("the plan should be applied: %v, but the page shows %s", applies, page)
 	}
