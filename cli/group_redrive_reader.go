@@ -62,16 +62,18 @@ type deadLetterReader struct {
 	scanner *recordScanner
 	seed    maphash.Seed
 	seen    map[deadLetterID]bool
+	warn    func(string)
 }
 
 func (r *redriver) newReader() *deadLetterReader {
+	warn := func(warning string) { r.result.Warnings = distinct(append(r.result.Warnings, warning)) }
 	scanner := newRecordScanner(r.client, r.target.timeout())
 	scanner.deleted = func(p topicPartition, offsets OffsetRange) {
 		if p.topic == r.o.From { // a deleted original is counted with its dead letter
-			r.result.Warnings = distinct(append(r.result.Warnings, deletedUnread(p, offsets)))
+			warn(deletedUnread(p, offsets))
 		}
 	}
-	return &deadLetterReader{o: r.o, sources: r.sources, scanner: scanner, seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{}}
+	return &deadLetterReader{o: r.o, sources: r.sources, scanner: scanner, seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{}, warn: warn}
 }
 
 // deletedUnread is the warning about dead letters that retention or DeleteRecords has removed.
@@ -198,6 +200,8 @@ func (r *deadLetterReader) readOriginals(ctx context.Context, p topicPartition, 
 		if !ok {
 			return err
 		}
+		// If the batch has more records than it declares, each dead letter finds its original, and only this reports the others.
+		r.warn(fmt.Sprintf("%v: %v; it may hold records that a redrive cannot send", p, batch))
 		for ; len(ranges) > 0 && ranges[0].Start < batch.offsets.End; ranges = ranges[1:] {
 			unreadable[recordPosition{p, ranges[0].Start}] = ranges[0].Start >= batch.offsets.Start
 		}

@@ -64,8 +64,13 @@ func TestUnreadableOriginalIsUnsendable(t *testing.T) {
 		letter := func(offset int64) *deadLetter { return &deadLetter{source: recordPosition{p, offset}, written: 6} }
 		before, copied, unreadable, after := letter(2), letter(4), letter(5), letter(6)
 		copied.value = []byte("copy")
-		if err := (&deadLetterReader{scanner: scanner}).findOriginals(t.Context(), []*deadLetter{before, copied, unreadable, after}); err != nil {
+		var warnings []string
+		reader := &deadLetterReader{scanner: scanner, warn: func(warning string) { warnings = append(warnings, warning) }}
+		if err := reader.findOriginals(t.Context(), []*deadLetter{before, copied, unreadable, after}); err != nil {
 			t.Fatalf("%s: %v", name, err)
+		}
+		if len(warnings) != 1 || !strings.Contains(warnings[0], "jobs:0: cannot read the batch with offsets 3 to 5") {
+			t.Errorf("%s: the warnings are %q", name, warnings)
 		}
 		if before.original == nil || after.original == nil || copied.unsendable != nil {
 			t.Errorf("%s: the other dead letters are %+v, %+v and %+v", name, before, copied, after)
