@@ -1,6 +1,7 @@
 package kafkaproto
 
 import (
+	"bytes"
 	"errors"
 
 	"github.com/klauspost/compress/gzip"
@@ -20,16 +21,14 @@ func (b Batch) Unreadable() bool {
 func (b Batch) Malformed() bool {
 	records, err := b.countReadable()
 	overLimit := errors.Is(err, errBomb) || errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded)
-	longName := errors.Is(err, gzip.ErrHeader) && hasGzipText(b.RecordBytes())
+	longName := errors.Is(err, gzip.ErrHeader) && hasGzipMagic(b.RecordBytes())
 	badTrailer := records == b.NumRecords() && (errors.Is(err, errUnpack) || b.Codec() == CodecLZ4 && exceedsLZ4Frame(b.RecordBytes()))
 	return err != nil && !overLimit && !longName && !badTrailer && !errors.Is(err, errNullLength)
 }
 
-// hasGzipText reports whether src begins with a gzip header that has a file name or a comment. The decoder limits them to 511 bytes.
-func hasGzipText(src []byte) bool {
-	const nameOrComment = 0x08 | 0x10
-	return len(src) > 3 && string(src[:3]) == "\x1f\x8b\x08" && src[3]&nameOrComment != 0
-}
+// hasGzipMagic reports whether src begins as a gzip stream. A header error may then be the decoder's limit of 511 bytes on the file name
+// or the comment of any member.
+func hasGzipMagic(src []byte) bool { return bytes.HasPrefix(src, []byte("\x1f\x8b\x08")) }
 
 // exceedsLZ4Frame reports whether src continues after its first frame, where Kafka stops reading.
 func exceedsLZ4Frame(src []byte) bool {

@@ -77,8 +77,9 @@ func TestBatchesThatKafkaStoresAreNotMalformed(t *testing.T) {
 		return all
 	}
 	lz4, gzipped := compress(CodecLZ4, plain), compress(CodecGzip, plain)
-	named := slices.Concat(gzipped[:10], bytes.Repeat([]byte("a"), 600), []byte{0}, gzipped[10:])
-	named[3] = 0x08
+	named := func(member []byte) []byte {
+		return slices.Concat(member[:3], []byte{0x08}, member[4:10], bytes.Repeat([]byte("a"), 600), []byte{0}, member[10:])
+	}
 	zstdFrame := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x20, byte(len(plain))}, rawZstdFrame(10, plain)[6:]...) // with its content size
 	for name, c := range map[string]struct {
 		codec     Codec
@@ -90,7 +91,8 @@ func TestBatchesThatKafkaStoresAreNotMalformed(t *testing.T) {
 		"two xerial streams":        {CodecSnappy, compressXerial(compressXerial(nil, head), tail), false},
 		"large later window":        {CodecZstd, slices.Concat(rawZstdFrame(20, head), rawZstdFrame(26, tail)), false},
 		"padded large record":       {CodecGzip, append(compress(CodecGzip, records(-1, 70_000, 0)), make([]byte, 16)...), false},
-		"long gzip name":            {CodecGzip, named, false},
+		"long gzip name":            {CodecGzip, named(gzipped), false},
+		"long second gzip name":     {CodecGzip, append(compress(CodecGzip, head), named(compress(CodecGzip, tail))...), false},
 		"second lz4 frame":          {CodecLZ4, slices.Concat(lz4, lz4), false},
 		"partial second zstd frame": {CodecZstd, slices.Concat(zstdFrame, zstdFrame[:7]), false},
 		"byte after a zstd frame":   {CodecZstd, slices.Concat(zstdFrame, zstdFrame[:1]), false},
