@@ -152,7 +152,10 @@ func handleProduce(s *Server, r *request) {
 	// From here on, only the partitions' references keep the frame alive.
 	r.releaseFrame()
 	if req.Acks == 0 {
-		r.throttle(r.recordUsage(security.ProducerByteRate, float64(r.bytesIn+p.referencedBytes)))
+		delay := r.recordUsage(security.ProducerByteRate, float64(r.bytesIn+p.referencedBytes))
+		if delay > 0 { // as in Kafka, request_percentage does not throttle acks=0
+			r.conn.mute(delay)
+		}
 		p.finishAcksZero()
 		return
 	}

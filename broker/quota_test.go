@@ -46,6 +46,31 @@ func TestProducerOverQuotaGetsResponseThenIsMuted(t *testing.T) {
 	})
 }
 
+func TestRequestQuotaDoesNotMuteAcksZero(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t, withPromptResponses())
+		b.createTopic("t", 1)
+		b.setQuota(security.RequestPercentage, 1)
+		c := b.dial()
+		produce := produceRequest("t", 0, batchOf("a"))
+		c.produce(produce)
+		for _, found := range b.server.quotas.measurements.Range { // handlers take no virtual time
+			m := found.(*measurement)
+			m.mu.Lock()
+			m.rate.Add(time.Now(), 1000)
+			m.mu.Unlock()
+		}
+		unacknowledged := produceRequest("t", 0, batchOf("b"))
+		unacknowledged.Acks = 0
+		began := time.Now()
+		c.send(unacknowledged)
+		resp := roundTrip[*kmsg.ProduceResponse](c, produce)
+		if took := time.Since(began); resp.ThrottleMillis != 1000 || took >= time.Second {
+			t.Errorf("the next response came after %v, with a throttle time of %d ms", took, resp.ThrottleMillis)
+		}
+	})
+}
+
 // A response that waited for the disk, a follower or new records mutes a connection whose reader is already waiting for the next request.
 func TestDelayedResponseMutesTheConnection(t *testing.T) {
 	const throttle = 2 * frameStall
