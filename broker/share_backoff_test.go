@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -287,42 +286,4 @@ func TestNoRecordsWaitAfterTheOffsetsWereResetOrDeleted(t *testing.T) {
 			b.awaitBackoffs("")
 		})
 	}
-}
-
-// A client that fails at such a batch drops the other records of the response.
-func TestUnreadableBatchIsNotCombinedWithRetries(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		var b *testBroker
-		testwait.Until(t, "the batch is not in the sample", func() bool {
-			b = startBackoff(t, withConfig("log.message.validation=sampled"))
-			b.createTopic("probation", 1)
-			c := b.dial()
-			c.mustProduce("t", 0, "a")
-			for range 100 {
-				roundTrip[*kmsg.ProduceResponse](c, produceRequest("probation", 0, badbatch.Good(1)))
-			}
-			return roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, badbatch.Padded(1))).Topics[0].Partitions[0].ErrorCode == 0
-		})
-		anna := b.share("anna")
-		expect := func(want string) {
-			t.Helper()
-			resp := roundTrip[*kmsg.ShareFetchResponse](anna.client, anna.request())
-			for _, topic := range resp.Topics {
-				topic.Partitions[0].Records = nil // show would fail to decode them
-			}
-			anna.wants(anna.show(resp), want)
-		}
-		expect("0: 0-0/1")
-		anna.acknowledge(0, "2")
-		b.endBackoffs()
-		expect("0: 0-0/2")
-		expect("0: 1-3/1")
-		anna.acknowledge(0, "2222")
-		b.endBackoffs()
-		b.dial().mustProduce("t", 0, "b")
-		expect("0: 0-0/3 4-4/1")
-		b.dial().mustProduce("t", 0, "c")
-		expect("0: 1-3/2")
-		expect("0: 5-5/1")
-	})
 }

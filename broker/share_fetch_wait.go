@@ -183,7 +183,7 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		}
 		wanted := leader.Wanted{
 			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.batchSize, Waiter: f.waiter,
-			Overbooked: postponed,
+			Overbooked: postponed, Combined: bytes > 0,
 		}
 		if parts[i].HasReferences() {
 			wanted.MaxBytes = min(wanted.MaxBytes, max(f.r.responsePool().recordAllowance()-copied, 0))
@@ -206,6 +206,9 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		}
 		for _, t := range got.Taken {
 			records -= int(t.Last-t.First) + 1
+		}
+		if len(got.Taken) > 0 && got.Taken[0].Apart {
+			break
 		}
 	}
 	if bytes > 0 {

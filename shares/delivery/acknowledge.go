@@ -144,7 +144,10 @@ func (d *Delivery) apply(now time.Time, r Taken, t AckType) bool {
 			d.transition(s, shares.Acknowledged, 0)
 		case Release:
 			d.transition(s, shares.Available, 0)
-			s.releasedAlone = d.o.Backoff > 0 && r.First == r.Last
+			s.ending = released
+			if d.o.Backoff > 0 && r.First == r.Last {
+				s.ending = releasedAlone
+			}
 		case Reject:
 			d.transition(s, shares.Archived, Rejected)
 		case Gap:
@@ -168,7 +171,9 @@ func (d *Delivery) release(member string, handedBack bool) (write int64) {
 			d.transition(s, shares.Available, 0)
 			s.pendingWrite, write = d.nextWrite, d.nextWrite
 			s.handedBack = handedBack && d.o.Backoff > 0
-			s.releasedAlone = s.releasedAlone && handedBack
+			if s.ending != releasedAlone || !handedBack {
+				s.ending = abandoned
+			}
 		}
 	}
 	return write

@@ -45,7 +45,7 @@ func (d *Delivery) beginBackoff(now time.Time, s *span) {
 func (d *Delivery) park(s *span) {
 	e := entry{
 		first: s.first, last: s.last, due: ended, count: s.count, jitter: s.backoff.jitter,
-		firstDeliverySize: int32(min(s.firstDeliverySize, math.MaxInt32)), releasedAlone: s.releasedAlone,
+		firstDeliverySize: int32(min(s.firstDeliverySize, math.MaxInt32)), ending: s.ending,
 	}
 	if !s.backoff.since.IsZero() {
 		e.due = d.waiting.relative(s.backoff.since) + e.delay(&d.o)
@@ -63,7 +63,7 @@ func (d *Delivery) unpark(first, last kafkaproto.Offset) {
 		spans := d.between(e.first, e.last)
 		for i := range spans {
 			s := &spans[i]
-			*s = span{first: s.first, last: s.last, count: e.count, firstDeliverySize: int64(e.firstDeliverySize), releasedAlone: e.releasedAlone}
+			*s = span{first: s.first, last: s.last, count: e.count, firstDeliverySize: int64(e.firstDeliverySize), ending: e.ending}
 		}
 	}
 }

@@ -71,11 +71,11 @@ func TestBackoffIsJitteredAndNeverShorterAfterAReload(t *testing.T) {
 		if failover.NextExpiry().Before(due) || !resumed.NextExpiry().Equal(due) {
 			t.Fatalf("due at %v; after a failover %v; resumed %v", due, failover.NextExpiry(), resumed.NextExpiry())
 		}
-		if got := acquireUpTo(d, now, 1); len(got) != 1 || got[0] != (Taken{1, 1, 1}) {
+		if got := acquireUpTo(d, now, 1); len(got) != 1 || got[0] != (Taken{First: 1, Last: 1, Count: 1}) {
 			t.Fatalf("behind a waiting record: %v", got)
 		}
 		d.SetOptions(Options{MaxDeliveries: 5, MaxInFlight: 100, LockFor: time.Minute})
-		if got := acquireUpTo(d, now, 1); len(got) != 1 || got[0] != (Taken{0, 0, 2}) {
+		if got := acquireUpTo(d, now, 1); len(got) != 1 || got[0] != (Taken{First: 0, Last: 0, Count: 2}) {
 			t.Fatalf("after the backoff was switched off: %v", got)
 		}
 	}
@@ -99,7 +99,7 @@ func TestAcquiredRecordBacksOffAfterAFailover(t *testing.T) {
 		}
 		now = d.NextExpiry()
 	}
-	if got := acquireUpTo(d, now.Add(-1), 1); len(got) != 1 || got[0] != (Taken{1, 1, 1}) {
+	if got := acquireUpTo(d, now.Add(-1), 1); len(got) != 1 || got[0] != (Taken{First: 1, Last: 1, Count: 1}) {
 		t.Errorf("a record that was never delivered: %v", got)
 	}
 }

@@ -50,9 +50,18 @@ type span struct {
 	cause             Cause
 	sending           bool         // its dead-letter records are being written
 	backoff           backoffState // only for available records
-	releasedAlone     bool         // a member has released this single record; see redeliveryLimit
-	handedBack        bool         // the pending write releases records that the member has not processed
+	ending            ending
+	handedBack        bool // the pending write releases records that the member has not processed
 }
+
+// ending is how the previous delivery of records has failed. See redeliveryLimit and isLastAfterCrash.
+type ending uint8
+
+const (
+	abandoned     ending = iota // the lock expired or the session ended, or it is not known
+	released                    // by the member
+	releasedAlone               // as a single record, in a group with a backoff
+)
 
 // New returns a Delivery that resumes from a persisted state, whose Start must not be NoOffset. Kafka:
 // SharePartition.maybeInitialize.
@@ -73,7 +82,9 @@ func New(o Options, state *shares.State) *Delivery {
 			d.spans = d.appendSpan(d.spans, span{first: d.end, last: b.First - 1, firstDeliverySize: int64(b.First - d.end)}, parks)
 		}
 		s := span{first: b.First, last: b.Last, state: b.State, count: b.Count, firstDeliverySize: int64(b.Last-b.First) + 1}
-		s.releasedAlone = parks && s.first == s.last // not stored; if it is wrong, the next expired lock corrects it
+		if parks && s.first == s.last {
+			s.ending = releasedAlone // not stored; if it is wrong, the next expired lock corrects it
+		}
 		d.spans = d.appendSpan(d.spans, s, parks)
 		d.end = b.Last + 1
 	}
@@ -221,7 +232,7 @@ func (d *Delivery) Expire(now time.Time) bool {
 	for i := range d.spans {
 		if s := &d.spans[i]; s.state == shares.Acquired && !s.lockExpiry.After(now) {
 			d.transition(s, shares.Available, 0) // takes effect even if it cannot be stored
-			s.member, s.lockExpiry, s.releasedAlone = "", time.Time{}, false
+			s.member, s.lockExpiry, s.ending = "", time.Time{}, abandoned
 			d.beginBackoff(now, s)
 			changed = true
 		}

@@ -18,6 +18,9 @@ type Wanted struct {
 	Records int
 	Exact   bool
 	Size    int // preferred size of an acquired range; ranges are only split between batches
+
+	Apart    bool // the batches may be unreadable, so no other records may be in their response
+	Combined bool // the response already has records of other partitions
 }
 
 // LogBatch is the offset range of a record batch in the log.
@@ -31,6 +34,7 @@ type LogBatch struct {
 type Taken struct {
 	First, Last kafkaproto.Offset
 	Count       int16 // delivery count, including this delivery
+	Apart       bool  // no records of other partitions may be added to the response
 }
 
 // Take acquires records for a member, and returns their ranges. It immediately archives offsets that are missing from
@@ -43,7 +47,10 @@ func (d *Delivery) Take(now time.Time, w *Wanted) []Taken {
 // TakeMore is Take for a request that reads the log at several ascending offsets. taken is the previous result, which
 // counts against w.Records, and is extended. more is false if the request must not acquire any later records.
 func (d *Delivery) TakeMore(now time.Time, w *Wanted, taken []Taken) (all []Taken, more bool) {
-	t := acquisition{Delivery: d, w: w, lockExpiry: now.Add(d.o.LockFor), remaining: int64(w.Records), out: taken}
+	if w.Apart && (w.Combined || len(taken) > 0) {
+		return taken, false
+	}
+	t := acquisition{Delivery: d, w: w, lockExpiry: now.Add(d.o.LockFor), remaining: int64(w.Records), out: taken, apart: w.Apart}
 	for _, r := range taken {
 		t.remaining -= int64(r.Last-r.First) + 1
 	}
@@ -80,7 +87,7 @@ func (d *Delivery) TakeMore(now time.Time, w *Wanted, taken []Taken) (all []Take
 		}
 	}
 	d.coalesce()
-	return t.out, more && t.remaining > 0
+	return t.out, more && t.remaining > 0 && !t.apart
 }
 
 // skip archives the offsets from first to last that are new or acquirable.
@@ -115,6 +122,7 @@ type acquisition struct {
 	lockExpiry time.Time
 	remaining  int64
 	out        []Taken
+	apart      bool // see Taken
 
 	parked bool  // the limits of a backoff apply
 	full   bool  // MaxWaiting has been reached
@@ -143,9 +151,11 @@ func (t *acquisition) acquireBatch(next, last kafkaproto.Offset) bool {
 			n = min(n, t.remaining, t.locks)
 		}
 		maxRecords := t.redeliveryLimit(s)
-		if maxRecords > 0 && len(t.out) > 0 {
+		apart := maxRecords > 0 && t.isLastAfterCrash(s)
+		if maxRecords > 0 && len(t.out) > 0 || apart && t.w.Combined {
 			return false
 		}
+		t.apart = t.apart || apart
 		if maxRecords > 0 {
 			n = min(n, maxRecords)
 		}
@@ -176,7 +186,7 @@ func (t *acquisition) acquireNew(last kafkaproto.Offset) bool {
 }
 
 // redeliveryLimit returns the maximum number of the span's records to deliver at once, or 0 for no limit. Limited
-// records are delivered apart from all others. Kafka: SharePartition.acquireSubsetBatchRecords.
+// records are delivered apart from all others of their partition. Kafka: SharePartition.acquireSubsetBatchRecords.
 //
 // A poison record that crashes its consumer also fails every record that was delivered with it, and all would reach the
 // delivery limit together. Once half of the deliveries are used, each further one therefore halves the range, and the
@@ -188,13 +198,21 @@ func (t *acquisition) acquireNew(last kafkaproto.Offset) bool {
 func (t *acquisition) redeliveryLimit(s *span) int64 {
 	threshold := max(2, (t.o.MaxDeliveries+1)/2)
 	switch excess := int(s.count) - threshold; {
-	case excess < 0 || s.releasedAlone && t.parked:
+	case excess < 0 || s.ending == releasedAlone && t.parked:
 		return 0
 	case t.o.MaxDeliveries > 2 && int(s.count) >= t.o.MaxDeliveries-1:
 		return 1
 	default:
 		return max(1, s.firstDeliverySize>>(excess+1))
 	}
+}
+
+// isLastAfterCrash reports whether the span has one delivery left, and its previous one may have crashed a member. It then needs a
+// response of its own: redeliveryLimit advances all partitions in step, so the records of one would meet another's poison record every time.
+//
+// Released records are exempt, because a request for each of them would slow down an application that fails often.
+func (t *acquisition) isLastAfterCrash(s *span) bool {
+	return s.ending == abandoned && int(s.count) >= t.o.MaxDeliveries-1
 }
 
 // acquire locks a span for the member, and adds it to the result.
@@ -211,5 +229,5 @@ func (t *acquisition) acquire(s *span) {
 			return
 		}
 	}
-	t.out = append(t.out, Taken{First: s.first, Last: s.last, Count: s.count})
+	t.out = append(t.out, Taken{First: s.first, Last: s.last, Count: s.count, Apart: t.apart})
 }

@@ -26,7 +26,7 @@ type entry struct {
 	firstDeliverySize int32
 	count             int16
 	jitter            uint8
-	releasedAlone     bool
+	ending            ending
 }
 
 // Special values of entry.due and summary.nextDue.

@@ -74,12 +74,11 @@ func (sp *sharePartition) acquireRetries(o *Options, w *Wanted) (r retries) {
 		if first < read.start {
 			continue
 		}
-		if !fits || len(read.batches) == 0 || read.apart && len(r.taken) > 0 {
+		if !fits || len(read.batches) == 0 {
 			break
 		}
 		before := len(r.taken)
 		r.taken, r.more = sp.d.TakeMore(sp.now(), w.from(first, &read), r.taken)
-		r.more = r.more && !read.apart
 		r.next = read.batches[len(read.batches)-1].Last + 1
 		readBytes += len(*buf)
 		sp.mu.Unlock()

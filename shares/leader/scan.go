@@ -19,7 +19,7 @@ type scanResult struct {
 	batches   []batchAt
 	short     bool // the batches do not satisfy the request, and the log has more
 	postponed bool // see partition.ReadResult
-	apart     bool // its only batch may be unreadable, so it must not be combined with other reads
+	apart     bool // its only batch may be unreadable; see delivery.Wanted
 	err       error
 }
 

@@ -22,6 +22,7 @@ type Wanted struct {
 	Records  int
 	Exact    bool // Records is a hard limit; otherwise the last batch is acquired in full
 	Size     int  // see delivery.Wanted
+	Combined bool // see delivery.Wanted
 	// Waiter is fired when records may have become available. It is nil if the request does not wait.
 	Waiter *partition.Waiter
 	// References applies to diskless topics. Records that are due after a backoff, or need validation, are always resolved.
@@ -31,7 +32,10 @@ type Wanted struct {
 
 // from returns the request for the batches of a read that starts at an offset.
 func (w *Wanted) from(offset kafkaproto.Offset, read *scanResult) *delivery.Wanted {
-	return &delivery.Wanted{Member: w.Member, From: offset, Batches: read.logBatches(), Records: w.Records, Exact: w.Exact, Size: w.Size}
+	return &delivery.Wanted{
+		Member: w.Member, From: offset, Batches: read.logBatches(), Records: w.Records, Exact: w.Exact, Size: w.Size,
+		Apart: read.apart, Combined: w.Combined,
+	}
 }
 
 // Got is the result of Take: record batches, and the offset ranges in them that the member has acquired. If it acquired
@@ -123,7 +127,7 @@ func (sp *sharePartition) acquire(o *Options, w *Wanted) (got Got, err error) {
 				return got, sp.closeErr
 			}
 			retryErr = due.err
-			sp.newFirst = !due.more && due.records < w.Records
+			sp.newFirst = !due.more && 0 < due.records && due.records < w.Records
 			from, _, ok = sp.d.NextFrom(sp.d.End())
 			ok = ok && due.more && from >= due.next && len(due.data) < w.MaxBytes // no batch may be sent twice
 		}
@@ -160,15 +164,12 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 	case sp.closeErr != nil:
 		read.Release()
 		return got, sp.closeErr
-	case read.apart && len(due.taken) > 0:
-		read.Release()
-		sp.newFirst = true
-		return got, nil
 	}
 	sp.d.StartMoved(read.start)
 	taken, _ := sp.d.TakeMore(sp.now(), w.from(from, &read), due.taken)
 	if n := len(taken); n == 0 || taken[n-1].Last < from {
 		read.Release()
+		sp.newFirst = read.apart && len(due.taken) > 0
 		return Got{Postponed: read.postponed}, nil
 	}
 	return due.prependTo(read.trim(taken, from)), nil

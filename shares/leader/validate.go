@@ -8,7 +8,7 @@ import (
 
 // Any log may hold a batch that was stored under sampled validation, here or in another cluster, and cannot be read. A client that receives it
 // drops the good records around it, acknowledges them as gaps, or takes records with wrong offsets for them. So the leader rejects a malformed
-// batch itself. One that a client may be able to read is delivered apart from its neighbours.
+// batch itself. One that a client may be able to read is delivered in a response of its own.
 //
 // Finding it takes decompression, so the batches that this leader has validated on append are not checked again.
 
