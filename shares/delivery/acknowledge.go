@@ -171,7 +171,7 @@ func (d *Delivery) release(member string, handedBack bool) (write int64) {
 			d.transition(s, shares.Available, 0)
 			s.pendingWrite, write = d.nextWrite, d.nextWrite
 			s.handedBack = handedBack && d.o.Backoff > 0
-			if s.ending != releasedAlone || !handedBack {
+			if s.ending != releasedAlone || !handedBack || d.hasOneDeliveryLeft(s) {
 				s.ending = abandoned
 			}
 		}

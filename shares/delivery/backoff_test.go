@@ -157,3 +157,19 @@ func TestSkippedBatchDoesNotArchiveTheRestOfAPartialBatch(t *testing.T) {
 		}
 	}
 }
+
+// The stored state does not tell whether a single record was released, or has crashed its member.
+func TestLastDeliveryIsApartAfterAFailover(t *testing.T) {
+	for stored := int16(1); int(stored) < backoffOptions.MaxDeliveries; stored++ {
+		d, now := New(backoffOptions, &shares.State{Batches: []shares.Batch{{Count: stored}}}), time.Unix(1000, 0)
+		for count := stored + 1; int(count) <= backoffOptions.MaxDeliveries; count++ {
+			want := Taken{Count: count, Apart: int(count) == backoffOptions.MaxDeliveries}
+			if got := acquireUpTo(d, now, 0); len(got) != 1 || got[0] != want {
+				t.Fatalf("loaded after %d deliveries: got %v, want %v", stored, got, want)
+			}
+			d.HandBack("m") // the member closes after each failure
+			d.TakeWrite()
+			d.Written(now, true)
+		}
+	}
+}

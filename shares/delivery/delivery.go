@@ -54,7 +54,7 @@ type span struct {
 	handedBack        bool // the pending write releases records that the member has not processed
 }
 
-// ending is how the previous delivery of records has failed. See redeliveryLimit and isLastAfterCrash.
+// ending is how the previous delivery of records has failed. See redeliveryLimit and needsOwnResponse.
 type ending uint8
 
 const (
@@ -82,8 +82,8 @@ func New(o Options, state *shares.State) *Delivery {
 			d.spans = d.appendSpan(d.spans, span{first: d.end, last: b.First - 1, firstDeliverySize: int64(b.First - d.end)}, parks)
 		}
 		s := span{first: b.First, last: b.Last, state: b.State, count: b.Count, firstDeliverySize: int64(b.Last-b.First) + 1}
-		if parks && s.first == s.last {
-			s.ending = releasedAlone // not stored; if it is wrong, the next expired lock corrects it
+		if parks && s.first == s.last && !d.hasOneDeliveryLeft(&s) {
+			s.ending = releasedAlone // not stored; if it is wrong, that is corrected before the last delivery
 		}
 		d.spans = d.appendSpan(d.spans, s, parks)
 		d.end = b.Last + 1
@@ -162,6 +162,9 @@ func (d *Delivery) remainingLocks() int64 {
 
 // acquirable reports whether the records are available, with no write pending.
 func (s *span) acquirable() bool { return s.state == shares.Available && s.pendingWrite == 0 }
+
+// hasOneDeliveryLeft reports whether the next delivery of the records is their last.
+func (d *Delivery) hasOneDeliveryLeft(s *span) bool { return int(s.count) >= d.o.MaxDeliveries-1 }
 
 // done reports whether the records are in a terminal state that a failed write cannot roll back.
 func (s *span) done() bool { return s.state.Done() && s.pendingWrite == 0 }

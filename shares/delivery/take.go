@@ -151,7 +151,7 @@ func (t *acquisition) acquireBatch(next, last kafkaproto.Offset) bool {
 			n = min(n, t.remaining, t.locks)
 		}
 		maxRecords := t.redeliveryLimit(s)
-		apart := maxRecords > 0 && t.isLastAfterCrash(s)
+		apart := maxRecords > 0 && t.needsOwnResponse(s)
 		if maxRecords > 0 && len(t.out) > 0 || apart && t.w.Combined {
 			return false
 		}
@@ -200,19 +200,19 @@ func (t *acquisition) redeliveryLimit(s *span) int64 {
 	switch excess := int(s.count) - threshold; {
 	case excess < 0 || s.ending == releasedAlone && t.parked:
 		return 0
-	case t.o.MaxDeliveries > 2 && int(s.count) >= t.o.MaxDeliveries-1:
+	case t.o.MaxDeliveries > 2 && t.hasOneDeliveryLeft(s):
 		return 1
 	default:
 		return max(1, s.firstDeliverySize>>(excess+1))
 	}
 }
 
-// isLastAfterCrash reports whether the span has one delivery left, and its previous one may have crashed a member. It then needs a
-// response of its own: redeliveryLimit advances all partitions in step, so the records of one would meet another's poison record every time.
+// needsOwnResponse reports whether the span has one delivery left, and its previous one may have crashed a member.
+// redeliveryLimit advances all partitions in step, so the records of one would meet another's poison record every time.
 //
 // Released records are exempt, because a request for each of them would slow down an application that fails often.
-func (t *acquisition) isLastAfterCrash(s *span) bool {
-	return s.ending == abandoned && int(s.count) >= t.o.MaxDeliveries-1
+func (t *acquisition) needsOwnResponse(s *span) bool {
+	return s.ending == abandoned && t.hasOneDeliveryLeft(s)
 }
 
 // acquire locks a span for the member, and adds it to the result.
