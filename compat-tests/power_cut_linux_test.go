@@ -303,8 +303,13 @@ func (d *loopDisk) unmount(t *testing.T) {
 	noError(t, err)
 }
 
+// remount replaces a file system that was shut down. Mount namespaces that other tests have created hold copies of its mount, and until
+// those are gone, mount would return the same failed instance. Removing the mount point detaches them.
 func (d *loopDisk) remount(t *testing.T) {
 	d.unmount(t)
+	noError(t, os.Remove(d.dir))
+	noError(t, os.Mkdir(d.dir, 0o755))
+	eventually(t, "the loop device is released", func() bool { return len(runClient(t, "", "losetup", "--associated", d.image)) == 0 })
 	noError(t, d.mount())
 }
 
