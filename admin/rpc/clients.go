@@ -3,7 +3,9 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"sync"
@@ -16,6 +18,7 @@ import (
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
 
@@ -80,9 +83,18 @@ func newClients(dial Dial, topics func(context.Context, security.Client) cli.Top
 
 func (c *clients) newClient(who security.Client) (*client, error) {
 	cached := new(cacheMeter)
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+		conn, err := c.dial(ctx, who, address)
+		if errors.Is(err, io.EOF) { // a proxy in front of a stopped node; kgo would retry that until the call times out
+			return nil, kafkaproto.ErrNetworkException.With("%s", textOf(err))
+		}
+		return conn, err
+	}
 	connect := func() (*kgo.Client, error) {
+		// A broker closes the connection of a change that may have arrived late, and expects a retry. Without AlwaysRetryEOF, kgo makes
+		// none if that was the connection's first request.
 		return kgo.NewClient(append(cli.SharedOptions(requestTimeout), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
-			kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, who, address) }))...)
+			kgo.Dialer(dial), kgo.AlwaysRetryEOF())...)
 	}
 	kafka, err := connect()
 	if err != nil {

@@ -4,15 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
 
@@ -81,4 +85,47 @@ func TestClientWithTooManyCachedNamesIsReplaced(t *testing.T) {
 	}
 	releaseLast()
 	<-old.Client.Context().Done()
+}
+
+// A broker closes a connection on which a change may have arrived late. That change is the connection's first request if the call that
+// opened it was cancelled.
+func TestChangeIsResentIfItWasTheFirstRequestOfItsConnection(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	var dropped atomic.Bool
+	cluster.ControlKey(kmsg.CreateTopics.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		dropped.Store(true)
+		return nil, errors.New("too late"), true
+	})
+	c := newClients(func(context.Context, security.Client, string) (net.Conn, error) {
+		return net.Dial("tcp", cluster.ListenAddrs()[0])
+	}, nil)
+	defer c.close()
+	target, release, _ := c.target(security.Client{})
+	defer release()
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "orders", NumPartitions: 1, ReplicationFactor: 1}}
+	resp, err := req.RequestWith(t.Context(), target.Client)
+	if err != nil || resp.Topics[0].ErrorCode != 0 || !dropped.Load() {
+		t.Errorf("the response is %+v, %v; the first request was dropped: %v", resp, err, dropped.Load())
+	}
+}
+
+func TestStoppedNodeBehindAProxyFailsWithoutRetries(t *testing.T) {
+	c := newClients(func(context.Context, security.Client, string) (net.Conn, error) {
+		return nil, kafkaproto.ErrNetworkException.With("node 2 is unreachable: %w", io.EOF)
+	}, nil)
+	defer c.close()
+	target, release, _ := c.target(security.Client{})
+	defer release()
+	_, err := target.Client.SeedBrokers()[0].Request(t.Context(), kmsg.NewPtrDescribeClusterRequest())
+	if err == nil || kgo.IsRetryableBrokerErr(err) {
+		t.Fatalf("want an error that kgo does not retry, got %v", err)
+	}
+	if kindOf(err) != kafkaproto.ErrNetworkException || !strings.HasSuffix(textOf(err), "node 2 is unreachable: EOF") {
+		t.Errorf("it is reported as %v: %s", kindOf(err), textOf(err))
+	}
 }
