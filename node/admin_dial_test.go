@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/rawconn"
@@ -20,19 +22,18 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// adminTarget is a target that acts as a user of a node's admin listener.
-func adminTarget(t *testing.T, n *Node, user, address string) cli.Target {
+// adminTarget returns the admin API's client for a user of a node's admin listener.
+func adminTarget(t *testing.T, dial rpc.Dial, user, address string) cli.Target {
 	t.Helper()
+	server := rpc.New(rpc.Options{Dial: dial, Topics: func(context.Context, security.Client) cli.Topics { return nil }})
+	t.Cleanup(server.Close)
 	who := security.Client{Principal: security.User(user), Address: netip.MustParseAddr(address)}
-	c, err := kgo.NewClient(append(cli.SharedOptions(clusterDialTimeout), kgo.SeedBrokers("cluster:1"),
-		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
-			return n.dialAdmin(ctx, who, address)
-		}))...)
+	target, release, err := server.Target(rpc.WithUser(t.Context(), rpc.User{Client: who}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Close)
-	return cli.Target{Client: c, Timeout: clusterDialTimeout}
+	t.Cleanup(release)
+	return target
 }
 
 // The user connects through the node's own broker, while other brokers lead the partitions. Every broker must apply the
@@ -40,7 +41,7 @@ func adminTarget(t *testing.T, n *Node, user, address string) cli.Target {
 func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t, withSecret, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
-		admin := adminTarget(t, nodes[1], "admin", "10.0.0.1")
+		admin := adminTarget(t, nodes[1].dialAdmin, "admin", "10.0.0.1")
 		await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return len(nodes[1].activeBrokers()) == 3 })
 		if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: "orders", Partitions: 3, ReplicationFactor: 1}); err != nil {
 			t.Fatal(err)
@@ -55,7 +56,7 @@ func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 			subject := (&security.Authorizer{}).Subject(img.Rules(), security.User("alice"))
 			return subject.Allows(netip.MustParseAddr("10.0.0.7"), kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "orders")
 		})
-		alice := adminTarget(t, nodes[1], "alice", "10.0.0.7")
+		alice := adminTarget(t, nodes[1].dialAdmin, "alice", "10.0.0.7")
 		for partition := range int32(3) {
 			r := &kgo.Record{Topic: "orders", Partition: partition, Value: []byte("hello")}
 			if err := alice.Client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
@@ -76,7 +77,7 @@ func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 		if len(leaders) != 3 {
 			t.Errorf("led by %v", leaders)
 		}
-		for _, unauthorized := range []cli.Target{adminTarget(t, nodes[1], "alice", "10.0.0.8"), adminTarget(t, nodes[1], "bob", "10.0.0.7")} {
+		for _, unauthorized := range []cli.Target{adminTarget(t, nodes[1].dialAdmin, "alice", "10.0.0.8"), adminTarget(t, nodes[1].dialAdmin, "bob", "10.0.0.7")} {
 			if _, err := cli.DescribeTopics(t.Context(), unauthorized, []string{"orders"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 				t.Errorf("another user, or another address: %v", err)
 			}
@@ -90,7 +91,7 @@ func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 func TestRelayedAdminChangeDoesNotTakeEffectLate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t)
-		admin := adminTarget(t, nodes[2], "admin", "10.0.0.1")
+		admin := adminTarget(t, nodes[2].dialAdmin, "admin", "10.0.0.1")
 		create := func(name string) {
 			t.Helper()
 			if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: name, Partitions: 1, ReplicationFactor: 1}); err != nil {
@@ -110,5 +111,31 @@ func TestRelayedAdminChangeDoesNotTakeEffectLate(t *testing.T) {
 			t.Errorf("the late request returns %v, and the topic exists: %v", err, exists)
 		}
 		create("next") // a caller that still waits is served, although its connection has been idle too
+	})
+}
+
+// A user who leaves a page cancels its call, which can leave a connection that has not carried a request. The broker drops the next change
+// on it as possibly late, and the client must resend that change.
+func TestRelayedAdminChangeSucceedsAfterACancelledCall(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		nodes, _, _ := startThree(t)
+		await(t, "three brokers", nodes[1:], func(*controller.Image) bool { return len(nodes[2].activeBrokers()) == 3 })
+		page, leave := context.WithCancel(t.Context())
+		defer leave()
+		dial := func(ctx context.Context, who security.Client, address string) (net.Conn, error) {
+			if id, _ := broker.ParseNodeAddress(address); id == 1 {
+				leave()
+			}
+			return nodes[2].dialAdmin(ctx, who, address)
+		}
+		remote := adminTarget(t, dial, "admin", "10.0.0.1").Client.Broker(1)
+		if _, err := remote.Request(page, kmsg.NewPtrListPartitionReassignmentsRequest()); !errors.Is(err, context.Canceled) {
+			t.Fatalf("the cancelled call returns %v", err)
+		}
+		time.Sleep(5 * time.Second)
+		request := kmsg.NewPtrDeleteRecordsRequest()
+		if _, err := remote.RetriableRequest(t.Context(), request); err != nil {
+			t.Errorf("the change fails: %v", err)
+		}
 	})
 }

@@ -85,7 +85,9 @@ func (c *clients) newClient(who security.Client) (*client, error) {
 	cached := new(cacheMeter)
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 		conn, err := c.dial(ctx, who, address)
-		if errors.Is(err, io.EOF) { // a proxy in front of a stopped node; kgo would retry that until the call times out
+		// A proxy in front of a stopped node causes an EOF. Only its text is kept, because kgo retries an error that wraps io.EOF until the
+		// call times out.
+		if errors.Is(err, io.EOF) {
 			return nil, kafkaproto.ErrNetworkException.With("%s", textOf(err))
 		}
 		return conn, err
