@@ -141,7 +141,7 @@ func (m *liveMigration) add(start func(routineCluster) routineApplication) {
 func (m *liveMigration) run(kills bool) {
 	t := m.t
 	var generations map[string]int32
-	switching := routineOperation{name: "Switch", outlastsTimeouts: kills} // a kill repeats writes without idempotence
+	switching := routineOperation{name: "Switch", outlastsTimeouts: kills, killsNodes: kills} // a kill repeats writes without idempotence
 	if kills {
 		switching.steps = m.kills()
 	}

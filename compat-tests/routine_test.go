@@ -20,6 +20,7 @@ type routineOperation struct {
 	steps            []func()
 	keepsLeaders     bool
 	outlastsTimeouts bool // of some clients, which then resend a request that is waiting in a socket
+	killsNodes       bool
 }
 
 func (c routineCluster) operations() []routineOperation {
@@ -264,7 +265,14 @@ func (n *routineCounts) blamesCluster(o routineOperation, a routineApplication) 
 	return n.lost > 0 && !dropsRecords ||
 		n.duplicated > 0 && !resendsWholeCall && !timesOut ||
 		n.hangs > 0 && ends[a.client] == "" ||
-		len(n.writeErrors) > 0 && slices.Contains(gateClients, a.client)
+		len(n.writeErrors) > 0 && slices.Contains(gateClients, a.client) && !(o.killsNodes && n.isCoordinatorLookupRace())
+}
+
+// isCoordinatorLookupRace reports whether the only failed write is due to a race within franz-go. To send AddPartitionsToTxn, it looks
+// up the coordinator in its broker list twice, and does not retry if a Metadata response has removed that broker in between. The race is
+// rare, so a second such error counts against the cluster, whose broker list may be unstable.
+func (n *routineCounts) isCoordinatorLookupRace() bool {
+	return len(n.writeErrors) == 1 && n.writeErrors[0].Error() == "franz-go: txn_produce: unknown broker"
 }
 
 // reportRoutine prints each application's findings, and the table.
