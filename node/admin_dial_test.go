@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -122,8 +123,10 @@ func TestRelayedAdminChangeSucceedsAfterACancelledCall(t *testing.T) {
 		await(t, "three brokers", nodes[1:], func(*controller.Image) bool { return len(nodes[2].activeBrokers()) == 3 })
 		page, leave := context.WithCancel(t.Context())
 		defer leave()
+		var dials atomic.Int32
 		dial := func(ctx context.Context, who security.Client, address string) (net.Conn, error) {
 			if id, _ := broker.ParseNodeAddress(address); id == 1 {
+				dials.Add(1)
 				leave()
 			}
 			return nodes[2].dialAdmin(ctx, who, address)
@@ -133,9 +136,13 @@ func TestRelayedAdminChangeSucceedsAfterACancelledCall(t *testing.T) {
 			t.Fatalf("the cancelled call returns %v", err)
 		}
 		time.Sleep(5 * time.Second)
+		before := dials.Load()
 		request := kmsg.NewPtrDeleteRecordsRequest()
 		if _, err := remote.RetriableRequest(t.Context(), request); err != nil {
 			t.Errorf("the change fails: %v", err)
+		}
+		if after := dials.Load(); before != 1 || after != 2 {
+			t.Errorf("%d connections before the change and %d after it, want one that was dropped and its replacement", before, after)
 		}
 	})
 }
