@@ -106,7 +106,7 @@ vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vul
 	$(GOVULNCHECK) ./...
 	$(GOVULNCHECK) -C operator ./...
 
-API_RELEASE := 5075914f
+API_RELEASE := 89521f48
 
 # .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
 CHECK_TEST := go test -timeout=60m
