@@ -23,7 +23,11 @@ const (
 	maxRedriveBytes   = 512 << 10
 	// recordOverhead bounds the framing of a record or a header in a batch.
 	recordOverhead = 32
+
+	maxRedriveCommitAttempts = 5
 )
+
+var errUnconfirmedCommit = errors.New("the last transaction may have been committed, but its records are not counted as sent")
 
 // redriveWriter produces records, and commits the offsets of their dead letters in the same transaction. It joins no group: the
 // transactional id fences a concurrent redrive.
@@ -128,6 +132,8 @@ func (w *redriveWriter) commit(ctx context.Context) error {
 	switch {
 	case errors.Is(err, kerr.ProducerFenced), errors.Is(err, kerr.InvalidProducerEpoch):
 		return fmt.Errorf("another redrive has started, or the transaction has timed out: %w", err)
+	case errors.Is(err, errUnconfirmedCommit):
+		return err // kgo refuses to abort it; the next redrive learns the outcome from the progress
 	case err != nil:
 		_ = w.producer.EndTransaction(ctx, kgo.TryAbort) // otherwise its timeout or the next redrive aborts it
 		return err
@@ -148,7 +154,28 @@ func (w *redriveWriter) commitWithRecords(ctx context.Context) error {
 	if err := w.retry(ctx, w.addProgress); err != nil {
 		return err
 	}
-	return w.producer.EndTransaction(ctx, kgo.TryCommit)
+	return w.endTransaction(ctx)
+}
+
+// endTransaction commits, or returns errUnconfirmedCommit if the outcome stays unknown. kgo itself repeats the request after lost
+// connections and retriable errors, but not after UNKNOWN_SERVER_ERROR.
+func (w *redriveWriter) endTransaction(ctx context.Context) error {
+	for attempt := 1; ; attempt++ {
+		err := w.producer.EndTransaction(ctx, kgo.TryCommit)
+		if err == nil || isCommitRejection(err) {
+			return err
+		}
+		if attempt == maxRedriveCommitAttempts || !errors.Is(err, kerr.UnknownServerError) {
+			return fmt.Errorf("%w: %w", errUnconfirmedCommit, err)
+		}
+		time.Sleep(scanRetryPause)
+	}
+}
+
+// isCommitRejection reports whether an error of a commit is final. kgo has then left the transaction, or requires an abort.
+func isCommitRejection(err error) bool {
+	code, ok := errors.AsType[*kerr.Error](err)
+	return ok && !code.Retriable && !errors.Is(err, kerr.UnknownServerError) && !errors.Is(err, kerr.ConcurrentTransactions)
 }
 
 // commitWithoutRecords needs a transaction too: a plain commit is not fenced, and could rewind the progress of a later redrive. kgo

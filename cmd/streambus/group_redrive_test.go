@@ -1,10 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"math"
 	"net"
 	"path/filepath"
 	"slices"
@@ -13,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -269,6 +274,60 @@ func TestInterruptedRedriveLosesNothing(t *testing.T) {
 			c.expectResent("jobs", "%s", append(want, "first|h=x,")...)
 		})
 	}
+}
+
+// unconfirmedConn reports UNKNOWN_SERVER_ERROR for an EndTxn request that the broker has executed, if fail returns true.
+type unconfirmedConn struct {
+	net.Conn
+	fail     func() bool
+	failing  atomic.Bool
+	response bytes.Buffer
+}
+
+func (c *unconfirmedConn) Write(request []byte) (int, error) {
+	c.failing.Store(kmsg.Key(request[5]) == kmsg.EndTxn && c.fail())
+	return c.Conn.Write(request)
+}
+
+func (c *unconfirmedConn) Read(p []byte) (int, error) {
+	if c.response.Len() == 0 {
+		if _, err := io.CopyN(&c.response, c.Conn, 4); err != nil {
+			return 0, err
+		}
+		if _, err := io.CopyN(&c.response, c.Conn, int64(binary.BigEndian.Uint32(c.response.Bytes()))); err != nil {
+			return 0, err
+		}
+		if c.failing.Load() {
+			const errorCodeAt = 13 // after the size, the correlation id, the tags and the throttle time
+			binary.BigEndian.PutUint16(c.response.Bytes()[errorCodeAt:], uint16(kerr.UnknownServerError.Code))
+		}
+	}
+	return c.response.Read(p)
+}
+
+func TestRedriveRepeatsAnUnconfirmedCommit(t *testing.T) {
+	t.Parallel()
+	c := startRedriveCluster(t)
+	redrive := func(failures int32) (*cli.Redrive, error) {
+		var requests atomic.Int32
+		target := cli.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			return &unconfirmedConn{Conn: conn, fail: func() bool { return requests.Add(1) <= failures }}, err
+		})}}
+		return cli.RedriveDeadLetters(t.Context(), target, cli.RedriveOptions{Group: "workers", Execute: true})
+	}
+	c.fail("first")
+	result, err := redrive(2)
+	if err != nil || result.Sent != 1 {
+		t.Errorf("with a late confirmation: %+v, %v", result, err)
+	}
+	c.fail("second")
+	result, err = redrive(math.MaxInt32)
+	if err == nil || !strings.Contains(err.Error(), "may have been committed") || result.Sent != 0 {
+		t.Errorf("without a confirmation: %+v, %v", result, err)
+	}
+	c.expect("group redrive workers --execute", exitClean, "no unsent dead letters")
+	c.expectResent("jobs", "%s", "first|h=x,", "second|h=x,")
 }
 
 func TestRedriveReportsDeadLettersDeletedAfterItsPlan(t *testing.T) {
