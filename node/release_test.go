@@ -37,6 +37,8 @@ var releaseFixtures = []releaseFixture{
 	// In the diskless topic, a and b are tiered. The log has references to c and d, which are in WAL objects.
 	{"0.5.0", "60d7d946", 6, []string{"plain", "tiered", "diskless"}},
 	{"0.6.0", "5075914f", 7, []string{"plain", "tiered", "diskless"}},
+	// The plain topic has a flush.policy, and the store has the result of a deep verification.
+	{"0.7.0", "89521f48", 8, []string{"plain", "tiered", "diskless"}},
 }
 
 // keepOffsets keeps the fixtures' committed offset from expiring.
@@ -67,6 +69,17 @@ func TestStoreOfEarlierReleaseRestores(t *testing.T) {
 	})
 }
 
+func TestVerificationResultOfEarlierReleaseIsRead(t *testing.T) {
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	b.check(errors.Join(os.CopyFS(b.dir, os.DirFS("testdata/store-89521f48")), unpack(disk, "testdata/data-89521f48.tar.gz")))
+	b.start(disk)
+	last, err := backup.LastVerification(t.Context(), b.store, b.node.quorum.Image())
+	if err != nil || last.Deep.RestorePoint.UnixMilli() != 1798997380000 {
+		t.Errorf("%+v, %v", last, err)
+	}
+}
+
 func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
 	withEachFixture(t, func(b *backupTest, f releaseFixture) {
 		disk := env.NewMem()
@@ -79,13 +92,40 @@ func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
 // Release 0.6.0 wrote the fixture: 256 batches of 16 KB to each of three topics in turn. It then deleted one topic, and erased its batches one
 // by one. It also deleted the first 8 records of another. The holes are unpacked as zeros.
 func TestSmallHolesOfEarlierReleaseOpen(t *testing.T) {
+	expectLogsOfArchive(t, "holes-5075914f", []string{"0000000001.wal.erased"}, []fixtureLog{{"kept", 0, 0, 16000}, {"trimmed", 0, 8, 16000}})
+}
+
+// Release 0.7.0 wrote the fixture, with WAL files of 4 MiB:
+//   - File 3 is sorted, and has the topic small. The first 200 records of two partitions are erased.
+//   - Files 2, 4 and 5 have the topic kept, between the erased batches of a deleted topic.
+//   - Files 6 to 9 are sealed and have no holes. They have batches of the four partitions of the topic interleaved in turn.
+func TestSealedAndSortedFilesOfEarlierReleaseOpen(t *testing.T) {
+	logs := []fixtureLog{{"kept", 0, 0, 16000}}
+	for partition, start := range []int64{0, 200, 200, 0} {
+		logs = append(logs, fixtureLog{"small", int32(partition), start, 4000}, fixtureLog{"interleaved", int32(partition), 0, 16000})
+	}
+	expectLogsOfArchive(t, "files-89521f48", []string{"0000000002.wal.erased", "0000000003.sorted.erased", "0000000006.wal"}, logs)
+}
+
+// fixtureLog is a partition that ends at offset 256. Each batch has one record, whose value is the log's name and the offset, padded with dots.
+type fixtureLog struct {
+	topic      string
+	partition  int32
+	start      int64
+	valueBytes int
+}
+
+// expectLogsOfArchive reads all records of a data directory that has the given files, with its own index and with a rebuilt one.
+func expectLogsOfArchive(t *testing.T, archive string, files []string, logs []fixtureLog) {
 	t.Parallel()
 	for _, rebuild := range []bool{false, true} {
 		t.Run(fmt.Sprint("rebuild=", rebuild), func(t *testing.T) {
 			disk := env.NewMem()
-			err := unpack(disk, "testdata/holes-5075914f.tar.gz")
-			_, noList := disk.Size("data/wal/0000000001.wal.erased")
-			err = errors.Join(err, noList)
+			err := unpack(disk, "testdata/"+archive+".tar.gz")
+			for _, name := range files {
+				_, missing := disk.Size("data/wal/" + name)
+				err = errors.Join(err, missing)
+			}
 			if rebuild {
 				err = errors.Join(err, disk.RemoveAll("data/index"))
 			}
@@ -93,28 +133,35 @@ func TestSmallHolesOfEarlierReleaseOpen(t *testing.T) {
 				t.Fatal(err)
 			}
 			n := startNode(t, disk)
-			if r := n.dirs[0].engine.Recovery(); r.Rebuilt != rebuild || r.Logs != 2 || n.lost.records {
+			if r := n.dirs[0].engine.Recovery(); r.Rebuilt != rebuild || r.Logs != len(logs) || n.lost.records {
 				t.Errorf("recovery: %+v, loss: %+v", r, n.lost)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			for topic, next := range map[string]int64{"kept": 0, "trimmed": 8} {
-				consumer := client(t, n, kgo.ConsumeTopics(topic))
-				for next < 256 {
-					fetches := consumer.PollFetches(ctx)
-					if err := fetches.Err(); err != nil {
-						t.Fatalf("%s at %d: %v", topic, next, err)
-					}
-					for _, r := range fetches.Records() {
-						want := fmt.Sprintf("%s %d ", topic, next)
-						if r.Offset != next || string(r.Value) != want+strings.Repeat(".", 16000-len(want)) {
-							t.Fatalf("offset %d has %.20q, want %q", r.Offset, r.Value, want)
-						}
-						next++
-					}
-				}
+			for _, l := range logs {
+				l.expectRecords(t, client(t, n, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{l.topic: {l.partition: kgo.NewOffset().AtStart()}})))
 			}
 		})
+	}
+}
+
+func (l fixtureLog) expectRecords(t *testing.T, consumer *kgo.Client) {
+	name := l.topic
+	if l.partition > 0 {
+		name = fmt.Sprintf("%s-%d", l.topic, l.partition)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for next := l.start; next < 256; {
+		fetches := consumer.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			t.Fatalf("%s at %d: %v", name, next, err)
+		}
+		for _, r := range fetches.Records() {
+			want := fmt.Sprintf("%s %d ", name, next)
+			if r.Offset != next || string(r.Value) != want+strings.Repeat(".", l.valueBytes-len(want)) {
+				t.Fatalf("offset %d has %.20q, want %q", r.Offset, r.Value, want)
+			}
+			next++
+		}
 	}
 }
 
