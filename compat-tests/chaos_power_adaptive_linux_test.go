@@ -14,11 +14,11 @@ import (
 // beyondSyncBound is more than 50 ms plus two syncs of an emulated disk on a busy machine.
 const beyondSyncBound = 2 * time.Second
 
-// TestPowerChaosAdaptive begins with the last release, and upgrades it under load.
+// TestPowerChaosAdaptive begins with the last release without that policy, and upgrades it under load.
 func TestPowerChaosAdaptive(t *testing.T) {
 	r := newPowerChaos(t)
 	current := r.program
-	r.program = r.inNamespace("earlier", programBefore(t))
+	r.program = r.inNamespace("earlier", programOf(t, "0.6.0"))
 	r.start("always")
 	upgrade := func(ids ...int32) {
 		r.cut(r.moment(ids[0]), ids...)
