@@ -3,6 +3,7 @@ package certs
 import (
 	"errors"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 )
@@ -73,16 +74,17 @@ func FuzzEncryptedKey(f *testing.F) {
 	})
 }
 
+// One corrupt byte must not exhaust the memory of a broker that reloads its store.
 func TestJKSWithHugeCountsIsCorrupt(t *testing.T) {
-	t.Parallel()
 	const keyEntry = "\xfe\xed\xfe\xed\x00\x00\x00\x02\x00\x00\x00\x01" + "\x00\x00\x00\x01\x00\x01a" + "datetime"
 	for name, rest := range map[string]string{"key size": "\xff\xff\xff\xff", "chain length": "\x00\x00\x00\x00\xff\xff\xff\xff"} {
 		data := append([]byte(keyEntry+rest), make([]byte, 40)...)
-		if jksLengthsFit(data) {
-			t.Fatalf("%s: accepted", name)
-		}
-		if _, err := readStore(data, fuzzAccess); !errors.Is(err, errDamaged) {
-			t.Errorf("%s: %v", name, err)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := readStore(data, fuzzAccess)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, errDamaged) || allocated > 64<<20 {
+			t.Errorf("%s: %v, after allocating %d bytes", name, err, allocated)
 		}
 	}
 }

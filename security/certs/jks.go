@@ -11,9 +11,6 @@ import (
 
 // readJKS reads Java's old format.
 func readJKS(data []byte, a access) (*store, error) {
-	if !jksLengthsFit(data) {
-		return nil, errDamaged
-	}
 	if a.certificates && a.store == "" && len(data) > sha1.Size {
 		data = withoutPassword(data)
 	}
@@ -42,46 +39,6 @@ func readJKS(data []byte, a access) (*store, error) {
 		s.keys = append(s.keys, k)
 	}
 	return s, nil
-}
-
-// jksLengthsFit reports whether all lengths and counts in a store lie within the file. The library allocates what they claim before it
-// verifies the checksum, so one corrupt byte could exhaust the memory of a broker that reloads its store.
-func jksLengthsFit(data []byte) bool {
-	const privateKeyTag = 1
-	ok := true
-	take := func(size uint64) []byte {
-		if size > uint64(len(data)) {
-			ok = false
-			return nil
-		}
-		taken := data[:size]
-		data = data[size:]
-		return taken
-	}
-	number := func(size uint64) (n uint64) {
-		for _, b := range take(size) {
-			n = n<<8 | uint64(b)
-		}
-		return n
-	}
-	take(4) // magic
-	version := number(4)
-	for entries := number(4); ok && entries > 0; entries-- {
-		tag := number(4)
-		take(number(2) + 8) // alias and creation time
-		certificates := uint64(1)
-		if tag == privateKeyTag {
-			take(number(4))
-			certificates = number(4)
-		}
-		for ; ok && certificates > 0; certificates-- {
-			if version > 1 {
-				take(number(2)) // type
-			}
-			take(number(4))
-		}
-	}
-	return ok
 }
 
 func readKeyOfJKS(file keystore.KeyStore, alias string, a access) (keyEntry, error) {
