@@ -119,7 +119,7 @@ func (s *source) describeStreamsGroups(ctx context.Context, names []string) (kms
 			continue
 		}
 		req := &kmsg.StreamsGroupDescribeRequest{Groups: []string{c.Key}}
-		resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(c.NodeID))})
+		resp, err := req.RequestWith(ctx, s.client.Broker(int(c.NodeID)))
 		if err != nil {
 			return nil, err
 		}

@@ -53,7 +53,7 @@ const maxConcurrentPartitions = 64
 func newFetcher(c *copier, id int32) *fetcher {
 	type set = map[kafkaproto.TopicPartition]*mirror
 	return &fetcher{
-		copier: c, id: id, broker: cancellable{c.client.Broker(int(id))}, wake: make(chan struct{}, 1),
+		copier: c, id: id, broker: c.client.Broker(int(id)), wake: make(chan struct{}, 1),
 		members: set{}, changed: set{}, removed: set{}, startTrailing: set{},
 	}
 }

@@ -226,7 +226,7 @@ func (s *source) readVersions(ctx context.Context) (*gateway.Versions, error) {
 	var mu sync.Mutex
 	inParallel(m.Brokers, maxConcurrentPartitions, func(b kmsg.MetadataResponseBroker) {
 		req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "streambus", ClientSoftwareVersion: "link", NodeID: -1}
-		resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(b.NodeID))})
+		resp, err := req.RequestWith(ctx, s.client.Broker(int(b.NodeID)))
 		if err == nil && resp.ErrorCode == 0 {
 			mu.Lock()
 			defer mu.Unlock()

@@ -88,7 +88,7 @@ func (s *source) fetchTail(ctx context.Context, t *sourceTail, from int64, commi
 	req.UnknownTags = undelayed()
 	req.Topics = []kmsg.FetchRequestTopic{{TopicID: t.topic.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	err = s.retry(ctx, settleTimeout, func() error {
-		resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(t.leader))})
+		resp, err := req.RequestWith(ctx, s.client.Broker(int(t.leader)))
 		if err != nil {
 			return err
 		}

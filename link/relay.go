@@ -161,9 +161,7 @@ func (s *source) leadersOf(ctx context.Context, batches []relayedBatch, age time
 			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &b.topic.Topic})
 		}
 	}
-	resp, err := await[*kmsg.MetadataResponse](ctx, func(done func(any, error)) {
-		go func() { done(s.client.RequestCachedMetadata(ctx, req, age)) }()
-	})
+	resp, err := s.client.RequestCachedMetadata(ctx, req, age)
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +183,7 @@ func (s *source) produceAt(ctx context.Context, broker int32, batches []relayedB
 	for _, b := range batches {
 		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: b.topic.Topic, TopicID: b.topic.TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{b.batch}})
 	}
-	resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(broker))})
+	resp, err := req.RequestWith(ctx, s.client.Broker(int(broker)))
 	if err != nil || len(resp.Topics) != len(batches) {
 		return nil
 	}

@@ -82,22 +82,11 @@ func (s *source) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	if s.err != nil {
 		return nil, s.err
 	}
-	resp, err := cancellable{s.client}.Request(ctx, req)
+	resp, err := s.client.Request(ctx, req)
 	if err != nil {
 		err = fmt.Errorf("no response from %s: %w", strings.Join(s.From, ","), err)
 	}
 	return resp, err
-}
-
-// cancellable is a kmsg.Requestor that returns as soon as the context ends. kgo does not do so while it waits for the
-// first response on a connection.
-type cancellable struct{ to kmsg.Requestor }
-
-// Request implements kmsg.Requestor.
-func (b cancellable) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return await[kmsg.Response](ctx, func(done func(any, error)) {
-		go func() { done(b.to.Request(ctx, req)) }()
-	})
 }
 
 // await starts an operation that calls back once, and waits for its result or the end of ctx.

@@ -138,7 +138,7 @@ func (s *source) checkUncopiedCommits(ctx context.Context, ranges map[int32]unco
 		req.MaxBytes = fetchBytes
 		req.SessionEpoch = -1
 		req.Topics = []kmsg.FetchRequestTopic{{TopicID: m.Topics[0].TopicID, Partitions: byLeader[leader]}}
-		resp, err := req.RequestWith(ctx, cancellable{s.client.Broker(int(leader))})
+		resp, err := req.RequestWith(ctx, s.client.Broker(int(leader)))
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil || len(resp.Topics) != 1 {
