@@ -11,8 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/streambus/streambus/internal/delivery"
 )
 
 // ClientOptions shape the loads that go through a client library, as those of applications do. Measuring begins with the first records, so that
@@ -132,7 +130,7 @@ func Share(ctx context.Context, o ClientOptions) (*Result, error) {
 		}
 		accept := func(c *kgo.Client) error {
 			c.MarkAcks(kgo.AckAccept)
-			return delivery.FlushAcks(ctx, c)
+			return c.FlushAcks(ctx)
 		}
 		err := o.poll(ctx, count, accept, kgo.ShareGroup(o.Group), kgo.ShareMaxRecords(int32(o.Records)), kgo.ShareMaxRecordsStrict(), kgo.ShareAckCallback(answered))
 		return cmp.Or(context.Cause(ctx), err)

@@ -179,7 +179,7 @@ func (rules ackRules) check(batches []delivery.Ack) error {
 
 // leaderFor returns the leader hint for a partition's error, and calls add with the leader's endpoint unless the
 // response already has it. On success both results are 0, as in Kafka. For errors unrelated to leadership they are -1.
-// Kafka returns 0 there too, but franz-go takes that for a node id and never returns to the partition.
+// Kafka returns 0 there too, but franz-go before 1.22.3 takes that for a node id and never returns to the partition.
 //
 // franz-go gets no hint at all, and refreshes its metadata instead. It ignores a hint's epoch, and unchanged metadata does not correct a hint. A
 // new leader that has not yet learned of its election would send it back to the failed one, for as long as that is down.

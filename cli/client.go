@@ -79,7 +79,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		kgo.SeedBrokers(seeds...),
 		kgo.ClientID(id),
 		kgo.DialTimeout(clientconfig.DialTimeout),
-		// The limit for a broker that accepts the connection and never responds: kgo does not use the context for that.
+		// The limit for a broker that accepts the connection and never responds. kgo keeps waiting for it after the context has ended.
 		kgo.RequestTimeoutOverhead(max(minOverhead, min(maxOverhead, t.timeout()))),
 	}
 	secure, err := t.securityOptions()

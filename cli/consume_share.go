@@ -10,8 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/streambus/streambus/internal/delivery"
 )
 
 // ConsumeShare prints records to out as a member of a share group. See ReadAsSharer.
@@ -66,7 +64,7 @@ func (s *shareConsumer) join(ctx context.Context, t Target) error {
 	}
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.timeout())
 	defer cancel()
-	err = errors.Join(err, delivery.FlushAcks(end, client))
+	err = errors.Join(err, client.FlushAcks(end))
 	client.Close()
 	return errors.Join(err, s.ackErr)
 }

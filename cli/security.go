@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/streambus/streambus/internal/clientconfig"
 	"github.com/streambus/streambus/internal/textfile"
@@ -134,7 +135,7 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 		return nil, err
 	}
 	if s.usesOIDC() {
-		return clientconfig.Bearer(s.OIDC.auth), nil
+		return oauth.Oauth(s.OIDC.auth), nil
 	}
 	if mechanism, known := settings.WithPassword(password); known {
 		return mechanism, nil

@@ -402,7 +402,7 @@ func (m *powerShareMember) work(ctx context.Context) {
 			m.receive(r)
 			r.Ack(kgo.AckAccept)
 		}
-		if flushAcks(ctx, m.client) != nil {
+		if m.client.FlushAcks(ctx) != nil {
 			return
 		}
 		m.mu.Lock()

@@ -82,8 +82,7 @@ func TestConsumersReadFromTheirOwnRack(t *testing.T) {
 
 // arrivals consumes the only partition of a topic in a rack. The result waits for the next record, and returns when it came.
 func arrivals(t *testing.T, c *cluster, topic, rack string) func() time.Time {
-	client := openClient(t, c, kgo.ConsumeTopics(topic), kgo.Rack(rack), kgo.FetchMaxWait(followersWait), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.RecheckPreferredReplicaInterval(2*time.Second)) // nothing else takes franz-go away from a follower that is dead
+	client := openClient(t, c, kgo.ConsumeTopics(topic), kgo.Rack(rack), kgo.FetchMaxWait(followersWait), kgo.MetadataMinAge(100*time.Millisecond))
 	ctx, cancel := context.WithCancel(t.Context())
 	times := make(chan time.Time, 16)
 	t.Cleanup(func() {

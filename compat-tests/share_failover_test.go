@@ -115,7 +115,7 @@ func (m *queueMember) work(over context.Context) {
 		for _, r := range records {
 			r.Ack(answerTo(numberOf(m.q.t, r)))
 		}
-		err, now := flushAcks(m.ctx, m.client), time.Now()
+		err, now := m.client.FlushAcks(m.ctx), time.Now()
 		m.mu.Lock()
 		for _, r := range records {
 			// An answer for a record that another member has accepted meanwhile is no error.
@@ -312,17 +312,5 @@ func (q *queue) judge() {
 	}
 	if !found.none() {
 		q.t.Errorf("%v", &found)
-	}
-}
-
-// flushAcks repeats the flush, because franz-go does not retry an acknowledgement by itself while it has records that were not polled.
-func flushAcks(ctx context.Context, client *kgo.Client) error {
-	for {
-		attempt, cancel := context.WithTimeout(ctx, time.Second)
-		err := client.FlushAcks(attempt)
-		cancel()
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
 	}
 }

@@ -3,7 +3,6 @@
 package clientconfig
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"time"
@@ -46,7 +45,7 @@ func (s SASL) WithPassword(password string) (sasl.Mechanism, bool) {
 	case "SCRAM-SHA-512":
 		return scram.Auth{User: s.User, Pass: password, IsToken: s.Token}.AsSha512Mechanism(), true
 	case "OAUTHBEARER":
-		return Bearer(func(context.Context) (oauth.Auth, error) { return oauth.Auth{Token: password}, nil }), true
+		return oauth.Auth{Token: password}.AsMechanism(), true
 	}
 	return nil, false
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// The share consumers of cli and bench rely on this. Before franz-go 1.22.4, the call did not return.
 func TestFlushAcksRetriesWhileRecordsAreBuffered(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster) {
 		c.check(c.CreateTopic("jobs", 1, nil))
@@ -41,6 +42,9 @@ func TestFlushAcksRetriesWhileRecordsAreBuffered(t *testing.T) {
 			return resp, nil, true
 		})
 		member.MarkAcks(kgo.AckAccept)
-		c.check(FlushAcks(ctx, member))
+		c.check(member.FlushAcks(ctx))
+		if attempts != 4 {
+			t.Errorf("%d attempts, want 4", attempts)
+		}
 	})
 }
