@@ -163,7 +163,11 @@ func TestHeartbeatSucceedsOnFullDisk(t *testing.T) {
 }
 
 // The disk may fill up between the check and the write. The write then waits, and nothing fails permanently.
-func TestWriteOnFullDiskWaitsForSpace(t *testing.T) {
+func TestWriteOnFullDiskWaitsForSpace(t *testing.T) { testWriteWaitsForSpace(t, syscall.ENOSPC) }
+
+func TestWriteOverQuotaWaitsForSpace(t *testing.T) { testWriteWaitsForSpace(t, syscall.EDQUOT) }
+
+func testWriteWaitsForSpace(t *testing.T, fault error) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := env.NewMem()
 		faults := env.NewFaultFS(fs)
@@ -172,11 +176,16 @@ func TestWriteOnFullDiskWaitsForSpace(t *testing.T) {
 		n.change = func(o *Options) { o.Events.DiskFull = func(f bool) { full <- f } }
 		q := ready(t, n.open())
 		register(t, q, 1)
-		faults.Set(env.FaultHooks{VFSWrite: func(string) error { return syscall.ENOSPC }})
+		faults.Set(env.FaultHooks{VFSWrite: func(string) error { return fault }})
 		result := make(chan error, 1)
 		go func() { result <- createTopic(q, testContext(t), "waits") }()
-		if !<-full {
-			t.Fatal("not full")
+		select {
+		case isFull := <-full:
+			if !isFull {
+				t.Fatal("not full")
+			}
+		case err := <-n.fatal:
+			t.Fatalf("fatal: %v", err)
 		}
 		short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -549,7 +548,7 @@ func errorForCallers(err error) error {
 		return errRetry
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return errClosed
-	case errors.Is(err, syscall.ENOSPC):
+	case env.IsNoSpace(err):
 		return errDiskFull
 	}
 	return errUnknownOutcome

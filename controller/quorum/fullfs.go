@@ -1,10 +1,8 @@
 package quorum
 
 import (
-	"errors"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -37,10 +35,10 @@ func (f *fullFS) close() { f.once.Do(func() { close(f.stop) }) }
 // full reports whether a write is waiting for free space.
 func (f *fullFS) full() bool { return f.waiting.Load() > 0 }
 
-// retry repeats op for as long as it fails with ENOSPC.
+// retry repeats op for as long as it lacks space, inodes or quota.
 func (f *fullFS) retry(_ string, op func() error) error {
 	err := op()
-	if !errors.Is(err, syscall.ENOSPC) {
+	if !env.IsNoSpace(err) {
 		return err
 	}
 	if f.waiting.Add(1) == 1 {
@@ -53,7 +51,7 @@ func (f *fullFS) retry(_ string, op func() error) error {
 	}()
 	t := time.NewTicker(fullRetry)
 	defer t.Stop()
-	for errors.Is(err, syscall.ENOSPC) {
+	for env.IsNoSpace(err) {
 		select {
 		case <-t.C:
 			err = op()

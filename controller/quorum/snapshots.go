@@ -11,11 +11,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // snapshots is the raft.SnapshotStore. It keeps the newest snapshot as one file, DIR/raft/snapshots/TERM-INDEX.snap,
@@ -129,7 +130,7 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 
 // check reports any error as fatal except a full disk, after which the next snapshot may succeed.
 func (s *snapshots) check(err error) {
-	if err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if err != nil && !env.IsNoSpace(err) {
 		s.fatal.report(fmt.Errorf("raft snapshot: %w", err))
 	}
 }

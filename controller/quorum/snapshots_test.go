@@ -4,10 +4,13 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // A lagging follower takes a snapshot of its own while it receives the leader's.
@@ -77,6 +80,26 @@ func TestCorruptSnapshotHeaderIsAnError(t *testing.T) {
 		}
 		if _, err := s.List(); err == nil || !strings.Contains(err.Error(), "raft snapshot zeros") {
 			t.Errorf("a snapshot of %d zero bytes: error %v, want one that names it", size, err)
+		}
+	}
+}
+
+func TestSnapshotSucceedsWhenSpaceReturns(t *testing.T) {
+	fs := env.NewFaultFS(env.NewMem())
+	failure := newFatal(func(error) {}, slog.New(slog.DiscardHandler))
+	s, err := openSnapshots(fs.VFS(), "/snapshots", failure, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, fault := range []error{syscall.ENOSPC, syscall.EDQUOT, nil} {
+		fs.Set(env.FaultHooks{VFSWrite: func(string) error { return fault }})
+		sink, err := s.Create(1, 10, 1, raft.Configuration{}, 1, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = sink.Close()
+		if !errors.Is(err, fault) || failure.failed() {
+			t.Fatalf("got %v, want %v; fatal: %v", err, fault, failure.failed())
 		}
 	}
 }

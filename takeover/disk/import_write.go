@@ -22,7 +22,7 @@ func (im *importer) choosePlaces() {
 	for _, d := range im.kafka[:len(im.dirs)] {
 		own := d.path + besideSuffix
 		err := im.tryPlace(d, own)
-		if err != nil && !errors.Is(err, syscall.ENOSPC) {
+		if err != nil && !env.IsNoSpace(err) {
 			own = im.insidePlace(d.path)
 			err = im.tryPlace(d, own)
 		}
