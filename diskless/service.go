@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/streambus/streambus/diskless/internal/cache"
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -45,6 +46,8 @@ type Options struct {
 	// CacheDir is created on first use, and must not have files. CacheBytes limits its size.
 	CacheDir   string
 	CacheBytes int64
+	// Space owns the disk space of CacheDir. It may be nil.
+	Space *diskspace.Dir
 	// Observe is called after each request to the store, and Failed after each failed operation. Neither may block.
 	Observe func(objstore.Request)
 	Failed  func(operation string, err error)
@@ -70,6 +73,9 @@ type Service struct {
 
 // New returns a Service that uploads until ctx ends, and reads until Close is called. ctx must end first.
 func New(ctx context.Context, o Options) *Service {
+	if o.Space == nil {
+		o.Space = diskspace.NewDir(o.Env, o.CacheDir, 0)
+	}
 	s := &Service{o: o}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	eighth := o.MemoryBytes / 8
@@ -82,7 +88,7 @@ func New(ctx context.Context, o Options) *Service {
 	}
 	s.segments = newMemoryLimit(2 * eighth)
 	s.cache = cache.New[extent](cache.Options{
-		FS: o.Env.FS, Dir: o.CacheDir, MemoryBytes: 3 * eighth, DiskBytes: o.CacheBytes, Go: s.spawn,
+		FS: o.Env.FS, Space: o.Space, Dir: o.CacheDir, MemoryBytes: 3 * eighth, DiskBytes: o.CacheBytes, Go: s.spawn,
 		Failed: func(err error) { o.Failed("diskless_cache", err) },
 	})
 	s.lost.byLog = map[kafkaproto.TopicPartition]Lost{}

@@ -1,30 +1,17 @@
 package log
 
 import (
-	"math"
 	"sync"
 	"sync/atomic"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Free space and the reserve. As the disk fills up, writers stop in this order:
-//
-//	free space below    stops
-//	the reserve         producers, replication of their records, sorting
-//	5/8 of it           compaction by key of user topics
-//	1/2                 internal topics (offset commits, group changes, transactions) and transaction markers
-//	1/8                 reclamation, compaction by key of internal topics
-//
-// The remainder is for control records, the index and the cluster metadata. A file takes at most 1/4 of the reserve, so
-// reclamation can copy the live records of any file even after the coordinators have used their share. If the reserve
-// is larger than the default, the fractions refer to the default.
-
-// The limits above, in eighths of the reserve.
+// The classes of the jobs that may use the reserve. Package diskspace decides when each class stops.
 const (
-	cleanerFloor     = 5
-	coordinatorFloor = 4
-	reclaimFloor     = 1
+	cleanerFloor = diskspace.Cleaner
+	reclaimFloor = diskspace.Reclaim
 )
 
 // DiskState describes the file system of a data directory as of the last check.
@@ -38,12 +25,12 @@ type DiskState struct {
 	RingBytes   int64 // memory that holds recent data of direct files
 }
 
-// floor returns the free space that a writer with the given limit must leave.
-func (s DiskState) floor(eighths int64) int64 {
-	return min(s.Reserve, DefaultReserve(uint64(s.Total))) * eighths / 8
+// floor returns the free space that a class must leave.
+func (s DiskState) floor(class diskspace.Class) int64 {
+	return diskspace.State{Total: s.Total, Reserve: s.Reserve}.Floor(class)
 }
 
-// diskMonitor tracks the free space.
+// diskMonitor applies the decisions of Options.Space to the engine, and caches them for the append path.
 type diskMonitor struct {
 	e                    *Engine
 	free, total          atomic.Int64
@@ -59,26 +46,19 @@ func (e *Engine) Disk() DiskState {
 	d := &e.disk
 	total := d.total.Load()
 	return DiskState{
-		Free: d.free.Load(), Total: total, Reserve: e.opts.reserve(uint64(total)),
+		Free: d.free.Load(), Total: total, Reserve: e.opts.Space.Reserve(uint64(total)),
 		Low: d.low.Load(), Full: d.full.Load(), Exhausted: d.exhausted.Load(),
 		Direct: e.write.io.direct.Load(), RingBytes: e.files.recent.ring.Bytes(),
 	}
 }
 
-func (o *Options) reserve(total uint64) int64 {
-	if o.ReserveBytes == 0 {
-		return DefaultReserve(total)
-	}
-	return max(o.ReserveBytes, 0)
-}
-
 // fitFilesToReserve lowers the default file sizes to a quarter of the default reserve.
 func (o *Options) fitFilesToReserve() {
-	_, total, err := o.Env.FS.Usage(o.Directory.Path())
-	if err != nil || o.ReserveBytes < 0 {
+	s, err := o.Space.Measure(o.Directory.Path())
+	if err != nil || s.Reserve == 0 {
 		return // diskMonitor.check reports the error
 	}
-	limit := DefaultReserve(total) / 4
+	limit := DefaultReserve(uint64(s.Total)) / 4
 	if o.FileBytes == DefaultFileBytes {
 		o.FileBytes = min(o.FileBytes, limit)
 	}
@@ -92,28 +72,30 @@ func (d *diskMonitor) check() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	e := d.e
-	free, total, err := e.fs.Usage(e.dir)
+	s, err := e.opts.Space.Measure(e.dir)
 	if err != nil {
 		e.reportRetriable("check free disk space", err)
 		return
 	}
-	d.free.Store(int64(min(free, math.MaxInt64)))
-	d.total.Store(int64(min(total, math.MaxInt64)))
-	s := e.Disk()
-	outOfSpace := d.outOfSpace()
-	if _, err := e.files.allowSpares(!outOfSpace && s.Free/2 >= max(s.Reserve, DefaultReserve(total))); err != nil {
+	s.OutOfSpace = d.outOfSpace()
+	d.free.Store(s.Free)
+	d.total.Store(s.Total)
+	if _, err := e.files.allowSpares(s.Admits(diskspace.Spare, 0)); err != nil {
 		e.reportRetriable("remove spare WAL files", err)
 	}
 	headroom := s.Free - s.Reserve
 	d.headroom.Store(headroom)
 	e.flow.limitQueued(headroom)
 	d.throttle.update(headroom, e.background.excessDead.Load() > 0 || e.background.blockedDead.Load() > 0)
-	d.low.Store(outOfSpace || headroom < max(DefaultReserve(total), s.Total/20))
-	d.set(outOfSpace || headroom < 0, s.Free < s.floor(coordinatorFloor), free)
+	d.low.Store(s.Low())
+	d.set(!s.Admits(diskspace.Producer, 0), !s.Admits(diskspace.Coordinator, 0), uint64(s.Free))
 }
 
-// outOfSpace reports Options.OutOfSpace. While it holds, no job may leave more files than it has found.
-func (d *diskMonitor) outOfSpace() bool { return d.e.opts.OutOfSpace != nil && d.e.opts.OutOfSpace() }
+// outOfSpace reports that space or inodes have run out, whatever the free bytes. While it holds, no job may leave more files than it has found.
+func (d *diskMonitor) outOfSpace() bool {
+	o := &d.e.opts
+	return o.Space.OutOfSpace() || o.OutOfSpace != nil && o.OutOfSpace()
+}
 
 func (d *diskMonitor) set(full, exhausted bool, free uint64) {
 	wasExhausted := d.exhausted.Swap(exhausted)

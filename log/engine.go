@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -97,6 +98,9 @@ func (o *Options) setDefaults() error {
 	if o.WALIO == WALDirect {
 		setDefault(&o.RecentBytes, MinAutoRecentBytes)
 	}
+	if o.Space == nil {
+		o.Space = diskspace.NewDir(o.Env, o.Directory.Path(), o.ReserveBytes)
+	}
 	o.fitFilesToReserve()
 	setDefault(&o.CompactDeadBytes, min(max(o.FileBytes/16, 64<<10), DefaultCompactDead))
 	o.SortedFileBytes = min(o.SortedFileBytes, 1<<30)
@@ -123,7 +127,7 @@ func setDefault[T ~int64](v *T, def T) {
 
 // DefaultReserve returns how much of a disk is left free: 5%, but at least 64 MiB and at most 1 GiB.
 func DefaultReserve(total uint64) int64 {
-	return max(64<<20, min(1<<30, int64(total/20)))
+	return diskspace.DefaultReserve(total)
 }
 
 // Open opens the engine of a directory, and recovers it after an unclean shutdown. Corruption of synced records is an

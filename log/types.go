@@ -3,6 +3,7 @@ package log
 import (
 	"time"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -58,6 +59,8 @@ type Options struct {
 	// ReserveBytes is the free disk space below which appends fail. The default is DefaultReserve, and negative means
 	// no reserve.
 	ReserveBytes int64
+	// Space owns the disk space that the engine shares with other writers. If it is set, its reserve replaces ReserveBytes.
+	Space *diskspace.Dir
 	// OutOfSpace reports that the file system lacks space or inodes, whatever its free bytes. The disk then counts as full. It may be nil.
 	OutOfSpace func() bool
 	// ProducerExpiration is the time after which an idle producer expires, like producer.id.expiration.ms.

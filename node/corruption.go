@@ -109,7 +109,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 		o.Refetch = true
 	}
 	o.ProducerMemoryShort = n.producerMemoryShort
-	o.OutOfSpace = n.ballast.InUse(d.path)
+	o.Space = n.space.Dir(d.path)
 	o.Events = n.metrics.LogEvents()
 	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full
 	o.Events.Recovered = func(r log.Recovery) {
@@ -140,7 +140,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 		n.log.Info("WAL writes", "dir", d.path, "mode", mode.String(), "reason", reason)
 	}
 	o.OnFailed = func(err error) { n.directoryFailed(d, err) }
-	n.ballast.Rescue(n.o.starting, d.path)
+	n.space.Rescue(n.o.starting, d.path)
 	e, err := log.OpenContext(n.o.starting, o)
 	n.dirsMu.Lock()
 	d.engine = e
@@ -156,7 +156,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 	case err != nil:
 		return n.takeOffline(d, err)
 	}
-	n.running.Go(n.ballast.Keep(n.ctx, d.path, func() (int64, int) {
+	n.running.Go(n.space.Keep(n.ctx, d.path, func() (int64, int) {
 		s := e.Stats()
 		return s.Size, s.Logs
 	}))

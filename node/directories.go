@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
@@ -81,6 +83,7 @@ func (n *Node) openDirectories(context.Context) error {
 		if d.dir == nil {
 			continue
 		}
+		clearCaches(n.o.Env.FS, d.path)
 		if err := n.openEngine(d, nil); err != nil {
 			return err
 		}
@@ -90,9 +93,23 @@ func (n *Node) openDirectories(context.Context) error {
 		return err
 	}
 	if d := n.layout.Metadata; !slices.Contains(n.layout.Logs, d) {
-		n.running.Go(n.ballast.Keep(n.ctx, d.Path, func() (int64, int) { return 0, 0 }))
+		n.running.Go(n.space.Keep(n.ctx, d.Path, func() (int64, int) { return 0, 0 }))
 	}
 	return nil
+}
+
+// clearCaches removes the previous process's cache files from a locked directory, because its recovery may need their space.
+func clearCaches(f env.FS, dir string) {
+	names, _ := f.List(filepath.Join(dir, cacheDir)) // most directories have no cache
+	for _, name := range names {
+		_ = f.RemoveAll(filepath.Join(dir, cacheDir, name)) // carrier.New repeats this, and reports an error
+	}
+}
+
+// backgroundEnv returns e for a component whose writes must not use the ballast.
+func backgroundEnv(e env.Env, space *diskspace.Set) env.Env {
+	e.FS = space.FS(diskspace.Background)
+	return e
 }
 
 // without removes an ID from a list, in place.

@@ -13,7 +13,6 @@
 //     nodes, and the ldap and oidc clients. keyrefresh makes all nodes fetch their signing keys, and slots limits
 //     the concurrent logins of a user.
 //   - internal/balancer executes the reassignment plans of package balance on the active controller.
-//   - internal/ballast keeps disk space and inodes that the node gives up when it has no others.
 //   - internal/datadirs identifies the log directories and the metadata directory by their contents.
 //   - internal/eventlog logs broker, leader and ISR changes.
 //   - internal/liveness keeps Metadata responses from naming a crashed broker, and probes brokers while there is no

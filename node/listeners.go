@@ -76,7 +76,8 @@ func (e *listenerSecurity) prepare(n *Node, withAudit bool) (err error) {
 		return err
 	}
 	if file := n.o.Config.String("audit.file"); file != "" && withAudit {
-		if e.audit, err = audit.Open(n.o.Env, file, n.log); err != nil {
+		e.audit, err = audit.Open(backgroundEnv(n.o.Env, n.space), file, n.log)
+		if err != nil {
 			return fmt.Errorf("audit.file: %w", err)
 		}
 	}

@@ -18,11 +18,11 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/coalesce"
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/multiplex"
 	"github.com/streambus/streambus/internal/pause"
-	"github.com/streambus/streambus/node/internal/ballast"
 	"github.com/streambus/streambus/node/internal/datadirs"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
@@ -84,7 +84,7 @@ type Node struct {
 	lost             dataLoss
 	kafka            kafkaMigration
 	session          brokerSession
-	ballast          *ballast.Set
+	space            *diskspace.Set
 	clock            *pause.Clock // also o.Env.Clock
 	disks            *stall.Detector
 	clients          []net.Listener
@@ -142,10 +142,10 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	n.clock = pause.Watch(o.Env.Clock, n.logPause)
 	n.o.Env.Clock = n.clock
 	own := withImportedDirs(set, &o)
-	n.ballast = ballast.New(o.Env, n.log, own.allDirs()...)
-	n.o.Env.FS = n.ballast.FS
 	n.disks = stall.Start(n.o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), own.watchedDirs(o.Env.FS)...)
 	n.o.Env.FS = n.disks.FS
+	n.space = diskspace.NewSet(n.o.Env, n.log, reserveBytes(o.Config), own.allDirs()...)
+	n.o.Env.FS = n.space.FS(diskspace.Essential)
 	n.catchUps = coalesce.Group{Go: n.running.Go, Work: func() {
 		ctx, cancel := context.WithTimeout(n.ctx, o.catchUpTimeout)
 		defer cancel()
@@ -228,10 +228,9 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err != nil {
 		return listenError("the cluster listener", "cluster.listener (--cluster-listen), or the controller's listener in listeners", err)
 	}
-	metadataEnv := n.o.Env
-	metadataEnv.FS = n.ballast.CountedAsFree(metadataEnv.FS)
 	options := quorum.Options{
-		Env: metadataEnv, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.layout.VoterID, Listener: l, Channel: n.secret.channel, Users: users,
+		Env: n.o.Env, Dir: n.raftDir(), Space: n.space.Dir(n.raftDir()),
+		NodeID: n.settings.nodeID, DirectoryID: n.layout.VoterID, Listener: l, Channel: n.secret.channel, Users: users,
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.layout.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
@@ -421,7 +420,7 @@ func (n *Node) serve(ctx context.Context) error {
 	links := n.newLinks()
 	n.connectMonitor()
 	replicaCheck := replicacheck.New(n.ctx, replicacheck.Options{
-		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, MemoryBytes: int64(n.settings.budget.memory),
+		Env: backgroundEnv(n.o.Env, n.space), Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, MemoryBytes: int64(n.settings.budget.memory),
 		Image: n.quorum.LatestImage, Partitions: n.manager, Broker: n.peers.Requestor, Retrying: n.metrics.Retrying,
 	})
 	n.quorum.Watch(replicaCheck.Apply)

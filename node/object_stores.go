@@ -138,7 +138,7 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 			return n.quorum.Image().Features()[controller.StreambusVersion] >= controller.KeepsObjectsLevel
 		},
 		ReadBack: c.Bool("remote.log.storage.read.back"), Events: events, CheckStore: binding.Check, Resolver: n.stores.diskless,
-		ChunkMemoryBytes: n.settings.budget.memory.TierChunks(),
+		ChunkMemoryBytes: n.settings.budget.memory.TierChunks(), Space: n.space.Dir(dir),
 	})
 	return err
 }

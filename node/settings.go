@@ -213,14 +213,19 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 	if o.RecycleBytes == 0 {
 		o.RecycleBytes = -1
 	}
-	if n := c.Int64("log.dirs.reserve.bytes"); n > 0 {
-		o.ReserveBytes = n
-	} else if n == 0 {
-		o.ReserveBytes = -1
-	}
+	o.ReserveBytes = reserveBytes(c)
 	o.FlushInterval = flushInterval(c)
 	o.MaintenanceInterval = maintenanceInterval(c)
 	return o
+}
+
+// reserveBytes converts log.dirs.reserve.bytes to the form in which 0 selects the default, and -1 means none.
+func reserveBytes(c *config.Config) int64 {
+	bytes := c.Int64("log.dirs.reserve.bytes")
+	if bytes == 0 {
+		return -1
+	}
+	return max(bytes, 0)
 }
 
 // maintenanceInterval returns how often the engine checks whether retention or compaction is due: every second, or as

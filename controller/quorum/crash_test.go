@@ -18,6 +18,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
+// minFreeBytes is the free space below which the quorum rejects commands.
+const minFreeBytes = 4 << 20
+
 // Topics are created one by one while the disk is cloned as a crash at that moment could leave it. The clone must have
 // every topic that was acknowledged before, and none that was never requested.
 func TestCrashAtAnyMomentLosesNothingAcknowledged(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/internal/pause"
@@ -608,8 +609,8 @@ func (d *driver) hasDiskSpace() bool {
 	if d.q.fs.full() {
 		return false
 	}
-	free, _, err := d.q.options.Env.FS.Usage(d.q.options.Dir)
-	return err != nil || free >= minFreeBytes
+	space, err := d.q.options.Space.Measure(d.q.options.Dir)
+	return err != nil || space.Admits(diskspace.Essential, 0)
 }
 
 // errTimeout returns the error for a caller whose context has ended. Its command may have been executed, and may still be

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -31,8 +32,6 @@ const (
 
 	stepDownTimeout = time.Second // excluding the time for the network
 	stepDownPoll    = 10 * time.Millisecond
-
-	minFreeBytes = 4 << 20 // with less free space, the disk counts as full
 
 	// raftProtocol is pinned instead of following the library's newest version, because members of two releases must
 	// interoperate during a rolling upgrade.
@@ -98,6 +97,9 @@ func (q *Quorum) assemble() {
 		q.lease.disconnected(raft.ServerID(server))
 		q.spawn(func() { q.failures.replaceLeaderIfDead(server, address) })
 	}}
+	if o.Space == nil {
+		o.Space = diskspace.NewDir(o.Env, o.Dir, 0)
+	}
 	q.fs = newFullFS(env.PrivateVFS(o.Env.FS), q.diskFull)
 	q.feed = newFeed()
 	q.fsm = newFSM(q.feed.publish, q.fatal)

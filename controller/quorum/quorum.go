@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security/nodes"
 )
@@ -23,6 +24,9 @@ type Voter struct {
 
 // Options configures [Open].
 type Options struct {
+	// Space owns the disk space of Dir. It may be nil.
+	Space *diskspace.Dir
+
 	Env         env.Env
 	Dir         string // DIR/raft; created if it is missing
 	NodeID      int32

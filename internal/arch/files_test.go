@@ -20,7 +20,7 @@ var directFileAccess = map[string]string{
 	"internal/testing/selecttests": "not part of the server",
 	"admin/api/generate":           "not part of the server",
 
-	"node/internal/ballast/directory.go": "it frees the blocks of empty files that have another name, which env.FS rejects",
+	"internal/diskspace/ballast.go": "it frees the blocks of empty files that have another name, which env.FS rejects",
 
 	"embedded/manifest.go":          "the host's directory of an embedded cluster, outside the log directories",
 	"embedded/options.go":           "it only reads the host's files that the configuration refers to",

@@ -13,7 +13,7 @@ var rawReaders = []string{
 	"admin/api/generate/", "bench/", "embedded/storage.go", "internal/testing/selecttests/", "internal/env/", "sim/",
 	// Files that a program writes.
 	"backup/image.go", "backup/restore_metadata.go", "cli/kerberos.go", "cmd/streambus/entrypoint.go", "cmd/streambus/internal/kube/",
-	"cmd/streambus/link_users.go", "controller/quorum/", "embedded/manifest.go", "internal/resources/", "log/", "node/internal/ballast/", "node/internal/replicacheck/",
+	"cmd/streambus/link_users.go", "controller/quorum/", "embedded/manifest.go", "internal/resources/", "log/", "internal/diskspace/", "node/internal/replicacheck/",
 	"internal/metadatadir/", "node/kafka_data.go", "partition/stray_references.go", "security/kerberos/acceptor.go", "takeover/disk/", "telemetry/process.go", "tier/",
 	// Keys that may be binary. Decoding would change them.
 	"backup/key.go", "cli/cluster_secret.go", "node/cluster_secret.go", "security/certs/material.go",

@@ -59,3 +59,6 @@ func (w *WatchedFS) Truncate(name string, size int64) error {
 	defer w.dirOf(name).begin().end()
 	return Truncate(w.FS, name, size)
 }
+
+// Truncate forwards to the wrapped file system, which may watch it. It takes no space.
+func (r *RetryFS) Truncate(name string, size int64) error { return Truncate(r.FS, name, size) }

@@ -1,11 +1,13 @@
 package carrier
 
 import (
+	"cmp"
 	"container/list"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/tier"
 )
@@ -19,13 +21,16 @@ import (
 //
 // Most old records are read only once, so a chunk's first download stays in memory. A chunk goes to disk if it is downloaded again, or if
 // memory is full of unread bytes. There it has a file of its own, which never changes, so readers get spans of it as of local segments.
+// While the disk rejects new files, the cache works as a smaller one in memory.
 type cache struct {
 	fs    env.FS
+	space *diskspace.Dir
 	clock env.Clock
 	dir   string
 
 	mu           sync.Mutex
 	memory, disk medium
+	memoryOnly   bool // the disk has rejected the last new chunk
 	chunks       map[chunkKey]*chunk
 	claimed      map[chunkKey]int64 // the sizes of the chunks that are being downloaded
 	seen         map[chunkKey]bool  // chunks that have been in memory
@@ -86,17 +91,21 @@ const (
 	maxShortages = 30
 )
 
-func newCache(e env.Env, dir string, memoryBytes, diskBytes int64) (*cache, error) {
-	if err := e.FS.RemoveAll(dir); err != nil {
+func newCache(o *Options) (*cache, error) {
+	if err := o.Env.FS.RemoveAll(o.Dir); err != nil {
 		return nil, fmt.Errorf("clear the tiered storage cache: %w", err)
 	}
-	if err := e.FS.MkdirAll(dir); err != nil {
+	space := cmp.Or(o.Space, diskspace.NewDir(o.Env, o.Dir, 0))
+	if err := space.FS(diskspace.Cache).MkdirAll(o.Dir); err != nil && !env.IsNoSpace(err) { // each write tries again
 		return nil, fmt.Errorf("create the tiered storage cache: %w", err)
 	}
-	return &cache{
-		fs: e.FS, clock: e.Clock, dir: dir, memory: medium{maxSize: memoryBytes}, disk: medium{maxSize: diskBytes},
+	c := &cache{
+		fs: o.Env.FS, space: space, clock: o.Env.Clock, dir: o.Dir,
+		memory: medium{maxSize: cmp.Or(o.ChunkMemoryBytes, defaultChunkMemoryBytes)}, disk: medium{maxSize: o.CacheBytes},
 		chunks: map[chunkKey]*chunk{}, claimed: map[chunkKey]int64{}, seen: map[chunkKey]bool{}, unreadIn: map[string]int64{},
-	}, nil
+	}
+	space.AddCache(c.shrink)
+	return c, nil
 }
 
 // claimNeeded reserves the download of the chunk with a position, unless that is cached or being downloaded. end is where the object's
@@ -133,11 +142,18 @@ func (c *cache) claimAhead(object string, first, due, limit int, end int64) (fro
 // hasSpaceAhead reports whether another chunk may be read ahead. Like the following methods, it requires mu.
 func (c *cache) hasSpaceAhead() bool {
 	c.expire()
-	if c.unread+tier.ChunkSize > c.memory.maxSize/2+c.disk.maxSize/2 {
+	if c.unread+tier.ChunkSize > c.maxUnread() {
 		c.noteShortage()
 		return false
 	}
 	return len(c.claimed) < maxClaimsAhead
+}
+
+func (c *cache) maxUnread() int64 {
+	if c.memoryOnly {
+		return c.memory.maxSize / 2
+	}
+	return c.memory.maxSize/2 + c.disk.maxSize/2
 }
 
 func (c *cache) noteShortage() {
@@ -203,7 +219,7 @@ func (c *cache) window() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	perReader := int64(max(len(c.unreadIn), 1)) * tier.ChunkSize
-	window := int(min(max(c.memory.maxSize/perReader, minAhead), chunksAhead, (c.memory.maxSize/2+c.disk.maxSize/2)/perReader))
+	window := int(min(max(c.memory.maxSize/perReader, minAhead), chunksAhead, c.maxUnread()/perReader))
 	if window < minAhead {
 		c.noteShortage()
 	}

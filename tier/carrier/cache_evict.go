@@ -2,24 +2,29 @@ package carrier
 
 import (
 	"bytes"
-	"errors"
 	"path/filepath"
 	"strconv"
 
 	"github.com/streambus/streambus/tier"
 )
 
-// put stores a verified chunk in memory or on disk. It takes ownership of buf.
-func (c *cache) put(key chunkKey, buf *[1 << 20]byte, size int) error {
-	k := &chunk{chunkKey: key, from: int64(key.index) * tier.ChunkSize}
+// put stores a verified chunk in memory or on disk. It takes ownership of buf. A read of the chunk's first batch needs the object from
+// scanFrom on. If the disk fails, put stores the chunk in memory, and returns the error only to have it reported.
+func (c *cache) put(key chunkKey, buf *[1 << 20]byte, size int, scanFrom int64) (err error) {
+	k := &chunk{chunkKey: key, from: int64(key.index) * tier.ChunkSize, medium: &c.memory}
 	k.to = k.from + int64(size)
-	for _, partial := range c.reserve(k) {
-		c.trim(partial)
+	admitted := c.space.AdmitsCache(int64(size))
+	if admitted {
+		c.trimAll(c.reserve(k))
 	}
-	var err error
+	if k.medium == &c.disk {
+		admitted, err = c.write(k, buf[:size])
+	}
+	if !admitted {
+		c.trimAll(c.reserveMemory(k, scanFrom))
+	}
 	switch {
 	case k.medium == &c.disk:
-		err = c.write(k, buf[:size])
 	case size < len(buf):
 		k.data = bytes.Clone(buf[:size])
 	default:
@@ -31,15 +36,11 @@ func (c *cache) put(key chunkKey, buf *[1 << 20]byte, size int) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err != nil {
-		k.setCharge(0)
-		return err
-	}
 	c.endClaim(key)
 	k.usedAt = c.clock.Now()
 	k.shortages = c.shortages
 	c.insert(k)
-	return nil
+	return err
 }
 
 // trimmed is a chunk that is to be replaced with its bytes from a position on. It holds a reference.
@@ -53,6 +54,7 @@ func (c *cache) reserve(k *chunk) (partial []trimmed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expire()
+	c.memoryOnly = false
 	if !c.seen[k.chunkKey] {
 		k.medium = &c.memory
 		k.setCharge(k.to - k.from)
@@ -69,15 +71,48 @@ func (c *cache) reserve(k *chunk) (partial []trimmed) {
 	k.medium = &c.disk
 	k.setCharge(k.to - k.from)
 	partial = append(partial, c.evictRead(&c.disk)...)
-	// The readers need more than the cache holds. The chunk's own object stays, because one batch may span several chunks.
-	for e := c.disk.chunks.Front(); e != nil && c.disk.overfull(); {
+	c.evictUnread(&c.disk, func(old *chunk) bool { return old.object == k.object }) // one batch may span several chunks
+	return partial
+}
+
+// reserveMemory is reserve for a chunk that the disk has rejected. Only the chunks of one batch's scan may exceed the memory limit.
+func (c *cache) reserveMemory(k *chunk, scanFrom int64) []trimmed {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expire()
+	c.memoryOnly = true
+	k.setCharge(0)
+	k.medium = &c.memory
+	k.setCharge(k.to - k.from)
+	partial := c.evictRead(&c.memory)
+	c.evictUnread(&c.memory, func(old *chunk) bool { return old.object == k.object && old.to > scanFrom && old.index < k.index })
+	return partial
+}
+
+// evictUnread follows evictRead, for readers that need more than the medium holds. It requires mu.
+func (c *cache) evictUnread(m *medium, keep func(*chunk) bool) {
+	for e := m.chunks.Front(); e != nil && m.overfull(); {
 		oldest := e.Value.(*chunk)
 		e = e.Next()
-		if oldest.object != k.object {
+		if !keep(oldest) {
 			c.evict(oldest)
 		}
 	}
-	return partial
+}
+
+// shrink implements diskspace.Shrink. It lets readers run between two files.
+func (c *cache) shrink(bytes int64) (freed int64) {
+	for more := true; more && freed < bytes; {
+		c.mu.Lock()
+		more = c.disk.chunks.Len() > 0
+		if more {
+			oldest := c.disk.chunks.Front().Value.(*chunk)
+			freed += oldest.to - oldest.from
+			c.evict(oldest)
+		}
+		c.mu.Unlock()
+	}
+	return freed
 }
 
 func (m *medium) overfull() bool { return m.size > m.maxSize }
@@ -94,7 +129,7 @@ func (k *chunk) setCharge(bytes int64) {
 // evictRead frees bytes that were read, least recently used first, until the medium is within its limit.
 func (c *cache) evictRead(m *medium) (partial []trimmed) {
 	now := c.clock.Now()
-	diskIsLarger := c.disk.maxSize > m.maxSize
+	diskIsLarger := !c.memoryOnly && c.disk.maxSize > m.maxSize
 	for e := m.chunks.Front(); e != nil && m.overfull(); {
 		k := e.Value.(*chunk)
 		e = e.Next()
@@ -112,15 +147,21 @@ func (c *cache) evictRead(m *medium) (partial []trimmed) {
 	return partial
 }
 
-// trim replaces a chunk with its end. If the disk fails, the chunk is only evicted, and its next download reports the error.
+func (c *cache) trimAll(partial []trimmed) {
+	for _, t := range partial {
+		c.trim(t)
+	}
+}
+
+// trim replaces a chunk with its end. If the disk fails or is short of space, the chunk is only evicted.
 func (c *cache) trim(t trimmed) {
 	k := &chunk{chunkKey: t.old.chunkKey, from: t.from, to: t.old.to, medium: t.old.medium}
 	data := make([]byte, k.to-k.from)
-	err := c.readChunk(t.old, data, k.from)
+	copied := c.readChunk(t.old, data, k.from) == nil
 	if k.medium == &c.memory {
 		k.data = data
-	} else if err == nil {
-		err = c.write(k, data)
+	} else if copied {
+		copied, _ = c.write(k, data) // put reports a lasting failure
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,7 +169,7 @@ func (c *cache) trim(t trimmed) {
 	switch readTo := t.old.readTo; {
 	case t.old.element == nil:
 		c.freeIfUnused(k)
-	case err != nil:
+	case !copied:
 		c.evict(t.old)
 	default:
 		k.setCharge(k.to - k.from)
@@ -140,22 +181,16 @@ func (c *cache) trim(t trimmed) {
 }
 
 // write creates the file of a new chunk.
-func (c *cache) write(k *chunk, data []byte) error {
+func (c *cache) write(k *chunk, data []byte) (written bool, err error) {
 	c.mu.Lock()
 	c.files++
 	name := filepath.Join(c.dir, "chunk-"+strconv.FormatUint(c.files, 10))
 	c.mu.Unlock()
-	f, err := c.fs.Create(name)
-	if err != nil {
-		return err
+	written, err = c.space.WriteCache(name, data, false)
+	if written {
+		k.name = name
 	}
-	_, err = f.WriteVAt([][]byte{data}, 0)
-	if err := errors.Join(err, f.Close()); err != nil {
-		_ = c.fs.Remove(name)
-		return err
-	}
-	k.name = name
-	return nil
+	return written, err
 }
 
 // insert adds an unread chunk, which replaces any other with its key.

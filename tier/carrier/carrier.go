@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -41,6 +42,8 @@ type Options struct {
 	// Dir is the directory of the read cache, and CacheBytes is its max size. New empties the directory.
 	Dir        string
 	CacheBytes int64
+	// Space owns the disk space of Dir. It may be nil.
+	Space *diskspace.Dir
 	Limits
 	// IndexCacheBytes is the memory for cached object footers; manifest pages get another quarter of it. Zero selects 64 MiB.
 	IndexCacheBytes int64
@@ -137,7 +140,8 @@ func New(o Options) (*Carrier, error) {
 	c.inherited.maxSize = maxInherited
 	c.manifestWorkers.maxSize = maxManifestWorkers
 	var err error
-	if c.cache, err = newCache(o.Env, o.Dir, cmp.Or(o.ChunkMemoryBytes, defaultChunkMemoryBytes), o.CacheBytes); err != nil {
+	c.cache, err = newCache(&o)
+	if err != nil {
 		return nil, err
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

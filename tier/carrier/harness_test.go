@@ -61,8 +61,13 @@ const segmentBytes = 3 << 20
 // waitTimeout is in virtual time.
 const waitTimeout = 10 * time.Minute
 
+// emptyDisk keeps the cache independent of the free space on the machine that runs the tests.
+type emptyDisk struct{ env.FS }
+
+func (emptyDisk) Usage(string) (free, total uint64, err error) { return 1 << 40, 1 << 40, nil }
+
 func newWorld(t testing.TB) *world {
-	w := &world{t: t, clock: &skippingClock{Clock: env.System().Clock}, fs: env.NewOSFS(), dir: t.TempDir(), events: make(chan struct{}, 1), epoch: 1}
+	w := &world{t: t, clock: &skippingClock{Clock: env.System().Clock}, fs: emptyDisk{env.NewOSFS()}, dir: t.TempDir(), events: make(chan struct{}, 1), epoch: 1}
 	w.bucket = objstore.NewMem(w.clock)
 	dir, err := log.OpenDirectory(w.env(), w.dir, 1)
 	must(t, err)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"sort"
 	"strconv"
 	"sync"
 	"time"
@@ -341,15 +342,19 @@ func (w *chunkWriter) ReadFrom(r io.Reader) (n int64, err error) {
 
 func (w *chunkWriter) store(at int, buf *[1 << 20]byte, size int, done chan<- error) {
 	err := w.f.Check(uint32(at)*tier.ChunkSize, buf[:size])
-	if err == nil {
-		err = w.l.c.cache.put(chunkKey{w.object, at}, buf, size)
-	} else {
+	if err != nil {
 		chunkBuffers.Put(buf)
+		done <- err
+		return
 	}
-	if err == nil {
-		w.l.src.Arrived()
+	// A scan starts at the index entry before its batch, or at the previous one if compaction has removed the requested offset.
+	next := sort.Search(len(w.f.Index), func(i int) bool { return w.f.Index[i].Position > uint32(at)*tier.ChunkSize })
+	err = w.l.c.cache.put(chunkKey{w.object, at}, buf, size, int64(w.f.Index[max(next-2, 0)].Position))
+	if report := w.l.c.o.Events.Failed; err != nil && report != nil {
+		report(w.l.id, "write the cache", err)
 	}
-	done <- err
+	w.l.src.Arrived()
+	done <- nil
 }
 
 func (w *chunkWriter) wait() error {

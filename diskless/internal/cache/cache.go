@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -22,13 +23,12 @@ const (
 	entryBytes = 512 // estimated memory of an entry without its data
 	blockBytes = 4096
 	maxFiles   = 100_000
-	// The cache shrinks while less than 1/minFreeFraction of the disk is free, because the logs need the space.
-	minFreeFraction = 10
 )
 
 // Options configure a Cache. All are required.
 type Options struct {
 	FS                     env.FS
+	Space                  *diskspace.Dir
 	Dir                    string
 	MemoryBytes, DiskBytes int64
 	Go                     func(func())
@@ -57,7 +57,22 @@ type entry[K comparable] struct {
 }
 
 // New returns an empty cache.
-func New[K comparable](o Options) *Cache[K] { return &Cache[K]{o: o, entries: map[K]*entry[K]{}} }
+func New[K comparable](o Options) *Cache[K] {
+	c := &Cache[K]{o: o, entries: map[K]*entry[K]{}}
+	o.Space.AddCache(c.shrink)
+	return c
+}
+
+// shrink implements diskspace.Shrink.
+func (c *Cache[K]) shrink(bytes int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.diskBytes
+	c.shrinkDisk(before - bytes)
+	freed := before - c.diskBytes
+	c.removeObsolete()
+	return freed
+}
 
 // Put adds an object, which must not change afterwards. Without toDisk it is kept only in memory.
 func (c *Cache[K]) Put(key K, data []byte, toDisk bool) {
@@ -200,7 +215,7 @@ func (c *Cache[K]) startWork() {
 	}
 }
 
-// work is the only goroutine that writes and removes files.
+// work is the only goroutine that writes files.
 func (c *Cache[K]) work() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -208,15 +223,20 @@ func (c *Cache[K]) work() {
 		if len(c.obsolete) == 0 {
 			c.writeOldest()
 		}
-		obsolete := c.obsolete
-		c.obsolete = nil
-		c.mu.Unlock()
-		for _, file := range obsolete {
-			c.report(c.o.FS.Remove(file))
-		}
-		c.mu.Lock()
+		c.removeObsolete()
 	}
 	c.working = false
+}
+
+// removeObsolete releases mu while it removes the files.
+func (c *Cache[K]) removeObsolete() {
+	obsolete := c.obsolete
+	c.obsolete = nil
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	for _, file := range obsolete {
+		c.report(c.o.FS.Remove(file))
+	}
 }
 
 // writeOldest releases mu while it writes.
@@ -227,12 +247,14 @@ func (c *Cache[K]) writeOldest() {
 	file := filepath.Join(c.o.Dir, strconv.FormatUint(c.files, 10))
 	data := e.data
 	c.mu.Unlock()
-	lacking, err := c.write(file, data)
+	written, err := c.o.Space.WriteCache(file, data, true) // a later burst of dirty pages would delay the syncs of the logs
 	c.report(err)
 	c.mu.Lock()
-	if err != nil || lacking > 0 || e.memory == nil {
+	if !written {
+		return
+	}
+	if e.memory == nil {
 		c.obsolete = append(c.obsolete, file)
-		c.shrinkDisk(c.diskBytes - 2*lacking)
 		return
 	}
 	e.file = file
@@ -240,22 +262,4 @@ func (c *Cache[K]) writeOldest() {
 	e.disk = c.disk.PushBack(e)
 	c.diskBytes += e.fileBytes
 	c.shrinkDisk(c.o.DiskBytes)
-}
-
-// write creates a file, unless the disk lacks free space.
-func (c *Cache[K]) write(file string, data []byte) (lacking int64, err error) {
-	if err := c.o.FS.MkdirAll(c.o.Dir); err != nil {
-		return 0, err
-	}
-	if free, total, err := c.o.FS.Usage(c.o.Dir); err == nil && free < total/minFreeFraction {
-		return int64(total/minFreeFraction - free), nil
-	}
-	f, err := c.o.FS.Create(file)
-	if err != nil {
-		return 0, err
-	}
-	if _, err = f.WriteVAt([][]byte{data}, 0); err == nil {
-		err = f.WriteBack() // a later burst of dirty pages would delay the syncs of the logs
-	}
-	return 0, errors.Join(err, f.Close())
 }

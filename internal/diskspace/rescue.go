@@ -1,4 +1,4 @@
-package ballast
+package diskspace
 
 import (
 	"context"
@@ -24,49 +24,50 @@ const (
 // Rescue gets one inode from the index's options file, which is only informational. With that it replaces a file that has holes with an
 // identical one. The copy goes into the small extents, and the original's larger ones become free.
 func (s *Set) Rescue(ctx context.Context, dir string) {
-	d := s.find(dir)
-	if d == nil || !d.isStuck() {
+	d := s.Dir(dir)
+	if d == nil || !env.IsOS(s.env.FS) || !d.ballast.isStuck() {
 		return
 	}
-	index, _ := d.fs.List(filepath.Join(dir, "index")) // the engine reports an unreadable directory
+	b := &d.ballast
+	index, _ := b.fs.List(filepath.Join(dir, "index")) // the engine reports an unreadable directory
 	for _, name := range index {
 		if strings.HasPrefix(name, "OPTIONS-") {
-			_ = d.fs.Remove(filepath.Join(dir, "index", name)) // without the inode, the copies fail
+			_ = b.fs.Remove(filepath.Join(dir, "index", name)) // without the inode, the copies fail
 		}
 	}
-	names, _ := d.fs.List(filepath.Join(dir, "wal"))
+	names, _ := b.fs.List(filepath.Join(dir, "wal"))
 	rewritten := 0
 	for _, name := range names {
 		path, hasHoles := strings.CutSuffix(filepath.Join(dir, "wal", name), ".erased")
-		if !hasHoles || env.HasOtherName(d.fs, path) {
+		if !hasHoles || env.HasOtherName(b.fs, path) {
 			continue
 		}
-		data, err := d.fs.ReadFile(path)
+		data, err := b.fs.ReadFile(path)
 		if err == nil {
-			err = d.fs.WriteFileAtomic(path, data)
+			err = b.fs.WriteFileAtomic(path, data)
 		}
-		d.log.Warn("cannot create files, rewriting one to free contiguous space", "file", path, "error", err)
+		b.log.Warn("cannot create files, rewriting one to free contiguous space", "file", path, "error", err)
 		rewritten++
-		env.Sleep(ctx, s.clock, freeingTime)
-		_ = d.fs.SyncDir(dir) // commits the free space, if it can
-		if rewritten == maxRescueFiles || ctx.Err() != nil || !d.isStuck() {
+		env.Sleep(ctx, s.env.Clock, freeingTime)
+		_ = b.fs.SyncDir(dir) // commits the free space, if it can
+		if rewritten == maxRescueFiles || ctx.Err() != nil || !b.isStuck() {
 			return
 		}
 	}
 }
 
 // isStuck reports whether the directory has no ballast, and too few inodes for one. Otherwise it leaves the files, without their blocks.
-func (d *directory) isStuck() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	path := filepath.Join(d.path, dirName)
-	if names, _ := d.fs.List(path); len(names) > 0 {
+func (b *ballast) isStuck() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	path := filepath.Join(b.path, dirName)
+	if names, _ := b.fs.List(path); len(names) > 0 {
 		return false
 	}
-	err := d.fs.MkdirAll(path)
+	err := b.fs.MkdirAll(path)
 	for n := 0; n < minFiles && err == nil; n++ {
 		var f env.File
-		f, err = d.fs.Create(d.file(n))
+		f, err = b.fs.Create(b.file(n))
 		if err == nil {
 			err = f.Close()
 		}
@@ -74,6 +75,6 @@ func (d *directory) isStuck() bool {
 	if !env.IsNoSpace(err) {
 		return false
 	}
-	_ = d.fs.RemoveAll(path) // the copy needs an inode, and reports its lack
+	_ = b.fs.RemoveAll(path) // the copy needs an inode, and reports its lack
 	return true
 }

@@ -1,4 +1,4 @@
-package ballast
+package diskspace
 
 import (
 	"errors"
@@ -25,11 +25,12 @@ const (
 
 var errNoSpace = errors.New("too little free space")
 
-// directory is the ballast of one data directory.
-type directory struct {
-	fs           env.FS
-	log          *slog.Logger
-	path, prefix string
+// ballast is a few empty files with preallocated blocks, which hold disk space and inodes for the essential writes of a directory. A
+// simulated file system has none.
+type ballast struct {
+	fs   env.FS
+	log  *slog.Logger
+	path string
 
 	inUse atomic.Bool
 	held  atomic.Int64 // bytes
@@ -37,16 +38,16 @@ type directory struct {
 	mu sync.Mutex // held while files are created or removed
 }
 
-func (d *directory) file(n int) string { return filepath.Join(d.path, dirName, fmt.Sprintf("%02d", n)) }
+func (b *ballast) file(n int) string { return filepath.Join(b.path, dirName, fmt.Sprintf("%02d", n)) }
 
 // giveUpFor removes files until op no longer lacks space, or none is left.
-func (d *directory) giveUpFor(op func() error) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (b *ballast) giveUpFor(op func() error) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	err := op() // another operation may have made room meanwhile
 	for n := fileCount - 1; n >= 0 && env.IsNoSpace(err); n-- {
-		d.setInUse(err)
-		if d.remove(d.file(n)) {
+		b.setInUse(err)
+		if b.remove(b.file(n)) {
 			err = op()
 		}
 	}
@@ -54,66 +55,66 @@ func (d *directory) giveUpFor(op func() error) error {
 }
 
 // remove frees a file, unless it is missing or is not ballast.
-func (d *directory) remove(name string) bool {
-	size, sizeErr := d.fs.Size(name)
-	layout, err := env.LayoutOf(d.fs, name)
+func (b *ballast) remove(name string) bool {
+	size, sizeErr := b.fs.Size(name)
+	layout, err := env.LayoutOf(b.fs, name)
 	if sizeErr != nil || err != nil || size > 0 {
 		return false
 	}
 	// In a copy made with hard links, the file would keep its blocks. This frees them, and leaves it as empty as it was.
 	_ = syscall.Truncate(name, 0)
-	if d.fs.Remove(name) != nil {
+	if b.fs.Remove(name) != nil {
 		return false
 	}
-	d.held.Add(-layout.Allocated)
-	_ = d.fs.SyncDir(filepath.Dir(name)) // ext4 reuses the blocks only after a commit; a failed disk fails the next operation too
+	b.held.Add(-layout.Allocated)
+	_ = b.fs.SyncDir(filepath.Dir(name)) // ext4 reuses the blocks only after a commit; a failed disk fails the next operation too
 	return true
 }
 
 // setInUse records why the ballast is incomplete, or with nil that it is complete.
-func (d *directory) setInUse(cause error) {
-	was := d.inUse.Swap(cause != nil)
+func (b *ballast) setInUse(cause error) {
+	was := b.inUse.Swap(cause != nil)
 	if cause != nil && !was {
-		d.log.Error("file system is out of space or inodes, using the reserve files", "dir", d.path, "error", cause)
+		b.log.Error("file system is out of space or inodes, using the reserve files", "dir", b.path, "error", cause)
 	} else if cause == nil && was {
-		d.log.Info("reserve files restored", "dir", d.path)
+		b.log.Info("reserve files restored", "dir", b.path)
 	}
 }
 
 // refill restores as much of the ballast as fits.
-func (d *directory) refill(bytes int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (b *ballast) refill(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	size := bytes / fileCount / sizeStep * sizeStep
-	failed := d.fs.MkdirAll(filepath.Join(d.path, dirName))
+	failed := b.fs.MkdirAll(filepath.Join(b.path, dirName))
 	held := int64(0)
 	for n := range fileCount {
 		if failed == nil {
-			failed = d.fill(d.file(n), size)
+			failed = b.fill(b.file(n), size)
 		}
-		layout, _ := env.LayoutOf(d.fs, d.file(n)) // a missing file holds nothing
+		layout, _ := env.LayoutOf(b.fs, b.file(n)) // a missing file holds nothing
 		held += layout.Allocated
 	}
-	d.held.Store(held)
+	b.held.Store(held)
 	if failed != nil && !env.IsNoSpace(failed) && !errors.Is(failed, errNoSpace) {
-		d.log.Warn("cannot create the reserve files", "dir", d.path, "error", failed)
+		b.log.Warn("cannot create the reserve files", "dir", b.path, "error", failed)
 		failed = nil // no reason to reject producers
 	}
-	d.setInUse(failed)
+	b.setInUse(failed)
 }
 
-func (d *directory) fill(name string, size int64) error {
-	if env.HasOtherName(d.fs, name) { // removing it later would free no inode
-		d.remove(name)
+func (b *ballast) fill(name string, size int64) error {
+	if env.HasOtherName(b.fs, name) { // removing it later would free no inode
+		b.remove(name)
 	}
-	open := d.fs.OpenReadWrite
-	layout, err := env.LayoutOf(d.fs, name)
+	open := b.fs.OpenReadWrite
+	layout, err := env.LayoutOf(b.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		open = d.fs.Create
+		open = b.fs.Create
 	} else if err != nil || layout.Allocated >= size {
 		return err
 	}
-	free, _, err := d.fs.Usage(d.path)
+	free, _, err := b.fs.Usage(b.path)
 	if err != nil {
 		return err
 	}

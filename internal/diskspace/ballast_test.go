@@ -1,4 +1,4 @@
-package ballast
+package diskspace
 
 import (
 	"context"
@@ -39,14 +39,14 @@ func countFiles(dir string) (n int) {
 func withInodes(dir string, limit func() int) *Set {
 	e := env.System()
 	faults := env.NewFaultFS(e.FS)
-	faults.Set(env.FaultHooks{Create: func(string) error {
+	faults.Set(env.FaultHooks{FreeBytes: func() uint64 { return 1 << 50 }, Create: func(string) error {
 		if countFiles(dir) >= limit() {
 			return syscall.ENOSPC
 		}
 		return nil
 	}})
 	e.FS = faults
-	return New(e, slog.New(slog.DiscardHandler), dir)
+	return NewSet(e, slog.New(slog.DiscardHandler), 0, dir)
 }
 
 func empty() (int64, int) { return 0, 0 }
@@ -58,12 +58,12 @@ func TestBallastIsGivenUpAsNeededAndRestored(t *testing.T) {
 		withInodes(dir, limit).Keep(t.Context(), dir, empty)
 		s := withInodes(dir, limit) // the next process
 		data := filepath.Join(dir, "data")
-		must(t, s.FS.MkdirAll(data))
-		file, err := s.FS.Create(filepath.Join(data, "wal"))
+		must(t, s.FS(Essential).MkdirAll(data))
+		file, err := s.FS(Essential).Create(filepath.Join(data, "wal"))
 		must(t, err)
-		table, err := s.FS.VFS().Create(filepath.Join(data, "table"), vfs.WriteCategoryUnspecified)
+		table, err := s.FS(Essential).VFS().Create(filepath.Join(data, "table"), vfs.WriteCategoryUnspecified)
 		must(t, err)
-		must(t, errors.Join(file.Close(), table.Close(), s.FS.WriteFileAtomic(filepath.Join(data, "list"), nil)))
+		must(t, errors.Join(file.Close(), table.Close(), s.FS(Essential).WriteFileAtomic(filepath.Join(data, "list"), nil)))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go s.Keep(ctx, dir, empty)()
@@ -71,7 +71,7 @@ func TestBallastIsGivenUpAsNeededAndRestored(t *testing.T) {
 			t.Helper()
 			time.Sleep(refillInterval)
 			synctest.Wait()
-			if got, inUse := countFiles(filepath.Join(dir, dirName)), s.InUse(dir)(); got != files || inUse != (files < fileCount) {
+			if got, inUse := countFiles(filepath.Join(dir, dirName)), s.Dir(dir).OutOfSpace(); got != files || inUse != (files < fileCount) {
 				t.Errorf("%d files, want %d; in use: %v", got, files, inUse)
 			}
 		}
@@ -86,13 +86,13 @@ func TestOnlyBallastIsRemoved(t *testing.T) {
 	inodes := fileCount
 	s := withInodes(dir, func() int { return inodes })
 	s.Keep(t.Context(), dir, empty)
-	must(t, os.WriteFile(s.dirs[0].file(7), []byte("not ballast"), 0o600))
+	must(t, os.WriteFile(s.dirs[0].ballast.file(7), []byte("not ballast"), 0o600))
 	inodes = 0
 	for _, c := range []struct {
 		dir  string
 		left int
 	}{{t.TempDir(), fileCount}, {dir, 1}} {
-		if _, err := s.FS.Create(filepath.Join(c.dir, "file")); !errors.Is(err, syscall.ENOSPC) || countFiles(dir) != c.left {
+		if _, err := s.FS(Essential).Create(filepath.Join(c.dir, "file")); !errors.Is(err, syscall.ENOSPC) || countFiles(dir) != c.left {
 			t.Errorf("%d files are left, want %d: %v", countFiles(dir), c.left, err)
 		}
 	}
@@ -131,12 +131,12 @@ func TestRescueRewritesFilesUntilInodesAreFree(t *testing.T) {
 
 func TestHardLinksDoNotKeepTheBlocks(t *testing.T) {
 	dir := t.TempDir()
-	s := New(env.System(), slog.New(slog.DiscardHandler), dir)
+	s := NewSet(env.System(), slog.New(slog.DiscardHandler), 0, dir)
 	s.Keep(t.Context(), dir, empty)
 	linked := filepath.Join(dir, "copy")
-	must(t, os.Link(s.dirs[0].file(0), linked))
-	s.dirs[0].remove(s.dirs[0].file(0))
-	if l, err := env.LayoutOf(s.FS, linked); err != nil || l.Allocated >= sizeStep {
+	must(t, os.Link(s.dirs[0].ballast.file(0), linked))
+	s.dirs[0].ballast.remove(s.dirs[0].ballast.file(0))
+	if l, err := env.LayoutOf(s.FS(Essential), linked); err != nil || l.Allocated >= sizeStep {
 		t.Errorf("layout %+v, %v", l, err)
 	}
 }
