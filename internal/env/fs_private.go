@@ -30,10 +30,19 @@ func WritePrivateFile(f FS, name string, data []byte) error {
 	return f.WriteFileAtomic(name, data)
 }
 
+// createPrivate bypasses FS.Create, which takes no mode, but not its retries.
+func createPrivate(f FS, name string) error {
+	create := func() error { return os.WriteFile(name, nil, privateFile) }
+	if r, ok := f.(*RetryFS); ok {
+		return r.Retry(name, create)
+	}
+	return create()
+}
+
 func writePrivate(f FS, name string, data []byte) error {
 	tmp := name + temporarySuffix
 	_ = os.Remove(tmp) // normally there is none
-	if err := os.WriteFile(tmp, nil, privateFile); err != nil {
+	if err := createPrivate(f, tmp); err != nil {
 		return err
 	}
 	file, err := f.OpenReadWrite(tmp)
