@@ -351,7 +351,7 @@ bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the par
 	@exec bin/compare -growth='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
 
 .PHONY: bench-ageing
-bench-ageing: build ## Write five times the capacity of ext4 and XFS disks, and compare the disk operations (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka)
+bench-ageing: build ## Compare the disk costs of writes, replays, rebuilds and deletions on aged ext4 and XFS (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, ARGS=-cloud)
 	@go build -o bin/ ./bench/ageing
 	@exec bin/ageing -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' $(ARGS)
 

@@ -11,7 +11,7 @@
 // families.
 //
 // Subpackages:
-//   - ageing compares the cost of writes on a new file system and on an old one.
+//   - ageing measures the disk costs of writing, reading and deleting records on an old file system.
 //   - availability measures outages and lost records under faults, compared with Kafka.
 //   - ceiling does only the work that no broker can avoid, which gives an upper bound for the hardware.
 //   - internal/disk runs a command on a journaled file system or a simulated cloud disk.

@@ -2,15 +2,20 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"io"
+	"math/rand/v2"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/bench/internal/kafkajars"
 )
@@ -18,16 +23,19 @@ import (
 const (
 	streambusName = "streambus"
 	kafkaName     = "kafka"
+
+	leaderID   = 1 // the node that is measured, which is also the controller
+	followerID = 2
 )
 
 // A pass takes about a minute instead of days, so the periodic checks run more often. All other properties have their defaults.
 const (
-	properties = `node.id=1
-process.roles=broker,controller
-listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s
+	properties = `node.id=%d
+process.roles=%s
+listeners=%s
 controller.listener.names=CONTROLLER
-controller.quorum.voters=1@%[2]s
-log.dirs=%[3]s
+controller.quorum.voters=1@%s
+log.dirs=%s
 log.retention.check.interval.ms=500
 `
 	kafkaProperties = `log.segment.delete.delay.ms=100
@@ -35,92 +43,151 @@ log.initial.task.delay.ms=1000
 `
 )
 
-// broker is a running single node.
+// broker is one node.
 type broker struct {
-	address string
-	metrics string // URL; empty for Kafka
-	cmd     *exec.Cmd
+	id                  int32
+	address, controller string
+	metricsURL          string // empty for Kafka
+	args                []string
+	cmd                 *exec.Cmd
+	admin               *kadm.Client
 }
 
+// freeAddresses returns ports below the ephemeral range, so that no client takes one while a broker starts.
 func freeAddresses(n int) (addresses []string, err error) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+	for range 100 {
+		var l net.Listener
+		l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", 10_000+rand.N(10_000)))
 		if err != nil {
-			return nil, err
+			continue
 		}
 		defer l.Close()
 		addresses = append(addresses, l.Addr().String())
+		if len(addresses) == n {
+			return addresses, nil
+		}
 	}
-	return addresses, nil
+	return nil, fmt.Errorf("find a free port: %w", err)
 }
 
-func (s settings) startBroker(ctx context.Context, system, dir, logDir string) (*broker, error) {
+// startBroker starts a node that joins the leader's cluster or, if leader is nil, has its own.
+func (s settings) startBroker(ctx context.Context, system, dir, logDir string, leader *broker) (*broker, error) {
 	addresses, err := freeAddresses(3)
 	if err != nil {
 		return nil, err
 	}
-	b := &broker{address: addresses[0]}
-	config := filepath.Join(dir, "server.properties")
-	text := fmt.Sprintf(properties, b.address, addresses[1], logDir)
+	b := &broker{id: leaderID, address: addresses[0], controller: addresses[1]}
+	roles := "broker,controller"
+	listeners := "PLAINTEXT://" + b.address
+	if leader == nil || system == streambusName {
+		listeners += ",CONTROLLER://" + addresses[1]
+	}
+	if leader != nil {
+		b.id = followerID
+		b.controller = leader.controller
+		roles = "broker"
+	}
+	text := fmt.Sprintf(properties, b.id, roles, listeners, b.controller, logDir)
 	if system == kafkaName {
 		text += kafkaProperties
+	} else {
+		text += strings.Join(s.overrides, "\n")
 	}
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+	config := filepath.Join(dir, fmt.Sprint(b.id, ".properties"))
+	err = os.WriteFile(config, []byte(text), 0o600)
+	if err != nil {
 		return nil, err
 	}
-	args := []string{s.streambus, "serve", "--config", config, "--admin-listen", addresses[2], "--log-level", "warn"}
 	if system == kafkaName {
-		args, err = s.formatKafka(ctx, config)
+		b.args, err = s.formatKafka(ctx, config, b.id)
 	} else {
-		b.metrics = "http://" + addresses[2] + "/metrics"
+		b.args = []string{s.streambus, "serve", "--config", config, "--admin-listen", addresses[2], "--log-level", "error"}
+		b.metricsURL = "http://" + addresses[2] + "/metrics"
 	}
 	if err != nil {
 		return nil, err
 	}
-	b.cmd = exec.Command(args[0], args[1:]...)
-	b.cmd.Stdout = os.Stderr
-	b.cmd.Stderr = os.Stderr
-	return b, b.cmd.Start()
+	return b, b.start(ctx)
+}
+
+// start runs the process, and waits until it is unfenced and all partitions have a leader.
+func (b *broker) start(ctx context.Context, flags ...string) error {
+	admin, err := kadm.NewOptClient(kgo.SeedBrokers(b.address), kgo.MetadataMinAge(pollInterval/2), kgo.RequestTimeoutOverhead(time.Minute))
+	if err != nil {
+		return err
+	}
+	admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds()))
+	cmd := exec.Command(b.args[0], slices.Concat(b.args[1:], flags)...)
+	cmd.Stdout = os.Stderr
+	cmd.Stderr = os.Stderr
+	err = cmd.Start()
+	if err != nil {
+		admin.Close()
+		return err
+	}
+	b.admin = admin
+	b.cmd = cmd
+	err = b.awaitLeaders(ctx)
+	if err != nil {
+		b.kill()
+	}
+	return err
+}
+
+// awaitLeaders waits for the partitions of the topics, or of all topics if none is given.
+func (b *broker) awaitLeaders(ctx context.Context, topics ...string) error {
+	return retry(ctx, func() error {
+		brokers, err := b.admin.ListBrokers(ctx)
+		if err != nil || !slices.Contains(brokers.NodeIDs(), b.id) {
+			return errors.Join(fmt.Errorf("broker %d has not started", b.id), err)
+		}
+		ends, err := b.admin.ListEndOffsets(ctx, topics...)
+		return errors.Join(err, ends.Error())
+	})
+}
+
+// dropCaches restarts StreamBus, which keeps records in its own memory, without the scrubber, whose reads would count. Kafka only uses
+// the page cache.
+func (b *broker) dropCaches(ctx context.Context) error {
+	if b.metricsURL == "" {
+		return nil
+	}
+	b.admin.Close()
+	err := errors.Join(b.cmd.Process.Signal(syscall.SIGTERM), b.cmd.Wait())
+	if err != nil {
+		return fmt.Errorf("stop the broker: %w", err)
+	}
+	return b.start(ctx, "--set", "log.scrub.bytes.per.second=0")
 }
 
 // formatKafka returns the broker's command line.
-func (s settings) formatKafka(ctx context.Context, config string) ([]string, error) {
+func (s settings) formatKafka(ctx context.Context, config string, id int32) ([]string, error) {
 	if err := kafkajars.Fetch(ctx, s.jars, os.Stderr); err != nil {
 		return nil, err
 	}
-	java := []string{"java", "-Xmx1g", "-XX:+UseParallelGC", "-Dlog4j2.level=ERROR", "-cp", filepath.Join(s.jars, "*")}
+	level := "ERROR"
+	if id == followerID {
+		level = "FATAL" // it logs an error for each replica that it gets
+	}
+	java := []string{"java", "-Xmx1g", "-XX:+UseParallelGC", "-Dlog4j2.level=" + level, "-cp", filepath.Join(s.jars, "*")}
 	format := []string{"kafka.tools.StorageTool", "format", "--cluster-id", "MkU3OEVBNTcwNTJENDM2Qg", "--config", config}
 	_, err := output(slices.Concat(java, format)...)
 	return append(java, "kafka.Kafka", config), err
 }
 
 func (b *broker) kill() {
+	b.admin.Close()
 	_ = b.cmd.Process.Kill() // fails only if the process has exited
 	_ = b.cmd.Wait()
 }
 
-// walCounts are StreamBus's syncs, its WAL files, and those of them that were recycled.
-type walCounts struct{ syncs, files, recycled float64 }
-
-// walCounts returns zeros for Kafka, which acknowledges records without a sync.
-func (b *broker) walCounts() (c walCounts, err error) {
-	if b.metrics == "" {
-		return c, nil
-	}
-	resp, err := http.Get(b.metrics)
-	if err != nil {
-		return c, err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return c, err
-	}
-	for name, value := range map[string]*float64{"syncs": &c.syncs, "sealed_files": &c.files, "recycled_files": &c.recycled} {
-		_, rest, _ := strings.Cut(string(text), "\nstreambus_log_"+name+"_total ")
-		if _, err := fmt.Sscan(rest, value); err != nil {
-			return c, fmt.Errorf("metric streambus_log_%s_total: %w", name, err)
+// size returns the bytes that the topics retain, or all topics if none is given.
+func (b *broker) size(ctx context.Context, topics ...string) (bytes int64, err error) {
+	dirs, err := b.admin.DescribeBrokerLogDirs(ctx, b.id, nil)
+	dirs.EachPartition(func(p kadm.DescribedLogDirPartition) {
+		if len(topics) == 0 || slices.Contains(topics, p.Topic) {
+			bytes += p.Size
 		}
-	}
-	return c, nil
+	})
+	return bytes, errors.Join(err, dirs.Error())
 }

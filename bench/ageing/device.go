@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -15,6 +16,8 @@ import (
 
 // queueSettings make a loop device count operations as a cloud volume does: at most 256 KiB each, and no cache to flush.
 var queueSettings = map[string]string{"max_sectors_kb": "256", "read_ahead_kb": "128", "write_cache": "write through"}
+
+const sectorBytes = 512
 
 // device is a new file system on a loop device.
 type device struct {
@@ -34,8 +37,9 @@ func output(args ...string) (string, error) {
 
 func newDevice(dir, fileSystem string, capacity int64) (*device, error) {
 	image := filepath.Join(dir, "image")
-	d := &device{mountPoint: filepath.Join(dir, "mount"), original: map[string][]byte{}, evicted: map[string]bool{}}
-	if err := errors.Join(os.Mkdir(d.mountPoint, 0o755), os.WriteFile(image, nil, 0o600), os.Truncate(image, capacity)); err != nil {
+	mountPoint := filepath.Join(dir, "mount")
+	err := errors.Join(os.Mkdir(mountPoint, 0o755), os.WriteFile(image, nil, 0o600), os.Truncate(image, capacity))
+	if err != nil {
 		return nil, err
 	}
 	mkfs := []string{"mkfs." + fileSystem, "-q"}
@@ -45,10 +49,17 @@ func newDevice(dir, fileSystem string, capacity int64) (*device, error) {
 	if _, err := output(append(mkfs, image)...); err != nil {
 		return nil, err
 	}
-	if _, err := output("mount", "-o", "loop", image, d.mountPoint); err != nil {
+	if _, err := output("mount", "-o", "loop", image, mountPoint); err != nil {
 		return nil, err
 	}
-	if err := d.configure(); err != nil {
+	return openDevice(mountPoint)
+}
+
+// openDevice takes over a mounted loop device.
+func openDevice(mountPoint string) (*device, error) {
+	d := &device{mountPoint: mountPoint, original: map[string][]byte{}, evicted: map[string]bool{}}
+	err := d.configure()
+	if err != nil {
 		return nil, errors.Join(err, d.close())
 	}
 	return d, nil
@@ -89,8 +100,18 @@ func (t traffic) minus(o traffic) traffic {
 	return traffic{t.reads - o.reads, t.writes - o.writes, t.readBytes - o.readBytes, t.writtenBytes - o.writtenBytes}
 }
 
+// during returns the traffic while work runs.
+func (d *device) during(work func() error) (traffic, error) {
+	before, err := d.traffic()
+	if err != nil {
+		return traffic{}, err
+	}
+	workErr := work()
+	after, err := d.traffic()
+	return after.minus(before), errors.Join(workErr, err)
+}
+
 func (d *device) traffic() (t traffic, err error) {
-	const sectorBytes = 512
 	text, err := os.ReadFile(filepath.Join(d.sysfs, "stat"))
 	if err != nil {
 		return t, err
@@ -127,12 +148,45 @@ func (d *device) free() (int64, error) {
 // flush writes the dirty pages, and drops each file from the page cache when it has become old. A real disk is far larger than the memory,
 // so records reach it before they expire, and have left the cache when they are copied.
 func (d *device) flush(modifiedBefore time.Time) error {
-	if _, err := output("sync", "--file-system", d.mountPoint); err != nil {
+	err := d.sync()
+	if err != nil {
 		return err
 	}
+	return d.eachFile(func(path string) error {
+		if d.evicted[path] {
+			return nil
+		}
+		return d.evict(path, modifiedBefore)
+	})
+}
+
+func (d *device) sync() error {
+	_, err := output("sync", "--file-system", d.mountPoint)
+	return err
+}
+
+// evictAll drops all files from the page cache.
+func (d *device) evictAll() error {
+	clear(d.evicted)
+	return d.flush(time.Now())
+}
+
+// spaceByExtension returns the allocated bytes of the files.
+func (d *device) spaceByExtension() (map[string]int64, error) {
+	space := map[string]int64{}
+	return space, d.eachFile(func(path string) error {
+		var stat syscall.Stat_t
+		err := syscall.Stat(path, &stat)
+		space[filepath.Ext(path)] += stat.Blocks * sectorBytes
+		return err
+	})
+}
+
+// eachFile skips files that the broker removes meanwhile.
+func (d *device) eachFile(visit func(path string) error) error {
 	return filepath.WalkDir(d.mountPoint, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() && !d.evicted[path] {
-			err = d.evict(path, modifiedBefore)
+		if err == nil && entry.Type().IsRegular() {
+			err = visit(path)
 		}
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

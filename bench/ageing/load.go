@@ -1,16 +1,6 @@
 package main
 
-// The load keeps about 72% of the disk's capacity, so that the file system is at least three quarters full:
-//
-//	topics       share of the traffic   removed by
-//	long-*       60%                    retention, after one pass
-//	short-*      30%                    retention, after a third of a pass
-//	temporary-*   5%                    deleting the topic, twice in each pass
-//	repartition   3%                    DeleteRecords, after each sixteenth of a pass
-//	compacted     2%                    compaction by key
-//
-// Each batch goes to a random partition, as if it had its own producer, which is the worst order for shared files. Retention is by size,
-// so that the result does not depend on the machine's speed. The topics have different segment sizes, and so expire at different times.
+// Each batch goes to a random partition, as if it had its own producer, which is the worst order for shared files.
 
 import (
 	"bytes"
@@ -22,111 +12,102 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
-	"strconv"
+	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/rawconn"
 )
 
 const (
-	// partitionsPerPercent gives all partitions the same traffic.
-	partitionsPerPercent = 2
-	maxRequestBytes      = 4 << 20
-	minSegmentBytes      = 1 << 20
-	repartitionTopic     = "repartition"
-	temporaryPercent     = 5
+	producers    = 8       // each has a connection with one request in flight
+	requestBytes = 1 << 20 // on average, if there are enough partitions
 )
 
-type partition struct {
-	topic string
-	index int32
-}
-
 type load struct {
-	admin      *kadm.Client
-	conn       *rawconn.Conn
-	random     *rand.Rand
-	value      []byte
-	keys       int64 // distinct ones
-	partitions []partition
-	temporary  int // number of the current temporary topic
+	broker  *broker
+	topics  []topic
+	value   []byte
+	keys    int64 // distinct ones
+	sockets []net.Conn
+	conns   []*rawconn.Conn
+
+	mu        sync.Mutex // guards the following during write
+	random    *rand.Rand
+	latencies []time.Duration
 }
 
-func newLoad(ctx context.Context, admin *kadm.Client, conn net.Conn, capacity int64, batchBytes int, deletes bool) (_ *load, err error) {
-	perPass := capacity / 100 / partitionsPerPercent // of one partition
-	l := &load{
-		admin: admin, random: rand.New(rand.NewPCG(1, 1)),
-		conn:  rawconn.New(conn, conn, rawconn.Options{ClientID: "ageing", MaxResponseBytes: 1 << 20}),
-		value: bytes.Repeat([]byte{'x'}, batchBytes), keys: max(perPass/8/int64(batchBytes), 1),
+// newLoad creates the topics and connects the producers.
+func newLoad(ctx context.Context, b *broker, topics []topic, valueBytes int, keys int64) (*load, error) {
+	err := b.create(ctx, topics...)
+	if err != nil {
+		return nil, err
 	}
-	if deletes {
-		err = errors.Join(
-			l.create(ctx, l.temporaryTopic(), temporaryPercent, nil),
-			l.create(ctx, repartitionTopic, 3, map[string]*string{"segment.bytes": segmentBytes(perPass / 16)}),
-			l.create(ctx, "compacted", 2, map[string]*string{"segment.bytes": segmentBytes(perPass / 16), "cleanup.policy": new("compact")}),
-		)
+	l := &load{broker: b, topics: topics, value: bytes.Repeat([]byte{'x'}, valueBytes), keys: keys, random: rand.New(rand.NewPCG(1, 1))}
+	for range producers {
+		socket, err := net.Dial("tcp", b.address)
+		if err != nil {
+			l.close()
+			return nil, err
+		}
+		l.sockets = append(l.sockets, socket)
+		l.conns = append(l.conns, rawconn.New(socket, socket, rawconn.Options{ClientID: "ageing", MaxResponseBytes: 1 << 20}))
 	}
-	for i := range int64(10) {
-		err = errors.Join(err,
-			l.create(ctx, fmt.Sprint("long-", i), 6, retention(perPass, perPass/(5+i))),
-			l.create(ctx, fmt.Sprint("short-", i), 3, retention(perPass/3, perPass/3/(3+i))))
-	}
-	return l, err
+	return l, nil
 }
 
-func segmentBytes(n int64) *string { return new(strconv.FormatInt(max(n, minSegmentBytes), 10)) }
-
-// retention returns the configs with which a partition has the given size on average.
-func retention(size, segment int64) map[string]*string {
-	return map[string]*string{"segment.bytes": segmentBytes(segment), "retention.bytes": new(strconv.FormatInt(size-segment/2, 10))}
+func (l *load) close() {
+	for _, socket := range l.sockets {
+		socket.Close()
+	}
 }
 
-func (l *load) temporaryTopic() string { return fmt.Sprint("temporary-", l.temporary) }
-
-func (l *load) create(ctx context.Context, topic string, percent int32, configs map[string]*string) error {
-	if _, err := l.admin.CreateTopic(ctx, percent*partitionsPerPercent, 1, configs, topic); err != nil {
-		return fmt.Errorf("create topic %s: %w", topic, err)
-	}
-	for i := range percent * partitionsPerPercent {
-		l.partitions = append(l.partitions, partition{topic, i})
-	}
-	return nil
-}
-
-func (l *load) replaceTemporaryTopic(ctx context.Context) error {
-	old := l.temporaryTopic()
-	if _, err := l.admin.DeleteTopic(ctx, old); err != nil {
-		return fmt.Errorf("delete topic %s: %w", old, err)
-	}
-	l.partitions = slices.DeleteFunc(l.partitions, func(p partition) bool { return p.topic == old })
-	l.temporary++
-	return l.create(ctx, l.temporaryTopic(), temporaryPercent, nil)
-}
-
-func (l *load) deleteRecords(ctx context.Context) error {
-	ends, err := l.admin.ListEndOffsets(ctx, repartitionTopic)
+// tail consumes a topic until ctx ends. One is enough for every WAL file to have had a reader, which affects its recycling.
+func (l *load) tail(ctx context.Context, topic string) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(l.broker.address), kgo.ConsumeTopics(topic), kgo.FetchMinBytes(100_000))
 	if err != nil {
 		return err
 	}
-	deleted, err := l.admin.DeleteRecords(ctx, ends.Offsets())
+	defer client.Close()
+	for {
+		err := client.PollFetches(ctx).Err()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("consume %s: %w", topic, err)
+		}
+	}
+}
+
+func (l *load) replaceTemporaryTopic(ctx context.Context) error {
+	t := &l.topics[slices.IndexFunc(l.topics, func(t topic) bool { return t.kind == temporary })]
+	_, err := l.broker.admin.DeleteTopic(ctx, t.name())
+	if err != nil {
+		return fmt.Errorf("delete topic %s: %w", t.name(), err)
+	}
+	t.number++
+	return l.broker.create(ctx, *t)
+}
+
+func (l *load) deleteRecords(ctx context.Context) error {
+	ends, err := l.broker.admin.ListEndOffsets(ctx, topic{kind: repartition}.name())
+	if err != nil {
+		return err
+	}
+	deleted, err := l.broker.admin.DeleteRecords(ctx, ends.Offsets())
 	return errors.Join(err, deleted.Error())
 }
 
-// retained returns the size of all partitions.
-func (l *load) retained(ctx context.Context) (int64, error) {
-	dirs, err := l.admin.DescribeBrokerLogDirs(ctx, 1, nil)
-	return dirs.Size(), errors.Join(err, dirs.Error())
-}
-
-// batch returns a batch with one record.
+// batch returns a batch with one record. All have the same size.
 func (l *load) batch() []byte {
 	const lengthAt, lengthEnd, crcAt, crcEnd = 8, 12, 17, 21
-	record := kmsg.Record{Key: strconv.AppendInt(nil, l.random.Int64N(l.keys), 10), Value: l.value}
+	record := kmsg.Record{Key: binary.BigEndian.AppendUint32(nil, uint32(l.random.Int64N(l.keys))), Value: l.value}
 	record.Length = int32(len(record.AppendTo(nil)) - 1)
 	now := time.Now().UnixMilli()
 	header := kmsg.RecordBatch{
@@ -139,43 +120,82 @@ func (l *load) batch() []byte {
 	return b
 }
 
-// produce sends one request, and returns the acknowledged bytes. A full disk is an error.
-func (l *load) produce() (acknowledged int64, err error) {
+// request returns a request and the size of its batches. It has at most one batch for each partition, with a probability that is
+// proportional to the partition's traffic.
+func (l *load) request() (*kmsg.ProduceRequest, int64) {
 	batch := l.batch()
-	req := kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 60_000}
-	for _, i := range l.random.Perm(len(l.partitions))[:min(len(l.partitions), maxRequestBytes/len(batch))] {
-		p := l.partitions[i]
-		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{
-			Topic: p.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.index, Records: batch}},
-		})
+	scale := requestBytes / float64(len(batch))
+	for _, t := range l.topics {
+		scale = min(scale, float64(t.partitions)/t.share)
 	}
-	var resp kmsg.ProduceResponse
-	if err := l.conn.RoundTrip(&req, &resp); err != nil {
-		return 0, fmt.Errorf("produce: %w", err)
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			switch err := kerr.ErrorForCode(p.ErrorCode); err {
-			case nil:
-				acknowledged += int64(len(batch))
-			case kerr.NotLeaderForPartition, kerr.UnknownTopicOrPartition: // it has just been created
-			default:
-				return 0, fmt.Errorf("produce to %s-%d: %w", t.Topic, p.Partition, err)
+	var entries []kmsg.ProduceRequestTopic
+	for len(entries) == 0 {
+		for _, t := range l.topics {
+			name := t.name()
+			for i := range t.partitions {
+				if l.random.Float64() < scale*t.share/float64(t.partitions) {
+					entries = append(entries, kmsg.ProduceRequestTopic{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: i, Records: batch}}})
+				}
 			}
 		}
 	}
-	return acknowledged, nil
+	l.random.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] })
+	return &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 60_000, Topics: entries}, int64(len(entries) * len(batch))
+}
+
+// produce sends one request. A full disk is an error.
+func (l *load) produce(conn *rawconn.Conn, req *kmsg.ProduceRequest) error {
+	began := time.Now()
+	var resp kmsg.ProduceResponse
+	err := conn.RoundTrip(req, &resp)
+	if err != nil {
+		return fmt.Errorf("produce: %w", err)
+	}
+	latency := time.Since(began)
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 {
+				return fmt.Errorf("produce to %s-%d: %w", t.Topic, p.Partition, kerr.ErrorForCode(p.ErrorCode))
+			}
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.latencies = append(l.latencies, latency)
+	return nil
 }
 
 // write produces at least the given bytes, at no more than rate MB/s.
 func (l *load) write(ctx context.Context, bytes int64, rate float64) (written int64, err error) {
-	for began := time.Now(); written < bytes && ctx.Err() == nil; {
-		n, err := l.produce()
-		if err != nil {
-			return 0, err
+	defer context.AfterFunc(ctx, l.close)()
+	began := time.Now()
+	next := func() (req *kmsg.ProduceRequest, due time.Time) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if written >= bytes {
+			return nil, due
 		}
-		written += n
-		env.Sleep(ctx, env.System().Clock, time.Duration(float64(written)/rate)*time.Microsecond-time.Since(began))
+		req, size := l.request()
+		written += size
+		return req, began.Add(time.Duration(float64(written)/rate) * time.Microsecond)
 	}
-	return written, ctx.Err()
+	group, ctx := errgroup.WithContext(ctx)
+	for _, conn := range l.conns {
+		group.Go(func() error {
+			for ctx.Err() == nil {
+				req, due := next()
+				if req == nil {
+					return nil
+				}
+				env.Sleep(ctx, env.System().Clock, time.Until(due))
+				err := l.produce(conn, req)
+				if err != nil {
+					return err
+				}
+			}
+			return ctx.Err()
+		})
+	}
+	err = group.Wait()
+	return written, err
 }

@@ -5,6 +5,7 @@
 package paced
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,6 +25,7 @@ import (
 type Topic struct {
 	Broker, Name string
 	Partitions   int32
+	ValueBytes   int // of a produced record; default 500
 }
 
 // Sample is one acknowledged request.
@@ -33,14 +35,14 @@ type Sample struct {
 }
 
 const (
-	valueBytes     = 500
-	produceVersion = 8 // the last one without tagged fields
-	correlationAt  = 8 // in a request frame
+	defaultValueBytes = 500
+	produceVersion    = 8 // the last one without tagged fields
+	correlationAt     = 8 // in a request frame
 	// drainTimeout limits the wait for the last responses.
 	drainTimeout = 30 * time.Second
 )
 
-// Produce sends requests of one 500-byte record with acks=all to the partitions in turn, until ctx ends. The loop is open: a request is sent
+// Produce sends requests of one record with acks=all to the partitions in turn, until ctx ends. The loop is open: a request is sent
 // when it is due, however many have no response yet. Any error fails the load.
 //
 // One thread sends and receives, and sleeps in select(2). Go's timers are up to a millisecond late, and its poller wakes a second thread.
@@ -78,10 +80,10 @@ func raisePriority() {
 
 // frames returns a request for each partition.
 func (t Topic) frames() (frames [][]byte) {
-	const recordOverhead = 7 // two bytes for the value's length, one for each other field
 	const lengthAt, lengthEnd, crcAt, crcEnd = 8, 12, 17, 21
 	now := time.Now().UnixMilli()
-	record := kmsg.Record{Length: valueBytes + recordOverhead, Value: make([]byte, valueBytes)}
+	record := kmsg.Record{Value: make([]byte, cmp.Or(t.ValueBytes, defaultValueBytes))}
+	record.Length = int32(len(record.AppendTo(nil)) - 1) // without the length itself
 	header := kmsg.RecordBatch{
 		Magic: 2, PartitionLeaderEpoch: -1, FirstTimestamp: now, MaxTimestamp: now,
 		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1, Records: record.AppendTo(nil),
