@@ -35,7 +35,8 @@ func (c *collector) pin(ent *entry) (*file, error) {
 }
 
 // mayPin reports whether the read may raise the number of pinned files to n. The upper half of Options.MaxReadFiles is kept for the
-// first file of each response, so that consumers make progress while others are stalled.
+// first file of each response, so that consumers make progress while others are stalled. Reads that are not Deferrable, such as those of
+// followers, have another quarter. Beyond that they get only a batch that they must return, so each reader adds at most one file.
 func (c *collector) mayPin(n int) bool {
 	limit := c.l.e.opts.MaxReadFiles
 	switch {
@@ -43,8 +44,20 @@ func (c *collector) mayPin(n int) bool {
 		return true
 	case len(c.out.Spans) > 0:
 		return false
+	case c.r.Deferrable:
+		return c.r.MinOneBatch && n <= limit
 	}
-	return !c.r.Deferrable || c.r.MinOneBatch && n <= limit
+	return c.r.MinOneBatch || n <= limit+limit/4
+}
+
+// maxKeptFiles bounds MayKeepRead, however high Options.MaxReadFiles is.
+const maxKeptFiles = 256
+
+// MayKeepRead reports whether so few files are pinned that a reader may keep its last read while it makes further ones.
+func (c Carried) MayKeepRead() bool {
+	pinned := int(c.l.e.files.pinned.Load())
+	limit := c.l.e.opts.MaxReadFiles
+	return pinned <= maxKeptFiles && (limit <= 0 || pinned <= limit/4)
 }
 
 func (f *file) unpin() {

@@ -13,7 +13,7 @@ func TestReadsPinALimitedNumberOfFiles(t *testing.T) {
 			o.MaxReadFiles = 4
 		})
 		l := mustLog(t, e, topic(1, 0))
-		for range 6 { // a file each, too large to be sorted
+		for range 7 { // a file each, too large to be sorted
 			mustAppend(t, l, spec{n: 1, size: 300 << 10})
 			flush(t, e)
 		}
@@ -30,8 +30,10 @@ func TestReadsPinALimitedNumberOfFiles(t *testing.T) {
 			{"the last free descriptor", 3, 4, true, true},
 			{"a consumer at the limit", 4, 4, true, true},
 			{"a follower at the limit", 4, 5, false, false},
+			{"a later partition of a follower above the limit", 5, 5, false, false},
+			{"the first file of a follower above the limit", 5, 6, true, false},
 		} {
-			r, err := l.Read(ReadRequest{From: c.from, UpTo: 6, MaxBytes: 1 << 30, MinOneBatch: c.first, Deferrable: c.deferrable})
+			r, err := l.Read(ReadRequest{From: c.from, UpTo: 7, MaxBytes: 1 << 30, MinOneBatch: c.first, Deferrable: c.deferrable})
 			must(t, err)
 			if r.Next != c.next || !r.Limited {
 				t.Errorf("%s: read to %d, want %d; limited: %v", c.name, r.Next, c.next, r.Limited)

@@ -290,7 +290,7 @@ type ReadRequest struct {
 	Cursor *Cursor
 	// MaxSpans lowers the limit of 1,024 spans. Zero keeps it.
 	MaxSpans int
-	// Deferrable allows an empty, Limited result when Options.MaxReadFiles is reached. The caller retries later.
+	// Deferrable allows an empty, Limited result at Options.MaxReadFiles even with MinOneBatch. The caller retries later.
 	Deferrable bool
 }
 

@@ -66,12 +66,16 @@ type emptyDisk struct{ env.FS }
 
 func (emptyDisk) Usage(string) (free, total uint64, err error) { return 1 << 40, 1 << 40, nil }
 
-func newWorld(t testing.TB) *world {
+func newWorld(t testing.TB, changes ...func(*log.Options)) *world {
 	w := &world{t: t, clock: &skippingClock{Clock: env.System().Clock}, fs: emptyDisk{env.NewOSFS()}, dir: t.TempDir(), events: make(chan struct{}, 1), epoch: 1}
 	w.bucket = objstore.NewMem(w.clock)
 	dir, err := log.OpenDirectory(w.env(), w.dir, 1)
 	must(t, err)
-	w.engine, err = log.Open(log.Options{Directory: dir, Env: w.env(), ReserveBytes: -1, FlushPolicy: log.FlushNever})
+	o := log.Options{Directory: dir, Env: w.env(), ReserveBytes: -1, FlushPolicy: log.FlushNever}
+	for _, change := range changes {
+		change(&o)
+	}
+	w.engine, err = log.Open(o)
 	must(t, err)
 	w.log, err = w.engine.CreateLog(logID, log.LogConfig{SegmentBytes: segmentBytes, Delete: true, RetentionTime: -1, RetentionBytes: 0, Tiered: true})
 	must(t, err)

@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// pendingObject is a range of a log that is about to be uploaded as an object. Its batches are sent directly from the
-// log's files, so it holds references to those files until release.
+// pendingObject is a range of a log that is about to be uploaded as an object. It holds references to some of the
+// log's files until release.
 type pendingObject struct {
 	c       *Carrier
 	ctx     context.Context
@@ -31,24 +31,85 @@ type pendingObject struct {
 // caller releases the result, even after an error.
 func (c *Carrier) prepareObject(ctx context.Context, lg *log.Log, id kafkaproto.TopicPartition, name tier.Name, next kafkaproto.Offset) (d *pendingObject, err error) {
 	d = &pendingObject{c: c, ctx: ctx, path: c.path(id, name.String())}
-	if d.reads, err = c.readRecords(ctx, lg, max(name.First, lg.Ends().Local), next); err != nil {
-		return d, err
-	}
 	d.builder = tier.NewBuilder(tier.Header{Log: id, First: name.First, Next: next, Incarnation: c.incarnation, Epoch: name.Epoch})
-	for _, r := range d.reads {
-		for _, s := range r.Spans {
-			if err := c.smoothThrottle.take(ctx, int64(s.Len)); err != nil {
-				return d, err
-			}
-			if err := eachBatch(s, d.builder.Add); err != nil {
-				return d, err
-			}
-			d.batches = append(d.batches, io.NewSectionReader(s.File, s.Pos, int64(s.Len)))
-		}
+	add := d.addLocal
+	if log.Carry(lg).HasReferences() {
+		add = d.addResolved
+	}
+	if err := add(lg, max(name.First, lg.Ends().Local), next); err != nil {
+		return d, err
 	}
 	aborted, err := lg.Aborted(name.First, next)
 	d.epochs, d.aborted, d.producers = epochsOf(lg, next), abortedOf(aborted), producersOf(lg, next)
 	return d, err
+}
+
+// addResolved adds the records to which the offsets [from, to) refer.
+func (d *pendingObject) addResolved(lg *log.Log, from, to kafkaproto.Offset) error {
+	read, err := d.c.o.Resolver.ReadSegment(d.ctx, lg, from, to)
+	if err != nil {
+		return err
+	}
+	return d.addKept(read)
+}
+
+// addLocal adds the offsets [from, to). It keeps the first reads while descriptors are plentiful. That saves a copy, and lets the
+// upload finish although the log start offset keeps advancing through those records.
+func (d *pendingObject) addLocal(lg *log.Log, from, to kafkaproto.Offset) error {
+	reader := &partReader{log: lg}
+	for keep := true; from < to; {
+		read, err := reader.read(from, to)
+		if err != nil {
+			return err
+		}
+		if read.Next <= from { // the remaining offsets have no records
+			read.Release()
+			break
+		}
+		keep = keep && log.Carry(lg).MayKeepRead()
+		if keep {
+			err = d.addKept(read)
+		} else {
+			err = d.addReleased(read, &releasedPart{reader: reader, from: from, next: read.Next})
+		}
+		if err != nil {
+			return err
+		}
+		from = read.Next
+	}
+	return nil
+}
+
+// addKept adds a read whose batches are sent directly from its files.
+func (d *pendingObject) addKept(read *log.Read) error {
+	d.reads = append(d.reads, read)
+	for _, s := range read.Spans {
+		d.batches = append(d.batches, io.NewSectionReader(s.File, s.Pos, int64(s.Len)))
+	}
+	return d.verify(read, d.builder.Add)
+}
+
+// addReleased adds a read whose batches are read again for the upload.
+func (d *pendingObject) addReleased(read *log.Read, part *releasedPart) error {
+	defer read.Release()
+	d.batches = append(d.batches, part)
+	return d.verify(read, func(b kafkaproto.Batch) error {
+		part.add(b)
+		return d.builder.Add(b)
+	})
+}
+
+// verify is eachBatch for a read, within the rate limit.
+func (d *pendingObject) verify(read *log.Read, f func(kafkaproto.Batch) error) error {
+	for _, s := range read.Spans {
+		if err := d.c.smoothThrottle.take(d.ctx, int64(s.Len)); err != nil {
+			return err
+		}
+		if err := eachBatch(s, f); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (d *pendingObject) release() {
@@ -65,23 +126,6 @@ func (d *pendingObject) put(header, footer []byte, replaces objstore.Version) er
 	}
 	_, err := d.c.put(d.ctx, d.path, throttledContent{content, d.ctx, &d.c.smoothThrottle, &d.c.checksumThrottle}, replaces)
 	return err
-}
-
-// readRange returns reads that cover the offsets [from, to). The caller releases them, even after an error.
-func readRange(lg *log.Log, from, to kafkaproto.Offset) (reads []*log.Read, err error) {
-	for from < to {
-		r, err := lg.Read(log.ReadRequest{From: from, UpTo: to, MaxBytes: tier.LongestObject, MinOneBatch: true})
-		if err != nil {
-			return reads, err
-		}
-		r.Background()
-		reads = append(reads, r)
-		if r.Next <= from {
-			break // the remaining offsets have no records
-		}
-		from = r.Next
-	}
-	return reads, nil
 }
 
 func abortedOf(txns []log.AbortedTxn) []tier.Aborted {

@@ -27,18 +27,6 @@ type Segmenter interface {
 	Expired(before kafkaproto.Timestamp) kafkaproto.Offset
 }
 
-// readRecords is readRange for any log.
-func (c *Carrier) readRecords(ctx context.Context, lg *log.Log, from, to kafkaproto.Offset) ([]*log.Read, error) {
-	if !log.Carry(lg).HasReferences() {
-		return readRange(lg, from, to)
-	}
-	read, err := c.o.Resolver.ReadSegment(ctx, lg, from, to)
-	if err != nil {
-		return nil, err
-	}
-	return []*log.Read{read}, nil
-}
-
 // untieredBytes returns the size of the records from an offset on.
 func (l *Lead) untieredBytes(from kafkaproto.Offset) int64 {
 	if g := l.settings.Load().Segmenter; g != nil {
