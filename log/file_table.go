@@ -292,6 +292,18 @@ func (t *fileTable) closeExcess() {
 	t.closeIdle(2 * t.open.Len())
 }
 
+// CloseIdleFiles closes the data files that an engine keeps open only for later reads.
+func CloseIdleFiles(e *Engine) {
+	t := e.files
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for next := t.open.Front(); next != nil; {
+		f := next.Value.(*file)
+		next = next.Next()
+		t.closeUnused(f)
+	}
+}
+
 // unlink removes the file's name. Its bytes stay until the last reference is released.
 func (t *fileTable) unlink(id uint32) error {
 	if f, _ := t.detach(id); f != nil {

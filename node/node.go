@@ -142,6 +142,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	n.clock = pause.Watch(o.Env.Clock, n.logPause)
 	n.o.Env.Clock = n.clock
 	own := withImportedDirs(set, &o)
+	n.o.Env.FS = env.RetryOpens(o.Env.FS, (&descriptorWait{node: n}).retry)
 	n.disks = stall.Start(n.o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), own.watchedDirs(o.Env.FS)...)
 	n.o.Env.FS = n.disks.FS
 	n.space = diskspace.NewSet(n.o.Env, n.log, reserveBytes(o.Config), own.allDirs()...)
