@@ -71,6 +71,9 @@ var (
 		"Start any other replica, and wait for the repair. If there is none, restore the log directory, or give the records up: " +
 			"move each group past them with `streambus group reset-offsets`, or delete all records up to their end with `streambus topic delete-records`",
 		"RecordsDamaged"}
+	indexCorrupt = &Check{"index_corrupt", Critical, "The index of a log directory is corrupt, so some records cannot be read",
+		"Check the disk, run `streambus cluster restart-check NODE`, and restart the node. It rebuilds the index before it serves, " +
+			"which loses no records, but can take hours", "IndexCorrupt"}
 	tieredDataUnavailable = &Check{"tiered_data_unavailable", Critical, "Uploaded records are missing from the object store",
 		"Check the store's mount and `remote.log.storage.url`. `streambus verify URL --deep` lists the missing and corrupt objects. " +
 			"Put them back, or give up all records up to their end with `streambus topic delete-records`", "TieredDataUnavailable"}
@@ -180,7 +183,7 @@ const (
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
-	tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
+	indexCorrupt, tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,

@@ -151,6 +151,7 @@ type NodeStatus struct {
 	HangingTransactions []PartitionIssue   `json:"hangingTransactions,omitempty"`
 	TieredTopics        []TieredTopic      `json:"tieredTopics,omitempty"`
 	OverdueDeletions    map[string]int     `json:"overdueDeletions,omitempty"` // files past their deadline, by log directory
+	CorruptIndexes      []string           `json:"corruptIndexes,omitempty"`   // log directories
 	LateScrubs          []string           `json:"lateScrubs,omitempty"`       // log directories
 	Groups              []GroupLag         `json:"groups,omitempty"`
 	Links               []Link             `json:"links,omitempty"`

@@ -188,6 +188,9 @@ func (fs *findings) checkDisks(n *NodeStatus) {
 		case DiskUnknown:
 			fs.add(notChecked, dir, "free space: %s", d.Error)
 		}
+		if slices.Contains(n.CorruptIndexes, d.Path) {
+			fs.add(indexCorrupt, dir, "it covers %d MB of records", d.LogBytes/1e6)
+		}
 		if slices.Contains(n.LateScrubs, d.Path) {
 			fs.add(scrubLate, dir, "%d MB to read", d.LogBytes/1e6)
 		}

@@ -59,3 +59,12 @@ func TestLateScrubIsReported(t *testing.T) {
 		t.Errorf("%s with %q", r.Status, checksOf(r.Findings))
 	}
 }
+
+func TestCorruptIndexIsReported(t *testing.T) {
+	c := healthyCluster()
+	c.Nodes[0].Disks = []Disk{{Path: "/data", State: DiskOK}}
+	c.Nodes[0].CorruptIndexes = []string{"/data"}
+	if r := Evaluate(c, Options{}); r.Healthy || checksOf(r.Findings) != "index_corrupt" {
+		t.Errorf("%s with %q", r.Status, checksOf(r.Findings))
+	}
+}

@@ -288,7 +288,7 @@ func DumpIndex(fs env.FS, dir string, limit int) ([]IndexKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	x, err := openIndex(dir, indexOptions(fs, true), nil)
+	x, err := inspectIndex(fs, dir)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}

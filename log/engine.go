@@ -52,7 +52,8 @@ type Engine struct {
 	logs   map[tp]*Log
 	sorted sortedLogs
 
-	highWatermarks highWatermarkQueue
+	highWatermarks  highWatermarkQueue
+	indexCorruption indexCorruption
 
 	failure    atomic.Pointer[error]
 	failedNow  chan struct{} // closed when the engine has failed
@@ -137,6 +138,7 @@ func Open(o Options) (*Engine, error) { return OpenContext(context.Background(),
 // OpenContext is Open, except that it stops between two files when ctx ends, and returns its error. That leaves the directory as a crash
 // would. ctx does not affect an open engine.
 func OpenContext(ctx context.Context, o Options) (*Engine, error) {
+	given := o
 	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
@@ -165,6 +167,9 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 		e.files.closeAll()
 		if e.index != nil {
 			err = errors.Join(err, e.index.close())
+		}
+		if e.needsReopen() {
+			return OpenContext(ctx, given)
 		}
 		return nil, fmt.Errorf("open the log directory %s: %w", e.dir, err)
 	}
@@ -399,6 +404,7 @@ func (e *Engine) Stats() Stats {
 	s.Frames, s.WrittenBytes, s.Writes = c.frames.Load(), c.writtenBytes.Load(), c.writes.Load()
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.rewritten.Load()
 	s.ScrubLate = c.scrubLate.Load()
+	s.IndexCorrupt = e.indexCorruption.found.Load()
 	s.Sorts = c.sorts.Load()
 	s.Erased = c.erased.Load()
 	s.ParallelCopies = c.parallelCopies.Load()

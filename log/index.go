@@ -63,16 +63,14 @@ func indexOptions(f env.FS, readOnly bool) *pebble.Options {
 	o.DisableTableStats = true
 	// By level, from the base level on. The upper levels consist largely of range deletions: see maxTableDeletions.
 	o.TargetFileSizes = [...]int64{512 << 10, 512 << 10, 512 << 10, 512 << 10, 2 << 20, 8 << 20, 32 << 20}
-	// By default Pebble calls Fatalf when a read finds corruption. With this listener the read only returns an error.
-	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}, BackgroundError: func(error) {}}
 	o.EnsureDefaults()
 	return o
 }
 
 // openIndex opens the Pebble instance. Errors other than those of the file system wrap errIndexLost.
-// onFailure is that of pebbledb.Owner.
-func openIndex(dir string, o *pebble.Options, onFailure func(error) error) (*index, error) {
-	db, err := pebbledb.Open(filepath.Join(dir, indexDir), o, pebbledb.Owner{ErrClosed: asStorageError(ErrClosed), OnFailure: onFailure})
+func openIndex(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, error) {
+	owner.ErrClosed = asStorageError(ErrClosed)
+	db, err := pebbledb.Open(filepath.Join(dir, indexDir), o, owner)
 	if isDisk(err) {
 		return nil, fmt.Errorf("open the index: %w", err)
 	}
@@ -80,6 +78,11 @@ func openIndex(dir string, o *pebble.Options, onFailure func(error) error) (*ind
 		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
 	}
 	return &index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), sizes: sizeCache{bytes: map[tp]int64{}}}, nil
+}
+
+// inspectIndex opens the index read-only. Corruption fails only the reads that meet it.
+func inspectIndex(f env.FS, dir string) (*index, error) {
+	return openIndex(dir, indexOptions(f, true), pebbledb.Owner{OnCorruption: func(error) {}})
 }
 
 // isDisk reports whether an error comes from the disk or its network, from permissions, or from a lack of descriptors

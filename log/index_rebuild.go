@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // rebuildMarker is the name of a file that makes the next startup rebuild the index.
@@ -15,18 +17,64 @@ const rebuildMarker = "index.rebuild"
 // handleIndexError returns err unchanged unless it indicates a corrupt index. In that case it schedules a rebuild for
 // the next startup, and returns a storage error that wraps errIndexLost.
 func (e *Engine) handleIndexError(err error) error {
-	if err == nil || !errors.Is(err, pebble.ErrCorruption) && !errors.Is(err, errIndex) && !errors.Is(err, errState) {
+	if !isIndexCorruption(err) {
 		return err
 	}
-	if werr := e.fs.WriteFileAtomic(filepath.Join(e.dir, rebuildMarker), []byte(err.Error()+"\n")); werr != nil {
-		e.reportRetriable("mark the index as corrupt", werr)
-	}
-	e.reportRetriable("the index is corrupt and will be rebuilt at the next start", err)
+	e.scheduleRebuild(err)
 	return asStorageError(fmt.Errorf("%w: %w", errIndexLost, err))
+}
+
+func isIndexCorruption(err error) bool {
+	return errors.Is(err, pebbledb.ErrCorrupt) && !isDisk(err) || errors.Is(err, errIndex) || errors.Is(err, errState)
+}
+
+// indexOwner returns the engine's reactions to Pebble's errors.
+func (e *Engine) indexOwner() pebbledb.Owner {
+	return pebbledb.Owner{
+		OnCorruption: func(err error) { _ = e.handleIndexError(err) },
+		OnFailure: func(cause error) error {
+			e.fail(fmt.Errorf("index: %w", cause))
+			return e.Failed()
+		},
+	}
+}
+
+// indexCorruption records that the index needs a rebuild.
+type indexCorruption struct {
+	found atomic.Bool
+
+	mu     sync.Mutex // held while rebuildMarker is written
+	marked bool
+}
+
+// scheduleRebuild reports the first corruption, and writes rebuildMarker unless an earlier call has succeeded in that.
+func (e *Engine) scheduleRebuild(cause error) {
+	c := &e.indexCorruption
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.marked {
+		return
+	}
+	err := e.fs.WriteFileAtomic(filepath.Join(e.dir, rebuildMarker), []byte(cause.Error()+"\n"))
+	c.marked = err == nil
+	if err != nil {
+		e.reportRetriable("mark the index as corrupt", err)
+	}
+	known := c.found.Swap(true)
+	if !known {
+		e.reportRetriable("the index is corrupt and will be rebuilt at the next start", fmt.Errorf("%w: %s: %w", ErrCorrupt, e.dir, cause))
+	}
+}
+
+// needsReopen reports whether a failed recovery has met corruption in the old index, which another attempt would rebuild. The index
+// is closed.
+func (e *Engine) needsReopen() bool {
+	return e.indexCorruption.marked && !e.recovery.Rebuilt && e.Failed() == nil
 }
 
 // dropIndex removes a corrupt index.
 func (e *Engine) dropIndex(reason error) error {
+	e.indexCorruption = indexCorruption{}
 	if e.opts.Events.IndexRebuilt != nil {
 		e.opts.Events.IndexRebuilt(reason)
 	}

@@ -157,10 +157,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, e.opts.CopyJobs } // more than one only if they fall behind
 	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
-	x, err := openIndex(e.dir, o, func(cause error) error {
-		e.fail(fmt.Errorf("index: %w", cause))
-		return e.Failed()
-	})
+	x, err := openIndex(e.dir, o, e.indexOwner())
 	if err != nil {
 		return engineState{}, err
 	}

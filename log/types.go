@@ -351,6 +351,7 @@ type Stats struct {
 	ProducerBytes                                int64 // estimated memory of the loaded producer state
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
 	ScrubLate                                    bool  // its current or last pass has exceeded ScrubOptions.Deadline
+	IndexCorrupt                                 bool  // the next start rebuilds the index
 	Compacted                                    int64 // bytes of batches that rewrites copied
 	Erased                                       int64 // bytes that erasure has freed in place
 	Sorts                                        int64 // completed steps of the sorting job
@@ -395,6 +396,7 @@ func (s *Stats) Add(o Stats) {
 	s.Backlog.DeadBytes += o.Backlog.DeadBytes
 	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
 	s.ScrubLate = s.ScrubLate || o.ScrubLate
+	s.IndexCorrupt = s.IndexCorrupt || o.IndexCorrupt
 	s.Sorts += o.Sorts
 	s.Erased += o.Erased
 	s.ParallelCopies += o.ParallelCopies

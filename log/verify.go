@@ -143,7 +143,7 @@ func (v *verifier) openIndex() (*index, error) {
 	if _, err := v.fs.List(filepath.Join(v.dir, indexDir)); err != nil {
 		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
 	}
-	x, err := openIndex(v.dir, indexOptions(v.fs, true), nil)
+	x, err := inspectIndex(v.fs, v.dir)
 	if err != nil {
 		return nil, err
 	}

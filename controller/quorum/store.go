@@ -62,18 +62,26 @@ func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 1 },
 	}
 	db, err := pebbledb.Open(dir, opts, pebbledb.Owner{Logger: f.log, OnFailure: func(cause error) error {
-		err := fmt.Errorf("raft store: %w", cause)
+		err := fmt.Errorf("raft store: %w", withRemedy(cause))
 		f.report(err)
 		return err
 	}})
 	if err != nil {
-		return nil, fmt.Errorf("raft store %s: %w", dir, err)
+		return nil, fmt.Errorf("raft store %s: %w", dir, withRemedy(err))
 	}
 	s := &store{db: db}
 	if err := s.loadBounds(); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	return s, nil
+}
+
+func withRemedy(err error) error {
+	if !errors.Is(err, pebbledb.ErrCorrupt) {
+		return err
+	}
+	return fmt.Errorf("%w. Check the disk, and move raft/ out of its directory. If a majority of the voters is intact, start once with --join and "+
+		"--set unsafe.allow.empty.metadata=true. Otherwise see docs/recovery.md", err)
 }
 
 func (s *store) close() error { return s.db.Close() }

@@ -14,6 +14,7 @@ import (
 type Handle struct {
 	db, options any
 	failure     *failure
+	corruption  *corruption
 	errClosed   error
 
 	// Pebble panics if it is used after Close, and an owner cannot wait for all its readers. A read-write lock would deadlock, because
@@ -36,7 +37,7 @@ func Use(h *Handle, call func(*pebble.DB) error) error {
 		return err
 	}
 	defer h.calls.Done()
-	return h.failure.or(call(DB(h)))
+	return h.failure.or(h.corruption.check(call(DB(h))))
 }
 
 // Iterate is Use with an iterator, which it closes.
@@ -73,12 +74,16 @@ func (h *Handle) Get(key []byte) (value []byte, err error) {
 	return value, nil
 }
 
-// Compact compacts a range of keys. It stops waiting when ctx ends or the database fails.
+// Compact compacts a range of keys. It stops waiting when ctx ends, or the database fails or is corrupt.
 func (h *Handle) Compact(ctx context.Context, start, end []byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.failure.ctx, cancel)()
-	return Use(h, func(db *pebble.DB) error { return db.Compact(ctx, start, end, true) })
+	defer context.AfterFunc(h.corruption.ctx, cancel)()
+	return Use(h, func(db *pebble.DB) error {
+		err := db.Compact(ctx, start, end, true)
+		return cmp.Or(context.Cause(h.corruption.ctx), err)
+	})
 }
 
 // Fail fails the database as a failed write would. It returns the error of all later calls.

@@ -11,6 +11,8 @@ import (
 	"log/slog"
 	"math"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -27,11 +29,18 @@ type Owner struct {
 	// OnFailure is called once if the database fails after Open, and returns the error for its callers. It may run with Pebble's locks
 	// held, so it must not use the database.
 	OnFailure func(cause error) error
+	// OnCorruption is called whenever a call or a compaction finds corruption, under the same conditions, and also during Open. The intact
+	// parts stay usable. If it is nil, corruption fails the database.
+	OnCorruption func(err error)
 }
 
 // Open opens a database on opts.FS. The database runs one compaction at a time, and keeps its MANIFEST small.
 func Open(dir string, opts *pebble.Options, owner Owner) (_ *Handle, err error) {
+	if err := checkLogFiles(opts.FS, dir); err != nil {
+		return nil, err
+	}
 	f := newFailure()
+	c := newCorruption(f, owner.OnCorruption)
 	s := &scheduler{failure: f, busy: true}
 	o := opts.Clone()
 	o.FS = &failStopFS{o.FS, f}
@@ -39,18 +48,19 @@ func Open(dir string, opts *pebble.Options, owner Owner) (_ *Handle, err error) 
 	o.Experimental.CompactionScheduler = s
 	o.MaxManifestFileSize = maxManifestBytes
 	o.L0StopWritesThreshold = math.MaxInt32 // a write must not wait for compactions, which end with a failure
+	c.listen(o, s)
 	defer func() {
 		// Some parts of Pebble's files have no checksum, so corruption there can cause a panic.
 		if r := recover(); r != nil {
-			f.set(fmt.Errorf("corrupt database: %v", r))
+			f.set(fmt.Errorf("%w: %v", ErrCorrupt, r))
 			err = f.err()
 		}
 	}()
 	db, err := pebble.Open(dir, o)
 	if err != nil {
-		return nil, f.or(err)
+		return nil, f.or(markCorruption(err))
 	}
-	h := &Handle{db: db, options: opts, failure: f, errClosed: cmp.Or(owner.ErrClosed, pebble.ErrClosed)}
+	h := &Handle{db: db, options: opts, failure: f, corruption: c, errClosed: cmp.Or(owner.ErrClosed, pebble.ErrClosed)}
 	if err := f.finishOpen(owner.OnFailure); err != nil {
 		return nil, h.Close()
 	}
@@ -63,6 +73,7 @@ type scheduler struct {
 	db      pebble.DBForCompaction
 	failure *failure
 	offers  sync.WaitGroup // calls to db that Unregister waits for
+	backOff atomic.Bool    // the running compaction has found corruption
 
 	mu      sync.Mutex
 	busy    bool // the slot is taken
@@ -91,8 +102,16 @@ func (s *scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	return true, s
 }
 
+// corruptionBackoff delays the next compaction after one has found corruption. Pebble would repeat one of L0 at once, forever.
+const corruptionBackoff = 10 * time.Second
+
 // Done passes the slot to the next compaction, or frees it.
 func (s *scheduler) Done() {
+	backOff := s.backOff.Swap(false)
+	if backOff {
+		time.AfterFunc(corruptionBackoff, s.Done) // does nothing after Unregister
+		return
+	}
 	for first := true; s.beginOffer(first); first = false {
 		waiting, _ := s.db.GetWaitingCompaction()
 		accepted := waiting && s.db.Schedule(s)

@@ -327,6 +327,9 @@ func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {
 		LogBytes: stats.Size, CompactionBacklogBytes: stats.Backlog.Clean + stats.Backlog.Reclaim,
 	}
 	status.OverdueDeletions[d.Path] = stats.Backlog.OverdueFiles
+	if stats.IndexCorrupt {
+		status.CorruptIndexes = append(status.CorruptIndexes, d.Path)
+	}
 	if stats.ScrubLate {
 		status.LateScrubs = append(status.LateScrubs, d.Path)
 	}

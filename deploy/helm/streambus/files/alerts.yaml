@@ -165,6 +165,13 @@ groups:
           severity: critical
         annotations:
           summary: "Replicas of a partition hold different records. Confirm with streambus cluster verify TOPIC. Its --repair replaces the records of a replica that a majority contradicts"
+      - alert: StreambusIndexCorrupt
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"index_corrupt\"}) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The index of a log directory is corrupt, so some records cannot be read. Check the disk, run streambus cluster restart-check NODE, and restart the node. It rebuilds the index before it serves, which loses no records, but can take hours"
       - alert: StreambusTimelineConflict
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"timeline_conflict\"}) > 0"
         for: 1m
