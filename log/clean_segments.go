@@ -100,9 +100,7 @@ func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 		known.end = w.next
 		return true
 	}
-	if err = w.measure(); err == nil {
-		err = w.run()
-	}
+	err = w.run()
 	if err != nil && !errors.Is(err, errUnlinked) { // retention has overtaken the search; the next one continues
 		return 0, err
 	}

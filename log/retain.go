@@ -190,9 +190,9 @@ type retention struct {
 	logStart      offset        // the log's start when the decision began
 	bound         offset        // records from this offset on are kept: the high watermark, or the tiered end if lower
 	held          offset        // see CleanupHold
-	size          int64         // of the log
 	retentionSkip retentionSkip // the new value of Log.retentionSkip
 	start         offset        // where the log should start
+	partlyDue     bool          // the first batches of the current segment are beyond a limit
 }
 
 // retentionSkip caches the condition under which retention has nothing to do for a log, so that most logs need no walk:
@@ -205,40 +205,69 @@ type retentionSkip struct {
 
 // decide follows UnifiedLog.deleteOldSegments: it deletes segments from the start on, up to the first that is neither too old nor above
 // the size limit.
+//
+// The exact size of a log takes all its runs. A first walk therefore uses Log.Size, which may be too large, and so keeps no segment that
+// is due. Only a deletion that may depend on the size is decided again.
 func (r *retention) decide() error {
 	if r.cfg.References || r.now <= r.retentionSkip.until && r.l.Size() < r.retentionSkip.bytes {
 		return nil
-	}
-	if err := r.measure(); err != nil {
-		return err
 	}
 	var err error
 	if r.bound, err = r.cfg.cleanupBound(r.l, r.bound, r.now); err != nil {
 		return err
 	}
 	r.held = r.cfg.heldFrom(r.l)
-	r.size = r.remaining
+	if r.cfg.RetentionBytes < 0 && r.held == notHeld {
+		return r.findStart()
+	}
+	unread := *r.segmentWalk
+	r.remaining = r.l.Size()
+	err = r.findStart()
+	if err != nil || r.start == r.logStart {
+		return err
+	}
+	*r.segmentWalk = unread
+	if err := r.measure(); err != nil {
+		return err
+	}
+	return r.findStart()
+}
+
+func (r *retention) findStart() error {
+	r.start = r.logStart
+	r.partlyDue = false
 	r.retentionSkip = retentionSkip{}
-	r.added, r.ended = r.mayExpire, r.expire
+	r.added = r.mayExpire
+	r.ended = r.expire
 	return r.run()
 }
 
-// mayExpire reports whether the segment could still be deletable, given the part that has been read. If not, the walk
-// ends early.
+// mayExpire ends the walk early if the part that has been read shows that the segment is kept. But once its first batches are due, each
+// check would get a little further. The walk then reads the whole segment, so that later checks are skipped until all of it is due.
+// Compaction would invalidate that result.
 func (r *retention) mayExpire() bool {
-	limit, bytes, newest := r.cfg.RetentionTime, r.cfg.RetentionBytes, r.segment.maxTime
-	young := limit < 0 || newest >= 0 && r.now-newest <= limit.Milliseconds()
-	if !young || bytes >= 0 && r.remaining >= bytes {
+	if r.partlyDue && !r.cfg.Compact {
 		return true
+	}
+	r.partlyDue = !r.skipUntilDue(r.segment.maxTime)
+	return r.partlyDue
+}
+
+// skipUntilDue reports whether the part that has been read is within all limits, and if so sets retentionSkip. newest is negative if
+// the segment has no timestamp yet.
+func (r *retention) skipUntilDue(newest int64) bool {
+	limit, bytes := r.cfg.RetentionTime, r.cfg.RetentionBytes
+	if limit >= 0 && newest < 0 || r.cfg.exceeded(r.now-newest, r.remaining) {
+		return false
 	}
 	r.retentionSkip = retentionSkip{math.MaxInt64, math.MaxInt64}
 	if limit >= 0 {
 		r.retentionSkip.until = newest + limit.Milliseconds()
 	}
 	if bytes >= 0 {
-		r.retentionSkip.bytes = bytes + r.size - r.remaining
+		r.retentionSkip.bytes = bytes + r.segment.bytes - r.below
 	}
-	return false
+	return true
 }
 
 // expire decides about a complete segment, and returns false if it is kept. The active segment can be deleted too;
@@ -246,9 +275,11 @@ func (r *retention) mayExpire() bool {
 func (r *retention) expire() bool {
 	held := r.next > r.held && r.remaining < r.cfg.HoldBytes
 	if r.next > r.bound || held || !r.cfg.exceeded(r.now-millis(r.segment.maxTime), r.remaining) {
+		r.skipUntilDue(r.segment.maxTime)
 		return false
 	}
 	r.start = r.next
+	r.partlyDue = false
 	return true
 }
 

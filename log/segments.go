@@ -78,15 +78,17 @@ type segmentWalk struct {
 	upTo   offset // the walk ends before the batch that contains this offset
 
 	// The log's parts, in order: the entries of a run that begins below next, the other runs, and the entries that are not sealed.
-	head    []entry
-	runs    []run
-	entries []entry
+	// Unless measured is set, the walk reads the runs from the index as it reaches them.
+	measured bool
+	head     []entry
+	runs     []run
+	entries  []entry
 
 	segment   segment
 	closed    bool   // the segment accepts no further batch; see addLinked
 	below     int64  // bytes of the segment that lie below the log's start
 	next      offset // everything below has been added, or is below the log's start
-	remaining int64  // bytes of batches from next on
+	remaining int64  // bytes of batches from next on, after measure
 
 	// added is called after batches were added to segment. ended is called when segment is complete, because the batch
 	// at next starts another one or the log ends there. It is not called for a segment below the log start offset. The
@@ -104,16 +106,16 @@ func newSegmentWalk(l *Log) *segmentWalk {
 	return w
 }
 
-// skipTo makes the walk begin at a segment boundary above the log start. It must be called before measure.
+// skipTo makes the walk begin at a segment boundary above the log start. It must be called before measure and run.
 func (w *segmentWalk) skipTo(boundary offset) {
 	w.next = boundary
 	w.segment = segment{}
 	w.below = 0
 }
 
-// measure determines the size of the log. It must be called before run. If a rewrite moves records during the walk and
-// their old file is unlinked, the error of measure or run wraps errUnlinked, and the caller restarts.
+// measure reads all runs to determine the size of the log. Only a walk that needs remaining calls it, before run.
 func (w *segmentWalk) measure() error {
+	w.measured = true
 	w.head, w.runs, w.remaining = w.head[:0], w.runs[:0], payloadBytes(w.entries)
 	err := w.l.e.index.runs(w.l.id, w.next, w.sealed, func(r *run) (bool, error) {
 		if r.base < w.next {
@@ -134,7 +136,8 @@ func (w *segmentWalk) measure() error {
 	return w.l.e.handleIndexError(err)
 }
 
-// run reads the log and calls added and ended.
+// run reads the log and calls added and ended. If a rewrite moves records during the walk and their old file is unlinked, the error of
+// measure or run wraps errUnlinked, and the caller restarts.
 func (w *segmentWalk) run() error {
 	err := w.walk()
 	if errors.Is(err, errStop) {
@@ -143,7 +146,10 @@ func (w *segmentWalk) run() error {
 	return w.l.e.handleIndexError(err)
 }
 
-func (w *segmentWalk) walk() error {
+func (w *segmentWalk) addSealed() error {
+	if !w.measured {
+		return w.l.e.index.runs(w.l.id, w.next, w.sealed, func(r *run) (bool, error) { return true, w.addRun(r) })
+	}
 	for i := range w.head {
 		if err := w.addEntry(&w.head[i]); err != nil {
 			return err
@@ -153,6 +159,13 @@ func (w *segmentWalk) walk() error {
 		if err := w.addRun(&w.runs[i]); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (w *segmentWalk) walk() error {
+	if err := w.addSealed(); err != nil {
+		return err
 	}
 	for i := range w.entries {
 		if err := w.addEntry(&w.entries[i]); err != nil {
@@ -312,10 +325,7 @@ func (l *Log) segmentBelow(to offset) *segment {
 		w := newSegmentWalk(l)
 		l.mu.Unlock()
 		w.upTo = to
-		err := w.measure()
-		if err == nil {
-			err = w.run()
-		}
+		err := w.run()
 		if err == nil && w.segment.bytes > 0 && !w.closed {
 			return &w.segment
 		}

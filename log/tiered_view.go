@@ -109,10 +109,7 @@ func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) err
 			}
 			return ended()
 		}
-		err := w.measure()
-		if err == nil {
-			err = w.run()
-		}
+		err := w.run()
 		if retries == maxRetries || !errors.Is(err, errUnlinked) {
 			return err
 		}
