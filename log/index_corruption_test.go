@@ -70,16 +70,16 @@ func flipIndexBits(t *testing.T, crash bool) {
 			data, err := w.mem.ReadFile(path)
 			must(t, err)
 			for pos := len(data) - 1; pos >= 0; pos -= 1 + len(data)/scaled(16) {
-				damaged := w.crashed(false)
+				corrupt := w.crashed(false)
 				data[pos] ^= 1 << (pos % 8)
-				must(t, damaged.mem.WriteFileAtomic(path, data))
+				must(t, corrupt.mem.WriteFileAtomic(path, data))
 				data[pos] ^= 1 << (pos % 8)
-				e := damaged.open(options)
+				e := corrupt.open(options)
 				err := readLogs(e)
 				if errors.Is(err, errIndexLost) && e.Stats().IndexCorrupt {
 					foundRunning++
 					_ = e.Close() // its seal may need the corrupt block
-					e = damaged.crashed(false).open(options)
+					e = corrupt.crashed(false).open(options)
 					err = readLogs(e)
 				}
 				rebuilt := e.Recovery().Rebuilt

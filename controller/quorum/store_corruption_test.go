@@ -64,11 +64,11 @@ func TestStoreReportsFlippedBits(t *testing.T) {
 			if strings.HasSuffix(name, ".sst") && pos == len(data)-12 {
 				continue // the table's version has no checksum in storeFormat, and Pebble panics on a wrong one
 			}
-			damaged := disk.Crash(0, nil)
+			corrupt := disk.Crash(0, nil)
 			flipped := bytes.Clone(data)
 			flipped[pos] ^= 1 << (pos % 8)
-			must(damaged.WriteFileAtomic(path, flipped))
-			if err := readAll(damaged); err != nil && !strings.Contains(err.Error(), "is corrupt") {
+			must(corrupt.WriteFileAtomic(path, flipped))
+			if err := readAll(corrupt); err != nil && !strings.Contains(err.Error(), "is corrupt") {
 				t.Errorf("%s, byte %d of %d: %q", name, pos, len(data), err)
 			}
 		}

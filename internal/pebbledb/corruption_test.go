@@ -87,12 +87,12 @@ func TestTornWALDiffersFromCorruptOne(t *testing.T) {
 	h, err := Open("/db", &pebble.Options{FS: disk.VFS(), FormatMajorVersion: pebble.FormatWALSyncChunks}, Owner{})
 	noError(t, err)
 	defer h.Close()
-	damageWAL(t, disk, h)
+	tearAndFlipWAL(t, disk, h)
 	noError(t, DB(h).Flush()) // the next WAL has longer headers
-	damageWAL(t, disk, h)
+	tearAndFlipWAL(t, disk, h)
 }
 
-func damageWAL(t *testing.T, disk env.FS, h *Handle) {
+func tearAndFlipWAL(t *testing.T, disk env.FS, h *Handle) {
 	names, err := disk.List("/db")
 	noError(t, err)
 	name, number := newestWAL(names)
