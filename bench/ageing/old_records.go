@@ -47,7 +47,7 @@ func (r *ageingRun) measureOldRecords(ctx context.Context, res *result) error {
 	if err != nil {
 		return fmt.Errorf("rebuild: %w", err)
 	}
-	res.freed, err = r.remove(ctx, names(r.load.topics, retainedKinds, removedNumber))
+	res.freed, res.deletion, err = r.remove(ctx, names(r.load.topics, retainedKinds, removedNumber))
 	return err
 }
 
@@ -153,11 +153,11 @@ func (r *run) rebuild(ctx context.Context, bytes int64, topics ...string) (cost,
 
 // remove deletes the topics, and returns the share of their size by which the free space has grown after removalPeriod. It returns
 // earlier if that is all of it.
-func (r *run) remove(ctx context.Context, topics []string) (freed float64, err error) {
+func (r *run) remove(ctx context.Context, topics []string) (freed float64, c cost, err error) {
 	size, sizeErr := r.broker.size(ctx, topics...)
 	before, freeErr := r.device.free()
 	if sizeErr != nil || freeErr != nil {
-		return 0, errors.Join(sizeErr, freeErr)
+		return 0, c, errors.Join(sizeErr, freeErr)
 	}
 	work, err := r.device.during(func() error {
 		began := time.Now()
@@ -173,8 +173,9 @@ func (r *run) remove(ctx context.Context, topics []string) (freed float64, err e
 		return err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("delete topics: %w", err)
+		return 0, c, fmt.Errorf("delete topics: %w", err)
 	}
-	r.detail("deletion: %s", cost{work, size})
-	return freed, nil
+	c = cost{work, size}
+	r.detail("deletion: %s", c)
+	return freed, c, nil
 }

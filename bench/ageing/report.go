@@ -60,9 +60,9 @@ func (p pass) operations() float64 { return p.perMB(p.reads + p.writes - p.force
 // result has at least three passes.
 type result struct {
 	row
-	passes          []pass
-	replay, rebuild cost
-	freed           float64 // share of the deleted bytes
+	passes                    []pass
+	replay, rebuild, deletion cost
+	freed                     float64 // share of the deleted bytes
 }
 
 func (r result) last() pass      { return r.passes[len(r.passes)-1] }
@@ -112,7 +112,7 @@ func header(figures ...string) string {
 func table(results []result) string {
 	var b strings.Builder
 	b.WriteString(header("Bytes written", "Bytes read", "Operations per MB (without syncs)", "Ageing", "Peak disk use (without spares)",
-		"Replay: reads per MB", "Replay: bytes", "Rebuild: reads per MB", "Rebuild: bytes", "Freed in a minute", "Produce p99, ms"))
+		"Replay: reads per MB", "Replay: bytes", "Rebuild: reads per MB", "Rebuild: bytes", "Freed in a minute (bytes written)", "Produce p99, ms"))
 	for _, r := range results {
 		p := r.last()
 		peak, withoutSpares := r.diskUse()
@@ -121,7 +121,7 @@ func table(results []result) string {
 		for _, c := range []cost{r.replay, r.rebuild} {
 			fmt.Fprintf(&b, "| %.1f | %.2f ", c.perMB(c.reads), c.perByte(c.readBytes))
 		}
-		fmt.Fprintf(&b, "| %d%% | %.0f |\n", int(100*r.freed), p.p99)
+		fmt.Fprintf(&b, "| %d%% (%.2f) | %.0f |\n", int(100*r.freed), r.deletion.perByte(r.deletion.writtenBytes), p.p99)
 	}
 	return b.String()
 }
