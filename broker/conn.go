@@ -114,12 +114,9 @@ type peer struct {
 
 // socketState is the writer's state for the socket. It outlives each individual writer.
 type socketState struct {
-	probe  [1]byte
 	unread unreadBytes
-	// lastCached is the last span that a probe found in the page cache.
-	lastCached env.Span
-	corked     bool // see cork
-	corkBy     func(socket uintptr)
+	corked bool // see cork
+	corkBy func(socket uintptr)
 }
 
 // Limits of a connection's queue. When a client has this many requests in flight, or this many unread response bytes,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pagecache"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -14,6 +15,7 @@ import (
 func downConvert(spans []env.Span, n int, version int16) ([]byte, error) {
 	buf := bufferpool.Get(n)
 	defer bufferpool.Put(buf)
+	pagecache.Load(spans...)
 	at := 0
 	for _, span := range spans {
 		if m, err := span.File.ReadAt(buf[at:at+span.Len], span.Pos); m < span.Len {

@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/gather"
 	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pagecache"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/certs"
 )
@@ -259,10 +260,8 @@ func (r *request) discard() {
 // responseWriter writes batches of responses. It collects small responses and spans in buf, which it takes from a pool
 // on first use.
 type responseWriter struct {
-	c                *conn
-	buf              []byte
-	unsent           []kafkaproto.Chunk // remaining chunks of the current response; nil once they have been prefetched
-	residencyUnknown env.File           // the last file for which page cache residency could not be determined
+	c   *conn
+	buf []byte
 
 	limit   int           // maximum size of buf for the current response
 	plan    *gather.Plan  // spans that have space reserved in buf but have not been read yet; may be nil
@@ -284,29 +283,18 @@ func (w *responseWriter) chargeBuffer(r *request, bytes int) {
 	w.charged = bytes
 }
 
-// cachedAheadBytes is the distance after a cached span within which other spans of the file are assumed to be cached
-// too. The kernel evicts the oldest pages first, and adjacent pages have about the same age.
-const cachedAheadBytes = 8 << 20
+// loadAheadBytes is how much of a response is loaded from the disk before it is sent.
+const loadAheadBytes = 4 << 20
 
-// notCached reports whether the next span to be sent is missing from the page cache. It probes only spans outside the
-// cachedAheadBytes window.
-func (w *responseWriter) notCached(span env.Span) bool {
-	last := &w.c.socket.lastCached
-	distance := span.Pos + int64(span.Len) - last.Pos
-	if span.File == last.File && span.Pos >= last.Pos && distance <= cachedAheadBytes {
-		return false
+// loadChunks brings the spans of the leading chunks into the page cache, and returns the number of the other chunks.
+func loadChunks(chunks []kafkaproto.Chunk) (unloaded int) {
+	var loader pagecache.Loader
+	for bytes := 0; len(chunks) > 0 && bytes < loadAheadBytes; chunks = chunks[1:] {
+		loader.Add(chunks[0].Span)
+		bytes += chunks[0].Span.Len
 	}
-	if !w.c.cached(span) {
-		return true
-	}
-	*last = span
-	return false
-}
-
-// prefetchUnsent starts read-ahead for the remainder of the response, after one of its spans has missed the page cache.
-func (w *responseWriter) prefetchUnsent() {
-	w.c.prefetch(w.unsent)
-	w.unsent = nil
+	loader.Flush()
+	return len(chunks)
 }
 
 func (w *responseWriter) free() {
@@ -380,8 +368,7 @@ func (w *responseWriter) addResponse(r *request) error {
 
 // addChunks sends a fetch response. Recent data goes out with vectored writes, and the remainder chunk by chunk.
 func (w *responseWriter) addChunks(r *request) (err error) {
-	w.unsent = r.chunks
-	defer func() { w.unsent = nil }()
+	unloaded := len(r.chunks)
 	for chunks := r.chunks; len(chunks) > 0; chunks = chunks[1:] {
 		if chunks, err = w.writeVectored(r, chunks); err != nil {
 			return err
@@ -389,8 +376,8 @@ func (w *responseWriter) addChunks(r *request) (err error) {
 		if len(chunks) == 0 {
 			break
 		}
-		if w.unsent != nil && w.plan == nil {
-			w.unsent = chunks
+		if len(chunks) <= unloaded {
+			unloaded = loadChunks(chunks)
 		}
 		if err := w.addChunk(r, chunks[0]); err != nil {
 			return err
@@ -414,9 +401,6 @@ func (w *responseWriter) addChunk(r *request, chunk kafkaproto.Chunk) (err error
 			err = w.write(chunk.Bytes)
 		}
 	case w.c.sendsFile(chunk.Span, r.bulk):
-		if w.unsent != nil && w.notCached(chunk.Span) {
-			w.prefetchUnsent()
-		}
 		w.c.cork(true)
 		if err = w.flush(); err == nil {
 			err = w.c.sendfile(chunk.Span)
@@ -481,7 +465,7 @@ func (w *responseWriter) readPlanned() error {
 	if w.plan == nil {
 		return nil
 	}
-	err := w.plan.Execute(w.buf, w.read)
+	err := w.plan.Execute(w.buf, readSpan)
 	w.plan = nil
 	if err != nil {
 		w.buf = w.buf[:w.filled] // the remainder may hold another client's data
@@ -489,18 +473,8 @@ func (w *responseWriter) readPlanned() error {
 	return err
 }
 
-// read fills p from the start of a span.
-func (w *responseWriter) read(p []byte, span env.Span) error {
-	if w.unsent != nil && span.File != w.residencyUnknown {
-		switch n, known := w.c.readCached(span, p); {
-		case n == len(p):
-			return nil
-		case known:
-			w.prefetchUnsent()
-		default:
-			w.residencyUnknown = span.File
-		}
-	}
+// readSpan fills p from the start of a span.
+func readSpan(p []byte, span env.Span) error {
 	if n, err := span.File.ReadAt(p, span.Pos); n < len(p) {
 		return fmt.Errorf("cannot read %s at %d: %w", span.File.Name(), span.Pos, err)
 	}

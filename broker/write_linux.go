@@ -122,44 +122,6 @@ func (c *conn) cork(on bool) {
 	_ = c.raw.Control(c.socket.corkBy)
 }
 
-// prefetchBytes limits the read-ahead for one response.
-const prefetchBytes = 32 << 20
-
-// prefetch starts read-ahead for all file spans of a response. The disk can then read them in parallel, which is faster
-// than reading each span as it is sent. The system calls pay off only after a span has missed the page cache.
-func (c *conn) prefetch(chunks []kafkaproto.Chunk) {
-	left := prefetchBytes
-	for i := range chunks {
-		span := &chunks[i].Span
-		if span.File == nil {
-			continue
-		}
-		if fd, ok := span.File.Fd(); ok && left > 0 {
-			_ = unix.Fadvise(int(fd), span.Pos, int64(span.Len), unix.FADV_WILLNEED) // on failure the span is read when it is sent
-			left -= span.Len
-		}
-	}
-}
-
-// readCached reads up to len(p) bytes from the start of a span, as far as they are in the page cache. known is false if
-// the file or the kernel does not support such reads.
-func (c *conn) readCached(span env.Span, p []byte) (n int, known bool) {
-	fd, ok := span.File.Fd()
-	if !ok {
-		return 0, false
-	}
-	vector := [1][]byte{p}
-	n, err := unix.Preadv2(int(fd), vector[:], span.Pos, unix.RWF_NOWAIT)
-	return max(n, 0), err == nil || errors.Is(err, unix.EAGAIN)
-}
-
-// cached reports whether a span's last byte is in the page cache. It returns true if that cannot be determined.
-func (c *conn) cached(span env.Span) bool {
-	last := env.Span{File: span.File, Pos: span.Pos + int64(span.Len) - 1, Len: 1}
-	n, known := c.readCached(last, c.socket.probe[:])
-	return n == 1 || !known
-}
-
 // sendfile sends a span from the page cache. It passes the offset in every call, because connections share the file and so can't use its
 // own position.
 func (c *conn) sendfile(span env.Span) error {

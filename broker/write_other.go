@@ -10,12 +10,6 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func (c *conn) prefetch([]kafkaproto.Chunk) {}
-
-func (c *conn) readCached(env.Span, []byte) (n int, known bool) { return 0, false }
-
-func (c *conn) cached(env.Span) bool { return true }
-
 func (c *conn) socketDrained() bool { return false }
 
 func (c *conn) cork(bool) {}

@@ -71,7 +71,7 @@ func (b *background) init(e *Engine) {
 	clock := env.RunningClock(e.env.Clock)
 	b.copyGrowth = backlogGrowth{clock: clock, jobs: e.opts.CopyJobs}
 	b.cleanGrowth = backlogGrowth{clock: clock, jobs: 1}
-	b.scheduler = iosched.New(clock, e.counts.appends.Load)
+	b.scheduler = iosched.New(clock, e.counts.appendedBytes.Load)
 	b.copying = b.newTask(b.copyPressure)
 	b.cleaning = b.newTask(b.cleanPressure)
 	b.sealing = b.newTask(b.sealPressure)
@@ -166,32 +166,4 @@ func (g *backlogGrowth) pressure() float64 {
 	}
 	overtime := float64(g.clock.Now().Sub(g.observed)-usualStepTime) / float64(maxStepTime-usualStepTime)
 	return max(float64(g.growth)/maxBacklogGrowth, min(max(float64(g.backlog)/maxBacklog, overtime), 1))
-}
-
-// Background marks the read as bulk work that no client waits for, such as an upload. ReadAt of its spans, and so Append
-// and AppendVerified, then proceed in pieces and may pause, so that they do not delay producers. They remain faster than
-// the producers if the disk allows that.
-func (r *Read) Background() {
-	for i := range r.Spans {
-		if s, ok := r.Spans[i].File.(*spanFile); ok {
-			r.Spans[i].File = backgroundSpan{s, s}
-		}
-	}
-}
-
-// backgroundSpan is the file of a span after Read.Background.
-type backgroundSpan struct {
-	env.File
-	source *spanFile
-}
-
-// ReadAt also maintains the deficit of the directory's background readers: how much more they should have read, given
-// the bytes that were appended while they were reading or pausing.
-func (s backgroundSpan) ReadAt(p []byte, off int64) (int, error) {
-	b := s.source.owner.table.background
-	before := b.e.counts.appendedBytes.Load()
-	n, err := iosched.File{File: s.source, Runner: b.reading}.ReadAt(p, off)
-	change := readsPerByte*(b.e.counts.appendedBytes.Load()-before) - int64(n)
-	b.readDeficit.Store(min(max(b.readDeficit.Load()+change, 0), maxReadDeficit)) // a lost update does no harm
-	return n, err
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pagecache"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -111,6 +112,7 @@ func (r *Read) corruptAt(n int, cause error) error {
 
 // Append appends the bytes of the spans to dst, without verifying them.
 func (r *Read) Append(dst []byte) ([]byte, error) {
+	pagecache.Load(r.Spans...)
 	dst = slices.Grow(dst, r.Bytes)
 	for _, s := range r.Spans {
 		from := len(dst)

@@ -43,6 +43,8 @@ func (m *SyncMeter) Probe() {
 func (m *SyncMeter) syncAndMeasure(files []*file) error {
 	before := m.written
 	m.written = m.e.counts.writtenBytes.Load()
+	m.e.background.scheduler.WAL.Begin(m.written - before)
+	defer m.e.background.scheduler.WAL.End()
 	if o := m.observer.Load(); o != nil {
 		(*o).SyncBegan(m.written - before)
 		defer (*o).SyncEnded()

@@ -319,9 +319,11 @@ func (s *syncer) syncOnce(spare []dirtyLog) ([]dirtyLog, position) {
 	if s.want <= s.syncedPosition() && !s.mustWriteQueue { // only a write-back is requested; a sync would include it
 		files := slices.Clone(s.files)
 		s.mu.Unlock()
+		s.e.background.scheduler.WAL.Begin(writeBackBytes)
 		for _, f := range files {
 			_ = f.handle.WriteBack() // the file's next sync reports any error
 		}
+		s.e.background.scheduler.WAL.End()
 		s.mu.Lock()
 		return spare, 0
 	}

@@ -75,6 +75,7 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 		if w.at, w.n = pos, min(walkBuffer, w.end-pos); w.large {
 			w.n = min(w.n, kafkaproto.BatchHeaderLen)
 		}
+		w.f.loadHeaders(w.ent, pos, w.n)
 		if err := readFull(w.f.handle, w.buf[:w.n], pos); err != nil {
 			w.n = 0
 			return nil, failedEntry(w.f, w.ent, pos, err)

@@ -83,9 +83,29 @@ type Prefetcher interface {
 func Prefetch(f File, off, length int64) {
 	if p, ok := f.(Prefetcher); ok {
 		p.Prefetch(off, length)
-	} else if fd, ok := f.Fd(); ok {
-		prefetch(fd, off, length)
+	} else if length > 0 {
+		PrefetchSpans([]Span{{f, off, int(length)}})
 	}
+}
+
+// PrefetchSpans is Prefetch for spans of files with a descriptor. The device reads them in parallel.
+func PrefetchSpans(spans []Span) {
+	for _, s := range spans {
+		if fd, ok := s.File.Fd(); ok {
+			startPrefetch(fd, s.Pos, int64(s.Len))
+		}
+	}
+	for _, s := range spans {
+		if fd, ok := s.File.Fd(); ok {
+			awaitPrefetch(fd, s.Pos+int64(s.Len))
+		}
+	}
+}
+
+// IsCached reports whether all of a span is in the page cache, or that is unknown. It reads nothing from the disk.
+func IsCached(s Span) bool {
+	fd, ok := s.File.Fd()
+	return !ok || s.Len == 0 || isCached(fd, s.Pos, int64(s.Len))
 }
 
 // WriteOut writes a file's dirty pages to the device and waits for that, where the system can. Unlike SyncData, it flushes

@@ -192,19 +192,6 @@ func dropCache(f *os.File) error {
 	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 }
 
-// prefetch repeats its call, because the kernel cuts each down to the device's read-ahead or request size, which may be only 128 KiB. Every
-// other call covers two such parts, so that most devices get requests of 256 KiB. The next call then finds its pages already there.
-func prefetch(fd uintptr, off, length int64) {
-	const part = 128 << 10
-	for begin, end := off, off+length; off < end; off += part {
-		_ = unix.Fadvise(int(fd), off, min(2*part-(off-begin)%(2*part), end-off), unix.FADV_WILLNEED)
-		if off+part >= end {
-			var last [1]byte
-			_, _ = unix.Pread(int(fd), last[:], end-1)
-		}
-	}
-}
-
 func diskUsage(dir string) (free, total uint64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

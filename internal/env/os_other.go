@@ -27,7 +27,11 @@ func machineTicks() (busy, total uint64) { return 0, 0 }
 
 func dropCache(*os.File) error { return nil }
 
-func prefetch(uintptr, int64, int64) {}
+func startPrefetch(uintptr, int64, int64) {}
+
+func awaitPrefetch(uintptr, int64) {}
+
+func isCached(uintptr, int64, int64) bool { return true }
 
 func unpaced(string, string, syscall.RawConn) error { return nil }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -79,10 +78,19 @@ func splitFolio(page []byte) {
 }
 
 // mayBeCached reports whether any page of a mapping is in the page cache, or that is unknown.
-func mayBeCached(mapping []byte) bool {
+func mayBeCached(mapping []byte) bool { return cachedPages(mapping) > 0 }
+
+// cachedPages returns how many pages of a mapping are in the page cache: all, if that is unknown.
+func cachedPages(mapping []byte) (n int) {
 	pages := make([]byte, len(mapping)/os.Getpagesize())
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapping[0])), uintptr(len(mapping)), uintptr(unsafe.Pointer(&pages[0])))
-	return errno != 0 || slices.ContainsFunc(pages, func(state byte) bool { return state&1 != 0 })
+	if errno != 0 {
+		return len(pages)
+	}
+	for _, state := range pages {
+		n += int(state & 1)
+	}
+	return n
 }
 
 func writesInPlace(fs *unix.Statfs_t) bool {

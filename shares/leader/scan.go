@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pagecache"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/shares/delivery"
@@ -65,6 +66,7 @@ func (limit *scanLimit) reachedWith(b delivery.LogBatch) bool {
 
 // scan decodes batch headers until the limit is reached. A batch from tiered storage may continue in the next span.
 func (f *scanResult) scan(limit scanLimit) error {
+	pagecache.Load(f.Spans...)
 	var buf [headerBytes]byte
 	var window []byte // the buffered bytes starting at pos
 	spans, base := f.Spans, 0

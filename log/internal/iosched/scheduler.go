@@ -12,6 +12,8 @@
 //
 // Tasks take turns by reserving time in a shared timetable, not by holding a lock. Their slices may therefore overlap a
 // little, but a task that blocks, for example on a bad sector, delays no other.
+//
+// Reads that a client waits for are not a task, and have a queue of their own (reads.go).
 package iosched
 
 import (
@@ -33,6 +35,9 @@ const (
 
 // Scheduler schedules the background tasks of one directory. Its methods may be called concurrently.
 type Scheduler struct {
+	WAL   WAL
+	Reads Reads
+
 	clock    env.Clock
 	appended func() int64
 	closed   chan struct{}
@@ -46,9 +51,11 @@ type Scheduler struct {
 	lastAppendAt time.Time // when a change of appended was last noticed
 }
 
-// New returns a Scheduler. appended returns a counter that grows with each append to the WAL.
+// New returns a Scheduler. appended returns the bytes that have been appended to the WAL.
 func New(clock env.Clock, appended func() int64) *Scheduler {
 	s := &Scheduler{clock: clock, appended: appended, closed: make(chan struct{})}
+	s.WAL.clock = clock
+	s.Reads.s = s
 	s.feedback.level.Store(int32(initialLevel))
 	return s
 }

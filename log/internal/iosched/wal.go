@@ -1,0 +1,109 @@
+package iosched
+
+import (
+	"math"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+const (
+	// largeWriteBytes is the size from which the time of a write depends on the disk's bandwidth, and not only on its latency.
+	largeWriteBytes = 256 << 10
+	// The disk is saturated if large writes have taken saturatedShare of about the last shareTime.
+	saturatedShare = 0.7
+	shareTime      = time.Second
+	// latencyCreep is the inverse of the rate at which the estimate of the latency may rise with each sync.
+	latencyCreep = 256
+)
+
+// WAL measures how much of the disk the producers need.
+//
+// That the disk is always syncing means nothing: with group commit, a light load has that effect too. But as the load approaches the disk's
+// bandwidth, the syncs grow, and their time is spent on data instead of latency.
+type WAL struct {
+	clock env.Clock
+
+	mu      sync.Mutex
+	began   time.Time // of the running write; zero if there is none
+	large   bool
+	ended   chan struct{} // closed when it ends; nil unless a reader waits
+	latency time.Duration // close to the shortest recent small sync, because longer ones may have waited for reads
+	share   float64       // moving average
+	updated time.Time     // of share
+}
+
+// Begin reports the start of a sync or a write-back. They must not overlap.
+func (w *WAL) Begin(bytes int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.began = w.advance()
+	w.large = bytes >= largeWriteBytes
+}
+
+// End reports its end.
+func (w *WAL) End() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	took := w.advance().Sub(w.began)
+	switch {
+	case w.large:
+		w.share -= float64(min(took, w.latency)) / float64(shareTime)
+	case w.latency == 0:
+		w.latency = took
+	default:
+		w.latency = min(took, w.latency+w.latency/latencyCreep+time.Microsecond)
+	}
+	w.began = time.Time{}
+	w.large = false
+	if w.ended != nil {
+		close(w.ended)
+		w.ended = nil
+	}
+}
+
+// advance updates share, and returns the time. The lock is held.
+func (w *WAL) advance() time.Time {
+	now := w.clock.Now()
+	kept := math.Exp(-float64(now.Sub(w.updated).Abs()) / float64(shareTime))
+	w.share *= kept
+	if w.large {
+		w.share += 1 - kept
+	}
+	w.updated = now
+	return now
+}
+
+// Saturated reports whether other writes would lower the producers' rate.
+func (w *WAL) Saturated() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.advance()
+	return w.share >= saturatedShare
+}
+
+func (w *WAL) smallSyncTime() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.latency
+}
+
+// awaitEnd waits for the running write, if there is one.
+func (w *WAL) awaitEnd(timeout time.Duration) {
+	w.mu.Lock()
+	if !w.began.IsZero() && w.ended == nil {
+		w.ended = make(chan struct{})
+	}
+	ended := w.ended
+	w.mu.Unlock()
+	if ended == nil {
+		return
+	}
+	timer := w.clock.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-ended:
+	case <-timer.C():
+	}
+}
