@@ -229,7 +229,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 //
 // A follower reports when it has received all responses (kafkaproto.TagAllReceived), and openSession then returns the
 // loan. A consumer's next request is no such proof, because a malicious client could send it before reading the
-// response. So a file that was lent to a consumer is never overwritten.
+// response. So a file that was lent to a consumer is overwritten only once the kernel has dropped its pages.
 func (f *fetch) lend(read *log.Read) {
 	for i := range read.Spans {
 		switch {

@@ -16,7 +16,7 @@ import (
 // The cost of storage over several retention periods. Times and batch sizes are real; files are 1/128 of their default size, and the
 // data rate is low enough to finish in seconds. The test runs the background jobs itself, so it does not depend on timing.
 // The index is not counted, because its fixed cost per file does not scale. Neither are the writes of erasure lists.
-// bench/disk-cost.sh includes both.
+// `make bench-ageing` includes both. Only the smallest batches are sorted here, so the others cost what they do on a saturated disk.
 
 const (
 	oneDay  = 24 * time.Hour
@@ -233,7 +233,7 @@ func newCostRun(t *testing.T, c costWorkload) *costRun {
 		o.CompactDeadBytes = DefaultCompactDead / 128
 		o.CopyBufferBytes = costFileBytes
 		o.CompactRunBytes = DefaultCompactRun / 128
-		if c.topics[0].batchBytes < largeFrameBytes {
+		if c.topics[0].batchBytes < 12<<10 {
 			o.CompactRunBytes = 40 << 10 // as by default, batches of 1 KB are small
 		}
 		if c.strict {
@@ -309,7 +309,7 @@ func (r *costRun) tick() {
 	r.e.maintenance.retain(r.w.clock.Now())
 	synctest.Wait()
 	r.checkReads += r.fs.read.Load()
-	runJobs(r.t, r.e)
+	runJobsWith(r.t, r.e, r.e.rewrite.drain) // Compact would not wait for complete steps
 }
 
 // produce appends the batches of a tick, those of all topics in random order.
@@ -344,7 +344,12 @@ func (r *costRun) append(i int) {
 // runJobs does the background work that is due, except for retention.
 func runJobs(t *testing.T, e *Engine) {
 	t.Helper()
-	for _, job := range []func() error{e.unlink.runThrottled, e.Clean, e.Compact, e.unlink.run} {
+	runJobsWith(t, e, e.Compact)
+}
+
+func runJobsWith(t *testing.T, e *Engine, rewrite func() error) {
+	t.Helper()
+	for _, job := range []func() error{e.unlink.runThrottled, e.Clean, rewrite, e.unlink.run} {
 		e.disk.check()
 		must(t, job())
 		synctest.Wait()

@@ -7,17 +7,18 @@ package log
 // file defines what that means for each task:
 //
 //	task        work                                        full speed when
-//	copying     sorting, reclamation, merging               it is behind (backlogGrowth, spacePressure), or a deletion deadline is near
+//	copying     reclamation, erasure                        it is behind (backlogGrowth, spacePressure), or a deletion deadline is near
+//	sorting     sorting, merging                            it is slower than the producers, and they leave bandwidth (sort_pace.go)
 //	cleaning    compaction by key                           it is behind, or reclamation is because of it
 //	sealing     seals, commits of sorted files              the next WAL file is a quarter full
 //	index       Pebble's compactions                        L0 has maxIndexSublevels
 //	removal     unlinking files                             maxRemovalBacklog waits to be freed
 //	reading     Read.Background: tiers, backup, checks      it reads slower than producers write
 //	zeroing     spares for the next WAL file                the active file fills faster (wal_zeroer.go)
-//	unhurried   scrubbing, the size of zeros ahead          never
+//	unhurried   scrubbing                                   never
 //
 // All but the last two also run at full speed when the disk is nearly full, and while a caller waits for Engine.Compact,
-// Clean or Retain. Copying can use more than one processor: it runs a job for each maxBacklogGrowth by which it is behind,
+// Clean or Retain. Copying and sorting can use several processors: each runs a job for each maxBacklogGrowth by which it is behind,
 // and all of Options.CopyJobs for a near deadline or a waiting caller.
 
 import (
@@ -55,9 +56,12 @@ type background struct {
 	scheduler *iosched.Scheduler
 
 	copying, cleaning, sealing, index, removal, reading, unhurried *iosched.Task
+	// sorting only admits parallel steps. Each step has a task of its own.
+	sorting *iosched.Task
 
 	waiters                 atomic.Int32 // callers of Engine.Compact, Clean and Retain
 	copyGrowth, cleanGrowth backlogGrowth
+	sortGrowth              backlogGrowth
 	deadlineNear            atomic.Bool  // deleted records are close to Options.DeletionDeadline
 	indexSublevels          atomic.Int32 // as of the last change of the index
 	excessDead              atomic.Int64 // picker.dueBytes as of the last maintenance
@@ -70,9 +74,11 @@ func (b *background) init(e *Engine) {
 	b.e = e
 	clock := env.RunningClock(e.env.Clock)
 	b.copyGrowth = backlogGrowth{clock: clock, jobs: e.opts.CopyJobs}
+	b.sortGrowth = backlogGrowth{clock: clock, jobs: e.opts.CopyJobs}
 	b.cleanGrowth = backlogGrowth{clock: clock, jobs: 1}
 	b.scheduler = iosched.New(clock, e.counts.appendedBytes.Load)
 	b.copying = b.newTask(b.copyPressure)
+	b.sorting = b.newTask(b.sortGrowth.pressure)
 	b.cleaning = b.newTask(b.cleanPressure)
 	b.sealing = b.newTask(b.sealPressure)
 	b.index = b.newTask(func() float64 {

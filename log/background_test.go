@@ -31,7 +31,7 @@ func pretendAppends(t *testing.T, e *Engine, bytesPerMillisecond int64) {
 				return
 			case <-time.After(time.Millisecond):
 				e.counts.appends.Add(1)
-				e.counts.appendedBytes.Add(bytesPerMillisecond)
+				e.counts.appendedBytes.Add(max(bytesPerMillisecond, 1))
 			}
 		}
 	})
@@ -186,7 +186,7 @@ func TestDeletionDeadlineCreatesPressure(t *testing.T) {
 		must(t, e.sealActive())
 		for _, want := range []bool{false, true} {
 			w.advance(25 * time.Minute)
-			if e.rewrite.pick(); e.background.jobPressure() >= 1 != want {
+			if e.rewrite.pick(nil); e.background.jobPressure() >= 1 != want {
 				t.Errorf("pressure %v at %v", e.background.jobPressure(), w.clock.Now().Sub(testTime))
 			}
 		}
@@ -279,7 +279,7 @@ func TestRemovalShortensOnlyUnreachableFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			table, f, size := removalFixture(t)
 			c.prepare(t, table, f)
-			must(t, table.retire(f.id))
+			must(t, table.retire(f.id, testTime))
 			if _, err := os.Stat(f.path); !errors.Is(err, os.ErrNotExist) || size() != c.want {
 				t.Errorf("%d bytes are left, want %d; stat: %v", size(), c.want, err)
 			}

@@ -2,6 +2,7 @@ package log
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"time"
 )
@@ -16,14 +17,16 @@ type catalog struct {
 	unlinked map[uint32]bool   // files that are gone from the disk, but still in the index
 	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again, in seconds since 1970
 	mustCopy map[uint32]bool   // files that erasure has refused since their last change
+	sortAt   map[uint32]uint32 // like retryAt, for deferSorting; 0 after that time
 
-	present    fileQueue // all files on the disk
-	empty      fileQueue // without live records
-	deleted    fileQueue // with removed records, ranked by the start of their deletion deadline
-	fragmented fileQueue // WAL files with short runs or small frames
-	small      fileQueue // worth copying only together with others
-	scattered  fileQueue // see survey.go
-	postponed  fileQueue // ranked by retryAt
+	present   fileQueue // all files on the disk
+	empty     fileQueue // without live records
+	deleted   fileQueue // with removed records, ranked by the start of their deletion deadline
+	unsorted  fileQueue // not settled, by sortState.rank
+	expiring  fileQueue // likewise, but deferred; ranked by sortAt
+	small     fileQueue // settled, and worth copying only together with others
+	scattered fileQueue // see survey.go
+	postponed fileQueue // ranked by retryAt
 	// A file with enough dead bytes is in one of these. It counts as expired if all its removed records have merely expired.
 	eraseDeleted deadQueue // in order
 	eraseExpired deadQueue // see expiredRank
@@ -31,11 +34,12 @@ type catalog struct {
 	barelyDead   deadQueue // above maxCopyPerFreed, and so copied only on a full disk; ranked like the next
 	reclaimable  deadQueue // all others, ranked by their share of live bytes
 
-	live, dead     int64
-	waitingDead    int64 // the part of dead in files that are postponed, or leave the disk only as a whole
-	postponedDead  int64 // the first of those
-	mostlyDeadLive int64 // live bytes of the reclaimable files that are mostly dead
-	fragmentedLive int64
+	live, dead      int64
+	waitingDead     int64 // the part of dead in files that are postponed, or leave the disk only as a whole
+	postponedDead   int64 // the first of those
+	mostlyDeadLive  int64 // live bytes of the reclaimable files that are mostly dead
+	unsortedBytes   int64 // of level 0
+	smallFramesLive int64 // the part of those in files with small frames
 }
 
 // deadQueue is a queue of files with their live bytes, and the dead bytes that the queue's job would free.
@@ -62,20 +66,12 @@ const (
 	framesPerRun = 32
 	// maxCopyPerFreed is the maximum number of live bytes that reclamation copies to free one byte, unless the disk is full.
 	maxCopyPerFreed = 15
-	// largeFrameBytes is the mean frame size from which a file is not sorted, however short its runs are. Sorting would
-	// write bulk data twice to save few reads. Full batches of Kafka's default size are above this limit.
-	largeFrameBytes = 12 << 10
 	// expiredRanks is the number of ranks of files with expired records.
 	expiredRanks = 8
 )
 
 func (m fileLimits) smallFrames(f *fileInfo) bool {
 	return f.frames > 0 && f.payload/f.frames < m.runBytes/framesPerRun
-}
-
-func (m fileLimits) shortRuns(f *fileInfo) bool {
-	largeFrames := f.frames > 0 && f.payload/f.frames >= largeFrameBytes
-	return f.live < m.runBytes*int64(f.runs) && !largeFrames
 }
 
 // expiredRank ranks a file by its share of dead bytes. The ranks are coarse, and the queue is read backwards, so that the newest of
@@ -121,7 +117,7 @@ func (f *fileInfo) hasLargeWrites() bool {
 func newCatalog(limits fileLimits) catalog {
 	return catalog{
 		limits: limits, infos: map[uint32]*fileInfo{},
-		unlinked: map[uint32]bool{}, retryAt: map[uint32]uint32{}, mustCopy: map[uint32]bool{},
+		unlinked: map[uint32]bool{}, retryAt: map[uint32]uint32{}, mustCopy: map[uint32]bool{}, sortAt: map[uint32]uint32{},
 	}
 }
 
@@ -149,6 +145,7 @@ func (c *catalog) remove(id uint32) {
 	c.update(id, func() {
 		delete(c.infos, id)
 		delete(c.unlinked, id)
+		delete(c.sortAt, id)
 		delete(c.mustCopy, id)
 		delete(c.retryAt, id)
 	})
@@ -166,6 +163,7 @@ func (c *catalog) copyOnly(id uint32) {
 func (c *catalog) setErasure(enabled bool) {
 	next := newCatalog(c.limits)
 	next.erasure, next.infos, next.unlinked, next.retryAt = enabled, c.infos, c.unlinked, c.retryAt
+	next.sortAt = c.sortAt
 	for f := range c.files(c.present) {
 		next.account(f.id, +1)
 	}
@@ -198,6 +196,23 @@ func (c *catalog) resume(until time.Time) {
 	for range c.postponed.countUpTo(until) {
 		id := uint32(c.postponed[0])
 		c.update(id, func() { delete(c.retryAt, id) })
+	}
+}
+
+// deferSorting hides a file from sorting. It returns false if that has happened before.
+func (c *catalog) deferSorting(id uint32, until time.Time) bool {
+	if _, again := c.sortAt[id]; again || c.infos[id] == nil {
+		return false
+	}
+	c.update(id, func() { c.sortAt[id] = uint32(min(until.Unix()+1, math.MaxUint32)) })
+	return true
+}
+
+// resumeSorting is resume for deferSorting.
+func (c *catalog) resumeSorting(until time.Time) {
+	for range c.expiring.countUpTo(until) {
+		id := uint32(c.expiring[0])
+		c.update(id, func() { c.sortAt[id] = 0 })
 	}
 }
 
@@ -238,15 +253,26 @@ func (c *catalog) account(id uint32, sign int64) {
 	if f.scattered {
 		c.scattered.change(sign, 0, id)
 	}
-	if c.accountDead(f, dead, sign) && dead > f.live {
+	reclaimed := c.accountDead(f, dead, sign) && dead > f.live
+	switch {
+	case !f.sort.settled:
+		c.accountUnsorted(f, sign)
+	case !reclaimed && (f.live < c.limits.runBytes || dead > f.live):
+		c.small.change(sign, 0, id)
+	}
+}
+
+func (c *catalog) accountUnsorted(f *fileInfo, sign int64) {
+	if until := c.sortAt[f.id]; until > 0 {
+		c.expiring.change(sign, until, f.id)
 		return
 	}
-	switch {
-	case f.kind == fileWAL && f.runs > 1 && (c.limits.shortRuns(f) || c.limits.smallFrames(f)):
-		c.fragmented.change(sign, 0, id)
-		c.fragmentedLive += sign * f.live
-	case f.live < c.limits.runBytes || dead > f.live:
-		c.small.change(sign, 0, id)
+	c.unsorted.change(sign, f.sort.rank(), f.id)
+	if f.sort.level == 0 {
+		c.unsortedBytes += sign * f.unsortedBytes()
+	}
+	if c.limits.smallFrames(f) {
+		c.smallFramesLive += sign * f.live
 	}
 }
 
@@ -313,5 +339,11 @@ func (q *fileQueue) change(sign int64, rank, id uint32) {
 // countUpTo counts the files with a rank up to t, in a queue that is ranked by time.
 func (q fileQueue) countUpTo(t time.Time) int {
 	n, _ := slices.BinarySearch(q, uint64(max(t.Unix()+1, 0))<<32)
+	return n
+}
+
+// countBelow counts the files with a lower rank.
+func (q fileQueue) countBelow(rank uint32) int {
+	n, _ := slices.BinarySearch(q, uint64(rank)<<32)
 	return n
 }

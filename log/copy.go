@@ -25,7 +25,8 @@ type job struct {
 	kind       jobKind
 	background bool // configured rate limits apply
 	worker     *iosched.Worker
-	unpaced    int64 // bytes since the last pause for a rate limit
+	sorting    *sortPace // nil for other jobs
+	unpaced    int64     // bytes since the last pause for a rate limit
 	window     readWindow
 	loader     frameLoader
 }
@@ -35,9 +36,13 @@ func newJob(e *Engine, kind jobKind, background bool) *job {
 	j.window.limit = e.opts.CopyBufferBytes
 	j.loader = frameLoader{gapBudget: initialGapBudget, prefetched: map[position]bool{}}
 	task := e.background.copying
-	if kind == jobClean {
+	switch {
+	case kind == jobClean:
 		j.window.limit /= 4
 		task = e.background.cleaning
+	case kind.sorts():
+		j.window.limit /= 4
+		j.sorting, task = newSortPace(e)
 	}
 	j.worker = task.NewWorker()
 	return j
@@ -49,6 +54,9 @@ func (j *job) pace(bytes int64) error {
 		return err
 	}
 	j.worker.Yield()
+	if j.sorting != nil {
+		j.sorting.advance(bytes, j.worker)
+	}
 	if j.unpaced += bytes; j.unpaced < burstBytes {
 		return nil
 	}
@@ -93,7 +101,7 @@ func (j *job) floor(class retentionClass) int64 {
 	switch {
 	case j.kind == jobClean && j.e.disk.outOfSpace():
 		return disk.Total
-	case j.kind == jobSort || j.kind == jobMerge:
+	case j.kind.sorts() || j.kind == jobCombine:
 		return disk.Reserve
 	case j.kind == jobClean && class != classInternal:
 		return disk.floor(cleanerFloor)
@@ -187,7 +195,7 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 	for i := range tasks {
 		table[i] = tasks[i].sortedRun
 	}
-	w, err := createSorted(j.e, j.worker, table, floor)
+	w, err := createSorted(j, table, floor)
 	if w == nil {
 		return nil, err
 	}
@@ -202,6 +210,7 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 		return nil, errors.Join(err, w.remove())
 	}
 	f.tasks = tasks
+	f.sort = tasks[0].sortState()
 	return f, nil
 }
 

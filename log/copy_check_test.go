@@ -15,8 +15,10 @@ import (
 // planStep plans the step that is due, as the rewriter would.
 func planStep(t *testing.T, e *Engine) (*job, []copyTask) {
 	t.Helper()
-	s, _ := e.rewrite.pick()
-	tasks, err := e.rewrite.plan(s)
+	defer e.background.hurry()()
+	s, _, _ := e.rewrite.pick(nil)
+	plan, err := e.rewrite.plan(s)
+	tasks := plan.tasks
 	if err != nil || len(tasks) == 0 {
 		t.Fatalf("%d moves, %v", len(tasks), err)
 	}

@@ -172,7 +172,7 @@ func TestSortingStepFitsThePageCache(t *testing.T) {
 	interleave(t, e, createLogs(t, e, 1, 100), 5000)
 	more, err := e.rewrite.round(false)
 	must(t, err)
-	if copied := e.Stats().Compacted; !more || copied < cache/2 || copied > cache+e.opts.FileBytes {
+	if copied := e.Stats().Compacted; !more || copied < cache/4 || copied > cache/2 {
 		t.Errorf("a step copied %d bytes with a page cache of %d", copied, cache)
 	}
 }

@@ -68,6 +68,7 @@ type Engine struct {
 type counters struct {
 	appends, appendedBytes, frames, writtenBytes, writes, syncs, seals, unlinks, scrubbed, rewritten, sorts, cleaned, cleanedAway, recycled atomic.Int64
 
+	written        writtenBytes
 	parallelCopies atomic.Int64
 	erased         atomic.Int64
 	scrubLate      atomic.Bool
@@ -151,6 +152,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.background.init(e)
 	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
+	e.files.spares.tails = map[uint32]tail{}
 	e.flow.init(&o, e.disk.admits)
 	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.rewrite.e = e, e, e, e, e
 	e.disk.e = e
@@ -216,6 +218,7 @@ func (e *Engine) Close() error {
 	e.sync.close()
 	e.wg.Wait()
 	err := e.seal.err()
+	e.unlink.close()
 	e.closeLogs()
 	e.sync.releaseFiles()
 	e.files.closeAll()
@@ -403,6 +406,7 @@ func (e *Engine) Stats() Stats {
 	s.Appends, s.AppendedBytes = c.appends.Load(), c.appendedBytes.Load()
 	s.Frames, s.WrittenBytes, s.Writes = c.frames.Load(), c.writtenBytes.Load(), c.writes.Load()
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.rewritten.Load()
+	s.WrittenByCause = c.written.byName()
 	s.ScrubLate = c.scrubLate.Load()
 	s.IndexCorrupt = e.indexCorruption.found.Load()
 	s.Sorts = c.sorts.Load()

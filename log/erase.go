@@ -89,6 +89,12 @@ func (s *sealer) setErasure(enabled bool) {
 	s.catalog.setErasure(enabled)
 }
 
+func (s *sealer) erases() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.catalog.erasure
+}
+
 // erasure is the work on one file.
 type erasure struct {
 	*job
@@ -327,6 +333,7 @@ func (x *erasure) commitList(f *file, all erasedRanges) error {
 	if err := x.checkpoint(); err != nil {
 		return err
 	}
+	x.e.counts.written[causeErase].Add(env.BlockSize)
 	return x.e.files.writeErasureList(f, erasureList{x.info.sequence, all})
 }
 

@@ -93,6 +93,7 @@ func (w *fileEraser) clear(r erasedRange) error {
 			if _, err := w.handle.WriteVAt([][]byte{zeros[:n]}, off); err != nil {
 				return err
 			}
+			w.file.table.background.e.counts.written[causeErase].Add(env.BlockSize)
 		}
 		off += n
 	}

@@ -43,6 +43,7 @@ const (
 func realBlocks(o *Options) {
 	o.MaintenanceInterval = 1 << 60
 	o.FileBytes, o.CompactDeadBytes, o.RecycleBytes = 4<<20, 16<<10, -1
+	o.CompactRunBytes = 16 << 10 // the frames count as long runs, so they are not sorted
 }
 
 // newSharedFile starts each batch of the removed log with "secret", so that remnants have it.

@@ -226,15 +226,3 @@ func TestPickerLimitsExpiredBytes(t *testing.T) {
 		}
 	}
 }
-
-func TestLargeFramesAreNotSorted(t *testing.T) {
-	t.Parallel()
-	for frameBytes, want := range map[int64]int{largeFrameBytes / 2: 1, largeFrameBytes: 0} {
-		c := newCatalog(fileLimits{runBytes: DefaultCompactRun, deadBytes: DefaultCompactDead})
-		stats := fileStats{frames: DefaultFileBytes / frameBytes, payload: DefaultFileBytes}
-		c.put(&fileInfo{end: DefaultFileBytes, live: DefaultFileBytes, runs: 3000, fileStats: stats})
-		if len(c.fragmented) != want {
-			t.Errorf("frames of %d bytes: %d files to sort, want %d", frameBytes, len(c.fragmented), want)
-		}
-	}
-}

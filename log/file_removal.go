@@ -59,12 +59,12 @@ func (t *fileTable) removeThen(path string, free func(h env.File, size int64)) e
 
 // trim frees the space after the last frame of a WAL file that was sealed before it was full: preallocated blocks, and
 // the stale contents of a recycled file. No reader has ever had access to those bytes.
-func (t *fileTable) trim(f *file, w *iosched.Worker) error {
-	size, err := t.fs.Size(f.path)
+func (t *fileTable) trim(path string, end int64, r iosched.Runner) error {
+	size, err := t.fs.Size(path)
 	if err != nil {
 		return err
 	}
-	err = iosched.Shrink(w, size, min(size, alignUp(f.end)), func(size int64) error { return env.Truncate(t.fs, f.path, size) })
+	err = iosched.Shrink(r, size, min(size, alignUp(end)), func(size int64) error { return env.Truncate(t.fs, path, size) })
 	if errors.Is(err, env.ErrHardLinked) {
 		return nil
 	}

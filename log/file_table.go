@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/ring"
@@ -62,10 +63,11 @@ type file struct {
 	hasErasures atomic.Bool
 	erased      atomic.Pointer[erasedRanges]
 	// Used by the writer and the syncer.
-	dirSynced bool
-	staleEnd  int64 // a recycled file has stale bytes up to this position
-	sequence  uint64
-	last      bool // no file follows, because the engine is closed
+	dirSynced  bool
+	staleEnd   int64 // a recycled file has stale bytes up to this position
+	staleSince time.Time
+	sequence   uint64
+	last       bool // no file follows, because the engine is closed
 }
 
 // fileTable tracks all existing files. All kinds share one sequence of numbers.

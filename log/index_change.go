@@ -106,6 +106,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	b.storeChecked()
 	b.set(fileKey(keyContents, f.id), b.contents)
 	b.setFrameMap(captures)
+	b.setSortState()
 	b.markSkipped(f.id)
 	b.endDelays()
 	if err := b.endTieredDelays(); err != nil {

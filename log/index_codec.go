@@ -248,11 +248,7 @@ func (f *fileInfo) encode(b []byte) []byte {
 	b = binary.AppendUvarint(b, f.sequence)
 	b = binary.AppendUvarint(b, uint64(f.live))
 	b = binary.AppendUvarint(b, uint64(f.runs))
-	deletions := byte(0)
-	if f.deletions {
-		deletions = 1
-	}
-	b = binary.AppendUvarint(append(b, deletions), uint64(f.sourceWAL))
+	b = binary.AppendUvarint(append(b, flagByte(f.deletions)), uint64(f.sourceWAL))
 	return binary.AppendUvarint(b, uint64(f.total))
 }
 

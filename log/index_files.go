@@ -24,7 +24,12 @@ type fileStats struct {
 	untieredAt    uint32 // when the first of those expired records also left an object store; 0: none has
 	unerasedAt    uint32 // when the first of those expired since the last erasure; 0: none has
 	erasure       erasureStats
-	scattered     bool // see survey.go; not stored
+	sort          sortState
+
+	// The remaining fields are not stored.
+	scattered bool  // see survey.go
+	staying   int64 // the part of payload that sorting leaves in place
+	sealedAt  int64 // counters.writtenBytes when this process sealed the file, or 0
 }
 
 // erasureStats describes the last complete erasure of a file (erase.go). It is zero if there was none.
@@ -40,17 +45,22 @@ func (s *fileStats) encode() []byte {
 	b := binary.AppendUvarint(nil, uint64(s.frames))
 	b = binary.AppendUvarint(b, uint64(s.payload))
 	b = binary.AppendUvarint(b, uint64(s.deletedAt))
-	if !s.onlyExpired() && s.erasure.live == 0 {
+	if !s.onlyExpired() && s.erasure.live == 0 && s.sort == (sortState{}) {
 		return b
 	}
 	b = binary.AppendUvarint(b, uint64(s.expiredTopics))
 	for _, v := range [...]int64{int64(s.untieredAt), int64(s.unerasedAt), s.erasure.live, s.erasure.listed, s.erasure.freed} {
 		b = binary.AppendUvarint(b, uint64(v))
 	}
-	if s.erasure.hasRemnants {
-		return append(b, 1)
+	b = append(b, flagByte(s.erasure.hasRemnants), flagByte(s.sort.settled), s.sort.level, byte(s.sort.class))
+	return binary.AppendUvarint(b, uint64(s.sort.logs))
+}
+
+func flagByte(set bool) byte {
+	if set {
+		return 1
 	}
-	return append(b, 0)
+	return 0
 }
 
 func (s *fileStats) decode(v []byte) error {
@@ -65,6 +75,9 @@ func (s *fileStats) decode(v []byte) error {
 	if len(r.b) > 0 {
 		s.unerasedAt = uint32(r.uint())
 		s.erasure = erasureStats{live: int64(r.uint()), listed: int64(r.uint()), freed: int64(r.uint()), hasRemnants: r.byte() == 1}
+	}
+	if len(r.b) > 0 {
+		s.sort = sortState{settled: r.byte() == 1, level: r.byte(), class: retentionClass(r.byte()), logs: int(r.uint())}
 	}
 	if r.bad {
 		return errIndex
@@ -141,6 +154,12 @@ type sourceRun struct {
 	run
 	log   tp
 	after offset // where the previous run of the log ends, 0 if there is none
+
+	// Set by planning.
+	class     retentionClass
+	remaining float64 // milliseconds until it expires
+	long      bool
+	to        destination
 }
 
 // runsIn returns the runs of some files, ordered by log and offset, from one snapshot of the index.

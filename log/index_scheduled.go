@@ -2,6 +2,7 @@ package log
 
 import (
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -12,7 +13,8 @@ import (
 // scheduledFS makes Pebble's compactions a background task. Pebble writes their tables without holding its locks.
 type scheduledFS struct {
 	vfs.FS
-	task *iosched.Task
+	task    *iosched.Task
+	written *atomic.Int64
 }
 
 func (f scheduledFS) Unwrap() vfs.FS { return f.FS }
@@ -22,20 +24,23 @@ func (f scheduledFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return file, err
 	}
-	return &scheduledTable{File: file, worker: f.task.NewWorker()}, nil
+	return &scheduledTable{File: file, worker: f.task.NewWorker(), written: f.written}, nil
 }
 
 // scheduledTable is an sstable that is being written. Its blocks are written as they are built, so pausing in Write
 // also spreads out the CPU time of building them.
 type scheduledTable struct {
 	vfs.File
-	worker *iosched.Worker
-	dirty  int // bytes that are only in the page cache
+	worker  *iosched.Worker
+	written *atomic.Int64
+	dirty   int // bytes that are only in the page cache
 }
 
 func (t *scheduledTable) Write(p []byte) (int, error) {
 	n, err := t.File.Write(p)
-	if t.dirty += n; err != nil || t.dirty < iosched.MinPieceBytes || t.dirty < t.worker.PieceBytes() {
+	t.written.Add(int64(n))
+	t.dirty += n
+	if err != nil || t.dirty < iosched.MinPieceBytes || t.dirty < t.worker.PieceBytes() {
 		t.worker.Yield()
 		return n, err
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
@@ -35,6 +36,7 @@ type indexWrite struct {
 	entries []logEntries
 	growth  map[tp]int64    // by how much the runs of each log grow
 	worker  *iosched.Worker // nil if the change is not scheduled
+	written *atomic.Int64   // set with worker
 }
 
 // logEntries are entries of one log, in the order of their offsets.
@@ -98,7 +100,7 @@ func (x *index) build(w *indexWrite, tables []string) (err error) {
 			return err
 		}
 		if w.worker != nil {
-			f = &scheduledTable{File: f, worker: w.worker}
+			f = &scheduledTable{File: f, worker: w.worker, written: w.written}
 		}
 		o := pebbledb.Options(x.db).MakeWriterOptions(0, pebbledb.DB(x.db).TableFormat())
 		t = sstable.NewWriter(objstorageprovider.NewFileWritable(f), o)

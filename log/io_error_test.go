@@ -44,9 +44,9 @@ func testIOErrors(t *testing.T, mode WALIO) {
 	base.mode = mode
 	counter := &ioInjector{}
 	faultless := base.run(t, counter)
-	for _, kind := range []jobKind{jobReclaim, jobPurge, jobSort, jobMerge, jobClean, jobErase} {
+	for _, kind := range []jobKind{jobReclaim, jobPurge, jobSort, jobMerge, jobCombine, jobClean, jobErase} {
 		if !faultless.ran[kind] {
-			t.Fatalf("the workload does not run job %d", kind)
+			t.Fatalf("the workload does not run job %d, only %v", kind, faultless.ran)
 		}
 	}
 	if !faultless.overlapped {
@@ -151,7 +151,7 @@ type ioRun struct {
 	trace      []string
 }
 
-// ioBase is the directory that each run starts with. It has enough small files for a merge.
+// ioBase is the directory that each run starts with. It has enough small files to combine the settled ones, and to merge the others.
 type ioBase struct {
 	disk *env.MemFS
 	kept crashState
@@ -162,8 +162,8 @@ func newIOBase(t *testing.T) ioBase {
 	r := newIORun(t, env.NewMem(), &ioInjector{})
 	r.open()
 	r.create(ioKept)
-	for range maxStepFiles {
-		r.appendBatch(&r.logs[ioKept], spec{size: 700, leader: 1}.batch(t), nil)
+	for i := range 2 * maxStepFiles {
+		r.appendBatch(&r.logs[ioKept], spec{size: []int{1300, 10}[i/maxStepFiles], leader: 1}.batch(t), nil)
 		must(t, r.e.sealActive())
 	}
 	closeEngine(t, r.e)
@@ -226,6 +226,7 @@ func (r *ioRun) workload() {
 	r.advanceStart(ioTruncated)
 	r.clean(func() { r.append(ioCompacted) })
 	r.w.clock.Advance(r.e.opts.DeletionDeadline)
+	r.e.rewrite.stepCount = slices.Index(schedule[:], jobPurge)
 	r.rewrite(func() { r.advanceStart(ioTruncated) }) // purges
 	r.overlapSteps()
 	r.erase()
@@ -411,7 +412,8 @@ func (r *ioRun) rewrite(meanwhile func()) {
 			meanwhile = r.seal
 		}
 		if !r.job("rewrite", meanwhile, func() (err error) {
-			next, _ := r.e.rewrite.pick()
+			defer r.e.background.hurry()()
+			next, _, _ := r.e.rewrite.pick(nil)
 			r.ran[next.kind] = true
 			more, err = r.e.rewrite.round(false)
 			return err
@@ -451,8 +453,12 @@ func (r *ioRun) overlapSteps() {
 		sortedFileBytes := r.e.opts.SortedFileBytes
 		defer func() { r.e.opts.SortedFileBytes = sortedFileBytes }()
 		r.e.opts.SortedFileBytes = 1 // one file in each step
-		if first, err = r.e.rewrite.next(nil); first != nil {
-			second, err = r.e.rewrite.next([]*step{first})
+		r.e.opts.PageCacheBytes = 2  // likewise
+		first, err = r.e.rewrite.next(nil, nil)
+		r.e.opts.PageCacheBytes = 0
+		if first != nil {
+			defer r.e.background.hurry()()
+			second, err = r.e.rewrite.next([]*step{first}, nil)
 		}
 		return err
 	})
@@ -572,7 +578,7 @@ func (r *ioRun) open() {
 				directIO(o)
 			}
 			o.CompactRunBytes = 2 << 10
-			o.SortedFileBytes = 32 << 10
+			o.SortedFileBytes = 48 << 10
 			o.RetentionInterval = 1 << 60
 			o.DeletionDeadline = time.Hour
 		})

@@ -292,7 +292,7 @@ func (s *simulation) purge() {
 	for range 3 { // a copy leaves its originals to the next deadline
 		must(s.t, s.e.sealActive())
 		s.w.advance(s.e.opts.ExpiryDelay + s.e.opts.DeletionDeadline)
-		must(s.t, errors.Join(s.e.Compact(), s.e.unlink.run(), s.e.files.removeSpares()))
+		must(s.t, errors.Join(s.e.Compact(), s.e.unlink.run(), s.e.files.removeSpares(s.e.env.Clock.Now())))
 	}
 	live := map[uint32]bool{}
 	for _, m := range s.now {

@@ -18,11 +18,14 @@ const (
 	jobNone    jobKind = iota
 	jobReclaim         // copy the live records out of files with many dead bytes
 	jobPurge           // the same for files whose deleted records approach the deletion deadline
-	jobSort            // make the records of each log contiguous
-	jobMerge           // combine small files
+	jobSort            // join the short runs of recent WAL files (sort.go)
+	jobMerge           // the same for files that are only on the disk
+	jobCombine         // combine small settled files
 	jobClean           // compaction by key, which picks logs instead of files (clean.go)
 	jobErase           // free dead frames in place, instead of jobReclaim and jobPurge (erase.go)
 )
+
+func (k jobKind) sorts() bool { return k == jobSort || k == jobMerge }
 
 const (
 	// maxStepFiles is the maximum number of source files of a step.
@@ -36,7 +39,7 @@ const (
 
 // schedule specifies which job has priority in each step. Reclamation has it in most steps, and is also the first
 // fallback when another job has nothing to do.
-var schedule = [...]jobKind{jobReclaim, jobReclaim, jobPurge, jobReclaim, jobSort, jobReclaim, jobMerge}
+var schedule = [...]jobKind{jobReclaim, jobReclaim, jobPurge, jobReclaim, jobSort, jobReclaim, jobMerge, jobCombine}
 
 // step is a bounded unit of work.
 type step struct {
@@ -47,6 +50,8 @@ type step struct {
 	input int64                  // size of the files
 	// smallHoles lets erasure free every dead block, because the disk has no room for a copy. The file is copied as soon as it has.
 	smallHoles bool
+	// For sorting: more files would not have been taken, and no later step could take more bytes.
+	complete, final bool
 }
 
 func (s *step) add(f *fileInfo) {
@@ -55,22 +60,31 @@ func (s *step) add(f *fileInfo) {
 	s.input += f.allocated()
 }
 
+// cachedBytes returns the page cache that the step needs. It reads the files above level 0 from start to end, and so needs none for those.
+func (s *step) cachedBytes() int64 {
+	if s.kind == jobMerge && s.files[0].sort.level > 0 {
+		return 0
+	}
+	return s.bytes
+}
+
 // picker holds the inputs of a decision.
 type picker struct {
-	catalog     *catalog
-	stepCount   int       // number of steps so far
-	purgeBefore time.Time // files with deletions up to this time must be rewritten
-	lowSpace    bool
-	full        bool
-	fileBytes   int64 // Options.FileBytes
-	// A step ends at about these sizes.
-	reclaimBytes, sortBytes int64
+	catalog      *catalog
+	stepCount    int       // number of steps so far
+	purgeBefore  time.Time // files with deletions up to this time must be rewritten
+	lowSpace     bool
+	full         bool
+	fileBytes    int64 // Options.FileBytes
+	reclaimBytes int64 // a step of reclamation ends at about this size
+	sortInputs
 	// Free space with and without the part of the reserve that reclamation may use. No step exceeds it.
 	reclaimSpace, sortSpace int64
 	cacheBytes              int64 // Options.PageCacheBytes
 
-	busy    map[uint32]bool // sources of the running steps
-	freeing int64           // bytes of deleted records in them
+	excluded map[jobKind]bool // jobs that may not start now
+	busy     map[uint32]bool  // sources of the running steps
+	freeing  int64            // bytes of deleted records in them
 }
 
 // pickBeside is pick while other steps run. It decides as if they had used all their space, and had freed none yet. But it does not
@@ -83,9 +97,10 @@ func (p *picker) pickBeside(running []*step) step {
 		return step{}
 	}
 	p.busy = map[uint32]bool{}
-	copying := int64(0)
+	var copying, cached int64
 	for _, s := range running {
 		copying += s.bytes
+		cached += s.cachedBytes()
 		for _, f := range s.files {
 			p.busy[f.id] = true
 			if s.kind != jobErase && (!f.onlyExpired() || p.catalog.erasure) {
@@ -96,7 +111,7 @@ func (p *picker) pickBeside(running []*step) step {
 	p.reclaimSpace -= copying
 	p.sortSpace -= copying
 	s := p.pick()
-	if p.cacheBytes > 0 && copying+s.bytes > p.cacheBytes { // see copy_load.go
+	if p.cacheBytes > 0 && cached+s.cachedBytes() > p.cacheBytes { // see copy_load.go
 		return step{}
 	}
 	return s
@@ -108,7 +123,10 @@ func (p *picker) pick() step {
 	if p.lowSpace && first != jobPurge {
 		first = jobReclaim
 	}
-	for _, kind := range [...]jobKind{first, jobReclaim, jobPurge, jobSort, jobMerge} {
+	for _, kind := range [...]jobKind{first, jobReclaim, jobPurge, jobSort, jobMerge, jobCombine} {
+		if p.excluded[kind] || kind.sorts() && p.saturated {
+			continue
+		}
 		var s step
 		switch kind {
 		case jobReclaim:
@@ -119,6 +137,8 @@ func (p *picker) pick() step {
 			s = p.sort()
 		case jobMerge:
 			s = p.merge()
+		case jobCombine:
+			s = p.combine()
 			if len(s.files) == 0 {
 				s = p.defragment()
 			}
@@ -324,28 +344,9 @@ func (p *picker) extend(s *step, f *fileInfo) bool {
 	return len(s.files) < maxStepFiles
 }
 
-// sort takes the oldest fragmented files, as soon as there are enough to give each log a run of the target size or to fill a step.
-func (p *picker) sort() (s step) {
-	runs := 0
-	for f := range p.catalog.files(p.catalog.fragmented) {
-		if p.busy[f.id] {
-			continue
-		}
-		if s.bytes+f.live > p.sortSpace {
-			break
-		}
-		s.add(f)
-		runs = max(runs, f.runs)
-		if s.bytes/int64(runs) >= p.catalog.limits.runBytes || s.bytes >= p.sortBytes || len(s.files) == maxStepFiles {
-			return s
-		}
-	}
-	return step{}
-}
-
-// merge takes a full step of small files, if their records fit into one file of each retention class, so that the
+// combine takes a full step of small files, if their records fit into one file of each retention class, so that the
 // number of files decreases.
-func (p *picker) merge() (s step) {
+func (p *picker) combine() (s step) {
 	for f := range p.catalog.files(p.catalog.small) {
 		if !p.busy[f.id] {
 			s.add(f)
@@ -373,8 +374,5 @@ func (p *picker) backlogs() (reclaim, sort int64) {
 	} else {
 		reclaim += max(p.copyExpired().bytes, min(p.expiredExcess(), c.copyExpired.live))
 	}
-	if p.catalog.fragmentedLive > p.sortSpace || len(p.sort().files) > 0 {
-		sort = p.catalog.fragmentedLive
-	}
-	return reclaim, sort
+	return reclaim, p.sortBacklog()
 }

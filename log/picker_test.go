@@ -6,16 +6,18 @@ import (
 	"time"
 )
 
+var settled = fileStats{sort: sortState{settled: true}}
+
 func TestPicker(t *testing.T) {
 	t.Parallel()
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
 	for id, live := range []int64{1000, 1000, 1000, 1000, 800, 400, 100} {
-		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1})
+		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1, fileStats: settled})
 	}
-	c.put(&fileInfo{id: 7, kind: fileSorted, total: 1000, live: 999, runs: 1, fileStats: fileStats{deletedAt: 50}})
-	c.put(&fileInfo{id: 8, end: 500, live: 500, runs: 10})
-	c.put(&fileInfo{id: 9, end: 500, live: 500, runs: 10})
-	p := picker{catalog: &c, purgeBefore: time.Unix(50, 0), reclaimBytes: 1000, sortBytes: 2000, reclaimSpace: 5000, sortSpace: 5000}
+	c.put(&fileInfo{id: 7, kind: fileSorted, total: 1000, live: 999, runs: 1, fileStats: fileStats{deletedAt: 50, sort: settled.sort}})
+	c.put(&fileInfo{id: 8, end: 500, live: 500, runs: 5, fileStats: fileStats{sealedAt: 1}})
+	c.put(&fileInfo{id: 9, end: 500, live: 500, runs: 5, fileStats: fileStats{sealedAt: 1}})
+	p := picker{catalog: &c, purgeBefore: time.Unix(50, 0), reclaimBytes: 1000, sortInputs: sortInputs{sortBytes: 2000}, reclaimSpace: 5000, sortSpace: 5000}
 	expect := func(what string, kind jobKind, want ...uint32) {
 		t.Helper()
 		s := p.pick()
@@ -48,18 +50,18 @@ func TestPicker(t *testing.T) {
 	expect("little dead space overall", jobNone)
 	var small []uint32
 	for id := range uint32(maxStepFiles) {
-		c.put(&fileInfo{id: 10 + id, kind: fileSorted, total: 5, live: 5, runs: 1})
+		c.put(&fileInfo{id: 10 + id, kind: fileSorted, total: 5, live: 5, runs: 1, fileStats: settled})
 		small = append(small, 10+id)
 	}
 	p.sortSpace = 500
-	expect("small files", jobMerge, small...)
+	expect("small files", jobCombine, small...)
 }
 
 func TestPickerBesideRunningSteps(t *testing.T) {
 	t.Parallel()
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
 	for id, live := range []int64{1000, 600, 700, 700, 800, 900} { // two reclaimed files meet maxDeadPercent
-		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1})
+		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1, fileStats: settled})
 	}
 	for _, want := range []struct {
 		space int64

@@ -29,8 +29,8 @@ func newRecentData(o *Options) *recentData {
 	return &recentData{ring: ring.New(o.Env.Clock, o.RecentBytes, o.FileBytes), mappings: mapped.New(int(files), o.FileBytes), maxFiles: uint32(files)}
 }
 
-func (r *recentData) expire() {
-	r.ring.Expire(ringRetention)
+func (r *recentData) expire(retention time.Duration) {
+	r.ring.Expire(retention)
 	r.mappings.Sweep()
 }
 

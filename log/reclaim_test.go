@@ -203,10 +203,11 @@ func TestSmallFramesAreSortedByRetentionWithFewReads(t *testing.T) {
 		hour := logWith(t, e, 1, LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1})
 		week := logWith(t, e, 2, LogConfig{Delete: true, RetentionTime: 168 * time.Hour, RetentionBytes: -1})
 		for range 400 {
-			mustAppend(t, hour, spec{size: 1000})
-			mustAppend(t, week, spec{size: 1000})
+			mustAppend(t, hour, spec{size: 1000, time: testTime.UnixMilli()})
+			mustAppend(t, week, spec{size: 1000, time: testTime.UnixMilli()})
 		}
 		must(t, e.sealActive())
+		defer e.background.hurry()()
 		want := contents(t, e)
 		if s := e.Stats(); s.Backlog.Sort != s.LiveBytes {
 			t.Errorf("backlog of %d bytes, want %d", s.Backlog.Sort, s.LiveBytes)

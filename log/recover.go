@@ -65,7 +65,7 @@ func (e *Engine) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e.files.findSpares(names)
+	e.files.findSpares(names, e.env.Clock.Now())
 	erased, err := e.files.findErasureLists(names)
 	if err != nil {
 		e.reportRetriable("remove obsolete erasure lists", err)
@@ -153,7 +153,7 @@ func (e *Engine) rebuildIndex(reason error) error {
 
 func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 	o := indexOptions(e.fs, false)
-	o.FS = scheduledFS{o.FS, e.background.index}
+	o.FS = scheduledFS{o.FS, e.background.index, &e.counts.written[causeIndex]}
 	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, e.opts.CopyJobs } // more than one only if they fall behind
 	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)

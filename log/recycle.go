@@ -1,9 +1,11 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -18,7 +20,8 @@ import (
 // Bytes that may still be read must not change. sendfile passes pages by reference, and a receiver on the same machine
 // may read them long after the call has returned; even its next request does not prove that it has. Overwriting them
 // early could expose records that the client is not authorized to read. So a reader reports when it passes pages to a
-// socket (Loan.Lend), and when they are no longer in use (Loan.Return).
+// socket (Loan.Lend), and when they are no longer in use (Loan.Return). A file that is still lent is recycled only if the
+// kernel can evict all its pages, which it cannot while a socket refers to one.
 //
 // A file passes through these names, and a crash is safe at each step:
 //
@@ -35,13 +38,20 @@ const (
 	maxSpares = 16
 )
 
-// spares holds the paths of the files that are kept for reuse. It is guarded by fileTable.mu.
+type spare struct {
+	path  string
+	since time.Time // see recycle_tails.go
+}
+
+// spares holds the files that are kept for reuse. It is guarded by fileTable.mu.
 type spares struct {
-	max     int      // maximum number of spares
-	maxSize int64    // larger files are not kept
-	ready   []string // may be reused; the most recently retired one is last
-	renamed []string // may not be reused yet, because the rename is not durable
-	noSpace bool     // the disk has too little free space for spares
+	max     int     // maximum number of spares
+	needed  int     // a lower limit from the last step of sorting, or 0
+	maxSize int64   // larger files are not kept
+	ready   []spare // may be reused; the most recently retired one is last
+	renamed []spare // may not be reused yet, because the rename is not durable
+	tails   map[uint32]tail
+	noSpace bool // the disk has too little free space for spares
 }
 
 // retire removes a file from the table, and either keeps it as a spare or unlinks it. It is kept only if all of the
@@ -49,9 +59,10 @@ type spares struct {
 //
 //   - It is a WAL file that this process created. Sockets of an earlier process may still hold pages of older files.
 //   - It has no references, so no read or sync is in progress.
-//   - It has no outstanding Loan, and was never lent permanently.
+//   - No socket has its pages.
 //   - It has no holes and is not oversized, the disk has space for spares, and their limit is not reached.
-func (t *fileTable) retire(id uint32) error {
+func (t *fileTable) retire(id uint32, now time.Time) error {
+	since := t.takeTail(id, now)
 	f, unused := t.detach(id)
 	switch {
 	case f == nil:
@@ -60,7 +71,7 @@ func (t *fileTable) retire(id uint32) error {
 		return t.removePaths(f.path)
 	case !unused:
 		return errors.Join(t.removeAroundReads(f), t.removeErasureList(f.path))
-	case !t.wantsSpare(f):
+	case !t.wantsSpare(f) || f.mayBeLent() && t.evict(f) != nil:
 		return errors.Join(t.removeGradually(f.path), t.removeErasureList(f.path))
 	}
 	name := f.path + spareSuffix
@@ -69,14 +80,39 @@ func (t *fileTable) retire(id uint32) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.spares.renamed = append(t.spares.renamed, name)
+	t.spares.renamed = append(t.spares.renamed, spare{name, since})
 	return nil
 }
 
 func (t *fileTable) wantsSpare(f *file) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return f.kind == fileWAL && !f.mayBeLent() && !f.hasErasures.Load() && f.end <= t.spares.maxSize && t.spares.hasSpace()
+	return f.kind == fileWAL && f.createdByProcess && !f.hasErasures.Load() && f.end <= t.spares.maxSize && t.spares.hasSpace()
+}
+
+// evictBytes is how much of a file leaves the page cache in one piece of background work.
+const evictBytes = 4 << 20
+
+// evict drops the frames of a file from the page cache. It fails if a socket may still have one of their pages.
+func (t *fileTable) evict(f *file) error {
+	h, err := t.fs.OpenReadWrite(f.path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = h.Close() }() // nothing was written
+	sparse := env.SparseOf(h)
+	_, err = sparse.HoleAlignment() // other file systems may cache pages elsewhere
+	for pos := int64(0); pos < f.end && err == nil; pos += evictBytes {
+		t.background.removal.Do(func() { err = sparse.Evict(pos, min(evictBytes, f.end-pos)) })
+	}
+	return err
+}
+
+// limitSpares keeps a backlog of sorting from leaving more spares than the producers need.
+func (t *fileTable) limitSpares(needed int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.spares.needed = needed
 }
 
 // preferSpare makes create take a spare of at least that size next, and reports whether there is one.
@@ -84,14 +120,14 @@ func (t *fileTable) preferSpare(minBytes int64) bool {
 	t.mu.Lock()
 	ready := slices.Clone(t.spares.ready)
 	t.mu.Unlock()
-	for _, path := range slices.Backward(ready) {
-		if size, _ := t.fs.Size(path); size < minBytes { // create may have taken it
+	for _, s := range slices.Backward(ready) {
+		if size, _ := t.fs.Size(s.path); size < minBytes { // create may have taken it
 			continue
 		}
 		t.mu.Lock()
-		i := slices.Index(t.spares.ready, path)
+		i := slices.Index(t.spares.ready, s)
 		if i >= 0 {
-			t.spares.ready = append(slices.Delete(t.spares.ready, i, i+1), path)
+			t.spares.ready = append(slices.Delete(t.spares.ready, i, i+1), s)
 		}
 		t.mu.Unlock()
 		return i >= 0
@@ -106,17 +142,19 @@ func (t *fileTable) mayAddSpare() bool {
 }
 
 // addSpare keeps a file that has never had another name, and reports whether the limits allow that.
-func (t *fileTable) addSpare(path string) bool {
+func (t *fileTable) addSpare(s spare) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.spares.hasSpace() {
 		return false
 	}
-	t.spares.ready = append(t.spares.ready, path)
+	t.spares.ready = append(t.spares.ready, s)
 	return true
 }
 
-func (s *spares) hasSpace() bool { return !s.noSpace && len(s.ready)+len(s.renamed) < s.max }
+func (s *spares) hasSpace() bool {
+	return !s.noSpace && len(s.ready)+len(s.renamed) < min(s.max, cmp.Or(s.needed, s.max))
+}
 
 // mayBeLent reports whether a socket may have pages of the file.
 func (f *file) mayBeLent() bool {
@@ -150,17 +188,17 @@ func (t *fileTable) syncRetired() error {
 // create creates a WAL file, by reusing a spare if there is one.
 func (t *fileTable) create(f *file) (env.File, error) {
 	t.mu.Lock()
-	spare := ""
+	var s spare
 	if n := len(t.spares.ready); n > 0 {
-		spare = t.spares.ready[n-1]
+		s = t.spares.ready[n-1]
 		t.spares.ready = t.spares.ready[:n-1]
 	}
 	t.mu.Unlock()
-	if spare == "" {
+	if s.path == "" {
 		return t.fs.Create(f.path)
 	}
-	if t.fs.Rename(spare, f.path) != nil { // for example, the spare was removed from outside
-		_ = t.removePaths(spare) // removeLeftovers reports the error if it persists
+	if t.fs.Rename(s.path, f.path) != nil { // for example, the spare was removed from outside
+		_ = t.removePaths(s.path) // removeLeftovers reports the error if it persists
 		return t.fs.Create(f.path)
 	}
 	h, err := t.fs.OpenReadWrite(f.path)
@@ -176,11 +214,12 @@ func (t *fileTable) create(f *file) (env.File, error) {
 	if f.staleEnd, err = h.Size(); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
+	f.staleSince = s.since
 	return h, nil
 }
 
 // findSpares finds the spares of an earlier process among the names in the directory. It removes those above the limit.
-func (t *fileTable) findSpares(names []string) {
+func (t *fileTable) findSpares(names []string, now time.Time) {
 	t.mu.Lock()
 	for _, name := range names {
 		if filepath.Ext(name) != spareSuffix {
@@ -188,7 +227,7 @@ func (t *fileTable) findSpares(names []string) {
 		}
 		path := filepath.Join(t.dir, name)
 		if len(t.spares.ready) < t.spares.max {
-			t.spares.ready = append(t.spares.ready, path)
+			t.spares.ready = append(t.spares.ready, spare{path, now})
 		} else {
 			t.leftovers = append(t.leftovers, path)
 		}
@@ -200,26 +239,31 @@ func (t *fileTable) findSpares(names []string) {
 // allowSpares sets whether spares may be kept, which depends on the free disk space. If not, it removes those that are
 // ready and returns their number.
 func (t *fileTable) allowSpares(allowed bool) (removed int, err error) {
-	paths := t.setSparesAllowed(allowed)
+	t.mu.Lock()
+	t.spares.noSpace = !allowed
+	t.mu.Unlock()
+	paths := t.takeSpares(func(spare) bool { return !allowed })
 	return len(paths), t.removePaths(paths...)
 }
 
-// removeSpares is allowSpares(false) as background work.
-func (t *fileTable) removeSpares() (err error) {
-	for _, path := range t.setSparesAllowed(false) {
+// removeSpares removes the spares whose contents are not newer than staleBefore, as background work.
+func (t *fileTable) removeSpares(staleBefore time.Time) (err error) {
+	for _, path := range t.takeSpares(func(s spare) bool { return !s.since.After(staleBefore) }) {
 		err = errors.Join(err, t.removeGradually(path))
 	}
 	return err
 }
 
-// setSparesAllowed returns the spares that the caller must remove.
-func (t *fileTable) setSparesAllowed(allowed bool) (paths []string) {
+// takeSpares returns the paths of the matching spares, which the caller must remove.
+func (t *fileTable) takeSpares(matches func(spare) bool) (paths []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.spares.noSpace = !allowed
-	if !allowed {
-		paths, t.spares.ready = t.spares.ready, nil
+	for _, s := range t.spares.ready {
+		if matches(s) {
+			paths = append(paths, s.path)
+		}
 	}
+	t.spares.ready = slices.DeleteFunc(t.spares.ready, matches)
 	return paths
 }
 
@@ -229,7 +273,7 @@ func (t *fileTable) spareCount() int {
 	return len(t.spares.ready) + len(t.spares.renamed)
 }
 
-// Loan lists the files whose pages may still be in a socket after the reads were released. Those files are not recycled. A Loan must be used
+// Loan lists the files whose pages may still be in a socket after the reads were released. Those pages are not overwritten. A Loan must be used
 // by one goroutine at a time. The zero value is empty.
 type Loan struct{ files []*file }
 
@@ -259,7 +303,7 @@ func (n *Loan) Return() {
 	n.files = n.files[:0]
 }
 
-// Lend is Loan.Lend for a reader that cannot know when the access ends. The files are never recycled.
+// Lend is Loan.Lend for a reader that cannot know when the access ends.
 func (r *Read) Lend() {
 	for _, f := range r.files {
 		f.lentForever.Store(true)

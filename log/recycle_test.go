@@ -167,6 +167,7 @@ func TestFileInUseIsNotRecycled(t *testing.T) {
 	} {
 		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
+			w.mem.SetHoleAlignment(0) // the file system cannot tell whether a socket has pages
 			e := w.open(nil)
 			old, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 			fill(t, e, old, 1)
@@ -305,7 +306,7 @@ func TestSparesAreRemovedWhenDiskIsFull(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 		// A spare whose rename is not durable yet cannot be removed to free space.
-		e.files.spares.renamed = append(e.files.spares.renamed, "one")
+		e.files.spares.renamed = append(e.files.spares.renamed, spare{path: "one"})
 		w.fault.Change(func(h *env.FaultHooks) { h.Preallocate = func(string) error { return syscall.ENOSPC } })
 		for range 40 {
 			if _, err := append1(t, other, spec{size: 1000}); err != nil {

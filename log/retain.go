@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,14 +21,15 @@ const (
 // maintenance is the goroutine for periodic work: retention, expiry of producers and quarantined logs, and checks of the disk's free
 // space and the CPU load. After each tick a second goroutine unlinks files, which may take long.
 type maintenance struct {
-	e        *Engine
-	stop     chan struct{}
-	done     chan struct{}
-	retained time.Time
-	pushed   time.Time // when the high watermarks were last queued
-	appends  int64     // the engine's count at the last tick
-	checks   storeChecks
-	reads    readChecker // has its own goroutine, because a read of a bad sector can take minutes
+	e         *Engine
+	stop      chan struct{}
+	done      chan struct{}
+	retained  time.Time
+	pushed    time.Time    // when the high watermarks were last queued
+	appends   int64        // the engine's count at the last tick
+	idleTicks atomic.Int64 // since that count changed
+	checks    storeChecks
+	reads     readChecker // has its own goroutine, because a read of a bad sector can take minutes
 }
 
 func (m *maintenance) init() {
@@ -73,8 +75,8 @@ func (m *maintenance) run() {
 func (m *maintenance) tick() {
 	m.e.rewrite.measureExcess()
 	m.e.disk.check()
-	m.checkCPU()
-	m.e.files.recent.expire()
+	m.checkLoad()
+	m.e.files.recent.expire(m.e.rewrite.ringRetention())
 	m.e.files.closeExcess()
 	m.e.seal.retry()
 	now := m.e.env.Clock.Now()
@@ -89,11 +91,21 @@ func (m *maintenance) tick() {
 	}
 }
 
-// checkCPU measures nothing while the directory is idle.
-func (m *maintenance) checkCPU() {
+// checkLoad does not measure the processors while the directory is idle.
+func (m *maintenance) checkLoad() {
 	before, busy := m.appends, m.e.opts.CPUBusy
 	m.appends = m.e.counts.appends.Load()
 	m.e.background.scheduler.SetCPUBusy(m.appends != before && busy != nil && busy())
+	if m.appends == before {
+		m.idleTicks.Add(1)
+	} else {
+		m.idleTicks.Store(0)
+	}
+}
+
+// idleTime returns about how long there has been no append.
+func (m *maintenance) idleTime() time.Duration {
+	return time.Duration(m.idleTicks.Load()) * m.e.opts.MaintenanceInterval
 }
 
 func (m *maintenance) unlinkFiles() {

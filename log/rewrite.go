@@ -14,14 +14,15 @@ import (
 //
 //   - Reclamation copies the live records out of files with dead bytes, so that those files can be unlinked. Where it can, it erases
 //     the dead frames instead (erase.go).
-//   - Sorting makes the records of each log contiguous, so that a consumer needs few disk reads.
+//   - Sorting makes the records of each log contiguous, so that a consumer needs few disk reads (sort.go).
 //   - Compaction by key (clean.go) copies a log through a filter that removes records.
 //
 // The rewriter performs the first two in bounded steps: pick files (picker.go), find their runs (rewrite_plan.go),
 // read them (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), and unlink the sources
 // (unlink.go). Compaction by key has its own workers (cleaner.go), because a pass over a large log takes long.
 //
-// Normally one step runs at a time. When copying falls behind, the I/O scheduler admits more, up to Options.CopyJobs.
+// Normally one step runs at a time. A step of sorting can be slow, so one of each other kind may start beside it (lanes).
+// When copying falls behind, the I/O scheduler admits more, up to Options.CopyJobs.
 // A round is the time from the start of a step until no step runs. One goroutine picks all steps of a round, and each
 // step is planned, copied and installed on a goroutine of its own. The invariants:
 //
@@ -47,8 +48,9 @@ const (
 	// A file that a step could not empty is picked again after retryDelay, or after lowSpaceRetryDelay if the disk is nearly full.
 	retryDelay         = time.Minute
 	lowSpaceRetryDelay = time.Second
-	// sortStepFiles is the size of a sorting step, in sorted files.
-	sortStepFiles = 2
+	// The largest step of level 0, in sorted files or in WAL files. The default number of spares suffices for it.
+	sortStepFiles    = 2
+	sortStepWALFiles = 6
 	// sortedPerFreed estimates the space that sorting frees: the headers and index entries of small frames.
 	sortedPerFreed = 8
 )
@@ -120,11 +122,8 @@ func (c *rewriter) report(operation string, err error) {
 // because the disk is full, the error wraps ErrFull.
 func (e *Engine) Compact() error {
 	defer e.background.hurry()()
-	for more := true; more; {
-		var err error
-		if more, err = e.rewrite.round(false); err != nil {
-			return err
-		}
+	if err := e.rewrite.drain(); err != nil {
+		return err
 	}
 	if e.Full() && e.Stats().CompactionBacklog > 0 {
 		return asStorageError(ErrFull)
@@ -132,17 +131,23 @@ func (e *Engine) Compact() error {
 	return nil
 }
 
+// drain runs rounds until no step is due.
+func (c *rewriter) drain() error {
+	for {
+		more, err := c.round(false)
+		if !more {
+			return err
+		}
+	}
+}
+
 // picker returns a picker for the current state. It may be used while sealer.mu is held.
 func (c *rewriter) picker() picker {
 	e := c.e
 	disk := e.Disk()
-	sortBytes := sortStepFiles * e.opts.SortedFileBytes
-	if e.opts.PageCacheBytes > 0 {
-		sortBytes = min(sortBytes, e.opts.PageCacheBytes) // see copy_load.go
-	}
 	return picker{
 		catalog: &e.seal.catalog, lowSpace: disk.Low, full: disk.Full, purgeBefore: c.purgeBefore(),
-		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
+		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortInputs: c.sortInputs(),
 		reclaimSpace: e.disk.available(disk.floor(reclaimFloor)), sortSpace: e.disk.available(disk.Reserve),
 	}
 }
@@ -162,9 +167,10 @@ func (c *rewriter) lockPlanning() {
 	c.planning.Lock()
 }
 
-// pick returns the next step beside the running ones, and the bytes that wait to be copied.
-func (c *rewriter) pick(running ...*step) (s step, backlog int64) {
+// pick returns the next step beside the running ones, and the bytes that wait to be reclaimed and sorted.
+func (c *rewriter) pick(excluded map[jobKind]bool, running ...*step) (s step, reclaim, sort int64) {
 	p := c.picker()
+	p.excluded = excluded
 	p.stepCount = c.stepCount
 	if p.lowSpace && !c.wasLow {
 		c.resumeAll()
@@ -174,11 +180,12 @@ func (c *rewriter) pick(running ...*step) (s step, backlog int64) {
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
 	p.catalog.resume(now)
-	reclaim, sort := p.backlogs()
+	p.catalog.resumeSorting(now)
+	reclaim, sort = p.backlogs()
 	s = p.pickBeside(running)
 	deadlineNear := p.catalog.deleted.countUpTo(c.hurryBefore()) > 0
 	c.e.background.deadlineNear.Store(deadlineNear && (s.kind != jobNone || len(running) > 0))
-	return s, reclaim + sort
+	return s, reclaim, sort
 }
 
 // round performs a step, and further ones beside it for as long as the scheduler admits them. more is false if there was nothing to do.
@@ -186,35 +193,56 @@ func (c *rewriter) pick(running ...*step) (s step, backlog int64) {
 func (c *rewriter) round(background bool) (more bool, err error) {
 	c.lockPlanning()
 	defer c.planning.Unlock()
-	type result struct {
-		step *step
-		err  error
-	}
-	results := make(chan result)
+	results := make(chan stepResult)
 	var running []*step
+	lasting := false
 	for {
 		c.compactIndex(running, background)
-		for err == nil && c.admits(len(running)) {
+		for err == nil {
 			var s *step
-			if s, err = c.next(running); s == nil {
+			s, err = c.next(running, c.excluded(running, lasting))
+			if s == nil {
 				break
 			}
 			running = append(running, s)
-			go func() { results <- result{s, c.perform(s, background)} }()
+			go func() { results <- stepResult{s, c.perform(s, background)} }()
 		}
 		if len(running) == 0 {
 			return false, err
 		}
-		r := <-results
+		r := c.await(results, background)
+		lasting = lasting || r.step == nil
 		running = slices.DeleteFunc(running, func(s *step) bool { return s == r.step })
-		if err = errors.Join(err, r.err); len(running) == 0 {
+		err = errors.Join(err, r.err)
+		if len(running) == 0 {
 			return err == nil, err
 		}
 		if err == nil && background { // as run does between rounds, because this one may last
 			c.cleaner.startWorkers()
+		}
+		if err == nil && background && r.step != nil {
 			err = c.e.unlink.runThrottled()
 		}
 	}
+}
+
+type stepResult struct {
+	step *step
+	err  error
+}
+
+// await returns the next result. In the background it returns none after a maintenance interval, because other work may be due by then.
+func (c *rewriter) await(results <-chan stepResult, background bool) (r stepResult) {
+	if !background {
+		return <-results
+	}
+	timer := c.e.env.Clock.NewTimer(c.e.opts.MaintenanceInterval)
+	defer timer.Stop()
+	select {
+	case r = <-results:
+	case <-timer.C():
+	}
+	return r
 }
 
 // compactIndex drops the index's deleted keys if that is due. It can take minutes, so in the background the steps do not wait for it.
@@ -238,26 +266,44 @@ func (c *rewriter) compactIndex(running []*step, background bool) {
 	}
 }
 
-// admits reports whether a step may start beside the running ones.
-func (c *rewriter) admits(running int) bool {
-	return running == 0 ||
-		running < c.e.opts.CopyJobs && c.planningWaiters.Load() == 0 && c.e.usable() == nil && c.e.background.copying.Admits(running)
+// excluded returns the jobs that may not start beside the running steps. Sorting, merging and all other jobs are three lanes. Once a round
+// has lasted, each may run one step.
+func (c *rewriter) excluded(running []*step, lasting bool) map[jobKind]bool {
+	excluded := map[jobKind]bool{}
+	for _, kind := range schedule {
+		task := c.e.background.copying
+		if kind.sorts() {
+			task = c.e.background.sorting
+		}
+		inLane := slices.ContainsFunc(running, func(s *step) bool { return s.kind == kind || !s.kind.sorts() && !kind.sorts() })
+		admitted := lasting && !inLane || len(running) < c.e.opts.CopyJobs && task.Admits(len(running))
+		excluded[kind] = !admitted
+	}
+	return excluded
 }
 
 // next returns the step to start, or nil.
-func (c *rewriter) next(running []*step) (*step, error) {
+func (c *rewriter) next(running []*step, excluded map[jobKind]bool) (*step, error) {
+	if len(running) > 0 && (c.planningWaiters.Load() > 0 || c.e.usable() != nil) {
+		return nil, nil
+	}
 	if err := c.e.seal.retryPending(); err != nil {
 		return nil, err
 	}
-	s, backlog := c.pick(running...)
-	if s.kind == jobNone {
-		if len(running) == 0 {
-			c.e.background.copyGrowth.observe(0, 0)
-			c.cleaner.stopYielding()
-		}
+	b, appended := &c.e.background, c.e.counts.appendedBytes.Load()
+	s, reclaim, sort := c.pick(excluded, running...)
+	reclaims := slices.ContainsFunc(running, func(s *step) bool { return !s.kind.sorts() })
+	switch {
+	case s.kind != jobNone:
+		b.copyGrowth.observe(reclaim, appended)
+		b.sortGrowth.observe(sort, appended)
+	case reclaims || excluded[jobReclaim]:
+		return nil, nil
+	default:
+		b.copyGrowth.observe(0, 0)
+		c.cleaner.stopYielding()
 		return nil, nil
 	}
-	c.e.background.copyGrowth.observe(backlog, c.e.counts.appendedBytes.Load())
 	c.stepCount++
 	if len(running) > 0 {
 		c.e.counts.parallelCopies.Add(1)
@@ -274,29 +320,38 @@ func (c *rewriter) perform(s *step, background bool) error {
 		}
 		s = &rest
 	}
-	tasks, err := c.plan(*s)
+	plan, err := c.plan(*s)
 	if err != nil {
 		return err
 	}
-	if err := newJob(c.e, s.kind, background).copy(tasks); errors.Is(err, errSourcesChanged) {
+	if s.kind == jobSort {
+		c.e.files.limitSpares(s.sparesNeeded())
+	}
+	err = newJob(c.e, s.kind, background).copy(plan.tasks)
+	if err == nil {
+		err = c.e.seal.settle(plan.settled)
+	}
+	switch {
+	case errors.Is(err, errSourcesChanged):
 		c.report("reclaim space or sort records", err) // a later step plans again
-	} else if err != nil {
+	case err != nil:
 		return err
-	} else if s.kind == jobSort {
+	case s.kind.sorts() && len(plan.tasks) > 0:
 		c.e.counts.sorts.Add(1)
 	}
-	c.postponeUnchanged(s.files)
+	c.postponeUnchanged(s)
 	return nil
 }
 
 // postponeUnchanged postpones the files from which nothing could be copied, so that they do not block other candidates.
-func (c *rewriter) postponeUnchanged(files []*fileInfo) {
+func (c *rewriter) postponeUnchanged(done *step) {
 	until := c.e.env.Clock.Now().Add(c.retryDelay())
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range files {
-		if s.catalog.infos[f.id] == f {
+	for _, f := range done.files {
+		deferred := done.kind.sorts() && s.catalog.sortAt[f.id] > 0
+		if s.catalog.infos[f.id] == f && !deferred {
 			s.catalog.postpone(f.id, until)
 		}
 	}
@@ -323,7 +378,7 @@ func (c *rewriter) measureExcess() {
 	defer c.e.seal.mu.Unlock()
 	toErase, toCopy := p.dueBytes()
 	_, toSort := p.backlogs()
-	c.e.background.excessDead.Store(toErase + toCopy + toSort/sortedPerFreed)
+	c.e.background.excessDead.Store(toErase + toCopy + min(toSort, p.catalog.smallFramesLive)/sortedPerFreed)
 	c.e.background.blockedDead.Store(min(p.excess(), 0) + p.catalog.postponedDead)
 }
 

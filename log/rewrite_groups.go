@@ -80,30 +80,59 @@ type expiringRun struct {
 	remaining float64 // until it expires
 }
 
-// expiryGroups returns the group of each run. The runs are ordered by log and offset.
-func (c *rewriter) expiryGroups(runs []sourceRun, logs map[tp]sourceLog) ([]int, error) {
-	o, now := &c.e.opts, c.e.env.Clock.Now().UnixMilli()
-	expiring := make([]expiringRun, len(runs))
+// forecast sets the class and the remaining lifetime of each run. The runs are ordered by log and offset.
+func (c *rewriter) forecast(runs []sourceRun, logs map[tp]sourceLog) (err error) {
+	now, worker := c.e.env.Clock.Now().UnixMilli(), c.e.background.copying.NewWorker()
 	var forecast expiryForecast
-	total := int64(0)
 	for i := range runs {
-		r, x := &runs[i], &expiring[i]
+		r := &runs[i]
 		if i > 0 && r.log == runs[i-1].log {
-			x.remaining = expiring[i-1].remaining // a log is deleted in order, whatever its timestamps
+			r.remaining = runs[i-1].remaining // a log is deleted in order, whatever its timestamps
 		} else {
-			var err error
-			if forecast, err = c.forecastExpiry(logs[r.log].log, now); err != nil {
-				return nil, err
-			}
+			forecast, err = c.forecastExpiry(logs[r.log].log, now)
+			worker.Yield()
 		}
-		x.class = logs[r.log].cfg.class()
-		x.bytes = r.bytes
-		x.remaining = max(x.remaining, forecast.remaining(millis(r.maxTime), now))
+		if err != nil {
+			return err
+		}
+		r.class = logs[r.log].cfg.class()
+		r.remaining = max(r.remaining, forecast.remaining(millis(r.maxTime), now))
+	}
+	return nil
+}
+
+// setExpiryGroups groups the runs that go to settled files. It divides a log only into parts that are long runs themselves.
+func (c *rewriter) setExpiryGroups(runs []sourceRun) {
+	o := &c.e.opts
+	var parts []expiringRun
+	partOf := make([]int, len(runs))
+	total := int64(0)
+	unassigned := map[tp]int64{}
+	for i := range runs {
+		unassigned[runs[i].log] += runs[i].bytes
+	}
+	for i := range runs {
+		r := &runs[i]
+		if r.to.level > 0 {
+			continue
+		}
+		if i == 0 || r.log != runs[i-1].log || min(parts[len(parts)-1].bytes, unassigned[r.log]) >= o.fileLimits().longBytes() {
+			parts = append(parts, expiringRun{class: r.class})
+		}
+		partOf[i] = len(parts) - 1
+		parts[partOf[i]].bytes += r.bytes
+		parts[partOf[i]].remaining = r.remaining
+		unassigned[r.log] -= r.bytes
 		total += r.bytes
 	}
 	// A file is rewritten halfway to the deadline. Half of that time is left for the error of the estimate.
 	slack := float64(o.ExpiryDelay.Milliseconds() + o.DeletionDeadline.Milliseconds()/4)
-	return groupByExpiry(expiring, slack, max(o.CompactRunBytes, total/maxExpiryGroups)), nil
+	groups := groupByExpiry(parts, slack, max(o.CompactRunBytes, total/maxExpiryGroups))
+	for i := range runs {
+		if runs[i].to.level == 0 {
+			runs[i].to.group = groups[partOf[i]]
+		}
+	}
 }
 
 // groupByExpiry numbers the groups of each class in the order of their expiry. A group ends before a run that would keep an earlier

@@ -243,11 +243,12 @@ func (s *simulation) startCopy() {
 		running = append(running, c.step)
 	}
 	expireDeletions(s.e)
-	next, err := s.e.rewrite.next(running)
+	next, err := s.e.rewrite.next(running, nil)
 	if must(s.t, err); next == nil {
 		return
 	}
-	tasks, err := s.e.rewrite.plan(*next)
+	plan, err := s.e.rewrite.plan(*next)
+	tasks := plan.tasks
 	must(s.t, err)
 	c := unfinishedCopy{step: next, job: newJob(s.e, next.kind, false)}
 	for len(tasks) > 0 {

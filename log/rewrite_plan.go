@@ -19,12 +19,26 @@ type copyTask struct {
 	bytes   int64     // of the sources
 	kept    int64     // bytes that were given to the writer
 	class   retentionClass
-	group   int // within the class, by expiry (rewrite_groups.go)
+	to      destination
 	// filter returns the part of a batch to copy. If filter is nil, all batches are copied.
 	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
 	cancelled func() bool // reports that the filter's result must not be installed; nil without a filter
 	skipBelow offset      // batches that end below it are not copied
 	sameFile  bool        // must be written to the same file as the previous task
+}
+
+// destination divides the copies of one class into files.
+type destination struct {
+	group int   // by expiry (rewrite_groups.go)
+	level uint8 // 0 for a settled file, and otherwise as in sortState
+	logs  int
+}
+
+func (m *copyTask) sortState() sortState {
+	if m.to.level == 0 {
+		return sortState{settled: true}
+	}
+	return sortState{level: m.to.level, class: m.class, logs: m.to.logs}
 }
 
 func (m *copyTask) extend(r *run) {
@@ -34,7 +48,7 @@ func (m *copyTask) extend(r *run) {
 	m.bytes += r.bytes
 }
 
-func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m.group == o.group }
+func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m.to == o.to }
 
 // retentionClass groups logs whose records have a similar lifetime. A sorted file holds one class, so its records
 // usually become dead together.
@@ -63,7 +77,9 @@ func (c *LogConfig) class() retentionClass {
 }
 
 func sortByClass(tasks []copyTask) {
-	slices.SortStableFunc(tasks, func(a, b copyTask) int { return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.group, b.group)) })
+	slices.SortStableFunc(tasks, func(a, b copyTask) int {
+		return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.to.level, b.to.level), cmp.Compare(a.to.group, b.to.group))
+	})
 }
 
 // sourceLog is a log's state at the time of planning.
@@ -92,19 +108,25 @@ func (l *sourceLog) movable(r *sourceRun) bool {
 	return l.exists && !slices.ContainsFunc(l.holes, func(h hole) bool { return h.last+1 >= r.after && h.first <= r.last+1 })
 }
 
-// plan returns the copy tasks of a step. It merges adjacent runs of a log. It runs within a round, so no cleaner claims runs meanwhile.
-func (c *rewriter) plan(s step) ([]copyTask, error) {
+// stepPlan is the work of a step.
+type stepPlan struct {
+	tasks   []copyTask
+	settled []uint32 // source files that sorting is done with once the tasks are installed
+}
+
+// plan merges adjacent runs of a log. It runs within a round, so no cleaner claims runs meanwhile.
+func (c *rewriter) plan(s step) (p stepPlan, err error) {
 	files := map[uint32]*fileInfo{}
 	for _, f := range s.files {
 		// The copy of a file that has another name would take space, and free none.
-		if s.kind != jobReclaim || !env.HasOtherName(c.e.fs, c.e.filePath(f.kind, f.id)) {
+		if s.kind != jobReclaim && !s.kind.sorts() || !env.HasOtherName(c.e.fs, c.e.filePath(f.kind, f.id)) {
 			files[f.id] = f
 		}
 	}
 	claimed := c.cleaner.claims() // before the runs are read: a pass that ends in between has replaced them
 	runs, err := c.e.index.runsIn(files)
 	if err != nil {
-		return nil, c.e.handleIndexError(err)
+		return p, c.e.handleIndexError(err)
 	}
 	now := c.e.env.Clock.Now()
 	logs := map[tp]sourceLog{}
@@ -125,40 +147,44 @@ func (c *rewriter) plan(s step) ([]copyTask, error) {
 		pinned[r.file] = pinned[r.file] || stays
 		return stays
 	})
-	limits := c.e.opts.fileLimits()
-	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
-		f := files[r.file]
-		if s.kind == jobSort {
-			return r.bytes >= limits.runBytes && (pinned[f.id] || !limits.smallFrames(f))
-		}
-		return pinned[f.id] // copying the other runs of a pinned file would free nothing
-	})
-	groups := make([]int, len(runs))
-	if c.e.disk.outOfSpace() {
-		for id, l := range logs {
-			l.cfg = &noConfig // one class, and so one file
-			logs[id] = l
-		}
-	} else if s.kind != jobMerge { // a merge must reduce the number of files
-		if groups, err = c.expiryGroups(runs, logs); err != nil {
-			return nil, err
-		}
+	if !s.kind.sorts() { // copying the other runs of a pinned file would free nothing
+		runs = slices.DeleteFunc(runs, func(r sourceRun) bool { return pinned[r.file] })
 	}
-	return joinRuns(runs, groups, logs, c.e.opts.SortedFileBytes), nil
+	if err := c.forecast(runs, logs); err != nil {
+		return p, err
+	}
+	if s.kind.sorts() {
+		runs, p.settled, err = c.dropLong(c.dropExpiring(runs, files), files, pinned)
+	}
+	c.setDestinations(&s, runs)
+	p.tasks = joinRuns(runs, logs, c.e.opts.SortedFileBytes)
+	return p, err
 }
 
-func joinRuns(runs []sourceRun, groups []int, logs map[tp]sourceLog, maxBytes int64) (tasks []copyTask) {
+func (c *rewriter) setDestinations(s *step, runs []sourceRun) {
+	switch {
+	case c.e.disk.outOfSpace():
+		for i := range runs {
+			runs[i].class = classUnlimited // one class, and so one file
+		}
+	case s.kind != jobCombine: // which must reduce the number of files
+		markQuiet(runs, s.quietLevel(), c.e.opts.fileLimits())
+		c.setExpiryGroups(runs)
+	}
+}
+
+func joinRuns(runs []sourceRun, logs map[tp]sourceLog, maxBytes int64) (tasks []copyTask) {
 	for i := range runs {
 		r := &runs[i]
 		if n := len(tasks); n > 0 {
 			m := &tasks[n-1]
-			if m.log == r.log && m.last+1 == r.after && m.cleaned == r.cleaned && m.group == groups[i] && m.bytes+r.bytes <= maxBytes {
+			if m.log == r.log && m.last+1 == r.after && m.cleaned == r.cleaned && m.to == r.to && m.bytes+r.bytes <= maxBytes {
 				m.extend(&r.run)
 				continue
 			}
 		}
 		l := logs[r.log]
-		m := copyTask{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: l.cfg.class(), group: groups[i]}
+		m := copyTask{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: r.class, to: r.to}
 		m.extend(&r.run)
 		tasks = append(tasks, m)
 	}

@@ -58,7 +58,8 @@ type sealer struct {
 	// checked has the values of keyChecked that the next seal stores. Only the sealer's goroutine uses it.
 	checked map[tp][]uint32
 
-	catalog catalog
+	catalog   catalog
+	lastStays atomic.Bool // sorting leaves most of the last sealed file in place
 }
 
 // capture holds the changes of one WAL file to one log, and the log's state at the end of that file.
@@ -294,7 +295,10 @@ func (s *sealer) wait(id uint32) error {
 // trimAndSeal is seal for a file whose end is final, because the next file is durable or the engine is closed.
 func (s *sealer) trimAndSeal(f *file) error {
 	s.worker.Resume()
-	if err := s.e.files.trim(f, s.worker); err != nil {
+	if s.e.files.keepTail(f) {
+		return s.seal(f)
+	}
+	if err := s.e.files.trim(f.path, f.end, s.worker); err != nil {
 		s.e.reportRetriable("trim "+f.path, err)
 	}
 	return s.seal(f)
@@ -333,6 +337,7 @@ func (s *sealer) seal(f *file) error {
 func (s *sealer) ingest(b *indexChange) error {
 	w := b.write()
 	w.worker = s.worker
+	w.written = &s.e.counts.written[causeIndex]
 	err := s.e.index.ingest(w)
 	if err == nil {
 		s.e.background.indexSublevels.Store(s.e.index.sublevels())

@@ -48,11 +48,7 @@ func (r *sortedRun) append(dst []byte) []byte {
 	b = be.AppendUint64(b, uint64(r.first))
 	b = be.AppendUint64(b, uint64(r.last))
 	b = be.AppendUint32(b, r.sourceWAL)
-	flags := byte(0)
-	if r.cleaned {
-		flags = 1
-	}
-	return appendControl(dst, ctlRun, r.log, append(b, flags))
+	return appendControl(dst, ctlRun, r.log, append(b, flagByte(r.cleaned)))
 }
 
 func (r *sortedRun) String() string {
@@ -89,6 +85,7 @@ type sortedFile struct {
 	entries [][]entry
 	file    *file
 	tasks   []copyTask // from which the table was built; set from writing until checkCopies
+	sort    sortState  // zero after a recovery
 	holes   []logHole  // records lost to accepted corruption
 	// Set by loadSorted: the size of the erased frames, and the runs whose last frames may be among them.
 	erased      int64
@@ -108,6 +105,7 @@ func (f *sortedFile) sourceWAL() (newest uint32) {
 type sortedWriter struct {
 	e        *Engine
 	worker   *iosched.Worker
+	cause    writeCause
 	out      sortedFile
 	handle   env.File
 	salt     uint64
@@ -121,7 +119,8 @@ type sortedWriter struct {
 }
 
 // createSorted creates the file and writes its table.
-func createSorted(e *Engine, worker *iosched.Worker, table []sortedRun, floor int64) (*sortedWriter, error) {
+func createSorted(j *job, table []sortedRun, floor int64) (*sortedWriter, error) {
+	e := j.e
 	id, err := e.write.nextFileNumber()
 	if err != nil {
 		return nil, err
@@ -129,7 +128,8 @@ func createSorted(e *Engine, worker *iosched.Worker, table []sortedRun, floor in
 	directory := e.opts.Directory.ID()
 	w := &sortedWriter{
 		e:      e,
-		worker: worker,
+		worker: j.worker,
+		cause:  jobCauses[j.kind],
 		floor:  floor,
 		out:    sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, fileSorted)},
 		salt:   saltOf(directory, id),
@@ -261,6 +261,7 @@ func (w *sortedWriter) write(piece []byte) (err error) {
 	if err != nil {
 		return w.writeError("write", err)
 	}
+	w.e.counts.written[w.cause].Add(int64(len(piece)))
 	w.pos += int64(len(piece))
 	w.unsynced += int64(len(piece))
 	if w.unsynced < sortedSyncBytes {

@@ -94,6 +94,7 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 			b.set(fileKey(keyFrames, f.id), f.frameMap().encode())
 		}
 		b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
+		b.infos[f.id].sort = f.sort
 	}
 	if only == nil {
 		for i := range f.table {

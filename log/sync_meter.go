@@ -1,6 +1,10 @@
 package log
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/streambus/streambus/internal/env"
+)
 
 // SyncObserver is notified of each sync of the WAL, on the goroutine that runs it. Syncs do not overlap. The methods
 // must not block.
@@ -43,6 +47,9 @@ func (m *SyncMeter) Probe() {
 func (m *SyncMeter) syncAndMeasure(files []*file) error {
 	before := m.written
 	m.written = m.e.counts.writtenBytes.Load()
+	if m.written > before {
+		m.e.counts.written[causeSync].Add(env.BlockSize)
+	}
 	m.e.background.scheduler.WAL.Begin(m.written - before)
 	defer m.e.background.scheduler.WAL.End()
 	if o := m.observer.Load(); o != nil {

@@ -49,8 +49,9 @@ func cutDuringCompaction(t *testing.T, at offset) {
 	}
 	// Do the rewriter's work, with the truncation just before the copies become valid.
 	c := &e.rewrite
-	from, _ := c.pick()
-	tasks, err := c.plan(from)
+	from, _, _ := c.pick(nil)
+	plan, err := c.plan(from)
+	tasks := plan.tasks
 	if err != nil || len(tasks) < 3 {
 		t.Fatalf("%d moves, %v", len(tasks), err)
 	}

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"maps"
 	"time"
 
 	"github.com/streambus/streambus/internal/diskspace"
@@ -71,7 +72,7 @@ type Options struct {
 	MaintenanceInterval time.Duration
 	// RetentionInterval is how often retention runs, as log.retention.check.interval.ms (5 min).
 	RetentionInterval time.Duration
-	// CompactRunBytes is the target size of a log's contiguous data in a file (256 KiB). Sorting merges shorter runs.
+	// CompactRunBytes is the size of an efficient read (256 KiB). Sorting joins the runs of a log that are below 5/8 of it, and aims at twice it.
 	CompactRunBytes int64
 	// CompactDeadBytes is how many bytes of a file must be dead before reclamation copies its live records (1 MiB, or
 	// less for small WAL files).
@@ -95,7 +96,7 @@ type Options struct {
 	ExpiryDelay time.Duration
 	// QuarantineTime is how long a quarantined log is kept (7 days).
 	QuarantineTime time.Duration
-	// CopyBufferBytes is the read buffer of each copy job (32 MiB). Each cleaner thread uses another quarter of that.
+	// CopyBufferBytes is the read buffer of each copy job (32 MiB). Sorting and each cleaner thread use a quarter of that.
 	CopyBufferBytes int64
 	// PageCacheBytes is the page cache that the directory can count on. It limits the input of a sorting step, and of parallel steps.
 	// Zero means unknown.
@@ -368,6 +369,8 @@ type Stats struct {
 	MemoryEntries                                int
 	Quarantined                                  []kafkaproto.TopicPartition
 	Full                                         bool
+	// WrittenByCause has the bytes that were written to all files of the directory, by the names in docs/storage.md.
+	WrittenByCause map[string]int64
 }
 
 // Backlog is the pending work of the background jobs.
@@ -397,6 +400,12 @@ func (s *Stats) Add(o Stats) {
 	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
 	s.ScrubLate = s.ScrubLate || o.ScrubLate
 	s.IndexCorrupt = s.IndexCorrupt || o.IndexCorrupt
+	written := map[string]int64{}
+	maps.Copy(written, s.WrittenByCause)
+	for cause, bytes := range o.WrittenByCause {
+		written[cause] += bytes
+	}
+	s.WrittenByCause = written
 	s.Sorts += o.Sorts
 	s.Erased += o.Erased
 	s.ParallelCopies += o.ParallelCopies

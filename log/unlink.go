@@ -24,6 +24,7 @@ const (
 	checkpointBytes = 1 << 20
 	// maxSweepInterval is the longest time between two calls of sweep.
 	maxSweepInterval = time.Hour
+	maxSealDelay     = 15 * time.Second
 	// checkpointBytesPerSecond limits how often large checkpoints are written while space is plentiful.
 	checkpointBytesPerSecond = 1 << 20
 )
@@ -38,8 +39,10 @@ type unlinker struct {
 	// The deletions that are not in the index yet.
 	newest    uint32           // WAL file with the last of them, 0 if there are none
 	dead      map[uint32]int64 // their bytes, by the file that holds the records
+	oldest    time.Time        // when the first one in that file was noticed
 	uncounted bool             // dead is incomplete
 
+	foundTails     bool
 	swept          time.Time
 	nextCheckpoint time.Time
 	rosterFrom     uint32   // the last roster is in this WAL file or a newer one; 0: unknown
@@ -100,7 +103,7 @@ func (u *unlinker) run() error {
 	u.running.Lock()
 	defer u.running.Unlock()
 	u.deferred = nil
-	return errors.Join(u.retryRemovals(), u.sealDeletions(), u.unlinkDead()) // a seal that fails for lack of space must not prevent unlinking
+	return errors.Join(u.retryRemovals(), u.sealDeletions(0), u.unlinkDead()) // a seal that fails for lack of space must not prevent unlinking
 }
 
 // runThrottled is run for background work. It also enforces the deletion deadline for files that are not in the index.
@@ -108,7 +111,7 @@ func (u *unlinker) runThrottled() error {
 	u.running.Lock()
 	defer u.running.Unlock()
 	now := u.e.env.Clock.Now()
-	err := errors.Join(u.retryRemovals(), u.sealDeletions(), u.sweep(now))
+	err := errors.Join(u.retryRemovals(), u.sealDeletions(u.sealDelay()), u.dropStale(now), u.sweep(now))
 	if now.Before(u.nextCheckpoint) && !u.e.disk.low.Load() {
 		return err
 	}
@@ -124,13 +127,35 @@ func (u *unlinker) sweepInterval() time.Duration {
 	return min(u.e.opts.DeletionDeadline/8, maxSweepInterval)
 }
 
-// sweep periodically removes the spares, which are full of deleted records, and seals the active file if it has a deletion or was a spare.
-func (u *unlinker) sweep(now time.Time) error {
+// dropStale removes the stale bytes of recycled files before their deletion deadline (recycle_tails.go).
+func (u *unlinker) dropStale(now time.Time) error {
+	e, staleBefore := u.e, now.Add(-u.sweepInterval())
+	err := errors.Join(u.findTails(), e.files.removeSpares(staleBefore))
+	active := e.files.lookup(position(e.write.publishedEnd.Load()).file())
+	if active != nil && active.staleEnd > 0 && !active.staleSince.After(staleBefore) {
+		err = errors.Join(err, e.sealActive())
+	}
+	return errors.Join(err, u.trimTails(staleBefore))
+}
+
+// close trims all tails, because an earlier release would keep them. The engine's goroutines have ended.
+func (u *unlinker) close() {
+	u.running.Lock()
+	defer u.running.Unlock()
+	if u.e.Failed() != nil {
+		return
+	}
+	if err := u.trimTails(u.e.env.Clock.Now()); err != nil {
+		u.e.reportRetriable("trim WAL files", err)
+	}
+}
+
+// sweep periodically seals the active file if it has a deletion.
+func (u *unlinker) sweep(now time.Time) (err error) {
 	if now.Sub(u.swept) < u.sweepInterval() {
 		return nil
 	}
-	err := u.e.files.removeSpares() // until the next check of the disk
-	if err == nil && (u.newest != 0 || u.e.write.spareBytes.Load() > 0) {
+	if u.newest != 0 {
 		err = u.e.sealActive()
 	}
 	if err == nil {
@@ -140,8 +165,17 @@ func (u *unlinker) sweep(now time.Time) error {
 	return err
 }
 
-// sealDeletions seals the active file if its deletions free enough space.
-func (u *unlinker) sealDeletions() error {
+// sealDelay returns how long deletions wait for the active file to fill, so that frequent ones do not waste the spares.
+func (u *unlinker) sealDelay() time.Duration {
+	if u.e.write.spareBytes.Load() == 0 || u.e.disk.low.Load() || u.e.maintenance.idleTime() > 0 {
+		return 0
+	}
+	return maxSealDelay
+}
+
+// sealDeletions seals the active file if its deletions free enough space, and have waited for the delay.
+func (u *unlinker) sealDeletions(delay time.Duration) error {
+	now := u.e.env.Clock.Now()
 	u.mu.Lock()
 	reported := u.reported
 	u.reported = nil
@@ -153,12 +187,15 @@ func (u *unlinker) sealDeletions() error {
 		clear(u.dead)
 	}
 	for _, d := range reported {
+		if d.file > max(sealed, u.newest) {
+			u.oldest = now
+		}
 		if d.file > sealed {
 			u.newest = d.file
 			u.uncounted = u.uncounted || lagging || u.count(d) != nil // the seal reports an error of the index
 		}
 	}
-	if u.newest == 0 || !u.uncounted && !u.e.Full() && !u.worthSealing() {
+	if u.newest == 0 || now.Sub(u.oldest).Abs() < delay || !u.uncounted && !u.e.Full() && !u.worthSealing() {
 		return nil
 	}
 	if u.newest < position(u.e.write.publishedEnd.Load()).file() {
@@ -258,7 +295,7 @@ func (u *unlinker) unlink(files deadFiles, roster bool) error {
 	}
 	for i, id := range dead {
 		e.background.removalBacklog.Store(int64(len(dead)-i-1) * e.opts.FileBytes)
-		if err := e.files.retire(id); err != nil {
+		if err := e.files.retire(id, e.env.Clock.Now()); err != nil {
 			return err
 		}
 		e.seal.noteUnlinked(id)

@@ -29,6 +29,8 @@ const (
 	// minFileGain is the minimum gain that is attributed to unlinking a file. It limits the number of small files that
 	// are kept.
 	minFileGain = 128 << 10
+	// idlePayback is the same ratio from which idle state is not worth a file of its own, which would end two WAL files early.
+	idlePayback = 256
 	// cheapCheckpointBytes is the size up to which checkpoints delay no file.
 	cheapCheckpointBytes = minFileGain / checkpointPayback
 )
@@ -197,5 +199,9 @@ func movesIdleState(files deadFiles, dependencies []dependency) bool {
 			idle += d.bytes
 		}
 	}
-	return idle > cheapCheckpointBytes && slices.ContainsFunc(files, func(f deadFile) bool { return f.deleted })
+	gain := int64(0)
+	for _, f := range files {
+		gain += f.gain
+	}
+	return idle > max(cheapCheckpointBytes, gain/idlePayback) && slices.ContainsFunc(files, func(f deadFile) bool { return f.deleted })
 }

@@ -64,10 +64,11 @@ func (w *writer) activeIsHardLinked() bool {
 // activate makes f the active file. Its first frame ends at pos.
 func (w *writer) activate(f *file, pos int64) {
 	w.active, w.pos, w.broken = f, pos, false
-	w.preallocated, w.zeroed = 0, 0
+	w.preallocated = 0
 	w.io.direct.Store(f.direct != nil)
 	w.e.files.recent.newest.Store(f.id)
 	w.e.flow.addUnsealed(pos)
+	w.e.counts.written[causeWAL].Add(pos)
 	w.e.seal.noteOtherFrames(f.id, pos-fileHeaderLen, nil)
 	w.e.sync.addFile(f)
 	w.publishedEnd.Store(uint64(at(f.id, pos)))

@@ -93,7 +93,6 @@ type writer struct {
 	active       *file
 	pos          int64        // end of its last frame
 	preallocated int64        // disk space is preallocated up to this position
-	zeroed       int64        // zeros are written from pos up to this position, if it is larger
 	broken       bool         // a write hit a full disk and may have left garbage after pos, so the next frame needs a new file
 	first        []byte       // payload of its first frame; the memory is reused
 	linksChecked time.Time    // when it was last known to have one name
@@ -109,7 +108,6 @@ type writer struct {
 
 	sinceDiskCheck int64 // bytes written
 	sinceSync      int64 // bytes written since the last sync or write-back was requested
-	smallSyncs     bool  // the last synced write group and recent syncs were small, and only FlushAlways data came since
 
 	// State of the current write group. The slices keep their memory for the next group.
 	//
@@ -126,7 +124,6 @@ type writer struct {
 	unsynced    int64         // bytes of logs with FlushAlways
 	deferred    int64         // bytes of logs with flushDeferred, in the current call of publish
 	syncWithin  time.Duration // request a sync after this time at the latest; 0: none
-	hasRecords  bool          // the unsynced bytes are not all references of diskless topics
 	otherPolicy bool          // the group has data of logs without FlushAlways
 }
 
@@ -413,8 +410,7 @@ func (w *writer) writeFrames(items []item, plans []framePlan) error {
 	if pad > 0 {
 		w.vectors = append(w.vectors, zeros[:pad])
 	}
-	zeroed := w.zeroTarget(pos)
-	n, err := w.writeVectors(pos, zeroed, writeThrough)
+	n, err := w.writeVectors(pos, writeThrough)
 	clear(w.vectors)
 	w.e.counts.writes.Add(1)
 	w.e.counts.writtenBytes.Add(n)
@@ -426,67 +422,34 @@ func (w *writer) writeFrames(items []item, plans []framePlan) error {
 	w.sinceDiskCheck += pos - w.pos
 	w.sinceSync += pos - w.pos
 	w.io.observe(pos - w.pos)
-	w.pos, w.zeroed = pos, max(w.zeroed, zeroed)
+	w.e.counts.written[causeWAL].Add(pos - w.pos)
+	w.pos = pos
 	w.io.inRing = w.active.direct != nil && !writeThrough
 	w.e.sync.writtenEnd.Store(uint64(at(w.active.id, pos)))
 	return nil
 }
 
-// writeVectors writes the frames up to end, followed by zeros up to zeroed, and returns the number of bytes. With
-// writeThrough it flushes the ring of a direct file, so that the frames survive kill -9.
-func (w *writer) writeVectors(end, zeroed int64, writeThrough bool) (int64, error) {
+// writeVectors writes the frames up to end, and returns the number of bytes. With writeThrough it flushes the ring of a direct file, so
+// that the frames survive kill -9.
+func (w *writer) writeVectors(end int64, writeThrough bool) (int64, error) {
 	direct := w.active.direct
 	if direct == nil {
-		for ; end < zeroed; end += int64(len(zeros)) {
-			w.vectors = append(w.vectors, zeros[:min(zeroed-end, int64(len(zeros)))])
+		if padding := w.active.paddingToBlock(end); padding > 0 && end/env.BlockSize > w.pos/env.BlockSize {
+			w.vectors = append(w.vectors, zeros[:padding])
 		}
 		n, err := w.active.handle.WriteVAt(w.vectors, w.pos)
 		return int64(n), err
-	}
-	if zeroed > end {
-		direct.ZeroAhead(zeroed)
 	}
 	err := direct.Append(w.vectors)
 	if err == nil && writeThrough {
 		err = direct.Flush()
 	}
 	w.e.sync.writeBackSoon()
-	return zeroed - w.pos, w.directError(err)
+	return end - w.pos, w.directError(err)
 }
 
-const (
-	// maxWriteWithZeros is the largest write to which zeros are added. The sync time of a larger one is dominated by
-	// its data.
-	maxWriteWithZeros = 256 << 10
-	// maxSyncWithZeros is the mean size of syncs above which no zeros are written. Zeros double the bytes that reach the disk. Without
-	// them each sync writes the inode or a journal commit instead, which takes one to three blocks, so they pay only for syncs of that size.
-	maxSyncWithZeros = 8 << 10
-)
-
-// zeros are written ahead of the frames, and as padding between them.
-var zeros [64 << 10]byte
-
-// zeroTarget returns the position up to which zeros follow a write whose frames end at end. Recovery finds no frame in zeros.
-//
-// If producers wait for the sync of each small write, zeros allocate the blocks of the next writes. A sync that has to allocate blocks or
-// extend the file also waits for the file system's journal: 0.5 instead of 0.23 ms for 78 KB on ext4. Large writes get no zeros, nor do
-// small control frames between them. In a recycled file (recycle.go) the blocks exist, and zeros only fill the last one.
-// References get none either: their producers have waited far longer for an upload.
-//
-// The next sync waits for the zeros, so they have the size of one piece of background work. Another goroutine could not write them
-// unnoticed either, because a sync covers the whole file.
-func (w *writer) zeroTarget(end int64) int64 {
-	switch {
-	case end <= w.zeroed:
-		return end
-	case end < w.active.staleEnd:
-		return end + w.active.paddingToBlock(end)
-	case !w.smallSyncs || end-w.pos > maxWriteWithZeros:
-		return end
-	}
-	zerosAhead := int64(w.e.background.unhurried.PieceBytes())
-	return max(min(end+zerosAhead, w.preallocated, w.e.opts.FileBytes), end)
-}
+// zeros is the source of padding.
+var zeros [env.BlockSize]byte
 
 // checksum returns the frame's CRC. It covers only the first PrefixLen bytes of each batch, because the batch's own CRC
 // covers the remainder.
@@ -593,7 +556,6 @@ func (w *writer) publishData(p *framePlan) {
 		}
 		w.wantSync = true
 		w.unsynced += int64(p.header.length)
-		w.hasRecords = w.hasRecords || !kafkaproto.Batch(w.payloads[0]).IsReference()
 	case FlushInterval:
 		w.wantSyncWithin(interval)
 	case flushDeferred:
@@ -645,16 +607,10 @@ func (w *writer) publishControl(l *Log) {
 
 // afterGroup requests the sync that the write group needs, and checks the free disk space after every diskCheckBytes.
 func (w *writer) afterGroup() {
-	if w.unsynced > 0 {
-		w.smallSyncs = w.hasRecords && w.unsynced <= maxWriteWithZeros && w.e.sync.meanBytes.Load() <= maxSyncWithZeros
-	} else if w.otherPolicy {
-		w.smallSyncs = false
-	}
 	if w.otherPolicy {
 		w.io.avoidDirect("a topic has another flush policy")
 	}
 	w.otherPolicy = false
-	w.hasRecords = false
 	switch {
 	case w.wantSync:
 		w.wantSync, w.sinceSync = false, 0

@@ -3,9 +3,9 @@ package log
 // Zeroed spares
 //
 // A sync that covers new blocks also waits for the file system's journal: on ext4, three writes in a row instead of one. A recycled file
-// avoids that, but a young or growing directory has none. Zeros ahead of the frames (writer.zeroTarget) only make such syncs rarer, and each
-// of them longer. So while producers spend their time in small, slow syncs, a background task fills a spare with zeros for the next WAL
-// file. It is a spare like any other (recycle.go), also if a crash leaves it incomplete.
+// avoids that, but a new directory has none, nor does a growing one whose runs are long. So while producers spend their time in small, slow
+// syncs, a background task fills a spare with zeros for the next WAL file. It is a spare like any other (recycle.go), also if a crash leaves
+// it incomplete.
 
 import (
 	"cmp"
@@ -20,9 +20,9 @@ import (
 
 const (
 	// Zeros pay for syncs that take at least minZeroedSyncTime, and whose data would take less time than the journal.
-	minZeroedSyncTime  = 500 * time.Microsecond
+	minZeroedSyncTime  = 250 * time.Microsecond
 	maxZeroedSyncBytes = 128 << 10
-	// A spare is zeroed when zeroerWindow such syncs have taken a quarter of the time.
+	// A spare is zeroed when zeroerWindow such syncs have taken an eighth of the time.
 	zeroerWindow = 64
 	// minZeroPiece occupies a cloud volume about as long as the smallest operation does.
 	minZeroPiece = 32 << 10
@@ -67,7 +67,7 @@ func (z *zeroer) observe(bytes int64, took time.Duration) {
 	}
 	z.syncing += took
 	z.syncs = (z.syncs + 1) % zeroerWindow
-	if z.syncs == 0 && z.syncing >= now.Sub(z.windowStart)/4 {
+	if z.syncs == 0 && z.syncing >= now.Sub(z.windowStart)/8 {
 		select {
 		case z.wanted <- struct{}{}:
 		default:
@@ -122,7 +122,7 @@ func (z *zeroer) addSpare() (added bool) {
 	z.credit.Add(-e.opts.FileBytes)
 	path := filepath.Join(e.files.dir, fmt.Sprintf("zeros-%d-%d%s", e.write.lastFile.Load(), e.env.Clock.Now().UnixNano(), spareSuffix))
 	complete, err := z.write(path)
-	added = err == nil && complete && e.files.addSpare(path)
+	added = err == nil && complete && e.files.addSpare(spare{path, e.env.Clock.Now()})
 	if !added {
 		err = errors.Join(err, e.files.removeGradually(path))
 	}
@@ -165,6 +165,7 @@ func (z *zeroer) write(path string) (complete bool, err error) {
 		if err != nil {
 			return false, err
 		}
+		e.counts.written[causeZeros].Add(piece)
 		pos += piece
 	}
 	return true, f.SyncData()

@@ -116,12 +116,14 @@ var engineRows = []struct {
 	row("streambus_log_deletion_overdue_files", "Files that hold deleted records beyond log.deletion.deadline.ms.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Backlog.OverdueFiles) }),
 	row("streambus_log_erased_bytes_total", "Bytes that were freed by punching holes in files.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Erased) }),
 	row("streambus_log_compacted_bytes_total", "Bytes of record batches that compaction has copied.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Compacted) }),
-	row("streambus_log_sorts_total", "Sorting steps, each of which rewrites WAL files with small writes.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Sorts) }),
+	row("streambus_log_sorts_total", "Sorting steps, each of which makes short runs of records contiguous.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Sorts) }),
 	row("streambus_log_cleaned_bytes_total", "Bytes of record batches read by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Cleaned) }),
 	row("streambus_log_cleaned_away_bytes_total", "Bytes of record batches removed by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.CleanedAway) }),
 	row("streambus_log_background_paused_seconds_total", "Time that background tasks have paused in favour of producers.", prometheus.CounterValue, func(s log.Stats) float64 { return s.BackgroundPaused.Seconds() }),
 	row("streambus_log_syncs_total", "Syncs.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Syncs) }),
 }
+
+var writtenByCause = prometheus.NewDesc("streambus_log_file_written_bytes_total", "Bytes written to the files of the storage engine.", []string{"cause"}, nil)
 
 func row(name, help string, kind prometheus.ValueType, of func(log.Stats) float64) (r struct {
 	desc *prometheus.Desc
@@ -137,6 +139,7 @@ func (engineStats) Describe(ch chan<- *prometheus.Desc) {
 	for _, r := range engineRows {
 		ch <- r.desc
 	}
+	ch <- writtenByCause
 }
 
 // Collect implements prometheus.Collector.
@@ -144,5 +147,8 @@ func (e engineStats) Collect(ch chan<- prometheus.Metric) {
 	s := e.read()
 	for _, r := range engineRows {
 		ch <- prometheus.MustNewConstMetric(r.desc, r.kind, r.of(s))
+	}
+	for cause, bytes := range s.WrittenByCause {
+		ch <- prometheus.MustNewConstMetric(writtenByCause, prometheus.CounterValue, float64(bytes), cause)
 	}
 }

@@ -108,11 +108,15 @@ func (s *Scheduler) pause(worked time.Duration, l level) {
 	wait := min(max(rest, s.next.Sub(now)), maxWait)
 	s.next = now.Add(wait + worked + rest)
 	s.mu.Unlock()
-	timer := s.clock.NewTimer(wait)
+	s.wait(wait)
+}
+
+func (s *Scheduler) wait(d time.Duration) {
+	timer := s.clock.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C():
-		s.paused.Add(int64(wait))
+		s.paused.Add(int64(d))
 	case <-s.closed:
 	}
 }

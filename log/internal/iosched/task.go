@@ -10,6 +10,7 @@ import (
 type Task struct {
 	s        *Scheduler
 	pressure func() float64
+	steady   bool
 	level    atomic.Int32 // as of the last call of PieceBytes, or the last slice
 	worked   atomic.Int64 // time since the last pause
 }
@@ -18,6 +19,12 @@ type Task struct {
 // it must run at full speed. A pressure of n above that asks for n workers (Admits). It is called often, and must not block.
 func (s *Scheduler) NewTask(pressure func() float64) *Task {
 	return &Task{s: s, pressure: pressure}
+}
+
+// NewSteadyTask returns a task for work that accompanies every append. Its pressure shortens the pauses, but unless it is Urgent, the pieces
+// stay small, because they would raise the producers' tail latency all the time.
+func (s *Scheduler) NewSteadyTask(pressure func() float64) *Task {
+	return &Task{s: s, pressure: pressure, steady: true}
 }
 
 // Urgent is the pressure of a task that needs all its workers, even if the processors are busy.
@@ -40,7 +47,13 @@ func (t *Task) updateLevel() level {
 }
 
 // PieceBytes returns the size of the task's next read or write. It is a power of two, and at least MinPieceBytes.
-func (t *Task) PieceBytes() int { return levels[t.updateLevel()].piece }
+func (t *Task) PieceBytes() int {
+	l := t.updateLevel()
+	if t.steady && l > maxSharedLevel && t.pressure() < Urgent && !t.s.isIdle() {
+		l = maxSharedLevel
+	}
+	return levels[l].piece
+}
 
 // MinPieceBytes is the smallest result of PieceBytes.
 const MinPieceBytes = 64 << 10
@@ -86,6 +99,12 @@ func (w *Worker) Yield() {
 	if w.Resume(); w.task.charge(w.since.Sub(before)) {
 		w.Resume()
 	}
+}
+
+// Pause waits for d, or until the scheduler is closed.
+func (w *Worker) Pause(d time.Duration) {
+	w.task.s.wait(d)
+	w.Resume()
 }
 
 // PieceBytes is Task.PieceBytes.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
@@ -19,7 +18,6 @@ type File struct {
 	chunks   []*chunk
 	written  int64
 	flushed  int64
-	zeroTo   int64 // the next flush continues with zeros up to here
 	flushing bool
 	err      error
 
@@ -28,9 +26,6 @@ type File struct {
 	vectors   [][]byte
 	pinned    []*chunk
 }
-
-// zeros is aligned for direct writes.
-var zeros = sync.OnceValue(func() []byte { return env.AlignedBuffer(128 << 10) })
 
 // Create starts a file at position 0. The previous one must be flushed, and must get no further appends unless this one is released.
 // The File closes out, unless Create fails.
@@ -105,13 +100,6 @@ func (f *File) chunkAt(pos int64) *chunk {
 	return nil
 }
 
-// ZeroAhead makes the next flush continue with zeros up to pos, so that later ones overwrite allocated blocks.
-func (f *File) ZeroAhead(pos int64) {
-	f.ring.mu.Lock()
-	defer f.ring.mu.Unlock()
-	f.zeroTo = pos &^ (env.BlockSize - 1)
-}
-
 // Flush writes all bytes that were appended before the call to the file. They then survive a crash of the process and,
 // after a sync, a power failure.
 func (f *File) Flush() error {
@@ -170,13 +158,6 @@ func (f *File) prepareWrite(pos, end int64) {
 		f.vectors = append(f.vectors, b)
 		pos += int64(len(b))
 	}
-	for pos < f.zeroTo {
-		b := zeros()
-		b = b[:min(int64(len(b)), f.zeroTo-pos)]
-		f.vectors = append(f.vectors, b)
-		pos += int64(len(b))
-	}
-	f.zeroTo = 0
 }
 
 // hasCompleteChunk reports whether the first chunk gets no more appends, so that it can be evicted after a flush. The lock is held.

@@ -110,9 +110,6 @@ func TestConcurrentAppendsFlushesAndReads(t *testing.T) {
 		for end := 0; end < len(want); {
 			next := want[end:min(end+1+rng.IntN(1<<rng.IntN(18)), len(want))]
 			end += len(next)
-			if rng.IntN(8) == 0 {
-				f.ZeroAhead(int64(end + rng.IntN(300<<10)))
-			}
 			must(t, f.Append([][]byte{next[:len(next)/2], nil, next[len(next)/2:], nil}))
 			from, action, written := max(end-rng.IntN(2*ringBytes), 0), rng.IntN(6), end
 			others.Go(func() {

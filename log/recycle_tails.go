@@ -1,0 +1,116 @@
+package log
+
+// The stale bytes of recycled files
+//
+// A WAL file often ends early, for example when a sorted file is installed. If it was a spare, it then has a tail of stale bytes. Trimming
+// that would leave a short spare, whose next user has to allocate the blocks again, or to zero another file. So a file keeps its tail while
+// it is likely to be recycled soon. Nothing reads a tail, because later WAL files list the file's end.
+//
+// Stale bytes may be deleted records. Spares, tails and the active file therefore carry the time at which their oldest stale bytes were
+// retired, and lose them unlinker.sweepInterval later. Overwriting a whole file restarts that time, so a busy directory keeps its spares.
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+const (
+	// All tails together have at most the size of maxTailFiles files.
+	maxTailFiles = 3
+	// A tail below this fraction of a file is not worth keeping.
+	minTailFraction = 16
+)
+
+// tail describes the bytes after the end of a sealed WAL file.
+type tail struct {
+	end, bytes int64
+	since      time.Time
+}
+
+func (t tail) isLarge() bool { return t.bytes >= max(t.end/minTailFraction, env.BlockSize) }
+
+// keepTail reports whether a file that is being sealed keeps its tail.
+func (t *fileTable) keepTail(f *file) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := &t.spares
+	delete(s.tails, f.id) // of an earlier attempt
+	own := tail{f.end, f.staleEnd - f.end, f.staleSince}
+	total := own.bytes
+	for _, other := range s.tails {
+		total += other.bytes
+	}
+	if s.noSpace || !own.isLarge() || total > maxTailFiles*s.maxSize {
+		return false
+	}
+	s.tails[f.id] = own
+	return true
+}
+
+// takeTail forgets the tail of a file that is retired, and returns the time of the file's oldest stale bytes.
+func (t *fileTable) takeTail(id uint32, now time.Time) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	own, ok := t.spares.tails[id]
+	if !ok {
+		return now
+	}
+	delete(t.spares.tails, id)
+	return own.since
+}
+
+// findTails finds the tails that a crash has left, once after a startup.
+func (u *unlinker) findTails() error {
+	if u.foundTails {
+		return nil
+	}
+	t := u.e.files
+	for _, f := range u.e.seal.sealedFiles(false) {
+		if f.kind != fileWAL || f.sealedByProcess() {
+			continue
+		}
+		size, err := t.fs.Size(t.path(f.kind, f.id))
+		if err := errors.Join(ignoreMissing(err), u.e.usable()); err != nil {
+			return err
+		}
+		found := tail{end: f.end, bytes: size - f.end}
+		if found.isLarge() {
+			t.mu.Lock()
+			t.spares.tails[f.id] = found
+			t.mu.Unlock()
+		}
+	}
+	u.foundTails = true
+	return nil
+}
+
+// trimTails trims the files that are going to stay, and those whose tails are not newer than staleBefore. No file may be retired meanwhile.
+func (u *unlinker) trimTails(staleBefore time.Time) (err error) {
+	t := u.e.files
+	t.mu.Lock()
+	tails, noSpace := maps.Clone(t.spares.tails), t.spares.noSpace
+	t.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(tails)) {
+		if !noSpace && tails[id].since.After(staleBefore) && !u.e.seal.stays(id) {
+			continue
+		}
+		failed := ignoreMissing(t.trim(t.path(fileWAL, id), tails[id].end, t.background.removal))
+		if failed == nil {
+			t.takeTail(id, staleBefore)
+		}
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
+// stays reports whether a sealed file has records that sorting will not move.
+func (s *sealer) stays(id uint32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.catalog.infos[id]
+	return f != nil && f.live > 0 && (f.sort.settled || f.staying > 0)
+}

@@ -1,0 +1,108 @@
+package log
+
+// Sorting: the levels of the LSM tree
+//
+// A run is long if the disk can read it, and punch it out, in large parts. That depends on how its frames lie in the file, and not on the
+// size of its batches. Sorting joins short runs until they are long. A file is settled once it has no further work for sorting.
+//
+//	level 0     WAL files with short runs, and all files that an earlier release or an index rebuild has left
+//	level 1...  sorted files with the runs of quiet logs, which are still short after that many steps
+//
+// A step takes as many files of one level as give the average log a run of the target size (sort_picker.go), and writes:
+//
+//   - the logs that have enough records to settled files. For most bytes, this is the only copy. Its source is still in memory, and is then
+//     recycled, so the WAL is only a journal;
+//   - the other logs to files of the next level. A step takes up to maxStepFiles files, so the number of a quiet log's runs grows with the
+//     logarithm of the directory's size.
+//
+// If nearly all of a file is in long runs, those stay in place, and only the short ones are copied. Files that will soon expire are left
+// alone (sort_plan.go), and steps use only the bandwidth that producers leave (sort_pace.go).
+//
+// The state of a file is only a hint. If it is lost, the file is examined again, which reads the index but not the file.
+
+const (
+	// A run's frames are adjacent if the bytes between them are at most a header and a sync mark, or this fraction of the frame.
+	frameBytesPerGap = 8
+	// If one in bytesPerShortByte of a file's bytes is in a short run, all of it is copied, because the gaps would waste too much space.
+	bytesPerShortByte = 10
+)
+
+// sortState is a file's place in the tree. The zero value is level 0.
+type sortState struct {
+	settled bool
+	level   uint8
+	// Above level 0: the class of the file's logs, and the number of such logs in all files of the step that wrote it.
+	class retentionClass
+	logs  int
+}
+
+// rank identifies the files that one step may take.
+func (s sortState) rank() uint32 { return uint32(s.level)<<8 | uint32(s.class) }
+
+// longBytes is the mean size of the contiguous parts of a long run. By default it is just above the smallest hole.
+func (m fileLimits) longBytes() int64 { return m.runBytes / 8 * 5 }
+
+// targetBytes is the mean size of the runs for which a step waits. Logs with a third of the average traffic then get long runs too.
+func (m fileLimits) targetBytes() int64 { return 2 * m.runBytes }
+
+// runShape measures the contiguous parts of a run.
+type runShape struct{ bytes, parts, end int64 }
+
+func (s *runShape) add(e *entry) {
+	gap := int64(e.pos) - s.end
+	if s.parts == 0 || gap > max(2*frameHeaderLen+frameAlign, int64(e.length)/frameBytesPerGap) {
+		s.parts++
+	}
+	s.bytes += int64(e.length)
+	s.end = int64(e.pos) + int64(e.length)
+}
+
+func (m fileLimits) isLong(s runShape) bool { return s.bytes >= s.parts*m.longBytes() }
+
+// keepsLongRuns reports whether a file with that many bytes in long runs stays. Small frames do not: their headers and index entries take
+// much space, and erasure cannot separate them.
+func (m fileLimits) keepsLongRuns(f *fileInfo, long int64) bool {
+	return (f.live-long)*bytesPerShortByte < f.live && (f.runs == 1 || !m.smallFrames(f))
+}
+
+// unsortedBytes estimates how much of a file sorting has to copy.
+func (f *fileInfo) unsortedBytes() int64 {
+	return min(f.live, max(f.payload, f.total, f.live)-f.staying)
+}
+
+// setSortState classifies the WAL file that is sealed.
+func (b *indexChange) setSortState() {
+	f, limits := b.infos[b.f.id], b.s.e.opts.fileLimits()
+	long := int64(0)
+	for _, l := range b.entries {
+		var shape runShape
+		for i := range l.entries {
+			shape.add(&l.entries[i])
+		}
+		if limits.isLong(shape) {
+			long += shape.bytes
+		}
+	}
+	if limits.keepsLongRuns(f, long) {
+		f.staying = long
+		f.sort.settled = long == f.live
+	}
+	f.sealedAt = b.s.e.counts.writtenBytes.Load()
+	b.s.lastStays.Store(f.staying > 0)
+}
+
+// settle ends the sorting of files whose short runs have been copied.
+func (s *sealer) settle(ids []uint32) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return s.runJob(func() error {
+		b := s.newChange()
+		for _, id := range ids {
+			if info := b.info(id); info != nil {
+				info.sort = sortState{settled: true}
+			}
+		}
+		return b.commit()
+	})
+}

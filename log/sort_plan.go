@@ -1,0 +1,116 @@
+package log
+
+// Which runs a step of sorting copies, and to which level. sort.go has the design.
+
+import (
+	"slices"
+	"time"
+)
+
+// A record expires soon if that happens by the next retention check, or within this fraction of its age.
+const agePerRemaining = 8
+
+// dropExpiring defers the files of which three quarters expire soon, and returns the runs of the others. A file is deferred only once,
+// because the forecast may be wrong.
+func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*fileInfo) []sourceRun {
+	now, interval := c.e.env.Clock.Now(), c.e.opts.RetentionInterval
+	expiring, longest := map[uint32]int64{}, map[uint32]time.Duration{}
+	for i := range runs {
+		r := &runs[i]
+		if r.remaining <= float64(max(interval.Milliseconds(), (now.UnixMilli()-millis(r.maxTime))/agePerRemaining)) {
+			expiring[r.file] += r.bytes
+			longest[r.file] = max(longest[r.file], time.Duration(r.remaining)*time.Millisecond)
+		}
+	}
+	c.e.seal.mu.Lock()
+	defer c.e.seal.mu.Unlock()
+	for id, bytes := range expiring {
+		if 4*bytes >= 3*files[id].live && c.e.seal.catalog.deferSorting(id, now.Add(longest[id]+2*interval)) {
+			delete(files, id)
+		}
+	}
+	return slices.DeleteFunc(runs, func(r sourceRun) bool { return files[r.file] == nil })
+}
+
+// dropLong returns the runs to copy, and the files that keep their long runs and are settled afterwards. A file that is pinned stays anyway,
+// so it keeps them too.
+func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned map[uint32]bool) (_ []sourceRun, settled []uint32, err error) {
+	limits, worker := c.e.opts.fileLimits(), c.e.background.copying.NewWorker()
+	long := map[uint32]int64{}
+	for i := range runs {
+		r := &runs[i]
+		f := files[r.file]
+		if f.sealedByProcess() && f.staying == 0 && !pinned[f.id] {
+			continue // the seal has decided
+		}
+		r.long, err = c.isLong(r, f)
+		if err != nil {
+			return nil, nil, err
+		}
+		if r.long {
+			long[f.id] += r.bytes
+		}
+		worker.Yield()
+	}
+	stays := map[uint32]bool{}
+	for id, f := range files {
+		stays[id] = limits.keepsLongRuns(f, long[id])
+		if stays[id] && !pinned[id] {
+			settled = append(settled, id)
+		}
+	}
+	// The original of a copy has a deletion deadline, unless its log is internal. Without erasure, that would copy the long runs after all.
+	erases := c.e.seal.erases()
+	return slices.DeleteFunc(runs, func(r sourceRun) bool {
+		return r.long && (stays[r.file] || pinned[r.file]) || stays[r.file] && !erases && r.class != classInternal
+	}), settled, nil
+}
+
+func (c *rewriter) isLong(r *sourceRun, f *fileInfo) (bool, error) {
+	limits := c.e.opts.fileLimits()
+	if f.kind != fileWAL || r.bytes < limits.longBytes() {
+		return r.bytes >= limits.longBytes(), nil
+	}
+	var shape runShape
+	long := true
+	err := c.e.index.entries(r.log, r.base, r.last+1, func(e *entry) (bool, error) {
+		shape.add(e)
+		long = limits.isLong(runShape{bytes: r.bytes, parts: shape.parts})
+		return long, nil
+	})
+	return long, c.e.handleIndexError(err)
+}
+
+// quietLevel returns the level to which a step writes the runs that are still short, or 0 if they are settled.
+func (s *step) quietLevel() (level uint8) {
+	for _, f := range s.files {
+		switch {
+		case f.sort.settled || s.final:
+		case s.complete:
+			return f.sort.level + 1
+		default: // it has joined fewer runs than the next level expects
+			level = max(level, f.sort.level, 1)
+		}
+	}
+	return level
+}
+
+// markQuiet sets the destination of each run. The runs are ordered by log.
+func markQuiet(runs []sourceRun, level uint8, limits fileLimits) {
+	bytes := map[tp]int64{}
+	for i := range runs {
+		bytes[runs[i].log] += runs[i].bytes
+	}
+	isQuiet := func(r *sourceRun) bool { return level > 0 && bytes[r.log] < limits.longBytes() }
+	logs := map[retentionClass]int{}
+	for i := range runs {
+		if r := &runs[i]; isQuiet(r) && (i == 0 || r.log != runs[i-1].log) {
+			logs[r.class]++
+		}
+	}
+	for i := range runs {
+		if r := &runs[i]; isQuiet(r) {
+			r.to = destination{level: level, logs: logs[r.class]}
+		}
+	}
+}
