@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/iosched"
@@ -98,15 +99,20 @@ func (j *job) rateLimit() int64 {
 // floor returns the free space that the job must leave when it copies logs of a class.
 func (j *job) floor(class retentionClass) int64 {
 	disk := j.e.Disk()
-	switch {
-	case j.kind == jobClean && j.e.disk.outOfSpace():
+	if j.kind == jobClean && j.e.disk.outOfSpace() {
 		return disk.Total
-	case j.kind.sorts() || j.kind == jobCombine:
-		return disk.Reserve
-	case j.kind == jobClean && class != classInternal:
-		return disk.floor(cleanerFloor)
 	}
-	return disk.floor(reclaimFloor)
+	return disk.floor(j.spaceClass(class))
+}
+
+func (j *job) spaceClass(class retentionClass) diskspace.Class {
+	switch {
+	case j.kind.sorts() || j.kind == jobCombine:
+		return diskspace.Background
+	case j.kind == jobClean && class != classInternal:
+		return diskspace.Cleaner
+	}
+	return diskspace.Reclaim
 }
 
 // copy writes the tasks to sorted files and installs them. A cleaner job installs its output whenever it has written a
@@ -186,8 +192,7 @@ func (m *copyTask) absorb(previous *sortedFile) bool {
 
 // write writes one sorted file of about the given size.
 func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
-	floor := j.floor(tasks[0].class)
-	if err := j.e.disk.allocate(bytes, floor); err != nil {
+	if err := j.e.disk.allocate(bytes, j.floor(tasks[0].class)); err != nil {
 		return nil, err
 	}
 	defer j.e.disk.release(bytes)
@@ -195,7 +200,7 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 	for i := range tasks {
 		table[i] = tasks[i].sortedRun
 	}
-	w, err := createSorted(j, table, floor)
+	w, err := createSorted(j, table, j.spaceClass(tasks[0].class))
 	if w == nil {
 		return nil, err
 	}

@@ -8,12 +8,6 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The classes of the jobs that may use the reserve. Package diskspace decides when each class stops.
-const (
-	cleanerFloor = diskspace.Cleaner
-	reclaimFloor = diskspace.Reclaim
-)
-
 // DiskState describes the file system of a data directory as of the last check.
 type DiskState struct {
 	Free, Total int64

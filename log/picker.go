@@ -124,7 +124,7 @@ func (p *picker) pick() step {
 		first = jobReclaim
 	}
 	for _, kind := range [...]jobKind{first, jobReclaim, jobPurge, jobSort, jobMerge, jobCombine} {
-		if p.excluded[kind] || kind.sorts() && p.saturated {
+		if p.excluded[kind] || kind.sorts() && p.suspended {
 			continue
 		}
 		var s step

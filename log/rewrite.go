@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/fifolock"
 )
 
@@ -148,7 +149,7 @@ func (c *rewriter) picker() picker {
 	return picker{
 		catalog: &e.seal.catalog, lowSpace: disk.Low, full: disk.Full, purgeBefore: c.purgeBefore(),
 		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortInputs: c.sortInputs(),
-		reclaimSpace: e.disk.available(disk.floor(reclaimFloor)), sortSpace: e.disk.available(disk.Reserve),
+		reclaimSpace: e.disk.available(disk.floor(diskspace.Reclaim)), sortSpace: e.disk.available(disk.Reserve),
 	}
 }
 

@@ -76,7 +76,7 @@ func (c *rewriter) sortInputs() sortInputs {
 	in := sortInputs{
 		sortBytes: max(sortStepFiles*e.opts.SortedFileBytes, sortStepWALFiles*e.opts.FileBytes),
 		idle:      e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
-		saturated: e.background.sortingYields(),
+		suspended: e.background.sortingYields() || e.disk.outOfSpace(),
 	}
 	memory := e.opts.PageCacheBytes
 	if memory > 0 {

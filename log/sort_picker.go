@@ -24,7 +24,7 @@ type sortInputs struct {
 	sortBytes   int64 // maximum input of a step of level 0
 	recentAfter int64 // files whose sealedAt is above it are probably in memory
 	idle        bool  // producers have stopped, or a caller waits for the job
-	saturated   bool  // producers need the disk
+	suspended   bool  // producers need the disk, or it has no room for more files
 }
 
 // sort takes the WAL files that are still in memory, and any older ones that are too few for a step of their own.

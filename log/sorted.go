@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/iosched"
@@ -119,7 +120,7 @@ type sortedWriter struct {
 }
 
 // createSorted creates the file and writes its table.
-func createSorted(j *job, table []sortedRun, floor int64) (*sortedWriter, error) {
+func createSorted(j *job, table []sortedRun, class diskspace.Class) (*sortedWriter, error) {
 	e := j.e
 	id, err := e.write.nextFileNumber()
 	if err != nil {
@@ -130,11 +131,12 @@ func createSorted(j *job, table []sortedRun, floor int64) (*sortedWriter, error)
 		e:      e,
 		worker: j.worker,
 		cause:  jobCauses[j.kind],
-		floor:  floor,
+		floor:  e.Disk().floor(class),
 		out:    sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, fileSorted)},
 		salt:   saltOf(directory, id),
 	}
-	if w.handle, err = e.fs.Create(w.out.file.path); err != nil {
+	w.handle, err = e.opts.Space.FS(class).Create(w.out.file.path)
+	if err != nil {
 		e.files.forget(id)
 		return nil, err
 	}

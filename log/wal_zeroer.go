@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -110,7 +111,7 @@ func (z *zeroer) writerAllocates() bool {
 // affordable reports whether there is credit for a spare, and so much free space that diskMonitor.check would keep it.
 func (z *zeroer) affordable() bool {
 	disk, size := z.e.Disk(), z.e.opts.FileBytes
-	return z.credit.Load() >= size && (disk.Free-2*size)/2 >= max(disk.Reserve, DefaultReserve(uint64(disk.Total)))
+	return z.credit.Load() >= size && disk.Free-2*size >= disk.floor(diskspace.Spare)
 }
 
 func (z *zeroer) allowed() bool {
@@ -136,7 +137,7 @@ func (z *zeroer) addSpare() (added bool) {
 func (z *zeroer) write(path string) (complete bool, err error) {
 	e := z.e
 	size := e.opts.FileBytes &^ (env.BlockSize - 1)
-	created, err := e.fs.Create(path)
+	created, err := e.opts.Space.FS(diskspace.Spare).Create(path)
 	if err != nil {
 		return false, err
 	}
