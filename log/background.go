@@ -63,6 +63,8 @@ type background struct {
 	copyGrowth, cleanGrowth backlogGrowth
 	sortGrowth              backlogGrowth
 	deadlineNear            atomic.Bool  // deleted records are close to Options.DeletionDeadline
+	purgeBlocked            atomic.Bool  // a step of sorting has a file that is due for a purge
+	headerBytes             atomic.Int64 // that sorting would free, as of the last maintenance
 	indexSublevels          atomic.Int32 // as of the last change of the index
 	excessDead              atomic.Int64 // picker.dueBytes as of the last maintenance
 	blockedDead             atomic.Int64 // likewise, those that would be due if no file were postponed

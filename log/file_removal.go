@@ -1,8 +1,6 @@
 package log
 
 import (
-	"errors"
-
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -64,9 +62,5 @@ func (t *fileTable) trim(path string, end int64, r iosched.Runner) error {
 	if err != nil {
 		return err
 	}
-	err = iosched.Shrink(r, size, min(size, alignUp(end)), func(size int64) error { return env.Truncate(t.fs, path, size) })
-	if errors.Is(err, env.ErrHardLinked) {
-		return nil
-	}
-	return err
+	return iosched.Shrink(r, size, min(size, alignUp(end)), func(size int64) error { return env.Truncate(t.fs, path, size) })
 }

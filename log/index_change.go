@@ -105,8 +105,8 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	}
 	b.storeChecked()
 	b.set(fileKey(keyContents, f.id), b.contents)
-	b.setFrameMap(captures)
 	b.setSortState()
+	b.setFrameMap(captures)
 	b.markSkipped(f.id)
 	b.endDelays()
 	if err := b.endTieredDelays(); err != nil {

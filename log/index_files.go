@@ -16,7 +16,7 @@ import (
 
 // fileStats supplements fileInfo.
 type fileStats struct {
-	frames, payload int64  // live data frames of a WAL file when it was sealed, and the bytes of their batches
+	frames, payload int64  // at the seal of a WAL file: its data frames (only those that stay, if any do), and the bytes of all batches
 	deletedAt       uint32 // since when the file contains removed records, in seconds since 1970; 0: it has none
 	// expiredTopics has the topics of those records while all of them have merely expired (expiry.go). Release 0.4.0 ignores it, and so
 	// applies its own, stricter rule.

@@ -140,6 +140,7 @@ func (e *Engine) config(c LogConfig) *LogConfig {
 }
 
 func (l *Log) setConfig(c *LogConfig) {
+	l.e.rewrite.configured.Store(true)
 	l.changes.retention = l.expiry.configure(c, l.next) || l.changes.retention
 	l.cfg, l.policy, l.retentionSkip = c, c.Policy, retentionSkip{}
 	if l.policy == FlushDefault {

@@ -60,6 +60,8 @@ func (s *step) add(f *fileInfo) {
 	s.input += f.allocated()
 }
 
+func (s *step) reclaims() bool { return !s.kind.sorts() }
+
 // cachedBytes returns the page cache that the step needs. It reads the files above level 0 from start to end, and so needs none for those.
 func (s *step) cachedBytes() int64 {
 	if s.kind == jobMerge && s.files[0].sort.level > 0 {
@@ -84,6 +86,7 @@ type picker struct {
 
 	excluded map[jobKind]bool // jobs that may not start now
 	busy     map[uint32]bool  // sources of the running steps
+	cached   int64            // the page cache that they need
 	freeing  int64            // bytes of deleted records in them
 }
 
@@ -93,14 +96,15 @@ func (p *picker) pickBeside(running []*step) step {
 	if len(running) == 0 {
 		return p.pick()
 	}
-	if p.lowSpace {
+	if p.lowSpace && slices.ContainsFunc(running, (*step).reclaims) {
 		return step{}
 	}
+	p.suspended = p.suspended || p.lowSpace
 	p.busy = map[uint32]bool{}
-	var copying, cached int64
+	copying := int64(0)
 	for _, s := range running {
 		copying += s.bytes
-		cached += s.cachedBytes()
+		p.cached += s.cachedBytes()
 		for _, f := range s.files {
 			p.busy[f.id] = true
 			if s.kind != jobErase && (!f.onlyExpired() || p.catalog.erasure) {
@@ -110,11 +114,7 @@ func (p *picker) pickBeside(running []*step) step {
 	}
 	p.reclaimSpace -= copying
 	p.sortSpace -= copying
-	s := p.pick()
-	if p.cacheBytes > 0 && cached+s.cachedBytes() > p.cacheBytes { // see copy_load.go
-		return step{}
-	}
-	return s
+	return p.pick()
 }
 
 // pick returns the next step. Its kind is jobNone if there is nothing to do.
@@ -143,8 +143,8 @@ func (p *picker) pick() step {
 				s = p.defragment()
 			}
 		}
-		if len(s.files) > 0 {
-			s.kind = cmp.Or(s.kind, kind)
+		s.kind = cmp.Or(s.kind, kind)
+		if len(s.files) > 0 && (p.cached == 0 || p.cacheBytes == 0 || p.cached+s.cachedBytes() <= p.cacheBytes) { // see copy_load.go
 			return s
 		}
 	}

@@ -17,7 +17,7 @@ func TestPicker(t *testing.T) {
 	c.put(&fileInfo{id: 7, kind: fileSorted, total: 1000, live: 999, runs: 1, fileStats: fileStats{deletedAt: 50, sort: settled.sort}})
 	c.put(&fileInfo{id: 8, end: 500, live: 500, runs: 5, fileStats: fileStats{sealedAt: 1}})
 	c.put(&fileInfo{id: 9, end: 500, live: 500, runs: 5, fileStats: fileStats{sealedAt: 1}})
-	p := picker{catalog: &c, purgeBefore: time.Unix(50, 0), reclaimBytes: 1000, sortInputs: sortInputs{sortBytes: 2000}, reclaimSpace: 5000, sortSpace: 5000}
+	p := picker{catalog: &c, purgeBefore: time.Unix(50, 0), reclaimBytes: 1000, sortInputs: sortInputs{sortBytes: 2000, ampleBytes: 2000}, reclaimSpace: 5000, sortSpace: 5000}
 	expect := func(what string, kind jobKind, want ...uint32) {
 		t.Helper()
 		s := p.pick()

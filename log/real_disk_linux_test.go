@@ -191,3 +191,23 @@ func TestSlowReaderDoesNotKeepARemovedFile(t *testing.T) {
 		t.Errorf("the file has %d names and takes %d bytes: %v", stat.Nlink, stat.Blocks*512, err)
 	}
 }
+
+func TestATailIsTrimmedOnceItsHardLinkIsGone(t *testing.T) {
+	t.Parallel()
+	e := openOnDisk(t, t.TempDir())
+	e.fill(1, 4, 200_000)
+	e.delete(1, 2)
+	mustRewrite(t, e.Engine) // leaves a spare
+	must(t, e.sealActive())
+	e.fill(3, 1, 10)
+	path, link := e.filePath(fileWAL, position(e.write.publishedEnd.Load()).file()), filepath.Join(t.TempDir(), "link")
+	must(t, errors.Join(e.sealActive(), os.Link(path, link)))
+	e.clock.Advance(maxSweepInterval)
+	for _, linked := range []bool{true, false} {
+		must(t, e.unlink.runThrottled())
+		if size, err := e.fs.Size(path); err != nil || size > 1<<20 != linked {
+			t.Errorf("linked: %t; the file has %d bytes: %v", linked, size, err)
+		}
+		must(t, ignoreMissing(os.Remove(link)))
+	}
+}

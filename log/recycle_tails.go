@@ -51,6 +51,13 @@ func (t *fileTable) keepTail(f *file) bool {
 	return true
 }
 
+// addOverdueTail has a file trimmed as soon as that is possible.
+func (t *fileTable) addOverdueTail(id uint32, end int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.spares.tails[id] = tail{end: end}
+}
+
 // takeTail forgets the tail of a file that is retired, and returns the time of the file's oldest stale bytes.
 func (t *fileTable) takeTail(id uint32, now time.Time) time.Time {
 	t.mu.Lock()
@@ -79,9 +86,7 @@ func (u *unlinker) findTails() error {
 		}
 		found := tail{end: f.end, bytes: size - f.end}
 		if found.isLarge() {
-			t.mu.Lock()
-			t.spares.tails[f.id] = found
-			t.mu.Unlock()
+			t.addOverdueTail(f.id, f.end)
 		}
 	}
 	u.foundTails = true
@@ -101,8 +106,9 @@ func (u *unlinker) trimTails(staleBefore time.Time) (err error) {
 		failed := ignoreMissing(t.trim(t.path(fileWAL, id), tails[id].end, t.background.removal))
 		if failed == nil {
 			t.takeTail(id, staleBefore)
+		} else if !errors.Is(failed, env.ErrHardLinked) {
+			err = errors.Join(err, failed)
 		}
-		err = errors.Join(err, failed)
 	}
 	return err
 }

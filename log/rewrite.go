@@ -38,9 +38,9 @@ import (
 //     records that its logs have lost (sorted_commit.go), or is discarded (copy_check.go). That check depends only on the
 //     index, not on the other steps.
 //   - Compaction by key. A cleaner claims the offsets of its pass between two rounds, and steps skip the claimed runs.
-//     So no step holds a copy of records that a cleaner removes. A round starts no step while a cleaner waits.
+//     So no step holds a copy of records that a cleaner removes. A round ends soon when a cleaner waits.
 //   - Disk space. A step is picked only if it fits beside the whole output of the running ones, so none can leave
-//     another half done. When space is low, it is picked only if no other runs.
+//     another half done. When space is low, it is picked only if no other runs, except for sorting.
 //   - Memory. Each step has one copy buffer, and the input of all steps fits into Options.PageCacheBytes.
 //   - Shutdown. A step stops at its next frame and removes its files, unless they are valid already. A round ends only
 //     when all its steps have, and Engine.Close waits for that before it stops the writer and the sealer.
@@ -65,6 +65,8 @@ type rewriter struct {
 	workers sync.WaitGroup
 
 	enableErasure sync.Once
+	configured    atomic.Bool // a log has received its configuration
+	survey        survey
 
 	compacting fifolock.Mutex // held while the index is compacted
 	installing fifolock.Mutex // held while sorted files are checked and installed
@@ -78,6 +80,7 @@ type rewriter struct {
 func (c *rewriter) init() {
 	c.stop = make(chan struct{})
 	c.faults.init(c.e)
+	c.survey.e = c.e
 	c.cleaner.e = c.e
 	c.cleaner.claimed = map[tp]offset{}
 }
@@ -90,7 +93,6 @@ func (c *rewriter) close() {
 func (c *rewriter) run() {
 	timer := c.e.env.Clock.NewTimer(c.e.opts.MaintenanceInterval)
 	defer timer.Stop()
-	layouts := survey{e: c.e}
 	for {
 		select {
 		case <-c.stop:
@@ -98,8 +100,7 @@ func (c *rewriter) run() {
 		case <-timer.C():
 		}
 		for more := true; more && c.e.usable() == nil; {
-			c.cleaner.startWorkers()
-			c.report("examine the layout of files", layouts.step())
+			c.startPeriodic()
 			var err error
 			more, err = c.round(true)
 			if more && err == nil {
@@ -110,6 +111,12 @@ func (c *rewriter) run() {
 		}
 		timer.Reset(c.e.opts.MaintenanceInterval)
 	}
+}
+
+// startPeriodic is called between rounds, and during those that last.
+func (c *rewriter) startPeriodic() {
+	c.cleaner.startWorkers()
+	c.report("examine the layout of files", c.survey.step())
 }
 
 // report reports the failure of a background job. A full disk has its own event.
@@ -161,7 +168,7 @@ func (c *rewriter) hurryBefore() time.Time {
 	return c.e.env.Clock.Now().Add(-c.e.opts.DeletionDeadline / 4 * 3)
 }
 
-// lockPlanning takes rewriter.planning. The current round starts no further step meanwhile.
+// lockPlanning takes rewriter.planning. The current round ends soon (excluded).
 func (c *rewriter) lockPlanning() {
 	c.planningWaiters.Add(1)
 	defer c.planningWaiters.Add(-1)
@@ -185,12 +192,13 @@ func (c *rewriter) pick(excluded map[jobKind]bool, running ...*step) (s step, re
 	reclaim, sort = p.backlogs()
 	s = p.pickBeside(running)
 	deadlineNear := p.catalog.deleted.countUpTo(c.hurryBefore()) > 0
-	c.e.background.deadlineNear.Store(deadlineNear && (s.kind != jobNone || len(running) > 0))
+	c.e.background.deadlineNear.Store(deadlineNear && (s.kind != jobNone && s.reclaims() || slices.ContainsFunc(running, (*step).reclaims)))
+	c.e.background.purgeBlocked.Store(slices.ContainsFunc(running, p.blocksPurge))
 	return s, reclaim, sort
 }
 
 // round performs a step, and further ones beside it for as long as the scheduler admits them. more is false if there was nothing to do.
-// After an error it only waits for the running steps.
+// After an error it starts no step for a maintenance interval.
 func (c *rewriter) round(background bool) (more bool, err error) {
 	c.lockPlanning()
 	defer c.planning.Unlock()
@@ -218,10 +226,13 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 		if len(running) == 0 {
 			return err == nil, err
 		}
-		if err == nil && background { // as run does between rounds, because this one may last
+		switch {
+		case r.step == nil:
+			c.report("reclaim space or sort records", err) // as run does between rounds
+			err = nil
+			c.startPeriodic()
+		case err == nil && background:
 			c.cleaner.startWorkers()
-		}
-		if err == nil && background && r.step != nil {
 			err = c.e.unlink.runThrottled()
 		}
 	}
@@ -268,9 +279,11 @@ func (c *rewriter) compactIndex(running []*step, background bool) {
 }
 
 // excluded returns the jobs that may not start beside the running steps. Sorting, merging and all other jobs are three lanes. Once a round
-// has lasted, each may run one step.
+// has lasted, each may run one step. While a cleaner waits, reclamation continues only for as long as sorting does.
 func (c *rewriter) excluded(running []*step, lasting bool) map[jobKind]bool {
 	excluded := map[jobKind]bool{}
+	ending := len(running) > 0 && c.planningWaiters.Load() > 0
+	sorting := slices.ContainsFunc(running, func(s *step) bool { return s.kind.sorts() })
 	for _, kind := range schedule {
 		task := c.e.background.copying
 		if kind.sorts() {
@@ -278,14 +291,14 @@ func (c *rewriter) excluded(running []*step, lasting bool) map[jobKind]bool {
 		}
 		inLane := slices.ContainsFunc(running, func(s *step) bool { return s.kind == kind || !s.kind.sorts() && !kind.sorts() })
 		admitted := lasting && !inLane || len(running) < c.e.opts.CopyJobs && task.Admits(len(running))
-		excluded[kind] = !admitted
+		excluded[kind] = !admitted || ending && (kind.sorts() || !sorting)
 	}
 	return excluded
 }
 
 // next returns the step to start, or nil.
 func (c *rewriter) next(running []*step, excluded map[jobKind]bool) (*step, error) {
-	if len(running) > 0 && (c.planningWaiters.Load() > 0 || c.e.usable() != nil) {
+	if len(running) > 0 && c.e.usable() != nil {
 		return nil, nil
 	}
 	if err := c.e.seal.retryPending(); err != nil {
@@ -293,7 +306,7 @@ func (c *rewriter) next(running []*step, excluded map[jobKind]bool) (*step, erro
 	}
 	b, appended := &c.e.background, c.e.counts.appendedBytes.Load()
 	s, reclaim, sort := c.pick(excluded, running...)
-	reclaims := slices.ContainsFunc(running, func(s *step) bool { return !s.kind.sorts() })
+	reclaims := slices.ContainsFunc(running, (*step).reclaims)
 	switch {
 	case s.kind != jobNone:
 		b.copyGrowth.observe(reclaim, appended)
@@ -326,7 +339,7 @@ func (c *rewriter) perform(s *step, background bool) error {
 		return err
 	}
 	if s.kind == jobSort {
-		c.e.files.limitSpares(s.sparesNeeded())
+		c.prepareJournal(s)
 	}
 	err = newJob(c.e, s.kind, background).copy(plan.tasks)
 	if err == nil {
@@ -379,7 +392,9 @@ func (c *rewriter) measureExcess() {
 	defer c.e.seal.mu.Unlock()
 	toErase, toCopy := p.dueBytes()
 	_, toSort := p.backlogs()
-	c.e.background.excessDead.Store(toErase + toCopy + min(toSort, p.catalog.smallFramesLive)/sortedPerFreed)
+	headers := min(toSort, p.catalog.smallFramesLive) / sortedPerFreed
+	c.e.background.headerBytes.Store(headers)
+	c.e.background.excessDead.Store(toErase + toCopy + headers)
 	c.e.background.blockedDead.Store(min(p.excess(), 0) + p.catalog.postponedDead)
 }
 

@@ -168,7 +168,7 @@ func (c *rewriter) setDestinations(s *step, runs []sourceRun) {
 			runs[i].class = classUnlimited // one class, and so one file
 		}
 	case s.kind != jobCombine: // which must reduce the number of files
-		markQuiet(runs, s.quietLevel(), c.e.opts.fileLimits())
+		s.markQuiet(runs, c.e.opts.fileLimits())
 		c.setExpiryGroups(runs)
 	}
 }

@@ -2,10 +2,12 @@ package log
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -298,7 +300,11 @@ func (s *sealer) trimAndSeal(f *file) error {
 	if s.e.files.keepTail(f) {
 		return s.seal(f)
 	}
-	if err := s.e.files.trim(f.path, f.end, s.worker); err != nil {
+	err := s.e.files.trim(f.path, f.end, s.worker)
+	if err != nil {
+		s.e.files.addOverdueTail(f.id, f.end)
+	}
+	if err != nil && !errors.Is(err, env.ErrHardLinked) {
 		s.e.reportRetriable("trim "+f.path, err)
 	}
 	return s.seal(f)

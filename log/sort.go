@@ -18,7 +18,9 @@ package log
 // If nearly all of a file is in long runs, those stay in place, and only the short ones are copied. Files that will soon expire are left
 // alone (sort_plan.go), and steps use only the bandwidth that producers leave (sort_pace.go).
 //
-// The state of a file is only a hint. If it is lost, the file is examined again, which reads the index but not the file.
+// The state of a file is only a hint. If it is lost, the file is examined again by its index entries, and copied only if it has short runs.
+
+import "slices"
 
 const (
 	// A run's frames are adjacent if the bytes between them are at most a header and a sync mark, or this fraction of the frame.
@@ -31,9 +33,9 @@ const (
 type sortState struct {
 	settled bool
 	level   uint8
-	// Above level 0: the class of the file's logs, and the number of such logs in all files of the step that wrote it.
-	class retentionClass
-	logs  int
+	class   retentionClass // of the file's logs, above level 0
+	// logs is the number of logs among which a step divides its bytes; 0: unknown. Above level 0, it includes the other files of the same step.
+	logs int
 }
 
 // rank identifies the files that one step may take.
@@ -73,7 +75,8 @@ func (f *fileInfo) unsortedBytes() int64 {
 // setSortState classifies the WAL file that is sealed.
 func (b *indexChange) setSortState() {
 	f, limits := b.infos[b.f.id], b.s.e.opts.fileLimits()
-	long := int64(0)
+	var long, longFrames int64
+	var sizes []int64
 	for _, l := range b.entries {
 		var shape runShape
 		for i := range l.entries {
@@ -81,14 +84,36 @@ func (b *indexChange) setSortState() {
 		}
 		if limits.isLong(shape) {
 			long += shape.bytes
+			longFrames += int64(len(l.entries))
 		}
+		sizes = append(sizes, shape.bytes)
 	}
-	if limits.keepsLongRuns(f, long) {
+	remainder := *f // as it would be without the short runs, whose headers are then dead too
+	remainder.frames = longFrames
+	if limits.keepsLongRuns(&remainder, long-(f.frames-longFrames)*frameHeaderLen) {
+		f.frames = longFrames
 		f.staying = long
 		f.sort.settled = long == f.live
+		b.s.e.files.limitSpares(0)
+	} else if f.live > 0 {
+		f.sort.logs = min(f.runs, significantLogs(sizes, f.live))
 	}
 	f.sealedAt = b.s.e.counts.writtenBytes.Load()
 	b.s.lastStays.Store(f.staying > 0)
+}
+
+// significantLogs returns the number of logs for which a step must wait, so that all but the quietest twentieth of the bytes reach half of
+// the target size. Waiting for the others would take much memory and space.
+func significantLogs(sizes []int64, total int64) int {
+	slices.Sort(sizes)
+	sum := int64(0)
+	for _, size := range sizes {
+		sum += size
+		if 20*sum > total {
+			return int(total/size/2) + 1
+		}
+	}
+	return len(sizes)
 }
 
 // settle ends the sorting of files whose short runs have been copied.

@@ -25,13 +25,14 @@ const (
 	unsortedRingRetention = 10 * time.Minute
 )
 
-// sortingYields reports whether producers need the disk, and nothing more urgent depends on sorting.
+// sortingYields reports whether producers need the disk more than the space that the headers of small frames take.
 func (b *background) sortingYields() bool {
-	return (b.scheduler.WAL.Saturated() || b.e.flow.congested.Load()) && !b.sortingIsUrgent()
+	return (b.scheduler.WAL.Saturated() || b.e.flow.congested.Load()) && b.waiters.Load() == 0 && b.spacePressure(b.headerBytes.Load()) < 1
 }
 
-func (b *background) sortingIsUrgent() bool {
-	return b.waiters.Load() > 0 || b.e.disk.low.Load() || b.deadlineNear.Load() || b.spacePressure(b.excessDead.Load()) >= 1
+// sortingBlocks reports whether other work waits for the files or the space of the running steps.
+func (b *background) sortingBlocks() bool {
+	return b.e.rewrite.planningWaiters.Load() > 0 || b.e.disk.low.Load() || b.purgeBlocked.Load()
 }
 
 // sortPace belongs to the goroutine of a step.
@@ -46,8 +47,11 @@ type sortPace struct {
 func newSortPace(e *Engine) (*sortPace, *iosched.Task) {
 	p := &sortPace{e: e, appended: e.counts.appendedBytes.Load()}
 	return p, e.background.scheduler.NewSteadyTask(func() float64 {
-		if e.background.sortingIsUrgent() {
+		switch {
+		case e.background.waiters.Load() > 0:
 			return iosched.Urgent
+		case e.background.sortingBlocks():
+			return 1
 		}
 		return float64(p.deficit) / maxSortDeficit
 	})
@@ -64,7 +68,7 @@ func (p *sortPace) advance(bytes int64, w *iosched.Worker) {
 	p.deficit = min(max(p.deficit+int64(sortedPerAppended*float64(appended-p.appended))-p.unchecked, 0), maxSortDeficit)
 	p.appended = appended
 	p.unchecked = 0
-	for e.background.sortingYields() && p.suspended < maxSuspension && e.rewrite.planningWaiters.Load() == 0 && e.usable() == nil {
+	for e.background.sortingYields() && p.suspended < maxSuspension && !e.background.sortingBlocks() && e.usable() == nil {
 		w.Pause(suspensionInterval)
 		p.suspended += suspensionInterval
 	}
@@ -76,7 +80,7 @@ func (c *rewriter) sortInputs() sortInputs {
 	in := sortInputs{
 		sortBytes: max(sortStepFiles*e.opts.SortedFileBytes, sortStepWALFiles*e.opts.FileBytes),
 		idle:      e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
-		suspended: e.background.sortingYields() || e.disk.outOfSpace(),
+		suspended: e.background.sortingYields() || e.disk.outOfSpace() || !c.isConfigured(),
 	}
 	memory := e.opts.PageCacheBytes
 	if memory > 0 {
@@ -86,10 +90,28 @@ func (c *rewriter) sortInputs() sortInputs {
 		memory = e.opts.RecentBytes
 	}
 	if memory > 0 {
-		in.sortBytes = min(in.sortBytes, memory/2) // the other half is for the appends during the step
 		in.recentAfter = max(e.counts.writtenBytes.Load()-memory, 0)
 	}
+	in.ampleBytes = in.sortBytes
+	if e.write.io.mode != WALBuffered {
+		in.ampleBytes = min(in.sortBytes, e.opts.RecentBytes/2)
+	}
 	return in
+}
+
+// isConfigured is false after a startup, while the logs' retention is still unknown.
+func (c *rewriter) isConfigured() bool {
+	return c.configured.Load() || c.e.counts.appends.Load() > 0 || c.e.background.waiters.Load() > 0
+}
+
+// prepareJournal adapts the WAL to steps like this one.
+func (c *rewriter) prepareJournal(s *step) {
+	e := c.e
+	e.files.limitSpares(s.sparesNeeded())
+	needed := float64(s.input) * (1 + 1/sortedPerAppended) // with the appends during the step
+	if s.complete && needed > float64(e.opts.RecentBytes+e.opts.FileBytes) {
+		e.write.io.ringTooSmall.Store(true)
+	}
 }
 
 // ringRetention returns how long the ring keeps data.

@@ -3,6 +3,7 @@ package log
 // The picker's choice of sorting steps. sort.go has the design.
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"sort"
@@ -22,9 +23,10 @@ const (
 // sortInputs are the picker's inputs for sorting.
 type sortInputs struct {
 	sortBytes   int64 // maximum input of a step of level 0
+	ampleBytes  int64 // the same, if its runs are long enough or few of its bytes are copied
 	recentAfter int64 // files whose sealedAt is above it are probably in memory
 	idle        bool  // producers have stopped, or a caller waits for the job
-	suspended   bool  // producers need the disk, or it has no room for more files
+	suspended   bool  // no step may start
 }
 
 // sort takes the WAL files that are still in memory, and any older ones that are too few for a step of their own.
@@ -67,17 +69,16 @@ func (p *picker) gather(files iter.Seq[*fileInfo]) (s step) {
 			continue
 		}
 		if s.bytes+f.live > p.sortSpace/2 {
-			s.complete = len(s.files) > 1 || len(s.files) == 1 && f.sort.level == 0
-			s.final = f.sort.level > 0
+			s.complete = len(s.files) > 0 && f.sort.level == 0
 			break
 		}
 		s.add(f)
-		logs = max(logs, int64(f.runs), int64(f.sort.logs))
+		logs = max(logs, int64(cmp.Or(f.sort.logs, f.runs)))
 		unsorted += f.unsortedBytes()
 		long := unsorted >= logs*p.catalog.limits.targetBytes()
 		if f.sort.level == 0 {
 			large := s.input >= max(p.fileBytes/4*3, p.catalog.live/stepsPerDirectory)
-			s.complete = long && large || s.input > max(p.sortBytes-p.fileBytes, p.sortBytes/2)
+			s.complete = long && large || (long || 2*unsorted < s.bytes) && p.fills(&s, p.ampleBytes) || p.fills(&s, p.sortBytes)
 		} else {
 			s.final = s.bytes >= mergeWindows*p.sortBytes
 			s.complete = long || s.final
@@ -88,6 +89,17 @@ func (p *picker) gather(files iter.Seq[*fileInfo]) (s step) {
 		}
 	}
 	return s
+}
+
+// fills reports whether another WAL file would take the input of a step beyond a limit.
+func (p *picker) fills(s *step, limit int64) bool { return s.input > max(limit-p.fileBytes, limit/2) }
+
+// blocksPurge reports whether a step of sorting has a file whose deletion deadline approaches.
+func (p *picker) blocksPurge(s *step) bool {
+	return s.kind.sorts() && slices.ContainsFunc(s.files, func(planned *fileInfo) bool {
+		f := p.catalog.infos[planned.id]
+		return f != nil && f.deletedAt != 0 && int64(p.catalog.deadlineStart(f)) <= p.purgeBefore.Unix()
+	})
 }
 
 // ifDue returns the step unless it should wait for more files.

@@ -10,6 +10,9 @@ import (
 // A record expires soon if that happens by the next retention check, or within this fraction of its age.
 const agePerRemaining = 8
 
+// At most this fraction of a final step goes to the next level.
+const finalShrink = 4
+
 // dropExpiring defers the files of which three quarters expire soon, and returns the runs of the others. A file is deferred only once,
 // because the forecast may be wrong.
 func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*fileInfo) []sourceRun {
@@ -85,7 +88,7 @@ func (c *rewriter) isLong(r *sourceRun, f *fileInfo) (bool, error) {
 func (s *step) quietLevel() (level uint8) {
 	for _, f := range s.files {
 		switch {
-		case f.sort.settled || s.final:
+		case f.sort.settled:
 		case s.complete:
 			return f.sort.level + 1
 		default: // it has joined fewer runs than the next level expects
@@ -96,12 +99,16 @@ func (s *step) quietLevel() (level uint8) {
 }
 
 // markQuiet sets the destination of each run. The runs are ordered by log.
-func markQuiet(runs []sourceRun, level uint8, limits fileLimits) {
+func (s *step) markQuiet(runs []sourceRun, limits fileLimits) {
 	bytes := map[tp]int64{}
 	for i := range runs {
 		bytes[runs[i].log] += runs[i].bytes
 	}
-	isQuiet := func(r *sourceRun) bool { return level > 0 && bytes[r.log] < limits.longBytes() }
+	level, below := s.quietLevel(), limits.longBytes()
+	if s.final { // the next level gains nothing unless it is much smaller
+		below = min(below, s.bytes/int64(max(len(bytes), 1))/finalShrink)
+	}
+	isQuiet := func(r *sourceRun) bool { return level > 0 && bytes[r.log] < below }
 	logs := map[retentionClass]int{}
 	for i := range runs {
 		if r := &runs[i]; isQuiet(r) && (i == 0 || r.log != runs[i-1].log) {

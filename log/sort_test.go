@@ -256,7 +256,12 @@ func TestReclamationRunsBesideASlowSortingStep(t *testing.T) {
 			scaledForSorting(o)
 			o.MaintenanceInterval = time.Second
 		})
+		mustLog(t, e, topic(9, 0))
 		r.advance(time.Second)
+		go func() { // as a cleaner would
+			e.rewrite.lockPlanning()
+			e.rewrite.planning.Unlock()
+		}()
 		must(t, e.DeleteLogs(r.logs[0].id, r.logs[1].id))
 		for range 3 {
 			r.advance(time.Second)
@@ -359,4 +364,51 @@ func TestStaleTailsMeetTheDeletionDeadline(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestManyTinyAppendsDoNotMoveLongRuns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newSortRun(t)
+		closeEngine(t, r.e)
+		r.e = r.open(func(o *Options) {
+			o.FlushPolicy = FlushNever
+			o.FileBytes = 4 << 20
+		})
+		logs, internal := createLogs(t, r.e, 2, 4), logWith(t, r.e, 3, LogConfig{Internal: true})
+		for i := range 32 {
+			r.append(logs[i%4], 250_000)
+			for range 35 {
+				r.append(internal, 30)
+			}
+		}
+		must(t, r.e.sealActive())
+		mustRewrite(t, r.e)
+		removed := logs[0].Size()
+		die(t, r.e, logs[0])
+		mustRewrite(t, r.e)
+		if s := r.e.Stats(); s.Compacted != internal.Size() || r.parts(internal) != 1 || s.Erased < removed {
+			t.Errorf("%d bytes were copied for %d in %d parts; %d of %d were erased", s.Compacted, internal.Size(), r.parts(internal), s.Erased, removed)
+		}
+	})
+}
+
+// The other logs fill the largest step of level 1.
+func TestTheQuietestLogsAreMergedAmongManyOthers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newSortRun(t)
+		r.e.opts.PageCacheBytes = 2 * sortFileBytes
+		r.logs = createLogs(t, r.e, 2, 100)
+		quiet := mustLog(t, r.e, topic(3, 0))
+		for range 8 {
+			r.append(quiet, 10)
+			r.produce(1, 2*smallBatch)
+		}
+		first, _, err := findLogEntry(0, quiet)
+		must(t, err)
+		if got := r.e.seal.catalog.infos[first.file].sort; got.level != 2 {
+			t.Errorf("the quiet log starts in a file with the state %+v", got)
+		}
+	})
 }

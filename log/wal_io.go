@@ -59,10 +59,11 @@ const MinAutoRecentBytes = 2 * DefaultFileBytes
 
 // ioSelector decides whether the next WAL file is direct. It belongs to the writer.
 type ioSelector struct {
-	e      *Engine
-	mode   WALIO
-	direct atomic.Bool // the active file is direct
-	inRing bool        // the last write is only in the ring; if false, all writes are in the file
+	e            *Engine
+	mode         WALIO
+	direct       atomic.Bool // the active file is direct
+	ringTooSmall atomic.Bool // for a step of sorting
+	inRing       bool        // the last write is only in the ring; if false, all writes are in the file
 
 	windowStart   time.Time
 	windowBytes   int64
@@ -122,6 +123,10 @@ func (s *ioSelector) observe(bytes int64) {
 	if s.excessReads > s.e.opts.RecentBytes { // more than a single consumer that catches up would cause
 		s.excessReads = 0
 		s.avoidDirect("many readers fetch large batches")
+	}
+	tooSmall := s.ringTooSmall.Swap(false)
+	if tooSmall {
+		s.avoidDirect("sorting this many partitions needs more memory than the ring has")
 	}
 	if now.Sub(s.windowStart) <= loadTime {
 		s.loadedUntil = now.Add(loadHold)

@@ -21,8 +21,8 @@ const (
 type Queue interface {
 	// PieceBytes returns how much may be read at once.
 	PieceBytes() int
-	// Do calls piece, which reads about that many bytes, when it is the caller's turn.
-	Do(bytes int, piece func())
+	// Do calls piece, which reads that many bytes, when it is the caller's turn. cost is what they count for in PieceBytes.
+	Do(bytes, cost int, piece func())
 }
 
 // File is an env.File whose spans a Loader loads. It ignores those of other files.
@@ -125,7 +125,11 @@ func (l *Loader) readPiece() {
 	if len(piece) == 0 {
 		return
 	}
-	l.queue.Do(l.cost, func() { env.PrefetchSpans(piece) })
+	bytes := 0
+	for _, s := range piece {
+		bytes += s.Len
+	}
+	l.queue.Do(bytes, l.cost, func() { env.PrefetchSpans(piece) })
 	l.piece = piece[:0]
 	l.cost = 0
 }

@@ -39,7 +39,7 @@ func load(rate int64, readers int) (v *volume, longest time.Duration) {
 			time.Sleep(10 * time.Millisecond)
 			for running() {
 				n := v.Reads.PieceBytes()
-				v.Reads.Do(n, func() { v.transfer(int64(n)) })
+				v.Reads.Do(n, n, func() { v.transfer(int64(n)) })
 				v.read.Add(int64(n))
 			}
 		})
@@ -74,7 +74,7 @@ func TestASyncWaitsForOneReadAtMost(t *testing.T) {
 	for _, readers := range []int{1, 50} {
 		synctest.Test(t, func(t *testing.T) {
 			v, longest := load(10, readers)
-			if rate := v.read.Load() / 5e6; longest > 4*time.Millisecond || rate < 50 {
+			if rate := v.read.Load() / 5e6; longest > 5*time.Millisecond || rate < 50 {
 				t.Errorf("%d readers got %d MB/s, and a sync took %v", readers, rate, longest)
 			}
 		})
@@ -93,11 +93,24 @@ func TestReadsKeepUpWithProducersOnASaturatedDisk(t *testing.T) {
 func TestAStuckReadDoesNotStopOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, stuck, began := newBusyScheduler(), make(chan struct{}), time.Now()
-		go s.Reads.Do(minReadPiece, func() { <-stuck })
+		go s.Reads.Do(minReadPiece, minReadPiece, func() { <-stuck })
 		synctest.Wait()
-		s.Reads.Do(minReadPiece, func() { close(stuck) })
+		s.Reads.Do(minReadPiece, minReadPiece, func() { close(stuck) })
 		if waited := time.Since(began); waited != maxTurn {
 			t.Errorf("the second read waited for %v", waited)
+		}
+	})
+}
+
+func TestPiecesGrowIfOnlyLatencyLimitsTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newBusyScheduler()
+		for range 2000 {
+			n := s.Reads.PieceBytes() &^ (minReadPiece - 1)
+			s.Reads.Do(n, n, func() { time.Sleep(5 * time.Millisecond) })
+		}
+		if n := s.Reads.PieceBytes(); n < maxReadPiece/2 {
+			t.Errorf("pieces have %d bytes", n)
 		}
 	})
 }

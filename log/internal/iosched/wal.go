@@ -47,13 +47,10 @@ func (w *WAL) End() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	took := w.advance().Sub(w.began)
-	switch {
-	case w.large:
+	if w.large {
 		w.share -= float64(min(took, w.latency)) / float64(shareTime)
-	case w.latency == 0:
-		w.latency = took
-	default:
-		w.latency = min(took, w.latency+w.latency/latencyCreep+time.Microsecond)
+	} else {
+		w.latency = shortest(w.latency, took)
 	}
 	w.began = time.Time{}
 	w.large = false
@@ -61,6 +58,14 @@ func (w *WAL) End() {
 		close(w.ended)
 		w.ended = nil
 	}
+}
+
+// shortest updates an estimate of the shortest recent time, which is 0 before the first sample.
+func shortest(estimate, took time.Duration) time.Duration {
+	if estimate == 0 {
+		return took
+	}
+	return min(took, estimate+estimate/latencyCreep+time.Microsecond)
 }
 
 // advance updates share, and returns the time. The lock is held.
