@@ -201,7 +201,8 @@ func (b ioBase) run(t *testing.T, in *ioInjector) *ioRun {
 }
 
 func (r *ioRun) workload() {
-	r.rewrite(func() { r.append(ioKept) }) // merges
+	r.e.rewrite.stepCount = slices.Index(schedule[:], jobMerge)
+	r.rewrite(func() { r.append(ioKept) }) // merges and combines
 	r.appendToAll(5)
 	r.seal()
 	r.rewrite(r.seal) // sorts
