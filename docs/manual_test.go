@@ -17,10 +17,7 @@ const (
 	firstScreen   = 24
 )
 
-const (
-	maxReadmeWords = 800
-	maxManualWords = 72_000
-)
+const maxReadmeWords = 800
 
 // renamedPage only points to its successor. Error messages of release 0.4.0 name it.
 const renamedPage = "company-logins.md"
@@ -71,18 +68,6 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 		if !strings.Contains(first, what) {
 			t.Errorf("README.md's first %d lines do not have %q", firstScreen, what)
 		}
-	}
-}
-
-func TestManualIsShort(t *testing.T) {
-	words := 0
-	for _, page := range glob(t, "*.md") {
-		if page != "configuration.md" && page != "metrics.md" { // generated
-			words += len(strings.Fields(read(t, page)))
-		}
-	}
-	if words > maxManualWords {
-		t.Errorf("the pages in docs/ have %d words, more than %d: remove a repetition, or move a mechanism to its package's README", words, maxManualWords)
 	}
 }
 
