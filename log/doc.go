@@ -1,7 +1,7 @@
 // Package log is the storage engine of one data directory. Unlike Kafka, it has no files per partition. It has three
 // parts:
 //
-//   - A write-ahead log (WAL) that all partitions share. Records are served from it in place.
+//   - A write-ahead log (WAL) that all partitions share. Long runs stay in it, and short ones are copied to sorted files.
 //   - An index from offsets to file positions: in memory for the newest WAL files, and in Pebble for the others.
 //   - The state of each partition's log: producers, leader epochs and aborted transactions.
 //
@@ -29,6 +29,7 @@
 //	live, dead      Bytes that are still, or no longer, part of a log. A dead file has no live bytes.
 //	erase           To free dead frames in place, by punching a hole into their file. Remnants are the dead bytes that no hole covers.
 //	sorted file     A file that a background job has written, in which each log is contiguous.
+//	settled         A file that has no further work for sorting (sort.go).
 //	linked file     A segment file that was imported from Apache Kafka by a hard link.
 //	segment         A range of offsets that Kafka would keep in one file. It is computed, not stored.
 //	checkpoint      A control record with the whole state of one log, written before older files are unlinked.
@@ -68,10 +69,10 @@
 //	Writing         append, flow* (back-pressure), wal_*, publish (applies written frames), positions, truncate*, sync_meter
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       state, epochs, producers*, transactions, repair*
-//	Files           frame, control, position (formats), scan, file_table, file_list, recycle, wal_zeroer
+//	Files           frame, control, position (formats), scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
-//	Rewriting       picker, rewrite*, clean*, copy*, sorted* (the file and its commit)
+//	Rewriting       picker, rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file and its commit)
 //	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_rebuild, doubt
 //	Corruption      check, read_errors, scrub, holes, verify*, dump

@@ -369,7 +369,7 @@ type Stats struct {
 	MemoryEntries                                int
 	Quarantined                                  []kafkaproto.TopicPartition
 	Full                                         bool
-	// WrittenByCause has the bytes that were written to all files of the directory, by the names in docs/storage.md.
+	// WrittenByCause has the bytes that were written to all files of the directory, by the names in docs/sizing.md.
 	WrittenByCause map[string]int64
 }
 
