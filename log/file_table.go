@@ -63,11 +63,12 @@ type file struct {
 	hasErasures atomic.Bool
 	erased      atomic.Pointer[erasedRanges]
 	// Used by the writer and the syncer.
-	dirSynced  bool
-	staleEnd   int64 // a recycled file has stale bytes up to this position
-	staleSince time.Time
-	sequence   uint64
-	last       bool // no file follows, because the engine is closed
+	dirSynced    bool
+	staleEnd     int64 // a recycled file has stale bytes up to this position
+	preallocated int64 // when it was created
+	staleSince   time.Time
+	sequence     uint64
+	last         bool // no file follows, because the engine is closed
 }
 
 // fileTable tracks all existing files. All kinds share one sequence of numbers.

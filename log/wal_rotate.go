@@ -64,7 +64,7 @@ func (w *writer) activeIsHardLinked() bool {
 // activate makes f the active file. Its first frame ends at pos.
 func (w *writer) activate(f *file, pos int64) {
 	w.active, w.pos, w.broken = f, pos, false
-	w.preallocated = 0
+	w.preallocated = f.preallocated
 	w.io.direct.Store(f.direct != nil)
 	w.e.files.recent.newest.Store(f.id)
 	w.e.flow.addUnsealed(pos)
@@ -129,9 +129,12 @@ func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
 	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(f.salt, raw), crcTable, body))
 	pos := fileHeaderLen + frame.span()
 	pad := pos - fileHeaderLen - frameHeaderLen - int64(len(body))
-	if _, err := w.preallocate(h, 0, pos, max(pos, min(minPreallocation, w.e.opts.FileBytes))); err != nil {
+	// A spare has its blocks, unless a copy has left holes. One call covers all, because each makes the next sync wait for the journal.
+	preallocated, err := w.preallocate(h, 0, pos, max(pos, f.staleEnd, min(minPreallocation, w.e.opts.FileBytes)))
+	if err != nil {
 		return 0, err
 	}
+	f.preallocated = min(preallocated, f.staleEnd)
 	if err := w.io.writeFirst(f, h, [][]byte{header.encode(), raw, body, zeros[:pad]}, pos); err != nil {
 		return 0, err
 	}

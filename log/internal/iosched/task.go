@@ -2,6 +2,7 @@ package iosched
 
 import (
 	"math"
+	"math/bits"
 	"sync/atomic"
 	"time"
 )
@@ -21,8 +22,8 @@ func (s *Scheduler) NewTask(pressure func() float64) *Task {
 	return &Task{s: s, pressure: pressure}
 }
 
-// NewSteadyTask returns a task for work that accompanies every append. Its pressure shortens the pauses, but unless it is Urgent, the pieces
-// stay small, because they would raise the producers' tail latency all the time.
+// NewSteadyTask returns a task for work that accompanies every append. Its pressure shortens the pauses, but below 1 its pieces are only
+// about as large as the syncs, because they would raise the producers' tail latency all the time.
 func (s *Scheduler) NewSteadyTask(pressure func() float64) *Task {
 	return &Task{s: s, pressure: pressure, steady: true}
 }
@@ -49,10 +50,17 @@ func (t *Task) updateLevel() level {
 // PieceBytes returns the size of the task's next read or write. It is a power of two, and at least MinPieceBytes.
 func (t *Task) PieceBytes() int {
 	l := t.updateLevel()
-	if t.steady && l > maxSharedLevel && t.pressure() < Urgent && !t.s.isIdle() {
-		l = maxSharedLevel
+	if !t.steady || t.s.isIdle() {
+		return levels[l].piece
 	}
-	return levels[l].piece
+	largest := levels[maxSharedLevel].piece
+	switch pressure := t.pressure(); {
+	case pressure >= Urgent:
+		return levels[l].piece
+	case pressure >= 1:
+		return largest
+	}
+	return min(max(1<<bits.Len64(uint64(t.s.WAL.meanBytes.Load())), MinPieceBytes), largest)
 }
 
 // MinPieceBytes is the smallest result of PieceBytes.

@@ -3,6 +3,7 @@ package iosched
 import (
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -23,7 +24,8 @@ const (
 // That the disk is always syncing means nothing: with group commit, a light load has that effect too. But as the load approaches the disk's
 // bandwidth, the syncs grow, and their time is spent on data instead of latency.
 type WAL struct {
-	clock env.Clock
+	clock     env.Clock
+	meanBytes atomic.Int64 // of recent writes
 
 	mu      sync.Mutex
 	began   time.Time // of the running write; zero if there is none
@@ -39,6 +41,7 @@ func (w *WAL) Begin(bytes int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.began = w.advance()
+	w.meanBytes.Store((15*w.meanBytes.Load() + bytes) / 16)
 	w.large = bytes >= largeWriteBytes
 }
 
