@@ -19,8 +19,8 @@ import (
 const (
 	cloudValueBytes = 16_000
 	bulkBytes       = 1_500_000_000
-	steadyRequests  = 625 // per second, which is 10 MB/s
-	steadyWarmUp    = 10 * time.Second
+	steadyRequests  = 625              // per second, which is 10 MB/s
+	steadyWarmUp    = 45 * time.Second // until the journal has all its files
 	steadyPeriod    = 30 * time.Second
 	maxSlowdown     = 3 // of the p99, by a rebuild
 )
