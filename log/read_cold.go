@@ -27,7 +27,7 @@ func (f *file) isBeingBuffered() bool {
 	return f.direct == nil && f.id == f.table.recent.newest.Load()
 }
 
-// loadHeaders loads the n bytes at pos of an entry, and the following ones, which would otherwise need a read for each header. A linked file
+// loadHeaders loads the n bytes at pos of an entry, and the rest of a small one, which would otherwise need a read for each header. A linked file
 // has only one log, so the kernel's read-ahead suits it.
 func (f *file) loadHeaders(e *entry, pos, n int64) {
 	if f.kind == fileLinked || f.table == nil || f.table.recent == nil || f.isBeingBuffered() || f.direct != nil && !f.direct.Evicted(pos+n) {
@@ -36,7 +36,10 @@ func (f *file) loadHeaders(e *entry, pos, n int64) {
 	if env.IsCached(env.Span{File: &f.spans, Pos: pos, Len: int(n)}) {
 		return
 	}
-	env.Prefetch(&f.spans, pos, min(int64(e.pos)+int64(e.length)-pos, sortedFrameBytes))
+	if e.length <= sortedFrameBytes {
+		n = int64(e.pos) + int64(e.length) - pos
+	}
+	env.Prefetch(&f.spans, pos, n)
 }
 
 // Background marks the read as bulk work that no client waits for, such as an upload. ReadAt of its spans, and so Append
