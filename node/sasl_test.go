@@ -100,7 +100,7 @@ func TestClientsAuthenticateWithEachMechanism(t *testing.T) {
 			"AUTHORIZATION_FAILED": plain.Auth{User: "bob", Pass: "b-secret"}.AsMechanism(),
 			"Invalid username":     plain.Auth{User: "bob", Pass: "x"}.AsMechanism(),
 			"invalid credentials":  scram.Auth{User: "carol", Pass: "x"}.AsSha256Mechanism(),
-			"oauth response":       oauth.Auth{Token: "a.b.c"}.AsMechanism(),
+			"invalid_token":        oauth.Auth{Token: "a.b.c"}.AsMechanism(),
 		} {
 			if err := describe("none", with(m)); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %s", err, want)
