@@ -25,6 +25,7 @@ func TestLentFilesAreReturnedOnAllReceived(t *testing.T) {
 	} {
 		bubble.Run(t, name, func(t *testing.T) {
 			b := startBroker(t)
+			b.mem.SetHoleAlignment(0) // the log cannot ask the kernel whether the pages are in use
 			b.createTopic("t", 1)
 			b.createTopic("other", 1)
 			cl := b.dial()

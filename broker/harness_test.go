@@ -51,6 +51,7 @@ type testBroker struct {
 	addr    string
 	env     env.Env
 	fs      *env.FaultFS
+	mem     *env.MemFS // below fs
 	engine  *log.Engine
 	manager *partition.Manager
 	groups  *shard.Host
@@ -129,7 +130,8 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	// The log and the partitions must use the same log.flush.policy.
 	cfg, _, err := config.Load(config.Sources{Set: append([]string{"node.id=1", "log.flush.policy=never"}, set.settings...)})
 	must(t, err)
-	b := &testBroker{t: t, env: bubble.Env(t), prompt: set.prompt, fs: env.NewFaultFS(env.NewMem()), logged: &logBuffer{}}
+	mem := env.NewMem()
+	b := &testBroker{t: t, env: bubble.Env(t), prompt: set.prompt, mem: mem, fs: env.NewFaultFS(mem), logged: &logBuffer{}}
 	b.env.FS = b.fs
 	path := "data"
 	if set.onDisk {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"io"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -69,7 +70,7 @@ func packetsIn(t *testing.T, nc net.Conn) (packets uint32) {
 	return packets
 }
 
-// A socket may read the pages that sendfile gave it at any later time, so their file must not be recycled.
+// A socket may read the pages that sendfile gave it at any later time, so their file must not be recycled until then.
 func TestBulkResponseLendsFilesOfSmallSpans(t *testing.T) {
 	const maxBytes = 2 * bulkBytes
 	b := startBroker(t, onDisk(), withConfig("log.flush.policy=never"))
@@ -86,6 +87,12 @@ func TestBulkResponseLendsFilesOfSmallSpans(t *testing.T) {
 		must(t, batch.CheckCRC())
 		rest = tail
 	}
+	c.send(req) // the end of this response stays in the socket
+	var size int32
+	must(t, binary.Read(c.nc, binary.BigEndian, &size))
+	_, err := io.CopyN(io.Discard, c.nc, int64(size)-bulkSendfileBytes)
+	must(t, err)
+	c = b.dial()
 	for range 5 { // more than one WAL file holds
 		c.mustProduce("t", 0, strings.Repeat("x", 900<<10))
 	}
