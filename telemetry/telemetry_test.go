@@ -69,7 +69,9 @@ func source(t testing.TB) Source {
 		ShareBacklog: func() (int64, int) { return 0, 0 },
 		SlowDisks:    func() []partition.SlowDisk { return nil },
 		WriteAges:    func() []env.WriteAge { return []env.WriteAge{{Dir: "data"}} },
-		Engine:       func() log.Stats { return log.Stats{Logs: 7, Syncs: 3, Full: true, WrittenByCause: map[string]int64{"wal": 1}} },
+		Engine: func() log.Stats {
+			return log.Stats{Logs: 7, Syncs: 3, Full: true, WrittenByCause: map[string]int64{"wal": 1}}
+		},
 		Controller:   func() (int32, int32, bool) { return 1, 4, true },
 		Lag:          behind,
 		MostSeries:   50_000,
