@@ -454,11 +454,8 @@ func (r *ioRun) overlapSteps() {
 		sortedFileBytes := r.e.opts.SortedFileBytes
 		defer func() { r.e.opts.SortedFileBytes = sortedFileBytes }()
 		r.e.opts.SortedFileBytes = 1 // one file in each step
-		r.e.opts.PageCacheBytes = 2  // likewise
 		first, err = r.e.rewrite.next(nil, nil)
-		r.e.opts.PageCacheBytes = 0
 		if first != nil {
-			defer r.e.background.hurry()()
 			second, err = r.e.rewrite.next([]*step{first}, nil)
 		}
 		return err

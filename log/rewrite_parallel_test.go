@@ -50,6 +50,7 @@ func TestNumberOfParallelSteps(t *testing.T) {
 	behind := func(gigabytes int64) func(*world, *Engine) {
 		return func(_ *world, e *Engine) {
 			e.background.copying = e.background.newTask(func() float64 { return float64(gigabytes) })
+			e.background.sorting = e.background.copying
 		}
 	}
 	for name, c := range map[string]struct {

@@ -78,7 +78,7 @@ func (p *sortPace) advance(bytes int64, w *iosched.Worker) {
 func (c *rewriter) sortInputs() sortInputs {
 	e := c.e
 	in := sortInputs{
-		sortBytes: max(sortStepFiles*e.opts.SortedFileBytes, sortStepWALFiles*e.opts.FileBytes),
+		sortBytes: max(sortStepFiles*e.opts.SortedFileBytes, sortStepWALFiles*min(e.opts.FileBytes, e.opts.SortedFileBytes)),
 		idle:      e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
 		suspended: e.background.sortingYields() || e.disk.outOfSpace() || !c.isConfigured(),
 	}
