@@ -47,6 +47,7 @@ type spare struct {
 type spares struct {
 	max     int     // maximum number of spares
 	needed  int     // a lower limit from the last step of sorting, or 0
+	zeroed  int     // spares that the zeroer has added; needed does not discard those, or it would have to replace them
 	maxSize int64   // larger files are not kept
 	ready   []spare // may be reused; the most recently retired one is last
 	renamed []spare // may not be reused yet, because the rename is not durable
@@ -61,6 +62,7 @@ type spares struct {
 //   - It has no references, so no read or sync is in progress.
 //   - No socket has its pages.
 //   - It has no holes and is not oversized, the disk has space for spares, and their limit is not reached.
+//   - It is not short, or there is no other spare. Short ones would otherwise take the places of those that a whole file fits into.
 func (t *fileTable) retire(id uint32, now time.Time) error {
 	since := t.takeTail(id, now)
 	f, unused := t.detach(id)
@@ -85,10 +87,17 @@ func (t *fileTable) retire(id uint32, now time.Time) error {
 }
 
 func (t *fileTable) wantsSpare(f *file) bool {
+	if f.kind != fileWAL || !f.createdByProcess || f.hasErasures.Load() || f.end > t.spares.maxSize {
+		return false
+	}
+	size, _ := t.fs.Size(f.path) // 0 after an error
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return f.kind == fileWAL && f.createdByProcess && !f.hasErasures.Load() && f.end <= t.spares.maxSize && t.spares.hasSpace()
+	return t.spares.hasSpace() && (!t.spares.isShort(size) || t.spares.count() == 0)
 }
+
+// isShort reports whether a file of that size has ended early, and has lost its tail. It needs no lock.
+func (s *spares) isShort(size int64) bool { return size < s.maxSize/4*3 }
 
 // evictBytes is how much of a file leaves the page cache in one piece of background work.
 const evictBytes = 4 << 20
@@ -115,24 +124,16 @@ func (t *fileTable) limitSpares(needed int) {
 	t.spares.needed = needed
 }
 
-// preferSpare makes create take a spare of at least that size next, and reports whether there is one.
-func (t *fileTable) preferSpare(minBytes int64) bool {
+// hasFullSpare reports whether create would take a spare that is not short.
+func (t *fileTable) hasFullSpare() bool {
 	t.mu.Lock()
 	ready := slices.Clone(t.spares.ready)
 	t.mu.Unlock()
-	for _, s := range slices.Backward(ready) {
-		if size, _ := t.fs.Size(s.path); size < minBytes { // create may have taken it
-			continue
-		}
-		t.mu.Lock()
-		i := slices.Index(t.spares.ready, s)
-		if i >= 0 {
-			t.spares.ready = append(slices.Delete(t.spares.ready, i, i+1), s)
-		}
-		t.mu.Unlock()
-		return i >= 0
+	if len(ready) == 0 {
+		return false
 	}
-	return false
+	size, _ := t.fs.Size(ready[len(ready)-1].path) // 0 if create has taken it
+	return !t.spares.isShort(size)
 }
 
 func (t *fileTable) mayAddSpare() bool {
@@ -149,11 +150,14 @@ func (t *fileTable) addSpare(s spare) bool {
 		return false
 	}
 	t.spares.ready = append(t.spares.ready, s)
+	t.spares.zeroed++
 	return true
 }
 
+func (s *spares) count() int { return len(s.ready) + len(s.renamed) }
+
 func (s *spares) hasSpace() bool {
-	return !s.noSpace && len(s.ready)+len(s.renamed) < min(s.max, cmp.Or(s.needed, s.max))
+	return !s.noSpace && s.count() < min(s.max, max(cmp.Or(s.needed, s.max), s.zeroed))
 }
 
 // mayBeLent reports whether a socket may have pages of the file.
@@ -270,7 +274,7 @@ func (t *fileTable) takeSpares(matches func(spare) bool) (paths []string) {
 func (t *fileTable) spareCount() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.spares.ready) + len(t.spares.renamed)
+	return t.spares.count()
 }
 
 // Loan lists the files whose pages may still be in a socket after the reads were released. Those pages are not overwritten. A Loan must be used

@@ -216,13 +216,30 @@ func TestOnlySparesOfEarlierProcessAreRecycled(t *testing.T) {
 		l, _ := e.Log(second.id)
 		unlinks := e.Stats().Unlinks
 		die(t, e, l)
-		if s := e.Stats(); s.Unlinks == unlinks || s.Spares != spares {
-			t.Errorf("%d files of the earlier process went, and %d more are kept", s.Unlinks-unlinks, s.Spares-spares)
+		s := e.Stats()
+		if added := s.Spares + int(s.Recycled) - spares; s.Unlinks == unlinks || added != 0 {
+			t.Errorf("%d files of the earlier process went, and %d more are kept", s.Unlinks-unlinks, added)
 		}
 		closeEngine(t, e)
 		e = w.open(func(o *Options) { o.RecycleBytes = -1 })
 		if n := spareFiles(t, w); n != 0 || e.Stats().Spares != 0 {
 			t.Errorf("%d files are kept where none are to be", n)
+		}
+	})
+}
+
+func TestShortFilesDoNotTakeThePlacesOfFullSpares(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		for range maxSpares {
+			mustAppend(t, l, spec{size: 900})
+			must(t, e.sealActive())
+		}
+		fill(t, e, l, 2)
+		die(t, e, l)
+		if !e.files.hasFullSpare() {
+			t.Errorf("the next of %d spares is short", e.Stats().Spares)
 		}
 	})
 }

@@ -87,7 +87,7 @@ func (z *zeroer) run() {
 			return
 		case <-z.wanted:
 		}
-		ready := e.files.preferSpare(z.minSpareBytes())
+		ready := e.files.hasFullSpare()
 		if !ready && z.affordable() && z.allowed() {
 			ready = z.addSpare()
 		}
@@ -97,15 +97,12 @@ func (z *zeroer) run() {
 	}
 }
 
-// minSpareBytes excludes the spares of files that have ended early.
-func (z *zeroer) minSpareBytes() int64 { return z.e.opts.FileBytes / 4 * 3 }
-
 func (z *zeroer) writerPos() int64 { return position(z.e.write.publishedEnd.Load()).off() }
 
 // writerAllocates reports whether the active file gets new blocks, and will for much longer.
 func (z *zeroer) writerAllocates() bool {
 	spareBytes := z.e.write.spareBytes.Load()
-	return spareBytes < z.minSpareBytes() && z.writerPos() >= spareBytes
+	return z.e.files.spares.isShort(spareBytes) && z.writerPos() >= spareBytes
 }
 
 // affordable reports whether there is credit for a spare, and so much free space that diskMonitor.check would keep it.

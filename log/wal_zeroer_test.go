@@ -87,6 +87,18 @@ func TestSparesAreZeroedOnlyForFrequentSmallSlowSyncs(t *testing.T) {
 	}
 }
 
+func TestASmallStepOfSortingDoesNotDiscardZeroedFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSlowSyncs(t, time.Millisecond, 0)
+		s.produce(t, 3*zeroerWindow, 16_000, 0)
+		s.e.files.limitSpares(1)
+		die(t, s.e, s.l)
+		if zeroed, kept := s.zeroed.Load(), s.e.Stats().Spares; zeroed < 3 || kept < 2 {
+			t.Errorf("%d of %d zeroed files are kept", kept, zeroed)
+		}
+	})
+}
+
 func TestZerosAreBoundedIfFilesEndEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSlowSyncs(t, time.Millisecond, 0)
