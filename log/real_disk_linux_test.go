@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -209,5 +211,31 @@ func TestATailIsTrimmedOnceItsHardLinkIsGone(t *testing.T) {
 			t.Errorf("linked: %t; the file has %d bytes: %v", linked, size, err)
 		}
 		must(t, ignoreMissing(os.Remove(link)))
+	}
+}
+
+// On XFS, cp -a makes such a copy. Sorting all files beside it would fill a disk that is more than half full.
+func TestAFileIsSortedOnceItsReflinkCopyIsGone(t *testing.T) {
+	t.Parallel()
+	e := openOnDisk(t, t.TempDir())
+	e.fill(1, 100, 16_000)
+	path, backup := e.filePath(fileWAL, position(e.write.publishedEnd.Load()).file()), filepath.Join(t.TempDir(), "backup")
+	must(t, e.sealActive())
+	from, err := os.Open(path)
+	must(t, err)
+	to, err := os.Create(backup)
+	must(t, err)
+	err = unix.IoctlFileClone(int(to.Fd()), int(from.Fd()))
+	must(t, errors.Join(from.Close(), to.Close()))
+	if err != nil {
+		t.Skipf("the temporary directory has no reflinks: %v", err)
+	}
+	for _, shared := range []bool{true, false} {
+		mustRewrite(t, e.Engine)
+		if copied := e.Stats().Compacted; copied == 0 != shared {
+			t.Errorf("shared: %t; %d bytes were copied", shared, copied)
+		}
+		must(t, os.Truncate(backup, 0)) // XFS frees a removed file only later
+		e.clock.Advance(2 * retryDelay)
 	}
 }

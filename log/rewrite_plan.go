@@ -118,8 +118,7 @@ type stepPlan struct {
 func (c *rewriter) plan(s step) (p stepPlan, err error) {
 	files := map[uint32]*fileInfo{}
 	for _, f := range s.files {
-		// The copy of a file that has another name would take space, and free none.
-		if s.kind != jobReclaim && !s.kind.sorts() || !env.HasOtherName(c.e.fs, c.e.filePath(f.kind, f.id)) {
+		if !c.wastesSpace(s.kind, f) {
 			files[f.id] = f
 		}
 	}
@@ -159,6 +158,15 @@ func (c *rewriter) plan(s step) (p stepPlan, err error) {
 	c.setDestinations(&s, runs)
 	p.tasks = joinRuns(runs, logs, c.e.opts.SortedFileBytes)
 	return p, err
+}
+
+// wastesSpace reports whether the copy of a file would take space and free none, because the file also belongs to a copy of the directory.
+func (c *rewriter) wastesSpace(kind jobKind, f *fileInfo) bool {
+	path := c.e.filePath(f.kind, f.id)
+	if kind.sorts() {
+		return env.HasOtherName(c.e.fs, path) || env.SharesBlocks(c.e.fs, path)
+	}
+	return kind == jobReclaim && env.HasOtherName(c.e.fs, path)
 }
 
 func (c *rewriter) setDestinations(s *step, runs []sourceRun) {

@@ -29,3 +29,16 @@ func LayoutOf(f FS, name string) (Layout, error) {
 	}
 	return Layout{Allocated: info.Sys().(*syscall.Stat_t).Blocks * sectorBytes, Extents: countExtents(file.Fd())}, nil
 }
+
+// SharesBlocks reports whether a reflink copy or a Btrfs snapshot is known to have the file's blocks too. Removing the file then frees no space.
+func SharesBlocks(f FS, name string) bool {
+	if !IsOS(f) {
+		return false
+	}
+	file, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	return firstExtentIsShared(file.Fd())
+}

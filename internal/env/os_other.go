@@ -74,6 +74,8 @@ func sparseOf(File) Sparse { return notSparse{} }
 
 func countExtents(uintptr) int64 { return 0 }
 
+func firstExtentIsShared(uintptr) bool { return false }
+
 func linkCount(fd uintptr) uint64 { return linkCountByStat(fd) }
 
 func replaceDescriptor(fd, with uintptr) error {

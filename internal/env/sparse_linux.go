@@ -97,9 +97,11 @@ func writesInPlace(fs *unix.Statfs_t) bool {
 	return fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC
 }
 
+// fiemap is FS_IOC_FIEMAP, which only counts if it gets no room for the extents.
+const fiemap = 0xc020660b
+
 // countExtents returns Layout.Extents.
 func countExtents(fd uintptr) int64 {
-	const fiemap = 0xc020660b // FS_IOC_FIEMAP, which only counts if it gets no room for the extents
 	request := struct {
 		_, length        uint64
 		_, extents, _, _ uint32
@@ -109,6 +111,19 @@ func countExtents(fd uintptr) int64 {
 		_, _, _ = unix.Syscall(unix.SYS_IOCTL, fd, fiemap, uintptr(unsafe.Pointer(&request)))
 	}
 	return int64(request.extents)
+}
+
+func firstExtentIsShared(fd uintptr) bool {
+	const shared = 0x2000 // FIEMAP_EXTENT_SHARED
+	request := struct {
+		_, length     uint64
+		_, _, room, _ uint32
+		_             [5]uint64 // the extent's positions and length
+		flags         uint32
+		_             [3]uint32
+	}{length: math.MaxUint64, room: 1}
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, fiemap, uintptr(unsafe.Pointer(&request)))
+	return errno == 0 && request.flags&shared != 0
 }
 
 func (s osSparse) pathError(op string, err error) error {
