@@ -412,3 +412,28 @@ func TestTheQuietestLogsAreMergedAmongManyOthers(t *testing.T) {
 		}
 	})
 }
+
+// Each seal of a stale active file leaves a younger spare, which the next seal would take.
+func TestAnIdleDirectoryStopsRotatingItsSpares(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newSortRun(t)
+		for range 6 {
+			r.clock.Advance(maxSweepInterval / 4)
+			r.produce(1, smallBatch)
+		}
+		r.e.maintenance.idleTicks.Store(1)
+		idle := func() (seals int64) {
+			before := r.e.Stats().Seals
+			for range 32 {
+				r.clock.Advance(maxSweepInterval / 8)
+				r.work()
+			}
+			return r.e.Stats().Seals - before
+		}
+		idle()
+		if seals := idle(); seals > 0 {
+			t.Errorf("%d files were sealed without an append", seals)
+		}
+	})
+}

@@ -133,6 +133,9 @@ func (u *unlinker) dropStale(now time.Time) error {
 	err := errors.Join(u.findTails(), e.files.removeSpares(staleBefore))
 	active := e.files.lookup(position(e.write.publishedEnd.Load()).file())
 	if active != nil && active.staleEnd > 0 && !active.staleSince.After(staleBefore) {
+		if e.maintenance.idleTime() > 0 { // or else the next file would be a spare too, which takes another seal, and so on for ever
+			err = errors.Join(err, e.files.removeSpares(now))
+		}
 		err = errors.Join(err, e.sealActive())
 	}
 	return errors.Join(err, u.trimTails(staleBefore))
