@@ -95,6 +95,7 @@ func TestRebuildKeepsTheDeadlineOfAnEarlierIncarnation(t *testing.T) {
 				mustAppend(t, mustLog(t, c.e, topic(1, 0)), spec{size: 20, text: "secret"})
 				mustAppend(t, mustLog(t, c.e, topic(2, 0)), spec{size: 8000})
 				mustAppend(t, mustLog(t, c.e, topic(3, 0)), spec{})
+				mustAppend(t, mustLog(t, c.e, topic(4, 0)), spec{size: 100}) // a short run, which shares the secret's file
 				must(t, c.e.DeleteLogs(topic(3, 0)))
 				must(t, c.e.sealActive())
 				c.w.clock.Advance(DefaultDeletionDeadline)
