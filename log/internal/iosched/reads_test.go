@@ -70,6 +70,26 @@ func TestOnlyAHighRateSaturatesTheDisk(t *testing.T) {
 	}
 }
 
+func TestAFastSyncDoesNotMakeASlowDiskLookSaturated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &newBusyScheduler().WAL
+		write := func(bytes int64, took time.Duration) {
+			w.Begin(bytes)
+			time.Sleep(took)
+			w.End()
+		}
+		write(1000, 10*time.Millisecond)
+		write(0, time.Microsecond)
+		write(100, time.Microsecond)
+		for range 500 {
+			write(2*largeWriteBytes, 12*time.Millisecond)
+		}
+		if w.Saturated() {
+			t.Error("the disk is saturated, although transfers take a sixth of its time")
+		}
+	})
+}
+
 func TestASyncWaitsForOneReadAtMost(t *testing.T) {
 	for _, readers := range []int{1, 50} {
 		synctest.Test(t, func(t *testing.T) {

@@ -28,8 +28,8 @@ type WAL struct {
 	meanBytes atomic.Int64 // of recent writes
 
 	mu      sync.Mutex
-	began   time.Time // of the running write; zero if there is none
-	large   bool
+	began   time.Time     // of the running write; zero if there is none
+	bytes   int64         // likewise
 	ended   chan struct{} // closed when it ends; nil unless a reader waits
 	latency time.Duration // close to the shortest recent small sync, because longer ones may have waited for reads
 	share   float64       // moving average
@@ -42,7 +42,7 @@ func (w *WAL) Begin(bytes int64) {
 	defer w.mu.Unlock()
 	w.began = w.advance()
 	w.meanBytes.Store((15*w.meanBytes.Load() + bytes) / 16)
-	w.large = bytes >= largeWriteBytes
+	w.bytes = bytes
 }
 
 // End reports its end.
@@ -50,13 +50,15 @@ func (w *WAL) End() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	took := w.advance().Sub(w.began)
-	if w.large {
+	switch {
+	case w.bytes >= largeWriteBytes:
 		w.share -= float64(min(took, w.latency)) / float64(shareTime)
-	} else {
-		w.latency = shortest(w.latency, took)
+	case w.bytes > 0 || w.latency == 0:
+		// Only small syncs raise the estimate again, and under load a slow disk may have none. So an outlier must not lower it by much.
+		w.latency = shortest(w.latency, max(took, w.latency/2))
 	}
 	w.began = time.Time{}
-	w.large = false
+	w.bytes = 0
 	if w.ended != nil {
 		close(w.ended)
 		w.ended = nil
@@ -76,7 +78,7 @@ func (w *WAL) advance() time.Time {
 	now := w.clock.Now()
 	kept := math.Exp(-float64(now.Sub(w.updated).Abs()) / float64(shareTime))
 	w.share *= kept
-	if w.large {
+	if w.bytes >= largeWriteBytes {
 		w.share += 1 - kept
 	}
 	w.updated = now
