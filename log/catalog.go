@@ -39,7 +39,8 @@ type catalog struct {
 	postponedDead   int64 // the first of those
 	mostlyDeadLive  int64 // live bytes of the reclaimable files that are mostly dead
 	unsortedBytes   int64 // of level 0
-	smallFramesLive int64 // the part of those in files with small frames
+	waitingUnsorted int64 // like unsortedBytes, in files that are postponed
+	smallFramesLive int64 // the part of unsortedBytes in files with small frames
 }
 
 // deadQueue is a queue of files with their live bytes, and the dead bytes that the queue's job would free.
@@ -248,6 +249,9 @@ func (c *catalog) account(id uint32, sign int64) {
 	if until, ok := c.retryAt[id]; ok {
 		c.postponed.change(sign, until, id)
 		c.postponedDead += sign * dead
+		if !f.sort.settled && f.sort.level == 0 {
+			c.waitingUnsorted += sign * f.unsortedBytes()
+		}
 		return
 	}
 	if f.scattered {

@@ -124,7 +124,7 @@ func (p *picker) pick() step {
 		first = jobReclaim
 	}
 	for _, kind := range [...]jobKind{first, jobReclaim, jobPurge, jobSort, jobMerge, jobCombine} {
-		if p.excluded[kind] || kind.sorts() && p.suspended {
+		if p.excluded[kind] || kind.sorts() && p.suspended || kind == jobMerge && !p.mayMerge() {
 			continue
 		}
 		var s step

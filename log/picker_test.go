@@ -57,6 +57,22 @@ func TestPicker(t *testing.T) {
 	expect("small files", jobCombine, small...)
 }
 
+func TestOldFilesAreNotSortedWhileSpaceIsLow(t *testing.T) {
+	t.Parallel()
+	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
+	for id := range uint32(4) {
+		c.put(&fileInfo{id: id, end: 500, live: 500, runs: 5})
+	}
+	p := picker{catalog: &c, lowSpace: true, sortInputs: sortInputs{sortBytes: 2000, ampleBytes: 2000}, sortSpace: 5000}
+	if s := p.pick(); s.kind != jobNone || p.sortBacklog() != 2000 {
+		t.Errorf("with low space: job %d, and a backlog of %d bytes", s.kind, p.sortBacklog())
+	}
+	p.lowSpace = false
+	if s := p.pick(); s.kind != jobMerge {
+		t.Errorf("with enough space: job %d", s.kind)
+	}
+}
+
 func TestPickerBesideRunningSteps(t *testing.T) {
 	t.Parallel()
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})

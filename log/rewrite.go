@@ -410,5 +410,6 @@ func (c *rewriter) addStats(s *Stats) {
 	s.Backlog.DeadBytes = p.catalog.dead
 	s.Backlog.OverdueFiles = p.catalog.deleted.countUpTo(overdue)
 	s.Backlog.Reclaim, s.Backlog.Sort = p.backlogs()
+	s.Backlog.Sort += p.catalog.waitingUnsorted
 	s.CompactionBacklog = s.Backlog.Reclaim + s.Backlog.Sort
 }

@@ -54,6 +54,10 @@ func (p *picker) merge() step {
 	return step{}
 }
 
+// mayMerge is false while space is low, unless merging frees the headers of small frames. A volume snapshot may keep the blocks of the
+// sources, and each step would then take half of the remaining space.
+func (p *picker) mayMerge() bool { return !p.lowSpace || p.catalog.smallFramesLive > 0 }
+
 // levelZero returns the files of level 0, and those of them that have left the memory.
 func (p *picker) levelZero() (all, old fileQueue) {
 	c := p.catalog

@@ -292,6 +292,27 @@ func TestRecordsThatExpireSoonAreSortedOnlyIfTheyStay(t *testing.T) {
 	})
 }
 
+func TestTheSortBacklogIncludesPostponedFiles(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newSortRun(t)
+		for range 4 {
+			r.fillFile(smallBatch)
+		}
+		before := r.e.Stats().Backlog.Sort
+		s, _, _ := r.e.rewrite.pick(nil)
+		r.e.rewrite.postponeUnchanged(&s)
+		if after := r.e.Stats().Backlog.Sort; len(s.files) == 0 || after != before {
+			t.Errorf("the backlog went from %d to %d bytes", before, after)
+		}
+		r.clock.Advance(2 * retryDelay)
+		must(t, r.e.Compact())
+		if left := r.e.Stats().Backlog.Sort; left != 0 {
+			t.Errorf("%d bytes are left", left)
+		}
+	})
+}
+
 func TestSettledFilesAreNotCopiedAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
