@@ -133,21 +133,10 @@ func (d *dirtyPart) addClosedSegments(stable offset, now time.Time) error {
 		d.waiting += int64(e.length)
 	}
 	l.mu.Unlock()
-	err = l.e.index.runs(l.id, d.start, min(end, sealed), func(r *run) (bool, error) {
+	return d.scan(min(end, sealed), func(r *run) (bool, error) {
 		if r.last >= sealed {
 			return false, nil
 		}
-		if r.last < end {
-			d.add(r, r.bytes, r.last+1)
-			return true, nil
-		}
-		bytes := int64(0)
-		err := l.e.index.entries(l.id, r.base, end, func(e *entry) (bool, error) {
-			bytes += int64(e.length)
-			return true, nil
-		})
-		d.add(r, bytes, end)
-		return false, err
+		return r.last < end, d.add(r, min(r.last+1, end))
 	})
-	return l.e.handleIndexError(err)
 }

@@ -26,7 +26,12 @@ type cleaner struct {
 	yieldUntil time.Time
 }
 
-const yieldRatio = 3
+const (
+	yieldRatio = 3
+	// maxClaimedRuns limits the runs of the logs that a worker cleans together. Each takes memory, and the sealer's time when the copy is
+	// installed. A single log may exceed it, but has about one run per file at most.
+	maxClaimedRuns = 16 << 10
+)
 
 func (c *cleaner) noteBlocking() {
 	c.mu.Lock()
@@ -118,8 +123,9 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 		return false, skipped
 	}
 	j := newJob(c.e, jobClean, background)
-	if due, err = c.claim(j, due); err != nil || len(due) == 0 {
-		return false, err
+	due, err = c.claim(j, due)
+	if len(due) == 0 {
+		return false, cmp.Or(err, skipped)
 	}
 	defer c.release(due, c.e.env.Clock.Now())
 	var tasks []copyTask
@@ -138,39 +144,47 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 	return len(tasks) > 0, j.copy(tasks)
 }
 
-// claim claims a worker's share of the logs that are due, as far as they fit into a sorted file and into its memory. It returns their
-// current state: another job may have moved their runs since they were found.
-func (c *cleaner) claim(j *job, due []dirtyPart) ([]dirtyPart, error) {
+// claim claims a worker's share of the logs that are due, as far as they fit into a sorted file, its memory and maxClaimedRuns. It returns
+// their plans. Logs that cannot be planned are skipped, which is an error only if no other is left.
+func (c *cleaner) claim(j *job, due []dirtyPart) (plans []dirtyPart, skipped error) {
 	e := c.e
 	e.rewrite.lockPlanning()
 	defer e.rewrite.planning.Unlock()
 	claimed := c.claims()
-	var logs []*Log
 	var bytes, memory int64
+	runs := 0
 	for i := range due {
 		d := &due[i]
 		size := d.clean + d.dirty
 		if _, busy := claimed[d.l.id]; busy || min(bytes+size, e.opts.SortedFileBytes) > e.disk.available(j.floor(d.cfg.class())) {
 			continue
 		}
-		bytes += size
-		memory += d.mapBytes(e)
-		if len(logs) > 0 && (bytes > e.opts.SortedFileBytes || memory > c.mapBytes() || len(logs)*int(c.threads()) >= len(due)) {
+		if len(plans) > 0 && (bytes+size > e.opts.SortedFileBytes || memory+d.mapBytes(e) > c.mapBytes() || len(plans)*int(c.threads()) >= len(due)) {
 			break
 		}
-		logs = append(logs, d.l)
+		d, err := c.plan(d.l)
+		if d == nil {
+			skipped = cmp.Or(skipped, err)
+			continue
+		}
+		if len(plans) > 0 && runs+len(d.runs) > maxClaimedRuns {
+			break
+		}
+		plans = append(plans, *d)
+		bytes += d.clean + d.dirty
+		memory += d.mapBytes(e)
+		runs += len(d.runs)
 	}
-	due, _, err := c.due(logs)
-	if err != nil {
-		return nil, err
+	if len(plans) == 0 {
+		return nil, skipped
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range due {
-		d := &due[i]
+	for i := range plans {
+		d := &plans[i]
 		c.claimed[d.l.id] = d.runs[len(d.runs)-1].last + 1
 	}
-	return due, nil
+	return plans, nil
 }
 
 func (c *cleaner) release(parts []dirtyPart, began time.Time) {

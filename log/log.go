@@ -69,6 +69,7 @@ type rareState struct {
 	drained       chan struct{}                       // closed when written has reached next
 	deletedPrefix *segment                            // the part of the first segment that is below the log start offset; see segments.go
 	cleanable     cleanable                           // see clean_segments.go
+	dirtyCount    dirtyCount                          // see clean_plan.go
 	cleanPauses   int                                 // see PauseCompaction
 	tiered        *Tiered                             // nil unless an object store has part of the log; replaced, never modified
 	quarantined   int64                               // since when, in ms since 1970; 0 if not quarantined

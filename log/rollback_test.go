@@ -40,7 +40,7 @@ func TestCompactionIsNotInstalledAroundRollback(t *testing.T) {
 			write(t, l, w.clock.Now(), "a", "kept", "b", "kept")
 			write(t, l, w.clock.Now(), "a", "abandoned")
 			must(t, e.sealActive())
-			dirty, err := e.rewrite.cleaner.dirtyPart(l, w.clock.Now())
+			dirty, err := e.rewrite.cleaner.dirtyPart(l, w.clock.Now(), true)
 			must(t, err)
 			j := newJob(e, jobClean, false)
 			tasks, err := j.clean(dirty)

@@ -178,6 +178,7 @@ func (b *indexChange) dropCleanedAborted(f *sortedFile, i int, end offset) error
 // findReplaced finds the runs to replace: those in other files that overlap the copy, and whose source WAL file is not
 // newer than the copy's. A newer one was written after a truncation.
 func (p *replacement) findReplaced() error {
+	found := map[offset]bool{} // by last offset; a run may overlap several copied ones
 	for _, i := range p.runs {
 		r := &p.f.table[i]
 		upTo := r.last + 1
@@ -185,7 +186,8 @@ func (p *replacement) findReplaced() error {
 			upTo = 1 << 62
 		}
 		err := p.b.s.e.index.runs(p.id, r.first, upTo, func(o *run) (bool, error) {
-			if o.file != p.f.id && o.sourceWAL <= r.sourceWAL && !slices.Contains(p.replaced, *o) {
+			if o.file != p.f.id && o.sourceWAL <= r.sourceWAL && !found[o.last] {
+				found[o.last] = true
 				p.replaced = append(p.replaced, *o)
 			}
 			return true, nil
