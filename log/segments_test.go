@@ -387,6 +387,14 @@ func TestBookmarkDoesNotChangeSegmentBoundaries(t *testing.T) {
 			switch {
 			case i == 150:
 				l.SetConfig(LogConfig{SegmentBytes: 1700})
+			case i%23 == 0:
+				must(t, l.AdvanceStart(max(from-offset(random.IntN(9)), l.Ends().Start)))
+			case i%37 == 0:
+				must(t, l.Truncate(max(l.Ends().Next-3, l.Ends().Start)))
+				from = min(from, l.Ends().Next)
+			case i == 200:
+				from = l.Ends().Next
+				must(t, l.AdvanceStart(from))
 			case i%40 == 0:
 				if err := e.sealActive(); err != nil {
 					t.Fatal(err)
@@ -402,8 +410,8 @@ func TestBookmarkDoesNotChangeSegmentBoundaries(t *testing.T) {
 				from = end
 			}
 		}
-		if mark.bound < 280 {
-			t.Errorf("the bookmark is at %d of 300", mark.bound)
+		if next := mark.known.open.next; next != l.Ends().Next {
+			t.Errorf("the bookmark is at %d of %d", next, l.Ends().Next)
 		}
 	})
 }

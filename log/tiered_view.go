@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -51,69 +50,6 @@ func (c Carried) MayHaveExpired(from kafkaproto.Offset, since time.Time) bool {
 	}
 	end, err := l.CleanedEnd(from, l.Ends().Written)
 	return err != nil || end > from
-}
-
-// Bookmark caches a segment boundary that an earlier call has found. The next call starts there, so its cost does not
-// grow with the log. The zero value means the log start offset. A Bookmark is valid until the log is truncated.
-type Bookmark struct {
-	bound offset
-	cfg   *LogConfig // the configuration from which the boundary was derived
-}
-
-// SegmentEnd returns the end offset and the largest timestamp of the Kafka segment that contains the offset from. It
-// returns false if that is the active segment.
-func (c Carried) SegmentEnd(from kafkaproto.Offset, mark *Bookmark) (end kafkaproto.Offset, newest kafkaproto.Timestamp, ok bool, err error) {
-	err = c.walk(from, mark, func(w *segmentWalk) {
-		w.ended = func() bool {
-			end, newest, ok = w.next, kafkaproto.Timestamp(millis(w.segment.maxTime)), w.next > from && w.next < w.end
-			return w.next <= from
-		}
-	})
-	return end, newest, ok, err
-}
-
-// Complete returns the number and total size of the closed segments that end above an offset.
-func (c Carried) Complete(from kafkaproto.Offset, mark *Bookmark) (segments int, bytes int64, err error) {
-	err = c.walk(from, mark, func(w *segmentWalk) {
-		segments, bytes = 0, 0
-		w.ended = func() bool {
-			if w.next > from && w.next < w.end {
-				segments, bytes = segments+1, bytes+w.segment.bytes
-			}
-			return true
-		}
-	})
-	return segments, bytes, err
-}
-
-// walk visits the segment that contains the offset from, all later ones, and possibly some earlier ones. begin must set
-// segmentWalk.ended. It is called again if the walk restarts because a rewrite has moved records.
-func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) error {
-	l := c.l
-	for retries := 0; ; retries++ {
-		l.mu.Lock()
-		if err := l.usable(); err != nil {
-			l.mu.Unlock()
-			return err
-		}
-		w := newSegmentWalk(l)
-		l.mu.Unlock()
-		if mark.cfg == w.cfg && mark.bound > w.next && mark.bound <= from {
-			w.skipTo(mark.bound)
-		}
-		begin(w)
-		ended := w.ended
-		w.ended = func() bool {
-			if w.next <= from && w.next < w.end {
-				*mark = Bookmark{w.next, w.cfg}
-			}
-			return ended()
-		}
-		err := w.run()
-		if retries == maxRetries || !errors.Is(err, errUnlinked) {
-			return err
-		}
-	}
 }
 
 // SizeFrom returns the size of the local batches from an offset on. If the offset is inside an index entry, the whole

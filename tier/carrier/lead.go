@@ -85,6 +85,8 @@ type Lead struct {
 	retrying    atomic.Int32          // number of actions whose last attempt failed
 	waiting     atomic.Pointer[Stock] // segments waiting for upload; nil if none
 
+	segments localSegments
+
 	mu        sync.Mutex // guards the fields of this group
 	machine   *tier.Machine
 	timer     env.Timer
@@ -97,8 +99,7 @@ type Lead struct {
 	idleUntil     kafkaproto.Timestamp // and until this time; 0 means indefinitely
 	start         kafkaproto.Offset    // log start offset last reported to the machine
 	lastRetention time.Time
-	dueFrom       log.Bookmark // where dueRange resumes its search
-	counted       waitingCount
+	countedAt     time.Time // of the last count of the waiting segments
 	audits        auditSchedule
 }
 
@@ -409,7 +410,7 @@ func (l *Lead) dueRange(next, stable kafkaproto.Offset, s *Settings) (end kafkap
 		}
 		return end, l.c.now() + 1
 	}
-	end, newest, complete, err := log.Carry(lg).SegmentEnd(next, &l.dueFrom)
+	end, newest, complete, err := l.segments.end(lg, next)
 	minAge := s.LocalRetention
 	switch {
 	case err != nil:

@@ -42,7 +42,7 @@ func (l *Lead) closedSegments(from kafkaproto.Offset) (segments int, bytes int64
 		segments, bytes, _ = g.Backlog(max(from, l.src.Log().Ends().Local))
 		return segments, bytes, nil
 	}
-	return log.Carry(l.src.Log()).Complete(from, &l.counted.from)
+	return l.segments.complete(l.src.Log(), from)
 }
 
 // expireUntiered applies retention.ms to segments that cannot be uploaded, once all earlier records have expired.

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
-
-	"github.com/streambus/streambus/log"
 )
 
 // Traffic holds the tiered storage counters of a topic.
@@ -52,14 +50,8 @@ func (l *Lead) Stock() (s Stock) {
 	return s
 }
 
-// countInterval is how often a lagging Lead counts its waiting segments, which requires reading the log's index.
+// countInterval is how often a lagging Lead counts its waiting segments.
 const countInterval = 10 * time.Second
-
-// waitingCount records when countWaiting last ran, and where it resumes.
-type waitingCount struct {
-	at   time.Time
-	from log.Bookmark
-}
 
 // countWaiting updates the count of the segments that are waiting for upload.
 func (l *Lead) countWaiting() {
@@ -72,8 +64,8 @@ func (l *Lead) countWaiting() {
 		l.waiting.Store(nil)
 		return
 	}
-	if now := l.c.o.Env.Clock.Now(); l.waiting.Load() == nil || now.Sub(l.counted.at) >= countInterval {
-		l.counted.at = now
+	if now := l.c.o.Env.Clock.Now(); l.waiting.Load() == nil || now.Sub(l.countedAt) >= countInterval {
+		l.countedAt = now
 		if segments, bytes, err := l.closedSegments(from); err == nil {
 			l.waiting.Store(&Stock{WaitingSegments: uint64(segments), WaitingBytes: uint64(bytes)})
 		}

@@ -133,7 +133,7 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 		o, err = l.describe(a.Name)
 	}
 	if err == nil && o.Latest < 0 {
-		o.Latest = appendTime(lg, a.Next-1)
+		o.Latest = l.appendTime(lg, a.Next-1)
 	}
 	if planted.Is(planted.NamedTooEarly) {
 		err = nil
@@ -149,8 +149,8 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 
 // appendTime returns the time by which local retention judges the segment with an offset, or -1. For records without timestamps, that is
 // when they were appended.
-func appendTime(lg *log.Log, at kafkaproto.Offset) kafkaproto.Timestamp {
-	_, newest, _, err := log.Carry(lg).SegmentEnd(at, new(log.Bookmark))
+func (l *Lead) appendTime(lg *log.Log, at kafkaproto.Offset) kafkaproto.Timestamp {
+	_, newest, _, err := l.segments.end(lg, at)
 	if err != nil || newest <= 0 || log.Carry(lg).HasReferences() { // the segments of references are not those of their records
 		return kafkaproto.NoTimestamp // the next retention check dates the object
 	}
