@@ -1,61 +1,62 @@
 package carrier
 
-import "sync"
+import (
+	"container/list"
+	"sync"
+)
 
-// defaultIndexCacheBytes is the default of Options.IndexCacheBytes.
-const defaultIndexCacheBytes = 64 << 20
+const (
+	// defaultIndexCacheBytes is the default of Options.IndexCacheBytes.
+	defaultIndexCacheBytes = 64 << 20
+	// footerEntryBytes is the memory of a cached footer beside its tables. The footer of a small object is smaller than that.
+	footerEntryBytes = 512
+)
 
 // lruCache is an in-memory cache with a size limit in bytes. It evicts the least recently used values.
 type lruCache[T any] struct {
 	maxSize int64
 
 	mu     sync.Mutex
-	values map[string]*lruEntry[T]
+	values map[string]*list.Element
+	order  list.List // of *lruEntry[T], least recently used first
 	bytes  int64
-	tick   uint64
 }
 
 type lruEntry[T any] struct {
+	key   string
 	value T
 	bytes int64
-	used  uint64
 }
 
 func (m *lruCache[T]) get(key string) (value T, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r := m.values[key]
-	if r == nil {
+	e := m.values[key]
+	if e == nil {
 		return value, false
 	}
-	m.tick++
-	r.used = m.tick
-	return r.value, true
+	m.order.MoveToBack(e)
+	return e.Value.(*lruEntry[T]).value, true
 }
 
 func (m *lruCache[T]) put(key string, value T, bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.values == nil {
-		m.values = map[string]*lruEntry[T]{}
+		m.values = map[string]*list.Element{}
 	}
 	if old := m.values[key]; old != nil {
-		m.bytes -= old.bytes
+		m.remove(old)
 	}
-	m.tick++
-	m.values[key] = &lruEntry[T]{value, bytes, m.tick}
-	for m.bytes += bytes; m.bytes > m.maxSize && len(m.values) > 1; {
-		m.evictOldest()
+	m.values[key] = m.order.PushBack(&lruEntry[T]{key, value, bytes})
+	m.bytes += bytes
+	for m.bytes > m.maxSize && len(m.values) > 1 {
+		m.remove(m.order.Front())
 	}
 }
 
-func (m *lruCache[T]) evictOldest() {
-	oldest := ""
-	for key, r := range m.values {
-		if oldest == "" || r.used < m.values[oldest].used {
-			oldest = key
-		}
-	}
-	m.bytes -= m.values[oldest].bytes
-	delete(m.values, oldest)
+func (m *lruCache[T]) remove(e *list.Element) {
+	entry := m.order.Remove(e).(*lruEntry[T])
+	m.bytes -= entry.bytes
+	delete(m.values, entry.key)
 }

@@ -151,6 +151,6 @@ func (c *Carrier) footer(ctx context.Context, id kafkaproto.TopicPartition, o *t
 	if err != nil {
 		return nil, err
 	}
-	c.footers.put(key, f, int64(data.Len()))
+	c.footers.put(key, f, footerEntryBytes+int64(data.Len()))
 	return f, nil
 }
