@@ -40,6 +40,7 @@ type cache struct {
 	shortages    int                // the number of seconds in which unread bytes have limited read-ahead
 	shortageAt   time.Time          // the last of them
 	files        uint64             // the number of the last file
+	openFiles    int
 }
 
 // medium is the memory or the disk of a cache.

@@ -226,6 +226,7 @@ func (c *cache) freeIfUnused(k *chunk) {
 	if k.file != nil {
 		_ = k.file.Close() // it was only read
 		k.file = nil
+		c.openFiles--
 	}
 	switch {
 	case k.element != nil:

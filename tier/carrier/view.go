@@ -105,17 +105,52 @@ func (c *cache) span(k *chunk, at int64, length int) (env.Span, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if k.file == nil && c.openFiles >= maxOpenChunks {
+		return env.Span{File: &closedChunk{c: c, k: k}, Pos: at - k.from, Len: length}, nil
+	}
 	if k.file == nil {
 		file, err := c.fs.Open(k.name)
 		if err != nil {
-			if k.element != nil {
-				c.evict(k) // so that the next read downloads it
-			}
+			c.openFailed(k, err)
 			return env.Span{}, err
 		}
 		k.file = file
+		c.openFiles++
 	}
 	return env.Span{File: k.file, Pos: at - k.from, Len: length}, nil
+}
+
+// openFailed evicts a chunk whose file is unusable, so that the next read downloads it. It requires mu.
+func (c *cache) openFailed(k *chunk, err error) {
+	if k.element != nil && !env.IsNoDescriptor(err) {
+		c.evict(k)
+	}
+}
+
+// maxOpenChunks limits the descriptors of the disk cache. A response keeps its spans until the client has read it, and may have one for
+// each of a thousand partitions.
+const maxOpenChunks = 64
+
+// closedChunk is the file of a chunk beyond maxOpenChunks. It is open only during a read, so responses copy its bytes.
+type closedChunk struct {
+	env.File // nil: it can only be read
+	c        *cache
+	k        *chunk
+}
+
+func (f *closedChunk) Name() string        { return f.k.name }
+func (f *closedChunk) Fd() (uintptr, bool) { return 0, false }
+
+func (f *closedChunk) ReadAt(p []byte, off int64) (int, error) {
+	file, err := f.c.fs.Open(f.k.name)
+	if err != nil {
+		f.c.mu.Lock()
+		defer f.c.mu.Unlock()
+		f.c.openFailed(f.k, err)
+		return 0, err
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	return file.ReadAt(p, off)
 }
 
 func (c *cache) readChunk(k *chunk, p []byte, at int64) error {

@@ -127,8 +127,8 @@ func (c *Cache[K]) Read(key K, position int, p []byte) bool {
 		_, err = f.ReadAt(p, int64(position))
 		err = errors.Join(err, f.Close())
 	}
-	if err != nil {
-		c.report(err)
+	c.report(err)
+	if err != nil && !env.IsNoDescriptor(err) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.dropFile(e)
