@@ -148,7 +148,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 		failedNow: make(chan struct{}),
 	}
 	e.files = newFileTable(e.fs, filepath.Join(e.dir, walDir), o.Directory.ID())
-	e.files.maxOpen = max(minOpenFiles, o.MaxReadFiles/readFilesPerOpenFile)
+	e.files.maxOpen = min(max(minOpenFiles, o.MaxReadFiles/readFilesPerOpenFile), maxOpenFiles)
 	e.background.init(e)
 	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes

@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// Above minOpenFiles, or one in readFilesPerOpenFile of Options.MaxReadFiles if that is more, unreferenced files are closed.
+	// Above one in readFilesPerOpenFile of Options.MaxReadFiles, within these bounds, unreferenced files are closed.
 	minOpenFiles         = 32
+	maxOpenFiles         = 768
 	readFilesPerOpenFile = 8
 	// maxIdleSearch is how many open files are examined to make room for another.
 	maxIdleSearch = 64
@@ -305,6 +306,12 @@ func CloseIdleFiles(e *Engine) {
 		next = next.Next()
 		t.closeUnused(f)
 	}
+}
+
+// awaitDescriptor reports whether a descriptor was free. Unlike the opens of readers, it waits for one if writes do (env.RetryOpens).
+func (t *fileTable) awaitDescriptor() bool {
+	dir, err := t.fs.VFS().OpenDir(t.dir)
+	return err == nil && dir.Close() == nil
 }
 
 // unlink removes the file's name. Its bytes stay until the last reference is released.

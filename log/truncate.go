@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -245,6 +246,9 @@ func (l *Log) shortenedEntryAt(to offset) (left *entry, err error) {
 			return nil, err
 		}
 		left, err := l.e.validPart(&e, to)
+		for env.IsNoDescriptor(err) && l.e.files.awaitDescriptor() { // the truncation is in the WAL, so an error would fail the engine
+			left, err = l.e.validPart(&e, to)
+		}
 		if to <= l.start && isDataLoss(err) {
 			e.last = to - 1 // the whole part is below the log start offset, so its length does not matter
 			return &e, nil
