@@ -93,6 +93,7 @@ func (w *Writer) startAudit(ctx context.Context) {
 		catalog: newCatalog(w.o.Store, w.root, w.o.Key), interval: millis(w.o.Interval), needed: w.last, to: w.last,
 		expected: map[roundID]bool{}, linked: map[roundID]bool{}, lastChunk: w.written[len(w.written)-1], done: make(chan struct{}),
 	}
+	a.catalog.briefBefore = a.to + 1
 	for _, pos := range w.at {
 		a.needed = min(a.needed, pos.base())
 	}
@@ -144,7 +145,7 @@ func (a *audit) run(ctx context.Context) error {
 	for _, at := range c.times {
 		a.oldestSeen = min(a.oldestSeen, at)
 		if at >= a.needed {
-			a.objects += len(c.at(at))
+			a.objects += listedChunks(c.at(at))
 		}
 	}
 	if a.retained != nil {
@@ -252,7 +253,7 @@ func (c *Catalog) hasRound(r roundID) bool {
 		return false
 	}
 	chunks := c.rounds[r.at].nodes[r.node]
-	return len(chunks) > 0 && chunks[len(chunks)-1].seq < len(chunks)
+	return len(chunks) > 0 && chunks[len(chunks)-1].seq < listedChunks(chunks)
 }
 
 // roundBefore returns the time of the node's preceding complete round, or 0.

@@ -37,6 +37,9 @@ type Catalog struct {
 	pending    []pendingRange
 	images     map[kafkaproto.Timestamp]*controller.Image
 	bytes      int64
+	// briefBefore limits the memory of a node that lists all rounds: terabytes of records are millions of chunks. Of each earlier round, the
+	// catalog keeps only the last chunk.
+	briefBefore kafkaproto.Timestamp
 }
 
 // roundOf has the whole rounds of one moment, by node.
@@ -128,7 +131,40 @@ func (c *Catalog) add(o objstore.Object) {
 		r = &roundOf{map[int32][]chunkID{}}
 		c.rounds[id.at] = r
 	}
-	r.nodes[id.node] = append(r.nodes[id.node], id) // listed in the order of their numbers
+	chunks := r.nodes[id.node]
+	if id.at < c.briefBefore && len(chunks) > 0 {
+		id.omitted = chunks[0].omitted + 1
+		chunks = chunks[:0]
+	}
+	r.nodes[id.node] = append(chunks, id) // listed in the order of their numbers
+}
+
+// listedChunks returns the number of chunks that were listed, including the omitted ones.
+func listedChunks(chunks []chunkID) int {
+	n := len(chunks)
+	for _, id := range chunks {
+		n += int(id.omitted)
+	}
+	return n
+}
+
+// allAt is at for a catalog that may have omitted chunks. It lists them again.
+func (c *Catalog) allAt(ctx context.Context, t kafkaproto.Timestamp) ([]chunkID, error) {
+	chunks := c.at(t)
+	if listedChunks(chunks) == len(chunks) {
+		return chunks, nil
+	}
+	var earlier []chunkID
+	for o, err := range c.store.List(ctx, c.root+dataFolder+timeName(t)) {
+		if err != nil {
+			return nil, err
+		}
+		id, ok := parseChunk(c.root, o)
+		if kept := c.rounds[t].nodes[id.node]; ok && kept != nil && id.name != kept[0].name {
+			earlier = append(earlier, id)
+		}
+	}
+	return append(earlier, chunks...), nil
 }
 
 // Point is a moment to which a cluster can be restored.

@@ -46,9 +46,11 @@ type chunkID struct {
 	name string // in the store
 	at   kafkaproto.Timestamp
 	node int32
-	seq  int
-	last bool
-	size int64
+	// omitted is the number of the round's earlier chunks that were listed, but not kept (Catalog.briefBefore).
+	omitted int32
+	seq     int
+	last    bool
+	size    int64
 }
 
 func parseChunk(root string, o objstore.Object) (c chunkID, ok bool) {

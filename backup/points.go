@@ -89,7 +89,10 @@ func (c *Catalog) missingRounds(at kafkaproto.Timestamp, image *controller.Image
 
 // defectOfRounds returns why the rounds of a Point cannot be restored, or "".
 func (c *Catalog) defectOfRounds(ctx context.Context, at kafkaproto.Timestamp) (string, error) {
-	chunks := c.at(at)
+	chunks, err := c.allAt(ctx, at)
+	if err != nil {
+		return "", err
+	}
 	tables, err := c.tables(ctx, chunks)
 	if err != nil {
 		return "", err

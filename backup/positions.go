@@ -71,7 +71,7 @@ func (w *Writer) startOver(cause error) {
 	w.failed(cause)
 	w.audits.expect(roundID{w.last, w.o.NodeID}) // an audit reports it, unless the store was only unmounted
 	w.audits.nextFull = 0
-	*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1, audits: w.audits}
+	*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1, audits: w.audits, sweeping: w.sweeping}
 }
 
 // findLast looks for the node's last round before its start. The next one names it, so that Verify can tell if it is gone.

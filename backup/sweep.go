@@ -13,33 +13,73 @@ import (
 // sweepInterval is how often the active controller deletes expired rounds.
 const sweepInterval = time.Hour
 
+// sweepResult has the error of a sweep, and Writer.sweptAt after it.
+type sweepResult struct {
+	at  time.Time
+	err error
+}
+
+func (w *Writer) sweepIsDue(now time.Time) bool {
+	return w.o.Leads() && !now.Before(w.o.DeleteFrom) && now.Sub(w.sweptAt) >= sweepInterval
+}
+
+// startSweep starts a sweep if one is due, and returns the error of one that has ended. It runs in the background, because listing a
+// large backup takes minutes, during which the cluster would get no restore point.
+func (w *Writer) startSweep(ctx context.Context) (err error) {
+	select {
+	case r := <-w.sweeping:
+		w.sweeping = nil
+		w.sweptAt = r.at
+		err = r.err
+	default:
+	}
+	if w.sweeping == nil && w.sweepIsDue(w.o.Env.Clock.Now()) {
+		sweeper := &Writer{o: w.o, root: w.root, sweptAt: w.sweptAt}
+		done := make(chan sweepResult, 1)
+		w.sweeping = done
+		go func() {
+			err := sweeper.sweep(ctx)
+			done <- sweepResult{sweeper.sweptAt, err}
+		}()
+	}
+	return err
+}
+
+// awaitSweep waits for the running sweep, whose context has ended.
+func (w *Writer) awaitSweep() {
+	if w.sweeping != nil {
+		<-w.sweeping
+	}
+}
+
 // sweep deletes the rounds and metadata that no restore point within the retention needs. It keeps the newest restore point at any age.
 func (w *Writer) sweep(ctx context.Context) error {
 	now := w.o.Env.Clock.Now()
-	if !w.o.Leads() || now.Before(w.o.DeleteFrom) || now.Sub(w.sweptAt) < sweepInterval {
+	if !w.sweepIsDue(now) {
 		return nil
 	}
 	expired := kafkaproto.Timestamp(now.Add(-w.o.Keep).UnixMilli())
 	c := newCatalog(w.o.Store, w.root, w.o.Key)
-	var chunks []chunkID
+	c.briefBefore = kafkaproto.Timestamp(now.UnixMilli())
+	first := expired // the time of the oldest expired chunk
 	for o, err := range w.o.Store.List(ctx, w.root+folder) {
 		if err != nil {
 			return err
 		}
 		c.add(o)
-		if id, ok := parseChunk(w.root, o); ok && id.at < expired {
-			chunks = append(chunks, id)
+		if id, ok := parseChunk(w.root, o); ok {
+			first = min(first, id.at)
 		}
 	}
 	c.dropIncomplete()
 	oldest, err := w.oldestNeeded(ctx, c, expired)
+	if err == nil && first < min(oldest, expired) {
+		err = w.deleteChunksBefore(ctx, min(oldest, expired))
+	}
 	if err != nil {
 		return err
 	}
 	var names []string
-	for i := 0; i < len(chunks) && chunks[i].at < oldest; i++ {
-		names = append(names, chunks[i].name)
-	}
 	for i := 0; i < len(c.metadata) && c.metadata[i] < oldest; i++ {
 		names = append(names, w.root+metadataFolder+timeName(c.metadata[i]))
 	}
@@ -53,6 +93,21 @@ func (w *Writer) sweep(ctx context.Context) error {
 		w.sweptAt = now
 	}
 	return err
+}
+
+func (w *Writer) deleteChunksBefore(ctx context.Context, end kafkaproto.Timestamp) error {
+	deletions := objstore.NewTransfers(ctx, 0)
+	for o, err := range w.o.Store.List(ctx, w.root+dataFolder) {
+		deletions.Fail(err)
+		id, ok := parseChunk(w.root, o)
+		if deletions.Err() != nil || ok && id.at >= end {
+			break
+		}
+		if ok {
+			deletions.Go(0, func(ctx context.Context) error { return w.o.Store.Delete(ctx, o.Name) })
+		}
+	}
+	return deletions.Wait()
 }
 
 // oldestNeeded returns the oldest round that the last expired rounds and the newest restore point depend on. Later rounds depend on nothing

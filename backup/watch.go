@@ -60,6 +60,7 @@ func (w *pointWatcher) check(ctx context.Context, now kafkaproto.Timestamp) erro
 	}
 	prefix := commonPrefix(timeName(w.examined), timeName(now))
 	c.images = w.catalog.images
+	c.briefBefore = now - 2*maxStep*millis(w.o.Interval) // so that a check normally lists no round twice
 	for _, at := range w.catalog.metadata {
 		if timeName(at) < prefix {
 			c.metadata = append(c.metadata[:0], at) // the last one before the listing

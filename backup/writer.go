@@ -68,6 +68,7 @@ type Writer struct {
 	metadata   uint64 // index of the image that was put last
 	metadataAt kafkaproto.Timestamp
 	sweptAt    time.Time
+	sweeping   chan sweepResult // nil unless a sweep was started
 
 	audits auditor
 }
@@ -103,6 +104,7 @@ func (w *Writer) Run(ctx context.Context) {
 		f(w.o.Env.Clock.Now())
 	}
 	defer w.audits.wait()
+	defer w.awaitSweep()
 	var took time.Duration
 	for {
 		next := w.next(w.o.Env.Clock.Now(), took)
@@ -207,7 +209,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	if f := w.o.Events.Done; f != nil {
 		f(timeOf(at), r.bytes)
 	}
-	return w.sweep(ctx)
+	return w.startSweep(ctx)
 }
 
 // expires is when a log is put anew. That differs from log to log, so that not all are put in the same round.
