@@ -1,9 +1,11 @@
 package replicacheck
 
 import (
+	"iter"
 	"time"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/consistency"
 	"github.com/streambus/streambus/kafkaproto"
@@ -28,7 +30,7 @@ func (s *Service) runBackground() {
 	for s.o.Config.Int64(rateKey) > 0 && env.Sleep(s.ctx, clock, min(interval, settleTime)) {
 		rate := backgroundRate(s.o.Config, s.ledBytes())
 		started, resumeAt := s.state.lastRun()
-		if resumeAt != "" || clock.Now().Sub(started).Abs() >= interval {
+		if resumeAt.topic != "" || clock.Now().Sub(started).Abs() >= interval {
 			incomplete = s.checkAll(resumeAt, rate)
 		} else {
 			incomplete = s.checkLed(incomplete, rate)
@@ -56,37 +58,54 @@ func (s *Service) ledBytes() (bytes int64) {
 	return bytes
 }
 
-// checkAll checks the topics in name order, starting at resumeAt, and returns the partitions whose result was
-// incomplete. It saves its position about once a minute, so that the run resumes after a restart.
-func (s *Service) checkAll(resumeAt string, rate int64) (incomplete []kafkaproto.TopicPartition) {
+// runPosition is a partition that a background run has reached. The zero value is the start of a run.
+type runPosition struct {
+	topic     string
+	partition kafkaproto.PartitionID
+}
+
+// remaining yields the partitions from a position on, with the topics in name order.
+func remaining(image *controller.Image, from runPosition) iter.Seq2[runPosition, kafkaproto.TopicPartition] {
+	return func(yield func(runPosition, kafkaproto.TopicPartition) bool) {
+		for t := range image.Topics() {
+			for _, p := range t.Partitions {
+				done := t.Name < from.topic || t.Name == from.topic && p.ID < from.partition
+				if !done && !yield(runPosition{t.Name, p.ID}, kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// checkAll checks the partitions from resumeAt on, and returns those whose result was incomplete. It saves its position about once a
+// minute, so that the run resumes after a restart, even inside a topic that takes days.
+func (s *Service) checkAll(resumeAt runPosition, rate int64) (incomplete []kafkaproto.TopicPartition) {
 	clock := s.o.Env.Clock
 	noted := clock.Now()
-	if resumeAt == "" {
+	if resumeAt.topic == "" {
 		noted = time.Time{}
 	}
-	for t := range s.o.Image().Topics() {
-		if t.Name < resumeAt {
-			continue
-		}
+	for at, id := range remaining(s.o.Image(), resumeAt) {
 		if now := clock.Now(); now.Sub(noted) > time.Minute {
 			s.state.update(func(d *stored) {
 				if d.ResumeAt == "" {
 					d.RunStarted = now
 				}
-				d.ResumeAt = t.Name
+				d.ResumeAt = at.topic
+				d.ResumePartition = at.partition
 			})
 			noted = now
 		}
-		var ids []kafkaproto.TopicPartition
-		for _, p := range t.Partitions {
-			ids = append(ids, kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID})
-		}
-		incomplete = append(incomplete, s.checkLed(ids, rate)...)
+		incomplete = append(incomplete, s.checkLed([]kafkaproto.TopicPartition{id}, rate)...)
 		if s.ctx.Err() != nil {
 			return nil
 		}
 	}
-	s.state.update(func(d *stored) { d.ResumeAt = "" })
+	s.state.update(func(d *stored) {
+		d.ResumeAt = ""
+		d.ResumePartition = 0
+	})
 	if len(incomplete) > 0 {
 		s.o.Logger.Warn("replica check could not compare all replicas, retrying later", "partitions", len(incomplete),
 			"topic", s.topicName(incomplete[0]), "partition", incomplete[0].Partition)

@@ -34,6 +34,8 @@ type stored struct {
 	// RunStarted is when the last background run began. ResumeAt is the topic that it has reached, and empty once it is complete.
 	RunStarted time.Time `json:"runStarted,omitzero"`
 	ResumeAt   string    `json:"resumeAt,omitempty"`
+	// ResumePartition is the partition that the run has reached in that topic.
+	ResumePartition kafkaproto.PartitionID `json:"resumePartition,omitempty"`
 }
 
 type finding struct {
@@ -149,10 +151,10 @@ func (s *state) findings() []finding {
 	return s.data.Findings
 }
 
-func (s *state) lastRun() (started time.Time, resumeAt string) {
+func (s *state) lastRun() (started time.Time, resumeAt runPosition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.data.RunStarted, s.data.ResumeAt
+	return s.data.RunStarted, runPosition{s.data.ResumeAt, s.data.ResumePartition}
 }
 
 // save writes the state if it has changed, omitting deleted topics. It succeeds if at least one copy was written. Only
