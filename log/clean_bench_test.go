@@ -127,6 +127,7 @@ func (s *keyedEngine) clean() (cost cleanCost) {
 		}
 	})
 	defer s.e.background.hurry()()
+	CloseIdleFiles(s.e) // only reopened files count their reads
 	s.read.Store(0)
 	for {
 		more, err := s.e.rewrite.cleaner.cleanOnce(true)
@@ -185,10 +186,10 @@ func (s *keyedEngine) cleanManyKeys(keys uint64) (logBytes int64, cost cleanCost
 func TestCleaningManyKeysConverges(t *testing.T) {
 	t.Parallel()
 	const keys, mapKeys = 100_000, 10_000
-	s := newKeyedEngine(t, env.NewMem(), Options{CleanMapBytes: mapKeys * cleanSlotBytes * 10 / 9, FileBytes: 256 << 10, SortedFileBytes: 1 << 20})
+	s := newKeyedEngine(t, env.NewMem(), Options{CleanMapBytes: mapKeys * cleanSlotBytes * 10 / 9, FileBytes: 256 << 10, SortedFileBytes: 1 << 20, CopyBufferBytes: 256 << 10})
 	size, cost := s.cleanManyKeys(keys)
 	// A pass ends before the batch that does not fit. On average it copies half of the log, and one more run.
-	if most := cost.passes * size * 6 / 10; cost.passes > keys*3/2/mapKeys+1 || cost.written > most || cost.read > 2*most {
+	if maxBytes := cost.passes * size * 6 / 10; cost.passes > keys*3/2/mapKeys+1 || cost.written > maxBytes || cost.read > maxBytes+2*size || cost.read < cost.written {
 		t.Errorf("a log of %d bytes: %+v", size, cost)
 	}
 }
@@ -200,25 +201,21 @@ func BenchmarkCleanManyKeys(b *testing.B) {
 	b.ReportMetric(float64(size)/1e6, "log-MB")
 }
 
-// BenchmarkCleanManyRuns cleans logs that are all due together, and have a run in every file. check-ms is the time to find them again, and
+// BenchmarkCleanManyRuns cleans 400 logs that are due together, and have 2,000 runs each. check-ms is the time to find them again, and
 // sealer-ms the longest time for which the sealer was busy. Run it with -benchtime 1x.
 func BenchmarkCleanManyRuns(b *testing.B) {
-	for _, size := range []struct{ logs, files int }{{400, 2000}, {1, 20_000}} {
-		b.Run(fmt.Sprintf("logs=%d/files=%d", size.logs, size.files), func(b *testing.B) {
-			s := newKeyedEngine(b, env.System().FS, Options{FileBytes: 128 << 10})
-			logs := s.logs(1, size.logs, byKey)
-			s.writeRuns(logs, uint64(size.files))
-			var check time.Duration
-			for range 2 {
-				began := time.Now()
-				_, _, err := s.e.rewrite.cleaner.due(logs)
-				must(b, err)
-				check = time.Since(began)
-			}
-			cost := s.clean()
-			cost.report(b)
-			b.ReportMetric(check.Seconds()*1e3, "check-ms")
-			b.ReportMetric(cost.sealerWait.Seconds()*1e3, "sealer-ms")
-		})
+	s := newKeyedEngine(b, env.System().FS, Options{FileBytes: 128 << 10})
+	logs := s.logs(1, 400, byKey)
+	s.writeRuns(logs, 2000)
+	var check time.Duration
+	for range 2 {
+		began := time.Now()
+		_, _, err := s.e.rewrite.cleaner.due(logs)
+		must(b, err)
+		check = time.Since(began)
 	}
+	cost := s.clean()
+	cost.report(b)
+	b.ReportMetric(check.Seconds()*1e3, "check-ms")
+	b.ReportMetric(cost.sealerWait.Seconds()*1e3, "sealer-ms")
 }
