@@ -51,7 +51,7 @@ func TestCleanerEstimateIsNeverTooLow(t *testing.T) {
 	for seed, cfg := range []LogConfig{{SegmentBytes: 2000}, {Internal: true}, {Internal: true, MinCompactionLag: 3 * time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			e := w.open(rewriting)
+			e := w.open(manual)
 			cfg.Compact = true
 			cfg.MinDirtyRatio = 0.9
 			l, err := e.CreateLog(topic(1, 0), cfg)
