@@ -68,6 +68,10 @@ func TestRoundsDoNotWaitForTheSweep(t *testing.T) {
 		if w.sweeping != nil || slices.Contains(s.bucket.Names(""), chunkName("C", onDay(1), 1, 0, true)) {
 			t.Error("the sweep has deleted nothing, or is repeated")
 		}
+		time.Sleep(sweepInterval)
+		s.check(w.startSweep(t.Context()))
+		w.awaitSweep()
+		w.awaitSweep() // as at the end of a second Run
 	})
 }
 

@@ -48,7 +48,8 @@ func (w *Writer) startSweep(ctx context.Context) (err error) {
 // awaitSweep waits for the running sweep, whose context has ended.
 func (w *Writer) awaitSweep() {
 	if w.sweeping != nil {
-		<-w.sweeping
+		w.sweptAt = (<-w.sweeping).at
+		w.sweeping = nil // Run may be called again
 	}
 }
 
