@@ -3,22 +3,29 @@ package pebbledb
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// ErrCorrupt is wrapped by each error that reports corrupt files. Pebble's own mark is invisible to errors.Is.
-var ErrCorrupt = errors.New("the database is corrupt")
+var (
+	// ErrCorrupt is wrapped by each error that reports corrupt files. Pebble's own mark is invisible to errors.Is.
+	ErrCorrupt = errors.New("the database is corrupt")
+	// ErrRetry replaces ErrCorrupt if the owner has repaired a table during the call, or has failed to for a temporary reason.
+	ErrRetry = errors.New("a corrupt table is being repaired")
+)
 
 type corruptionError struct{ cause error }
 
 func (e corruptionError) Unwrap() []error { return []error{ErrCorrupt, e.cause} }
+func (e corruptionError) Error() string   { return ErrCorrupt.Error() + ": " + firstLine(e.cause) }
 
-// Error omits the placeholders that Pebble adds as further lines.
-func (e corruptionError) Error() string {
-	line, _, _ := strings.Cut(e.cause.Error(), "\n")
-	return ErrCorrupt.Error() + ": " + line
+// firstLine omits the placeholders that Pebble adds as further lines.
+func firstLine(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return line
 }
 
 // markCorruption adds ErrCorrupt to an error that has Pebble's mark.
@@ -29,29 +36,43 @@ func markCorruption(err error) error {
 	return corruptionError{err}
 }
 
-// corruption reports to the owner what any call or compaction finds, even if the caller ignores the error.
+// corruption reports to the owner what any call or compaction finds.
+//
+// Pebble names a corrupt table on the goroutine that has read it, before the call returns. The owner repairs it then. Several calls may
+// have read the same bytes, and all but the first find nothing to repair. So corruption is final only if no repair has happened since the
+// call began. If one has, the caller retries, and so meets any corruption that remains.
 type corruption struct {
 	failure *failure
 	notify  func(error)
-	ctx     context.Context // its cause is the first corruption
-	cancel  context.CancelCauseFunc
+	repair  func(path string) bool // nil if the owner repairs nothing
+	repairs atomic.Uint64
+	// beforeCompaction is the value of repairs when the running compaction began.
+	beforeCompaction atomic.Uint64
+	ctx              context.Context // its cause is the first final corruption
+	cancel           context.CancelCauseFunc
 }
 
-func newCorruption(f *failure, notify func(error)) *corruption {
-	if notify == nil {
-		notify = f.set
+func newCorruption(f *failure, owner Owner) *corruption {
+	c := &corruption{failure: f, notify: owner.OnCorruption, repair: owner.Repair}
+	if c.notify == nil {
+		c.notify = f.set
 	}
-	ctx, cancel := context.WithCancelCause(context.Background())
-	return &corruption{f, notify, ctx, cancel}
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	return c
 }
 
 // check is markCorruption that also notifies the owner. It does not after a failure, when a discarded table looks like corruption.
-func (c *corruption) check(err error) error {
+// repairs is the count at the start of the call.
+func (c *corruption) check(err error, repairs uint64) error {
 	err = markCorruption(err)
-	if errors.Is(err, ErrCorrupt) && c.failure.err() == nil {
-		c.notify(err)
-		c.cancel(err)
+	if !errors.Is(err, ErrCorrupt) || c.failure.err() != nil {
+		return err
 	}
+	if c.repairs.Load() != repairs {
+		return fmt.Errorf("%w: %s", ErrRetry, firstLine(err))
+	}
+	c.notify(err)
+	c.cancel(err)
 	return err
 }
 
@@ -61,13 +82,20 @@ func (c *corruption) listen(o *pebble.Options, s *scheduler) {
 	if o.EventListener != nil {
 		events = *o.EventListener
 	}
-	events.DataCorruption = func(info pebble.DataCorruptionInfo) { _ = c.check(info.Details) }
+	events.DataCorruption = func(info pebble.DataCorruptionInfo) {
+		if c.repair == nil {
+			_ = c.check(info.Details, 0) // even if the caller ignores the error
+		} else if c.failure.err() == nil && c.repair(info.Path) {
+			c.repairs.Add(1)
+		}
+	}
 	events.BackgroundError = func(err error) {
-		err = c.check(err)
-		if errors.Is(err, ErrCorrupt) {
+		err = c.check(err, c.beforeCompaction.Load())
+		if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrRetry) {
 			s.backOff.Store(true)
 		}
 		o.Logger.Errorf("background error: %s", err)
 	}
+	s.started = func() { c.beforeCompaction.Store(c.repairs.Load()) }
 	o.EventListener = &events
 }

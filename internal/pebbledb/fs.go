@@ -30,7 +30,7 @@ func (f *failStopFS) write(name string, op func() error) error { return f.absorb
 // absorb returns an error that Pebble can handle, and fails the database with any other. Pebble retries a flush or a compaction that could
 // not write its table. Open would wait for those retries forever.
 func (f *failStopFS) absorb(name string, err error) error {
-	if err == nil || strings.HasSuffix(name, ".sst") && f.failure.isOpened() {
+	if err == nil || strings.HasSuffix(name, TableSuffix) && f.failure.isOpened() {
 		return err
 	}
 	f.failure.set(fmt.Errorf("cannot write %s: %w", f.PathBase(name), err))

@@ -37,7 +37,8 @@ func Use(h *Handle, call func(*pebble.DB) error) error {
 		return err
 	}
 	defer h.calls.Done()
-	return h.failure.or(h.corruption.check(call(DB(h))))
+	repairs := h.corruption.repairs.Load()
+	return h.failure.or(h.corruption.check(call(DB(h)), repairs))
 }
 
 // Iterate is Use with an iterator, which it closes.

@@ -32,6 +32,11 @@ type Owner struct {
 	// OnCorruption is called whenever a call or a compaction finds corruption, under the same conditions, and also during Open. The intact
 	// parts stay usable. If it is nil, corruption fails the database.
 	OnCorruption func(err error)
+	// Repair is called with the path of a corrupt table before OnCorruption, under the same conditions. It returns true if it has restored
+	// the table, or if a later attempt may. The call then fails with ErrRetry, and OnCorruption is not called.
+	Repair func(path string) bool
+	// OnTablesChanged is called after an ingestion or a compaction, under the same conditions.
+	OnTablesChanged func()
 }
 
 // Open opens a database on opts.FS. The database runs one compaction at a time, and keeps its MANIFEST small.
@@ -40,15 +45,19 @@ func Open(dir string, opts *pebble.Options, owner Owner) (_ *Handle, err error) 
 		return nil, err
 	}
 	f := newFailure()
-	c := newCorruption(f, owner.OnCorruption)
+	c := newCorruption(f, owner)
 	s := &scheduler{failure: f, busy: true}
 	o := opts.Clone()
-	o.FS = &failStopFS{o.FS, f}
+	o.FS = &failStopFS{versionCheckFS{o.FS, o.FormatMajorVersion}, f}
 	o.Logger = logger{cmp.Or(owner.Logger, slog.New(slog.DiscardHandler)), f}
 	o.Experimental.CompactionScheduler = s
 	o.MaxManifestFileSize = maxManifestBytes
 	o.L0StopWritesThreshold = math.MaxInt32 // a write must not wait for compactions, which end with a failure
 	c.listen(o, s)
+	if changed := owner.OnTablesChanged; changed != nil {
+		o.EventListener.TableIngested = func(pebble.TableIngestInfo) { changed() }
+		o.EventListener.CompactionEnd = func(pebble.CompactionInfo) { changed() }
+	}
 	defer func() {
 		// Some parts of Pebble's files have no checksum, so corruption there can cause a panic.
 		if r := recover(); r != nil {
@@ -74,6 +83,7 @@ type scheduler struct {
 	failure *failure
 	offers  sync.WaitGroup // calls to db that Unregister waits for
 	backOff atomic.Bool    // the running compaction has found corruption
+	started func()
 
 	mu      sync.Mutex
 	busy    bool // the slot is taken
@@ -136,7 +146,8 @@ func (s *scheduler) beginOffer(first bool) bool {
 	return true
 }
 
+func (s *scheduler) Started() { s.started() }
+
 func (*scheduler) UpdateGetAllowedWithoutPermission()                {}
-func (*scheduler) Started()                                          {}
 func (*scheduler) MeasureCPU(pebble.CompactionGoroutineKind)         {}
 func (*scheduler) CumulativeStats(pebble.CompactionGrantHandleStats) {}
