@@ -60,6 +60,7 @@
 //	recover      is the startup as a whole; replay* is the part that applies unsealed files.
 //	repair*      corrects transaction state that contradicts the records.
 //	check        checks a range of a running log; scrub checks all files in the background; verify* checks a stopped directory.
+//	index_repair restores corrupt tables of the index from parity; index_rebuild and replay* replace the whole index.
 //	read_errors  turns persistently failing reads into holes.
 //
 // All files, by purpose:
@@ -75,12 +76,12 @@
 //	Rewriting       picker, rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file and its commit)
 //	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_rebuild, doubt
-//	Corruption      check, read_errors, scrub, holes, verify*, dump
+//	Corruption      check, read_errors, index_repair, scrub, holes, verify*, dump
 //	Tiered storage  tiered*, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //
 // Two subpackages keep recent WAL data in memory: internal/ring for direct writes, and internal/mapped for buffered
-// files. A third, internal/iosched, schedules background work between the WAL's syncs.
+// files. A third, internal/iosched, schedules background work between the WAL's syncs, and internal/parity restores damaged pages.
 //
 // # Tests of the whole engine
 //

@@ -16,10 +16,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Engine is the storage engine of one data directory. It has eight goroutines, whatever the number of logs: the writer
+// Engine is the storage engine of one data directory. It has nine goroutines, whatever the number of logs: the writer
 // (wal_writer.go), two syncers (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
-// checker (read_errors.go) and the rewriter (rewrite.go). Scrub adds the scrubber. The rewriter's steps and the workers for
-// compaction by key (cleaner.go) run only while there is work.
+// checker (read_errors.go), the writer of the index's parity (index_repair.go) and the rewriter (rewrite.go). Scrub adds the scrubber.
+// The rewriter's steps and the workers for compaction by key (cleaner.go) run only while there is work.
 //
 // The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
 // and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of
@@ -54,6 +54,7 @@ type Engine struct {
 
 	highWatermarks  highWatermarkQueue
 	indexCorruption indexCorruption
+	tables          indexTables
 
 	failure    atomic.Pointer[error]
 	failedNow  chan struct{} // closed when the engine has failed
@@ -165,12 +166,13 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.zeroer.init(e)
 	e.seal.init()
 	e.maintenance.init()
+	e.tables.init(e)
 	if err := e.recover(ctx); err != nil {
 		e.files.closeAll()
 		if e.index != nil {
 			err = errors.Join(err, e.index.close())
 		}
-		if e.needsReopen() {
+		if e.needsReopen(err) {
 			return OpenContext(ctx, given)
 		}
 		return nil, fmt.Errorf("open the log directory %s: %w", e.dir, err)
@@ -192,6 +194,7 @@ func (e *Engine) start() {
 			run()
 		}()
 	}
+	e.wg.Go(e.tables.run)
 	e.rewrite.workers.Go(e.rewrite.run)
 }
 
@@ -223,6 +226,7 @@ func (e *Engine) Close() error {
 	e.sync.releaseFiles()
 	e.files.closeAll()
 	err = errors.Join(err, e.index.close())
+	e.tables.close()
 	return cmp.Or(e.Failed(), err)
 }
 

@@ -107,8 +107,11 @@ func (x *index) sublevels() (n int32) {
 }
 
 // get returns a copy of the value, nil if there is none.
-func (x *index) get(key []byte) ([]byte, error) {
-	v, err := x.db.Get(key)
+func (x *index) get(key []byte) (v []byte, err error) {
+	err = retryRepaired(func() (err error) {
+		v, err = x.db.Get(key)
+		return err
+	})
 	return v, indexReadError(err)
 }
 
@@ -142,6 +145,23 @@ func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) er
 		return it.Error()
 	})
 	return errors.Join(fnErr, indexReadError(err))
+}
+
+// aborted returns the aborted transactions of a log whose markers are in [from, upTo).
+func (x *index) aborted(id tp, from, upTo offset) (all []AbortedTxn, err error) {
+	err = retryRepaired(func() error {
+		all = nil
+		return x.scan(offsetKey(nil, keyAborted, id, from), offsetKey(nil, keyAborted, id, upTo), func(k, v []byte) (bool, error) {
+			_, last, err := decodeOffsetKey(k)
+			if err != nil {
+				return false, err
+			}
+			a, err := decodeAborted(last, v)
+			all = append(all, a)
+			return true, err
+		})
+	})
+	return all, err
 }
 
 // entries calls fn with the entries of a log that overlap [from, upTo), until fn returns false. Each entry is valid

@@ -3,94 +3,332 @@ package log
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/parity"
 )
 
-// Each flipped bit is either harmless, or leads to a rebuild at this start or the next. No read returns other records meanwhile.
-func TestFlippedIndexBitsLeadToRebuild(t *testing.T) {
-	t.Parallel()
-	t.Run("after a shutdown", func(t *testing.T) { flipIndexBits(t, false) })
-	t.Run("after a crash", func(t *testing.T) { flipIndexBits(t, true) })
+// randomDirectory returns a stopped directory with a random history, and a description of its logs. That has been compared with the model
+// of the metamorphic test. It has deletions, truncations, transactions, tiered and compacted logs, WAL files and sorted files. Depending on
+// the seed, it also has erased frames or linked files.
+func randomDirectory(t *testing.T, seed uint64) (*world, map[tp]string) {
+	s := &simulation{t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), now: model{}}
+	s.options = func(o *Options) { o.FileBytes = 4 << 10 }
+	s.cfg = LogConfig{SegmentBytes: 2000, SegmentTime: time.Minute}
+	switch seed % 3 {
+	case 1:
+		s.w.erasing(16)
+	case 2:
+		s.importLogs()
+	}
+	s.reopen()
+	s.durable()
+	for range 150 {
+		s.step()
+	}
+	s.rewrite()
+	s.compare(s.now)
+	l := logWith(t, s.e, 9, byKey)
+	for pass := range 4 {
+		s.w.advance(time.Hour) // the cleaner removes the oldest markers
+		mustAppend(t, l, spec{pid: int64(7 + pass), txn: true, key: "aborted"})
+		endTxn(t, l, kafkaproto.ControlAbort, kafkaproto.ProducerID(7+pass), 1)
+		story(t, s.w, l, s.rng, 10)
+		must(t, s.e.sealActive())
+		mustClean(t, s.e)
+		s.append()
+		s.truncate()
+	}
+	must(t, s.e.unlink.run())
+	want, err := describeLogs(s.e)
+	must(t, err)
+	s.stop()
+	return s.w, want
 }
 
-func flipIndexBits(t *testing.T, crash bool) {
-	const logs, batches = 20, 100
-	options := func(o *Options) {
-		manual(o)
-		o.FileBytes = 128 << 10
+// describeLogs reads everything that clients can see.
+func describeLogs(e *Engine) (map[tp]string, error) {
+	all := map[tp]string{}
+	for _, id := range e.Logs() {
+		l, _ := e.Log(id)
+		ends := l.Ends()
+		var batches []modelBatch
+		for b, err := range l.Batches(ends.Local, ends.Written) {
+			if err != nil {
+				return nil, err
+			}
+			batches = append(batches, modelBatchOf(b))
+		}
+		aborted, err := l.Aborted(ends.Local, ends.Written)
+		if err != nil {
+			return nil, err
+		}
+		newest, _, err := l.FindMaxTimestamp(ends.Written)
+		if err != nil {
+			return nil, err
+		}
+		epoch, _ := l.LatestEpoch()
+		all[id] = fmt.Sprint(ends.Start, ends.Local, ends.Next, batches, aborted, newest, epoch, l.LastStable(ends.Written))
 	}
-	readLogs := func(e *Engine) error {
-		for p := range int32(logs) {
-			l, ok := e.Log(topic(1, p))
-			if !ok {
-				return fmt.Errorf("log %d is missing", p)
-			}
-			n := 0
-			for _, err := range l.Batches(0, batches) {
-				if err != nil {
-					return err
+	return all, e.Failed()
+}
+
+func wantLogs(t *testing.T, when string, e *Engine, want map[tp]string) {
+	t.Helper()
+	var got map[tp]string
+	err := retryRepaired(func() (err error) {
+		got, err = describeLogs(e)
+		return err
+	})
+	if err != nil || !maps.Equal(got, want) {
+		t.Fatalf("%s: %v\n got %v\nwant %v", when, err, got, want)
+	}
+}
+
+func indexPaths(t *testing.T, w *world, suffix string) (paths []string) {
+	dir := filepath.Join(testDir, indexDir)
+	names, err := w.mem.List(dir)
+	must(t, err)
+	for _, name := range names {
+		if strings.HasSuffix(name, suffix) {
+			paths = append(paths, filepath.Join(dir, name))
+		}
+	}
+	return paths
+}
+
+// bitsToFlip returns random bits of a file, half of them near its end, where a table has its index blocks and its footer.
+func bitsToFlip(rng *rand.Rand, size, n int) (bits []int64) {
+	for i := 0; i < n && size > 0; i++ {
+		bits = append(bits, int64(8*size-1-rng.IntN(8*min(size, []int{size, 64, size, 1000}[i%4]))))
+	}
+	return bits
+}
+
+func TestFlippedIndexBitsAreRepaired(t *testing.T) {
+	for seed := range uint64(3) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				original, want := randomDirectory(t, *flagSeed+seed)
+				rng := rand.New(rand.NewPCG(seed, 2))
+				repairs := 0
+				for _, path := range indexPaths(t, original, "") {
+					for _, bit := range bitsToFlip(rng, len(mustRead(original, path)), max(scaled(*flagFlips)/3, 4)) {
+						when := fmt.Sprintf("bit %d of %s", bit, path)
+						w := original.crashed(false)
+						flipBit(w, path, bit)
+						e := w.open(manual)
+						wantLogs(t, when, e, want)
+						// Background jobs rely on the index to decide which files are dead.
+						expireDeletions(e)
+						must(t, retryRepaired(func() error { return errors.Join(e.Compact(), e.unlink.run()) }))
+						wantLogs(t, when, e, want)
+						isTable := strings.Contains(path, pebbledb.TableSuffix)
+						if e.Stats().IndexCorrupt || isTable && e.Recovery().Rebuilt {
+							t.Errorf("%s needs a rebuild", when)
+						}
+						closeEngine(t, e)
+						repairs += e.tables.repaired
+					}
 				}
-				n++
-			}
-			if n != batches {
-				return fmt.Errorf("log %d has %d batches", p, n)
+				if repairs == 0 {
+					t.Error("nothing was repaired")
+				}
+			})
+		})
+	}
+}
+
+// Tables of an earlier release have no parity at first.
+func TestFlippedIndexBitsWithoutParityLeadToRebuild(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		original, want := randomDirectory(t, *flagSeed)
+		for _, path := range indexPaths(t, original, paritySuffix) {
+			must(t, errors.Join(original.mem.Remove(path), original.mem.SyncDir(filepath.Dir(path))))
+		}
+		rng := rand.New(rand.NewPCG(*flagSeed, 2))
+		for _, path := range indexPaths(t, original, pebbledb.TableSuffix) {
+			for _, bit := range bitsToFlip(rng, len(mustRead(original, path)), max(scaled(*flagFlips)/3, 4)) {
+				when := fmt.Sprintf("bit %d of %s", bit, path)
+				w := original.crashed(false)
+				flipBit(w, path, bit)
+				e := w.open(nil)
+				w.advance(time.Second) // finds it without a read
+				if !e.Recovery().Rebuilt {
+					got, err := describeLogs(e)
+					if !e.Stats().IndexCorrupt || err == nil && !maps.Equal(got, want) {
+						t.Fatalf("%s is not noticed: %v", when, err)
+					}
+					_ = e.Close() // its seal may need the corrupt block
+					e = w.crashed(false).open(manual)
+				}
+				wantLogs(t, when, e, want)
+				if !e.Recovery().Rebuilt || e.Stats().IndexCorrupt {
+					t.Errorf("%s: %+v", when, e.Recovery())
+				}
+				closeEngine(t, e)
 			}
 		}
-		return nil
+	})
+}
+
+// largeTable returns a stopped directory whose largest table has many blocks with entries. A start reads none of them.
+func largeTable(t *testing.T) (w *world, path string, want map[tp]string) {
+	w = newWorld(t)
+	e := w.open(manualWithLargeFiles)
+	rng := rand.New(rand.NewPCG(1, 1))
+	for i := range 5000 {
+		mustAppend(t, mustLog(t, e, topic(1, int32(i%10))), spec{size: rng.IntN(200), time: rng.Int64N(1 << 40)})
 	}
+	want, err := describeLogs(e)
+	must(t, err)
+	closeEngine(t, e)
+	x, err := openIndex(testDir, indexOptions(w.mem, false), pebbledb.Owner{})
+	must(t, err)
+	must(t, errors.Join(x.db.Compact(t.Context(), []byte{0}, []byte{0xff}), x.close())) // or the next start might replace the table
+	e.tables.close()
+	size := func(path string) int { return len(mustRead(w, path)) }
+	return w, slices.MaxFunc(indexPaths(t, w, pebbledb.TableSuffix), func(a, b string) int { return size(a) - size(b) }), want
+}
+
+const entryBit = 8 * (2*parity.PageBytes + 100)
+
+func TestRepairOfIndexTable(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		original, path, want := largeTable(t)
+		intact := string(mustRead(original, path))
+		openCorrupt := func() (*world, *Engine) {
+			w := original.crashed(false)
+			e := w.open(manual)
+			flipBit(w, path, entryBit)
+			return w, e
+		}
+		wantRepaired := func(when string, w *world, e *Engine) {
+			t.Helper()
+			if string(mustRead(w.crashed(false), path)) != intact || e.Stats().IndexCorrupt || e.Recovery().Rebuilt {
+				t.Errorf("%s: the table is not repaired: %+v", when, e.Recovery())
+			}
+		}
+
+		w, e := openCorrupt()
+		written := 0
+		w.fault.Set(env.FaultHooks{WriteVAt: func(_ string, _ int64, n int) (int, error) { written += n; return n, nil }})
+		if _, err := describeLogs(e); !errors.Is(err, kafkaproto.ErrKafkaStorageError) || written != parity.PageBytes {
+			t.Errorf("the first read has written %d bytes: %v", written, err)
+		}
+		w.fault.Set(env.FaultHooks{})
+		wantRepaired("read", w, e)
+		wantLogs(t, "read", e, want)
+
+		w, e = openCorrupt()
+		must(t, e.DeleteLogs(topic(1, 9)))
+		for _, l := range e.all() { // the writer and the sealer must not fail
+			must(t, retryRepaired(func() error { return l.AdvanceStart(250) }))
+			must(t, retryRepaired(func() error { return l.Truncate(251) }))
+		}
+		must(t, e.sealActive())
+		must(t, retryRepaired(func() error { return e.index.db.Compact(t.Context(), []byte{0}, []byte{0xff}) }))
+		if e.tables.repaired != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("changes have caused %d repairs", e.tables.repaired)
+		}
+
+		w, e = openCorrupt()
+		must(t, e.sealActive())
+		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{})
+		must(t, e.sealActive())
+		must(t, retryRepaired(func() error { return e.index.db.Compact(t.Context(), []byte{0}, []byte{0xff}) }))
+		if e.tables.repaired != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("a compaction has caused %d repairs", e.tables.repaired)
+		}
+
+		w, e = openCorrupt()
+		e.tables.scrub(nil, func(int64) bool { return true })
+		wantRepaired("scrub", w, e)
+		flipBit(w, path+paritySuffix, 200)
+		e.tables.scrub(nil, func(int64) bool { return true })
+		must(t, e.tables.update(nil))
+		flipBit(w, path, entryBit)
+		scrubbed(t, w, e)
+		wantRepaired("scrub after corrupt parity", w, e)
+
+		// No bit of the table's version has a checksum.
+		for bit := range 8 {
+			w := original.crashed(false)
+			flipBit(w, path, int64(8*(len(intact)-12)+bit))
+			wantRepaired("version", w, w.open(manual))
+		}
+
+		w, e = openCorrupt()
+		flipBit(w, path, entryBit+8*8*parity.PageBytes)
+		notified := false
+		e.OnIndexCorrupt(func() { notified = true })
+		if _, err := describeLogs(e); !errors.Is(err, errIndexLost) || !notified {
+			t.Errorf("two pages of a stripe: %v", err)
+		}
+		wantLogs(t, "two pages of a stripe", w.crashed(false).open(manual), want)
+
+		// Each write fails in turn, and the machine crashes.
+		tear := func(_ string, _ int64, n int) (int, error) { return n / 100, syscall.EIO }
+		for _, hooks := range []env.FaultHooks{{WriteVAt: tear}, {SyncData: func(string) error { return syscall.EIO }}} {
+			w, e = openCorrupt()
+			w.fault.Set(hooks)
+			if _, err := describeLogs(e); !errors.Is(err, pebbledb.ErrRetry) {
+				t.Errorf("a failed repair: %v", err)
+			}
+			w.fault.Set(env.FaultHooks{})
+			crashed := w.on(w.mem.CrashClone(vfs.CrashCloneCfg{}))
+			for w, e := range map[*world]*Engine{w: e, crashed: crashed.open(manual)} {
+				wantLogs(t, "a failed repair", e, want)
+				if string(mustRead(w, path)) != intact || e.Stats().IndexCorrupt || e.Recovery().Rebuilt {
+					t.Error("a failed repair is not repeated")
+				}
+			}
+		}
+	})
+}
+
+func TestParityFollowsTheTables(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e := w.open(options)
-		var all []*Log
-		for p := range int32(logs) {
-			all = append(all, mustLog(t, e, topic(1, p)))
-		}
-		for i := range logs * batches {
-			mustAppend(t, all[i%logs], spec{n: 1, size: 10})
-		}
-		if crash {
+		e := w.open(nil)
+		for range 10 {
+			mustAppend(t, mustLog(t, e, topic(1, 0)), spec{})
 			must(t, e.sealActive())
-			for _, l := range all { // the replay of a truncation reads the index
-				must(t, l.Truncate(batches-1))
-				mustAppend(t, l, spec{n: 1, size: 10})
-			}
-			flush(t, e)
-			w = w.crashed(false)
-		}
-		closeEngine(t, e)
-		dir := filepath.Join(testDir, indexDir)
-		names, err := w.mem.List(dir)
-		must(t, err)
-		foundRunning := 0
-		for _, name := range names {
-			path := filepath.Join(dir, name)
-			data, err := w.mem.ReadFile(path)
+			w.advance(time.Second)
+			w.advance(time.Second) // for the compactions that follow
+			want, err := e.index.db.Tables()
 			must(t, err)
-			for pos := len(data) - 1; pos >= 0; pos -= 1 + len(data)/scaled(16) {
-				corrupt := w.crashed(false)
-				data[pos] ^= 1 << (pos % 8)
-				must(t, corrupt.mem.WriteFileAtomic(path, data))
-				data[pos] ^= 1 << (pos % 8)
-				e := corrupt.open(options)
-				err := readLogs(e)
-				if errors.Is(err, errIndexLost) && e.Stats().IndexCorrupt {
-					foundRunning++
-					_ = e.Close() // its seal may need the corrupt block
-					e = corrupt.crashed(false).open(options)
-					err = readLogs(e)
-				}
-				rebuilt := e.Recovery().Rebuilt
-				if err != nil || rebuilt && e.Stats().IndexCorrupt || !rebuilt && strings.HasPrefix(name, "MANIFEST") {
-					t.Errorf("byte %d of %s: %v; rebuilt: %v", pos, name, err, rebuilt)
-				}
-				_ = e.Close()
+			for i := range want {
+				want[i] = filepath.Join(e.tables.dir, want[i]+paritySuffix)
+			}
+			slices.Sort(want)
+			if got := indexPaths(t, w, paritySuffix); !slices.Equal(got, want) {
+				t.Fatalf("got %v, want %v", got, want)
 			}
 		}
-		if foundRunning == 0 && !crash {
-			t.Error("no read has found a corruption")
+		var writes atomic.Int32
+		w.fault.Set(env.FaultHooks{Create: func(string) error { writes.Add(1); return nil }})
+		w.advance(time.Minute)
+		if writes.Load() > 0 {
+			t.Error("an idle directory writes files")
 		}
 	})
 }

@@ -17,6 +17,9 @@ const rebuildMarker = "index.rebuild"
 // handleIndexError returns err unchanged unless it indicates a corrupt index. In that case it schedules a rebuild for
 // the next startup, and returns a storage error that wraps errIndexLost.
 func (e *Engine) handleIndexError(err error) error {
+	if errors.Is(err, pebbledb.ErrRetry) {
+		return asStorageError(err)
+	}
 	if !isIndexCorruption(err) {
 		return err
 	}
@@ -31,7 +34,9 @@ func isIndexCorruption(err error) bool {
 // indexOwner returns the engine's reactions to Pebble's errors.
 func (e *Engine) indexOwner() pebbledb.Owner {
 	return pebbledb.Owner{
-		OnCorruption: func(err error) { _ = e.handleIndexError(err) },
+		Repair:          e.tables.repair,
+		OnTablesChanged: e.tables.signal,
+		OnCorruption:    func(err error) { _ = e.handleIndexError(err) },
 		OnFailure: func(cause error) error {
 			e.fail(fmt.Errorf("index: %w", cause))
 			return e.Failed()
@@ -41,7 +46,8 @@ func (e *Engine) indexOwner() pebbledb.Owner {
 
 // indexCorruption records that the index needs a rebuild.
 type indexCorruption struct {
-	found atomic.Bool
+	found    atomic.Bool
+	listener atomic.Pointer[func()]
 
 	mu     sync.Mutex // held while rebuildMarker is written
 	marked bool
@@ -64,17 +70,32 @@ func (e *Engine) scheduleRebuild(cause error) {
 	if !known {
 		e.reportRetriable("the index is corrupt and will be rebuilt at the next start", fmt.Errorf("%w: %s: %w", ErrCorrupt, e.dir, cause))
 	}
+	if f := c.listener.Load(); f != nil && !known {
+		(*f)()
+	}
 }
 
-// needsReopen reports whether a failed recovery has met corruption in the old index, which another attempt would rebuild. The index
-// is closed.
-func (e *Engine) needsReopen() bool {
-	return e.indexCorruption.marked && !e.recovery.Rebuilt && e.Failed() == nil
+// needsReopen reports whether a recovery has failed on corruption in the index that is now repaired, or on corruption in the old index,
+// which another attempt would rebuild. The index is closed.
+func (e *Engine) needsReopen(err error) bool {
+	repaired := errors.Is(err, pebbledb.ErrRetry) && e.tables.repaired > 0
+	return (repaired || e.indexCorruption.marked && !e.recovery.Rebuilt) && e.Failed() == nil
+}
+
+// OnIndexCorrupt sets a function that is called once the index has corruption that only a restart repairs, possibly at once. It must not
+// block.
+func (e *Engine) OnIndexCorrupt(f func()) {
+	c := &e.indexCorruption
+	c.listener.Store(&f)
+	if c.found.Load() {
+		f()
+	}
 }
 
 // dropIndex removes a corrupt index.
 func (e *Engine) dropIndex(reason error) error {
 	e.indexCorruption = indexCorruption{}
+	clear(e.tables.lost) // the new tables have the same names
 	if e.opts.Events.IndexRebuilt != nil {
 		e.opts.Events.IndexRebuilt(reason)
 	}

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // recover opens the index, replays the unsealed files (replay.go), and starts a new WAL file that records where the WAL
@@ -163,7 +165,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 	}
 	e.index = x
 	state, err := e.loadIndex(ids, sorted)
-	if err != nil && !isDisk(err) && !errors.Is(err, ErrNewerFormat) {
+	if err != nil && !isDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, pebbledb.ErrRetry) {
 		err = fmt.Errorf("%w: %w", errIndexLost, err)
 	}
 	return state, err

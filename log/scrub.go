@@ -107,7 +107,7 @@ func (s *scrubber) wait(d time.Duration) bool {
 // all files are eventually read even if the process never runs long enough for a whole pass.
 func (s *scrubber) pass() bool {
 	read, more := s.firstChecks()
-	if !more {
+	if !more || !s.e.tables.scrub(s.worker, s.keepPace) {
 		return false
 	}
 	infos := slices.DeleteFunc(s.e.seal.sealedFiles(true), func(f fileInfo) bool { return read[f.id] })

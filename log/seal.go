@@ -217,13 +217,13 @@ func (s *sealer) run() {
 		s.mu.Unlock()
 		err := s.e.sync.wait(durableBeforeSeal(f))
 		if err == nil {
-			err = s.commitPending()
+			err = retryRepaired(s.commitPending)
 		}
 		if err == nil {
-			err = s.trimAndSeal(f)
+			err = retryRepaired(func() error { return s.trimAndSeal(f) })
 		}
 		if err == nil && f.last {
-			err = s.mergeDeltas()
+			err = retryRepaired(s.mergeDeltas)
 		}
 		if err != nil && s.e.Failed() == nil {
 			s.reportFailure(f, err)
@@ -251,7 +251,7 @@ func durableBeforeSeal(f *file) position {
 // could ever be sealed, and appends would eventually block. So the engine fails in that case, and the next startup
 // rebuilds the index.
 func (s *sealer) reportFailure(f *file, err error) {
-	if corrupt := s.e.handleIndexError(err); corrupt != err {
+	if corrupt := s.e.handleIndexError(err); errors.Is(corrupt, errIndexLost) {
 		s.e.fail(corrupt)
 		return
 	}

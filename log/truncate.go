@@ -278,9 +278,11 @@ func (l *Log) entryBefore(to offset) (e entry, limit offset, ok bool, err error)
 func (l *Log) find(o offset) (entry, bool, error) {
 	var found entry
 	ok := false
-	err := l.e.index.entries(l.id, o, l.sealed, func(e *entry) (bool, error) {
-		found, ok = *e, true
-		return false, nil
+	err := retryRepaired(func() error {
+		return l.e.index.entries(l.id, o, l.sealed, func(e *entry) (bool, error) {
+			found, ok = *e, true
+			return false, nil
+		})
 	})
 	if err != nil || ok {
 		return found, ok, l.e.handleIndexError(err)
@@ -361,23 +363,12 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 // reopenedAborts returns the aborted transactions that a truncation at to reopens: their marker is removed, but their
 // first batch is not. The committed ones are listed in the truncation's control record.
 func (l *Log) reopenedAborts(to offset) ([]AbortedTxn, error) {
-	var out []AbortedTxn
 	bound := l.unsealed.indexedUpTo(l.sealed)
 	if to >= bound {
 		bound = to
 	}
-	lower, upper := offsetKey(nil, keyAborted, l.id, to), offsetKey(nil, keyAborted, l.id, bound)
-	err := l.e.index.scan(lower, upper, func(k, v []byte) (bool, error) {
-		_, last, err := decodeOffsetKey(k)
-		if err != nil {
-			return false, err
-		}
-		a, err := decodeAborted(last, v)
-		if err == nil && a.First < to {
-			out = append(out, a)
-		}
-		return true, err
-	})
+	out, err := l.e.index.aborted(l.id, to, bound)
+	out = slices.DeleteFunc(out, func(a AbortedTxn) bool { return a.First >= to })
 	for _, a := range l.state.producers().aborted {
 		if a.Last >= to && a.First < to && (a.Last >= bound || !slices.ContainsFunc(out, func(b AbortedTxn) bool { return a.Last == b.Last })) {
 			out = append(out, a)

@@ -352,7 +352,7 @@ type Stats struct {
 	ProducerBytes                                int64 // estimated memory of the loaded producer state
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
 	ScrubLate                                    bool  // its current or last pass has exceeded ScrubOptions.Deadline
-	IndexCorrupt                                 bool  // the next start rebuilds the index
+	IndexCorrupt                                 bool  // beyond repair: the next start rebuilds the index
 	Compacted                                    int64 // bytes of batches that rewrites copied
 	Erased                                       int64 // bytes that erasure has freed in place
 	Sorts                                        int64 // completed steps of the sorting job

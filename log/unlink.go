@@ -405,15 +405,8 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 	}
 	bound := l.unsealed.indexedUpTo(l.sealed)
 	cp := checkpoint{meta: l.meta(), state: l.state.encode(), prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
-	err := l.e.index.scan(offsetKey(nil, keyAborted, l.id, l.start), offsetKey(nil, keyAborted, l.id, bound), func(k, v []byte) (bool, error) {
-		_, last, err := decodeOffsetKey(k)
-		if err != nil {
-			return false, err
-		}
-		a, err := decodeAborted(last, v)
-		cp.aborted = append(cp.aborted, a)
-		return true, err
-	})
+	var err error
+	cp.aborted, err = l.e.index.aborted(l.id, l.start, bound)
 	if err != nil {
 		l.e.fail(l.e.handleIndexError(err))
 		return cp, false

@@ -1,0 +1,303 @@
+package log
+
+// Repair of the index while the engine runs
+//
+// The keys of the index cannot be recomputed for a range. Which copy of a record is live, where a log starts and which transactions were
+// aborted follow only from a replay of all files, and a corrupt block may also have held deletions that hide keys in other tables. So the
+// repair does not interpret keys. Pebble's tables are immutable, and each gets a parity file (internal/parity), from which its damaged
+// pages are restored to their exact bytes:
+//
+//  1. Shortly after Pebble has written a table, protect verifies its checksums and writes its parity. That includes the tables that an
+//     earlier release or a crash has left without one.
+//  2. A read or a compaction that meets corruption calls repair, which overwrites the damaged pages in place, so that Pebble's open
+//     descriptors see them. That read fails with pebbledb.ErrRetry, and the next one succeeds.
+//  3. The scrubber compares each table on the disk with its parity, and repairs either from the other.
+//  4. If the parity is missing or does not suffice, the corruption is final, and needs a rebuild (index_rebuild.go).
+//
+// A repair needs no record of its own: it writes only pages that are damaged already, so after a crash it is simply repeated. No job can
+// act on a damaged block, because Pebble fails every read of it.
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/iosched"
+	"github.com/streambus/streambus/log/internal/parity"
+)
+
+const (
+	paritySuffix = ".parity"
+	// maxProtectedAtClose limits how many bytes of tables a shutdown reads.
+	maxProtectedAtClose = 64 << 20
+)
+
+// indexTables maintains the parity of the index's tables, and repairs them.
+type indexTables struct {
+	e       *Engine
+	dir     string
+	changed chan struct{} // Pebble has added or removed a table
+
+	mu       sync.Mutex      // held during a repair, which may run under any lock of the engine or of Pebble
+	lost     map[string]bool // paths of the tables that cannot be repaired
+	repaired int
+}
+
+func (t *indexTables) init(e *Engine) {
+	t.e = e
+	t.dir = filepath.Join(e.dir, indexDir)
+	t.changed = make(chan struct{}, 1)
+	t.lost = map[string]bool{}
+}
+
+func (t *indexTables) signal() {
+	select {
+	case t.changed <- struct{}{}:
+	default:
+	}
+}
+
+// run updates the parity files at most once per maintenance interval, and has no timer while the index does not change.
+func (t *indexTables) run() {
+	worker := t.e.background.index.NewWorker()
+	for {
+		select {
+		case <-t.changed:
+		case <-t.e.maintenance.stop:
+			return
+		}
+		timer := t.e.env.Clock.NewTimer(t.e.opts.MaintenanceInterval)
+		select {
+		case <-timer.C():
+		case <-t.e.maintenance.stop:
+			timer.Stop()
+			return
+		}
+		worker.Resume()
+		if err := t.update(worker); err != nil && t.e.usable() == nil && !env.IsNoSpace(err) {
+			t.e.reportRetriable("write the parity of the index", err)
+		}
+	}
+}
+
+// update protects the current tables, and removes the parity of the others. Pebble may reuse the number of a table that is not current yet.
+func (t *indexTables) update(w *iosched.Worker) error {
+	tables, err := t.e.index.db.Tables()
+	if err != nil {
+		return err
+	}
+	missing, err := t.removeObsolete(tables)
+	for _, path := range missing {
+		if t.e.usable() != nil || t.e.Full() || t.isLost(path) {
+			continue
+		}
+		_, failed := t.protect(path, w)
+		if errors.Is(failed, pebbledb.ErrCorrupt) {
+			t.giveUp(path, failed)
+		} else if failed != nil {
+			err = failed
+		}
+	}
+	return err
+}
+
+// close protects the last tables, after the index was closed. It leaves any errors to the next run.
+func (t *indexTables) close() {
+	names, err := t.e.fs.List(t.dir)
+	if err != nil || t.e.Failed() != nil || t.e.Full() {
+		return
+	}
+	missing, _ := t.removeObsolete(slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, pebbledb.TableSuffix) }))
+	for read := 0; len(missing) > 0 && read < maxProtectedAtClose; missing = missing[1:] {
+		size, _ := t.protect(missing[0], nil)
+		read += size
+	}
+}
+
+// removeObsolete removes the parity files, also unfinished ones, that belong to none of the tables. It returns the paths of the tables
+// without one.
+func (t *indexTables) removeObsolete(tables []string) (missing []string, err error) {
+	names, err := t.e.fs.List(t.dir)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(tables)
+	for _, name := range names {
+		_, current := slices.BinarySearch(tables, strings.TrimSuffix(name, paritySuffix))
+		if strings.Contains(name, paritySuffix) && !current {
+			err = errors.Join(err, ignoreMissing(t.e.fs.Remove(filepath.Join(t.dir, name))))
+		}
+	}
+	for _, table := range tables {
+		if _, found := slices.BinarySearch(names, table+paritySuffix); !found {
+			missing = append(missing, filepath.Join(t.dir, table))
+		}
+	}
+	return missing, err
+}
+
+// protect writes the parity of a table, unless that is corrupt or gone. It returns the table's size. w may be nil.
+func (t *indexTables) protect(path string, w *iosched.Worker) (size int, err error) {
+	table, err := readWhole(t.e.fs.Open, path, w)
+	if err != nil {
+		return 0, ignoreMissing(err)
+	}
+	if err := t.e.index.db.VerifyTable(table); err != nil {
+		return len(table), err
+	}
+	encoded := parity.Compute(table)
+	write := func() { err = t.e.fs.WriteFileAtomic(path+paritySuffix, encoded) }
+	if w != nil {
+		w.Do(write)
+	} else {
+		write()
+	}
+	t.e.counts.written[causeIndex].Add(int64(len(encoded)))
+	return len(table), err
+}
+
+func readWhole(open func(string) (env.File, error), path string, w *iosched.Worker) ([]byte, error) {
+	f, err := open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return nil, err
+	}
+	if w != nil {
+		f = iosched.File{File: f, Runner: w}
+	}
+	data := make([]byte, size)
+	return data, readFull(f, data, 0)
+}
+
+// repair is pebbledb.Owner.Repair.
+func (t *indexTables) repair(path string) (retry bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.lost[path] {
+		return false
+	}
+	table, tableErr := readWhole(t.e.fs.Open, path, nil)
+	encoded, err := readWhole(t.e.fs.Open, path+paritySuffix, nil)
+	err = errors.Join(tableErr, err)
+	var pages []int
+	if err == nil {
+		pages, err = parity.Restore(table, encoded)
+	}
+	if isDataLoss(err) || errors.Is(err, parity.ErrInvalid) || errors.Is(err, parity.ErrUnrecoverable) {
+		t.lost[path] = true
+		return false
+	}
+	if err == nil && len(pages) == 0 {
+		return false // an earlier call has restored them, or the table was written that way
+	}
+	if err == nil {
+		err = t.writePages(path, table, pages)
+	}
+	if err != nil {
+		t.e.reportRetriable("repair "+path, err)
+	}
+	return true
+}
+
+// writePages writes the restored pages of a table. The lock is held.
+func (t *indexTables) writePages(path string, table []byte, pages []int) error {
+	f, err := t.e.fs.OpenReadWrite(path)
+	switch {
+	case errors.Is(err, env.ErrHardLinked): // a copy of the directory must not change; a descriptor that Pebble has open stays corrupt
+		err = t.e.fs.WriteFileAtomic(path, table)
+	case err == nil:
+		for i := 0; i < len(pages) && err == nil; i++ {
+			_, err = f.WriteVAt([][]byte{parity.Page(table, pages[i])}, int64(pages[i])*parity.PageBytes)
+		}
+		err = errors.Join(err, f.SyncData(), f.Close())
+	}
+	if err != nil {
+		return err
+	}
+	t.repaired++
+	t.e.reportRetriable("the index was corrupt and has been repaired: check the disk",
+		fmt.Errorf("%w: %s: %d pages from byte %d", ErrCorrupt, path, len(pages), pages[0]*parity.PageBytes))
+	return nil
+}
+
+func (t *indexTables) isLost(path string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.lost[path]
+}
+
+// giveUp reports a corrupt table that no read has met yet.
+func (t *indexTables) giveUp(path string, cause error) {
+	t.mu.Lock()
+	t.lost[path] = true
+	t.mu.Unlock()
+	t.e.scheduleRebuild(fmt.Errorf("%s: %w", filepath.Base(path), cause))
+}
+
+// scrub checks each table on the disk. It calls pace with the bytes that it has read, and ends if that returns false.
+func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (more bool) {
+	tables, err := t.e.index.db.Tables()
+	if err != nil {
+		return false // the engine is closed or has failed
+	}
+	for _, name := range tables {
+		path := filepath.Join(t.dir, name)
+		size, err := t.scrubTable(path, w)
+		if ignoreMissing(err) != nil {
+			t.e.reportRetriable("check "+path, err)
+		}
+		if !pace(int64(size)) {
+			return false
+		}
+	}
+	return true
+}
+
+// scrubTable uses Pebble's checksums to decide whether a table or its parity is wrong.
+func (t *indexTables) scrubTable(path string, w *iosched.Worker) (size int, err error) {
+	table, err := readWhole(t.e.fs.OpenDisk, path, w)
+	if err != nil {
+		return 0, err
+	}
+	corrupt := t.e.index.db.VerifyTable(table)
+	encoded, err := readWhole(t.e.fs.OpenDisk, path+paritySuffix, w)
+	if err != nil && !isDataLoss(err) {
+		return len(table), err
+	}
+	missing := errors.Is(err, fs.ErrNotExist)
+	pages, err := parity.Restore(table, encoded)
+	switch {
+	case corrupt == nil && (missing || err == nil && len(pages) == 0):
+		return len(table), nil
+	case corrupt == nil:
+		defer t.signal()
+		return len(table), t.e.fs.Remove(path + paritySuffix)
+	case len(pages) == 0:
+		t.giveUp(path, corrupt)
+		return len(table), nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	defer t.e.index.db.Repaired()
+	return len(table), t.writePages(path, table, pages)
+}
+
+// retryRepaired repeats an operation that has met corruption which is now repaired. It is for callers whose errors fail the engine.
+func retryRepaired(operation func() error) error {
+	for retries := 0; ; retries++ {
+		err := operation()
+		if retries == maxRetries || !errors.Is(err, pebbledb.ErrRetry) {
+			return err
+		}
+	}
+}
