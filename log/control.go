@@ -27,6 +27,7 @@ const (
 	ctlLogStart   controlType = 14 // i64: log start offset of a tiered log
 	ctlTieredEnd  controlType = 15 // i64: end offset in the object store; -1: the log is no longer tiered
 	ctlState      controlType = 16 // epochs and producers that replace the log's own
+	ctlFrames     controlType = 17 // the trailer of a sorted file
 )
 
 const controlHeaderLen = 1 + 16 + 4 + 4

@@ -192,6 +192,7 @@ var controlNames = map[controlType]string{
 	ctlCreate: "create", ctlDelete: "delete", ctlTruncate: "truncate", ctlStart: "start", ctlEpoch: "epoch", ctlCheckpoint: "checkpoint",
 	ctlEnd: "end", ctlHigh: "high watermark", ctlQuarantine: "quarantine", ctlRoster: "roster", ctlUnlink: "unlink",
 	ctlRun: "run", ctlSorted: "sorted file", ctlLogStart: "log start", ctlTieredEnd: "tiered end", ctlState: "state",
+	ctlFrames: "frames",
 }
 
 func dumpControl(c *control) WALControl {
@@ -200,7 +201,7 @@ func dumpControl(c *control) WALControl {
 		out.Kind = "kind " + strconv.Itoa(int(c.kind))
 	}
 	switch c.kind {
-	case ctlEnd, ctlRoster, ctlUnlink, ctlSorted:
+	case ctlEnd, ctlRoster, ctlUnlink, ctlSorted, ctlFrames:
 		out.Partition = ""
 	}
 	switch c.kind {

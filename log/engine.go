@@ -60,7 +60,8 @@ type Engine struct {
 	failedNow  chan struct{} // closed when the engine has failed
 	closed     atomic.Bool
 	recovery   Recovery
-	emptyIndex bool // recovery started with an index that has no sealed file
+	emptyIndex bool     // recovery started with an index that has no sealed file, or resumes such a recovery
+	resumed    *groupID // in that second case, the last group that the index has
 	counts     counters
 	tuned      tuning
 	wg         sync.WaitGroup

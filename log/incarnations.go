@@ -75,8 +75,11 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 		s.sparse = true
 		for _, off := range s.surveyed {
 			h, payload, err := s.frame(int64(off))
-			if err != nil {
+			if isIO(err) {
 				return false, fmt.Errorf("read %s at %d again: %w", s.path, off, err)
+			}
+			if err != nil {
+				return false, &CorruptionError{File: s.path, Position: int64(off), Detail: err.Error()}
 			}
 			if err := visitControls(&h, payload, each); err != nil {
 				return false, err

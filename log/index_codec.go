@@ -28,6 +28,7 @@ const (
 	keyStats     = 'n' // file -> fileStats
 	keyContents  = 'l' // file -> extents that it was written with
 	keyFrames    = 'o' // file -> frameMap
+	keyRebuild   = 'b' // -> the progress of a rebuild; file -> its survey. See replay_resume.go
 	keyEngine    = 's' // -> engineState
 	keyGarbage   = 'z' // -> see indexGarbage; the last of all keys
 )

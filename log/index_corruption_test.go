@@ -65,6 +65,7 @@ func describeLogs(e *Engine) (map[tp]string, error) {
 	all := map[tp]string{}
 	for _, id := range e.Logs() {
 		l, _ := e.Log(id)
+		l.RepairOnce() // as a node does, because a rebuild can reopen a transaction whose records are gone
 		ends := l.Ends()
 		var batches []modelBatch
 		for b, err := range l.Batches(ends.Local, ends.Written) {

@@ -115,15 +115,15 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// markIncomplete makes the next startup restart the rebuild if this one is interrupted. A rebuild cannot be resumed:
-// the partial index would look complete, and would lack the sorted files that were not inserted yet.
+// markIncomplete makes the next startup resume or restart the rebuild if this one is interrupted. The partial index would otherwise look
+// complete, and would lack the sorted files that were not inserted yet.
 func (r *replay) markIncomplete() error {
 	if !r.e.emptyIndex || !r.rebuild {
 		return nil
 	}
 	r.hasRebuildMarker = true
 	r.sealEach = true
-	return r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte("the last rebuild was interrupted\n"))
+	return r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte(interruptedReason))
 }
 
 // unmarkIncomplete completes a rebuild. It first seals the last file, which the replay has left unsealed if it has a

@@ -60,6 +60,9 @@ func (e *Engine) recover(ctx context.Context) error {
 	if err := r.unmarkIncomplete(); err != nil {
 		return err
 	}
+	if err := r.removeRebuildKeys(); err != nil {
+		return err
+	}
 	if err := r.loss.narrowDoubt(); err != nil {
 		return err
 	}
@@ -118,9 +121,10 @@ func (u *unlinker) createdByStart(f fileInfo) bool {
 // openIndex opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
 // which the replay of all files then rebuilds.
 func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
-	marker := filepath.Join(e.dir, rebuildMarker)
-	reason, err := e.fs.ReadFile(marker)
+	reason, err := e.fs.ReadFile(filepath.Join(e.dir, rebuildMarker))
 	switch {
+	case err == nil && string(reason) == interruptedReason && !e.opts.AcceptCorruption:
+		e.resumed = &groupID{} // loadIndex sets it, or fails
 	case err == nil:
 		if err := e.rebuildIndex(fmt.Errorf("%w: %s", errIndexLost, reason)); err != nil {
 			return engineState{}, err
@@ -144,6 +148,7 @@ func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
 
 func (e *Engine) rebuildIndex(reason error) error {
 	e.recovery.Rebuilt = true
+	e.resumed = nil
 	clear(e.logs)
 	e.sorted.invalidate()
 	e.seal.catalog = newCatalog(e.opts.fileLimits())
@@ -174,8 +179,13 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 var errOtherDirectory = errors.New("the index belongs to another directory")
 
 // loadIndex reads a few dozen bytes for each file and each log. Everything else is read from the index when it is needed.
-func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
-	var state engineState
+func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) {
+	if e.resumed != nil {
+		*e.resumed, err = e.index.rebuildProgress()
+	}
+	if err != nil {
+		return state, err
+	}
 	v, err := e.index.get([]byte{keyEngine})
 	if err != nil || v == nil {
 		return state, err
@@ -192,7 +202,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 	if state.directory != e.opts.Directory.ID() {
 		return state, errOtherDirectory
 	}
-	if state.sealed == 0 && e.opts.Directory.Imported() {
+	if state.sealed == 0 && e.opts.Directory.Imported() && e.resumed == nil {
 		return state, errors.New("the index build was interrupted") // replay.insertTable needs an empty one
 	}
 	e.index.hasDeltas.Store(state.hasDeltas)

@@ -82,16 +82,20 @@ type replay struct {
 	searched         int             // number of files at the end of chain that isUnlinking has searched
 	incarnations     map[tp]uint64   // see incarnations.go
 	hasRebuildMarker bool            // see markIncomplete
+	hasRebuildKeys   bool            // see replay_resume.go
 	sealEach         bool            // seal each file as soon as it was applied
 
 	progress replayProgress
 
 	// See replay_sorted.go.
-	sortedIDs []uint32                                  // the sorted files that exist
-	loading   *prefetcher[unloadedFile, readSortedFile] // toLoad
-	toInsert  []runGroup                                // runs that are not in the index yet, in the order in which they are inserted
-	toLoad    []unloadedFile                            // ordered by source WAL file
-	cleaned   []extent                                  // offsets of the inserted runs that were compacted by key
+	sortedIDs   []uint32                                 // the sorted files that exist
+	toLoad      []pendingFile                            // files that were not reached yet, in order
+	loading     *prefetcher[pendingFile, readSortedFile] // toLoad
+	toInsert    []pendingFile                            // the other files with further groups, in order
+	heldEntries int                                      // in toInsert
+	inserted    groupID                                  // the last group that is in the index or in batch
+	batch       runBatch
+	cleaned     map[tp]extent // for each log, a range with all runs that were compacted by key
 
 	// See replay_holes.go.
 	claims map[tp][]extent
@@ -113,24 +117,7 @@ func (r *replay) inChain(id uint32) bool {
 }
 
 func (r *replay) run(ids []uint32) error {
-	if err := r.open(ids); err != nil {
-		return err
-	}
-	if err := r.checkNeededFiles(ids); err != nil {
-		return err
-	}
-	r.end = at(r.state.sealed, r.state.end)
-	r.progress.total = len(r.chain)
-	if r.state.sealed == 0 {
-		r.progress.total += len(r.sortedIDs)
-	}
-	if err := r.excludeUnlinking(); err != nil {
-		return err
-	}
-	if err := r.openSorted(); err != nil {
-		return err
-	}
-	if err := r.findIncarnations(); err != nil {
+	if err := r.prepare(ids); err != nil {
 		return err
 	}
 	if err := r.markIncomplete(); err != nil {
@@ -139,18 +126,20 @@ func (r *replay) run(ids []uint32) error {
 	if err := r.openLinked(); err != nil {
 		return err
 	}
-	r.loading = prefetch(r.e, r.toLoad, func(f unloadedFile) readSortedFile { return readSorted(r.e, f.fileEnd) })
+	if err := r.markResumable(); err != nil {
+		return err
+	}
+	r.end = at(r.state.sealed, r.state.end)
+	unsealed := r.skipSealed()
+	r.loading = prefetch(r.e, r.toLoad, func(f pendingFile) readSortedFile { return readSorted(r.e, f.listed()) })
 	defer r.loading.close()
-	verified := prefetch(r.e, r.chain, r.verifyFrames)
+	verified := prefetch(r.e, unsealed, r.verifyFrames)
 	defer verified.close()
-	for _, s := range r.chain {
+	for _, s := range unsealed {
 		if err := r.checkMissingBefore(s.id); err != nil {
 			return err
 		}
 		if err := r.insertRuns(s.id); err != nil {
-			return err
-		}
-		if err := r.progress.interrupted(); err != nil {
 			return err
 		}
 		if err := r.replayFile(s, verified.next()); err != nil {
@@ -167,6 +156,34 @@ func (r *replay) run(ids []uint32) error {
 	rec.Clean = len(r.chain)+len(r.torn) == 0
 	rec.CutFile, rec.CutPosition = r.end.file(), r.end.off()
 	return errors.Join(r.reportCorruption(), r.checkMissingLinks())
+}
+
+// prepare performs the first two steps. A resumed rebuild performs them as if no file were sealed (replay_resume.go).
+func (r *replay) prepare(ids []uint32) error {
+	if r.e.resumed != nil {
+		defer func(sealed uint32) { r.state.sealed = sealed }(r.state.sealed)
+		r.state.sealed = 0
+		r.inserted = *r.e.resumed
+		r.rebuild = true
+		r.hasRebuildKeys = true
+	}
+	if err := r.open(ids); err != nil {
+		return err
+	}
+	if err := r.checkNeededFiles(ids); err != nil {
+		return err
+	}
+	r.progress.total = len(r.chain)
+	if r.state.sealed == 0 {
+		r.progress.total += len(r.sortedIDs)
+	}
+	if err := r.excludeUnlinking(); err != nil {
+		return err
+	}
+	if err := r.openSorted(); err != nil {
+		return err
+	}
+	return r.findIncarnations()
 }
 
 // open opens the unsealed files, makes them durable, and selects those that belong to the WAL.

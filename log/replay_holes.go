@@ -94,7 +94,12 @@ func (r *replay) noteClaim(x extent) {
 	if r.claims == nil {
 		r.claims = map[tp][]extent{}
 	}
-	r.claims[x.log] = append(r.claims[x.log], x)
+	claims := r.claims[x.log]
+	if n := len(claims); n > 0 && claims[n-1].last+1 == x.first { // or there would be one for each run of the directory
+		claims[n-1].last = x.last
+		return
+	}
+	r.claims[x.log] = append(claims, x)
 }
 
 // truncateClaims drops the claims at or above an offset. They would hide the loss of records that reuse these offsets.

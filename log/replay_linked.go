@@ -23,7 +23,7 @@ func (r *replay) openLinked() error {
 		_, ok := slices.BinarySearch(names, fileLinked.name(id))
 		return ok
 	}
-	if e.emptyIndex {
+	if e.emptyIndex && e.resumed == nil {
 		if err := r.insertTable(exists); err != nil {
 			return err
 		}

@@ -82,9 +82,14 @@ func (r *replay) visitIntact(s *scanner, each func(h *frameHeader, payload []byt
 	return true
 }
 
-// survey sets scanner.surveyed for the intact files of the chain.
+// survey sets scanner.surveyed for the intact files of the chain, and stores it for a resumed rebuild. It does not store that of the
+// newest file, where later corruption would pass for a torn tail.
 func (r *replay) survey() error {
-	files := prefetch(r.e, r.chain, func(s *scanner) (offsets []uint32) {
+	rest, err := r.loadSurveys()
+	if err != nil {
+		return err
+	}
+	files := prefetch(r.e, rest, func(s *scanner) (offsets []uint32) {
 		intact := r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
 			if needsReadAhead(h, payload) {
 				offsets = append(offsets, uint32(h.at.off()))
@@ -98,12 +103,25 @@ func (r *replay) survey() error {
 	})
 	defer files.close()
 	r.progress.total += len(r.chain)
-	for _, s := range r.chain {
+	r.progress.done += len(r.chain) - len(rest)
+	var keys []keyValue
+	for _, s := range rest {
 		if err := r.progress.interrupted(); err != nil {
 			return err
 		}
 		s.surveyed = files.next()
 		r.countFile()
+		if s.surveyed != nil && s != r.chain[len(r.chain)-1] {
+			keys = append(keys, r.surveyKey(s))
+		}
+		if len(keys) < surveysPerChange {
+			continue
+		}
+		r.hasRebuildKeys = true
+		if err := r.e.index.ingest(&indexWrite{sets: keys}); err != nil {
+			return err
+		}
+		keys = nil
 	}
 	return nil
 }

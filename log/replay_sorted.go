@@ -1,7 +1,6 @@
 package log
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 )
@@ -20,17 +19,40 @@ import (
 // truncates the log to 50 and appends new records. If the run were inserted first, file 3 would replace it with the
 // uncompacted records. If it were inserted last, it would replace the new records of file 9.
 
-// runGroup holds the runs of a sorted file that have the same source WAL file.
-type runGroup struct {
-	sourceWAL uint32 // the runs are inserted after this WAL file
-	file      *sortedFile
-	runs      []int
+const (
+	// maxHeldEntries limits the memory for the files that wait for their next group to 40 MB. Beyond it, they are loaded again then.
+	maxHeldEntries = 1 << 20
+	// nearSourceFiles exempts a file whose next group has a source WAL file at most this many numbers ahead, as after a step of sorting.
+	nearSourceFiles = 64
+)
+
+// pendingFile is a sorted file with runs that a rebuild has not inserted yet.
+type pendingFile struct {
+	next groupID
+	end  uint32
+	file *sortedFile // nil unless it is loaded; the entries of all files together would not fit into memory
+}
+
+func (p pendingFile) listed() fileEnd               { return fileEnd{p.next.file, p.end} }
+func (p pendingFile) compare(other pendingFile) int { return p.next.compare(other.next) }
+
+// nextGroup returns the first group of a file that follows the last inserted one, and false if there is none.
+func (r *replay) nextGroup(file uint32, table []sortedRun) (next groupID, found bool) {
+	for i := range table {
+		g := groupID{table[i].sourceWAL, file}
+		if g.compare(r.inserted) > 0 && (!found || g.compare(next) < 0) {
+			next = g
+			found = true
+		}
+	}
+	return next, found
 }
 
 // openSorted registers the sorted files that are in the index. If the index is rebuilt, it registers all valid ones and
 // prepares toLoad.
 func (r *replay) openSorted() error {
 	r.e.emptyIndex = r.state.sealed == 0
+	r.cleaned = map[tp]extent{}
 	if !r.e.emptyIndex {
 		for _, id := range r.sortedIDs {
 			if info := r.e.seal.catalog.infos[id]; info != nil {
@@ -44,10 +66,13 @@ func (r *replay) openSorted() error {
 	if err != nil {
 		return err
 	}
+	tables := prefetch(r.e, listed, r.readTable)
+	defer tables.close()
 	for _, c := range listed {
 		if err := r.progress.interrupted(); err != nil {
 			return err
 		}
+		table := tables.next()
 		if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
 			if unlinking, err := r.isUnlinking(c.id); unlinking || err != nil {
 				if err != nil {
@@ -58,51 +83,60 @@ func (r *replay) openSorted() error {
 		}
 		r.e.files.add(c.id, fileSorted)
 		r.e.files.list(c.id, c.end)
-		r.toLoad = append(r.toLoad, unloadedFile{c, r.oldestSourceWAL(c.id)})
+		r.rebuild = true
+		r.sealEach = true
+		r.noteCleaned(table)
+		next, found := r.nextGroup(c.id, table)
+		switch {
+		case found:
+			r.toLoad = append(r.toLoad, pendingFile{next: next, end: c.end})
+		case table == nil: // it is loaded first, which reports the error
+			r.toLoad = append(r.toLoad, pendingFile{next: groupID{file: c.id}, end: c.end})
+		default:
+			r.progress.done++
+		}
 	}
-	slices.SortStableFunc(r.toLoad, func(a, b unloadedFile) int { return cmp.Compare(a.sourceWAL, b.sourceWAL) })
-	if len(r.toLoad) > 0 {
-		r.rebuild, r.sealEach = true, true
-	}
+	slices.SortFunc(r.toLoad, pendingFile.compare)
 	return nil
 }
 
-// unloadedFile is a sorted file that a rebuild has not reached yet. The entries of all files together would not fit into memory.
-type unloadedFile struct {
-	fileEnd
-	sourceWAL uint32 // the oldest source WAL file of its runs
-}
-
-// oldestSourceWAL returns the oldest source WAL file in the table of a sorted file. If the table is unreadable it
-// returns 0, so that the file is loaded first, which reports the error.
-func (r *replay) oldestSourceWAL(id uint32) uint32 {
-	s, err := openScanner(r.e.fs.Open, r.e.filePath(fileSorted, id), r.e.opts.Directory.ID())
+// readTable returns the table of a sorted file, or nil if it is unreadable. Any goroutine may call it.
+func (r *replay) readTable(c fileEnd) []sortedRun {
+	s, err := openScanner(r.e.fs.Open, r.e.filePath(fileSorted, c.id), r.e.opts.Directory.ID())
 	if err != nil {
-		return 0
+		return nil
 	}
 	defer s.close()
-	if len(s.table) == 0 {
-		return 0
+	return s.table
+}
+
+// noteCleaned extends replay.cleaned over the runs of a table.
+func (r *replay) noteCleaned(table []sortedRun) {
+	for _, t := range table {
+		if !t.cleaned {
+			continue
+		}
+		if x, ok := r.cleaned[t.log]; ok {
+			t.first = min(t.first, x.first)
+			t.last = max(t.last, x.last)
+		}
+		r.cleaned[t.log] = extent{t.log, t.first, t.last}
 	}
-	return slices.MinFunc(s.table, func(a, b sortedRun) int { return cmp.Compare(a.sourceWAL, b.sourceWAL) }).sourceWAL
 }
 
 // loadNext loads the sorted files that may contain the next runs to insert before the WAL file before.
 func (r *replay) loadNext(before uint32) error {
-	for len(r.toLoad) > 0 && r.toLoad[0].sourceWAL < before && (len(r.toInsert) == 0 || r.toLoad[0].sourceWAL <= r.toInsert[0].sourceWAL) {
-		if err := r.progress.interrupted(); err != nil {
-			return err
-		}
-		next := r.toLoad[0]
+	for len(r.toLoad) > 0 && r.toLoad[0].next.sourceWAL < before && (len(r.toInsert) == 0 || r.toLoad[0].compare(r.toInsert[0]) < 0) {
+		r.e.files.forget(r.toLoad[0].next.file) // addSorted registers it again if it is readable
 		r.toLoad = r.toLoad[1:]
-		r.e.files.forget(next.id) // addSorted registers it again if it is readable
 		f, err := r.addSorted(r.loading.next())
 		r.countFile()
 		if err != nil {
 			return err
 		}
 		if f != nil {
-			r.groupRuns(f)
+			r.noteCleaned(f.table)
+			r.enqueue(f)
 		}
 	}
 	return nil
@@ -194,19 +228,41 @@ func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
 	return f, nil
 }
 
-// groupRuns adds the runs of a file to toInsert.
-func (r *replay) groupRuns(f *sortedFile) {
-	bySourceWAL := map[uint32][]int{}
-	for i := range f.table {
-		p := f.table[i].sourceWAL
-		bySourceWAL[p] = append(bySourceWAL[p], i)
+// enqueue adds a loaded file to toInsert, if it has another group.
+func (r *replay) enqueue(f *sortedFile) {
+	next, found := r.nextGroup(f.id, f.table)
+	if !found {
+		return
 	}
-	for sourceWAL, runs := range bySourceWAL {
-		r.toInsert = append(r.toInsert, runGroup{sourceWAL, f, runs})
+	p := pendingFile{next: next, end: uint32(f.end)}
+	near := next.sourceWAL < r.inserted.sourceWAL+nearSourceFiles
+	if r.heldEntries < maxHeldEntries || near || !f.hasTrailer {
+		p.file = f
+		r.heldEntries += f.countEntries()
 	}
-	slices.SortFunc(r.toInsert, func(a, b runGroup) int {
-		return cmp.Or(cmp.Compare(a.sourceWAL, b.sourceWAL), cmp.Compare(a.file.id, b.file.id))
-	})
+	i, _ := slices.BinarySearchFunc(r.toInsert, p, pendingFile.compare)
+	r.toInsert = slices.Insert(r.toInsert, i, p)
+}
+
+// dequeue removes the first file from toInsert, and loads it again if necessary.
+func (r *replay) dequeue() (*sortedFile, error) {
+	p := r.toInsert[0]
+	r.toInsert[0] = pendingFile{}
+	r.toInsert = r.toInsert[1:]
+	if p.file == nil {
+		return loadSorted(r.e, p.listed(), nil)
+	}
+	r.heldEntries -= p.file.countEntries()
+	return p.file, nil
+}
+
+// countEntries counts each run as an entry too.
+func (f *sortedFile) countEntries() int {
+	n := len(f.table)
+	for _, entries := range f.entries {
+		n += len(entries)
+	}
+	return n
 }
 
 // applySorted applies the record that makes a sorted file valid.
@@ -228,7 +284,7 @@ func (r *replay) applySorted(c fileEnd) error {
 	if err != nil || f == nil {
 		return err
 	}
-	return r.e.seal.commit(f, nil, false)
+	return r.e.seal.commit(f)
 }
 
 // insertRuns inserts the runs whose source WAL file is older than before, the WAL file that is replayed next. All older
@@ -236,36 +292,40 @@ func (r *replay) applySorted(c fileEnd) error {
 // precede it.
 func (r *replay) insertRuns(before uint32) error {
 	for {
-		if err := r.loadNext(before); err != nil || r.stopped || len(r.toInsert) == 0 || r.toInsert[0].sourceWAL >= before {
-			return err
-		}
 		if err := r.progress.interrupted(); err != nil {
+			return errors.Join(err, r.ingestBatch())
+		}
+		if err := r.loadNext(before); err != nil {
 			return err
 		}
-		p := r.toInsert[0]
-		r.toInsert[0] = runGroup{} // frees the file's entries after its last group
-		r.toInsert = r.toInsert[1:]
-		runs := slices.DeleteFunc(p.runs, func(i int) bool {
-			t := &p.file.table[i]
-			return t.incarnation < r.incarnations[t.log]
-		})
-		if len(runs) < len(p.runs) {
-			r.e.seal.noteSkipped(p.file.id)
+		if r.stopped || len(r.toInsert) == 0 || r.toInsert[0].next.sourceWAL >= before {
+			return r.ingestBatch()
 		}
-		for _, i := range runs {
-			t := &p.file.table[i]
-			if err := r.extendLog(p.file, t, before); err != nil {
-				return err
-			}
-			r.noteClaim(p.file.claim(i))
-			if t.cleaned {
-				r.cleaned = append(r.cleaned, extent{t.log, t.first, t.last})
-			}
-		}
-		if err := r.e.seal.commit(p.file, runs, true); err != nil {
+		group := r.toInsert[0].next
+		f, err := r.dequeue()
+		if err != nil {
 			return err
+		}
+		if err := r.insertGroup(f, r.currentRuns(f, group.sourceWAL), before); err != nil {
+			return err
+		}
+		r.inserted = group
+		r.enqueue(f)
+	}
+}
+
+// currentRuns returns the runs of a group, except those of earlier incarnations.
+func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
+	for i := range f.table {
+		switch t := &f.table[i]; {
+		case t.sourceWAL != sourceWAL:
+		case t.incarnation < r.incarnations[t.log]:
+			r.e.seal.noteSkipped(f.id)
+		default:
+			runs = append(runs, i)
 		}
 	}
+	return runs
 }
 
 // dropRevivedAborted removes the aborted transactions whose markers compaction by key has removed from a rebuilt index.

@@ -367,7 +367,7 @@ func onSorted(f func(n int) (int, error)) func(string, int64, int) (int, error) 
 	}
 }
 
-// An index rebuild reads sorted files, and must not silently skip corruption in them.
+// An index rebuild reads the sorted files without a trailer, and must not silently skip corruption in them. In the others, reads find it.
 func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -377,6 +377,13 @@ func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
 		for _, text := range []string{"12 of 1", "12 of 6"} { // the first run of a file, and the last
 			id := topic(int(text[len(text)-1]-'0'), 0)
 			c := w.crashed(true)
+			flipIn(t, c.mem, fileSorted.suffix(), text, 3)
+			l, _ := c.open(rewriting).Log(id)
+			if err := l.CheckAt(0, 1<<20); !errors.Is(err, ErrCorrupt) {
+				t.Errorf("%s, with a trailer: %v", text, err)
+			}
+			c = w.crashed(true)
+			removeTrailers(t, c, e)
 			flipIn(t, c.mem, fileSorted.suffix(), text, 3)
 			if _, _, err := c.tryOpen(rewriting); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), ".sorted") {
 				t.Fatalf("%s: %v", text, err)

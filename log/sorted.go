@@ -90,7 +90,8 @@ type sortedFile struct {
 	holes   []logHole  // records lost to accepted corruption
 	// Set by loadSorted: the size of the erased frames, and the runs whose last frames may be among them.
 	erased      int64
-	erasedTails map[int]bool
+	erasedTails map[int]bool // only if its frames were read
+	hasTrailer  bool         // they were not
 }
 
 // sourceWAL returns the newest source WAL file of the file's runs.
@@ -146,10 +147,14 @@ func createSorted(j *job, table []sortedRun, class diskspace.Class) (*sortedWrit
 	for i := range table {
 		body = table[i].append(body)
 	}
-	w.head = frameHeader{kind: frameControl, epoch: -1, maxTime: -1}
-	w.raw = append(make([]byte, frameHeaderLen), body...)
-	w.head.length = uint32(len(body))
-	return w, w.closeFrame()
+	return w, w.addControlFrame(body)
+}
+
+// addControlFrame requires that no frame is open.
+func (w *sortedWriter) addControlFrame(payload []byte) error {
+	w.head = frameHeader{kind: frameControl, epoch: -1, maxTime: -1, length: uint32(len(payload))}
+	w.raw = append(make([]byte, frameHeaderLen), payload...)
+	return w.closeFrame()
 }
 
 // remove closes and removes an unfinished file.
@@ -293,9 +298,13 @@ func (w *sortedWriter) writeError(operation string, err error) error {
 	return err
 }
 
-// finish makes the file and its directory entry durable.
+// finish writes the trailer, and makes the file and its directory entry durable.
 func (w *sortedWriter) finish() (*sortedFile, error) {
-	err := w.write(w.buf)
+	w.out.end = w.size()
+	err := w.addControlFrame(w.out.encodeTrailer())
+	if err == nil {
+		err = w.write(w.buf)
+	}
 	if err == nil {
 		err = w.sync()
 	}
@@ -307,13 +316,14 @@ func (w *sortedWriter) finish() (*sortedFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.out.end = w.pos
 	return &w.out, w.handle.Close()
 }
 
 // loadSorted reads a sorted file's table and builds the entries of its frames. It returns corruption as a
 // *CorruptionError. If accept is not nil, it is called for each corrupt frame instead, and the records of that frame
 // are added to the file's holes.
+//
+// Otherwise it reads no frames if the file has a trailer. Their corruption is then left to reads and the scrubber, as with an intact index.
 func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sortedFile, error) {
 	path := e.filePath(fileSorted, listed.id)
 	s, err := openScanner(e.fs.Open, path, e.opts.Directory.ID())
@@ -330,7 +340,26 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 	if s.size < int64(listed.end) {
 		return nil, s.corruptionAt(s.size, errFileShort)
 	}
-	f := &sortedFile{id: listed.id, end: int64(listed.end), table: s.table, entries: make([][]entry, len(s.table)), erasedTails: map[int]bool{}}
+	f := &sortedFile{id: listed.id, end: int64(listed.end), table: s.table}
+	if accept == nil {
+		f.entries, err = s.readTrailer(f.end)
+	}
+	if f.entries != nil {
+		f.erased = s.erased.ranges.bytes()
+		f.hasTrailer = true
+	} else if err == nil {
+		err = f.readFrames(s, accept)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// readFrames builds the entries by verifying every frame.
+func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error {
+	f.entries = make([][]entry, len(f.table))
+	f.erasedTails = map[int]bool{}
 	at, corruptFrom := 0, int64(-1) // the run of the last frame with an intact header, and where the corruption after it starts
 	erased := false                 // frames were erased since that frame
 	skipTo := func(run int, next offset) {
@@ -363,9 +392,9 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 		}
 		switch {
 		case isIO(err):
-			return nil, err
+			return err
 		case err != nil && accept == nil:
-			return nil, s.corruptionAt(off, err)
+			return s.corruptionAt(off, err)
 		case headerIntact:
 			accept(s.corruptionAt(off, err))
 			skipTo(i, h.first)
@@ -376,7 +405,7 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 				corruptFrom = off
 			}
 			if off, err = s.resync(off, f.end); err != nil {
-				return nil, err
+				return err
 			}
 			continue
 		default:
@@ -386,7 +415,7 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 		off += h.span()
 	}
 	skipTo(len(f.table), 0)
-	return f, nil
+	return nil
 }
 
 // claim returns the offsets that the file accounts for in a run. Those of an erased tail were truncated or copied, so a later file must

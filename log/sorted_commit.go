@@ -1,6 +1,7 @@
 package log
 
 import (
+	"iter"
 	"slices"
 )
 
@@ -62,7 +63,7 @@ func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
 func (s *sealer) commitPending() error {
 	for len(s.pending) > 0 {
 		f := s.pending[0]
-		if err := s.commit(f, nil, false); err != nil {
+		if err := s.commit(f); err != nil {
 			return err
 		}
 		s.pending = s.pending[1:]
@@ -79,37 +80,19 @@ func (s *sealer) retryPending() error {
 	return s.runJob(s.commitPending)
 }
 
-// commit replaces the originals of a sorted file's runs in the index with those runs. only selects runs by their index
-// in the table; nil means all. The top of this file explains rebuilding.
-func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
+// commit replaces the originals of a sorted file's runs in the index with those runs.
+func (s *sealer) commit(f *sortedFile) error {
 	s.worker.Resume()
 	b := s.newChange()
-	if b.info(f.id) == nil {
-		var contents []byte
-		for _, r := range f.table {
-			contents = extent{r.log, r.first, r.last}.append(contents)
-		}
-		b.set(fileKey(keyContents, f.id), contents)
-		if len(f.holes) == 0 {
-			b.set(fileKey(keyFrames, f.id), f.frameMap().encode())
-		}
-		b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
-		b.infos[f.id].sort = f.sort
+	b.addSortedFile(f)
+	all := make([]int, len(f.table))
+	for i := range all {
+		all[i] = i
 	}
-	if only == nil {
-		for i := range f.table {
-			only = append(only, i)
-		}
-	}
-	for len(only) > 0 {
-		n := 1
-		for n < len(only) && f.table[only[n]].log == f.table[only[0]].log {
-			n++
-		}
-		if err := b.replace(f, only[:n], rebuilding); err != nil {
+	for runs := range f.byLog(all) {
+		if err := b.replace(f, runs, false); err != nil {
 			return err
 		}
-		only = only[n:]
 		s.worker.Yield()
 	}
 	b.markSkipped(f.id)
@@ -118,6 +101,39 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 	}
 	s.checkLive(nil)
 	return nil
+}
+
+// addSortedFile adds a file without its runs, unless the index has it.
+func (b *indexChange) addSortedFile(f *sortedFile) {
+	if b.info(f.id) != nil {
+		return
+	}
+	var contents []byte
+	for _, r := range f.table {
+		contents = extent{r.log, r.first, r.last}.append(contents)
+	}
+	b.set(fileKey(keyContents, f.id), contents)
+	if len(f.holes) == 0 {
+		b.set(fileKey(keyFrames, f.id), f.frameMap().encode())
+	}
+	b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
+	b.infos[f.id].sort = f.sort
+}
+
+// byLog divides indexes of the file's table into those of each log.
+func (f *sortedFile) byLog(runs []int) iter.Seq[[]int] {
+	return func(yield func([]int) bool) {
+		for rest := runs; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && f.table[rest[n]].log == f.table[rest[0]].log {
+				n++
+			}
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }
 
 // replacement replaces index entries of one log with runs of a sorted file.

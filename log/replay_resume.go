@@ -1,0 +1,107 @@
+package log
+
+// How an interrupted rebuild resumes
+//
+// A rebuild applies WAL files and groups of sorted runs in one fixed order (replay_sorted.go). Each change of the index stores how far it
+// has come: a seal does so in engineState, and a batch of runs in keyRebuild. Each also stores the logs that it has changed. So after a
+// crash the index holds a prefix of that order, and the logs are loaded from it as at any start.
+//
+// What the replay has read ahead is not in the index: the files that were about to be unlinked, the incarnations, and the tables of the
+// sorted files. It depends on all files, including those that are applied already. So a resumed rebuild first repeats those steps as if the
+// index were empty, and only then skips the prefix. That is cheap, because the result of surveying each WAL file is stored too.
+//
+// rebuildMarker exists throughout, so an earlier release discards the partial index. This one resumes only if the marker has
+// interruptedReason and the index has keyRebuild. A rebuild that accepts corruption neither resumes nor can be resumed: it finds the lost
+// offsets at its end, from claims that it keeps in memory (replay_holes.go).
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+)
+
+// interruptedReason is the content of rebuildMarker during a rebuild.
+const interruptedReason = "the last rebuild was interrupted\n"
+
+// surveysPerChange is how many WAL files are surveyed between two changes of the index.
+const surveysPerChange = 16
+
+// groupID identifies the runs of a sorted file that have the same source WAL file. A rebuild inserts the groups in this order.
+type groupID struct{ sourceWAL, file uint32 }
+
+func (g groupID) compare(other groupID) int {
+	return cmp.Or(cmp.Compare(g.sourceWAL, other.sourceWAL), cmp.Compare(g.file, other.file))
+}
+
+// progressKey records that the index has all groups up to g.
+func (g groupID) progressKey() keyValue {
+	return keyValue{[]byte{keyRebuild}, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, g.sourceWAL), g.file)}
+}
+
+// rebuildProgress returns the last group that an interrupted rebuild has inserted.
+func (x *index) rebuildProgress() (groupID, error) {
+	v, err := x.get([]byte{keyRebuild})
+	if err != nil {
+		return groupID{}, err
+	}
+	if len(v) != 8 {
+		return groupID{}, errors.New("the interrupted rebuild cannot be resumed")
+	}
+	return groupID{binary.BigEndian.Uint32(v), binary.BigEndian.Uint32(v[4:])}, nil
+}
+
+// markResumable follows markIncomplete and the insertion of linked files.
+func (r *replay) markResumable() error {
+	if !r.hasRebuildMarker || r.e.resumed != nil || r.e.opts.AcceptCorruption {
+		return nil
+	}
+	r.hasRebuildKeys = true
+	return r.e.index.ingest(&indexWrite{sets: []keyValue{groupID{}.progressKey(), r.e.seal.engineKey(engineState{})}})
+}
+
+// skipSealed registers the files of the chain that an interrupted rebuild has sealed, and returns the others.
+func (r *replay) skipSealed() []*scanner {
+	rest := r.chain
+	for ; len(rest) > 0 && rest[0].id <= r.state.sealed; rest = rest[1:] {
+		r.addSealed(rest[0].id)
+		r.progress.done++
+	}
+	return rest
+}
+
+// surveyKey returns the key that stores scanner.surveyed.
+func (r *replay) surveyKey(s *scanner) keyValue {
+	v := binary.BigEndian.AppendUint32(nil, uint32(r.validEnd(s)))
+	for _, off := range s.surveyed {
+		v = binary.BigEndian.AppendUint32(v, off)
+	}
+	return keyValue{fileKey(keyRebuild, s.id), v}
+}
+
+// loadSurveys sets scanner.surveyed for the files that an earlier attempt has surveyed, and returns the others.
+func (r *replay) loadSurveys() (rest []*scanner, err error) {
+	for _, s := range r.chain {
+		v, err := r.e.index.get(fileKey(keyRebuild, s.id))
+		if err != nil {
+			return nil, err
+		}
+		r.hasRebuildKeys = r.hasRebuildKeys || v != nil
+		end := r.validEnd(s)
+		if len(v) == 0 || len(v)%4 != 0 || int64(binary.BigEndian.Uint32(v)) != end || s.size < end || r.e.opts.AcceptCorruption {
+			rest = append(rest, s)
+			continue
+		}
+		for v = v[4:]; len(v) > 0; v = v[4:] {
+			s.surveyed = append(s.surveyed, binary.BigEndian.Uint32(v))
+		}
+	}
+	return rest, nil
+}
+
+// removeRebuildKeys follows the removal of rebuildMarker. If a crash keeps the keys, no startup reads them, because a file is sealed.
+func (r *replay) removeRebuildKeys() error {
+	if !r.hasRebuildKeys {
+		return nil
+	}
+	return r.e.index.ingest(&indexWrite{dels: []keyRange{{[]byte{keyRebuild}, []byte{keyRebuild + 1}}}})
+}

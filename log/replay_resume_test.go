@@ -1,0 +1,245 @@
+package log
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// removeTrailers leaves the sorted files of an engine as release 0.7.0 writes them.
+func removeTrailers(t *testing.T, w *world, e *Engine) {
+	for _, f := range e.seal.sealedFiles(false) {
+		path := e.filePath(f.kind, f.id)
+		if data, err := w.mem.ReadFile(path); err == nil && f.kind == fileSorted {
+			must(t, w.mem.WriteFileAtomic(path, data[:f.end]))
+		}
+	}
+}
+
+// rebuiltIndex returns the keys of a rebuilt index that describe the logs, and checks the live bytes of the files.
+func rebuiltIndex(t *testing.T, e *Engine) map[string][]byte {
+	must(t, e.waitWritten(item{noSync: true}))
+	must(t, e.sealActive())
+	keys := (&simulation{t: t, e: e}).dump()
+	maps.DeleteFunc(keys, func(k string, _ []byte) bool { return k[0] == keyRebuild }) // a crash at the very end leaves them
+	return keys
+}
+
+func TestTrailerEqualsFrames(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := randomDirectory(t, 1)
+		e := w.open(manual)
+		files := 0
+		for _, info := range e.seal.sealedFiles(false) {
+			if info.kind != fileSorted || e.seal.catalog.unlinked[info.id] {
+				continue
+			}
+			files++
+			listed, path := fileEnd{info.id, uint32(info.end)}, e.filePath(info.kind, info.id)
+			want, err := loadSorted(e, listed, func(c *CorruptionError) { t.Error(c) })
+			must(t, err)
+			for _, hasTrailer := range []bool{true, false} {
+				got, err := loadSorted(e, listed, nil)
+				must(t, err)
+				if got.hasTrailer != hasTrailer || fmt.Sprint(got.entries, got.erased) != fmt.Sprint(want.entries, want.erased) {
+					t.Errorf("%s:\n got %+v\nwant %+v", path, got, want)
+				}
+				flipBit(w, path, 8*(info.end+frameHeaderLen+controlHeaderLen))
+			}
+		}
+		if files == 0 {
+			t.Error("no sorted file")
+		}
+	})
+}
+
+// Each attempt ends a little later than the last: by a signal, or by a disk that fails and a crash.
+func TestInterruptedRebuildResumes(t *testing.T) {
+	for i := range uint64(max(scaled(*flagSeeds), 3)) {
+		seed := *flagSeed + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				original, want := randomDirectory(t, seed)
+				wantIndex := rebuiltIndex(t, original.crashed(true).open(manual))
+				rng := rand.New(rand.NewPCG(seed, 3))
+				for _, crash := range []bool{false, true} {
+					w := original.crashed(true)
+					var e *Engine
+					progress := map[string]bool{}
+					for limit := int64(1); e == nil; limit += 1 + rng.Int64N(3) {
+						if crash {
+							w, e = openUntilCrash(w, 8*limit, rng)
+						} else {
+							e = openUntilSignal(t, w, limit)
+						}
+						if e == nil {
+							progress[rebuildProgressOf(t, w)] = true
+						}
+					}
+					if got := rebuiltIndex(t, e); !reflect.DeepEqual(got, wantIndex) {
+						t.Errorf("crash=%v: the index differs from that of one attempt:\n got %x\nwant %x", crash, got, wantIndex)
+					}
+					wantLogs(t, "resumed", e, want)
+					if len(progress) < 3 {
+						t.Errorf("crash=%v: the attempts have only reached %v", crash, maps.Keys(progress))
+					}
+					closeEngine(t, e)
+					inOrder(t, "resumed", w)
+				}
+			})
+		})
+	}
+}
+
+func rebuildProgressOf(t *testing.T, w *world) string {
+	x, err := inspectIndex(w.mem, testDir)
+	if err != nil {
+		return ""
+	}
+	state, _ := x.engineState()
+	group, _ := x.rebuildProgress()
+	must(t, x.close())
+	return fmt.Sprint(state.sealed, group)
+}
+
+// openUntilSignal returns nil if the start takes more than the given number of checks for a signal.
+func openUntilSignal(t *testing.T, w *world, checks int64) *Engine {
+	check := func() error {
+		checks--
+		if checks < 0 {
+			return context.Canceled
+		}
+		return nil
+	}
+	e, _, err := w.tryOpenContext(checkedContext{t.Context(), check}, manual)
+	if err != nil && !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	return e
+}
+
+// openUntilCrash fails all file operations after the given number. It then returns the machine after a crash, and no engine.
+func openUntilCrash(w *world, operations int64, rng *rand.Rand) (*world, *Engine) {
+	var left atomic.Int64
+	left.Store(operations)
+	e, _, err := w.tryOpen(func(o *Options) {
+		manual(o)
+		o.Env.FS = ioErrorFS{o.Env.FS, func(string, string) error {
+			if left.Add(-1) < 0 {
+				return syscall.EIO
+			}
+			return nil
+		}}
+	})
+	if err == nil && left.Swap(1<<60) >= 0 {
+		return w, e
+	}
+	if err != nil && left.Load() >= 0 {
+		w.t.Fatal(err)
+	}
+	crashed := w.on(w.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: survives(rng), RNG: rng}))
+	if err == nil {
+		_ = e.Close()
+	}
+	return crashed, nil
+}
+
+// readCounter counts the bytes that are read from data files.
+type readCounter struct {
+	env.FS
+	mu    sync.Mutex
+	bytes map[string]int // by suffix
+}
+
+type countedReads struct {
+	env.File
+	c *readCounter
+}
+
+func (c *readCounter) Open(name string) (env.File, error) {
+	f, err := c.FS.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	return countedReads{f, c}, nil
+}
+
+func (f countedReads) ReadAt(p []byte, off int64) (int, error) {
+	f.c.mu.Lock()
+	defer f.c.mu.Unlock()
+	f.c.bytes[filepath.Ext(f.Name())] += len(p)
+	return f.File.ReadAt(p, off)
+}
+
+func TestRebuildReadsLittleOfSortedFilesAndRepeatsLittle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const walFiles = 40
+		options := func(o *Options) {
+			o.MaintenanceInterval = 1 << 60
+			o.FileBytes = 1 << 20
+		}
+		original := newWorld(t)
+		e := original.open(options)
+		for i := range 1000 {
+			mustAppend(t, mustLog(t, e, topic(1, int32(i%10))), spec{size: 6000})
+		}
+		must(t, errors.Join(e.sealActive(), e.Compact(), e.unlink.run()))
+		for range walFiles {
+			mustAppend(t, mustLog(t, e, topic(2, 0)), spec{size: 400 << 10})
+			must(t, e.sealActive())
+		}
+		want, err := describeLogs(e)
+		must(t, err)
+		closeEngine(t, e)
+
+		// attempt opens the directory, and is interrupted when it has read that many bytes of WAL files.
+		attempt := func(w *world, limit int) (*Engine, map[string]int) {
+			c := &readCounter{FS: w.fault, bytes: map[string]int{}}
+			check := func() error {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				if c.bytes[".wal"] > limit {
+					return context.Canceled
+				}
+				return nil
+			}
+			e, _, _ := w.tryOpenContext(checkedContext{t.Context(), check}, func(o *Options) { options(o); o.Env.FS = c })
+			return e, c.bytes
+		}
+		e, whole := attempt(original.crashed(true), 1<<30)
+		closeEngine(t, e)
+		if n := whole[".sorted"]; n == 0 || n > 1000*6000/10 {
+			t.Errorf("%d bytes of sorted files were read", n)
+		}
+		w := original.crashed(true)
+		e = nil
+		for attempts := 0; e == nil; attempts++ {
+			if attempts == 8 {
+				t.Fatal("the rebuild makes no progress")
+			}
+			e, _ = attempt(w, whole[".wal"]*2/5) // less than the survey needs
+		}
+		wantLogs(t, "resumed", e, want)
+		closeEngine(t, e)
+		if names, _ := w.mem.List(testDir); strings.Contains(fmt.Sprint(names), rebuildMarker) {
+			t.Error("the rebuild is incomplete")
+		}
+	})
+}

@@ -1,0 +1,86 @@
+package log
+
+// The trailer of a sorted file lists its frames, so that recovery need not read them. It lies after the file's recorded end, where earlier
+// releases do not look. It is only a shortcut: a file without an intact one is read in full. See docs/format/sorted.md.
+
+import "encoding/binary"
+
+// encodeTrailer returns the payload of the trailer's frame.
+func (f *sortedFile) encodeTrailer() []byte {
+	var b []byte
+	maxTime := int64(0)
+	for i, entries := range f.entries {
+		b = binary.AppendUvarint(b, uint64(len(entries)))
+		next := f.table[i].first
+		for _, e := range entries {
+			b = binary.AppendUvarint(b, uint64(e.length))
+			b = binary.AppendUvarint(b, uint64(e.base-next))
+			b = binary.AppendUvarint(b, uint64(e.last-e.base))
+			b = binary.AppendVarint(b, e.maxTime-maxTime)
+			b = binary.AppendVarint(b, int64(e.epoch))
+			next = e.last + 1
+			maxTime = e.maxTime
+		}
+	}
+	return appendControl(nil, ctlFrames, tp{}, b)
+}
+
+// readTrailer returns the entries of a sorted file's runs, except for erased frames. It returns nil if the file has no usable trailer.
+func (s *scanner) readTrailer(end int64) ([][]entry, error) {
+	if s.size <= end || s.erasedErr != nil {
+		return nil, nil
+	}
+	s.sparse = true
+	defer func() { s.sparse = false }()
+	if _, err := s.bytes(end, int(min(s.size-end, scanWindow))); err != nil { // one read for the header and the payload
+		return nil, err
+	}
+	h, payload, err := s.frame(end)
+	if isIO(err) {
+		return nil, err
+	}
+	if err != nil || h.kind != frameControl {
+		return nil, nil
+	}
+	c, _, err := nextControl(payload)
+	if err != nil || c.kind != ctlFrames {
+		return nil, nil
+	}
+	return s.decodeTrailer(c.body, end), nil
+}
+
+// decodeTrailer returns nil unless the frames agree with the table, and fill the file up to end.
+func (s *scanner) decodeTrailer(body []byte, end int64) [][]entry {
+	r := reader{b: body}
+	runs := make([][]entry, len(s.table))
+	off := s.firstEnd
+	maxTime := int64(0)
+	for i := range s.table {
+		count := r.uint()
+		if count > uint64(len(r.b)) {
+			return nil
+		}
+		runs[i] = make([]entry, 0, count)
+		next := s.table[i].first
+		for range count {
+			e := entry{file: s.id, pos: uint32(off + frameHeaderLen), length: uint32(r.uint())}
+			e.base = next + offset(r.uint())
+			e.last = e.base + offset(r.uint())
+			e.maxTime = maxTime + r.int()
+			e.epoch = int32(r.int())
+			if e.base < next || e.last < e.base || e.last > s.table[i].last {
+				return nil
+			}
+			if !s.erased.ranges.contains(off) {
+				runs[i] = append(runs[i], e)
+			}
+			off = alignUp(off + frameHeaderLen + int64(e.length))
+			next = e.last + 1
+			maxTime = e.maxTime
+		}
+	}
+	if r.bad || off != end {
+		return nil
+	}
+	return runs
+}
