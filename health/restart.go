@@ -38,9 +38,10 @@ func CheckRestart(c *Cluster, id int32, o Options) (*Restart, error) {
 			!slices.ContainsFunc(status.Disks, func(d Disk) bool { return d.State == DiskFull })
 	}
 	for t, p := range c.partitions {
+		awaitsRebuild := len(n.CorruptIndexes) > 0 && slices.Contains(p.Slow, id) // only the restart lets it catch up
 		if slices.Contains(p.ISR, id) {
 			fs.checkRemainingISR(t, p, dependable)
-		} else if slices.Contains(p.outOfSync(), id) {
+		} else if slices.Contains(p.outOfSync(), id) && !awaitsRebuild {
 			fs.add(notCaughtUp, t.partitionObject(p), "ISR %v%s", p.ISR, p.slowCause([]int32{id}))
 		}
 	}

@@ -47,17 +47,21 @@ func (p *Partition) slowCause(missing []int32) string {
 	if len(slow) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", because of a slow disk on %v", slow)
+	return fmt.Sprintf(", because of a slow disk or a corrupt index on %v", slow)
 }
 
 func (p *Partition) slowAmong(replicas []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return !slices.Contains(p.Slow, id) })
 }
 
-// attributeToSlowDisks sets CausedBy if slow disks explain all under-replicated partitions, whose own next step would then mislead.
+// attributeToSlowDisks sets CausedBy if slow disks or corrupt indexes explain all under-replicated partitions, whose own next step
+// would then mislead.
 func (fs *findings) attributeToSlowDisks(list []Finding) {
 	find := func(c *Check) int { return slices.IndexFunc(list, func(f Finding) bool { return f.Check == c.Name }) }
-	if i := find(underReplicated); i >= 0 && find(diskSlow) >= 0 && list[i].Count == fs.slowOnly {
-		list[i].CausedBy = diskSlow.Name
+	i := find(underReplicated)
+	for _, cause := range []*Check{diskSlow, indexCorrupt} {
+		if i >= 0 && find(cause) >= 0 && list[i].Count == fs.slowOnly {
+			list[i].CausedBy = cause.Name
+		}
 	}
 }

@@ -14,7 +14,9 @@ package partition
 //     (replication.ISR.Propose). They keep fetching, so they can rejoin immediately when another replica fails.
 //  4. The broker keeps measuring, and withdraws the report when the disk has recovered.
 //
-// A broker that alone has lost the object store reports its diskless replicas in the same way (diskless.Service.Isolated).
+// A broker that alone has lost the object store reports its diskless replicas in the same way (diskless.Service.Isolated). So does
+// one with the replicas of a directory whose index only a restart can repair. A report of corrupt records (corruption.go) would not do
+// there: the replica has nothing to fetch again, so it would rejoin the ISR at once, and then lead again.
 
 import (
 	"context"
@@ -52,7 +54,8 @@ type SlowDisk struct {
 }
 
 // diskMonitor watches the syncs of the node's directories. Its goroutine runs only while one of them is not in the
-// state slowdisk.Calm, the node is isolated from the object store, or the metadata marks a replica of this broker as slow.
+// state slowdisk.Calm, the node is isolated from the object store, an index is corrupt, or the metadata marks a replica of this broker as
+// slow.
 type diskMonitor struct {
 	m         *Manager
 	quorum    Quorum
@@ -63,7 +66,8 @@ type diskMonitor struct {
 	// it.
 	mu      sync.Mutex
 	running bool
-	again   bool // start was called during the current check
+	again   bool   // start was called during the current check
+	corrupt []*Dir // with a corrupt index
 	wg      sync.WaitGroup
 }
 
@@ -128,6 +132,16 @@ func (w *diskMonitor) open(m *Manager, bypass Quorum) {
 	}
 	for _, d := range w.dirs {
 		d.dir.Engine.Syncs.Observe(d)
+	}
+	for _, dir := range m.dirs {
+		if dir.Engine != nil && w.quorum != nil {
+			dir.Engine.OnIndexCorrupt(func() {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				w.corrupt = append(w.corrupt, dir)
+				w.start()
+			})
+		}
 	}
 	if m.diskless != nil && w.quorum != nil {
 		m.diskless.OnIsolated(func() {
@@ -224,10 +238,13 @@ func (w *diskMonitor) check() (busy, urgent bool) {
 			}
 		}
 	}
-	if m.diskless != nil && m.diskless.Isolated() {
+	w.mu.Lock()
+	corrupt := w.corrupt
+	w.mu.Unlock()
+	if isolated := m.diskless != nil && m.diskless.Isolated(); isolated || len(corrupt) > 0 {
 		busy = true
 		for _, p := range m.Partitions() {
-			if p.Diskless() {
+			if isolated && p.Diskless() || slices.Contains(corrupt, p.Dir()) {
 				report.Partitions = append(report.Partitions, p.id)
 			}
 		}
