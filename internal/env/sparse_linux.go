@@ -116,12 +116,12 @@ func countExtents(fd uintptr) int64 {
 func firstExtentIsShared(fd uintptr) bool {
 	const shared = 0x2000 // FIEMAP_EXTENT_SHARED
 	request := struct {
-		_, length     uint64
-		_, _, room, _ uint32
-		_             [5]uint64 // the extent's positions and length
-		flags         uint32
-		_             [3]uint32
-	}{length: math.MaxUint64, room: 1}
+		_, length         uint64
+		_, _, capacity, _ uint32
+		_                 [5]uint64 // the extent's positions and length
+		flags             uint32
+		_                 [3]uint32
+	}{length: math.MaxUint64, capacity: 1}
 	_, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, fiemap, uintptr(unsafe.Pointer(&request)))
 	return errno == 0 && request.flags&shared != 0
 }
