@@ -355,6 +355,10 @@ bench-ageing: build ## Compare the disk costs of writes, replays, rebuilds and d
 	@go build -o bin/ ./bench/ageing
 	@exec bin/ageing -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' $(ARGS)
 
+.PHONY: bench-size
+bench-size: ## Print the storage engine's costs with 80 GB to 8 TB of computed records (GB=80,800, ROWS=regexp, ARGS=-log.size.unsorted)
+	go test -run='^$$' -bench='^BenchmarkSize$$' -benchtime=1x -timeout=0 ./log -log.size='$(or $(GB),80,800,8000)' -log.size.rows='$(ROWS)' $(ARGS)
+
 .PHONY: bench-transfers
 bench-transfers: build ## Measure seeks, replays, backups and restores on MinIO at 50 ms (ROWS=regexp, ARGS='-scale=0.1 -minio=PATH')
 	@go build -o bin/ ./bench/compare

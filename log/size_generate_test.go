@@ -1,0 +1,192 @@
+package log
+
+// Writes the directory of a sizedLayout, without appending a record.
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
+)
+
+// sizedGenerator writes the keys of an index in order, to tables that are ingested together.
+type sizedGenerator struct {
+	t      testing.TB
+	y      *sizedLayout
+	x      *index
+	tables []string
+	table  *sstable.Writer
+}
+
+var sizedState = (&logState{epochs: epochTable{{0, 0}}}).encode()
+
+func (y *sizedLayout) meta(log int) meta {
+	end := offset(y.batches(log) * sizedBatchRecords)
+	return meta{incarnation: 1, next: end, high: end, checkpoint: y.lastWAL}
+}
+
+// generate writes the index and the last WAL file, as a clean shutdown leaves them.
+func (y *sizedLayout) generate(t testing.TB, dir string) {
+	x, err := openIndex(dir, indexOptions(env.NewOSFS(), false), pebbledb.Owner{})
+	must(t, err)
+	g := &sizedGenerator{t: t, y: y, x: x}
+	last := y.writeLastWAL(t, dir)
+	g.writeEntries()
+	g.eachFile(keyFile, last, func(f *sizedFile) []byte { return f.fileInfo.encode(nil) })
+	g.eachLog(keyRetention, func(int) []byte { return unlimitedRetention.Value().encode(1) })
+	g.eachFile(keyContents, last, func(f *sizedFile) []byte {
+		contents := []byte{}
+		for _, r := range y.table(f) {
+			contents = extent{r.log, r.first, r.last}.append(contents)
+		}
+		return contents
+	})
+	g.eachLog(keyMeta, func(i int) []byte { m := y.meta(i); return m.encode() })
+	g.eachFile(keyStats, last, func(f *sizedFile) []byte { return f.fileStats.encode() })
+	g.eachFile(keyFrames, nil, func(f *sizedFile) []byte {
+		var frames frameMap
+		for _, frame := range y.frames(f) {
+			frames = append(frames, mappedFrame{sizedLog(frame.log), uint32(frame.pos + frameHeaderLen), uint32(frame.end() - frame.pos - frameHeaderLen)})
+		}
+		return frames.encode()
+	})
+	g.eachLog(keyState, func(int) []byte { return sizedState })
+	g.writeRuns()
+	state := engineState{version: indexVersion, directory: y.directory, sealed: last.id, end: last.end, sequence: last.sequence}
+	g.set([]byte{keyEngine}, state.encode())
+	must(t, g.table.Close())
+	must(t, pebbledb.DB(x.db).Ingest(context.Background(), g.tables))
+	must(t, x.close())
+}
+
+func (y *sizedLayout) writeLastWAL(t testing.TB, dir string) *sizedFile {
+	sequence := max(y.files[len(y.files)-1].sequence, 1)
+	var checkpoints []byte
+	for i := range y.rates {
+		cp := checkpoint{meta: y.meta(i), state: sizedState}
+		checkpoints = appendControl(checkpoints, ctlCheckpoint, sizedLog(i), cp.encode())
+	}
+	header := fileHeader{id: y.lastWAL, directory: y.directory, created: testTime.UnixMilli()}
+	b := y.appendControlFrame(header.encode(), y.lastWAL, sequence+1, y.appendFileList(nil, y.files))
+	b = y.appendControlFrame(b, y.lastWAL, sequence+2, checkpoints)
+	must(t, os.MkdirAll(filepath.Join(dir, walDir), 0o700))
+	must(t, os.WriteFile(filepath.Join(dir, walDir, fileName(y.lastWAL)), b, 0o600))
+	return &sizedFile{fileInfo: fileInfo{id: y.lastWAL, end: int64(len(b)), sequence: sequence + 2, sourceWAL: y.lastWAL}}
+}
+
+func (g *sizedGenerator) set(key, value []byte) {
+	options := pebbledb.Options(g.x.db)
+	if g.table != nil && int64(g.table.Raw().EstimatedSize()) >= options.TargetFileSizes[len(options.TargetFileSizes)-1] {
+		must(g.t, g.table.Close())
+		g.table = nil
+	}
+	if g.table == nil {
+		path := fmt.Sprintf("%s.%d", g.x.table, len(g.tables))
+		f, err := g.x.fs.Create(path, vfs.WriteCategoryUnspecified)
+		must(g.t, err)
+		g.tables = append(g.tables, path)
+		g.table = sstable.NewWriter(objstorageprovider.NewFileWritable(f), options.MakeWriterOptions(len(options.Levels)-1, pebbledb.DB(g.x.db).TableFormat()))
+	}
+	if err := g.table.Set(key, value); err != nil { // must would take longer than Set
+		g.t.Fatal(err)
+	}
+}
+
+func (g *sizedGenerator) eachLog(kind byte, value func(log int) []byte) {
+	for i := range g.y.rates {
+		g.set(logKey(nil, kind, sizedLog(i)), value(i))
+	}
+}
+
+// eachFile sets a key for each file of the layout, and for last unless that is nil.
+func (g *sizedGenerator) eachFile(kind byte, last *sizedFile, value func(*sizedFile) []byte) {
+	for _, f := range g.y.files {
+		g.set(fileKey(kind, f.id), value(f))
+	}
+	if last != nil {
+		g.set(fileKey(kind, last.id), value(last))
+	}
+}
+
+func (g *sizedGenerator) writeEntries() {
+	placers := make([]*framePlacer, len(g.y.files))
+	for i, f := range g.y.files {
+		placers[i] = g.y.placer(f)
+	}
+	var key, value []byte
+	var frames []sizedFrame
+	for i := range g.y.rates {
+		for _, p := range placers {
+			if i < p.f.fromLog || i >= p.f.toLog {
+				continue
+			}
+			frames = p.appendRun(frames[:0], i)
+			for _, frame := range frames {
+				e := g.y.entry(p.f, frame)
+				key = offsetKey(key[:0], keyEntry, sizedLog(i), e.last)
+				value = e.encode(value[:0])
+				g.set(key, value)
+			}
+		}
+	}
+}
+
+func (g *sizedGenerator) writeRuns() {
+	var key, value []byte
+	for i := range g.y.rates {
+		for _, f := range g.y.files {
+			if i < f.fromLog || i >= f.toLog {
+				continue
+			}
+			if r := g.y.run(f, i); r.bytes > 0 {
+				key = offsetKey(key[:0], keyRun, sizedLog(i), r.last)
+				value = r.encode(value[:0])
+				g.set(key, value)
+			}
+		}
+	}
+}
+
+// install copies a generated directory, and adds the data files. Unless filled is set, they have their real size, but no blocks.
+func (y *sizedLayout) install(t testing.TB, generated, dir string, filled bool) {
+	must(t, filepath.WalkDir(generated, func(from string, d os.DirEntry, err error) error {
+		to := dir + strings.TrimPrefix(from, generated)
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir():
+			return os.MkdirAll(to, 0o700)
+		case strings.HasSuffix(from, ".sst"):
+			return os.Link(from, to)
+		}
+		b, err := os.ReadFile(from)
+		must(t, err)
+		return os.WriteFile(to, b, 0o600)
+	}))
+	buf := make([]byte, scanWindow)
+	for _, f := range y.files {
+		h, err := os.Create(filepath.Join(dir, walDir, f.name()))
+		must(t, err)
+		contents := sizedContents{y: y, f: f}
+		for pos := int64(0); filled && pos < f.end; pos += scanWindow {
+			piece := buf[:min(scanWindow, f.end-pos)]
+			contents.read(piece, pos)
+			_, err := h.Write(piece)
+			must(t, err)
+		}
+		if filled {
+			must(t, h.Sync())
+		}
+		must(t, h.Truncate(f.end))
+		must(t, h.Close())
+	}
+}

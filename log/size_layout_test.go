@@ -1,0 +1,382 @@
+package log
+
+// The contents of the directory that the full-size test uses (size_test.go). Every byte of its data files is a function of the layout, so
+// the files need not be stored.
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"math"
+	"slices"
+	"sort"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	sizedBatchBytes   = 16000
+	sizedBatchRecords = 16
+	// sizedAge is the time in which the logs were written.
+	sizedAge = 7 * 24 * time.Hour
+	// fullSizeLogs is the number of logs for which steps and files have their default sizes. With fewer logs they shrink, and runs do not.
+	fullSizeLogs = 4000
+)
+
+// sizedLayout divides the batches of logs among files. The traffic of the log with rank r is proportional to 1/sqrt(r).
+//
+// Time passes in steps. In the sorted layout, a step is one of sorting (sort.go): each log with enough traffic gets a run, and the others get
+// one when the next level is merged. In the unsorted layout, which release 0.7.0 leaves, a step is a WAL file with one batch per frame.
+type sizedLayout struct {
+	sorted    bool
+	directory [16]byte
+	steps     int
+	rates     []float64 // batches per step, by log
+	files     []*sizedFile
+	lastWAL   uint32 // follows files, and has the checkpoints
+	runs      int64
+	template  kafkaproto.Batch
+}
+
+// sizedFile has the batches that some logs received in some steps. Both ranges exclude their end.
+type sizedFile struct {
+	fileInfo
+	fromStep, toStep int
+	fromLog, toLog   int
+	dataStart        int64 // the end of the first frame
+	firstSequence    uint64
+}
+
+// sizedFrame is a data frame. Its batches are numbered within the log.
+type sizedFrame struct {
+	log      int
+	from, to int64
+	pos      int64
+}
+
+func (f sizedFrame) end() int64 { return f.pos + frameHeaderLen + (f.to-f.from)*sizedBatchBytes }
+
+func sizedLog(i int) tp { return topic(1+i/100, int32(i%100)) }
+
+func newSizedLayout(t testing.TB, bytes int64, logs int, sorted bool, directory [16]byte) *sizedLayout {
+	y := &sizedLayout{sorted: sorted, directory: directory, rates: make([]float64, logs), template: sizedTemplate(t)}
+	stepBytes := int64(DefaultFileBytes) * int64(logs) / fullSizeLogs
+	if sorted {
+		stepBytes *= sortStepWALFiles
+	}
+	y.steps = int(bytes / stepBytes)
+	total := 0.0
+	for i := range y.rates {
+		y.rates[i] = 1 / math.Sqrt(float64(i+1))
+		total += y.rates[i]
+	}
+	for i := range y.rates {
+		y.rates[i] *= float64(bytes) / float64(y.steps) / sizedBatchBytes / total
+	}
+	if sorted {
+		y.planSorted(stepBytes / 3)
+	} else {
+		y.planWAL()
+	}
+	y.lastWAL++
+	return y
+}
+
+func sizedTemplate(t testing.TB) kafkaproto.Batch {
+	size := sizedBatchBytes/sizedBatchRecords - 20
+	for extra := 0; ; extra++ {
+		b := kafkaproto.NewBuilder()
+		for range sizedBatchRecords - 1 {
+			b.Append(kafkaproto.Record{Value: make([]byte, size)})
+		}
+		b.Append(kafkaproto.Record{Value: make([]byte, size+extra)})
+		batch, err := b.Batch()
+		if err != nil || len(batch) > sizedBatchBytes {
+			t.Fatalf("a batch of %d bytes: %v", len(batch), err)
+		}
+		if len(batch) == sizedBatchBytes {
+			batch.SetPartitionLeaderEpoch(0)
+			return batch
+		}
+	}
+}
+
+// phase keeps the logs from receiving their batches at the same time.
+func (y *sizedLayout) phase(log int) float64 { return float64(log*61%100) / 100 }
+
+// batchesBefore returns how many batches a log has when a step begins.
+func (y *sizedLayout) batchesBefore(log, step int) int64 {
+	return int64(float64(float64(step)*y.rates[log]) + y.phase(log))
+}
+
+func (y *sizedLayout) batches(log int) int64 { return y.batchesBefore(log, y.steps) }
+
+func (y *sizedLayout) timeOf(log int, batch int64) int64 {
+	share := (float64(batch+1) - y.phase(log)) / y.rates[log] / float64(y.steps)
+	return testTime.Add(-sizedAge).UnixMilli() + int64(share*float64(sizedAge.Milliseconds()))
+}
+
+func (y *sizedLayout) planSorted(fileBytes int64) {
+	limits := fileLimits{runBytes: DefaultCompactRun}
+	logs := len(y.rates)
+	quiet := sort.Search(logs, func(i int) bool { return y.rates[i]*sizedBatchBytes < float64(limits.longBytes()) })
+	merged, waiting := 0, int64(0)
+	for step := range y.steps {
+		y.lastWAL += sortStepWALFiles
+		source := y.lastWAL
+		y.addSorted(sizedFile{fromStep: step, toStep: step + 1, toLog: quiet}, source, fileBytes)
+		for i := quiet; i < logs; i++ {
+			waiting += (y.batchesBefore(i, step+1) - y.batchesBefore(i, step)) * sizedBatchBytes
+		}
+		if waiting >= int64(logs-quiet)*limits.targetBytes() || step+1-merged == maxStepFiles || step+1 == y.steps {
+			y.addSorted(sizedFile{fromStep: merged, toStep: step + 1, fromLog: quiet, toLog: logs}, source, fileBytes)
+			merged = step + 1
+			waiting = 0
+		}
+	}
+}
+
+// addSorted divides the output of a step into files.
+func (y *sizedLayout) addSorted(output sizedFile, source uint32, fileBytes int64) {
+	const perFrame = sortedFrameBytes / sizedBatchBytes
+	f := output
+	for i := output.fromLog; i < output.toLog; i++ {
+		if n := y.batchesBefore(i, f.toStep) - y.batchesBefore(i, f.fromStep); n > 0 {
+			f.runs++
+			f.live += n * sizedBatchBytes
+			f.end += n*sizedBatchBytes + (n+perFrame-1)/perFrame*frameHeaderLen
+		}
+		if f.live == 0 || f.live < fileBytes && i+1 < output.toLog {
+			continue
+		}
+		y.lastWAL++
+		f.id = y.lastWAL
+		f.kind = fileSorted
+		f.toLog = i + 1
+		f.sourceWAL = source
+		f.total = f.live
+		f.sort.settled = true
+		f.firstSequence = 1
+		y.add(f, f.runs*(controlHeaderLen+sortedRunLen))
+		f = output
+		f.fromLog = i + 1
+	}
+}
+
+func (y *sizedLayout) planWAL() {
+	sequence := uint64(0)
+	for step := range y.steps {
+		y.lastWAL++
+		f := sizedFile{fromStep: step, toStep: step + 1, toLog: len(y.rates), firstSequence: sequence + 1}
+		for i := range y.rates {
+			n := y.batchesBefore(i, step+1) - y.batchesBefore(i, step)
+			f.frames += n
+			f.runs += int(min(n, 1))
+		}
+		sequence += 1 + uint64(f.frames)
+		f.id = y.lastWAL
+		f.sourceWAL = f.id
+		f.sequence = sequence
+		f.live = f.frames * sizedBatchBytes
+		f.payload = f.live
+		f.end = f.live + f.frames*frameHeaderLen
+		y.add(f, controlHeaderLen+walEndLen+step*fileEndLen)
+	}
+}
+
+func (y *sizedLayout) add(f sizedFile, firstPayload int) {
+	f.dataStart = fileHeaderLen + alignUp(frameHeaderLen+int64(firstPayload))
+	f.end += f.dataStart
+	y.runs += int64(f.runs)
+	y.files = append(y.files, &f)
+}
+
+// framePlacer gives the frames of a file their positions. It must see the file's logs in order.
+type framePlacer struct {
+	y *sizedLayout
+	f *sizedFile
+	// next has the next free position: one for a sorted file. A WAL file has each log's first batch, then each second one, and so on.
+	next []int64
+}
+
+func (y *sizedLayout) placer(f *sizedFile) *framePlacer {
+	p := &framePlacer{y, f, []int64{f.dataStart}}
+	if y.sorted {
+		return p
+	}
+	var rounds []int64
+	for i := range y.rates {
+		for k := range int(y.batchesBefore(i, f.toStep) - y.batchesBefore(i, f.fromStep)) {
+			if k == len(rounds) {
+				rounds = append(rounds, 0)
+			}
+			rounds[k] += frameHeaderLen + sizedBatchBytes
+		}
+	}
+	for k, bytes := range rounds {
+		p.next = append(p.next, p.next[k]+bytes)
+	}
+	return p
+}
+
+// appendRun appends the frames of a log.
+func (p *framePlacer) appendRun(frames []sizedFrame, log int) []sizedFrame {
+	from, to := p.y.batchesBefore(log, p.f.fromStep), p.y.batchesBefore(log, p.f.toStep)
+	for k := 0; from < to; k++ {
+		next, n := &p.next[0], int64(sortedFrameBytes/sizedBatchBytes)
+		if !p.y.sorted {
+			next, n = &p.next[k], 1
+		}
+		frame := sizedFrame{log, from, min(from+n, to), *next}
+		frames = append(frames, frame)
+		*next = frame.end()
+		from = frame.to
+	}
+	return frames
+}
+
+// frames returns the data frames of a file, ordered by position.
+func (y *sizedLayout) frames(f *sizedFile) (frames []sizedFrame) {
+	p := y.placer(f)
+	for i := f.fromLog; i < f.toLog; i++ {
+		frames = p.appendRun(frames, i)
+	}
+	if !y.sorted {
+		slices.SortFunc(frames, func(a, b sizedFrame) int { return int(a.pos - b.pos) })
+	}
+	return frames
+}
+
+func (y *sizedLayout) entry(f *sizedFile, frame sizedFrame) entry {
+	return entry{
+		base: offset(frame.from * sizedBatchRecords), last: offset(frame.to*sizedBatchRecords - 1), maxTime: y.timeOf(frame.log, frame.to-1),
+		file: f.id, pos: uint32(frame.pos + frameHeaderLen), length: uint32((frame.to - frame.from) * sizedBatchBytes),
+	}
+}
+
+// run returns the run of a log in a file. It has no bytes if there is none.
+func (y *sizedLayout) run(f *sizedFile, log int) run {
+	from, to := y.batchesBefore(log, f.fromStep), y.batchesBefore(log, f.toStep)
+	return run{
+		base: offset(from * sizedBatchRecords), last: offset(to*sizedBatchRecords - 1), file: f.id, bytes: (to - from) * sizedBatchBytes,
+		maxTime: y.timeOf(log, to-1), runOrigin: runOrigin{sourceWAL: f.sourceWAL},
+	}
+}
+
+func (y *sizedLayout) table(f *sizedFile) (table []sortedRun) {
+	for i := f.fromLog; i < f.toLog; i++ {
+		if r := y.run(f, i); r.bytes > 0 {
+			table = append(table, sortedRun{log: sizedLog(i), incarnation: 1, first: r.base, last: r.last, runOrigin: r.runOrigin})
+		}
+	}
+	return table
+}
+
+// head returns the header and the first frame of a file.
+func (y *sizedLayout) head(f *sizedFile) []byte {
+	var body []byte
+	if y.sorted {
+		for _, r := range y.table(f) {
+			body = r.append(body)
+		}
+	} else {
+		body = y.appendFileList(nil, y.files[:f.fromStep])
+	}
+	header := fileHeader{kind: f.kind, id: f.id, directory: y.directory, created: testTime.UnixMilli()}
+	return y.appendControlFrame(header.encode(), f.id, f.firstSequence, body)
+}
+
+// appendFileList appends the first records of the WAL file that follows some files.
+func (y *sizedLayout) appendFileList(dst []byte, before []*sizedFile) []byte {
+	end := walEnd{reason: endFirst}
+	var wal, sorted []byte
+	for _, f := range before {
+		record := appendSorted(nil, fileEnd{f.id, uint32(f.end)})
+		if y.sorted {
+			sorted = append(sorted, record...)
+			end = walEnd{prev: at(f.sourceWAL, fileHeaderLen), sequence: 1, reason: endFull}
+		} else {
+			wal = append(wal, record[controlHeaderLen:]...)
+			end = walEnd{prev: at(f.id, f.end), sequence: f.sequence, reason: endFull}
+		}
+	}
+	return append(appendControl(dst, ctlEnd, tp{}, end.append(nil, wal)), sorted...)
+}
+
+func (y *sizedLayout) appendControlFrame(file []byte, id uint32, sequence uint64, body []byte) []byte {
+	h := frameHeader{kind: frameControl, at: at(id, int64(len(file))), sequence: sequence, epoch: -1, maxTime: -1, length: uint32(len(body))}
+	raw := make([]byte, h.span())
+	h.encode(raw)
+	copy(raw[frameHeaderLen:], body)
+	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(saltOf(y.directory, id), raw), crcTable, body))
+	return append(file, raw...)
+}
+
+// readFrame fills p, which begins at pos, as far as it overlaps the nth data frame of a file. It computes checksums only for the headers in p.
+func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, nth int, frame sizedFrame) {
+	put := func(b []byte, at int64) {
+		if at < pos+int64(len(p)) && at+int64(len(b)) > pos {
+			copy(p[max(at-pos, 0):], b[max(pos-at, 0):])
+		}
+	}
+	e := y.entry(f, frame)
+	h := frameHeader{
+		kind: frameData, at: at(f.id, frame.pos), sequence: f.firstSequence, log: sizedLog(frame.log), first: e.base, last: e.last,
+		maxTime: e.maxTime, batches: uint32(frame.to - frame.from), length: e.length,
+	}
+	if !y.sorted {
+		h.sequence += uint64(nth + 1)
+		h.synced = h.at
+	}
+	var raw [frameHeaderLen]byte
+	h.encode(raw[:])
+	crc := frameChecksum(saltOf(y.directory, f.id), raw[:])
+	records := y.template.RecordBytes()
+	for k := frame.from; k < frame.to; k++ {
+		at := int64(e.pos) + (k-frame.from)*sizedBatchBytes
+		if pos < int64(e.pos) || pos < at+kafkaproto.BatchHeaderLen && at < pos+int64(len(p)) {
+			header := y.batchHeader(frame.log, k)
+			crc = crc32.Update(crc, crcTable, header[:kafkaproto.PrefixLen])
+			put(header, at)
+		}
+		put(records, at+kafkaproto.BatchHeaderLen)
+	}
+	binary.BigEndian.PutUint32(raw[crcOffset:], crc)
+	put(raw[:], frame.pos)
+}
+
+func (y *sizedLayout) batchHeader(log int, batch int64) kafkaproto.Batch {
+	const crcAt, baseTimeAt, maxTimeAt = 17, 27, 35
+	b := slices.Clone(y.template[:kafkaproto.BatchHeaderLen])
+	b.SetBaseOffset(offset(batch * sizedBatchRecords))
+	binary.BigEndian.PutUint64(b[baseTimeAt:], uint64(y.timeOf(log, batch)))
+	binary.BigEndian.PutUint64(b[maxTimeAt:], uint64(y.timeOf(log, batch)))
+	binary.BigEndian.PutUint32(b[crcAt:], crc32.Update(crc32.Checksum(b[kafkaproto.PrefixLen:], crcTable), crcTable, y.template.RecordBytes()))
+	return b
+}
+
+// sizedContents computes the bytes of a file.
+type sizedContents struct {
+	y      *sizedLayout
+	f      *sizedFile
+	frames []sizedFrame // nil until a data frame is read
+}
+
+// read fills p, which must end within the file.
+func (c *sizedContents) read(p []byte, pos int64) {
+	if pos < c.f.dataStart {
+		copy(p, c.y.head(c.f)[pos:])
+	}
+	end := pos + int64(len(p))
+	if end <= c.f.dataStart {
+		return
+	}
+	if c.frames == nil {
+		c.frames = c.y.frames(c.f)
+	}
+	i := sort.Search(len(c.frames), func(i int) bool { return c.frames[i].end() > pos })
+	for ; i < len(c.frames) && c.frames[i].pos < end; i++ {
+		c.y.readFrame(p, pos, c.f, i, c.frames[i])
+	}
+}
