@@ -301,7 +301,7 @@ func (r *costRun) tick() {
 		if !r.follower {
 			continue
 		}
-		if start, _ := r.e.maintenance.newStart(l, r.w.clock.Now()); start >= 0 {
+		if start := r.e.maintenance.newStart(l, r.w.clock.Now()); start >= 0 {
 			must(r.t, l.FollowStart(start))
 			synctest.Wait()
 		}

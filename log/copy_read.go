@@ -48,6 +48,7 @@ func (j *job) read(tasks []copyTask, each batchFunc) error {
 	}
 	for i := range tasks {
 		m := &tasks[i]
+		from := max(m.first, m.skipBelow)
 		if j.kind != jobClean { // the cleaner has set it
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.
@@ -56,9 +57,10 @@ func (j *job) read(tasks []copyTask, each batchFunc) error {
 				return j.e.handleIndexError(err)
 			}
 			m.skipBelow = start
+			from = m.first
 		}
 		var failed error
-		err := j.e.index.entries(m.log, max(m.first, m.skipBelow), m.last+1, func(e *entry) (bool, error) {
+		err := j.e.index.entries(m.log, from, m.last+1, func(e *entry) (bool, error) {
 			failed = j.addEntry(m, e, each)
 			if len(w.frames)%entriesPerYield == 0 {
 				j.worker.Yield()
@@ -80,8 +82,14 @@ func (w *readWindow) reset() {
 
 func (j *job) addEntry(m *copyTask, e *entry, each batchFunc) error {
 	w := &j.window
-	if m.sourceOf(e) == nil {
+	s := m.sourceOf(e)
+	if s == nil {
 		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.log, e.base, e.last, e.file)
+	}
+	if e.last < m.skipBelow { // a large deletion has left the entry (index_removal.go)
+		s.handled += int64(e.length)
+		s.deletedBelow = e.last + 1
+		return nil
 	}
 	linked := j.e.linked.has(e.file)
 	if linked || int64(w.bytes+len(w.frames)*windowFrameBytes)+int64(e.length) > w.limit {

@@ -275,8 +275,12 @@ type IndexKey struct {
 var indexKinds = map[byte]string{
 	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyTiered: "tiered", keyFile: "file", keyEngine: "engine",
 	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention", keyGarbage: "deleted keys",
-	keyFrames:  "frame map",
-	keyChecked: "checked files",
+	keyFrames:       "frame map",
+	keyChecked:      "checked files",
+	keyDebt:         "pending removal",
+	keySection:      "section",
+	keyFirstSegment: "first segment",
+	keyChecksum:     "checksum of sections",
 }
 
 // DumpIndex reads at most limit keys (0: all) from the index of a data directory that no broker is using. It modifies
@@ -308,8 +312,8 @@ func dumpKey(k, val []byte) IndexKey {
 	}
 	var last offset
 	switch k[0] {
-	case keyFile, keyEngine, keyStats, keyContents, keyFrames, keyGarbage:
-	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention, keyChecked:
+	case keyFile, keyEngine, keyStats, keyContents, keyFrames, keyGarbage, keyChecksum:
+	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention, keyChecked, keyDebt, keyFirstSegment:
 		id, err := decodeLogKey(k)
 		out.Partition = orError(id.String(), err)
 	default:
@@ -353,6 +357,16 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		id, err := decodeFileKey(k)
 		err = errors.Join(err, s.decode(val))
 		return fmt.Sprintf("file %d: %d frames, %d bytes, deleted records since %d, only expired %v", id, s.frames, s.payload, s.deletedAt, s.onlyExpired()), err
+	case keySection:
+		var s section
+		err := s.decode(last, val)
+		return fmt.Sprintf("offsets %d to %d, %d bytes in %d runs, %s, loose %v", s.base, s.last, s.bytes, s.runs, dumpTime(s.maxTime), s.loose), err
+	case keyFirstSegment:
+		var f firstSegment
+		err := f.decode(val)
+		return fmt.Sprintf("at least offsets %d to %d, %d bytes, %s", f.start, f.next-1, f.bytes, dumpTime(f.maxTime)), err
+	case keyDebt, keyChecksum:
+		return fmt.Sprintf("%x", val), nil
 	case keyGarbage:
 		n, _ := binary.Uvarint(val)
 		return fmt.Sprintf("%d bytes", n), nil

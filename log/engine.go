@@ -19,7 +19,7 @@ import (
 // Engine is the storage engine of one data directory. It has nine goroutines, whatever the number of logs: the writer
 // (wal_writer.go), two syncers (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
 // checker (read_errors.go), the writer of the index's parity (index_repair.go) and the rewriter (rewrite.go). Scrub adds the scrubber.
-// The rewriter's steps and the workers for compaction by key (cleaner.go) run only while there is work.
+// Retention, the rewriter's steps and the workers for compaction by key (cleaner.go) run only while there is work.
 //
 // The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
 // and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of
@@ -99,6 +99,7 @@ func (o *Options) setDefaults() error {
 	o.ExpiryDelay = max(o.ExpiryDelay, 0)
 	setDefault(&o.QuarantineTime, QuarantineTime)
 	setDefault(&o.CopyBufferBytes, DefaultCopyBuffer)
+	o.indexLimits = cmp.Or(o.indexLimits, defaultIndexLimits)
 	if o.WALIO == WALDirect {
 		setDefault(&o.RecentBytes, MinAutoRecentBytes)
 	}

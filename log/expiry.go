@@ -145,11 +145,16 @@ func (l *Log) expiresUpTo(to offset) (expires bool) {
 	cfg.RetentionBytes -= cfg.RetentionBytes / expiryLeadDivisor
 	w.added = func() bool { return w.next <= to }
 	w.ended = func() bool {
-		due := cfg.exceeded(now-millis(w.segment.maxTime), w.remaining)
+		age := now - millis(w.segment.maxTime)
+		due := cfg.exceeded(age, 0)
+		if !due && cfg.RetentionBytes >= 0 {
+			following, err := w.following()
+			due = err == nil && cfg.exceeded(age, following)
+		}
 		expires = due && w.next == to
 		return due && w.next < to
 	}
-	return w.measure() == nil && w.run() == nil && expires
+	return w.run() == nil && expires
 }
 
 // topicSet is a Bloom filter of topics with one bit for each. A false match only makes a file be rewritten earlier.

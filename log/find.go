@@ -2,12 +2,13 @@ package log
 
 import (
 	"errors"
+	"math"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // FindTimestamp returns the first record below upTo whose timestamp is ts or later. It is exact inside compressed batches, too. It
-// searches runs, then entries, then batches by their largest timestamps, and reads only the batch that it finds.
+// searches sections, then runs, then entries, then batches by their largest timestamps, and reads only the batch that it finds.
 func (l *Log) FindTimestamp(ts kafkaproto.Timestamp, upTo kafkaproto.Offset) (TimestampOffset, bool, error) {
 	s := timeSearch{min: int64(ts), upTo: upTo}
 	return s.run(l)
@@ -94,7 +95,8 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, erro
 		sealed = s.bound
 	}
 	more := true
-	err := x.runs(l.id, s.from, sealed, func(r *run) (bool, error) {
+	older := func(s *section) (bool, error) { return s.maxTime < min, nil }
+	err := x.summarizedRuns(l.id, s.from, sealed, older, func(r *run) (bool, error) {
 		if r.maxTime < min {
 			return true, nil
 		}
@@ -196,8 +198,14 @@ func (s *timeSearch) largest(l *Log) (int64, error) {
 	if err := s.begin(l); err != nil {
 		return -1, err
 	}
-	best := int64(-1)
-	err := s.candidates(l, 0, func(e *entry) (bool, error) {
+	best, err := s.largestOfWholeRuns(l)
+	if err != nil {
+		return -1, err
+	}
+	if best == math.MaxInt64 {
+		return best, nil
+	}
+	err = s.candidates(l, best+1, func(e *entry) (bool, error) {
 		if e.maxTime <= best {
 			return true, nil
 		}
@@ -216,6 +224,24 @@ func (s *timeSearch) largest(l *Log) (int64, error) {
 		return s.largest(l)
 	}
 	return best, err
+}
+
+// largestOfWholeRuns is largest for the runs that lie within the search, and whose entries therefore need not be read.
+func (s *timeSearch) largestOfWholeRuns(l *Log) (int64, error) {
+	best, sealed := int64(-1), min(s.end, s.bound)
+	take := func(c *section) (bool, error) {
+		if !c.irregular {
+			best = max(best, c.maxTime)
+		}
+		return !c.irregular, nil
+	}
+	err := l.e.index.summarizedRuns(l.id, s.from, sealed, take, func(r *run) (bool, error) {
+		if r.base >= s.from && r.last < sealed && !l.e.linked.has(r.file) {
+			best = max(best, r.maxTime)
+		}
+		return true, nil
+	})
+	return best, l.e.handleIndexError(err)
 }
 
 // largestIn returns the largest timestamp in an entry that is only partly below upTo. It uses only batches that are wholly below.

@@ -28,7 +28,9 @@ type index struct {
 	table string // path of the first sstable that is ingested next
 	// changes is incremented before and after each change, so it is odd during one, like a seqlock.
 	changes   atomic.Uint32
-	sizes     sizeCache
+	summaries summaries
+	debts     debts
+	runsRead  atomic.Int64 // by all scans, for the full-size test
 	garbage   indexGarbage
 	hasDeltas atomic.Bool // see engineState
 }
@@ -77,7 +79,7 @@ func openIndex(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, err
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
 	}
-	return &index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), sizes: sizeCache{bytes: map[tp]int64{}}}, nil
+	return &index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), summaries: newSummaries(), debts: debts{logs: map[tp]debt{}}}, nil
 }
 
 // inspectIndex opens the index read-only. Corruption fails only the reads that meet it.
@@ -238,7 +240,10 @@ func (x *index) allRuns(fn func(id tp, r *run) (bool, error)) error {
 }
 
 func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, error)) error {
+	read := int64(0)
+	defer func() { x.runsRead.Add(read) }()
 	return x.scan(lower, upper, func(k, v []byte) (bool, error) {
+		read++
 		id, last, err := decodeOffsetKey(k)
 		if err != nil {
 			return false, err

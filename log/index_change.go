@@ -22,19 +22,24 @@ type indexChange struct {
 	infos    map[uint32]*fileInfo // of the files that change
 	unlinked []uint32             // files that the change removes from the index
 	contents []byte               // the extents of f
-	growth   map[tp]int64         // see indexWrite
 	markers  markerFinder
 	deleted  map[tp]bool // logs of which the change removes everything that the index has
 	erased   topicSet    // topics with explicit deletions, of logs that may have expired records on the disk
 	// untiered has the new log start offset of the logs whose records have left an object store.
 	untiered map[tp]offset
+
+	runsRead     int // see isFull
+	debts        map[tp]debt
+	summaryEdits map[tp]*summaryEdit
+	summaries    summaryUpdate
 }
 
 // newChange returns an empty change of the index.
 func (s *sealer) newChange() *indexChange {
 	return &indexChange{
-		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, growth: map[tp]int64{}, untiered: map[tp]offset{},
-		candidates: map[byte][]keyRange{},
+		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, untiered: map[tp]offset{},
+		candidates: map[byte][]keyRange{}, debts: map[tp]debt{}, summaryEdits: map[tp]*summaryEdit{},
+		summaries: summaryUpdate{logs: map[tp]summary{}, firstSegments: map[tp]firstSegment{}},
 	}
 }
 
@@ -62,24 +67,47 @@ func (b *indexChange) updateCatalog() {
 	}
 }
 
+// catalogPart is how many files are updated at once. The writer needs sealer.mu, and a large deletion changes all files.
+const catalogPart = 256
+
+// updateCatalogInParts does the work of updateCatalog for a change of many files, except for the sealed one. sealer.mu is not held.
+func (b *indexChange) updateCatalogInParts() {
+	if len(b.infos) <= catalogPart {
+		return
+	}
+	for part := range slices.Chunk(slices.Sorted(maps.Keys(b.infos)), catalogPart) {
+		b.s.mu.Lock()
+		for _, id := range part {
+			if b.f == nil || id != b.f.id {
+				b.s.catalog.put(b.infos[id])
+				delete(b.infos, id)
+			}
+		}
+		b.s.mu.Unlock()
+		b.s.worker.Yield()
+	}
+}
+
 // commit applies a change that seals no WAL file to the index and the catalog.
 func (b *indexChange) commit() error {
 	b.setFiles()
 	if err := b.s.ingest(b); err != nil {
 		return err
 	}
+	b.updateCatalogInParts()
 	b.s.mu.Lock()
 	defer b.s.mu.Unlock()
 	b.updateCatalog()
 	return nil
 }
 
-// countRun adds a run to the sizes of its file and its log (sign +1), or subtracts it (-1).
+// countRun adds a run to its file and to the summary of its log (sign +1), or subtracts it (-1). Every change of a run must call it.
 func (b *indexChange) countRun(id tp, r *run, sign int) {
-	b.growth[id] += int64(sign) * r.bytes
+	b.countInSummary(id, r, sign)
 	if info := b.info(r.file); info != nil {
 		info.live += int64(sign) * r.bytes
 		info.runs += sign
+		b.summaries.checksum += liveChecksum(r.file, int64(sign)*r.bytes)
 	}
 }
 
@@ -231,32 +259,39 @@ func (b *indexChange) addRun(id tp, r *run) {
 	b.countRun(id, r, +1)
 }
 
-// removeObsoleteKeys removes the keys that the sealed file has invalidated: all keys of a deleted log, those below a
-// new log start offset, and those of truncated offsets.
-func (b *indexChange) removeObsoleteKeys(c *capture) error {
-	ch, id := &c.changes, c.log.id
-	if !ch.deleted && !ch.started && ch.truncated < 0 || b.deleted[id] {
-		return nil // nothing is obsolete, or the capture of the log's deletion has removed everything already
+// removeRuns is removeObsoleteKeys without a limit. It also pays the log's debt. oldStart is the log start offset in the index.
+func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
+	id, owed := c.log.id, b.owed(c.log.id)
+	if owed != debtNone {
+		merged := *c
+		merged.start = max(c.start, oldStart)
+		merged.changes.started = true
+		merged.changes.erased = c.changes.erased || owed == debtDeleted
+		c = &merged
+		b.debts[id] = debtNone
+		b.set(logKey(nil, keyDebt, id), nil)
 	}
-	oldStart, err := b.s.e.index.logStart(id)
-	if err != nil {
-		return err
-	}
-	if (ch.deleted || ch.erased) && oldStart > 0 {
-		b.erased |= topicSetOf(id)
+	ch := &c.changes
+	if ch.deleted || ch.truncated >= 0 { // new records may hide that the log has shrunk
+		b.dropFirstSegment(id)
 	}
 	upTo := offset(math.MaxInt64)
 	if !ch.deleted && ch.truncated < 0 {
 		upTo = c.start
 	}
-	err = b.s.e.index.runs(id, 0, upTo, func(r *run) (bool, error) {
+	from := offset(0)
+	if !ch.deleted && !ch.started {
+		from = ch.truncated
+	}
+	err := b.s.e.index.runs(id, from, upTo, func(r *run) (bool, error) {
+		b.noteRunRead()
 		truncated := ch.truncated >= 0 && r.last >= ch.truncated
 		below := ch.started && r.base < c.start
 		if !ch.deleted && !below && !truncated {
 			return true, nil
 		}
 		b.countRun(id, r, -1)
-		if ch.deleted || truncated || c.start != oldStart {
+		if ch.deleted || truncated || c.start != oldStart || owed != debtNone {
 			b.markRemoved(c, r.file)
 		}
 		if ch.deleted || truncated && r.base >= ch.truncated || below && r.last < c.start {
@@ -330,11 +365,12 @@ func (b *indexChange) truncatedEntry(c *capture, e *entry, to offset) (*entry, e
 // write sorts the keys and merges overlapping ranges, as an sstable requires. If a key was set twice, the later value
 // wins.
 func (b *indexChange) write() *indexWrite {
+	b.setSummaries()
 	n := 0
 	for _, sets := range b.sets {
 		n += len(sets)
 	}
-	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries, growth: b.growth}
+	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries, summaries: b.summaries, debts: b.debts}
 	byKey := func(a, c keyValue) int { return bytes.Compare(a.key, c.key) }
 	for _, kind := range slices.Sorted(maps.Keys(b.sets)) {
 		sets := b.sets[kind]

@@ -13,28 +13,32 @@ import (
 // The offset is the last one of an entry, not its base offset. So all entries from an offset on form a single key
 // range, and so do all entries below it. A truncation or a new log start offset deletes one range for each kind.
 const (
-	keyEntry     = 'e' // log, last offset -> entry
-	keyRun       = 'r' // log, last offset -> run
-	keyAborted   = 'a' // log, offset of the marker -> aborted transaction
-	keyChecked   = 'c' // log -> the files whose abort markers were checked; see repair_aborted.go
-	keyMeta      = 'm' // log -> meta
-	keyState     = 'p' // log -> epochs and producers
-	keyHole      = 'h' // log, last offset -> hole
-	keySegment   = 'g' // log -> the deleted prefix of its first segment
-	keyTiered    = 't' // log -> Tiered
-	keyRetention = 'k' // log -> storedRetention
-	keyFile      = 'f' // file -> fileInfo
-	keyDelta     = 'q' // log -> epochs, and the producers that changed since keyState
-	keyStats     = 'n' // file -> fileStats
-	keyContents  = 'l' // file -> extents that it was written with
-	keyFrames    = 'o' // file -> frameMap
-	keyRebuild   = 'b' // -> the progress of a rebuild; file -> its survey. See replay_resume.go
-	keyEngine    = 's' // -> engineState
-	keyGarbage   = 'z' // -> see indexGarbage; the last of all keys
+	keyEntry        = 'e' // log, last offset -> entry
+	keyRun          = 'r' // log, last offset -> run
+	keyAborted      = 'a' // log, offset of the marker -> aborted transaction
+	keyChecked      = 'c' // log -> the files whose abort markers were checked; see repair_aborted.go
+	keyMeta         = 'm' // log -> meta
+	keyState        = 'p' // log -> epochs and producers
+	keyHole         = 'h' // log, last offset -> hole
+	keySegment      = 'g' // log -> the deleted prefix of its first segment
+	keyTiered       = 't' // log -> Tiered
+	keyRetention    = 'k' // log -> storedRetention
+	keyDebt         = 'd' // log -> debt
+	keySection      = 'u' // log, from -> section
+	keyChecksum     = 'v' // -> the checksum with which the sections are valid
+	keyFirstSegment = 'w' // log -> firstSegment
+	keyFile         = 'f' // file -> fileInfo
+	keyDelta        = 'q' // log -> epochs, and the producers that changed since keyState
+	keyStats        = 'n' // file -> fileStats
+	keyContents     = 'l' // file -> extents that it was written with
+	keyFrames       = 'o' // file -> frameMap
+	keyRebuild      = 'b' // -> the progress of a rebuild; file -> its survey. See replay_resume.go
+	keyEngine       = 's' // -> engineState
+	keyGarbage      = 'z' // -> see indexGarbage; the last of all keys
 )
 
-// logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes.
-var logKeyKinds = []byte{keyAborted, keyChecked, keyEntry, keySegment, keyHole, keyRetention, keyMeta, keyState, keyDelta, keyRun, keyTiered}
+// logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes. The keys of summaries are removed with their runs.
+var logKeyKinds = []byte{keyAborted, keyChecked, keyDebt, keyEntry, keySegment, keyHole, keyRetention, keyMeta, keyState, keyDelta, keyRun, keyTiered}
 
 const logKeyLen = 1 + 16 + 4
 

@@ -55,29 +55,3 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 		}
 	})
 }
-
-func TestCachedSizeFollowsTheLog(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		e := newWorld(t).open(manual)
-		l := mustLog(t, e, topic(1, 0))
-		check := func(err error) {
-			t.Helper()
-			must(t, err)
-			if got, want := l.Size(), Carry(l).SizeFrom(0); got != want {
-				t.Fatalf("size %d, want %d", got, want)
-			}
-		}
-		for range 3 * minRunsToCache {
-			mustAppend(t, l, spec{size: 100})
-			check(e.sealActive())
-		}
-		check(l.AdvanceStart(3))
-		check(l.Truncate(40))
-		check(e.sealActive())
-		check(e.Compact())
-		if len(e.index.sizes.bytes) != 1 || e.Stats().SortedFiles == 0 {
-			t.Error("the size was not cached, or the small files were not merged")
-		}
-	})
-}

@@ -33,10 +33,11 @@ type indexWrite struct {
 	dels []keyRange
 	sets []keyValue
 	// entries are set too, and win over a key in sets. A WAL file may have a million, so each becomes a key only as it is written.
-	entries []logEntries
-	growth  map[tp]int64    // by how much the runs of each log grow
-	worker  *iosched.Worker // nil if the change is not scheduled
-	written *atomic.Int64   // set with worker
+	entries   []logEntries
+	summaries summaryUpdate
+	debts     map[tp]debt
+	worker    *iosched.Worker // nil if the change is not scheduled
+	written   *atomic.Int64   // set with worker
 }
 
 // logEntries are entries of one log, in the order of their offsets.
@@ -64,7 +65,8 @@ func (x *index) ingest(w *indexWrite) error {
 	if err := pebbledb.Use(x.db, func(db *pebble.DB) error { return db.Ingest(context.Background(), tables) }); err != nil {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard(tables))
 	}
-	x.sizes.apply(w.growth)
+	x.summaries.apply(w.summaries)
+	x.debts.apply(w.debts)
 	x.garbage.bytes.Add(deleted)
 	x.garbage.stored = garbage
 	return nil

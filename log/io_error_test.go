@@ -267,6 +267,7 @@ func (r *ioRun) tick() {
 	defer r.in.setActivity(r.in.setActivity("maintain"))
 	r.w.clock.Advance(time.Second)
 	r.e.maintenance.tick()
+	r.e.maintenance.retainIfDue()
 	r.e.maintenance.unlinkFiles()
 	r.e.maintenance.reads.step()
 }

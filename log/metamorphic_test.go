@@ -170,15 +170,18 @@ func segmentsOf(t testing.TB, l *Log) (all []modelSegment) {
 	l.mu.Lock()
 	w := newSegmentWalk(l)
 	l.mu.Unlock()
+	size, err := w.following()
+	must(t, err)
 	w.ended = func() bool {
 		all = append(all, modelSegment{w.segment.bytes, w.next})
+		if following, err := w.following(); err != nil || w.walked+following != size {
+			t.Fatalf("log %s has %d bytes, but %d below offset %d and %d from there on: %v", l.id, size, w.walked, w.next, following, err)
+		}
 		return true
 	}
-	if err := errors.Join(w.measure(), w.run()); err != nil {
-		t.Fatal(err)
-	}
-	if w.remaining != 0 {
-		t.Fatalf("%d bytes are left of log %s", w.remaining, l.id)
+	must(t, w.run())
+	if w.walked != size {
+		t.Fatalf("%d bytes are left of log %s", size-w.walked, l.id)
 	}
 	if w.below > 0 && w.segment.bytes == w.below {
 		all = append(all, modelSegment{w.below, w.next})
@@ -193,6 +196,7 @@ type simulation struct {
 	rng     *rand.Rand
 	options func(*Options)
 	cfg     LogConfig // of all logs, but for the time of a retention
+	limits  indexLimits
 	e       *Engine
 	now     model
 	// maybe are the states that a crash may leave, oldest first: what was durable last, and after each operation since.
@@ -236,6 +240,9 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 					s := &simulation{
 						t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), options: optionSets[name], now: model{},
 					}
+					if seed%4 != 3 { // with changeRuns 0, every deletion leaves a debt
+						s.limits = indexLimits{sectionRuns: 1 + int(seed%3), changeRuns: int(seed % 4)}
+					}
 					if strings.HasPrefix(name, "imported") {
 						s.importLogs()
 					}
@@ -269,6 +276,7 @@ func (s *simulation) run(ops int) {
 			s.overlapCopies()
 		}
 		s.step()
+		s.upkeep()
 		s.checkLink()
 		if s.t.Failed() {
 			return
@@ -282,6 +290,19 @@ func (s *simulation) run(ops int) {
 	s.compare(s.now)
 }
 
+// upkeep lets the sealer pay debts and derive summaries at random times, and compares the summaries with the runs.
+func (s *simulation) upkeep() {
+	if len(s.trace)%5 == 0 {
+		s.note("upkeep")
+		finishUpkeep(s.t, s.e)
+	}
+	if len(s.trace)%7 == 0 {
+		s.note("store the first segments")
+		storeFirstSegments(s.t, s.e)
+	}
+	checkSummaries(s.t, s.e)
+}
+
 // purge lets all deletion deadlines pass, and then searches the files for the batches that the logs no longer have.
 func (s *simulation) purge() {
 	s.note("purge")
@@ -291,6 +312,7 @@ func (s *simulation) purge() {
 	s.e.disk.low.Store(false)
 	for range 3 { // a copy leaves its originals to the next deadline
 		must(s.t, s.e.sealActive())
+		finishUpkeep(s.t, s.e)
 		s.w.advance(s.e.opts.ExpiryDelay + s.e.opts.DeletionDeadline)
 		must(s.t, errors.Join(s.e.Compact(), s.e.unlink.run(), s.e.files.removeSpares(s.e.env.Clock.Now())))
 	}
@@ -315,6 +337,7 @@ func (s *simulation) reopen() {
 	e, _, err := s.w.tryOpen(func(o *Options) {
 		o.CompactRunBytes, o.CompactDeadBytes, o.SortedFileBytes = 3<<10, 1<<10, 8<<10
 		o.CopyBufferBytes = 2 << 10
+		o.indexLimits = s.limits
 		if s.w.erases {
 			o.CompactDeadBytes = 200
 		}
@@ -324,6 +347,7 @@ func (s *simulation) reopen() {
 		s.t.Fatalf("open: %v", err)
 	}
 	s.e = e
+	suspendUpkeep(e)
 	for _, id := range e.Logs() {
 		l, _ := e.Log(id)
 		l.SetConfig(s.cfg)
@@ -710,6 +734,7 @@ func (s *simulation) wholeWAL() bool {
 func exactAlways(key string) bool { return strings.ContainsRune("aemht", rune(key[0])) }
 
 func (s *simulation) dump() map[string][]byte {
+	finishUpkeep(s.t, s.e)
 	out := map[string][]byte{}
 	live := map[uint32]int64{}
 	err := s.e.index.scan([]byte{0}, []byte{0xff}, func(k, v []byte) (bool, error) {
@@ -721,7 +746,7 @@ func (s *simulation) dump() map[string][]byte {
 			}
 			live[r.file] += r.bytes
 		}
-		if k[0] != keyEngine && k[0] != keyFile && k[0] != keyStats && k[0] != keyRetention && k[0] != keyContents && k[0] != keyFrames && k[0] != keyGarbage {
+		if !slices.Contains([]byte{keyEngine, keyFile, keyStats, keyRetention, keyContents, keyFrames, keyGarbage, keySection, keyChecksum, keyFirstSegment}, k[0]) {
 			out[string(k)] = bytes.Clone(v)
 		}
 		return true, nil
@@ -762,6 +787,8 @@ func (s *simulation) state() model {
 			m.batches = append(m.batches, modelBatchOf(b))
 		}
 		m.segments = segmentsOf(s.t, l)
+		checkSize(s.t, l)
+		checkFirstSegment(s.t, l)
 		out[id] = m
 	}
 	return out

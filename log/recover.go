@@ -169,6 +169,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 		return engineState{}, err
 	}
 	e.index = x
+	x.summaries.limits = e.opts.indexLimits
 	state, err := e.loadIndex(ids, sorted)
 	if err != nil && !isDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, pebbledb.ErrRetry) {
 		err = fmt.Errorf("%w: %w", errIndexLost, err)
@@ -218,6 +219,10 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 		if err := m.decode(v); err != nil {
 			return false, err
 		}
+		if m.isDeleted() {
+			e.index.debts.apply(map[tp]debt{id: debtLog})
+			return true, nil
+		}
 		e.logs[id] = e.logOf(id, &m)
 		e.logs[id].since.lastChange = state.sealed
 		e.sorted.invalidate()
@@ -226,7 +231,8 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 	if err != nil {
 		return state, err
 	}
-	return state, errors.Join(e.loadHoles(), e.index.loadDeletedPrefixes(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage())
+	return state, errors.Join(e.loadHoles(), e.index.loadDeletedPrefixes(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage(),
+		e.index.loadDebts(), e.index.loadSummaries(e.seal.catalog.infos))
 }
 
 // loadDeletedPrefixes loads rareState.deletedPrefix of each log (see segments.go). It ignores a value that was stored

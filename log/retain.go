@@ -18,13 +18,14 @@ const (
 	highWatermarkInterval = 5 * time.Second
 )
 
-// maintenance is the goroutine for periodic work: retention, expiry of producers and quarantined logs, and checks of the disk's free
-// space and the CPU load. After each tick a second goroutine unlinks files, which may take long.
+// maintenance is the goroutine for periodic work that must be punctual: storing high watermarks, and checking the disk's free space and the
+// CPU load. Two jobs may take long, and follow each tick on goroutines of their own: retention, with the expiry of producers and quarantined
+// logs, and then unlinking files.
 type maintenance struct {
 	e         *Engine
 	stop      chan struct{}
 	done      chan struct{}
-	retained  time.Time
+	retained  time.Time    // only retention's goroutine uses it
 	pushed    time.Time    // when the high watermarks were last queued
 	appends   int64        // the engine's count at the last tick
 	idleTicks atomic.Int64 // since that count changed
@@ -53,6 +54,15 @@ func (m *maintenance) run() {
 			m.unlinkFiles()
 		}
 	})
+	unlink := func() {
+		select {
+		case unlinkDue <- struct{}{}:
+		default:
+		}
+	}
+	var retaining atomic.Bool
+	var retention sync.WaitGroup
+	defer retention.Wait()
 	timer := m.e.env.Clock.NewTimer(m.e.opts.MaintenanceInterval)
 	defer timer.Stop()
 	for {
@@ -63,9 +73,14 @@ func (m *maintenance) run() {
 		}
 		if m.e.Failed() == nil {
 			m.tick()
-			select {
-			case unlinkDue <- struct{}{}:
-			default:
+			if retaining.CompareAndSwap(false, true) {
+				retention.Go(func() {
+					m.retainIfDue()
+					retaining.Store(false)
+					unlink()
+				})
+			} else {
+				unlink()
 			}
 		}
 		timer.Reset(m.e.opts.MaintenanceInterval)
@@ -84,6 +99,10 @@ func (m *maintenance) tick() {
 		m.pushed = now
 		m.e.pushHighWatermarks()
 	}
+}
+
+func (m *maintenance) retainIfDue() {
+	now := m.e.env.Clock.Now()
 	m.retainChecked(now)
 	if since := now.Sub(m.retained); since >= m.e.opts.RetentionInterval || m.e.Full() && since >= fullDiskRetention {
 		m.retained = now
@@ -130,19 +149,34 @@ func (e *Engine) Retain() error {
 func (m *maintenance) retain(now time.Time) {
 	var body []byte
 	var expired []tp
+	var walks []*retention
 	short := m.e.opts.ProducerMemoryShort != nil && m.e.opts.ProducerMemoryShort()
 	for _, l := range m.e.all() {
+		if m.e.closed.Load() {
+			break
+		}
 		l.expireIdleProducers(now, short)
-		start, quarantineOver := m.newStart(l, now)
+		r, quarantineOver := m.decide(l, now)
 		if quarantineOver {
 			expired = append(expired, l.id)
+		}
+		if r == nil {
 			continue
+		}
+		start := r.end()
+		if start < 0 && r.isWorthStoring() {
+			walks = append(walks, r)
 		}
 		if start >= 0 && !m.checks.begin(l, start) {
 			body = m.moveStart(body, l, start)
 		}
 	}
 	m.push(body)
+	if len(walks) > 0 && !m.e.Full() {
+		if err := m.e.seal.storeFirstSegments(walks); err != nil {
+			m.e.reportRetriable("retention", err)
+		}
+	}
 	if len(expired) > 0 {
 		if err := m.e.DeleteLogs(expired...); err != nil {
 			m.e.reportRetriable("delete quarantined logs", err)
@@ -177,11 +211,20 @@ func (m *maintenance) push(body []byte) {
 }
 
 // newStart returns the log start offset that retention requires, -1 if it does not change.
-func (m *maintenance) newStart(l *Log, now time.Time) (start offset, quarantineOver bool) {
+func (m *maintenance) newStart(l *Log, now time.Time) offset {
+	r, _ := m.decide(l, now)
+	if r == nil {
+		return -1
+	}
+	return r.end()
+}
+
+// decide returns nil if retention has nothing to do for a log, or has failed.
+func (m *maintenance) decide(l *Log, now time.Time) (_ *retention, quarantineOver bool) {
 	for retries := 0; ; retries++ {
 		r, over := newRetention(l, now)
 		if r == nil {
-			return -1, over
+			return nil, over
 		}
 		err := r.decide()
 		if errors.Is(err, errUnlinked) && retries < maxRetries {
@@ -189,9 +232,9 @@ func (m *maintenance) newStart(l *Log, now time.Time) (start offset, quarantineO
 		}
 		if err != nil {
 			l.e.reportRetriable("retention of "+l.id.String(), err)
-			return -1, false
+			return nil, false
 		}
-		return r.end(), false
+		return r, false
 	}
 }
 
@@ -205,6 +248,12 @@ type retention struct {
 	retentionSkip retentionSkip // the new value of Log.retentionSkip
 	start         offset        // where the log should start
 	partlyDue     bool          // the first batches of the current segment are beyond a limit
+	size          int64         // Log.Size, if the decision depends on it
+	failed        error         // why expire has ended the walk
+
+	incarnation uint64 // of the log when the decision began
+	truncations uint32 // likewise
+	first       firstSegment
 }
 
 // retentionSkip caches the condition under which retention has nothing to do for a log, so that most logs need no walk:
@@ -218,8 +267,8 @@ type retentionSkip struct {
 // decide follows UnifiedLog.deleteOldSegments: it deletes segments from the start on, up to the first that is neither too old nor above
 // the size limit.
 //
-// The exact size of a log takes all its runs. A first walk therefore uses Log.Size, which may be too large, and so keeps no segment that
-// is due. Only a deletion that may depend on the size is decided again.
+// The size limit applies to the exact size of the segments that follow. The walk estimates that from Log.Size, which may be too large, and so
+// keeps no segment that is due. Only a deletion that depends on the size measures it.
 func (r *retention) decide() error {
 	if r.cfg.References || r.now <= r.retentionSkip.until && r.l.Size() < r.retentionSkip.bytes {
 		return nil
@@ -229,47 +278,47 @@ func (r *retention) decide() error {
 		return err
 	}
 	r.held = r.cfg.heldFrom(r.l)
-	if r.cfg.RetentionBytes < 0 && r.held == notHeld {
-		return r.findStart()
+	if r.bound <= r.logStart {
+		return nil
 	}
-	unread := *r.segmentWalk
-	r.remaining = r.l.Size()
-	err = r.findStart()
-	if err != nil || r.start == r.logStart {
-		return err
+	if r.cfg.RetentionBytes >= 0 || r.held != notHeld {
+		r.size = r.l.Size()
 	}
-	*r.segmentWalk = unread
-	if err := r.measure(); err != nil {
-		return err
-	}
-	return r.findStart()
-}
-
-func (r *retention) findStart() error {
-	r.start = r.logStart
-	r.partlyDue = false
 	r.retentionSkip = retentionSkip{}
+	if r.skipByFirstSegment() {
+		return nil
+	}
 	r.added = r.mayExpire
 	r.ended = r.expire
-	return r.run()
+	err = r.run()
+	return errors.Join(err, r.failed)
 }
+
+// maxFollowing estimates the size of the batches that the walk has not reached.
+func (r *retention) maxFollowing() int64 { return max(r.size-r.walked, 0) }
 
 // mayExpire ends the walk early if the part that has been read shows that the segment is kept. But once its first batches are due, each
 // check would get a little further. The walk then reads the whole segment, so that later checks are skipped until all of it is due.
 // Compaction would invalidate that result.
 func (r *retention) mayExpire() bool {
+	r.noteFirstSegment()
 	if r.partlyDue && !r.cfg.Compact {
 		return true
 	}
-	r.partlyDue = !r.skipUntilDue(r.segment.maxTime)
+	r.partlyDue = !r.skipBySegment()
 	return r.partlyDue
 }
 
-// skipUntilDue reports whether the part that has been read is within all limits, and if so sets retentionSkip. newest is negative if
-// the segment has no timestamp yet.
-func (r *retention) skipUntilDue(newest int64) bool {
+// skipBySegment is skipUntilDue for the part of the current segment that the walk has read.
+func (r *retention) skipBySegment() bool {
+	return r.skipUntilDue(r.segment.maxTime, r.segment.bytes-r.below, r.maxFollowing())
+}
+
+// skipUntilDue reports whether the first part of a segment is within all limits, and if so sets retentionSkip. newest is negative if
+// that part has no timestamp.
+func (r *retention) skipUntilDue(newest, size, following int64) bool {
 	limit, bytes := r.cfg.RetentionTime, r.cfg.RetentionBytes
-	if limit >= 0 && newest < 0 || r.cfg.exceeded(r.now-newest, r.remaining) {
+	if limit >= 0 && newest < 0 || r.cfg.exceeded(r.now-newest, following) {
 		return false
 	}
 	r.retentionSkip = retentionSkip{math.MaxInt64, math.MaxInt64}
@@ -277,7 +326,7 @@ func (r *retention) skipUntilDue(newest int64) bool {
 		r.retentionSkip.until = newest + limit.Milliseconds()
 	}
 	if bytes >= 0 {
-		r.retentionSkip.bytes = bytes + r.segment.bytes - r.below
+		r.retentionSkip.bytes = bytes + size
 	}
 	return true
 }
@@ -285,14 +334,25 @@ func (r *retention) skipUntilDue(newest int64) bool {
 // expire decides about a complete segment, and returns false if it is kept. The active segment can be deleted too;
 // Kafka rolls a new one in that case.
 func (r *retention) expire() bool {
-	held := r.next > r.held && r.remaining < r.cfg.HoldBytes
-	if r.next > r.bound || held || !r.cfg.exceeded(r.now-millis(r.segment.maxTime), r.remaining) {
-		r.skipUntilDue(r.segment.maxTime)
+	due := r.isDue(r.maxFollowing())
+	if due && !r.isDue(0) {
+		var following int64
+		following, r.failed = r.following()
+		due = r.failed == nil && r.isDue(following)
+	}
+	if !due {
+		r.skipBySegment()
 		return false
 	}
 	r.start = r.next
 	r.partlyDue = false
 	return true
+}
+
+// isDue reports whether the complete segment is to be deleted if that many bytes follow it.
+func (r *retention) isDue(following int64) bool {
+	held := r.next > r.held && following < r.cfg.HoldBytes
+	return r.next <= r.bound && !held && r.cfg.exceeded(r.now-millis(r.segment.maxTime), following)
 }
 
 // exceeded reports whether a segment is beyond a limit of retention. age is that of its newest record in milliseconds, and following the
@@ -337,7 +397,10 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		}
 		bound = min(bound, stored)
 	}
-	return &retention{segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, bound: bound, retentionSkip: l.retentionSkip, start: l.start}, false
+	return &retention{
+		segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, bound: bound, retentionSkip: l.retentionSkip, start: l.start,
+		incarnation: l.incarnation, truncations: l.truncations,
+	}, false
 }
 
 // end returns the new log start offset, or -1 if it does not change. It also returns -1 if the log has changed during

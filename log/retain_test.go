@@ -20,7 +20,7 @@ func TestRetentionThatDeletesNothingReadsTheFirstSegmentOnce(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			e := w.open(manual)
+			e := w.open(func(o *Options) { manual(o); o.indexLimits = indexLimits{sectionRuns: 16, changeRuns: 100} })
 			l := mustLog(t, e, topic(1, 0))
 			for i := range runs {
 				mustAppend(t, l, sized(t, batchBytes, testTime.Add(time.Duration(i)*time.Minute)))
@@ -30,10 +30,11 @@ func TestRetentionThatDeletesNothingReadsTheFirstSegmentOnce(t *testing.T) {
 			limit.SegmentBytes = 10 * batchBytes
 			l.SetConfig(limit)
 			l.NoteHighWatermark(runs)
-			l.Size() // cached from now on
+			l.Size() // asks for a summary
+			finishUpkeep(t, e)
 			for i, malformed := range []offset{20, 2} {
 				must(t, pebbledb.DB(e.index.db).Set(offsetKey(nil, keyRun, l.id, malformed), []byte{0xff}, pebble.NoSync))
-				start, _ := e.maintenance.newStart(l, testTime.Add(time.Duration(61+4*i)*time.Minute))
+				start := e.maintenance.newStart(l, testTime.Add(time.Duration(61+4*i)*time.Minute))
 				if read := e.Stats().IndexCorrupt; read || start != -1 {
 					t.Errorf("by %s: start %d; run %d was read: %v", name, start, malformed, read)
 				}

@@ -30,7 +30,8 @@ import (
 //     rebuilt from them. After startup only the sealer's goroutine changes it. Other goroutines submit a job (runJob),
 //     which runs between two seals. Jobs and seals alternate, so appends wait for one job at most.
 //   - Data that a file invalidates (truncated, below the log start offset, deleted) is removed from the index when that
-//     file is sealed, and not earlier. Until then readers must ignore the index at Log.sealed and above.
+//     file is sealed, and not earlier. Until then readers must ignore the index at Log.sealed and above. A large
+//     deletion is removed even later (index_removal.go).
 //   - fileInfo.live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a value
 //     that is too low would destroy records.
 
@@ -59,6 +60,9 @@ type sealer struct {
 	hasPending atomic.Bool // for other goroutines
 	// checked has the values of keyChecked that the next seal stores. Only the sealer's goroutine uses it.
 	checked map[tp][]uint32
+	running bool // the goroutine has started; a recovery seals without it
+
+	upkeepQueued bool // see queueUpkeep
 
 	catalog   catalog
 	lastStays atomic.Bool // sorting leaves most of the last sealed file in place
@@ -146,11 +150,12 @@ func (s *sealer) add(f *file) {
 	s.cond.Broadcast()
 }
 
-// retry makes the sealer retry a failed seal.
+// retry makes the sealer retry a failed seal, and resume its upkeep.
 func (s *sealer) retry() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failed = nil
+	s.queueUpkeep()
 	s.cond.Broadcast()
 }
 
@@ -158,6 +163,7 @@ func (s *sealer) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed, s.failed = true, nil
+	s.queueUpkeep()
 	s.cond.Broadcast()
 }
 
@@ -196,6 +202,7 @@ func (s *sealer) wake() {
 
 func (s *sealer) run() {
 	defer close(s.stopped)
+	s.running = true
 	for afterJob := false; ; {
 		s.mu.Lock()
 		for len(s.jobs) == 0 && (len(s.full) == 0 || s.failed != nil) && !s.closed && s.e.Failed() == nil {
@@ -230,6 +237,9 @@ func (s *sealer) run() {
 		}
 		s.mu.Lock()
 		s.failed = err
+		if s.e.index.debts.count() > 0 {
+			s.queueUpkeep()
+		}
 		s.cond.Broadcast()
 		s.mu.Unlock()
 	}
@@ -397,6 +407,7 @@ func sortCaptures(captures []*capture) {
 }
 
 func (s *sealer) finish(f *file, b *indexChange) {
+	b.updateCatalogInParts()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.updateCatalog()

@@ -1,13 +1,17 @@
 package log
 
 import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
 	"strconv"
 
 	"github.com/streambus/streambus/internal/invariants"
 )
 
 // checkLive compares the live bytes of each file with its runs in the index, if assertions are on. A file with too few live bytes would
-// be unlinked while its records are needed.
+// be unlinked while its records are needed. It also checks the summaries.
 func (s *sealer) checkLive(captures []*capture) {
 	if !invariants.Enabled {
 		return
@@ -20,6 +24,8 @@ func (s *sealer) checkLive(captures []*capture) {
 	if err != nil {
 		return
 	}
+	difference, err := s.e.index.compareSummaries()
+	invariants.Check(err != nil || difference == "", "%s", difference)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, info := range s.catalog.infos {
@@ -32,6 +38,39 @@ func (s *sealer) checkLive(captures []*capture) {
 		}
 		invariants.Check(false, "file %d counts %d live bytes, its runs have %d, after sealing %d:%s", id, info.live, live[id], s.sealed, details)
 	}
+}
+
+// compareSummaries describes a summary that differs from the runs of its log, or from its keys. The index must not change meanwhile.
+func (x *index) compareSummaries() (difference string, err error) {
+	x.summaries.mu.RLock()
+	logs := maps.Clone(x.summaries.logs)
+	x.summaries.mu.RUnlock()
+	for id, m := range logs {
+		scanned := make(summary, len(m))
+		err := x.runs(id, 0, math.MaxInt64, func(r *run) (bool, error) {
+			scanned[m.sectionFor(r.last)].add(sectionOf(r))
+			return true, nil
+		})
+		if err != nil {
+			return "", err
+		}
+		for i, s := range m {
+			want := scanned[i]
+			if s.loose {
+				want.add(s) // which must widen the bounds to those of s, and no further
+				want.bytes, want.runs = scanned[i].bytes, scanned[i].runs
+			}
+			want.from, want.loose, want.irregular = s.from, s.loose, want.irregular || s.irregular
+			if s != want {
+				return fmt.Sprintf("log %s has the section %+v, but its runs are %+v", id, s, scanned[i]), nil
+			}
+		}
+	}
+	stored, err := x.storedSummaries()
+	if err == nil && !x.summaries.stale && !maps.EqualFunc(stored, logs, slices.Equal) {
+		difference = fmt.Sprintf("the index has the summaries %+v, and the memory %+v", stored, logs)
+	}
+	return difference, err
 }
 
 func (c *capture) describe() string {

@@ -68,8 +68,8 @@ func (files *fileTable) resolveTime(id uint32, t int64) (int64, error) {
 }
 
 // segmentWalk reads a log from its start and divides it into segments. It uses the totals in the index as far as
-// possible, and reads the entries of a run, or the batches of an entry, only if a segment may end inside. It holds no
-// lock.
+// possible, and reads the runs of a section, the entries of a run, or the batches of an entry, only if a segment may end
+// inside. It holds no lock.
 type segmentWalk struct {
 	l      *Log
 	cfg    *LogConfig
@@ -77,18 +77,13 @@ type segmentWalk struct {
 	end    offset // of the log
 	upTo   offset // the walk ends before the batch that contains this offset
 
-	// The log's parts, in order: the entries of a run that begins below next, the other runs, and the entries that are not sealed.
-	// Unless measured is set, the walk reads the runs from the index as it reaches them.
-	measured bool
-	head     []entry
-	runs     []run
-	entries  []entry
+	entries []entry // those that are not sealed
 
-	segment   segment
-	closed    bool   // the segment accepts no further batch; see addLinked
-	below     int64  // bytes of the segment that lie below the log's start
-	next      offset // everything below has been added, or is below the log's start
-	remaining int64  // bytes of batches from next on, after measure
+	segment segment
+	closed  bool   // the segment accepts no further batch; see addLinked
+	below   int64  // bytes of the segment that lie below the log's start
+	next    offset // everything below has been added, or is below the log's start
+	walked  int64  // bytes of the batches that were added
 
 	// added is called after batches were added to segment. ended is called when segment is complete, because the batch
 	// at next starts another one or the log ends there. It is not called for a segment below the log start offset. The
@@ -106,38 +101,22 @@ func newSegmentWalk(l *Log) *segmentWalk {
 	return w
 }
 
-// skipTo makes the walk begin at a segment boundary above the log start. It must be called before measure and run.
+// skipTo makes the walk begin at a segment boundary above the log start. It must be called before run.
 func (w *segmentWalk) skipTo(boundary offset) {
 	w.next = boundary
 	w.segment = segment{}
 	w.below = 0
 }
 
-// measure reads all runs to determine the size of the log. Only a walk that needs remaining calls it, before run.
-func (w *segmentWalk) measure() error {
-	w.measured = true
-	w.head, w.runs, w.remaining = w.head[:0], w.runs[:0], payloadBytes(w.entries)
-	err := w.l.e.index.runs(w.l.id, w.next, w.sealed, func(r *run) (bool, error) {
-		if r.base < w.next {
-			// A seal may drop the entries below the log's start at any time, so the walk must use the very ones that were counted.
-			return true, w.runEntries(r, func(e *entry) error {
-				w.head = append(w.head, *e)
-				w.remaining += int64(e.length)
-				return nil
-			})
-		}
-		w.runs = append(w.runs, *r)
-		if r.last < w.sealed {
-			w.remaining += r.bytes
-			return true, nil
-		}
-		return true, w.runEntries(r, func(e *entry) error { w.remaining += int64(e.length); return nil })
-	})
-	return w.l.e.handleIndexError(err)
+// following returns the exact size of the batches that the walk has not reached.
+func (w *segmentWalk) following() (int64, error) {
+	rest := segmentWalk{l: w.l, cfg: &noConfig, sealed: w.sealed, end: w.end, upTo: math.MaxInt64, entries: w.entries, next: w.next}
+	err := rest.run()
+	return rest.walked, err
 }
 
-// run reads the log and calls added and ended. If a rewrite moves records during the walk and their old file is unlinked, the error of
-// measure or run wraps errUnlinked, and the caller restarts.
+// run reads the log and calls added and ended. If a rewrite moves records during the walk and their old file is unlinked, the error
+// wraps errUnlinked, and the caller restarts.
 func (w *segmentWalk) run() error {
 	err := w.walk()
 	if errors.Is(err, errStop) {
@@ -146,25 +125,9 @@ func (w *segmentWalk) run() error {
 	return w.l.e.handleIndexError(err)
 }
 
-func (w *segmentWalk) addSealed() error {
-	if !w.measured {
-		return w.l.e.index.runs(w.l.id, w.next, w.sealed, func(r *run) (bool, error) { return true, w.addRun(r) })
-	}
-	for i := range w.head {
-		if err := w.addEntry(&w.head[i]); err != nil {
-			return err
-		}
-	}
-	for i := range w.runs {
-		if err := w.addRun(&w.runs[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func (w *segmentWalk) walk() error {
-	if err := w.addSealed(); err != nil {
+	err := w.l.e.index.summarizedRuns(w.l.id, w.next, w.sealed, w.addSection, func(r *run) (bool, error) { return true, w.addRun(r) })
+	if err != nil {
 		return err
 	}
 	for i := range w.entries {
@@ -187,6 +150,14 @@ func (w *segmentWalk) runEntries(r *run, fn func(*entry) error) error {
 	})
 }
 
+// addSection adds a section if it belongs to the current segment as a whole, and reports whether it does.
+func (w *segmentWalk) addSection(s *section) (bool, error) {
+	if s.irregular || s.base < w.next || !w.fits(s.last, s.bytes, s.maxTime) {
+		return false, nil
+	}
+	return true, w.add(s.last, s.bytes, s.maxTime)
+}
+
 func (w *segmentWalk) addRun(r *run) error {
 	if r.base >= w.next && r.last < w.sealed && !w.l.e.linked.has(r.file) {
 		t, err := w.l.e.files.resolveTime(r.file, r.maxTime)
@@ -203,7 +174,6 @@ func (w *segmentWalk) addRun(r *run) error {
 func (w *segmentWalk) addEntry(e *entry) error {
 	left := int64(e.length)
 	if e.last < w.next {
-		w.remaining -= left
 		return nil
 	}
 	if w.l.e.linked.has(e.file) {
@@ -223,7 +193,6 @@ func (w *segmentWalk) addEntry(e *entry) error {
 		size := batchSize(b)
 		left -= size
 		if b.LastOffset() < w.next {
-			w.remaining -= size
 			return true, nil
 		}
 		at := t
@@ -290,7 +259,7 @@ func (w *segmentWalk) add(last offset, bytes, maxTime int64) error {
 	s := &w.segment
 	s.bytes += bytes
 	s.maxTime = max(s.maxTime, maxTime)
-	w.remaining -= bytes
+	w.walked += bytes
 	w.next = last + 1
 	if w.added != nil && !w.added() {
 		return errStop

@@ -431,11 +431,12 @@ func TestSealDuringAWalkDoesNotChangeTheLogsSize(t *testing.T) {
 		l.mu.Lock()
 		w := newSegmentWalk(l)
 		l.mu.Unlock()
-		must(t, w.measure())
+		size, err := w.following()
+		must(t, err)
 		must(t, e.sealActive())
 		must(t, w.run())
-		if w.remaining != 0 {
-			t.Errorf("the walk has counted %d bytes that the log does not have", w.remaining)
+		if size != w.walked || size != l.Size() {
+			t.Errorf("the log has %d bytes; %d were counted before the seal, and %d after it", l.Size(), size, w.walked)
 		}
 	})
 }

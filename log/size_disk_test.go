@@ -27,7 +27,6 @@ const (
 // volumeCounts is the I/O that has reached the volume.
 type volumeCounts struct {
 	operations, read, written int64
-	indexRead                 int64 // including the reads that the page cache has served
 }
 
 // duration returns how long the volume needs.
@@ -94,16 +93,13 @@ func (d *sizedDisk) access(name string, pos, n int64, write bool) {
 			c.read += env.BlockSize
 		}
 	}
-	if !write && filepath.Ext(name) == ".sst" {
-		c.indexRead = n
-	}
 	d.mu.Unlock()
 	d.charge(c)
 }
 
 func (d *sizedDisk) charge(c volumeCounts) {
 	d.mu.Lock()
-	d.counts = volumeCounts{d.counts.operations + c.operations, d.counts.read + c.read, d.counts.written + c.written, d.counts.indexRead + c.indexRead}
+	d.counts = volumeCounts{d.counts.operations + c.operations, d.counts.read + c.read, d.counts.written + c.written}
 	var wait time.Duration
 	if d.throttled.Load() && c.duration() > 0 {
 		wait = max(time.Until(d.busyUntil), 0) + c.duration()
@@ -156,7 +152,7 @@ func (d *sizedDisk) wrap(f env.File, err error) (env.File, error) {
 	d.countOpen(+1)
 	h := &sizedHandle{File: f, Sparse: env.SparseOf(f), d: d}
 	if file := d.lookUp(f.Name()); file != nil && !d.filled {
-		h.contents = &sizedContents{y: d.layout, f: file}
+		h.computed = file
 	}
 	return h, nil
 }
@@ -165,22 +161,19 @@ type sizedHandle struct {
 	env.File
 	env.Sparse
 	d        *sizedDisk
-	mu       sync.Mutex
-	contents *sizedContents // nil if the file has its bytes
+	computed *sizedFile // nil if the file has its bytes
 }
 
 func (h *sizedHandle) ReadAt(p []byte, pos int64) (int, error) {
-	if h.contents == nil {
+	if h.computed == nil {
 		n, err := h.File.ReadAt(p, pos)
 		h.d.access(h.Name(), pos, int64(n), false)
 		return n, err
 	}
-	n := max(min(int64(len(p)), h.contents.f.end-pos), 0)
+	n := max(min(int64(len(p)), h.computed.end-pos), 0)
 	h.d.access(h.Name(), pos, n, false)
 	if !h.d.skipPayload.Load() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.contents.read(p[:n], pos)
+		h.d.layout.read(p[:n], pos, h.computed)
 	}
 	if int(n) < len(p) {
 		return int(n), io.EOF
@@ -195,7 +188,7 @@ func (h *sizedHandle) Prefetch(pos, n int64) {
 }
 
 func (h *sizedHandle) Fd() (uintptr, bool) {
-	if h.contents != nil {
+	if h.computed != nil {
 		return 0, false
 	}
 	return h.File.Fd()

@@ -54,7 +54,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g.eachFile(keyStats, last, func(f *sizedFile) []byte { return f.fileStats.encode() })
 	g.eachFile(keyFrames, nil, func(f *sizedFile) []byte {
 		var frames frameMap
-		for _, frame := range y.frames(f) {
+		for _, frame := range y.frames(f, 0, f.end) {
 			frames = append(frames, mappedFrame{sizedLog(frame.log), uint32(frame.pos + frameHeaderLen), uint32(frame.end() - frame.pos - frameHeaderLen)})
 		}
 		return frames.encode()
@@ -176,10 +176,9 @@ func (y *sizedLayout) install(t testing.TB, generated, dir string, filled bool) 
 	for _, f := range y.files {
 		h, err := os.Create(filepath.Join(dir, walDir, f.name()))
 		must(t, err)
-		contents := sizedContents{y: y, f: f}
 		for pos := int64(0); filled && pos < f.end; pos += scanWindow {
 			piece := buf[:min(scanWindow, f.end-pos)]
-			contents.read(piece, pos)
+			y.read(piece, pos, f)
 			_, err := h.Write(piece)
 			must(t, err)
 		}

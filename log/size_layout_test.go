@@ -18,6 +18,7 @@ import (
 const (
 	sizedBatchBytes   = 16000
 	sizedBatchRecords = 16
+	sizedFrameBatches = sortedFrameBytes / sizedBatchBytes
 	// sizedAge is the time in which the logs were written.
 	sizedAge = 7 * 24 * time.Hour
 	// fullSizeLogs is the number of logs for which steps and files have their default sizes. With fewer logs they shrink, and runs do not.
@@ -112,6 +113,15 @@ func (y *sizedLayout) batchesBefore(log, step int) int64 {
 
 func (y *sizedLayout) batches(log int) int64 { return y.batchesBefore(log, y.steps) }
 
+func (y *sizedLayout) batchesIn(f *sizedFile, log int) int64 {
+	return y.batchesBefore(log, f.toStep) - y.batchesBefore(log, f.fromStep)
+}
+
+// sortedRunBytes returns the size of a run's frames in a sorted file.
+func sortedRunBytes(batches int64) int64 {
+	return batches*sizedBatchBytes + (batches+sizedFrameBatches-1)/sizedFrameBatches*frameHeaderLen
+}
+
 func (y *sizedLayout) timeOf(log int, batch int64) int64 {
 	share := (float64(batch+1) - y.phase(log)) / y.rates[log] / float64(y.steps)
 	return testTime.Add(-sizedAge).UnixMilli() + int64(share*float64(sizedAge.Milliseconds()))
@@ -139,13 +149,12 @@ func (y *sizedLayout) planSorted(fileBytes int64) {
 
 // addSorted divides the output of a step into files.
 func (y *sizedLayout) addSorted(output sizedFile, source uint32, fileBytes int64) {
-	const perFrame = sortedFrameBytes / sizedBatchBytes
 	f := output
 	for i := output.fromLog; i < output.toLog; i++ {
-		if n := y.batchesBefore(i, f.toStep) - y.batchesBefore(i, f.fromStep); n > 0 {
+		if n := y.batchesIn(&f, i); n > 0 {
 			f.runs++
 			f.live += n * sizedBatchBytes
-			f.end += n*sizedBatchBytes + (n+perFrame-1)/perFrame*frameHeaderLen
+			f.end += sortedRunBytes(n)
 		}
 		if f.live == 0 || f.live < fileBytes && i+1 < output.toLog {
 			continue
@@ -207,7 +216,7 @@ func (y *sizedLayout) placer(f *sizedFile) *framePlacer {
 	}
 	var rounds []int64
 	for i := range y.rates {
-		for k := range int(y.batchesBefore(i, f.toStep) - y.batchesBefore(i, f.fromStep)) {
+		for k := range int(y.batchesIn(f, i)) {
 			if k == len(rounds) {
 				rounds = append(rounds, 0)
 			}
@@ -224,7 +233,7 @@ func (y *sizedLayout) placer(f *sizedFile) *framePlacer {
 func (p *framePlacer) appendRun(frames []sizedFrame, log int) []sizedFrame {
 	from, to := p.y.batchesBefore(log, p.f.fromStep), p.y.batchesBefore(log, p.f.toStep)
 	for k := 0; from < to; k++ {
-		next, n := &p.next[0], int64(sortedFrameBytes/sizedBatchBytes)
+		next, n := &p.next[0], int64(sizedFrameBatches)
 		if !p.y.sorted {
 			next, n = &p.next[k], 1
 		}
@@ -236,15 +245,25 @@ func (p *framePlacer) appendRun(frames []sizedFrame, log int) []sizedFrame {
 	return frames
 }
 
-// frames returns the data frames of a file, ordered by position.
-func (y *sizedLayout) frames(f *sizedFile) (frames []sizedFrame) {
+// frames returns the data frames of a file that overlap the bytes from begin up to end, ordered by position.
+func (y *sizedLayout) frames(f *sizedFile, begin, end int64) (frames []sizedFrame) {
 	p := y.placer(f)
-	for i := f.fromLog; i < f.toLog; i++ {
-		frames = p.appendRun(frames, i)
+	var run []sizedFrame
+	for i := f.fromLog; i < f.toLog && p.next[0] < end; i++ {
+		if y.sorted {
+			if bytes := sortedRunBytes(y.batchesIn(f, i)); p.next[0]+bytes <= begin {
+				p.next[0] += bytes
+				continue
+			}
+		}
+		run = p.appendRun(run[:0], i)
+		for _, frame := range run {
+			if frame.pos < end && frame.end() > begin {
+				frames = append(frames, frame)
+			}
+		}
 	}
-	if !y.sorted {
-		slices.SortFunc(frames, func(a, b sizedFrame) int { return int(a.pos - b.pos) })
-	}
+	slices.SortFunc(frames, func(a, b sizedFrame) int { return int(a.pos - b.pos) })
 	return frames
 }
 
@@ -313,8 +332,8 @@ func (y *sizedLayout) appendControlFrame(file []byte, id uint32, sequence uint64
 	return append(file, raw...)
 }
 
-// readFrame fills p, which begins at pos, as far as it overlaps the nth data frame of a file. It computes checksums only for the headers in p.
-func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, nth int, frame sizedFrame) {
+// readFrame fills p, which begins at pos, as far as it overlaps a data frame. It computes checksums only for the headers in p.
+func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, frame sizedFrame) {
 	put := func(b []byte, at int64) {
 		if at < pos+int64(len(p)) && at+int64(len(b)) > pos {
 			copy(p[max(at-pos, 0):], b[max(pos-at, 0):])
@@ -326,7 +345,7 @@ func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, nth int, fram
 		maxTime: e.maxTime, batches: uint32(frame.to - frame.from), length: e.length,
 	}
 	if !y.sorted {
-		h.sequence += uint64(nth + 1)
+		h.sequence += 1 + uint64(frame.pos-f.dataStart)/(frameHeaderLen+sizedBatchBytes)
 		h.synced = h.at
 	}
 	var raw [frameHeaderLen]byte
@@ -356,27 +375,12 @@ func (y *sizedLayout) batchHeader(log int, batch int64) kafkaproto.Batch {
 	return b
 }
 
-// sizedContents computes the bytes of a file.
-type sizedContents struct {
-	y      *sizedLayout
-	f      *sizedFile
-	frames []sizedFrame // nil until a data frame is read
-}
-
 // read fills p, which must end within the file.
-func (c *sizedContents) read(p []byte, pos int64) {
-	if pos < c.f.dataStart {
-		copy(p, c.y.head(c.f)[pos:])
+func (y *sizedLayout) read(p []byte, pos int64, f *sizedFile) {
+	if pos < f.dataStart {
+		copy(p, y.head(f)[pos:])
 	}
-	end := pos + int64(len(p))
-	if end <= c.f.dataStart {
-		return
-	}
-	if c.frames == nil {
-		c.frames = c.y.frames(c.f)
-	}
-	i := sort.Search(len(c.frames), func(i int) bool { return c.frames[i].end() > pos })
-	for ; i < len(c.frames) && c.frames[i].pos < end; i++ {
-		c.y.readFrame(p, pos, c.f, i, c.frames[i])
+	for _, frame := range y.frames(f, pos, pos+int64(len(p))) {
+		y.readFrame(p, pos, f, frame)
 	}
 }

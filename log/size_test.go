@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"runtime"
 	"runtime/metrics"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -43,6 +44,7 @@ type sizedNode struct {
 	clock          *env.FakeClock
 	e              *Engine
 	logs           []*Log
+	indexLimits    indexLimits
 	retained       atomic.Int64
 	note           string // of the current row
 }
@@ -54,6 +56,7 @@ type sizedCost struct {
 	heap        uint64
 	descriptors int
 	kernelRead  int64
+	runs        int64 // read from the index
 }
 
 // newSizedNode generates a directory below root, unless an earlier call has.
@@ -106,6 +109,7 @@ func (n *sizedNode) start() {
 	n.e, err = Open(Options{
 		Directory: d, Env: world, MaxReadFiles: descriptors.ReadFiles, IndexOpenFiles: descriptors.IndexFiles, IndexCacheBytes: memory.IndexCache(1),
 		CopyBufferBytes: memory.CopyBuffer(1), PageCacheBytes: 2400e6, FileBytes: DefaultFileBytes * int64(len(n.y.rates)) / fullSizeLogs,
+		indexLimits: n.indexLimits,
 		Events: Events{
 			Retained: func(tp, offset) { n.retained.Add(1) },
 			Trouble:  func(what string, err error) { n.t.Errorf("%s: %v", what, err) },
@@ -126,9 +130,9 @@ func (n *sizedNode) start() {
 	}
 }
 
-// limits returns a configuration with Kafka's default segments, which shrink with the number of logs like files do.
+// limits returns a configuration with Kafka's default segments.
 func (n *sizedNode) limits(age time.Duration, bytes int64) LogConfig {
-	return LogConfig{Delete: true, RetentionTime: age, RetentionBytes: bytes, SegmentBytes: 1 << 30 * int64(len(n.y.rates)) / fullSizeLogs, SegmentTime: sizedAge}
+	return LogConfig{Delete: true, RetentionTime: age, RetentionBytes: bytes, SegmentBytes: 1 << 30, SegmentTime: sizedAge}
 }
 
 func (n *sizedNode) restart() {
@@ -203,6 +207,9 @@ func (n *sizedNode) measure(f func()) (c sizedCost) {
 		c.heap = max(c.heap, sample[0].Value.Uint64())
 	}
 	stop := every(50*time.Millisecond, sampleHeap)
+	if n.e != nil {
+		n.e.index.runsRead.Store(0)
+	}
 	began := time.Now()
 	cpuBefore, readBefore := usage()
 	f()
@@ -210,6 +217,7 @@ func (n *sizedNode) measure(f func()) (c sizedCost) {
 	stop()
 	sampleHeap()
 	c.took = time.Since(began)
+	c.runs = n.e.index.runsRead.Load()
 	c.cpu = cpu - cpuBefore
 	c.kernelRead = read - readBefore
 	c.volumeCounts, c.descriptors = n.disk.reset()
@@ -220,6 +228,13 @@ func (n *sizedNode) measure(f func()) (c sizedCost) {
 type sizedRow struct {
 	name         string
 	prepare, run func(*sizedNode)
+}
+
+// upgradeRows give a directory the summaries that the generated index lacks.
+var upgradeRows = []sizedRow{
+	{"first DescribeLogDirs after an upgrade", func(n *sizedNode) { n.install(); n.start() }, (*sizedNode).describe},
+	{"derive the summaries", func(*sizedNode) {}, (*sizedNode).summarize},
+	{"first retention check after an upgrade", func(*sizedNode) {}, (*sizedNode).retainNothing},
 }
 
 var sizedRows = []sizedRow{
@@ -239,10 +254,13 @@ var sizedRows = []sizedRow{
 	{"index rebuild", (*sizedNode).loseIndex, (*sizedNode).start},
 }
 
+func (n *sizedNode) summarize() { finishUpkeep(n.t, n.e) }
+
 func (n *sizedNode) reinstall() {
-	n.install()
-	n.start()
-	n.describe()
+	for _, row := range upgradeRows {
+		row.prepare(n)
+		row.run(n)
+	}
 	n.restart()
 }
 
@@ -394,8 +412,10 @@ func (n *sizedNode) removeBesideProducer(remove func() int64) {
 	})
 	stopProbe := every(interval, func() {
 		began := time.Now()
-		_ = n.e.seal.runJob(func() error { return nil })
-		sealerDelay = max(sealerDelay, time.Since(began))
+		if sealed, lagging := n.e.seal.progress(); lagging {
+			_ = n.e.seal.wait(sealed + 1)
+			sealerDelay = max(sealerDelay, time.Since(began))
+		}
 	})
 	size := n.e.Stats().Size
 	bytes := remove()
@@ -406,7 +426,7 @@ func (n *sizedNode) removeBesideProducer(remove func() int64) {
 	}
 	stopProducer()
 	stopProbe()
-	n.note = fmt.Sprintf("%.0f GB; longest append %d ms, longest wait for the sealer %d ms", float64(bytes)/1e9, appendDelay.Milliseconds(), sealerDelay.Milliseconds())
+	n.note = fmt.Sprintf("%.0f GB; longest append %d ms, longest seal %d ms", float64(bytes)/1e9, appendDelay.Milliseconds(), sealerDelay.Milliseconds())
 }
 
 // BenchmarkSize prints a table for each size. Run it with `make bench-size`.
@@ -420,11 +440,10 @@ func BenchmarkSize(b *testing.B) {
 		must(b, err)
 		n := newSizedNode(b, root, gigabytes*1e9, fullSizeLogs, !*flagSizeUnsorted, *flagSizeFilled)
 		fmt.Printf("\n%d GB in %d files and %d runs\n\n", gigabytes, len(n.y.files), n.y.runs)
-		fmt.Println("| Operation | CPU, ms | Heap, MB | Descriptors | Read, MB | Written, MB | I/O operations | Disk time, s | Elapsed here, s | Note |")
-		fmt.Println("|---|---|---|---|---|---|---|---|---|---|")
-		n.reinstall()
-		for _, row := range sizedRows {
-			if !selected.MatchString(row.name) {
+		fmt.Println("| Operation | CPU, ms | Heap, MB | Descriptors | Runs read | Read, MB | Written, MB | I/O operations | Disk time, s | Elapsed here, s | Note |")
+		fmt.Println("|---|---|---|---|---|---|---|---|---|---|---|")
+		for i, row := range slices.Concat(upgradeRows, sizedRows) {
+			if i >= len(upgradeRows) && !selected.MatchString(row.name) {
 				continue
 			}
 			row.prepare(n)
@@ -432,7 +451,7 @@ func BenchmarkSize(b *testing.B) {
 			if n.disk.filled {
 				n.note = fmt.Sprintf("the kernel read %.1f MB. %s", float64(c.kernelRead)/1e6, n.note)
 			}
-			fmt.Printf("| %s | %d | %d | %d | %.1f | %.1f | %d | %.1f | %.1f | %s |\n", row.name, c.cpu.Milliseconds(), c.heap/1e6, c.descriptors,
+			fmt.Printf("| %s | %d | %d | %d | %d | %.1f | %.1f | %d | %.1f | %.1f | %s |\n", row.name, c.cpu.Milliseconds(), c.heap/1e6, c.descriptors, c.runs,
 				float64(c.read)/1e6, float64(c.written)/1e6, c.operations, c.duration().Seconds(), c.took.Seconds(), n.note)
 		}
 		n.remove()
@@ -460,5 +479,34 @@ func TestGeneratedDirectoryEqualsItsRebuild(t *testing.T) {
 		if rebuilt := keys(); len(generated) < 500 || strings.Join(rebuilt, "") != strings.Join(generated, "") {
 			t.Errorf("sorted %v: %d keys were generated, and differ from the %d rebuilt ones", sorted, len(generated), len(rebuilt))
 		}
+	}
+}
+
+// The rows check their own results. Sections are short here, so that each log has dozens.
+func TestOperationsReadAFewSectionsOfEachLog(t *testing.T) {
+	t.Parallel()
+	const logs, sectionRuns = 10, 8
+	n := newSizedNode(t, t.TempDir(), 600e6, logs, true, false)
+	n.indexLimits = indexLimits{sectionRuns: sectionRuns, changeRuns: 200}
+	n.reinstall()
+	sections := map[string]int64{
+		"clean start": 0, "first retention check by time": 0, "next retention check by time": 0, "first retention check by size": 0,
+		"next retention check by size": 0, "DescribeLogDirs": 0, "seek by time": 2, "seek the largest timestamp": 2, "first upload": 3,
+		"start after a crash": 0, "delete half the partitions": n.y.runs / logs / sectionRuns,
+	}
+	for _, row := range sizedRows {
+		limit, selected := sections[row.name]
+		if !selected {
+			continue
+		}
+		delete(sections, row.name)
+		row.prepare(n)
+		c := n.measure(func() { row.run(n) })
+		if c.runs > logs*limit*sectionRuns || c.descriptors > len(n.y.files)/4 {
+			t.Errorf("%s has read %d of %d runs, with %d descriptors for %d files", row.name, c.runs, n.y.runs, c.descriptors, len(n.y.files))
+		}
+	}
+	if len(sections) > 0 {
+		t.Errorf("these rows do not exist: %v", sections)
 	}
 }

@@ -64,7 +64,7 @@ func (m *maintenance) retainChecked(now time.Time) {
 	m.checks.mu.Unlock()
 	var body []byte
 	for _, c := range passed {
-		start, _ := m.newStart(c.l, now)
+		start := m.newStart(c.l, now)
 		if start = min(start, c.to); start > c.l.Ends().Local {
 			body = m.moveStart(body, c.l, start)
 		}

@@ -60,7 +60,8 @@ func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	start, bound, entries := max(from, l.start), l.sealed, l.unsealed.entries
 	l.mu.Unlock()
 	n := payloadBytes(entries[search(entries, start):])
-	err := l.e.index.runs(l.id, start, bound, func(r *run) (bool, error) {
+	take := func(s *section) (bool, error) { n += s.bytes; return true, nil }
+	err := l.e.index.summarizedRuns(l.id, start, bound, take, func(r *run) (bool, error) {
 		if r.base < from { // a run can span a whole file
 			return true, l.e.index.entries(l.id, start, min(r.last+1, bound), func(e *entry) (bool, error) {
 				n += payloadBytes([]entry{*e})

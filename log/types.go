@@ -131,6 +131,8 @@ type Options struct {
 	// OnFailed is called once, on any goroutine, when a write or a sync has failed for a reason other than a full disk.
 	// From then on reads and writes fail.
 	OnFailed func(error)
+
+	indexLimits indexLimits
 }
 
 // Events holds the callbacks for events in the engine. Each may be nil. They must not block or call the engine.

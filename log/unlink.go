@@ -40,6 +40,7 @@ type unlinker struct {
 	newest    uint32           // WAL file with the last of them, 0 if there are none
 	dead      map[uint32]int64 // their bytes, by the file that holds the records
 	oldest    time.Time        // when the first one in that file was noticed
+	counted   int64            // the part of dead that is in the index
 	uncounted bool             // dead is incomplete
 
 	foundTails     bool
@@ -186,6 +187,7 @@ func (u *unlinker) sealDeletions(delay time.Duration) error {
 	sealed, lagging := u.e.seal.progress()
 	if u.newest <= sealed {
 		u.newest = 0
+		u.counted = 0
 		u.uncounted = false
 		clear(u.dead)
 	}
@@ -195,7 +197,8 @@ func (u *unlinker) sealDeletions(delay time.Duration) error {
 		}
 		if d.file > sealed {
 			u.newest = d.file
-			u.uncounted = u.uncounted || lagging || u.count(d) != nil // the seal reports an error of the index
+			// The seal reports an error of the index. A WAL file's worth of deletions need not be counted further.
+			u.uncounted = u.uncounted || lagging || u.count(d) != nil || u.counted >= u.e.opts.FileBytes
 		}
 	}
 	if u.newest == 0 || now.Sub(u.oldest).Abs() < delay || !u.uncounted && !u.e.Full() && !u.worthSealing() {
@@ -216,7 +219,8 @@ func (u *unlinker) count(d deletion) error {
 			share = 1
 		}
 		u.dead[r.file] += int64(share * float64(r.bytes))
-		return true, nil
+		u.counted += int64(share * float64(r.bytes))
+		return u.counted < u.e.opts.FileBytes, nil
 	})
 }
 

@@ -487,6 +487,9 @@ func (v *verifier) meta(x *index, k, val []byte) error {
 	if err := m.decode(val); err != nil {
 		return err
 	}
+	if m.isDeleted() {
+		return nil
+	}
 	v.report.Logs++
 	if m.quarantined != 0 {
 		v.report.Quarantined = append(v.report.Quarantined, id)

@@ -1,0 +1,118 @@
+package log
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// withDebts returns an engine whose last seal has removed the runs of one log, and left those of two others.
+func withDebts(t *testing.T, w *world, remove func(*Log) error) (*Engine, []*Log) {
+	e := w.open(smallSections)
+	logs, err := e.CreateLogs([]tp{topic(1, 0), topic(1, 1), topic(1, 2)}, LogConfig{})
+	must(t, err)
+	appendRunsTo(t, 10, logs...)
+	suspendUpkeep(e)
+	before := e.Stats().LiveBytes
+	for _, l := range logs {
+		must(t, remove(l))
+	}
+	must(t, e.sealActive())
+	if live := e.Stats().LiveBytes; live != before/3*2 || e.index.debts.count() != 2 {
+		t.Fatalf("the seal has left %d of %d bytes, and %d debts", live, before, e.index.debts.count())
+	}
+	return e, logs
+}
+
+func deleteLog(l *Log) error { return l.e.DeleteLogs(l.id) }
+
+func checkNoRecordKeys(t *testing.T, e *Engine) {
+	t.Helper()
+	for _, kind := range []byte{keyDebt, keyEntry, keyRun, keySection} {
+		must(t, e.index.scan([]byte{kind}, []byte{kind + 1}, func(k, _ []byte) (bool, error) {
+			t.Errorf("the index still has the key %q", k)
+			return false, nil
+		}))
+	}
+	if live := e.Stats().LiveBytes; live != 0 || e.index.debts.count() != 0 {
+		t.Errorf("%d live bytes and %d debts are left", live, e.index.debts.count())
+	}
+}
+
+func TestDebtsArePaidAfterACrashAndBeforeAShutdown(t *testing.T) {
+	t.Parallel()
+	for _, remove := range []func(*Log) error{deleteLog, func(l *Log) error { return l.AdvanceStart(10) }} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			e, _ := withDebts(t, w, remove)
+			crashed := w.crashed(false)
+			after := crashed.open(smallSections)
+			if len(after.Logs()) != len(e.Logs()) {
+				t.Errorf("the logs are %v after the crash, and were %v", after.Logs(), e.Logs())
+			}
+			after.seal.retry()
+			synctest.Wait()
+			checkNoRecordKeys(t, after)
+
+			stopped := w.crashed(false)
+			closeEngine(t, stopped.open(smallSections))
+			checkNoRecordKeys(t, stopped.open(smallSections))
+		})
+	}
+}
+
+func TestLogThatIsCreatedAgainDoesNotInheritADebt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e, logs := withDebts(t, w, deleteLog)
+		l := mustLog(t, e, logs[2].id)
+		appendRunsTo(t, 2, l)
+		finishUpkeep(t, e)
+		acrossRestarts(t, w, l, func(when string, l *Log) {
+			if batches := readAll(t, l, 0, 1<<20); len(batches) != 2 || l.Size() != l.e.Stats().Size {
+				t.Errorf("%s: %d batches and %d of %d bytes", when, len(batches), l.Size(), l.e.Stats().Size)
+			}
+		})
+	})
+}
+
+func TestDebtKeepsTheReasonOfTheRemoval(t *testing.T) {
+	t.Parallel()
+	for _, expired := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			withDebts(t, w, func(l *Log) error { return l.moveLogStart(10, expired || l.id.Partition == 0) })
+			e := w.crashed(false).open(smallSections)
+			finishUpkeep(t, e)
+			for _, f := range e.seal.sealedFiles(false) {
+				if f.payload > 0 && (f.deletedAt == 0 || f.onlyExpired() != expired) {
+					t.Errorf("expired %v: file %d has %+v", expired, f.id, f.fileStats)
+				}
+			}
+		})
+	}
+}
+
+// blockingHold makes retention wait.
+type blockingHold chan struct{}
+
+func (h blockingHold) HeldFrom(tp) offset { <-h; return notHeld }
+
+func TestSlowRetentionDoesNotDelayHighWatermarks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, hold := newWorld(t), make(blockingHold)
+		e := w.open(nil)
+		defer close(hold)
+		l, err := e.CreateLog(topic(1, 0), LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1, Hold: hold})
+		must(t, err)
+		mustAppend(t, l, spec{})
+		w.advance(defaultRetention)
+		l.NoteHighWatermark(1)
+		w.advance(highWatermarkInterval)
+		if l.highLogged != 1 {
+			t.Errorf("the stored high watermark is %d", l.highLogged)
+		}
+	})
+}

@@ -1,0 +1,448 @@
+package log
+
+// Summaries: the level of the index above runs
+//
+// A large log has tens of thousands of runs. Its summary divides them into sections of a few hundred, and has the size and the largest
+// timestamp of each. Sizes, segment boundaries and searches by time then read the runs of only the sections in which their answer lies.
+// All summaries are in memory, and in the index for the next startup.
+//
+// A summary is optional, because readers scan the runs of a log without one. It has two sources:
+//
+//   - The sealer derives it from the runs, in a job of its own (summarize). It does so for a log that a reader has found to be large, or
+//     that keeps growing. So an index rebuild and an upgrade need not know about summaries.
+//   - Every change of the index applies the runs that it adds and removes (indexChange.countRun), without reading others. That keeps the
+//     sums exact. But if it removes the run with an extreme value of a section, such as the largest timestamp, the old value is only a
+//     bound. The section is then loose. The sealer derives it again, as it does a section that has become too long.
+//
+// Releases up to 0.7.0 change runs without updating the summaries. Every change of a run also changes the live bytes of its file, which all
+// releases maintain, and which never rise. So the summaries are stored with a checksum of the live bytes of all files, and a startup
+// discards them if that does not match.
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"sort"
+	"sync"
+)
+
+// indexLimits are the numbers of runs that structure the sealer's work. Tests lower them.
+type indexLimits struct {
+	sectionRuns int // in a new section; it is divided at twice as many
+	changeRuns  int // after which a change turns to no further log
+}
+
+var defaultIndexLimits = indexLimits{sectionRuns: 256, changeRuns: 64 << 10}
+
+// summaryRuns is the number of runs from which a log gets a summary.
+func (m indexLimits) summaryRuns() int { return max(m.sectionRuns/16, 1) }
+
+// probeOdds: one in this many changes of a log without a summary has its runs counted.
+const probeOdds = 32
+
+// section summarizes the runs of a log whose last offsets are at least from, and below the from of the next section. The first section also
+// has any lower ones.
+type section struct {
+	from        offset
+	base        offset // of the first run
+	first, last offset // the last offsets of the first and the last run
+	maxTime     int64
+	bytes       int64
+	runs        int32
+	loose       bool // base, first, last and maxTime are only bounds
+	irregular   bool // a run is in a linked file or has no timestamp, so its maxTime cannot stand for its records
+}
+
+func sectionOf(r *run) section {
+	return section{
+		from: r.last, base: r.base, first: r.last, last: r.last, maxTime: r.maxTime, bytes: r.bytes, runs: 1,
+		irregular: r.sourceWAL == 0 || r.maxTime < 0,
+	}
+}
+
+// add adds the runs of o. Either may have none.
+func (s *section) add(o section) {
+	switch {
+	case o.runs == 0:
+	case s.runs == 0:
+		*s = o
+	default:
+		s.base = min(s.base, o.base)
+		s.first = min(s.first, o.first)
+		s.last = max(s.last, o.last)
+		s.maxTime = max(s.maxTime, o.maxTime)
+		s.bytes += o.bytes
+		s.runs += o.runs
+		s.irregular = s.irregular || o.irregular
+	}
+}
+
+// sectionEdit has the runs that a change adds to a section, and those that it removes.
+type sectionEdit struct{ added, removed section }
+
+func (d *sectionEdit) apply(s section) section {
+	s.add(d.added)
+	if d.removed.runs == 0 {
+		return s
+	}
+	s.bytes -= d.removed.bytes
+	s.runs -= d.removed.runs
+	// An extreme value is certain to stay if no removed run has it, or if an added one does, as after sorting.
+	for _, extreme := range [...]func(*section) int64{
+		func(s *section) int64 { return int64(s.base) },
+		func(s *section) int64 { return int64(s.first) },
+		func(s *section) int64 { return int64(s.last) },
+		func(s *section) int64 { return s.maxTime },
+	} {
+		stays := extreme(&d.removed) != extreme(&s) || d.added.runs > 0 && extreme(&d.added) == extreme(&s)
+		s.loose = s.loose || !stays
+	}
+	return s
+}
+
+// summary has the sections of a log, in order. Readers share it, so it is replaced and never modified.
+type summary []section
+
+// sectionFor returns the index of the section to which the run with a last offset belongs.
+func (m summary) sectionFor(last offset) int {
+	return max(sort.Search(len(m), func(i int) bool { return m[i].from > last })-1, 0)
+}
+
+// summaries holds the summaries of an index. They change right after the index does, and before a seal raises Log.sealed.
+type summaries struct {
+	limits indexLimits
+	// Only the goroutine that changes the index uses the next two.
+	checksum uint64
+	stale    bool // the index has keys of discarded summaries
+
+	mu   sync.RWMutex
+	logs map[tp]summary
+	due  map[tp]bool // the logs for summarize
+
+	firstSegments map[tp]firstSegment // guarded by mu too
+}
+
+func newSummaries() summaries {
+	return summaries{limits: defaultIndexLimits, logs: map[tp]summary{}, due: map[tp]bool{}, firstSegments: map[tp]firstSegment{}}
+}
+
+func (a *summaries) of(id tp) summary {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return a.logs[id]
+}
+
+func (a *summaries) markDue(id tp) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.due[id] = true
+}
+
+func (a *summaries) anyDue() bool {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return len(a.due) > 0
+}
+
+// takeDue returns the logs that are due, in order.
+func (a *summaries) takeDue() []tp {
+	a.mu.Lock()
+	due := a.due
+	a.due = map[tp]bool{}
+	a.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(due), tp.Compare)
+}
+
+func (a *summaries) isDue(s section) bool { return s.loose || int(s.runs) >= 2*a.limits.sectionRuns }
+
+// summaryUpdate is the effect of a change on the summaries.
+type summaryUpdate struct {
+	logs          map[tp]summary      // an empty one is removed
+	firstSegments map[tp]firstSegment // likewise
+	checksum      uint64              // to add
+	stored        bool                // the change stores the checksum, and removes stale keys
+}
+
+func (a *summaries) apply(u summaryUpdate) {
+	a.checksum += u.checksum
+	a.stale = a.stale && !u.stored
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for id, m := range u.logs {
+		a.logs[id] = m
+		if len(m) == 0 {
+			delete(a.logs, id)
+		}
+		if slices.ContainsFunc(m, a.isDue) {
+			a.due[id] = true
+		}
+	}
+	for id, f := range u.firstSegments {
+		a.firstSegments[id] = f
+		if f.bytes == 0 {
+			delete(a.firstSegments, id)
+		}
+	}
+}
+
+// mix is the finalizer of SplitMix64.
+func mix(v uint64) uint64 {
+	v = (v ^ v>>30) * 0xbf58476d1ce4e5b9
+	v = (v ^ v>>27) * 0x94d049bb133111eb
+	return v ^ v>>31
+}
+
+// liveChecksum returns what live bytes of a file add to the checksum.
+func liveChecksum(file uint32, bytes int64) uint64 { return (mix(uint64(file)) | 1) * uint64(bytes) }
+
+// summaryEdit is a change of one log's summary.
+type summaryEdit struct {
+	old   summary
+	edits map[int]*sectionEdit // by the index in old
+}
+
+// countInSummary is the part of countRun that maintains the log's summary.
+func (b *indexChange) countInSummary(id tp, r *run, sign int) {
+	all := &b.s.e.index.summaries
+	m := b.summaryEdits[id]
+	if m == nil {
+		old := all.of(id)
+		if old == nil {
+			if sign > 0 && mix(uint64(r.file)<<32^uint64(id.Partition)^binary.BigEndian.Uint64(id.Topic[:]))%probeOdds == 0 {
+				all.markDue(id)
+			}
+			return
+		}
+		m = &summaryEdit{old, map[int]*sectionEdit{}}
+		b.summaryEdits[id] = m
+	}
+	i := m.old.sectionFor(r.last)
+	d := m.edits[i]
+	if d == nil {
+		d = &sectionEdit{}
+		m.edits[i] = d
+	}
+	if sign > 0 {
+		d.added.add(sectionOf(r))
+	} else {
+		d.removed.add(sectionOf(r))
+	}
+}
+
+// setSummaries adds the keys of the changed sections and of the checksum to the change.
+func (b *indexChange) setSummaries() {
+	all, u := &b.s.e.index.summaries, &b.summaries
+	for id, m := range b.summaryEdits {
+		edited, growth := slices.Clone(m.old), int64(0)
+		for i, d := range m.edits {
+			edited[i] = d.apply(edited[i])
+			growth += d.added.bytes - d.removed.bytes
+		}
+		if growth < 0 {
+			b.dropFirstSegment(id)
+		}
+		u.logs[id] = slices.DeleteFunc(edited, func(s section) bool { return s.runs == 0 })
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(u.logs), tp.Compare) {
+		b.setSections(id, all.of(id), u.logs[id])
+	}
+	for id, f := range u.firstSegments {
+		b.set(logKey(nil, keyFirstSegment, id), f.encode())
+	}
+	all.mu.RLock()
+	u.stored = len(u.logs) > 0 || len(all.logs) > 0 && u.checksum != 0
+	all.mu.RUnlock()
+	if !u.stored {
+		return
+	}
+	b.set([]byte{keyChecksum}, binary.BigEndian.AppendUint64(nil, all.checksum+u.checksum))
+	if all.stale {
+		b.del([]byte{keySection}, []byte{keySection + 1})
+		b.del([]byte{keyFirstSegment}, []byte{keyFirstSegment + 1})
+	}
+}
+
+// setSections writes the differences between two summaries of a log.
+func (b *indexChange) setSections(id tp, old, next summary) {
+	for len(old)+len(next) > 0 {
+		if len(next) == 0 || len(old) > 0 && old[0].from < next[0].from {
+			b.set(offsetKey(nil, keySection, id, old[0].from), nil)
+			old = old[1:]
+			continue
+		}
+		if len(old) == 0 || old[0] != next[0] {
+			b.set(offsetKey(nil, keySection, id, next[0].from), next[0].encode())
+		}
+		if len(old) > 0 && old[0].from == next[0].from {
+			old = old[1:]
+		}
+		next = next[1:]
+	}
+}
+
+// summarize derives the summaries that are due, as many as one change may read. A log that fails is due again once it is read or changed.
+func (s *sealer) summarize() error {
+	all, b := &s.e.index.summaries, s.newChange()
+	var failed error
+	for _, id := range all.takeDue() {
+		if b.runsRead > 0 && b.isFull() {
+			all.markDue(id)
+			continue
+		}
+		old := all.of(id)
+		derived, err := b.deriveSummary(id, old)
+		if err != nil {
+			failed = err
+		} else if !slices.Equal(derived, old) {
+			b.summaries.logs[id] = derived
+		}
+	}
+	if len(b.summaries.logs) == 0 {
+		return failed
+	}
+	return errors.Join(failed, b.commit())
+}
+
+// deriveSummary replaces the sections that are due. Without any sections, it reads all runs, and returns nil if they are few.
+func (b *indexChange) deriveSummary(id tp, old summary) (derived summary, err error) {
+	all := &b.s.e.index.summaries
+	if old == nil {
+		derived, err = b.appendSections(nil, id, 0, math.MaxInt64)
+		if len(derived) == 1 && int(derived[0].runs) < all.limits.summaryRuns() {
+			derived = nil
+		}
+		return derived, err
+	}
+	for _, s := range old {
+		if !all.isDue(s) {
+			derived = append(derived, s)
+		} else if derived, err = b.appendSections(derived, id, s.first, s.last); err != nil {
+			return nil, err
+		}
+	}
+	return derived, nil
+}
+
+// appendSections appends the sections of the runs whose last offsets are from first to last.
+func (b *indexChange) appendSections(m summary, id tp, first, last offset) (summary, error) {
+	x, before := b.s.e.index, len(m)
+	b.runsRead += x.summaries.limits.sectionRuns // the cost of the lookup
+	b.s.worker.Yield()
+	err := x.scanRuns(offsetKey(nil, keyRun, id, first), append(offsetKey(nil, keyRun, id, last), 0), func(_ tp, r *run) (bool, error) {
+		if len(m) == before || int(m[len(m)-1].runs) == x.summaries.limits.sectionRuns {
+			m = append(m, section{})
+		}
+		m[len(m)-1].add(sectionOf(r))
+		b.noteRunRead()
+		return true, nil
+	})
+	return m, err
+}
+
+func (s *section) encode() []byte {
+	b := []byte{flagByte(s.loose) | flagByte(s.irregular)<<1}
+	b = binary.AppendVarint(b, int64(s.first-s.from))
+	for _, v := range [...]int64{int64(s.first - s.base), int64(s.last - s.first), s.bytes, int64(s.runs)} {
+		b = binary.AppendUvarint(b, uint64(v))
+	}
+	return binary.AppendVarint(b, s.maxTime)
+}
+
+func (s *section) decode(from offset, v []byte) error {
+	r := reader{b: v}
+	flags := r.byte()
+	*s = section{from: from, first: from + offset(r.int()), loose: flags&1 != 0, irregular: flags&2 != 0}
+	s.base = s.first - offset(r.uint())
+	s.last = s.first + offset(r.uint())
+	s.bytes = int64(r.uint())
+	s.runs = int32(r.uint())
+	s.maxTime = r.int()
+	if r.bad || len(r.b) > 0 || s.base < 0 || s.runs <= 0 {
+		return errIndex
+	}
+	return nil
+}
+
+// loadSummaries loads the summaries, unless the files have changed since they were stored.
+func (x *index) loadSummaries(files map[uint32]*fileInfo) error {
+	u := summaryUpdate{}
+	for _, f := range files {
+		u.checksum += liveChecksum(f.id, f.live)
+	}
+	stored, err := x.get([]byte{keyChecksum})
+	if err != nil {
+		return err
+	}
+	valid := len(stored) == 8 && binary.BigEndian.Uint64(stored) == u.checksum
+	if valid {
+		u.logs, err = x.storedSummaries()
+	}
+	if valid && err == nil {
+		u.firstSegments, err = x.storedFirstSegments()
+	}
+	x.summaries.stale = stored != nil && !valid
+	x.summaries.apply(u)
+	return err
+}
+
+func (x *index) storedSummaries() (map[tp]summary, error) {
+	logs := map[tp]summary{}
+	err := x.scan([]byte{keySection}, []byte{keySection + 1}, func(k, v []byte) (bool, error) {
+		var s section
+		id, from, err := decodeOffsetKey(k)
+		err = errors.Join(err, s.decode(from, v))
+		logs[id] = append(logs[id], s)
+		return true, err
+	})
+	return logs, err
+}
+
+// summarizedRuns is runs, but first offers each exact section within [from, upTo) to take. If that returns true, each does not see the runs
+// of the section. A rewrite may join runs meanwhile, so each may see one that begins in the section before.
+func (x *index) summarizedRuns(id tp, from, upTo offset, take func(*section) (bool, error), each func(*run) (bool, error)) error {
+	m, more, scanned := x.summaries.of(id), true, 0
+	scan := func(upTo offset) error {
+		return x.runs(id, from, upTo, func(r *run) (_ bool, err error) {
+			from = r.last + 1
+			scanned++
+			more, err = each(r)
+			return more, err
+		})
+	}
+	for i := m.sectionFor(from); i < len(m) && from < upTo; i++ {
+		s, taken := &m[i], false
+		var err error
+		if !s.loose && s.base >= from && s.last < upTo {
+			taken, err = take(s)
+		}
+		if taken {
+			from = s.last + 1
+		} else if err == nil {
+			err = scan(min(s.last+1, upTo))
+		}
+		if err != nil || !more {
+			return err
+		}
+	}
+	err := scan(upTo)
+	if m == nil && scanned >= x.summaries.limits.summaryRuns() {
+		x.summaries.markDue(id)
+	}
+	return err
+}
+
+// size returns the bytes in the runs of a log that have offsets from start up to bound.
+func (x *index) size(id tp, start, bound offset) (bytes int64, err error) {
+	if start >= bound {
+		return 0, nil
+	}
+	if m := x.summaries.of(id); m != nil && m[0].first >= start {
+		start = min(start, m[0].base) // the first run counts as a whole, so its section does too
+	}
+	err = x.summarizedRuns(id, start, bound,
+		func(s *section) (bool, error) { bytes += s.bytes; return true, nil },
+		func(r *run) (bool, error) { bytes += r.bytes; return true, nil })
+	return bytes, err
+}

@@ -1,0 +1,272 @@
+package log
+
+import (
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// suspendUpkeep keeps the sealer from paying debts and deriving summaries by itself, even when it is closed.
+func suspendUpkeep(e *Engine) {
+	_ = e.seal.runJob(func() error {
+		e.seal.mu.Lock()
+		defer e.seal.mu.Unlock()
+		e.seal.upkeepQueued = true
+		return nil
+	})
+}
+
+// finishUpkeep pays all debts, and derives the summaries that are due.
+func finishUpkeep(t testing.TB, e *Engine) {
+	t.Helper()
+	must(t, e.seal.runJob(func() (err error) {
+		for err == nil && e.index.debts.count() > 0 {
+			err = e.seal.payDebts()
+		}
+		for err == nil && e.index.summaries.anyDue() {
+			err = e.seal.summarize()
+		}
+		return err
+	}))
+}
+
+func checkSummaries(t testing.TB, e *Engine) {
+	t.Helper()
+	must(t, e.seal.runJob(func() error {
+		difference, err := e.index.compareSummaries()
+		if difference != "" {
+			t.Error(difference)
+		}
+		return err
+	}))
+}
+
+// checkSize compares the size of a log with a scan of its runs.
+func checkSize(t testing.TB, l *Log) {
+	t.Helper()
+	must(t, l.e.seal.runJob(func() error {
+		l.mu.Lock()
+		start, sealed, entries := l.start, l.sealed, l.unsealed.entries
+		l.mu.Unlock()
+		want := payloadBytes(entries[search(entries, start):])
+		err := l.e.index.runs(l.id, start, sealed, func(r *run) (bool, error) { want += r.bytes; return true, nil })
+		if size := l.Size(); size != want {
+			t.Errorf("log %s has the size %d, and its runs %d", l.id, size, want)
+		}
+		return err
+	}))
+}
+
+// storeFirstSegments stores the whole first segment of each log, as far as it is sealed.
+func storeFirstSegments(t testing.TB, e *Engine) {
+	t.Helper()
+	var walks []*retention
+	for _, l := range e.all() {
+		l.mu.Lock()
+		r := &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, start: l.start, incarnation: l.incarnation, truncations: l.truncations}
+		l.mu.Unlock()
+		r.added = func() bool { r.noteFirstSegment(); return true }
+		r.ended = func() bool { return false }
+		must(t, r.run())
+		if r.isWorthStoring() {
+			walks = append(walks, r)
+		}
+	}
+	must(t, e.seal.storeFirstSegments(walks))
+}
+
+// checkFirstSegment compares a stored first segment that retention would use with a walk.
+func checkFirstSegment(t testing.TB, l *Log) {
+	t.Helper()
+	l.mu.Lock()
+	r := &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, incarnation: l.incarnation}
+	l.mu.Unlock()
+	stored := l.e.index.summaries.firstSegmentOf(l.id)
+	if !r.isValid(stored) {
+		return
+	}
+	r.upTo = stored.next
+	r.ended = func() bool { return false }
+	must(t, r.run())
+	if r.segment.bytes-r.below != stored.bytes || r.segment.maxTime != stored.maxTime {
+		t.Errorf("log %s has the first segment %+v with %d deleted bytes, but %+v is stored", l.id, r.segment, r.below, stored)
+	}
+}
+
+func smallSections(o *Options) {
+	manual(o)
+	o.indexLimits = indexLimits{sectionRuns: 4, changeRuns: 8}
+}
+
+// appendRunsTo gives each log n more runs of one batch, whose timestamp in seconds is its offset.
+func appendRunsTo(t testing.TB, n int, logs ...*Log) {
+	t.Helper()
+	for range n {
+		for _, l := range logs {
+			mustAppend(t, l, spec{size: 100, time: int64(l.Ends().Next) * 1000})
+		}
+		must(t, logs[0].e.sealActive())
+	}
+}
+
+func TestGrowingLogGetsASummaryThatFollowsIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(smallSections)
+		l := mustLog(t, e, topic(1, 0))
+		for runs := 0; len(e.index.summaries.of(l.id)) < 10; runs++ { // no reader asks for it
+			if runs > 5*probeOdds {
+				t.Fatalf("%d runs have the summary %+v", runs, e.index.summaries.of(l.id))
+			}
+			appendRunsTo(t, 1, l)
+			e.seal.retry()
+			synctest.Wait()
+		}
+		for _, change := range []func() error{
+			func() error { return l.AdvanceStart(6) }, func() error { return l.Truncate(30) }, e.sealActive, e.Compact,
+		} {
+			must(t, change())
+			checkSummaries(t, e)
+			checkSize(t, l)
+		}
+		if e.Stats().SortedFiles == 0 || e.index.summaries.of(l.id) == nil {
+			t.Error("the small files were not merged, or the summary is gone")
+		}
+	})
+}
+
+// imitateOlderRelease makes an engine forget the summaries, so that it neither updates nor removes their keys.
+func imitateOlderRelease(e *Engine) {
+	suspendUpkeep(e)
+	clear(e.index.summaries.logs)
+	clear(e.index.summaries.firstSegments)
+	e.index.summaries.stale = true
+}
+
+func TestSummariesAreDiscardedAfterAnOlderReleaseHasChangedRuns(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*testing.T, *Log){
+		"nothing":  nil,
+		"append":   func(t *testing.T, l *Log) { appendRunsTo(t, 1, l) },
+		"start":    func(t *testing.T, l *Log) { must(t, l.AdvanceStart(5)) },
+		"sort":     func(t *testing.T, l *Log) { must(t, l.e.Compact()) },
+		"same end": func(t *testing.T, l *Log) { must(t, l.Truncate(19)); appendRunsTo(t, 1, l) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(smallSections)
+			l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+			appendRunsTo(t, 20, l, other)
+			l.Size()
+			other.Size()
+			finishUpkeep(t, e)
+			imitateOlderRelease(e)
+			if change != nil {
+				change(t, l)
+			}
+			closeEngine(t, e)
+			for range 2 { // the summary of the first log must not make the keys of the other one valid again
+				e = w.open(smallSections)
+				if kept := e.index.summaries.of(other.id) != nil; kept != (change == nil) {
+					t.Errorf("after %s: the summary is kept: %v", name, kept)
+				}
+				l, _ = e.Log(l.id)
+				checkSize(t, l)
+				finishUpkeep(t, e)
+				checkSummaries(t, e)
+				closeEngine(t, e)
+			}
+		})
+	}
+}
+
+// Malformed runs in the middle of a log show whether an operation reads them.
+func TestSummaryReplacesTheRunsOfItsSections(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(smallSections)
+		l := mustLog(t, e, topic(1, 0))
+		appendRunsTo(t, 24, l)
+		batch := l.Size() / 24
+		finishUpkeep(t, e)
+		var malformed []keyValue
+		for _, last := range []offset{5, 6, 17, 18} {
+			malformed = append(malformed, keyValue{offsetKey(nil, keyRun, l.id, last), []byte{0xff}})
+		}
+		must(t, e.index.ingest(&indexWrite{sets: malformed}))
+		closeEngine(t, e)
+
+		e = w.open(smallSections)
+		l, _ = e.Log(l.id)
+		l.NoteHighWatermark(24)
+		found, _, err := l.FindTimestamp(21_000, math.MaxInt64)
+		must(t, err)
+		newest, _, err := l.FindMaxTimestamp(math.MaxInt64)
+		must(t, err)
+		if found.Offset != 21 || newest.Offset != 23 || l.Size() != 24*batch || Carry(l).SizeFrom(2) != 22*batch {
+			t.Errorf("found %+v and %+v; sizes %d and %d", found, newest, l.Size(), Carry(l).SizeFrom(2))
+		}
+		now := time.UnixMilli(100_000)
+		for _, c := range []struct {
+			age   time.Duration
+			bytes int64
+			want  kafkaproto.Offset
+		}{{95 * time.Second, -1, -1}, {85 * time.Second, -1, 10}, {-1, 15 * batch, -1}, {-1, 14 * batch, 10}} {
+			l.SetConfig(LogConfig{Delete: true, RetentionTime: c.age, RetentionBytes: c.bytes, SegmentBytes: 10 * batch})
+			if start := e.maintenance.newStart(l, now); start != c.want {
+				t.Errorf("%+v: the log would start at %d", c, start)
+			}
+		}
+		if e.Stats().IndexCorrupt {
+			t.Error("a malformed run was read")
+		}
+	})
+}
+
+// A stored first segment that outlived a change would keep these records for another day.
+func TestStoredFirstSegmentDoesNotOutliveAChange(t *testing.T) {
+	t.Parallel()
+	limits := LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1, SegmentBytes: 1 << 20}
+	rewrite := func(t *testing.T, l *Log) { must(t, l.Truncate(9)); mustAppend(t, l, spec{size: 1000}) }
+	for name, change := range map[string]func(*testing.T, *Log){
+		"nothing":           nil,
+		"truncation":        rewrite,
+		"sealed truncation": func(t *testing.T, l *Log) { rewrite(t, l); must(t, l.e.sealActive()) },
+		"older release": func(t *testing.T, l *Log) {
+			imitateOlderRelease(l.e)
+			rewrite(t, l)
+			must(t, l.e.sealActive())
+		},
+		"segment size": func(t *testing.T, l *Log) { c := limits; c.SegmentBytes = 1; l.SetConfig(c) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(smallSections)
+			l, err := e.CreateLog(topic(1, 0), limits)
+			must(t, err)
+			appendRunsTo(t, 9, l)
+			mustAppend(t, l, spec{time: testTime.Add(24 * time.Hour).UnixMilli()})
+			must(t, e.sealActive())
+			l.NoteHighWatermark(10)
+			l.Size()
+			finishUpkeep(t, e)
+			must(t, e.Retain())
+			if change != nil {
+				change(t, l)
+			}
+			flush(t, e)
+			after, err := w.crashed(false).open(smallSections).CreateLog(l.id, *l.cfg)
+			must(t, err)
+			after.NoteHighWatermark(10)
+			start := after.e.maintenance.newStart(after, testTime)
+			if read := after.e.index.runsRead.Load(); change == nil && (start >= 0 || read > 0) || change != nil && start < 9 {
+				t.Errorf("after %s: the log would start at %d; %d runs were read", name, start, read)
+			}
+		})
+	}
+}
