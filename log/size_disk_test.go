@@ -3,7 +3,6 @@ package log
 // The disk of the full-size test: the operating system's file system, with computed data files and a model of a cloud volume.
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"sort"
@@ -165,18 +164,19 @@ type sizedHandle struct {
 }
 
 func (h *sizedHandle) ReadAt(p []byte, pos int64) (int, error) {
-	if h.computed == nil {
+	if h.computed == nil || pos >= h.computed.end { // a trailer is stored
 		n, err := h.File.ReadAt(p, pos)
 		h.d.access(h.Name(), pos, int64(n), false)
 		return n, err
 	}
-	n := max(min(int64(len(p)), h.computed.end-pos), 0)
+	n := min(int64(len(p)), h.computed.end-pos)
 	h.d.access(h.Name(), pos, n, false)
 	if !h.d.skipPayload.Load() {
 		h.d.layout.read(p[:n], pos, h.computed)
 	}
 	if int(n) < len(p) {
-		return int(n), io.EOF
+		rest, err := h.ReadAt(p[n:], pos+n)
+		return int(n) + rest, err
 	}
 	return int(n), nil
 }

@@ -306,6 +306,21 @@ func (y *sizedLayout) head(f *sizedFile) []byte {
 	return y.appendControlFrame(header.encode(), f.id, f.firstSequence, body)
 }
 
+// trailer returns the frame after the end of a sorted file.
+func (y *sizedLayout) trailer(f *sizedFile) []byte {
+	sorted := sortedFile{table: y.table(f)}
+	last := -1
+	for _, frame := range y.frames(f, 0, f.end) {
+		if frame.log != last {
+			sorted.entries = append(sorted.entries, nil)
+		}
+		last = frame.log
+		run := &sorted.entries[len(sorted.entries)-1]
+		*run = append(*run, y.entry(f, frame))
+	}
+	return y.controlFrame(at(f.id, f.end), 0, sorted.encodeTrailer())
+}
+
 // appendFileList appends the first records of the WAL file that follows some files.
 func (y *sizedLayout) appendFileList(dst []byte, before []*sizedFile) []byte {
 	end := walEnd{reason: endFirst}
@@ -324,12 +339,16 @@ func (y *sizedLayout) appendFileList(dst []byte, before []*sizedFile) []byte {
 }
 
 func (y *sizedLayout) appendControlFrame(file []byte, id uint32, sequence uint64, body []byte) []byte {
-	h := frameHeader{kind: frameControl, at: at(id, int64(len(file))), sequence: sequence, epoch: -1, maxTime: -1, length: uint32(len(body))}
+	return append(file, y.controlFrame(at(id, int64(len(file))), sequence, body)...)
+}
+
+func (y *sizedLayout) controlFrame(p position, sequence uint64, body []byte) []byte {
+	h := frameHeader{kind: frameControl, at: p, sequence: sequence, epoch: -1, maxTime: -1, length: uint32(len(body))}
 	raw := make([]byte, h.span())
 	h.encode(raw)
 	copy(raw[frameHeaderLen:], body)
-	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(saltOf(y.directory, id), raw), crcTable, body))
-	return append(file, raw...)
+	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(saltOf(y.directory, p.file()), raw), crcTable, body))
+	return raw
 }
 
 // readFrame fills p, which begins at pos, as far as it overlaps a data frame. It computes checksums only for the headers in p.

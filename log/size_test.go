@@ -267,6 +267,14 @@ func (n *sizedNode) reinstall() {
 func (n *sizedNode) loseIndex() {
 	n.install()
 	must(n.t, os.RemoveAll(filepath.Join(n.dir, indexDir)))
+	for _, f := range n.y.files { // only a rebuild reads the trailers, and they take real blocks
+		if f.kind == fileSorted {
+			h, err := os.OpenFile(filepath.Join(n.dir, walDir, f.name()), os.O_WRONLY, 0)
+			must(n.t, err)
+			_, err = h.WriteAt(n.y.trailer(f), f.end)
+			must(n.t, errors.Join(err, h.Close()))
+		}
+	}
 }
 
 // limitSizes makes the first batches of each log due, but not its first segment.
