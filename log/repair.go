@@ -73,6 +73,7 @@ func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 		removed := d.n == 0 && d.txnStart < max(l.start, cleanedEnd) && !tiered
 		if removed || d.n > 0 && p.written.n == 0 {
 			l.state.mutableProducers().correct(id, d)
+			l.changes.state = true // the checkpoint alone does not store it in the index
 		}
 	}
 	l.mu.Unlock()

@@ -3,6 +3,7 @@ package log
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -51,4 +52,28 @@ func TestTruncationReopensOnlyTransactionsWithBatches(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestClosedTransactionStaysClosedAfterRestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{pid: 7, txn: true})
+		mustAppend(t, l, spec{n: 2})
+		must(t, l.AdvanceStart(1))
+		must(t, e.sealActive())
+		l.RepairOnce()
+		if got := l.LastStable(3); got != 3 {
+			t.Fatalf("last stable offset %d after the repair", got)
+		}
+		closeEngine(t, e)
+		for _, loseIndex := range []bool{false, true} {
+			l, _ := w.crashed(loseIndex).open(manual).Log(topic(1, 0))
+			if got := l.LastStable(3); got != 3 {
+				t.Errorf("loseIndex=%v: last stable offset %d", loseIndex, got)
+			}
+		}
+	})
 }
