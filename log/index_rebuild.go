@@ -76,10 +76,10 @@ func (e *Engine) scheduleRebuild(cause error) {
 }
 
 // needsReopen reports whether a recovery has failed on corruption in the index that is now repaired, or on corruption in the old index,
-// which another attempt would rebuild. The index is closed.
+// which another attempt would rebuild, as it would after errFilesChanged. The index is closed.
 func (e *Engine) needsReopen(err error) bool {
 	repaired := errors.Is(err, pebbledb.ErrRetry) && e.tables.repaired > 0
-	return (repaired || e.indexCorruption.marked && !e.recovery.Rebuilt) && e.Failed() == nil
+	return (repaired || errors.Is(err, errFilesChanged) || e.indexCorruption.marked && !e.recovery.Rebuilt) && e.Failed() == nil
 }
 
 // OnIndexCorrupt sets a function that is called once the index has corruption that only a restart repairs, possibly at once. It must not
@@ -123,7 +123,19 @@ func (r *replay) markIncomplete() error {
 	}
 	r.hasRebuildMarker = true
 	r.sealEach = true
-	return r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte(interruptedReason))
+	return r.e.changeMarker(func(path string) error { return r.e.fs.WriteFileAtomic(path, []byte(interruptedReason)) })
+}
+
+// changeMarker calls change with the path of rebuildMarker, unless that already records corruption. A compaction can find some during a
+// resumed rebuild, and scheduleRebuild writes the file only once.
+func (e *Engine) changeMarker(change func(path string) error) error {
+	c := &e.indexCorruption
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.marked {
+		return nil
+	}
+	return change(filepath.Join(e.dir, rebuildMarker))
 }
 
 // unmarkIncomplete completes a rebuild. It first seals the last file, which the replay has left unsealed if it has a
@@ -141,7 +153,7 @@ func (r *replay) unmarkIncomplete() error {
 	if err := errors.Join(r.markLostOffsets(r.loss.corruption), r.dropRevivedAborted()); err != nil {
 		return err
 	}
-	if err := r.e.fs.Remove(filepath.Join(r.e.dir, rebuildMarker)); err != nil {
+	if err := r.e.changeMarker(r.e.fs.Remove); err != nil {
 		return err
 	}
 	return r.e.fs.SyncDir(r.e.dir)

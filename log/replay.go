@@ -83,6 +83,7 @@ type replay struct {
 	incarnations     map[tp]uint64   // see incarnations.go
 	hasRebuildMarker bool            // see markIncomplete
 	hasRebuildKeys   bool            // see replay_resume.go
+	digest           []byte          // see computeDigest
 	sealEach         bool            // seal each file as soon as it was applied
 
 	progress replayProgress
@@ -118,6 +119,12 @@ func (r *replay) inChain(id uint32) bool {
 
 func (r *replay) run(ids []uint32) error {
 	if err := r.prepare(ids); err != nil {
+		return err
+	}
+	if err := r.computeDigest(); err != nil {
+		return err
+	}
+	if err := r.checkResumed(); err != nil {
 		return err
 	}
 	if err := r.markIncomplete(); err != nil {

@@ -10,15 +10,27 @@ package log
 // sorted files. It depends on all files, including those that are applied already. So a resumed rebuild first repeats those steps as if the
 // index were empty, and only then skips the prefix. That is cheap, because the result of surveying each WAL file is stored too.
 //
+// The prefix is valid only if those steps have the same result again. They do not if a file was missing or corrupt, and the operator has
+// restored it since: the first attempt has then read ahead only up to that file, or has inserted erased frames. The rebuild starts over in
+// that case (checkResumed).
+//
 // rebuildMarker exists throughout, so an earlier release discards the partial index. This one resumes only if the marker has
 // interruptedReason and the index has keyRebuild. A rebuild that accepts corruption neither resumes nor can be resumed: it finds the lost
 // offsets at its end, from claims that it keeps in memory (replay_holes.go).
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
 )
+
+var errFilesChanged = errors.New("the data files have changed since the last rebuild was interrupted")
 
 // interruptedReason is the content of rebuildMarker during a rebuild.
 const interruptedReason = "the last rebuild was interrupted\n"
@@ -56,7 +68,75 @@ func (r *replay) markResumable() error {
 		return nil
 	}
 	r.hasRebuildKeys = true
-	return r.e.index.ingest(&indexWrite{sets: []keyValue{groupID{}.progressKey(), r.e.seal.engineKey(engineState{})}})
+	digest := keyValue{digestKey(), r.digest}
+	return r.e.index.ingest(&indexWrite{sets: []keyValue{groupID{}.progressKey(), digest, r.e.seal.engineKey(engineState{})}})
+}
+
+// digestKey stores replay.digest. No file has the number 0.
+func digestKey() []byte { return fileKey(keyRebuild, 0) }
+
+// computeDigest sets replay.digest to a hash of the valid sorted files, the incarnations and the erasure lists. It follows prepare, when
+// only sorted files are registered. The chain is not included, because each attempt may add a file to it.
+func (r *replay) computeDigest() error {
+	if !r.e.emptyIndex || !r.rebuild {
+		return nil
+	}
+	var b []byte
+	for _, id := range r.e.files.ids() {
+		b = binary.BigEndian.AppendUint32(b, id)
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(r.incarnations), tp.Compare) {
+		b = binary.BigEndian.AppendUint64(logKey(b, keyMeta, id), r.incarnations[id])
+	}
+	h := sha256.New()
+	h.Write(b)
+	dir := filepath.Join(r.e.dir, walDir)
+	names, err := r.e.fs.List(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if !strings.HasSuffix(name, erasedSuffix) {
+			continue
+		}
+		list, err := r.e.fs.ReadFile(filepath.Join(dir, name))
+		if err != nil && !isDataLoss(err) { // the file's scanner deals with an unreadable list
+			return err
+		}
+		h.Write([]byte(name))
+		h.Write(list)
+	}
+	r.digest = h.Sum(nil)
+	return nil
+}
+
+// checkResumed returns errFilesChanged unless the index of a resumed rebuild is a prefix of this replay. The next attempt then starts over.
+func (r *replay) checkResumed() error {
+	if r.e.resumed == nil {
+		return nil
+	}
+	stored, err := r.e.index.get(digestKey())
+	if err != nil {
+		return err
+	}
+	var sealed, prefix []uint32
+	for _, f := range r.e.seal.sealedFiles(false) {
+		if f.kind == fileWAL {
+			sealed = append(sealed, f.id)
+		}
+	}
+	for _, s := range r.chain {
+		if s.id <= r.state.sealed {
+			prefix = append(prefix, s.id)
+		}
+	}
+	if bytes.Equal(stored, r.digest) && slices.Equal(sealed, prefix) {
+		return nil
+	}
+	if err := r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte(errFilesChanged.Error()+"\n")); err != nil {
+		return err
+	}
+	return errFilesChanged
 }
 
 // skipSealed registers the files of the chain that an interrupted rebuild has sealed, and returns the others.

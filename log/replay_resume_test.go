@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -240,6 +241,89 @@ func TestRebuildReadsLittleOfSortedFilesAndRepeatsLittle(t *testing.T) {
 		closeEngine(t, e)
 		if names, _ := w.mem.List(testDir); strings.Contains(fmt.Sprint(names), rebuildMarker) {
 			t.Error("the rebuild is incomplete")
+		}
+	})
+}
+
+// rebuildWithout starts a rebuild while a file is missing, and then restores that file.
+func rebuildWithout(t *testing.T, original *world, path string) *Engine {
+	w := original.crashed(true)
+	data := mustRead(w, path)
+	must(t, w.mem.Remove(path))
+	e, _, err := w.tryOpen(manual)
+	if err == nil {
+		closeEngine(t, e)
+		t.Fatalf("the rebuild succeeds without %s", path)
+	}
+	must(t, w.mem.WriteFileAtomic(path, data))
+	return w.open(manual)
+}
+
+// The first attempt cannot read beyond the missing file, and so applies the log start offset of an earlier incarnation.
+func TestRebuildStartsOverAfterWALFileIsRestored(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		id, large := topic(1, 0), mustLog(t, e, topic(2, 0))
+		mustAppend(t, mustLog(t, e, id), spec{n: 5})
+		must(t, mustLog(t, e, id).AdvanceStart(5))
+		for range 2 {
+			mustAppend(t, large, spec{size: 12 << 10}) // sorting leaves it in place
+			must(t, e.sealActive())
+		}
+		must(t, e.DeleteLogs(id))
+		for range 20 {
+			mustAppend(t, mustLog(t, e, id), spec{size: 300})
+			mustAppend(t, mustLog(t, e, topic(3, 0)), spec{size: 300})
+			must(t, e.sealActive())
+		}
+		must(t, errors.Join(e.Compact(), e.unlink.run()))
+		want, err := describeLogs(e)
+		must(t, err)
+		closeEngine(t, e)
+		wantLogs(t, "restored", rebuildWithout(t, w, e.filePath(fileWAL, 2)), want)
+	})
+}
+
+// The first attempt inserts an erased frame, in which a truncation then fails.
+func TestRebuildStartsOverAfterErasureListIsRestored(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t).erasing(16)
+		e := w.open(manual)
+		removed, kept := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		for range 10 {
+			mustAppend(t, removed, spec{size: 300})
+			mustAppend(t, kept, spec{size: 1000})
+			must(t, e.sealActive())
+		}
+		must(t, errors.Join(e.Compact(), e.unlink.run(), removed.Truncate(5)))
+		mustAppend(t, kept, spec{size: 12 << 10}) // keeps the file with the truncation
+		must(t, errors.Join(e.sealActive(), removed.AdvanceStart(5), e.sealActive(), e.Compact()))
+		want, err := describeLogs(e)
+		must(t, err)
+		closeEngine(t, e)
+		lists := slices.DeleteFunc(erasureLists(w), func(path string) bool { return !strings.Contains(path, ".sorted") })
+		if len(lists) != 1 {
+			t.Fatalf("erasure lists: %v", lists)
+		}
+		wantLogs(t, "restored", rebuildWithout(t, w, lists[0]), want)
+	})
+}
+
+func TestRebuildKeepsTheRecordOfCorruption(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		original, _ := randomDirectory(t, 0)
+		w := original.crashed(true)
+		e := w.open(manual)
+		r := &replay{e: e, rebuild: true}
+		must(t, r.markIncomplete())
+		e.scheduleRebuild(errIndex) // as a compaction does
+		must(t, errors.Join(r.markIncomplete(), r.unmarkIncomplete()))
+		if !w.crashed(false).open(manual).Recovery().Rebuilt {
+			t.Error("the next start keeps the corrupt index")
 		}
 	})
 }
