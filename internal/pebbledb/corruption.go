@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -45,6 +46,7 @@ type corruption struct {
 	failure *failure
 	notify  func(error)
 	repair  func(path string) bool // nil if the owner repairs nothing
+	mu      sync.Mutex             // held by repairTable
 	repairs atomic.Uint64
 	// beforeCompaction is the value of repairs when the running compaction began.
 	beforeCompaction atomic.Uint64
@@ -59,6 +61,15 @@ func newCorruption(f *failure, owner Owner) *corruption {
 	}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	return c
+}
+
+// repairTable counts a repair before another call can find that nothing is left to repair, which would then take the corruption for final.
+func (c *corruption) repairTable(path string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.repair(path) {
+		c.repairs.Add(1)
+	}
 }
 
 // check is markCorruption that also notifies the owner. It does not after a failure, when a discarded table looks like corruption.
@@ -85,8 +96,8 @@ func (c *corruption) listen(o *pebble.Options, s *scheduler) {
 	events.DataCorruption = func(info pebble.DataCorruptionInfo) {
 		if c.repair == nil {
 			_ = c.check(info.Details, 0) // even if the caller ignores the error
-		} else if c.failure.err() == nil && c.repair(info.Path) {
-			c.repairs.Add(1)
+		} else if c.failure.err() == nil {
+			c.repairTable(info.Path)
 		}
 	}
 	events.BackgroundError = func(err error) {
