@@ -17,10 +17,10 @@ func (l *Log) repairTransactions(force bool) {
 	if l.Ends().Written == 0 {
 		return
 	}
-	if err := l.repairOpen(nil); err != nil {
+	if err := retryRepaired(func() error { return l.repairOpen(nil) }); err != nil {
 		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 	}
-	if err := l.repairAborted(force); err != nil {
+	if err := retryRepaired(func() error { return l.repairAborted(force) }); err != nil {
 		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.handleIndexError(err))
 	}
 }
