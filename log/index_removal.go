@@ -5,7 +5,8 @@ package log
 // Removing a run means reading it, to lower the live bytes of its file. Half of a large directory has millions of runs, and appends would
 // block if one seal read them all. So a seal removes the runs of logs only until it has read indexLimits.changeRuns. For the other logs it
 // stores the new log start offset and a debt, and leaves their runs and entries, as they are between a deletion and its seal. Jobs that
-// alternate with seals then pay the debts. A later seal pays one itself if the log is truncated or created again.
+// alternate with seals then pay the debts. A later seal pays one itself if the log is truncated or created again, and so does the
+// installation of a copy that compaction by key has made.
 //
 // A clean shutdown pays all debts. After a crash, a release up to 0.7.0 must not mistake the remaining runs for those of a new log. So a
 // deleted log keeps a meta without an incarnation. Those releases delete such a log when they start (replay.deleteUncreated).
@@ -177,6 +178,31 @@ func (s *sealer) payDebts() error {
 		if b.isFull() && (sealWaits || b.runsRead >= changesPerPayment*s.e.opts.indexLimits.changeRuns) {
 			break
 		}
+	}
+	if err := b.resolveDeletions(); err != nil {
+		return err
+	}
+	return b.commit()
+}
+
+// payDebtsOfCleaned pays the debts of the logs that compaction by key has copied to the files. A pass claims all offsets from 0 on, but reads
+// only those from the log start offset on, so checkCopies would reject it while the index has lower ones.
+func (s *sealer) payDebtsOfCleaned(files []*sortedFile) error {
+	s.worker.Resume()
+	b := s.newChange()
+	for _, f := range files {
+		for i := range f.tasks {
+			m := &f.tasks[i]
+			if m.filter == nil || b.owed(m.log) == debtNone {
+				continue
+			}
+			if err := b.pay(m.log); err != nil {
+				return err
+			}
+		}
+	}
+	if len(b.debts) == 0 {
+		return nil
 	}
 	if err := b.resolveDeletions(); err != nil {
 		return err

@@ -116,3 +116,51 @@ func TestSlowRetentionDoesNotDelayHighWatermarks(t *testing.T) {
 		}
 	})
 }
+
+// The debt arises before the pass, or in the seal that precedes its installation. The log starts within a run, or after it.
+func TestLogWithADebtIsCompactedByKey(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		start  offset
+		sealed bool
+	}{{1, true}, {2, true}, {1, false}, {2, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(func(o *Options) {
+				manual(o)
+				o.indexLimits = indexLimits{sectionRuns: 4} // every deletion leaves a debt
+			})
+			l := logWith(t, e, 1, byKey)
+			for range 3 {
+				write(t, l, w.clock.Now(), "key", "old")
+				write(t, l, w.clock.Now(), "key", "new")
+				must(t, e.sealActive())
+			}
+			suspendUpkeep(e)
+			must(t, l.AdvanceStart(c.start))
+			if c.sealed {
+				must(t, e.sealActive())
+			}
+			mustClean(t, e)
+			acrossRestarts(t, w, l, func(when string, l *Log) {
+				if _, records, _ := lastValues(t, l); records != 1 {
+					t.Errorf("%+v, %s: %d records are left", c, when, records)
+				}
+			})
+		})
+	}
+}
+
+func TestVerifyHasNoDigestOfRecordsThatAreOwed(t *testing.T) {
+	t.Parallel()
+	for _, remove := range []func(*Log) error{deleteLog, func(l *Log) error { return l.AdvanceStart(10) }} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			withDebts(t, w, remove)
+			report, err := Verify(w.crashed(false).mem, testDir)
+			if err != nil || len(report.Problems)+len(report.Gaps)+len(report.Digests) > 0 {
+				t.Errorf("%+v, %v", report, err)
+			}
+		})
+	}
+}

@@ -408,7 +408,9 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 	if err != nil {
 		return err
 	}
-	v.addToDigest(id, e.base, e.last, batches)
+	if e.last >= gaps.meta.start { // a large deletion may have left lower entries (index_removal.go)
+		v.addToDigest(id, e.base, e.last, batches)
+	}
 	gaps.add(&f, batches)
 	return nil
 }
