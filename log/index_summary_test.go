@@ -270,3 +270,25 @@ func TestStoredFirstSegmentDoesNotOutliveAChange(t *testing.T) {
 		})
 	}
 }
+
+// Sections cannot stand for linked runs, so each measurement of an imported log reads all its runs.
+func TestDeletionBySizeMeasuresTheLogOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const segments = 100
+		e, l := plainKafkaLog(newWorld(t), segments, 1, 10).open()
+		l.NoteHighWatermark(l.Ends().Next)
+		l.SetConfig(LogConfig{Delete: true, RetentionTime: -1, RetentionBytes: l.Size() / 10})
+		finishUpkeep(t, e)
+		want := l.Ends().Next / 10 * 9
+		for name, decide := range map[string]func() bool{
+			"retention": func() bool { return e.maintenance.newStart(l, testTime) == want },
+			"follower":  func() bool { return l.expiresUpTo(want) },
+		} {
+			before := e.index.runsRead.Load()
+			if correct, read := decide(), e.index.runsRead.Load()-before; !correct || read > 3*segments {
+				t.Errorf("%s has read %d runs of %d; correct: %v", name, read, segments, correct)
+			}
+		}
+	})
+}

@@ -174,6 +174,7 @@ func segmentsOf(t testing.TB, l *Log) (all []modelSegment) {
 	must(t, err)
 	w.ended = func() bool {
 		all = append(all, modelSegment{w.segment.bytes, w.next})
+		w.total = 0 // so that it is measured again
 		if following, err := w.following(); err != nil || w.walked+following != size {
 			t.Fatalf("log %s has %d bytes, but %d below offset %d and %d from there on: %v", l.id, size, w.walked, w.next, following, err)
 		}

@@ -85,6 +85,9 @@ type segmentWalk struct {
 	next    offset // everything below has been added, or is below the log's start
 	walked  int64  // bytes of the batches that were added
 
+	total        int64  // walked plus the last result of following; 0: not measured
+	totalChanges uint32 // index.changes at that time
+
 	// added is called after batches were added to segment. ended is called when segment is complete, because the batch
 	// at next starts another one or the log ends there. It is not called for a segment below the log start offset. The
 	// walk stops when either returns false. Either may be nil.
@@ -108,11 +111,20 @@ func (w *segmentWalk) skipTo(boundary offset) {
 	w.below = 0
 }
 
-// following returns the exact size of the batches that the walk has not reached.
+// following returns the exact size of the batches that the walk has not reached. It may have to read all their runs, and a deletion
+// asks after each segment. So it measures again only if the index has changed, because compaction by key may then have removed batches.
 func (w *segmentWalk) following() (int64, error) {
+	changes := w.l.e.index.changes.Load()
+	if w.total > 0 && changes == w.totalChanges && changes%2 == 0 {
+		return w.total - w.walked, nil
+	}
 	rest := segmentWalk{l: w.l, cfg: &noConfig, sealed: w.sealed, end: w.end, upTo: math.MaxInt64, entries: w.entries, next: w.next}
-	err := rest.run()
-	return rest.walked, err
+	if err := rest.run(); err != nil {
+		return 0, err
+	}
+	w.total = w.walked + rest.walked
+	w.totalChanges = changes
+	return rest.walked, nil
 }
 
 // run reads the log and calls added and ended. If a rewrite moves records during the walk and their old file is unlinked, the error
