@@ -409,7 +409,7 @@ func (r *retention) end() offset {
 	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.start != r.logStart || l.cfg != r.cfg || l.dead != nil || l.deleting {
+	if l.start != r.logStart || l.cfg != r.cfg || l.truncations != r.truncations || l.dead != nil || l.deleting {
 		return -1
 	}
 	if r.start > l.start {
