@@ -238,7 +238,7 @@ func TestRepairOfIndexTable(t *testing.T) {
 		wantRepaired("read", w, e)
 		wantLogs(t, "read", e, want)
 
-		w, e = openCorrupt()
+		_, e = openCorrupt()
 		must(t, e.DeleteLogs(topic(1, 9)))
 		for _, l := range e.all() { // the writer and the sealer must not fail
 			must(t, retryRepaired(func() error { return l.AdvanceStart(250) }))
@@ -250,7 +250,7 @@ func TestRepairOfIndexTable(t *testing.T) {
 			t.Errorf("changes have caused %d repairs", e.tables.repaired)
 		}
 
-		w, e = openCorrupt()
+		_, e = openCorrupt()
 		must(t, e.sealActive())
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{})
 		must(t, e.sealActive())
