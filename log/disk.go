@@ -28,6 +28,7 @@ func (s DiskState) floor(class diskspace.Class) int64 {
 type diskMonitor struct {
 	e                    *Engine
 	free, total          atomic.Int64
+	noInodes             atomic.Bool // they are why outOfSpace holds
 	low, full, exhausted atomic.Bool
 	headroom             atomic.Int64 // free space above the reserve
 	allocated            atomic.Int64 // promised to sorted files that are being written
@@ -72,6 +73,7 @@ func (d *diskMonitor) check() {
 		return
 	}
 	s.OutOfSpace = d.outOfSpace()
+	d.noInodes.Store(e.opts.Space.LacksInodes())
 	d.free.Store(s.Free)
 	d.total.Store(s.Total)
 	if _, err := e.files.allowSpares(s.Admits(diskspace.Spare, 0)); err != nil {

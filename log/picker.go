@@ -77,6 +77,7 @@ type picker struct {
 	purgeBefore  time.Time // files with deletions up to this time must be rewritten
 	lowSpace     bool
 	full         bool
+	noInodes     bool
 	fileBytes    int64 // Options.FileBytes
 	reclaimBytes int64 // a step of reclamation ends at about this size
 	sortInputs
@@ -178,6 +179,9 @@ func (p *picker) dueBytes() (toErase, toCopy int64) {
 // Retention eventually empties a file with expired records by itself, so both only free its space earlier. They wait until the
 // directory exceeds a limit, and stop when it is met.
 func (p *picker) reclaim() step {
+	if s := p.copyForInodes(); len(s.files) > 0 {
+		return s
+	}
 	erasing, copying := p.eraseDead(), p.copyEmptiest()
 	toErase, toCopy := p.dueBytes()
 	switch {
@@ -187,6 +191,16 @@ func (p *picker) reclaim() step {
 		return p.lastResort()
 	}
 	return erasing
+}
+
+// copyForInodes replaces erasure while the file system lacks inodes. Erasure would take another for each file's list, whereas a copy joins
+// the files.
+func (p *picker) copyForInodes() step {
+	if !p.noInodes {
+		return step{}
+	}
+	c := p.catalog
+	return p.copyFiles(c.files(slices.Concat(c.eraseDeleted.files, c.eraseExpired.files)))
 }
 
 func (p *picker) eraseDead() step {

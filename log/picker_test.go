@@ -73,6 +73,25 @@ func TestOldFilesAreNotSortedWhileSpaceIsLow(t *testing.T) {
 	}
 }
 
+func TestFilesAreJoinedInsteadOfErasedWithoutInodes(t *testing.T) {
+	t.Parallel()
+	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
+	c.setErasure(true)
+	for id := range uint32(3) {
+		c.put(&fileInfo{id: id, kind: fileSorted, total: 1000, live: 500, runs: 1, fileStats: settled})
+	}
+	for _, want := range []struct {
+		noInodes bool
+		space    int64
+		kind     jobKind
+	}{{false, 5000, jobErase}, {true, 5000, jobReclaim}, {true, 0, jobErase}} {
+		p := picker{catalog: &c, lowSpace: true, full: true, noInodes: want.noInodes, reclaimBytes: 5000, reclaimSpace: want.space}
+		if s := p.pick(); s.kind != want.kind || len(s.files) != 3 {
+			t.Errorf("%+v: job %d with %d files", want, s.kind, len(s.files))
+		}
+	}
+}
+
 func TestPickerBesideRunningSteps(t *testing.T) {
 	t.Parallel()
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})

@@ -154,7 +154,7 @@ func (c *rewriter) picker() picker {
 	e := c.e
 	disk := e.Disk()
 	return picker{
-		catalog: &e.seal.catalog, lowSpace: disk.Low, full: disk.Full, purgeBefore: c.purgeBefore(),
+		catalog: &e.seal.catalog, lowSpace: disk.Low, full: disk.Full, noInodes: e.disk.noInodes.Load(), purgeBefore: c.purgeBefore(),
 		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortInputs: c.sortInputs(),
 		reclaimSpace: e.disk.available(disk.floor(diskspace.Reclaim)), sortSpace: e.disk.available(disk.Reserve),
 	}

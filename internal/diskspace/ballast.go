@@ -81,6 +81,12 @@ func (b *ballast) setInUse(cause error) {
 	}
 }
 
+// lacksInodes reports whether files are missing, and the file system could not create them all again. Some have no limit, and report none.
+func (b *ballast) lacksInodes() bool {
+	var stat syscall.Statfs_t
+	return b.inUse.Load() && syscall.Statfs(b.path, &stat) == nil && stat.Files > 0 && stat.Ffree < fileCount
+}
+
 // refill restores as much of the ballast as fits.
 func (b *ballast) refill(bytes int64) {
 	b.mu.Lock()

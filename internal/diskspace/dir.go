@@ -45,6 +45,9 @@ func (d *Dir) Reserve(total uint64) int64 {
 // OutOfSpace reports whether the ballast is incomplete for lack of space, inodes or quota. Only essential writes are admitted meanwhile.
 func (d *Dir) OutOfSpace() bool { return d.ballast.inUse.Load() }
 
+// LacksInodes reports whether OutOfSpace holds for lack of inodes.
+func (d *Dir) LacksInodes() bool { return d.ballast.lacksInodes() }
+
 // FS returns the file system for the writes of a class in this directory.
 func (d *Dir) FS(c Class) env.FS {
 	if d.set == nil {
