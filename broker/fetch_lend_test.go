@@ -36,6 +36,7 @@ func TestLentFilesAreReturnedOnAllReceived(t *testing.T) {
 			s := newFetchSession(false, c.follower)
 			s.put(partitionKey{name: "t"})
 			s.put(partitionKey{name: "other"})
+			lent := read.Spans[0].File.Name()
 			s.loan.Lend(read)
 			read.Release()
 			now := b.env.Clock.Now()
@@ -58,8 +59,11 @@ func TestLentFilesAreReturnedOnAllReceived(t *testing.T) {
 				must(t, b.engine.Retain())
 				return b.engine.Stats().Unlinks > 0
 			})
-			if got := b.engine.Stats(); int64(got.Spares) == got.Unlinks != c.returned { // nothing was read in the last file, so it may always be kept
-				t.Errorf("of %d removed files, %d are kept to be written again", got.Unlinks, got.Spares)
+			if _, err := b.mem.Size(lent); err == nil {
+				t.Fatalf("%s was not removed", lent)
+			}
+			if _, err := b.mem.Size(lent + ".spare"); (err == nil) != c.returned {
+				t.Errorf("%s is kept to be written again: %t", lent, err == nil)
 			}
 		})
 	}
