@@ -384,7 +384,7 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		if t == nil || t.End > l.high {
 			return nil, false
 		}
-		return &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, start: t.End}, false
+		return &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, start: t.End, truncations: l.truncations}, false
 	}
 	if !c.Delete || c.SuspendRetention || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.retentionSkip.until) {
 		return nil, false
