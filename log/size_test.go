@@ -492,6 +492,7 @@ func TestGeneratedDirectoryEqualsItsRebuild(t *testing.T) {
 
 // The rows check their own results. Sections are short here, so that each log has dozens.
 func TestOperationsReadAFewSectionsOfEachLog(t *testing.T) {
+	needsPlainBuild(t) // assertions read all runs after each change
 	t.Parallel()
 	const logs, sectionRuns = 10, 8
 	n := newSizedNode(t, t.TempDir(), 600e6, logs, true, false)
