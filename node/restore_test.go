@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -351,7 +352,12 @@ type lateClock struct {
 	ahead *time.Duration
 }
 
+// lateClockMu guards the offsets of all lateClocks, because a sweep reads the time beside the rounds.
+var lateClockMu sync.Mutex
+
 func (c lateClock) Now() time.Time {
+	lateClockMu.Lock()
+	defer lateClockMu.Unlock()
 	*c.ahead += time.Millisecond
 	return c.Clock.Now().Add(*c.ahead)
 }
