@@ -78,6 +78,8 @@ var outside = map[string]string{
 	"internal/testing/badbatch":     "it is for tests only",
 	"internal/testing/kerberostest": "it is for tests only",
 	"internal/testing/bubble":       "it is for tests only",
+	"internal/testing/steppedclock": "it is for tests only",
+	"node/internal/uptimetest":      "it is tests only",
 	"node/internal/quorumtest":      "it is for tests only",
 	"internal/testing/selecttests":  "the Makefile runs it",
 }
