@@ -44,6 +44,8 @@ func azureClient(name string, options url.Values) (*container.Client, error) {
 	o := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: &http.Client{Transport: newTransport()},
 		Retry:     policy.RetryOptions{MaxRetries: -1}, // Store retries
+
+		PerCallPolicies: []policy.Policy{startFromPolicy{}},
 	}}
 	if s := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); s != "" && !options.Has("account") && !options.Has("endpoint") {
 		c, err := container.NewClientFromConnectionString(s, name, o)
@@ -143,17 +145,20 @@ func (a *azureStore) get(ctx context.Context, name string, from, length int64, i
 	return Object{Size: wholeSize(h, from, sent), Version: azureVersion(resp.ETag)}, resp.Body, nil
 }
 
-func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
+func (a *azureStore) list(ctx context.Context, at cursor) (page, error) {
 	pageSize := int32(maxPageSize)
-	o := &container.ListBlobsFlatOptions{Prefix: &prefix, MaxResults: &pageSize, Include: container.ListBlobsInclude{Metadata: true}}
-	if token != "" {
-		o.Marker = &token
+	o := &container.ListBlobsFlatOptions{Prefix: &at.prefix, MaxResults: &pageSize, Include: container.ListBlobsInclude{Metadata: true}}
+	if at.after != "" {
+		ctx = context.WithValue(ctx, startFromPolicy{}, at.after)
+	}
+	if at.token != "" {
+		o.Marker = &at.token
 	}
 	resp, err := a.c.NewListBlobsFlatPager(o).NextPage(ctx)
 	if err != nil {
-		return nil, "", azureError(err)
+		return page{}, azureError(err)
 	}
-	var page []Object
+	var result page
 	for _, b := range resp.Segment.BlobItems {
 		if isAzureDirectory(b) {
 			continue
@@ -163,13 +168,23 @@ func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, 
 			found.Size, found.Modified = *p.ContentLength, *p.LastModified
 			found.Archived = p.AccessTier != nil && *p.AccessTier == container.AccessTierArchive
 		}
-		page = append(page, found)
+		result.objects = append(result.objects, found)
 	}
-	next := ""
 	if resp.NextMarker != nil {
-		next = *resp.NextMarker
+		result.next = at.resume(*resp.NextMarker)
 	}
-	return page, next, nil
+	return result, nil
+}
+
+// startFromPolicy adds the parameter startFrom, which it finds under its own key in the context, before the request is signed.
+// azblob 1.7.0 has the option StartFrom, but does not send it.
+type startFromPolicy struct{}
+
+func (key startFromPolicy) Do(r *policy.Request) (*http.Response, error) {
+	if name, ok := r.Raw().Context().Value(key).(string); ok {
+		r.Raw().URL.RawQuery += "&startFrom=" + url.QueryEscape(name)
+	}
+	return r.Next()
 }
 
 // isAzureDirectory recognizes the directories that an account with a hierarchical namespace lists as blobs.

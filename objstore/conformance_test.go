@@ -16,8 +16,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/minio/minio-go/v7"
-
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -80,8 +78,10 @@ func createBucket(t *testing.T, s *Store) {
 	var err error
 	switch b := s.b.(type) {
 	case *s3Store:
-		if err = b.credentials.await(t.Context()); err == nil {
-			err = b.c.MakeBucket(t.Context(), b.bucket, minio.MakeBucketOptions{})
+		var resp *http.Response
+		resp, err = b.send(t.Context(), s3Request{method: http.MethodPut})
+		if err == nil {
+			resp.Body.Close()
 		}
 	case *gcsStore:
 		var resp *http.Response
@@ -219,6 +219,12 @@ func listing(t *testing.T, s *Store) {
 		byComponent := slices.SortedFunc(slices.Values(want), func(a, b string) int { return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/")) })
 		if !slices.Equal(got, want) && (os.Getenv("OBJSTORE_FOLDERS") == "" || !slices.Equal(got, byComponent)) {
 			t.Errorf("prefix %q: %d names, want %d: %.200q", prefix, len(got), len(want), got)
+		}
+	}
+	for after, want := range map[string][]string{"a": want, want[0]: want[1:], "list/b": want[len(want)-1005:], "list/many/001002": want[len(want)-2:], "list0": nil} {
+		got := names(t, s.ListAfter(t.Context(), "list/", after))
+		if !slices.Equal(got, want) && os.Getenv("OBJSTORE_FOLDERS") == "" {
+			t.Errorf("after %q: %d names, want %d: %.200q", after, len(got), len(want), got[:min(len(got), 10)])
 		}
 	}
 	for o, err := range s.List(t.Context(), "list/many/") { // a caller may stop

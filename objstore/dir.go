@@ -10,9 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -23,8 +21,8 @@ import (
 // dirStore stores objects as files. Several machines can share the directory if its file locks work across them, as with NFSv4.
 // The directory must exist, so that a missing mount is not filled by accident.
 //
-// A file is written in .tmp, synced, and renamed while .lock is held. Its version is its modification time and size; a replacement
-// always gets a later time.
+// A file is written in .tmp, synced, and linked or renamed while .lock is held. Its version is its modification time and size; a replacement
+// always gets a later time. dir_nfs.go explains how the store avoids stale caches.
 type dirStore struct {
 	root          string
 	clock         env.Clock
@@ -49,7 +47,7 @@ func dirError(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return responseError(http.StatusNotFound, "", err.Error())
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, syscall.ESTALE):
 		return transportError(err)
 	}
 	return permanent(err)
@@ -69,7 +67,8 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 	}
 	defer unlock()
 	path := d.path(name)
-	switch old, err := os.Stat(path); {
+	old, err := d.stat(name)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if replaces != Absent {
 			return "", responseError(http.StatusPreconditionFailed, "", "")
@@ -88,8 +87,13 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 		return "", permanent(err)
 	}
 	info, err := os.Stat(temp)
-	if err == nil {
+	if err == nil && replaces == Absent {
+		err = d.create(temp, name)
+	} else if err == nil {
 		err = os.Rename(temp, path)
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return "", responseError(http.StatusPreconditionFailed, "", "")
 	}
 	if err != nil {
 		return "", dirError(err)
@@ -278,14 +282,11 @@ func (d *dirStore) lock(ctx context.Context) (unlock func(), err error) {
 }
 
 func (d *dirStore) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
-	f, err := os.Open(d.path(name))
+	f, info, err := d.open(name)
 	if err != nil {
 		return Object{}, nil, dirError(err)
 	}
-	info, err := f.Stat()
 	switch {
-	case err != nil:
-		err = dirError(err)
 	case info.IsDir():
 		err = responseError(http.StatusNotFound, "", "")
 	case is != Absent && is != dirVersion(info):
@@ -304,79 +305,6 @@ func (d *dirStore) get(ctx context.Context, name string, from, length int64, is 
 	return Object{Size: info.Size(), Version: dirVersion(info)}, body, nil
 }
 
-func (d *dirStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
-	w := dirWalk{ctx: ctx, root: d.root, prefix: prefix, after: token}
-	if err := w.walk(""); err != nil {
-		return nil, "", dirError(err)
-	}
-	// The walk skips directories that are removed meanwhile. If the root has gone, the page is incomplete.
-	if _, err := os.Stat(d.root); err != nil {
-		return nil, "", dirError(err)
-	}
-	if len(w.page) < maxPageSize {
-		return w.page, "", nil
-	}
-	return w.page, w.page[len(w.page)-1].Name, nil
-}
-
-// dirWalk collects a page of names in the order of their bytes.
-type dirWalk struct {
-	ctx           context.Context
-	root          string
-	prefix, after string
-	page          []Object
-}
-
-// walk looks into a directory, whose name is empty or ends with a slash.
-func (w *dirWalk) walk(dir string) error {
-	if w.ctx.Err() != nil {
-		return context.Cause(w.ctx)
-	}
-	entries, err := os.ReadDir(filepath.Join(w.root, dir))
-	if errors.Is(err, fs.ErrNotExist) && dir != "" {
-		return nil // removed meanwhile
-	}
-	if err != nil {
-		return err
-	}
-	names := make([]string, 0, len(entries))
-	for _, e := range entries {
-		switch name := dir + e.Name(); {
-		case e.Name()[0] == '.':
-		case e.IsDir():
-			names = append(names, name+"/")
-		default:
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names) // a/b stands behind a-b
-	for _, name := range names {
-		if len(w.page) == maxPageSize {
-			return nil
-		}
-		if strings.HasSuffix(name, "/") {
-			if (strings.HasPrefix(name, w.prefix) || strings.HasPrefix(w.prefix, name)) && (name > w.after || strings.HasPrefix(w.after, name)) {
-				if err := w.walk(name); err != nil {
-					return err
-				}
-			}
-			continue
-		}
-		if !strings.HasPrefix(name, w.prefix) || name <= w.after {
-			continue
-		}
-		info, err := os.Stat(filepath.Join(w.root, name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		w.page = append(w.page, Object{Name: name, Size: info.Size(), Modified: info.ModTime()})
-	}
-	return nil
-}
-
 // delete also removes directories that become empty.
 func (d *dirStore) delete(ctx context.Context, name string) error {
 	if _, err := os.Stat(d.root); err != nil {
@@ -388,10 +316,11 @@ func (d *dirStore) delete(ctx context.Context, name string) error {
 	}
 	defer unlock()
 	path := d.path(name)
-	if info, err := os.Stat(path); err != nil || info.IsDir() {
-		if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-			return nil
-		}
+	info, err := d.stat(name)
+	if isMissing(err) || err == nil && info.IsDir() {
+		return nil
+	}
+	if err != nil {
 		return dirError(err)
 	}
 	if err := os.Remove(path); err != nil {

@@ -38,8 +38,8 @@ func TestListFailsIfTheRootDisappears(t *testing.T) {
 				os.RemoveAll(d.root)
 			}
 		}}
-		if page, _, err := d.list(ctx, "", ""); err == nil {
-			t.Errorf("removed after %d reads: listed %d of 2 objects without an error", readsBeforeRemoval, len(page))
+		if p, err := d.list(ctx, cursor{}); err == nil {
+			t.Errorf("removed after %d reads: listed %d of 2 objects without an error", readsBeforeRemoval, len(p.objects))
 		}
 	}
 }
@@ -73,6 +73,39 @@ func TestObjectOfTheSuperuserBelongsToTheOwnerOfTheStore(t *testing.T) {
 		err = errors.Join(err, second, syscall.Stat(filepath.Join(d.root, name), &file))
 		if err != nil || file.Uid != owner {
 			t.Errorf("the owner of %s is %d: %v", name, file.Uid, err)
+		}
+	}
+}
+
+// A stale cache is imitated by calling create for a name that exists.
+func TestCreationNeverReplacesAFile(t *testing.T) {
+	s := open(t, "file://"+t.TempDir())
+	d := s.b.(*dirStore)
+	put(t, s, "a", "theirs", Absent)
+	temp, err := d.write(t.Context(), strings.NewReader("mine"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, d.create(temp, "a"), fs.ErrExist)
+	if text, _ := get(t, s, "a"); text != "theirs" {
+		t.Errorf("the object is %q", text)
+	}
+	if err := errors.Join(d.create(temp, "b"), d.create(temp, "b")); err != nil {
+		t.Errorf("a repeated link conflicts with itself: %v", err)
+	}
+}
+
+func TestUnsafeNFSMountsAreFound(t *testing.T) {
+	const mounts = `/dev/root / ext4 rw,nolock 0 0
+server:/a /mnt/a nfs4 rw,vers=4.1,hard,local_lock=none 0 0
+server:/b /mnt/a/my\040b nfs rw,vers=3,nolock,local_lock=all 0 0
+systemd-1 /mnt/c autofs rw 0 0
+server:/c /mnt/c nfs4 rw,nocto 0 0
+/dev/sdb /mnt/c/disk xfs rw 0 0
+`
+	for dir, want := range map[string]string{"/srv": "", "/mnt/a/x": "", "/mnt/a/my b": "nolock", "/mnt/c/x": "nocto", "/mnt/cd": "", "/mnt/c/disk/x": ""} {
+		if _, got := unsafeNFSMount(mounts, dir); got != want {
+			t.Errorf("%s: got %q, want %q", dir, got, want)
 		}
 	}
 }

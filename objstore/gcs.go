@@ -174,14 +174,17 @@ func (g *gcsStore) get(ctx context.Context, name string, from, length int64, is 
 	return Object{Size: wholeSize(resp.Header, from, resp.ContentLength), Version: Version(resp.Header.Get("X-Goog-Generation"))}, resp.Body, nil
 }
 
-func (g *gcsStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
-	query := url.Values{"prefix": {prefix}, "maxResults": {strconv.Itoa(maxPageSize)}, "fields": {"nextPageToken,items(name,size,updated)"}}
-	if token != "" {
-		query.Set("pageToken", token)
+func (g *gcsStore) list(ctx context.Context, at cursor) (page, error) {
+	query := url.Values{"prefix": {at.prefix}, "maxResults": {strconv.Itoa(maxPageSize)}, "fields": {"nextPageToken,items(name,size,updated)"}}
+	if at.after != "" {
+		query.Set("startOffset", at.after)
+	}
+	if at.token != "" {
+		query.Set("pageToken", at.token)
 	}
 	resp, err := g.send(ctx, http.MethodGet, "/storage/v1/b/"+g.bucket+"/o", query, nil, nil)
 	if err != nil {
-		return nil, "", err
+		return page{}, err
 	}
 	var answer struct {
 		NextPageToken string
@@ -192,13 +195,13 @@ func (g *gcsStore) list(ctx context.Context, prefix, token string) ([]Object, st
 		}
 	}
 	if err := decode(resp, &answer); err != nil {
-		return nil, "", err
+		return page{}, err
 	}
-	page := make([]Object, len(answer.Items))
+	objects := make([]Object, len(answer.Items))
 	for i, o := range answer.Items {
-		page[i] = Object{Name: o.Name, Size: o.Size, Modified: o.Updated}
+		objects[i] = Object{Name: o.Name, Size: o.Size, Modified: o.Updated}
 	}
-	return page, answer.NextPageToken, nil
+	return page{objects, at.resume(answer.NextPageToken)}, nil
 }
 
 func (g *gcsStore) delete(ctx context.Context, name string) error {

@@ -7,6 +7,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"iter"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -23,6 +25,7 @@ type Mem struct {
 
 	mu      sync.Mutex
 	objects map[string]memObject
+	names   nameIndex // of objects, and of some that have been deleted
 	faults  func(call, name string) Fault
 
 	latency   time.Duration
@@ -105,13 +108,45 @@ func (m *Mem) Names(prefix string) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var names []string
-	for name := range m.objects {
-		if strings.HasPrefix(name, prefix) {
-			names = append(names, name)
+	for name := range m.scan(prefix, "") {
+		names = append(names, name)
+	}
+	return names
+}
+
+// scan returns the objects with a prefix whose names are above after, in order. The caller holds mu.
+func (m *Mem) scan(prefix, after string) iter.Seq2[string, memObject] {
+	return func(yield func(string, memObject) bool) {
+		for _, name := range m.names.from(max(prefix, after)) {
+			o, exists := m.objects[name]
+			if !strings.HasPrefix(name, prefix) || exists && name > after && !yield(name, o) {
+				return
+			}
 		}
 	}
-	slices.Sort(names)
-	return names
+}
+
+// nameIndex is a sorted set. Additions are merged when it is read, so that filling and listing a large bucket is not quadratic.
+type nameIndex struct{ sorted, added []string }
+
+// from returns the names that are not below first.
+func (x *nameIndex) from(first string) []string {
+	slices.Sort(x.added)
+	added := slices.DeleteFunc(slices.Compact(x.added), func(name string) bool {
+		_, known := slices.BinarySearch(x.sorted, name)
+		return known
+	})
+	x.added = nil
+	end := len(x.sorted)
+	x.sorted = append(x.sorted, added...)
+	for i, name := range slices.Backward(added) {
+		at, _ := slices.BinarySearch(x.sorted[:end], name)
+		copy(x.sorted[at+i+1:], x.sorted[at:end])
+		x.sorted[at+i] = name
+		end = at
+	}
+	at, _ := slices.BinarySearch(x.sorted, first)
+	return x.sorted[at:]
 }
 
 // Peek returns an object's bytes, which must not be changed, or nil if there is none.
@@ -126,7 +161,7 @@ func (m *Mem) Poke(name string, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if data == nil {
-		delete(m.objects, name)
+		m.remove(name)
 		return
 	}
 	m.store(name, data)
@@ -135,8 +170,19 @@ func (m *Mem) Poke(name string, data []byte) {
 func (m *Mem) store(name string, data []byte) Version {
 	sum := md5.Sum(data)
 	v := Version(hex.EncodeToString(sum[:]))
+	if _, exists := m.objects[name]; !exists {
+		m.names.added = append(m.names.added, name)
+	}
 	m.objects[name] = memObject{data, v, m.clock.Now()}
 	return v
+}
+
+// remove deletes an object. It rebuilds the index when half of its names are those of deleted objects.
+func (m *Mem) remove(name string) {
+	delete(m.objects, name)
+	if len(m.names.sorted)+len(m.names.added) > 2*len(m.objects) {
+		m.names = nameIndex{added: slices.Collect(maps.Keys(m.objects))}
+	}
 }
 
 var errBroken = errors.New("connection reset")
@@ -206,7 +252,7 @@ func (m *Mem) delete(ctx context.Context, name string) error {
 	return m.change(ctx, "delete", name, func(Fault) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.objects, name)
+		m.remove(name)
 		return nil
 	})
 }
@@ -240,28 +286,22 @@ func (m *Mem) get(ctx context.Context, name string, from, length int64, is Versi
 	return Object{Size: size, Version: o.version}, io.NopCloser(memConnection{ctx, m, bytes.NewReader(data)}), nil
 }
 
-func (m *Mem) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
-	f, err := m.begin(ctx, "list", prefix)
+func (m *Mem) list(ctx context.Context, at cursor) (page, error) {
+	f, err := m.begin(ctx, "list", at.prefix)
 	if err == nil && (f.Lost || f.Late > 0) {
 		err = transportError(errBroken)
 	}
 	if err != nil {
-		return nil, "", err
+		return page{}, err
 	}
-	var page []Object
-	for _, name := range m.Names(prefix) {
-		if name <= token {
-			continue
-		}
-		m.mu.Lock()
-		o, ok := m.objects[name]
-		m.mu.Unlock()
-		if ok {
-			page = append(page, Object{Name: name, Size: int64(len(o.data)), Modified: o.modified})
-		}
-		if len(page) == maxPageSize {
-			return page, name, nil
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var objects []Object
+	for name, o := range m.scan(at.prefix, max(at.after, at.token)) {
+		objects = append(objects, Object{Name: name, Size: int64(len(o.data)), Modified: o.modified})
+		if len(objects) == maxPageSize {
+			return page{objects, at.resume(name)}, nil
 		}
 	}
-	return page, "", nil
+	return page{objects: objects}, nil
 }

@@ -17,7 +17,7 @@ func (s *Store) Probe(ctx context.Context) error {
 	s.o.Env.Rand.Read(id[:])
 	p := &probe{s: s, name: "probe-" + hex.EncodeToString(id[:])}
 	var err error
-	for _, step := range []func(context.Context) error{p.conditionalWrites, p.rangeRead, p.listing} {
+	for _, step := range []func(context.Context) error{p.mountOptions, p.conditionalWrites, p.rangeRead, p.listing} {
 		if err = step(ctx); err != nil {
 			break
 		}
@@ -109,14 +109,14 @@ func (p *probe) listing(ctx context.Context) error {
 		return err
 	}
 	if _, ok := p.s.b.(*s3Store); !ok {
-		return nil // the other services page with opaque tokens
+		return nil // emulators of the other services ignore the start, which ListAfter tolerates
 	}
-	return p.expectListing(ctx, "listing with start-after", p.s.prefix+want[0], want[1:])
+	return p.expectListing(ctx, "listing with start-after", want[0], want[1:])
 }
 
-func (p *probe) expectListing(ctx context.Context, what, token string, want []string) error {
+func (p *probe) expectListing(ctx context.Context, what, after string, want []string) error {
 	var got []string
-	for o, err := range p.s.listFrom(ctx, p.name, token) {
+	for o, err := range p.s.listUnfiltered(ctx, p.name, after) {
 		var e *Error
 		if errors.As(err, &e) && e.Status == http.StatusBadRequest && (e.Code == "InvalidRequest" || e.Code == "InvalidArgument") {
 			return p.unsupported("it rejected %s, as S3 directory buckets do: %v", what, err)

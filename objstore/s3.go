@@ -5,91 +5,76 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"net/url"
 	"os"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
-	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"github.com/minio/minio-go/v7/pkg/encrypt"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/streambus/streambus/internal/env"
 )
 
 // s3Store is the backend for Amazon S3 and compatible servers. docs/object-stores.md lists its options and environment variables.
+//
+// It uses minio-go for signatures and credentials, but builds its own requests. That library's client replaces Amazon's hosts from a fixed
+// table of regions, and cannot both cancel a listing and resume it.
 type s3Store struct {
-	c            *minio.Client
-	bucket       string
-	endpointPath string // unused in requests
-	credentials  *credentialCache[credentials.Value]
-	encryption   encrypt.ServerSide // may be nil
-	bareETags    atomic.Bool        // the server needs the ETag in a PUT's If-Match without quotes
-	quotedETags  atomic.Bool        // the server has accepted the quoted form, so its conflicts are real
+	endpoint    s3Endpoint
+	region      atomic.Pointer[string] // nil until it is known
+	findsRegion bool                   // no region is configured
+	http        *http.Client
+	clock       env.Clock
+	credentials *credentialCache[credentials.Value]
+	encryption  http.Header // of uploads
+	bareETags   atomic.Bool // the server needs the ETag in a PUT's If-Match without quotes
+	quotedETags atomic.Bool // the server has accepted the quoted form, so its conflicts are real
 }
 
 func openS3(bucket string, options url.Values, clock env.Clock) (backend, error) {
-	endpoint := &url.URL{Scheme: "https", Host: "s3.amazonaws.com"}
-	if e := cmp.Or(options.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")); e != "" {
-		var err error
-		if endpoint, err = parseEndpoint(e); err != nil {
-			return nil, err
-		}
+	if err := s3utils.CheckValidBucketName(bucket); err != nil {
+		return nil, err
 	}
-	lookup := minio.BucketLookupAuto
-	if text := options.Get("path-style"); text != "" {
-		pathStyle, err := strconv.ParseBool(text)
-		if err != nil {
-			return nil, fmt.Errorf("path-style=%q: must be true or false", text)
-		}
-		if lookup = minio.BucketLookupDNS; pathStyle {
-			lookup = minio.BucketLookupPath
-		}
-	}
-	// minio rewrites every Amazon endpoint according to this setting, so the default follows the endpoint.
-	dualstack, err := strconv.ParseBool(cmp.Or(options.Get("dualstack"), strconv.FormatBool(strings.Contains(endpoint.Host, ".dualstack."))))
+	endpoint, region, err := parseS3Endpoint(bucket, options)
 	if err != nil {
-		return nil, fmt.Errorf("dualstack=%q: must be true or false", options.Get("dualstack"))
+		return nil, err
+	}
+	if s3utils.IsS3ExpressBucket(bucket) && s3utils.IsAmazonEndpoint(endpoint.service(region)) {
+		return nil, fmt.Errorf("%w: the listings of S3 directory buckets are not sorted", ErrUnsupported)
 	}
 	encryption, err := parseS3Encryption(options)
 	if err != nil {
 		return nil, err
 	}
-	chain := awsChain{
-		client: &http.Client{Transport: newTransport()},
-		region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), options.Get("region")),
-	}
-	cache := newCredentialCache(clock, chain.load)
-	c, err := minio.New(endpoint.Host, &minio.Options{
-		Creds:        credentials.New(cachedProvider{cache}),
-		Secure:       endpoint.Scheme == "https",
-		Region:       cmp.Or(options.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		BucketLookup: lookup,
-		Transport:    newTransport(),
-		MaxRetries:   1, // Store retries
-	})
+	cookies, err := cookiejar.New(nil) // for load balancers with sticky sessions
 	if err != nil {
 		return nil, err
 	}
-	c.SetS3EnableDualstack(dualstack)
-	return &s3Store{c: c, bucket: bucket, endpointPath: strings.Trim(endpoint.Path, "/"), credentials: cache, encryption: encryption}, nil
-}
-
-func (s *s3Store) convertError(err error) error {
-	var r minio.ErrorResponse
-	if !errors.As(err, &r) || r.StatusCode == 0 {
-		return transportError(err)
+	chain := awsChain{
+		client: &http.Client{Transport: newTransport()},
+		region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), region),
 	}
-	e := responseError(r.StatusCode, r.Code, r.Message)
-	if e.tokenExpired() {
-		s.credentials.expire()
+	s := &s3Store{
+		endpoint:    endpoint,
+		findsRegion: region == "",
+		http:        &http.Client{Transport: newTransport(), Jar: cookies, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }},
+		clock:       clock,
+		credentials: newCredentialCache(clock, chain.load),
+		encryption:  encryption,
 	}
-	return e
+	if region != "" {
+		s.region.Store(&region)
+	}
+	return s, nil
 }
 
 // put sends Content-MD5, which buckets with Object Lock require and which, unlike the newer checksum headers, all S3 servers understand.
@@ -97,9 +82,6 @@ func (s *s3Store) convertError(err error) error {
 // Some releases of Ceph RGW compare If-Match with the bare ETag, and so reject the standard quoted form. put switches to the bare form only after
 // the server has rejected the version that it still holds: a blind retry could overwrite a newer version on a server that ignores malformed headers.
 func (s *s3Store) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
-	if err := s.credentials.await(ctx); err != nil {
-		return "", err
-	}
 	sum, err := checksum(md5.New(), content)
 	if err != nil {
 		return "", err
@@ -132,42 +114,42 @@ func (s *s3Store) put(ctx context.Context, name string, content Content, replace
 }
 
 func (s *s3Store) putObject(ctx context.Context, name string, content Content, md5Sum []byte, replaces Version, bareETag bool) (Version, error) {
-	o := minio.PutObjectOptions{ContentType: "application/octet-stream", ServerSideEncryption: s.encryption}
-	if replaces == Absent {
-		o.SetMatchETagExcept("*")
-	} else {
-		o.SetMatchETag(string(replaces))
-		if bareETag {
-			// minio always adds quotes, and a transport cannot remove them because the header is signed. Header shares its values with o.
-			o.Header()["If-Match"][0] = string(replaces)
-		}
+	header := s.encryption.Clone()
+	header.Set("Content-Type", "application/octet-stream")
+	header.Set("Content-MD5", base64.StdEncoding.EncodeToString(md5Sum))
+	switch {
+	case replaces == Absent:
+		header.Set("If-None-Match", "*")
+	case bareETag:
+		header.Set("If-Match", string(replaces))
+	default:
+		header.Set("If-Match", `"`+string(replaces)+`"`)
 	}
-	body := io.NewSectionReader(content, 0, content.Size())
-	info, err := minio.Core{Client: s.c}.PutObject(ctx, s.bucket, name, body, content.Size(), base64.StdEncoding.EncodeToString(md5Sum), "", o)
+	resp, err := s.send(ctx, s3Request{method: http.MethodPut, name: name, header: header, content: content})
 	if err != nil {
-		return "", replaced(s.convertError(err), "NoSuchKey")
+		return "", replaced(err, "NoSuchKey")
 	}
-	return Version(info.ETag), nil
+	resp.Body.Close()
+	return s3Version(resp), nil
+}
+
+func s3Version(resp *http.Response) Version {
+	return Version(strings.Trim(resp.Header.Get("ETag"), `"`))
 }
 
 func (s *s3Store) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
-	if err := s.credentials.await(ctx); err != nil {
-		return Object{}, nil, err
-	}
-	var o minio.GetObjectOptions
+	header := http.Header{}
 	if r := rangeHeader(from, length); r != "" {
-		o.Set("Range", r)
+		header.Set("Range", r)
 	}
 	if is != Absent {
-		if err := o.SetMatchETag(string(is)); err != nil {
-			return Object{}, nil, permanent(err)
-		}
+		header.Set("If-Match", `"`+string(is)+`"`)
 	}
-	body, info, header, err := minio.Core{Client: s.c}.GetObject(ctx, s.bucket, name, o)
+	resp, err := s.send(ctx, s3Request{method: http.MethodGet, name: name, header: header})
 	if err != nil {
-		return Object{}, nil, s.convertError(err)
+		return Object{}, nil, err
 	}
-	return Object{Size: wholeSize(header, from, info.Size), Version: Version(info.ETag)}, body, nil
+	return Object{Size: wholeSize(resp.Header, from, resp.ContentLength), Version: s3Version(resp)}, resp.Body, nil
 }
 
 // rangeHeader is empty for a whole object.
@@ -195,36 +177,62 @@ func wholeSize(h http.Header, from, sent int64) int64 {
 	return sent
 }
 
-// maxPageSize is what all three clouds return at once.
-const maxPageSize = 1000
+// s3Listing is the response to ListObjectsV2.
+type s3Listing struct {
+	XMLName               xml.Name
+	IsTruncated           bool
+	NextContinuationToken string
+	EncodingType          string
+	Contents              []struct {
+		Key          string
+		Size         int64
+		LastModified time.Time
+		StorageClass string
+	}
+}
 
-func (s *s3Store) list(ctx context.Context, prefix, token string) (page []Object, next string, err error) {
-	if err := s.credentials.await(ctx); err != nil {
-		return nil, "", err
+func (s *s3Store) list(ctx context.Context, at cursor) (page, error) {
+	query := url.Values{"list-type": {"2"}, "prefix": {at.prefix}, "max-keys": {strconv.Itoa(maxPageSize)}, "encoding-type": {"url"}}
+	if at.token != "" {
+		query.Set("continuation-token", at.token)
+	} else if at.after != "" {
+		query.Set("start-after", at.after)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for o := range s.c.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: token, MaxKeys: maxPageSize}) {
-		if o.Err != nil {
-			return nil, "", s.convertError(o.Err)
+	resp, err := s.send(ctx, s3Request{method: http.MethodGet, query: query})
+	if err != nil {
+		return page{}, err
+	}
+	var listing s3Listing
+	if err := decodeXML(resp, &listing); err != nil {
+		return page{}, err
+	}
+	if root := listing.XMLName.Local; !strings.HasPrefix(root, "ListBucket") && !strings.HasPrefix(root, "ListObjects") {
+		return page{}, transportError(fmt.Errorf("the response is not a listing, but <%s>", root))
+	}
+	var p page
+	if listing.IsTruncated {
+		p.next = at.resume(listing.NextContinuationToken)
+		if p.next == nil {
+			return page{}, responseError(http.StatusNotImplemented, "", "a truncated listing has no continuation token: the store must support ListObjectsV2")
 		}
-		page = append(page, Object{Name: o.Key, Size: o.Size, Modified: o.LastModified, Archived: o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"})
-		if len(page) == maxPageSize {
-			return page, o.Key, nil
+	}
+	for _, o := range listing.Contents {
+		if listing.EncodingType == "url" {
+			o.Key, err = url.QueryUnescape(o.Key)
+			if err != nil {
+				return page{}, transportError(err)
+			}
 		}
+		archived := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+		p.objects = append(p.objects, Object{Name: o.Key, Size: o.Size, Modified: o.LastModified.Truncate(time.Millisecond), Archived: archived})
 	}
-	if ctx.Err() != nil { // minio ends a canceled listing as if it were complete
-		return nil, "", transportError(context.Cause(ctx))
-	}
-	return page, "", nil
+	return p, nil
 }
 
 func (s *s3Store) delete(ctx context.Context, name string) error {
-	if err := s.credentials.await(ctx); err != nil {
+	resp, err := s.send(ctx, s3Request{method: http.MethodDelete, name: name})
+	if err != nil {
 		return err
 	}
-	if err := s.c.RemoveObject(ctx, s.bucket, name, minio.RemoveObjectOptions{}); err != nil {
-		return s.convertError(err)
-	}
-	return nil
+	return resp.Body.Close()
 }

@@ -76,10 +76,8 @@ func (a awsChain) stsEndpoint() string {
 		return endpoint
 	case a.region == "":
 		return credentials.DefaultSTSRoleEndpoint
-	case strings.HasPrefix(a.region, "cn-"):
-		return "https://sts." + a.region + ".amazonaws.com.cn"
 	}
-	return "https://sts." + a.region + ".amazonaws.com"
+	return "https://" + awsHost("sts", a.region)
 }
 
 var errEmptyProfile = errors.New("the profile has no credentials")
@@ -138,7 +136,7 @@ func (a awsChain) roleProvider(ctx context.Context, p map[string]string, referre
 		AccessKey:       base.AccessKeyID,
 		SecretKey:       base.SecretAccessKey,
 		SessionToken:    base.SessionToken,
-		Location:        cmp.Or(a.region, "us-east-1"),
+		Location:        cmp.Or(a.region, globalRegion),
 		DurationSeconds: seconds,
 		RoleARN:         p["role_arn"],
 		RoleSessionName: cmp.Or(p["role_session_name"], "streambus"),
@@ -189,17 +187,4 @@ func AWSCredentials(clock env.Clock, region string) func(context.Context) (acces
 		v := cache.current()
 		return v.AccessKeyID, v.SecretAccessKey, v.SessionToken, nil
 	}
-}
-
-// cachedProvider hands minio the cached credentials. It never blocks, because minio calls it under a lock that every request needs.
-type cachedProvider struct {
-	cache *credentialCache[credentials.Value]
-}
-
-func (p cachedProvider) IsExpired() bool { return true }
-
-func (p cachedProvider) Retrieve() (credentials.Value, error) { return p.cache.current(), nil }
-
-func (p cachedProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	return p.Retrieve()
 }

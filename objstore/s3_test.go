@@ -179,24 +179,3 @@ func TestGuardErrorIsNoConflict(t *testing.T) {
 		t.Errorf("get: %v", err)
 	}
 }
-
-func TestListAfterSkipsEarlierNames(t *testing.T) {
-	t.Parallel()
-	var fromStart atomic.Bool
-	s3 := fakeS3(t, func(r *http.Request) (int, string) {
-		fromStart.CompareAndSwap(false, r.URL.Query().Has("list-type") && r.URL.Query().Get("start-after") == "")
-		return 0, ""
-	})
-	for _, s := range []*Store{s3, open(t, "gs://bucket?endpoint="+fakeGCS(t))} {
-		for _, name := range []string{"wal/a", "wal/b", "wal/c", "z"} {
-			put(t, s, name, "text", Absent)
-		}
-		names := ""
-		for o, err := range s.ListAfter(t.Context(), "wal/", "wal/a") {
-			names += fmt.Sprint(o.Name, err)
-		}
-		if names != "wal/b<nil>wal/c<nil>" || fromStart.Load() {
-			t.Errorf("%s listed %s; from the start: %t", s, names, fromStart.Load())
-		}
-	}
-}

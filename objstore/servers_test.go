@@ -72,6 +72,19 @@ func checkedBody(t testing.TB, r *http.Request, h hash.Hash, header, prefix stri
 	return bytes.NewReader(data)
 }
 
+// listFrom returns a page that includes the name first, and its continuation token.
+func listFrom(r *http.Request, m *Mem, first, token string) ([]Object, string) {
+	at := cursor{prefix: r.URL.Query().Get("prefix"), token: token}
+	if last := len(first) - 1; last >= 0 {
+		at.after = first[:last] + string(first[last]-1) + "\xff"
+	}
+	p, _ := m.list(r.Context(), at)
+	if p.next == nil {
+		return p.objects, ""
+	}
+	return p.objects, p.next.token
+}
+
 func fakeGCS(t testing.TB) string { return serveGCS(t, instantMem()) }
 
 func serveGCS(t testing.TB, m *Mem) string {
@@ -90,7 +103,7 @@ func serveGCS(t testing.TB, m *Mem) string {
 				json.NewEncoder(w).Encode(map[string]any{"generation": v})
 			}
 		case r.Method == http.MethodGet && r.URL.Path == "/storage/v1/b/bucket/o":
-			page, next, _ := m.list(r.Context(), q.Get("prefix"), q.Get("pageToken"))
+			page, next := listFrom(r, m, q.Get("startOffset"), q.Get("pageToken"))
 			items := []map[string]any{}
 			for _, o := range page {
 				items = append(items, map[string]any{"name": o.Name, "size": strconv.FormatInt(o.Size, 10), "updated": o.Modified.UTC().Format(time.RFC3339Nano)})
@@ -138,7 +151,7 @@ func fakeAzure(t testing.TB) string {
 				w.WriteHeader(http.StatusCreated)
 			}
 		case r.Method == http.MethodGet && r.URL.Query().Get("comp") == "list":
-			page, next, _ := m.list(r.Context(), r.URL.Query().Get("prefix"), r.URL.Query().Get("marker"))
+			page, next := listFrom(r, m, r.URL.Query().Get("startFrom"), r.URL.Query().Get("marker"))
 			out := results{Next: next}
 			if len(page) > 0 { // a hierarchical namespace lists directories too
 				out.Blobs = []blob{{path.Dir(page[0].Name), page[0].Modified.UTC().Format(http.TimeFormat), 0, r.URL.Query().Get("include") == "metadata"}}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"net/http"
 	"strings"
 	"time"
@@ -38,6 +37,7 @@ type Options struct {
 	MaxInFlight int
 	// Patience is the base timeout of a request, 15 s if 0. It is extended by the transfer time at LeastSpeed bytes per second,
 	// 256 KiB if 0. A request that times out is retried, as is one that makes no progress for a third of Patience.
+	// A page of a listing may take 20 times Patience.
 	Patience   time.Duration
 	LeastSpeed int64
 	// Attempts is the maximum number of attempts, 8 if 0. The backoff doubles from 0.5 s to 30 s, less up to 50% of jitter.
@@ -77,8 +77,8 @@ type backend interface {
 	put(ctx context.Context, name string, content Content, replaces Version) (Version, error)
 	// get opens length bytes from from on (-1: all), if the object has the version is (Absent: any). Fewer come if the object ends before.
 	get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error)
-	// list returns names in the order of their bytes, and the token that the next page begins with, empty after the last one.
-	list(ctx context.Context, prefix, token string) (page []Object, next string, err error)
+	// list returns the page at a cursor, with names in the order of their bytes.
+	list(ctx context.Context, at cursor) (page, error)
 	delete(ctx context.Context, name string) error
 }
 
@@ -127,8 +127,10 @@ func (s *Store) String() string { return s.name }
 // IgnoredEndpointPath returns the path of an S3 endpoint, which requests omit, so that the caller can warn of it. It is empty if there is none,
 // or if it is the bucket's name, with which some providers show their endpoints.
 func (s *Store) IgnoredEndpointPath() string {
-	if b, ok := s.b.(*s3Store); ok && b.endpointPath != b.bucket {
-		return b.endpointPath
+	if b, ok := s.b.(*s3Store); ok && b.endpoint.given != nil {
+		if path := strings.Trim(b.endpoint.given.Path, "/"); path != b.endpoint.bucket {
+			return path
+		}
 	}
 	return ""
 }
@@ -242,62 +244,6 @@ func (s *source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// List returns the objects whose names begin with prefix, in the order of their names' bytes. It asks for a page when the one before is used up, so
-// what is created or deleted meanwhile may or may not be there. After an error it ends.
-//
-// Stores with real directories, such as SeaweedFS, sort the slash first: a/b precedes a-b. Callers must accept both orders.
-func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
-	return s.listFrom(ctx, prefix, "")
-}
-
-// slowListingFactor extends the timeout of ListAfter.
-const slowListingFactor = 10
-
-// ListAfter is List for the names above after, in a prefix whose first objects are deleted continually. A versioned S3 bucket keeps a delete
-// marker for each, and takes minutes to skip millions of them. So the listing starts at that name where the store can, and has a longer timeout.
-func (s *Store) ListAfter(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
-	view := *s
-	view.o.Patience *= slowListingFactor
-	token := ""
-	if _, isS3 := s.b.(*s3Store); isS3 && after != "" { // the other services page with opaque tokens
-		token = s.prefix + after
-	}
-	return func(yield func(Object, error) bool) {
-		for o, err := range view.listFrom(ctx, prefix, token) {
-			if (err != nil || o.Name > after) && !yield(o, err) {
-				return
-			}
-		}
-	}
-}
-
-// listFrom is List from a page token on.
-func (s *Store) listFrom(ctx context.Context, prefix, start string) iter.Seq2[Object, error] {
-	return func(yield func(Object, error) bool) {
-		for token := start; ; {
-			var page []Object
-			var next string
-			err := s.call(ctx, "list", prefix, read, 0, func(ctx context.Context, _ *watchdog) (_ int64, err error) {
-				page, next, err = s.b.list(ctx, s.prefix+prefix, token)
-				return 0, err
-			})
-			if err != nil {
-				yield(Object{}, err)
-				return
-			}
-			for _, o := range page {
-				o.Name = strings.TrimPrefix(o.Name, s.prefix)
-				if !yield(o, nil) {
-					return
-				}
-			}
-			if token = next; token == "" {
-				return
-			}
-		}
-	}
-}
-
 // Delete deletes an object. It is no error if there is none.
 func (s *Store) Delete(ctx context.Context, name string) error {
 	err := s.call(ctx, "delete", name, write, 0, func(ctx context.Context, _ *watchdog) (int64, error) {
@@ -331,13 +277,15 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 				return failed(denied)
 			}
 		}
-		err := s.attempt(ctx, attempt, call, kind, bytes, send)
+		watch := &watchdog{s: s, stall: s.stallTimeout(attempt)}
+		err := s.attempt(ctx, watch, call, kind, bytes, send)
 		if err == nil {
 			return nil
 		}
+		attempt += watch.repeats
 		e := transportError(err)
 		uncertain = uncertain || (call == "put" || call == "delete") && e.Retriable() && !errors.Is(e.cause, errNotSent)
-		if ctx.Err() != nil || !e.Retriable() || attempt == s.o.Attempts {
+		if ctx.Err() != nil || !e.Retriable() || attempt >= s.o.Attempts {
 			return failed(e)
 		}
 		if err := s.pause(ctx, attempt); err != nil {
@@ -349,7 +297,7 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 // errNotSent marks a failure before the request was sent.
 var errNotSent = errors.New("not sent")
 
-func (s *Store) attempt(ctx context.Context, attempt int, call string, kind int, bytes int64, send func(context.Context, *watchdog) (int64, error)) error {
+func (s *Store) attempt(ctx context.Context, watch *watchdog, call string, kind int, bytes int64, send func(context.Context, *watchdog) (int64, error)) error {
 	if isBulk(ctx) {
 		kind = bulk
 	}
@@ -360,7 +308,8 @@ func (s *Store) attempt(ctx context.Context, attempt int, call string, kind int,
 	began := s.o.Env.Clock.Now()
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watch := &watchdog{s: s, bulk: kind == bulk, stall: s.stallTimeout(attempt), cancel: cancel}
+	watch.bulk = kind == bulk
+	watch.cancel = cancel
 	watch.expect(bytes)
 	moved, err := send(inner, watch)
 	watch.stop()

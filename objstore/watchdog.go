@@ -16,6 +16,8 @@ type watchdog struct {
 	s      *Store
 	bulk   bool
 	cancel func(error)
+	// repeats counts the further requests that the attempt has sent. Only the attempt's goroutine uses it.
+	repeats int
 
 	mu      sync.Mutex
 	timer   env.Timer // nil after stop
@@ -48,6 +50,15 @@ func (w *watchdog) expect(bytes int64) {
 	} else {
 		w.timer.Reset(w.left(w.movedAt))
 	}
+}
+
+// allow replaces the time limits of a request that shows no progress before its response.
+func (w *watchdog) allow(timeout time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timeout = timeout
+	w.stall = 0
+	w.timer.Reset(w.left(w.movedAt))
 }
 
 // left returns the time until the nearest limit. The caller holds mu.

@@ -26,6 +26,8 @@ var directFileAccess = map[string]string{
 	"embedded/options.go":           "it only reads the host's files that the configuration refers to",
 	"embedded/storage.go":           "it removes that directory",
 	"objstore/dir.go":               "it stands for a remote store, whose faults are injected at objstore's own interface",
+	"objstore/dir_list.go":          "as objstore/dir.go",
+	"objstore/dir_nfs.go":           "as objstore/dir.go",
 	"objstore/s3_credentials.go":    "it only reads the host's credential files",
 	"backup/key.go":                 "it only reads the key file, for the CLI too",
 	"telemetry/tracing/settings.go": "it only reads a certificate that an OTEL_ variable names",
