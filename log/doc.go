@@ -26,7 +26,7 @@
 //	entry           The index record of one data frame: offsets, file and position.
 //	run             The consecutive entries of one log in one file.
 //	section         Some hundred consecutive runs of one log, with their size and largest timestamp. A log's summary lists its sections.
-//	debt            Runs of deleted records that a seal has left in the index, because there were too many.
+//	pending removal Runs of deleted records that a seal has left in the index, because there were too many.
 //	seal            To add a full, durable WAL file to the Pebble index.
 //	live, dead      Bytes that are still, or no longer, part of a log. A dead file has no live bytes.
 //	erase           To free dead frames in place, by punching a hole into their file. Remnants are the dead bytes that no hole covers.

@@ -277,7 +277,7 @@ var indexKinds = map[byte]string{
 	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention", keyGarbage: "deleted keys",
 	keyFrames:       "frame map",
 	keyChecked:      "checked files",
-	keyDebt:         "pending removal",
+	keyRemoval:      "pending removal",
 	keySection:      "section",
 	keyFirstSegment: "first segment",
 	keyChecksum:     "checksum of sections",
@@ -313,7 +313,7 @@ func dumpKey(k, val []byte) IndexKey {
 	var last offset
 	switch k[0] {
 	case keyFile, keyEngine, keyStats, keyContents, keyFrames, keyGarbage, keyChecksum:
-	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention, keyChecked, keyDebt, keyFirstSegment:
+	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention, keyChecked, keyRemoval, keyFirstSegment:
 		id, err := decodeLogKey(k)
 		out.Partition = orError(id.String(), err)
 	default:
@@ -365,7 +365,7 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		var f firstSegment
 		err := f.decode(val)
 		return fmt.Sprintf("at least offsets %d to %d, %d bytes, %s", f.start, f.next-1, f.bytes, dumpTime(f.maxTime)), err
-	case keyDebt, keyChecksum:
+	case keyRemoval, keyChecksum:
 		return fmt.Sprintf("%x", val), nil
 	case keyGarbage:
 		n, _ := binary.Uvarint(val)

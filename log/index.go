@@ -29,7 +29,7 @@ type index struct {
 	// changes is incremented before and after each change, so it is odd during one, like a seqlock.
 	changes   atomic.Uint32
 	summaries summaries
-	debts     debts
+	removals  pendingRemovals
 	runsRead  atomic.Int64 // by all scans, for the full-size test
 	garbage   indexGarbage
 	hasDeltas atomic.Bool // see engineState
@@ -79,7 +79,7 @@ func openIndex(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, err
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
 	}
-	return &index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), summaries: newSummaries(), debts: debts{logs: map[tp]debt{}}}, nil
+	return &index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), summaries: newSummaries(), removals: pendingRemovals{logs: map[tp]pendingRemoval{}}}, nil
 }
 
 // inspectIndex opens the index read-only. Corruption fails only the reads that meet it.

@@ -29,7 +29,7 @@ type indexChange struct {
 	untiered map[tp]offset
 
 	runsRead     int // see isFull
-	debts        map[tp]debt
+	removals     map[tp]pendingRemoval
 	summaryEdits map[tp]*summaryEdit
 	summaries    summaryUpdate
 }
@@ -38,7 +38,7 @@ type indexChange struct {
 func (s *sealer) newChange() *indexChange {
 	return &indexChange{
 		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, untiered: map[tp]offset{},
-		candidates: map[byte][]keyRange{}, debts: map[tp]debt{}, summaryEdits: map[tp]*summaryEdit{},
+		candidates: map[byte][]keyRange{}, removals: map[tp]pendingRemoval{}, summaryEdits: map[tp]*summaryEdit{},
 		summaries: summaryUpdate{logs: map[tp]summary{}, firstSegments: map[tp]firstSegment{}},
 	}
 }
@@ -259,17 +259,17 @@ func (b *indexChange) addRun(id tp, r *run) {
 	b.countRun(id, r, +1)
 }
 
-// removeRuns is removeObsoleteKeys without a limit. It also pays the log's debt. oldStart is the log start offset in the index.
+// removeRuns is removeObsoleteKeys without a limit. It also completes a pending removal. oldStart is the log start offset in the index.
 func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
-	id, owed := c.log.id, b.owed(c.log.id)
-	if owed != debtNone {
+	id, pending := c.log.id, b.pendingRemoval(c.log.id)
+	if pending != removalNone {
 		merged := *c
 		merged.start = max(c.start, oldStart)
 		merged.changes.started = true
-		merged.changes.erased = c.changes.erased || owed == debtDeleted
+		merged.changes.erased = c.changes.erased || pending == removalDeleted
 		c = &merged
-		b.debts[id] = debtNone
-		b.set(logKey(nil, keyDebt, id), nil)
+		b.removals[id] = removalNone
+		b.set(logKey(nil, keyRemoval, id), nil)
 	}
 	ch := &c.changes
 	if ch.deleted || ch.truncated >= 0 { // new records may hide that the log has shrunk
@@ -291,7 +291,7 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 			return true, nil
 		}
 		b.countRun(id, r, -1)
-		if ch.deleted || truncated || c.start != oldStart || owed != debtNone {
+		if ch.deleted || truncated || c.start != oldStart || pending != removalNone {
 			b.markRemoved(c, r.file)
 		}
 		if ch.deleted || truncated && r.base >= ch.truncated || below && r.last < c.start {
@@ -370,7 +370,7 @@ func (b *indexChange) write() *indexWrite {
 	for _, sets := range b.sets {
 		n += len(sets)
 	}
-	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries, summaries: b.summaries, debts: b.debts}
+	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries, summaries: b.summaries, removals: b.removals}
 	byKey := func(a, c keyValue) int { return bytes.Compare(a.key, c.key) }
 	for _, kind := range slices.Sorted(maps.Keys(b.sets)) {
 		sets := b.sets[kind]

@@ -23,7 +23,7 @@ const (
 	keySegment      = 'g' // log -> the deleted prefix of its first segment
 	keyTiered       = 't' // log -> Tiered
 	keyRetention    = 'k' // log -> storedRetention
-	keyDebt         = 'd' // log -> debt
+	keyRemoval      = 'd' // log -> pendingRemoval
 	keySection      = 'u' // log, from -> section
 	keyChecksum     = 'v' // -> the checksum with which the sections are valid
 	keyFirstSegment = 'w' // log -> firstSegment
@@ -38,7 +38,7 @@ const (
 )
 
 // logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes. The keys of summaries are removed with their runs.
-var logKeyKinds = []byte{keyAborted, keyChecked, keyDebt, keyEntry, keySegment, keyHole, keyRetention, keyMeta, keyState, keyDelta, keyRun, keyTiered}
+var logKeyKinds = []byte{keyAborted, keyChecked, keyRemoval, keyEntry, keySegment, keyHole, keyRetention, keyMeta, keyState, keyDelta, keyRun, keyTiered}
 
 const logKeyLen = 1 + 16 + 4
 

@@ -4,80 +4,82 @@ package log
 //
 // Removing a run means reading it, to lower the live bytes of its file. Half of a large directory has millions of runs, and appends would
 // block if one seal read them all. So a seal removes the runs of logs only until it has read indexLimits.changeRuns. For the other logs it
-// stores the new log start offset and a debt, and leaves their runs and entries, as they are between a deletion and its seal. Jobs that
-// alternate with seals then pay the debts. A later seal pays one itself if the log is truncated or created again, and so does the
-// installation of a copy that compaction by key has made.
+// stores the new log start offset and a pending removal, and leaves their runs and entries, as they are between a deletion and its seal.
+// Jobs that alternate with seals then complete the removals. A later seal completes one itself if the log is truncated or created again,
+// and so does the installation of a copy that compaction by key has made.
 //
-// A clean shutdown pays all debts. After a crash, a release up to 0.7.0 must not mistake the remaining runs for those of a new log. So a
-// deleted log keeps a meta without an incarnation. Those releases delete such a log when they start (replay.deleteUncreated).
+// A clean shutdown completes all removals. After a crash, a release up to 0.7.0 must not mistake the remaining runs for those of a new log.
+// So a deleted log keeps a meta without an incarnation. Those releases delete such a log when they start (replay.deleteUncreated).
 
 import (
+	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
 )
 
-// debt describes the runs that the index still has below a log's start offset. A higher value includes the lower ones.
-type debt uint8
+// pendingRemoval describes the runs that the index still has below a log's start offset. A higher value includes the lower ones.
+type pendingRemoval uint8
 
 const (
-	debtNone    debt = iota
-	debtExpired      // they have merely expired (expiry.go)
-	debtDeleted
-	debtLog // the log was deleted, and its meta is deletedMeta
+	removalNone    pendingRemoval = iota
+	removalExpired                // they have merely expired (expiry.go)
+	removalDeleted
+	removalLog // the log was deleted, and its meta is deletedMeta
 )
 
 var deletedMeta = meta{start: 1 << 62, next: 1 << 62}
 
 func (m *meta) isDeleted() bool { return m.incarnation == 0 && m.start == deletedMeta.start }
 
-// debts holds the debts of an index.
-type debts struct {
+// pendingRemovals holds those of an index.
+type pendingRemovals struct {
 	mu   sync.Mutex
-	logs map[tp]debt
+	logs map[tp]pendingRemoval
 }
 
-func (d *debts) of(id tp) debt {
+func (d *pendingRemovals) of(id tp) pendingRemoval {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.logs[id]
 }
 
-func (d *debts) count() int {
+func (d *pendingRemovals) count() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.logs)
 }
 
-func (d *debts) apply(changed map[tp]debt) {
+func (d *pendingRemovals) apply(changed map[tp]pendingRemoval) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for id, owed := range changed {
-		d.logs[id] = owed
-		if owed == debtNone {
+	for id, pending := range changed {
+		d.logs[id] = pending
+		if pending == removalNone {
 			delete(d.logs, id)
 		}
 	}
 }
 
-// loadDebts loads the debts of logs that exist. If an older release has paid one, paying it again changes nothing.
-func (x *index) loadDebts() error {
-	return x.scan([]byte{keyDebt}, []byte{keyDebt + 1}, func(k, v []byte) (bool, error) {
+// loadRemovals loads the pending removals of logs that exist. If an older release has completed one, repeating it changes nothing.
+func (x *index) loadRemovals() error {
+	return x.scan([]byte{keyRemoval}, []byte{keyRemoval + 1}, func(k, v []byte) (bool, error) {
 		id, err := decodeLogKey(k)
-		if err != nil || len(v) != 1 || debt(v[0]) != debtExpired && debt(v[0]) != debtDeleted {
+		if err != nil || len(v) != 1 || pendingRemoval(v[0]) != removalExpired && pendingRemoval(v[0]) != removalDeleted {
 			return false, errIndex
 		}
-		x.debts.apply(map[tp]debt{id: max(debt(v[0]), x.debts.of(id))})
+		x.removals.apply(map[tp]pendingRemoval{id: max(pendingRemoval(v[0]), x.removals.of(id))})
 		return true, nil
 	})
 }
 
-// owed returns the debt of a log after the change so far.
-func (b *indexChange) owed(id tp) debt {
-	if owed, changed := b.debts[id]; changed {
-		return owed
+// pendingRemoval returns that of a log after the change so far.
+func (b *indexChange) pendingRemoval(id tp) pendingRemoval {
+	if pending, changed := b.removals[id]; changed {
+		return pending
 	}
-	return b.s.e.index.debts.of(id)
+	return b.s.e.index.removals.of(id)
 }
 
 // noteRunRead counts a run that the change has read.
@@ -95,13 +97,13 @@ func (b *indexChange) isFull() bool { return b.runsRead >= b.s.e.opts.indexLimit
 // new log start offset, and those of truncated offsets.
 func (b *indexChange) removeObsoleteKeys(c *capture) error {
 	ch, id := &c.changes, c.log.id
-	owed := b.owed(id)
+	pending := b.pendingRemoval(id)
 	switch {
 	case b.deleted[id]:
 		return nil // the capture of the log's deletion has removed everything already
-	case owed == debtLog:
-		return b.pay(id) // c belongs to a new log with that ID
-	case !ch.deleted && !ch.started && ch.truncated < 0 && (owed == debtNone || !ch.untiered):
+	case pending == removalLog:
+		return b.completeRemoval(id) // c belongs to a new log with that ID
+	case !ch.deleted && !ch.started && ch.truncated < 0 && (pending == removalNone || !ch.untiered):
 		return nil
 	}
 	oldStart, err := b.s.e.index.logStart(id)
@@ -115,17 +117,17 @@ func (b *indexChange) removeObsoleteKeys(c *capture) error {
 	mayWait := b.isFull() && b.s.running
 	switch {
 	case mayWait && ch.deleted:
-		b.oweLog(id)
+		b.deferLog(id)
 		return nil
 	case mayWait && ch.truncated < 0 && !ch.untiered && c.start > oldStart:
-		b.oweStart(c, owed)
+		b.deferStart(c, pending)
 		return nil
 	}
 	return b.removeRuns(c, oldStart)
 }
 
-func (b *indexChange) oweLog(id tp) {
-	b.debts[id] = debtLog
+func (b *indexChange) deferLog(id tp) {
+	b.removals[id] = removalLog
 	for _, kind := range logKeyKinds {
 		if kind != keyEntry && kind != keyRun {
 			b.delExisting(logKey(nil, kind, id), afterLog(nil, kind, id))
@@ -134,23 +136,23 @@ func (b *indexChange) oweLog(id tp) {
 	b.set(logKey(nil, keyMeta, id), deletedMeta.encode())
 }
 
-func (b *indexChange) oweStart(c *capture, owed debt) {
+func (b *indexChange) deferStart(c *capture, pending pendingRemoval) {
 	id := c.log.id
-	owed = max(owed, debtExpired)
+	pending = max(pending, removalExpired)
 	if c.changes.erased {
-		owed = debtDeleted
+		pending = removalDeleted
 	}
-	b.debts[id] = owed
-	b.set(logKey(nil, keyDebt, id), []byte{byte(owed)})
+	b.removals[id] = pending
+	b.set(logKey(nil, keyRemoval, id), []byte{byte(pending)})
 	for _, kind := range []byte{keyAborted, keyHole} {
 		b.delExisting(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start))
 	}
 }
 
-// pay removes the runs that a log owes.
-func (b *indexChange) pay(id tp) error {
+// completeRemoval removes the runs that a log has left in the index.
+func (b *indexChange) completeRemoval(id tp) error {
 	c := &capture{log: &Log{id: id}, changes: noChanges}
-	if b.owed(id) == debtLog {
+	if b.pendingRemoval(id) == removalLog {
 		c.changes.deleted = true
 		b.set(logKey(nil, keyMeta, id), nil) // this very change may have set it
 	}
@@ -161,47 +163,48 @@ func (b *indexChange) pay(id tp) error {
 	return b.removeRuns(c, start)
 }
 
-// A change that pays debts may rewrite the keys of all files, so it reads this many times indexLimits.changeRuns unless a seal is waiting.
-const changesPerPayment = 16
+// A change that completes removals may rewrite the keys of all files, so it reads this many times indexLimits.changeRuns unless a seal is waiting.
+const changesPerCompletion = 16
 
-// payDebts pays as many debts as one change may read.
-func (s *sealer) payDebts() error {
-	b, d := s.newChange(), &s.e.index.debts
+// completeRemovals completes as many removals as one change may read. A log whose runs cannot be read does not hold up the others.
+func (s *sealer) completeRemovals() (skipped error) {
+	d := &s.e.index.removals
 	d.mu.Lock()
 	ids := slices.SortedFunc(maps.Keys(d.logs), tp.Compare)
 	d.mu.Unlock()
-	for _, id := range ids {
-		if err := b.pay(id); err != nil {
-			return err
+	for len(ids) > 0 {
+		b := s.newChange()
+		added, err := b.addRemovals(ids)
+		switch {
+		case err == nil:
+			return errors.Join(skipped, b.commitRemovals())
+		case added > 0:
+			ids = ids[:added] // the change is incomplete, so it is built again
+		default:
+			ids = ids[1:]
 		}
-		_, sealWaits := s.progress()
-		if b.isFull() && (sealWaits || b.runsRead >= changesPerPayment*s.e.opts.indexLimits.changeRuns) {
+		skipped = cmp.Or(skipped, err)
+	}
+	return skipped
+}
+
+// addRemovals adds logs to the change until it is full. It returns how many have succeeded.
+func (b *indexChange) addRemovals(ids []tp) (added int, _ error) {
+	for _, id := range ids {
+		if err := b.completeRemoval(id); err != nil {
+			return added, err
+		}
+		added++
+		_, sealWaits := b.s.progress()
+		if b.isFull() && (sealWaits || b.runsRead >= changesPerCompletion*b.s.e.opts.indexLimits.changeRuns) {
 			break
 		}
 	}
-	if err := b.resolveDeletions(); err != nil {
-		return err
-	}
-	return b.commit()
+	return added, nil
 }
 
-// payDebtsOfCleaned pays the debts of the logs that compaction by key has copied to the files. A pass claims all offsets from 0 on, but reads
-// only those from the log start offset on, so checkCopies would reject it while the index has lower ones.
-func (s *sealer) payDebtsOfCleaned(files []*sortedFile) error {
-	s.worker.Resume()
-	b := s.newChange()
-	for _, f := range files {
-		for i := range f.tasks {
-			m := &f.tasks[i]
-			if m.filter == nil || b.owed(m.log) == debtNone {
-				continue
-			}
-			if err := b.pay(m.log); err != nil {
-				return err
-			}
-		}
-	}
-	if len(b.debts) == 0 {
+func (b *indexChange) commitRemovals() error {
+	if len(b.removals) == 0 {
 		return nil
 	}
 	if err := b.resolveDeletions(); err != nil {
@@ -210,10 +213,30 @@ func (s *sealer) payDebtsOfCleaned(files []*sortedFile) error {
 	return b.commit()
 }
 
-// queueUpkeep queues the job that pays debts and derives summaries, if it has work. sealer.mu is held.
+// completeRemovalsOfCleaned completes those of the logs that compaction by key has copied to the files. A pass claims all offsets from 0 on,
+// but reads only those from the log start offset on, so checkCopies would reject it while the index has lower ones.
+func (s *sealer) completeRemovalsOfCleaned(files []*sortedFile) error {
+	s.worker.Resume()
+	b := s.newChange()
+	for _, f := range files {
+		for i := range f.tasks {
+			m := &f.tasks[i]
+			if m.filter == nil || b.pendingRemoval(m.log) == removalNone {
+				continue
+			}
+			if err := b.completeRemoval(m.log); err != nil {
+				return err
+			}
+		}
+	}
+	return b.commitRemovals()
+}
+
+// queueUpkeep queues the job that completes removals and derives summaries, if it has work. Only removals may use the
+// reserve of a full disk. sealer.mu is held.
 func (s *sealer) queueUpkeep() {
 	x := s.e.index
-	if !s.upkeepQueued && (x.debts.count() > 0 || !s.closed && x.summaries.anyDue()) {
+	if !s.upkeepQueued && (x.removals.count() > 0 || !s.closed && !s.e.Full() && x.summaries.anyDue()) {
 		s.upkeepQueued = true
 		s.jobs = append(s.jobs, s.upkeep)
 	}
@@ -223,8 +246,8 @@ func (s *sealer) queueUpkeep() {
 func (s *sealer) upkeep() {
 	s.worker.Resume()
 	var err error
-	if s.e.index.debts.count() > 0 {
-		err = retryRepaired(s.payDebts)
+	if s.e.index.removals.count() > 0 {
+		err = retryRepaired(s.completeRemovals)
 	} else {
 		err = s.summarize()
 	}

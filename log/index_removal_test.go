@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// withDebts returns an engine whose last seal has removed the runs of one log, and left those of two others.
-func withDebts(t *testing.T, w *world, remove func(*Log) error) (*Engine, []*Log) {
+// withPendingRemovals returns an engine whose last seal has removed the runs of one log, and left those of two others.
+func withPendingRemovals(t *testing.T, w *world, remove func(*Log) error) (*Engine, []*Log) {
 	e := w.open(smallSections)
 	logs, err := e.CreateLogs([]tp{topic(1, 0), topic(1, 1), topic(1, 2)}, LogConfig{})
 	must(t, err)
@@ -18,8 +18,8 @@ func withDebts(t *testing.T, w *world, remove func(*Log) error) (*Engine, []*Log
 		must(t, remove(l))
 	}
 	must(t, e.sealActive())
-	if live := e.Stats().LiveBytes; live != before/3*2 || e.index.debts.count() != 2 {
-		t.Fatalf("the seal has left %d of %d bytes, and %d debts", live, before, e.index.debts.count())
+	if live := e.Stats().LiveBytes; live != before/3*2 || e.index.removals.count() != 2 {
+		t.Fatalf("the seal has left %d of %d bytes, and %d pending removals", live, before, e.index.removals.count())
 	}
 	return e, logs
 }
@@ -28,23 +28,23 @@ func deleteLog(l *Log) error { return l.e.DeleteLogs(l.id) }
 
 func checkNoRecordKeys(t *testing.T, e *Engine) {
 	t.Helper()
-	for _, kind := range []byte{keyDebt, keyEntry, keyRun, keySection} {
+	for _, kind := range []byte{keyRemoval, keyEntry, keyRun, keySection} {
 		must(t, e.index.scan([]byte{kind}, []byte{kind + 1}, func(k, _ []byte) (bool, error) {
 			t.Errorf("the index still has the key %q", k)
 			return false, nil
 		}))
 	}
-	if live := e.Stats().LiveBytes; live != 0 || e.index.debts.count() != 0 {
-		t.Errorf("%d live bytes and %d debts are left", live, e.index.debts.count())
+	if live := e.Stats().LiveBytes; live != 0 || e.index.removals.count() != 0 {
+		t.Errorf("%d live bytes and %d pending removals are left", live, e.index.removals.count())
 	}
 }
 
-func TestDebtsArePaidAfterACrashAndBeforeAShutdown(t *testing.T) {
+func TestPendingRemovalsAreCompletedAfterACrashAndBeforeAShutdown(t *testing.T) {
 	t.Parallel()
 	for _, remove := range []func(*Log) error{deleteLog, func(l *Log) error { return l.AdvanceStart(10) }} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			e, _ := withDebts(t, w, remove)
+			e, _ := withPendingRemovals(t, w, remove)
 			crashed := w.crashed(false)
 			after := crashed.open(smallSections)
 			if len(after.Logs()) != len(e.Logs()) {
@@ -61,11 +61,11 @@ func TestDebtsArePaidAfterACrashAndBeforeAShutdown(t *testing.T) {
 	}
 }
 
-func TestLogThatIsCreatedAgainDoesNotInheritADebt(t *testing.T) {
+func TestLogThatIsCreatedAgainDoesNotInheritAPendingRemoval(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		e, logs := withDebts(t, w, deleteLog)
+		e, logs := withPendingRemovals(t, w, deleteLog)
 		l := mustLog(t, e, logs[2].id)
 		appendRunsTo(t, 2, l)
 		finishUpkeep(t, e)
@@ -77,12 +77,12 @@ func TestLogThatIsCreatedAgainDoesNotInheritADebt(t *testing.T) {
 	})
 }
 
-func TestDebtKeepsTheReasonOfTheRemoval(t *testing.T) {
+func TestPendingRemovalKeepsItsReason(t *testing.T) {
 	t.Parallel()
 	for _, expired := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			withDebts(t, w, func(l *Log) error { return l.moveLogStart(10, expired || l.id.Partition == 0) })
+			withPendingRemovals(t, w, func(l *Log) error { return l.moveLogStart(10, expired || l.id.Partition == 0) })
 			e := w.crashed(false).open(smallSections)
 			finishUpkeep(t, e)
 			for _, f := range e.seal.sealedFiles(false) {
@@ -117,8 +117,8 @@ func TestSlowRetentionDoesNotDelayHighWatermarks(t *testing.T) {
 	})
 }
 
-// The debt arises before the pass, or in the seal that precedes its installation. The log starts within a run, or after it.
-func TestLogWithADebtIsCompactedByKey(t *testing.T) {
+// The removal is deferred before the pass, or in the seal that precedes its installation. The log starts within a run, or after it.
+func TestLogWithAPendingRemovalIsCompactedByKey(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		start  offset
@@ -128,7 +128,7 @@ func TestLogWithADebtIsCompactedByKey(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) {
 				manual(o)
-				o.indexLimits = indexLimits{sectionRuns: 4} // every deletion leaves a debt
+				o.indexLimits = indexLimits{sectionRuns: 4} // every deletion leaves a pending removal
 			})
 			l := logWith(t, e, 1, byKey)
 			for range 3 {
@@ -156,7 +156,7 @@ func TestVerifyHasNoDigestOfRecordsThatAreOwed(t *testing.T) {
 	for _, remove := range []func(*Log) error{deleteLog, func(l *Log) error { return l.AdvanceStart(10) }} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			withDebts(t, w, remove)
+			withPendingRemovals(t, w, remove)
 			report, err := Verify(w.crashed(false).mem, testDir)
 			if err != nil || len(report.Problems)+len(report.Gaps)+len(report.Digests) > 0 {
 				t.Errorf("%+v, %v", report, err)

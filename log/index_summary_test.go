@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// suspendUpkeep keeps the sealer from paying debts and deriving summaries by itself, even when it is closed.
+// suspendUpkeep keeps the sealer from completing removals and deriving summaries by itself, even when it is closed.
 func suspendUpkeep(e *Engine) {
 	_ = e.seal.runJob(func() error {
 		e.seal.mu.Lock()
@@ -19,12 +19,12 @@ func suspendUpkeep(e *Engine) {
 	})
 }
 
-// finishUpkeep pays all debts, and derives the summaries that are due.
+// finishUpkeep completes all removals, and derives the summaries that are due.
 func finishUpkeep(t testing.TB, e *Engine) {
 	t.Helper()
 	must(t, e.seal.runJob(func() (err error) {
-		for err == nil && e.index.debts.count() > 0 {
-			err = e.seal.payDebts()
+		for err == nil && e.index.removals.count() > 0 {
+			err = e.seal.completeRemovals()
 		}
 		for err == nil && e.index.summaries.anyDue() {
 			err = e.seal.summarize()

@@ -35,7 +35,7 @@ type indexWrite struct {
 	// entries are set too, and win over a key in sets. A WAL file may have a million, so each becomes a key only as it is written.
 	entries   []logEntries
 	summaries summaryUpdate
-	debts     map[tp]debt
+	removals  map[tp]pendingRemoval
 	worker    *iosched.Worker // nil if the change is not scheduled
 	written   *atomic.Int64   // set with worker
 }
@@ -66,7 +66,7 @@ func (x *index) ingest(w *indexWrite) error {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard(tables))
 	}
 	x.summaries.apply(w.summaries)
-	x.debts.apply(w.debts)
+	x.removals.apply(w.removals)
 	x.garbage.bytes.Add(deleted)
 	x.garbage.stored = garbage
 	return nil

@@ -241,7 +241,7 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 					s := &simulation{
 						t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), options: optionSets[name], now: model{},
 					}
-					if seed%4 != 3 { // with changeRuns 0, every deletion leaves a debt
+					if seed%4 != 3 { // with changeRuns 0, every deletion leaves a pending removal
 						s.limits = indexLimits{sectionRuns: 1 + int(seed%3), changeRuns: int(seed % 4)}
 					}
 					if strings.HasPrefix(name, "imported") {
@@ -291,7 +291,7 @@ func (s *simulation) run(ops int) {
 	s.compare(s.now)
 }
 
-// upkeep lets the sealer pay debts and derive summaries at random times, and compares the summaries with the runs.
+// upkeep lets the sealer complete removals and derive summaries at random times, and compares the summaries with the runs.
 func (s *simulation) upkeep() {
 	if len(s.trace)%5 == 0 {
 		s.note("upkeep")

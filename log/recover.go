@@ -220,7 +220,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 			return false, err
 		}
 		if m.isDeleted() {
-			e.index.debts.apply(map[tp]debt{id: debtLog})
+			e.index.removals.apply(map[tp]pendingRemoval{id: removalLog})
 			return true, nil
 		}
 		e.logs[id] = e.logOf(id, &m)
@@ -232,7 +232,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 		return state, err
 	}
 	return state, errors.Join(e.loadHoles(), e.index.loadDeletedPrefixes(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage(),
-		e.index.loadDebts(), e.index.loadSummaries(e.seal.catalog.infos))
+		e.index.loadRemovals(), e.index.loadSummaries(e.seal.catalog.infos))
 }
 
 // loadDeletedPrefixes loads rareState.deletedPrefix of each log (see segments.go). It ignores a value that was stored

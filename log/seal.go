@@ -237,7 +237,7 @@ func (s *sealer) run() {
 		}
 		s.mu.Lock()
 		s.failed = err
-		if s.e.index.debts.count() > 0 {
+		if s.e.index.removals.count() > 0 {
 			s.queueUpkeep()
 		}
 		s.cond.Broadcast()

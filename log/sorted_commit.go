@@ -40,7 +40,7 @@ func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
 	if err := s.commitPending(); err != nil {
 		return false, err
 	}
-	if err := s.payDebtsOfCleaned(files); err != nil {
+	if err := s.completeRemovalsOfCleaned(files); err != nil {
 		return false, s.e.handleIndexError(err)
 	}
 	if err := s.checkCopies(files); err != nil {
