@@ -3,11 +3,13 @@ package log
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -331,5 +333,125 @@ func TestParityFollowsTheTables(t *testing.T) {
 		if writes.Load() > 0 {
 			t.Error("an idle directory writes files")
 		}
+	})
+}
+
+// badSectors fails the reads of some pages of a file, as the operating system does, until they are written.
+type badSectors struct {
+	env.FS
+	path  string
+	pages *sync.Map // of int64
+}
+
+func (b badSectors) check(off int64, n int) error {
+	for page := off / parity.PageBytes; page*parity.PageBytes < off+int64(n); page++ {
+		if _, bad := b.pages.Load(page); bad {
+			return &fs.PathError{Op: "read", Path: b.path, Err: syscall.EIO}
+		}
+	}
+	return nil
+}
+
+func (b badSectors) wrap(open func(string) (env.File, error), name string) (env.File, error) {
+	f, err := open(name)
+	if err != nil || name != b.path {
+		return f, err
+	}
+	return badSectorsFile{f, b}, nil
+}
+
+func (b badSectors) Open(name string) (env.File, error)     { return b.wrap(b.FS.Open, name) }
+func (b badSectors) OpenDisk(name string) (env.File, error) { return b.wrap(b.FS.OpenDisk, name) }
+func (b badSectors) OpenReadWrite(name string) (env.File, error) {
+	return b.wrap(b.FS.OpenReadWrite, name)
+}
+
+func (b badSectors) VFS() vfs.FS { return badSectorsVFS{b.FS.VFS(), b} }
+
+type badSectorsFile struct {
+	env.File
+	b badSectors
+}
+
+func (f badSectorsFile) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.b.check(off, len(p)); err != nil {
+		return 0, err
+	}
+	return f.File.ReadAt(p, off)
+}
+
+func (f badSectorsFile) WriteVAt(bufs [][]byte, off int64) (int, error) {
+	f.b.pages.Delete(off / parity.PageBytes)
+	return f.File.WriteVAt(bufs, off)
+}
+
+type badSectorsVFS struct {
+	vfs.FS
+	b badSectors
+}
+
+func (v badSectorsVFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	f, err := v.FS.Open(name, o...)
+	if err != nil || name != v.b.path {
+		return f, err
+	}
+	return badSectorsVFSFile{f, v.b}, nil
+}
+
+type badSectorsVFSFile struct {
+	vfs.File
+	b badSectors
+}
+
+func (f badSectorsVFSFile) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.b.check(off, len(p)); err != nil {
+		return 0, err
+	}
+	return f.File.ReadAt(p, off)
+}
+
+func TestBadSectorsOfTheIndex(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		original, path, want := largeTable(t)
+		open := func(bad ...int64) (*world, *Engine, *sync.Map) {
+			w, pages := original.crashed(false), new(sync.Map)
+			e := w.open(func(o *Options) {
+				manual(o)
+				o.Env.FS = badSectors{o.Env.FS, path, pages}
+			})
+			for _, page := range bad {
+				pages.Store(page, true)
+			}
+			return w, e, pages
+		}
+
+		_, e, _ := open(2)
+		wantLogs(t, "one sector", e, want)
+		if e.tables.repaired != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("a read has caused %d repairs", e.tables.repaired)
+		}
+
+		_, e, _ = open(2, 3)
+		e.tables.scrub(nil, func(int64) bool { return true })
+		if _, err := describeLogs(e); err != nil || e.tables.repaired != 1 {
+			t.Errorf("the scrubber has made %d repairs: %v", e.tables.repaired, err)
+		}
+
+		w, e, _ := open(2, 10)
+		if _, err := describeLogs(e); err == nil || !e.Stats().IndexCorrupt {
+			t.Errorf("two sectors of a stripe are not reported: %v", err)
+		}
+		wantLogs(t, "two sectors of a stripe", w.crashed(false).open(manual), want)
+
+		_, e, pages := open()
+		for page := range int64(len(mustRead(original, path))/parity.PageBytes + 1) {
+			pages.Store(page, true)
+		}
+		if _, err := describeLogs(e); !errors.Is(err, syscall.EIO) || e.Stats().IndexCorrupt {
+			t.Errorf("an outage of the disk: %v", err)
+		}
+		pages.Clear()
+		wantLogs(t, "after an outage of the disk", e, want)
 	})
 }

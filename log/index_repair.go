@@ -9,8 +9,8 @@ package log
 //
 //  1. Shortly after Pebble has written a table, protect verifies its checksums and writes its parity. That includes the tables that an
 //     earlier release or a crash has left without one.
-//  2. A read or a compaction that meets corruption calls repair, which overwrites the damaged pages in place, so that Pebble's open
-//     descriptors see them. That read fails with pebbledb.ErrRetry, and the next one succeeds.
+//  2. A read or a compaction that meets corruption or a bad sector calls repair, which overwrites the damaged pages in place. Pebble's
+//     open descriptors then see them, and the disk remaps the sector. That read fails with pebbledb.ErrRetry, and the next one succeeds.
 //  3. The scrubber compares each table on the disk with its parity, and repairs either from the other.
 //  4. If the parity is missing or does not suffice, the corruption is final, and needs a rebuild (index_rebuild.go).
 //
@@ -36,6 +36,8 @@ const (
 	paritySuffix = ".parity"
 	// maxProtectedAtClose limits how many bytes of tables a shutdown reads.
 	maxProtectedAtClose = 64 << 20
+	// With more unreadable pages in one table, it is the disk that has failed. Each may take seconds.
+	maxBadPages = 64
 )
 
 // indexTables maintains the parity of the index's tables, and repairs them.
@@ -144,7 +146,7 @@ func (t *indexTables) removeObsolete(tables []string) (missing []string, err err
 
 // protect writes the parity of a table, unless that is corrupt or gone. It returns the table's size. w may be nil.
 func (t *indexTables) protect(path string, w *iosched.Worker) (size int, err error) {
-	table, err := readWhole(t.e.fs.Open, path, w)
+	table, _, err := readTable(t.e.fs.Open, path, w)
 	if err != nil {
 		return 0, ignoreMissing(err)
 	}
@@ -162,7 +164,7 @@ func (t *indexTables) protect(path string, w *iosched.Worker) (size int, err err
 	return len(table), err
 }
 
-func readWhole(open func(string) (env.File, error), path string, w *iosched.Worker) ([]byte, error) {
+func readWhole(open func(string) (env.File, error), path string, w *iosched.Worker, read func(env.File, []byte) error) ([]byte, error) {
 	f, err := open(path)
 	if err != nil {
 		return nil, err
@@ -176,18 +178,50 @@ func readWhole(open func(string) (env.File, error), path string, w *iosched.Work
 		f = iosched.File{File: f, Runner: w}
 	}
 	data := make([]byte, size)
-	return data, readFull(f, data, 0)
+	return data, read(f, data)
+}
+
+func readParity(open func(string) (env.File, error), table string, w *iosched.Worker) ([]byte, error) {
+	return readWhole(open, table+paritySuffix, w, func(f env.File, data []byte) error { return readFull(f, data, 0) })
+}
+
+// readTable returns zeros for the pages with bad sectors, which then look like any other damage. If the disk seems to have failed as a
+// whole, it returns the error, because that is no evidence against the table.
+func readTable(open func(string) (env.File, error), path string, w *iosched.Worker) (table []byte, bad int, err error) {
+	table, err = readWhole(open, path, w, func(f env.File, data []byte) error {
+		err := readFull(f, data, 0)
+		if !pebbledb.IsBadSector(err) {
+			return err
+		}
+		for n := 0; n*parity.PageBytes < len(data); n++ {
+			page := parity.Page(data, n)
+			err := readFull(f, page, int64(n)*parity.PageBytes)
+			if err == nil {
+				continue
+			}
+			clear(page)
+			bad++
+			if !pebbledb.IsBadSector(err) || bad > maxBadPages || bad*parity.PageBytes >= len(data) {
+				return err
+			}
+		}
+		return nil
+	})
+	return table, bad, err
 }
 
 // repair is pebbledb.Owner.Repair.
-func (t *indexTables) repair(path string) (retry bool) {
+func (t *indexTables) repair(path string, cause error) (retry bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.lost[path] {
 		return false
 	}
-	table, tableErr := readWhole(t.e.fs.Open, path, nil)
-	encoded, err := readWhole(t.e.fs.Open, path+paritySuffix, nil)
+	table, bad, tableErr := readTable(t.e.fs.Open, path, nil)
+	if pebbledb.IsBadSector(cause) && (bad == 0 || tableErr != nil) {
+		return false // a mere I/O error
+	}
+	encoded, err := readParity(t.e.fs.Open, path, nil)
 	err = errors.Join(tableErr, err)
 	var pages []int
 	if err == nil {
@@ -195,6 +229,9 @@ func (t *indexTables) repair(path string) (retry bool) {
 	}
 	if isDataLoss(err) || errors.Is(err, parity.ErrInvalid) || errors.Is(err, parity.ErrUnrecoverable) {
 		t.lost[path] = true
+		if bad > 0 { // which the caller does not report as corruption
+			t.e.scheduleRebuild(fmt.Errorf("%s: %w", filepath.Base(path), err))
+		}
 		return false
 	}
 	if err == nil && len(pages) == 0 {
@@ -265,12 +302,12 @@ func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (mor
 
 // scrubTable uses Pebble's checksums to decide whether a table or its parity is wrong.
 func (t *indexTables) scrubTable(path string, w *iosched.Worker) (size int, err error) {
-	table, err := readWhole(t.e.fs.OpenDisk, path, w)
+	table, _, err := readTable(t.e.fs.OpenDisk, path, w)
 	if err != nil {
 		return 0, err
 	}
 	corrupt := t.e.index.db.VerifyTable(table)
-	encoded, err := readWhole(t.e.fs.OpenDisk, path+paritySuffix, w)
+	encoded, err := readParity(t.e.fs.OpenDisk, path, w)
 	if err != nil && !isDataLoss(err) {
 		return len(table), err
 	}

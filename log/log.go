@@ -203,7 +203,11 @@ func (l *Log) Size() int64 {
 	l.mu.Lock()
 	start, bound, entries := l.start, l.sealed, l.unsealed.entries
 	l.mu.Unlock()
-	sealed, err := l.e.index.size(l.id, start, bound)
+	var sealed int64
+	err := retryRepaired(func() (err error) {
+		sealed, err = l.e.index.size(l.id, start, bound)
+		return err
+	})
 	if err != nil {
 		l.e.reportRetriable("size of "+l.id.String(), err)
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -45,8 +47,8 @@ func markCorruption(err error) error {
 type corruption struct {
 	failure *failure
 	notify  func(error)
-	repair  func(path string) bool // nil if the owner repairs nothing
-	mu      sync.Mutex             // held by repairTable
+	repair  func(path string, cause error) bool // nil if the owner repairs nothing
+	mu      sync.Mutex                          // held by repairTable
 	repairs atomic.Uint64
 	// beforeCompaction is the value of repairs when the running compaction began.
 	beforeCompaction atomic.Uint64
@@ -64,10 +66,10 @@ func newCorruption(f *failure, owner Owner) *corruption {
 }
 
 // repairTable counts a repair before another call can find that nothing is left to repair, which would then take the corruption for final.
-func (c *corruption) repairTable(path string) {
+func (c *corruption) repairTable(path string, cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.repair(path) {
+	if c.repair(path, cause) {
 		c.repairs.Add(1)
 	}
 }
@@ -76,15 +78,35 @@ func (c *corruption) repairTable(path string) {
 // repairs is the count at the start of the call.
 func (c *corruption) check(err error, repairs uint64) error {
 	err = markCorruption(err)
-	if !errors.Is(err, ErrCorrupt) || c.failure.err() != nil {
+	unreadable := unreadableTable(err)
+	if !errors.Is(err, ErrCorrupt) && unreadable == "" || c.failure.err() != nil {
 		return err
+	}
+	if unreadable != "" && c.repair != nil {
+		c.repairTable(unreadable, err)
 	}
 	if c.repairs.Load() != repairs {
 		return fmt.Errorf("%w: %s", ErrRetry, firstLine(err))
 	}
-	c.notify(err)
-	c.cancel(err)
+	if errors.Is(err, ErrCorrupt) {
+		c.notify(err)
+		c.cancel(err)
+	}
 	return err
+}
+
+// unreadableTable returns the path of the table in which a read has met a bad sector, or "". Pebble raises no event for that.
+func unreadableTable(err error) string {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if !ok || failed.Op != "read" || !strings.HasSuffix(failed.Path, TableSuffix) || !IsBadSector(failed) {
+		return ""
+	}
+	return failed.Path
+}
+
+// IsBadSector reports whether a read has failed as it does at a bad sector, or at a wrong checksum of the file system.
+func IsBadSector(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
 }
 
 // listen replaces the handlers of Pebble's errors.
@@ -97,7 +119,7 @@ func (c *corruption) listen(o *pebble.Options, s *scheduler) {
 		if c.repair == nil {
 			_ = c.check(info.Details, 0) // even if the caller ignores the error
 		} else if c.failure.err() == nil {
-			c.repairTable(info.Path)
+			c.repairTable(info.Path, info.Details)
 		}
 	}
 	events.BackgroundError = func(err error) {

@@ -34,7 +34,8 @@ type Owner struct {
 	OnCorruption func(err error)
 	// Repair is called with the path of a corrupt table before OnCorruption, under the same conditions. It returns true if it has restored
 	// the table, or if a later attempt may. The call then fails with ErrRetry, and OnCorruption is not called.
-	Repair func(path string) bool
+	// Repair is also called for a table with a bad sector. If it returns false then, the call fails with the error of the read.
+	Repair func(path string, cause error) bool
 	// OnTablesChanged is called after an ingestion or a compaction, under the same conditions.
 	OnTablesChanged func()
 }
