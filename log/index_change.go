@@ -116,7 +116,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	b := s.newChange()
 	b.f = f
 	s.mu.Lock()
-	deletions, holes := s.deletes[f.id], s.holes[f.id]
+	deletions, holes := s.deletes[f.id] > 0, s.holes[f.id]
 	b.unlinked = slices.Collect(maps.Keys(s.catalog.unlinked))
 	s.mu.Unlock()
 	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, sourceWAL: f.id}

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -163,4 +164,43 @@ func TestVerifyHasNoDigestOfRecordsThatAreOwed(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnreadableLogDoesNotHoldUpOtherRemovals(t *testing.T) {
+	t.Parallel()
+	for unreadable := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			e, logs := withPendingRemovals(t, newWorld(t), deleteLog)
+			broken, other := logs[1+unreadable].id, logs[2-unreadable].id
+			err := e.seal.runJob(func() error {
+				b := e.seal.newChange()
+				b.set(offsetKey(nil, keyRun, broken, 1000), []byte{0xff})
+				return errors.Join(e.index.ingest(b.write()), e.seal.completeRemovals())
+			})
+			if !errors.Is(err, errIndex) || e.index.removals.of(broken) != removalLog || e.index.removals.of(other) != removalNone {
+				t.Errorf("%d removals are pending: %v", e.index.removals.count(), err)
+			}
+		})
+	}
+}
+
+func TestDeletedLogsLeaveTheMemory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { o.FileBytes = 64 << 20 })
+		ids := make([]tp, maxUnsealedDeletions)
+		for i := range ids {
+			ids[i] = topic(1, int32(i))
+		}
+		_, err := e.CreateLogs(ids, LogConfig{})
+		must(t, err)
+		for i, part := range [][]tp{ids[:10], ids[10:]} {
+			must(t, e.DeleteLogs(part...))
+			w.advance(time.Second)
+			if seals := e.Stats().Seals; seals != int64(i) {
+				t.Errorf("%d seals after deleting %d logs", seals, len(part))
+			}
+		}
+	})
 }

@@ -44,7 +44,7 @@ type sealer struct {
 	full         []*file               // files to seal, in order
 	touched      map[uint32][]*Log     // by file, the logs that it changed
 	captures     map[uint32][]*capture // by file, the captures that were made early
-	deletes      map[uint32]bool       // files with the deletion of a log, or a roster
+	deletes      map[uint32]int        // by file, its deletions of logs and its rosters
 	skipped      map[uint32]bool       // see noteSkipped
 	holes        map[uint32][]logHole
 	others       map[uint32]otherFrames
@@ -95,7 +95,8 @@ func (s *sealer) init() {
 	s.worker = s.e.background.sealing.NewWorker()
 	s.stopped = make(chan struct{})
 	s.touched, s.captures = map[uint32][]*Log{}, map[uint32][]*capture{}
-	s.deletes, s.skipped = map[uint32]bool{}, map[uint32]bool{}
+	s.deletes = map[uint32]int{}
+	s.skipped = map[uint32]bool{}
 	s.holes = map[uint32][]logHole{}
 	s.others = map[uint32]otherFrames{}
 	s.catalog = newCatalog(s.e.opts.fileLimits())
@@ -110,7 +111,16 @@ func (s *sealer) touch(l *Log, id uint32) {
 func (s *sealer) noteDeletion(id uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.deletes[id] = true
+	s.deletes[id]++
+}
+
+// maxUnsealedDeletions is the number of deleted logs at which the active file is sealed. Until then each takes about 400 bytes.
+const maxUnsealedDeletions = 4096
+
+func (s *sealer) deletionsIn(id uint32) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.deletes[id]
 }
 
 // capture stores the changes of the last WAL file that touched the log. The log's lock is held.

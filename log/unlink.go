@@ -154,8 +154,11 @@ func (u *unlinker) close() {
 	}
 }
 
-// sweep periodically seals the active file if it has a deletion.
+// sweep periodically seals the active file if it has a deletion, and at once if it has those of many logs.
 func (u *unlinker) sweep(now time.Time) (err error) {
+	if u.e.seal.deletionsIn(position(u.e.write.publishedEnd.Load()).file()) >= maxUnsealedDeletions {
+		return u.e.sealActive()
+	}
 	if now.Sub(u.swept) < u.sweepInterval() {
 		return nil
 	}
