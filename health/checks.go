@@ -116,7 +116,7 @@ var (
 			"For schemas, raise `schema.registry.max.total.bytes`", "ClientLimitNear"}
 	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
 		"Find the stuck or slow consumers with `streambus group describe GROUP`; fix them or add more", "GroupBehind"}
-	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing", repairObjectStore, "StoreFails"}
+	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing or stalled", repairObjectStore, "StoreFails"}
 	backupLate    = &Check{"backup_late", Warning, "Backups are late or failing", repairObjectStore, "BackupLate"}
 	linkLagging   = &Check{"link_lagging", Warning, "Cluster links are lagging or stalled",
 		"Run `streambus link describe` for the cause, and check the source cluster", "LinkBehind"}
@@ -187,7 +187,7 @@ var ClusterChecks = []*Check{
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
-	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters,
+	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled,
 	notChecked,
 	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
 	singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,

@@ -147,6 +147,7 @@ type NodeStatus struct {
 	Stalls        []Stall       `json:"stalls,omitempty"`
 	ReplicaFaults ReplicaFaults `json:"replicaFaults,omitzero"`
 
+	StalledJobs         []StalledJob       `json:"stalledJobs,omitempty"`
 	StalledReplicas     []PartitionIssue   `json:"stalledReplicas,omitempty"`
 	HangingTransactions []PartitionIssue   `json:"hangingTransactions,omitempty"`
 	TieredTopics        []TieredTopic      `json:"tieredTopics,omitempty"`

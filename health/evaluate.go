@@ -29,6 +29,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
 		fs.checkIceberg(n)
+		fs.checkJobs(n)
 		fs.checkSchemaRegistry(n.object(), n.SchemaRegistry)
 	}
 	fs.checkPartitions(c)

@@ -94,6 +94,9 @@ func TestFindings(t *testing.T) {
 			n.ReplicaFaults.Differing = []PartitionIssue{{Topic: "orders"}}
 		},
 			"critical", "replicas_differ", ""},
+		"stalled jobs": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
+			n.StalledJobs = []StalledJob{{Job: "tier_manifest"}, {Job: "of a later release"}}
+		}, "warning", "upload_failing job_stalled", ""},
 		"clone": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.ObjectStores.TimelineConflict = "stale" },
 			"critical", "timeline_conflict", ""},
 		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },

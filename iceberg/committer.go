@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/iceberg/internal/translate"
 	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -30,6 +31,7 @@ type committer struct {
 	wake   chan struct{}
 	topic  atomic.Pointer[topic]
 	status atomic.Pointer[publishedStatus]
+	meter  jobs.Meter
 
 	// These belong to the committer's goroutine.
 	rows        openTable
@@ -105,6 +107,7 @@ func (c *committer) step(parent context.Context, r *round) {
 		r.fetchEndOffsets(parent)
 	}
 	c.publish(r)
+	c.meter.Finish(r.report.Committed && !r.emptyCommit || r.report.Err == nil && !r.backlog)
 	if o.OnRound != nil {
 		o.OnRound(r.report)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/jobs"
 )
 
 const statusTimeout = 5 * time.Second
@@ -32,6 +33,18 @@ func (s *Service) LocalStatus() []icebergstatus.Topic {
 	}
 	slices.SortFunc(list, byTopic)
 	return list
+}
+
+// ReportJobs is the service's jobs.Source. The backlog is in offsets.
+func (s *Service) ReportJobs(report func(jobs.Sample)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.committers {
+		t := c.topic.Load()
+		report(c.meter.Sample(jobs.Sample{
+			Job: jobs.Iceberg, Scope: jobs.Scope{Topic: t.Name, Partition: jobs.AllPartitions}, Backlog: c.status.Load().Lag, Delay: t.config.CommitInterval,
+		}))
+	}
 }
 
 func (s *Service) statusOf(req statusRequest) (list []icebergstatus.Topic) {

@@ -23,6 +23,7 @@ type fetcher struct {
 	// copier.mu guards these.
 	joining, leaving []*mirror
 	sentAt           time.Time // send time of the last request whose response was applied
+	responses        int64     // counts the changes of sentAt
 	confirmedSeq     int       // copier.confirmSeq before that request
 
 	// Owned by the goroutine in run, and keyed by the source's topic IDs. members are the partitions of the session.
@@ -199,6 +200,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 	if resp.ThrottleMillis == 0 { // a throttled response is empty, so it does not show that the mirrors are caught up
 		f.mu.Lock()
 		f.sentAt = sentAt
+		f.responses++
 		f.confirmedSeq = f.seenSeq
 		f.mu.Unlock()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
@@ -63,6 +64,7 @@ type runningLink struct {
 	*source
 	copier        *copier
 	problems      problems
+	tasks         map[string]*jobs.Meter // the sync tasks; constant after start
 	offsetsCopied copyTimes
 	lateWrites    atomic.Bool // the last result of watchSource
 	stop          func()      // stops the goroutines and waits for them
@@ -119,7 +121,7 @@ func (s *Service) apply(ctx context.Context, image *controller.Image) {
 
 func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &runningLink{source: s.openSource(l)}
+	r := &runningLink{source: s.openSource(l), tasks: map[string]*jobs.Meter{}}
 	r.copier = newCopier(r.source)
 	var all sync.WaitGroup
 	r.stop = func() {
@@ -131,13 +133,16 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	all.Go(func() { r.watchUpstream(ctx) })
 	all.Go(func() { r.cancelOverdueSwitches(ctx) })
 	all.Go(func() { r.runCompactionGrants(ctx) })
-	all.Go(func() { r.runPeriodically(ctx, "state", stateInterval, r.syncState) })
-	all.Go(func() { r.runPeriodically(ctx, "metadata", metadataInterval, r.syncMetadata) })
-	all.Go(func() { r.runPeriodically(ctx, "authorization", metadataInterval, r.checkAuthorizer) })
-	all.Go(func() { r.runPeriodically(ctx, "late_writes", metadataInterval, r.watchSource) })
-	all.Go(func() {
-		r.runPeriodically(ctx, "groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
-	})
+	startTask := func(task string, interval time.Duration, work func(context.Context, *controller.Link) error) {
+		meter := new(jobs.Meter)
+		r.tasks[task] = meter
+		all.Go(func() { r.runPeriodically(ctx, task, interval, meter, work) })
+	}
+	startTask("state", stateInterval, r.syncState)
+	startTask("metadata", metadataInterval, r.syncMetadata)
+	startTask("authorization", metadataInterval, r.checkAuthorizer)
+	startTask("late_writes", metadataInterval, r.watchSource)
+	startTask("groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
 	return r
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
 )
 
 // The intervals of the periodic sync tasks.
@@ -23,15 +24,18 @@ const (
 
 // runPeriodically runs a sync task at an interval, but only while this broker is the active one with the lowest ID. It
 // keeps the task's last error for `link describe`.
-func (r *runningLink) runPeriodically(ctx context.Context, task string, interval time.Duration, work func(context.Context, *controller.Link) error) {
+func (r *runningLink) runPeriodically(ctx context.Context, task string, interval time.Duration, meter *jobs.Meter, work func(context.Context, *controller.Link) error) {
 	for active := true; active; active = env.Sleep(ctx, r.Env.Clock, interval) {
 		var err error
+		timedOut := false
 		image := r.Quorum.Image()
 		if l, active := image.Link(r.opened.Name), activeBrokers(image); l != nil && len(active) > 0 && active[0] == r.NodeID {
 			limited, cancel := context.WithTimeout(ctx, requestTimeout)
 			err = work(limited, l)
+			timedOut = limited.Err() != nil
 			cancel()
 		}
+		meter.Finish(!timedOut) // other errors concern single topics or groups, and are reported as problems
 		switch began := r.problems.set(task, lines(err)); {
 		case err == nil || ctx.Err() != nil:
 		case r.Retrying != nil:

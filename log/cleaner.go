@@ -61,10 +61,14 @@ func (c *cleaner) mapBytes() int64 {
 	return cmp.Or(max(c.e.tuned.cleanMap.Load(), 0), c.e.opts.CleanMapBytes) / c.threads()
 }
 
+func (c *cleaner) interval() time.Duration {
+	return cmp.Or(time.Duration(max(c.e.tuned.cleanInterval.Load(), 0)), c.e.opts.CleanInterval)
+}
+
 // startWorkers starts the workers that are not running, once in each clean interval. A worker ends when no log is due.
 func (c *cleaner) startWorkers() {
 	now := c.e.env.Clock.Now()
-	if now.Sub(c.started) < cmp.Or(time.Duration(max(c.e.tuned.cleanInterval.Load(), 0)), c.e.opts.CleanInterval) {
+	if now.Sub(c.started) < c.interval() {
 		return
 	}
 	c.started = now
@@ -76,10 +80,17 @@ func (c *cleaner) startWorkers() {
 
 func (c *cleaner) work() {
 	defer c.running.Add(-1)
-	for c.e.usable() == nil && c.running.Load() <= c.threads() && !c.isYielding() {
+	for c.e.usable() == nil && c.running.Load() <= c.threads() {
+		if c.isYielding() {
+			c.e.meters.cleaner.Advance()
+			return
+		}
 		c.iterations.RLock()
 		more, err := c.cleanOnce(true)
 		c.iterations.RUnlock()
+		if more || err != nil || len(c.claims()) == 0 { // or else an idle worker would hide one that hangs
+			c.e.meters.cleaner.Finish(err == nil || errors.Is(err, errStop))
+		}
 		if err != nil || !more {
 			c.e.rewrite.report("compact by key", err)
 			return

@@ -61,6 +61,8 @@ func (j *job) pace(bytes int64) error {
 	if j.unpaced += bytes; j.unpaced < burstBytes {
 		return nil
 	}
+	meter := j.e.meters.of(j.kind)
+	meter.Advance()
 	rate := j.rateLimit()
 	if rate > 0 && ratelimit.Cost(j.unpaced, rate) < minPause {
 		return nil
@@ -73,6 +75,7 @@ func (j *job) pace(bytes int64) error {
 		select {
 		case <-timer.C():
 			j.worker.Resume()
+			meter.Advance()
 		case <-j.e.rewrite.stop:
 			timer.Stop()
 			return errStop

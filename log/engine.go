@@ -63,6 +63,7 @@ type Engine struct {
 	emptyIndex bool     // recovery started with an index that has no sealed file, or resumes such a recovery
 	resumed    *groupID // in that second case, the last group that the index has
 	counts     counters
+	meters     meters
 	tuned      tuning
 	wg         sync.WaitGroup
 }
@@ -74,6 +75,8 @@ type counters struct {
 	parallelCopies atomic.Int64
 	erased         atomic.Int64
 	scrubLate      atomic.Bool
+	scrubbing      atomic.Bool
+	unscrubbed     atomic.Int64 // bytes that the running pass has yet to read
 }
 
 func (o *Options) setDefaults() error {

@@ -127,6 +127,7 @@ func (c *rewriter) erase(s *step, background bool) (step, error) {
 		switch err := x.run(); {
 		case err == nil:
 			done = append(done, x)
+			c.e.meters.reclamation.Advance()
 		case c.e.usable() != nil:
 			return step{}, c.e.usable()
 		case errors.Is(err, errors.ErrUnsupported):

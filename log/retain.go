@@ -29,6 +29,7 @@ type maintenance struct {
 	pushed    time.Time    // when the high watermarks were last queued
 	appends   int64        // the engine's count at the last tick
 	idleTicks atomic.Int64 // since that count changed
+	failures  atomic.Int64 // of retention
 	checks    storeChecks
 	reads     readChecker // has its own goroutine, because a read of a bad sector can take minutes
 }
@@ -131,7 +132,9 @@ func (m *maintenance) unlinkFiles() {
 	if m.e.usable() != nil {
 		return
 	}
-	if err := m.e.unlink.runThrottled(); err != nil && m.e.Failed() == nil {
+	err := m.e.unlink.runThrottled()
+	m.e.meters.unlinking.Finish(err == nil)
+	if err != nil && m.e.Failed() == nil {
 		m.e.reportRetriable("unlink files", err)
 	}
 }
@@ -150,6 +153,7 @@ func (m *maintenance) retain(now time.Time) {
 	var body []byte
 	var expired []tp
 	var walks []*retention
+	failures := m.failures.Load()
 	short := m.e.opts.ProducerMemoryShort != nil && m.e.opts.ProducerMemoryShort()
 	for _, l := range m.e.all() {
 		if m.e.closed.Load() {
@@ -163,25 +167,32 @@ func (m *maintenance) retain(now time.Time) {
 		if r == nil {
 			continue
 		}
+		m.e.meters.retention.Advance()
 		start := r.end()
 		if start < 0 && r.isWorthStoring() {
 			walks = append(walks, r)
 		}
-		if start >= 0 && !m.checks.begin(l, start) {
+		if start >= 0 && !m.checks.begin(l, start, now) {
 			body = m.moveStart(body, l, start)
 		}
 	}
 	m.push(body)
 	if len(walks) > 0 && !m.e.Full() {
 		if err := m.e.seal.storeFirstSegments(walks); err != nil {
-			m.e.reportRetriable("retention", err)
+			m.reportFailure("retention", err)
 		}
 	}
 	if len(expired) > 0 {
 		if err := m.e.DeleteLogs(expired...); err != nil {
-			m.e.reportRetriable("delete quarantined logs", err)
+			m.reportFailure("delete quarantined logs", err)
 		}
 	}
+	m.e.meters.retention.Finish(m.failures.Load() == failures && !m.checks.isOverdue(now))
+}
+
+func (m *maintenance) reportFailure(operation string, err error) {
+	m.failures.Add(1)
+	m.e.reportRetriable(operation, err)
 }
 
 // moveStart appends the record of a new log start offset to body, which the caller writes later. If body has become
@@ -206,7 +217,7 @@ func (m *maintenance) push(body []byte) {
 		return
 	}
 	if err := m.e.waitWritten(item{data: body}); err != nil {
-		m.e.reportRetriable("retention", err)
+		m.reportFailure("retention", err)
 	}
 }
 
@@ -231,7 +242,7 @@ func (m *maintenance) decide(l *Log, now time.Time) (_ *retention, quarantineOve
 			continue
 		}
 		if err != nil {
-			l.e.reportRetriable("retention of "+l.id.String(), err)
+			m.reportFailure("retention of "+l.id.String(), err)
 			return nil, false
 		}
 		return r, false
@@ -384,23 +395,30 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		if t == nil || t.End > l.high {
 			return nil, false
 		}
-		return &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, start: t.End, truncations: l.truncations}, false
+		r = retentionOf(l, ms)
+		r.start = t.End
+		return r, false
 	}
 	if !c.Delete || c.SuspendRetention || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.retentionSkip.until) {
 		return nil, false
 	}
-	bound := l.high
+	r = retentionOf(l, ms)
 	if c.Tiered {
 		stored := offset(0)
 		if t := l.rare().tiered; t != nil {
 			stored = t.End
 		}
-		bound = min(bound, stored)
+		r.bound = min(r.bound, stored)
 	}
+	return r, false
+}
+
+// retentionOf returns a decision that deletes nothing yet. The log's lock is held.
+func retentionOf(l *Log, now int64) *retention {
 	return &retention{
-		segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, bound: bound, retentionSkip: l.retentionSkip, start: l.start,
+		segmentWalk: newSegmentWalk(l), now: now, logStart: l.start, bound: l.high, retentionSkip: l.retentionSkip, start: l.start,
 		incarnation: l.incarnation, truncations: l.truncations,
-	}, false
+	}
 }
 
 // end returns the new log start offset, or -1 if it does not change. It also returns -1 if the log has changed during

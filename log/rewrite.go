@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/jobs"
 )
 
 // Background rewriting. Live frames are immutable, so every reorganization copies records to new sorted files:
@@ -214,7 +215,10 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 				break
 			}
 			running = append(running, s)
-			go func() { results <- stepResult{s, c.perform(s, background)} }()
+			go func() { results <- stepResult{s, c.performMetered(s, background)} }()
+		}
+		if err == nil {
+			c.noteIdleJobs(running)
 		}
 		if len(running) == 0 {
 			return false, err
@@ -236,6 +240,24 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 			err = c.e.unlink.runThrottled()
 		}
 	}
+}
+
+// noteIdleJobs counts as progress that no step of a job was picked. Only if no step runs at all does that show that none is failing.
+func (c *rewriter) noteIdleJobs(running []*step) {
+	m := &c.e.meters
+	for _, meter := range [...]*jobs.Meter{&m.reclamation, &m.sorting} {
+		if len(running) == 0 {
+			meter.Finish(true)
+		} else if !slices.ContainsFunc(running, func(s *step) bool { return m.of(s.kind) == meter }) {
+			meter.Advance()
+		}
+	}
+}
+
+func (c *rewriter) performMetered(s *step, background bool) error {
+	err := c.perform(s, background)
+	c.e.meters.of(s.kind).Finish(err == nil)
+	return err
 }
 
 type stepResult struct {

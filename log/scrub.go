@@ -45,6 +45,7 @@ type scrubber struct {
 // Scrub starts a scrubber, which runs until the engine is closed. It may be called once.
 func (e *Engine) Scrub(o ScrubOptions) {
 	s := &scrubber{e: e, o: o, worker: e.background.unhurried.NewWorker()}
+	e.counts.scrubbing.Store(true)
 	e.wg.Add(1)
 	go func() {
 		defer e.wg.Done()
@@ -70,7 +71,8 @@ func (s *scrubber) run() {
 		if s.o.Passed != nil {
 			s.o.Passed(s.files, s.bytes)
 		}
-		if !s.wait(max(s.o.Interval-s.elapsed(), time.Second)) {
+		s.e.counts.unscrubbed.Store(0)
+		if !s.pause(max(s.o.Interval-s.elapsed(), time.Second)) {
 			return
 		}
 	}
@@ -89,6 +91,13 @@ func (s *scrubber) pauseFor(bytes int64) time.Duration {
 	}
 	share := float64(bytes) / float64(max(s.total-s.bytes, 0)+bytes)
 	return min(pause, time.Duration(share*float64(max(s.o.Deadline/4*3-s.elapsed(), 0))))
+}
+
+// pause is wait for the goroutine of the passes.
+func (s *scrubber) pause(d time.Duration) bool {
+	s.e.meters.scrubber.Pause(d)
+	defer s.e.meters.scrubber.Advance()
+	return s.wait(d)
 }
 
 // wait waits for d. It returns false if the engine is closed or fails meanwhile.
@@ -221,7 +230,8 @@ func (s *scrubber) keepPace(read int64) bool {
 	d := s.pauseFor(s.unpaced)
 	s.unpaced = 0
 	defer s.worker.Resume()
-	return s.wait(d)
+	s.e.counts.unscrubbed.Store(max(s.total-s.bytes, 0))
+	return s.pause(d)
 }
 
 // noteCorruption reports a corrupt range of a file, which ends at end, if a log still has records there. The header of

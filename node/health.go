@@ -6,11 +6,12 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/link"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/node/internal/eventlog"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/node/internal/replicacheck"
-	"github.com/streambus/streambus/telemetry"
 )
 
 // version returns Options.Version, or else the version of this module in the program that embeds it.
@@ -35,16 +36,32 @@ func (n *Node) connectMonitor() {
 	n.monitor.Connect(o)
 }
 
+// jobSource reports all background jobs of the node. Both arguments are nil on a dedicated controller.
+func (n *Node) jobSource(links *link.Service, replicaCheck *replicacheck.Service) jobs.Source {
+	var sources []jobs.Source
+	for e := range n.engines {
+		sources = append(sources, e.ReportJobs)
+	}
+	if n.settings.broker {
+		sources = append(sources, n.stores.iceberg.ReportJobs, links.ReportJobs, replicaCheck.ReportJobs)
+	}
+	return func(report func(jobs.Sample)) {
+		for _, source := range sources {
+			source(report)
+		}
+	}
+}
+
 // startMonitoring is the last step of startup: from here on, the node reports itself as up. Both arguments are nil on a
 // dedicated controller.
-func (n *Node) startMonitoring(links telemetry.LinkFigures, replicaCheck *replicacheck.Service) {
+func (n *Node) startMonitoring(links *link.Service, replicaCheck *replicacheck.Service) {
 	builders := []*sasl.Builder{n.listenerSecurity.saslBuilder}
 	if tools := n.listenerSecurity.tools; tools != nil {
 		builders = append(builders, tools.listenerSecurity.saslBuilder)
 	}
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
-		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
+		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Jobs: n.jobSource(links, replicaCheck), Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, ReplicaCheck: replicaCheck, TimelineConflict: n.stores.guards.Conflict,
 		IdentityProviders: sasl.MonitorProviders(builders...), LimitUsage: n.limitUsage, CanGoBack: n.kafka.canGoBack,
 	}
@@ -56,7 +73,9 @@ func (n *Node) startMonitoring(links telemetry.LinkFigures, replicaCheck *replic
 	}.run
 	n.metrics.WatchIdentityProviders(s.IdentityProviders)
 	n.metrics.WatchLimits(s.LimitUsage)
+	n.metrics.WatchJobs(n.monitor.Local.Jobs)
 	if n.settings.broker {
+		s.Links = links.Figures
 		s.Lag = n.lagSampler()
 		s.Iceberg = n.stores.iceberg.LocalStatus
 		s.Diskless = n.disklessHealth

@@ -460,7 +460,7 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.running.Go(func() { n.runBackups() })
 	n.serveTools()
-	n.startMonitoring(links.Figures, replicaCheck)
+	n.startMonitoring(links, replicaCheck)
 	close(n.ready)
 	// Scripts and test libraries wait for one of these texts in Kafka's log.
 	n.log.Info("ready", "as", fmt.Sprintf("[KafkaServer id=%d] started, Kafka Server started, Transitioning from RECOVERY to RUNNING", n.settings.nodeID))

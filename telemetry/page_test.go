@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/telemetry/catalog"
 )
 
@@ -24,6 +25,7 @@ func TestThePageDescribesEveryMetric(t *testing.T) {
 	node := busy(t)
 	node.WatchLinks(func(emit func(string, cli.LinkLag, int64, int)) { emit("old", cli.LinkLag{}, 0, 0) })
 	node.WatchHealth(func() *health.Report { return &health.Report{} })
+	node.WatchJobs(func() []jobs.Status { return []jobs.Status{{Job: jobs.Backup}} })
 	node.WatchLimits(func() map[string]float64 { return map[string]float64{"groups": 0.5} })
 	node.WatchIdentityProviders(func() []health.IdentityProvider {
 		return []health.IdentityProvider{{Kind: "ldap", Name: "ldaps://a", Reason: "tls"}}

@@ -57,6 +57,8 @@ var lines = map[string]int{
 	"link/wire": 2,
 	"health":    0,
 
+	"internal/jobs": -1, // health maps their names to checks
+
 	"registry/client": 2,
 
 	"diskless":    3,

@@ -2,7 +2,7 @@
 // no progress for too long. The rule ignores errors, so it also finds a job that hangs, oversleeps or was never started.
 //
 // A subsystem implements Source. The node's monitor reads all sources at an interval, and gives the samples to a Watcher (watcher.go).
-// The package is pure: only the Watcher is told the time.
+// A job without a counter of its own uses a Meter (meter.go). Only the Watcher is told the time.
 package jobs
 
 import "time"
@@ -24,6 +24,7 @@ const (
 	Iceberg       Name = "iceberg"
 	Link          Name = "link"
 	Retention     Name = "retention"
+	Reclamation   Name = "reclamation"
 	Sorting       Name = "sorting"
 	Cleaner       Name = "cleaner"
 	Scrubber      Name = "scrubber"
@@ -36,7 +37,7 @@ var All = []Name{
 	TierUpload, TierManifest, TierSweep, TierAudit,
 	DisklessMerge, DisklessSweep,
 	Iceberg, Link,
-	Retention, Sorting, Cleaner, Scrubber, ReplicaCheck,
+	Retention, Reclamation, Sorting, Cleaner, Scrubber, ReplicaCheck,
 }
 
 // Scope is what one instance of a job works on. Instances that can stop independently have different scopes. The zero value is the node.
@@ -45,6 +46,8 @@ type Scope struct {
 	Link      string
 	Topic     string
 	Partition int32 // only with Topic; AllPartitions for the whole topic
+	// Task distinguishes the parts of a job that have the same scope otherwise.
+	Task string
 }
 
 // AllPartitions is the Partition of a job that works on a whole topic.

@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/internal/production"
 	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/node/internal/replicacheck"
@@ -53,6 +54,8 @@ type Sources struct {
 	LimitUsage func() map[string]float64
 	// CanGoBack reports whether the node has the files for `import back`. It may be nil.
 	CanGoBack func() bool
+	// Jobs reports the background jobs. It may be nil.
+	Jobs jobs.Source
 	// Diskless is nil on a dedicated controller.
 	Diskless func() health.Diskless
 	// The remaining fields are nil on a dedicated controller.
@@ -78,6 +81,7 @@ type Local struct {
 	diverged    atomic.Pointer[func() bool] // nil until the quorum is open
 
 	progress progress
+	jobs     jobWatch
 
 	backupMu    sync.Mutex
 	backup      health.Backup
@@ -102,11 +106,15 @@ func (l *Local) WatchDivergence(diverged func() bool) { l.diverged.Store(&diverg
 // Attach ends the state "starting".
 func (l *Local) Attach(s Sources) { l.sources.Store(&s) }
 
-// Run samples the progress of a broker's replicas until the node ends, so that the first request already sees stalls. Call it after Attach.
+// Run samples the progress of jobs and replicas until the node ends, so that the first request already sees stalls. Call it after Attach.
 func (l *Local) Run() {
 	s := l.sources.Load()
-	for s.Partitions != nil && env.Sleep(l.ctx, s.Env.Clock, sampleInterval) {
-		l.progress.sample(s)
+	l.jobs.sample(s)
+	for env.Sleep(l.ctx, s.Env.Clock, sampleInterval) {
+		l.jobs.sample(s)
+		if s.Partitions != nil {
+			l.progress.sample(s)
+		}
 	}
 }
 
@@ -211,6 +219,7 @@ func (l *Local) collect() {
 	status.ControllerRole = slices.Contains(s.Config.List("process.roles"), "controller")
 	status.CanGoBack = s.CanGoBack != nil && s.CanGoBack()
 	status.Backup = l.backupStatus(s)
+	status.StalledJobs = stalledJobs(l.jobs.sample(s))
 	status.OverdueDeletions = map[string]int{}
 	for i := range s.Dirs {
 		s.addDisk(&status, &s.Dirs[i])

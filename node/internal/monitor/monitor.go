@@ -3,7 +3,7 @@
 // Nothing is written to disk, and every wait is bounded.
 //
 // monitor.go assembles the snapshot, remote.go exchanges statuses, local.go collects this node's status, progress.go
-// detects offsets that do not advance, unserved.go finds leaders that cannot serve, and probes.go has the checks of the
+// and jobs.go detect offsets and jobs that do not advance, unserved.go finds leaders that cannot serve, and probes.go has the checks of the
 // unauthenticated HTTP endpoints. production.go evaluates the production checklist on a snapshot that includes each node's own checks.
 package monitor
 
@@ -136,7 +136,7 @@ func (m *Monitor) LocalStatus(ctx context.Context) health.NodeStatus { return m.
 func (m *Monitor) Recent() *health.Report {
 	within := func(age time.Duration) bool {
 		last := m.brief.last.Load()
-		return last != nil && m.o.Clock.Now().Sub(last.cluster.Now) < age
+		return last != nil && m.o.Clock.Now().Sub(last.collectedAt) < age
 	}
 	if !within(scrapeReuse) {
 		ctx, cancel := context.WithTimeout(m.ctx, scrapeWait)
@@ -173,7 +173,7 @@ func (m *Monitor) await(ctx context.Context, s *snapshots) (*productionInput, er
 // metadata could list a broker in ISRs that it left when it restarted.
 func (m *Monitor) collect(into *snapshots, withProduction bool) {
 	if last := into.last.Load(); last != nil {
-		env.Sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.cluster.Now)))
+		env.Sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.collectedAt)))
 	}
 	if m.ctx.Err() != nil {
 		return
@@ -207,7 +207,7 @@ func (m *Monitor) collect(into *snapshots, withProduction bool) {
 	if quorumErr == nil {
 		c.Controller = state.LeaderID
 	}
-	checklist := &productionInput{cluster: c, nodes: map[int32]*production.Node{}, configs: image.Config}
+	checklist := &productionInput{cluster: c, collectedAt: m.o.Clock.Now(), nodes: map[int32]*production.Node{}, configs: image.Config}
 	c.ClockOffsets = map[int32]health.ClockOffset{}
 	for _, id := range slices.Sorted(maps.Keys(statuses)) {
 		if offset := statuses[id].clock; offset != nil {

@@ -17,9 +17,10 @@ import (
 
 // productionInput is the input of the production checklist.
 type productionInput struct {
-	cluster *health.Cluster
-	nodes   map[int32]*production.Node // nil for a node without a result
-	configs func(kind controller.ConfigKind, name string) map[string]string
+	cluster     *health.Cluster
+	collectedAt time.Time                  // unlike cluster.Now, it has a monotonic reading
+	nodes       map[int32]*production.Node // nil for a node without a result
+	configs     func(kind controller.ConfigKind, name string) map[string]string
 }
 
 // CheckProduction runs the production checklist on a snapshot that is collected after the call. It uses only o.MayDescribe, which must be set.

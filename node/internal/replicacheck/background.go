@@ -1,6 +1,7 @@
 package replicacheck
 
 import (
+	"context"
 	"iter"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/consistency"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -27,7 +29,7 @@ func (s *Service) runBackground() {
 	interval := s.o.Config.Duration("replica.verify.interval.ms")
 	clock := s.o.Env.Clock
 	var incomplete []kafkaproto.TopicPartition
-	for s.o.Config.Int64(rateKey) > 0 && env.Sleep(s.ctx, clock, min(interval, settleTime)) {
+	for s.o.Config.Int64(rateKey) > 0 && pause(s.ctx, clock, &s.meter, min(interval, settleTime)) {
 		rate := backgroundRate(s.o.Config, s.ledBytes())
 		started, resumeAt := s.state.lastRun()
 		if resumeAt.topic != "" || clock.Now().Sub(started).Abs() >= interval {
@@ -35,6 +37,22 @@ func (s *Service) runBackground() {
 		} else {
 			incomplete = s.checkLed(incomplete, rate)
 		}
+	}
+}
+
+// pause is env.Sleep for an intended wait of a job. The meter may be nil.
+func pause(ctx context.Context, clock env.Clock, meter *jobs.Meter, d time.Duration) bool {
+	if meter != nil {
+		meter.Pause(d)
+		defer meter.Advance()
+	}
+	return env.Sleep(ctx, clock, d)
+}
+
+// ReportJobs is the service's jobs.Source.
+func (s *Service) ReportJobs(report func(jobs.Sample)) {
+	if s.o.Config.Int64(rateKey) > 0 {
+		report(s.meter.Sample(jobs.Sample{Job: jobs.ReplicaCheck, Backlog: s.unchecked.Load()}))
 	}
 }
 
@@ -86,7 +104,12 @@ func (s *Service) checkAll(resumeAt runPosition, rate int64) (incomplete []kafka
 	if resumeAt.topic == "" {
 		noted = time.Time{}
 	}
-	for at, id := range remaining(s.o.Image(), resumeAt) {
+	partitions := remaining(s.o.Image(), resumeAt)
+	for range partitions {
+		s.unchecked.Add(1)
+	}
+	for at, id := range partitions {
+		s.unchecked.Add(-1)
 		if now := clock.Now(); now.Sub(noted) > time.Minute {
 			s.state.update(func(d *stored) {
 				if d.ResumeAt == "" {
@@ -119,10 +142,10 @@ func (s *Service) checkLed(ids []kafkaproto.TopicPartition, rate int64) (incompl
 		if p, ok := s.o.Image().Partition(id); !ok || p.Leader != s.o.NodeID {
 			continue
 		}
-		if !env.Sleep(s.ctx, s.o.Env.Clock, partitionPause) {
+		if !pause(s.ctx, s.o.Env.Clock, &s.meter, partitionPause) {
 			break
 		}
-		c := check{s: s, ctx: s.ctx, id: id, bytesPerSecond: rate}
+		c := check{s: s, ctx: s.ctx, id: id, bytesPerSecond: rate, meter: &s.meter}
 		if c.run(consistency.Request{}).Status == consistency.Incomplete {
 			incomplete = append(incomplete, id)
 		}

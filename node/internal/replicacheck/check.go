@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/consistency"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/replicacheck/compare"
@@ -35,7 +36,8 @@ type check struct {
 	s              *Service
 	ctx            context.Context
 	id             kafkaproto.TopicPartition
-	bytesPerSecond int64 // for each replica; 0: unlimited
+	bytesPerSecond int64       // for each replica; 0: unlimited
+	meter          *jobs.Meter // nil for a command
 
 	// The state of the current attempt.
 	partition *controller.Partition
@@ -211,7 +213,7 @@ func (c *check) Query(broker int32, q compare.Query, buffer []byte) (compare.Pag
 	c.dirs[broker] = resp.Dir
 	c.bytes += resp.Page.Bytes
 	if c.bytesPerSecond > 0 {
-		env.Sleep(c.ctx, c.s.o.Env.Clock, ratelimit.Cost(resp.Page.Bytes, c.bytesPerSecond)/time.Duration(len(c.brokers)))
+		pause(c.ctx, c.s.o.Env.Clock, c.meter, ratelimit.Cost(resp.Page.Bytes, c.bytesPerSecond)/time.Duration(len(c.brokers)))
 	}
 	return resp.Page, nil
 }
@@ -238,7 +240,7 @@ func (c *check) awaitAll(name string, target kafkaproto.Offset, offset func(*rep
 	clock := c.s.o.Env.Clock
 	deadline := clock.Now().Add(waitTimeout)
 	for _, broker := range c.brokers {
-		for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+		for delay := time.Millisecond; ; delay = min(2*delay, 100*time.Millisecond) {
 			resp, err := c.send(broker, replicaRequest{}, nil)
 			if err != nil {
 				return 0, err
@@ -250,7 +252,7 @@ func (c *check) awaitAll(name string, target kafkaproto.Offset, offset func(*rep
 			if clock.Now().After(deadline) {
 				return 0, &replicaError{broker, fmt.Errorf("%w waiting for its %s to move from %d to %d", errLagging, name, offset(&resp), target)}
 			}
-			env.Sleep(c.ctx, clock, pause)
+			env.Sleep(c.ctx, clock, delay)
 		}
 	}
 	return lastStable, nil

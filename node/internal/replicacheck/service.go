@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -39,6 +41,9 @@ type Service struct {
 	o     Options
 	ctx   context.Context
 	state *state
+
+	meter     jobs.Meter   // of the background checks
+	unchecked atomic.Int64 // partitions that their run has not reached
 
 	commandSlot fifolock.Mutex // commands check one partition at a time, which bounds their memory
 	running     sync.WaitGroup

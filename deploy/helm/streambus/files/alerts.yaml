@@ -91,6 +91,13 @@ groups:
           severity: warning
         annotations:
           summary: "The backup is behind. The health report and the node's log have the cause"
+      - alert: StreambusJobStalled
+        expr: "streambus_job_stalled > 0"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A background job has work, but makes no progress. The label name identifies it, and streambus cluster health says what it works on"
       - alert: StreambusIcebergDeadLetters
         expr: "increase(streambus_iceberg_dead_letters_total[1h]) > 0"
         labels:
