@@ -41,7 +41,8 @@ func awsHost(service, region string) string {
 	return service + "." + region + ".amazonaws.com"
 }
 
-var awsRegionName = regexp.MustCompile(`^[a-z]+(-[a-z]+)+-[0-9]+$`)
+// awsRegionName accepts any label of a host name.
+var awsRegionName = regexp.MustCompile(`^[a-z0-9-]+$`)
 
 // regionOfHost returns the region of a standard regional endpoint, with or without dual stack, or "" for any other host.
 func regionOfHost(host string) string {

@@ -60,7 +60,7 @@ func TestS3Endpoints(t *testing.T) {
 			t.Errorf("%s: got %s, %v; want %s", address, got, err, want)
 		}
 	}
-	for _, address := range []string{"s3://bucket?region=auto", "s3://bucket--use1-az4--x-s3?region=us-east-1"} {
+	for _, address := range []string{"s3://bucket?region=eu-west-1/", "s3://bucket--use1-az4--x-s3?region=us-east-1"} {
 		if _, err := Open(address, Options{Env: env.System()}); err == nil {
 			t.Errorf("%s was accepted", address)
 		}
