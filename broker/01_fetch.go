@@ -99,8 +99,8 @@ func (f *fetch) inRack(rack string) func(int32) bool {
 		if !f.s.limits.readsByRack {
 			return false
 		}
-		b, ok := f.session.image.Broker(id)
-		return ok && b.Rack != nil && *b.Rack == rack && f.r.conn.topology(f.session.image).isServing(id)
+		b, ok := f.image.Broker(id)
+		return ok && b.Rack != nil && *b.Rack == rack && f.r.conn.topology(f.image).isServing(id)
 	}
 }
 

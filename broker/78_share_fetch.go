@@ -38,7 +38,7 @@ func handleShareFetch(server *Server, r *request) {
 		return
 	}
 	f := &shareFetch{
-		s: s, r: r, image: s.quorum.Image(), maxRecords: int(req.MaxRecords), batchSize: int(req.BatchSize), exact: req.Version >= 2 && req.ShareAcquireMode == 1,
+		s: s, r: r, maxRecords: int(req.MaxRecords), batchSize: int(req.BatchSize), exact: req.Version >= 2 && req.ShareAcquireMode == 1,
 		maxBytes: r.fetchLimit(min(s.limits.fetchBytes, int(max(req.MaxBytes, 0)))), maxWait: time.Duration(max(req.MaxWaitMillis, 0)) * time.Millisecond,
 	}
 	f.minBytes = min(int(req.MinBytes), f.maxBytes)
@@ -76,7 +76,7 @@ func handleShareFetch(server *Server, r *request) {
 		f.maxWait = 0
 	}
 	r.releaseFrame()
-	f.acks = s.acknowledge(r, f.image, f.session, acks, ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck}, f.partDone)
+	f.acks = s.acknowledge(r, s.quorum.Image(), f.session, acks, ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck}, f.partDone)
 	f.begin()
 }
 

@@ -19,7 +19,7 @@ func skipsDelay(f *fetch, p *sessionPartition) (bool, error) {
 	if !f.undelayed || !p.part.Gate.Delayed() {
 		return false, nil
 	}
-	err := f.r.authorizeTopic(describeTopicConfigs, f.session.image, p.key)
+	err := f.r.authorizeTopic(describeTopicConfigs, f.image, p.key)
 	return err == nil, err
 }
 

@@ -299,7 +299,7 @@ func (b *fetchBuilder) addLeader(out *kafkaproto.FetchResponsePartition, p *sess
 	if b.f.version < 16 || !needsLeaderHint(err) {
 		return
 	}
-	id, epoch := b.f.s.leaderHint(b.f.session.image, p.key, result.LeaderID, result.LeaderEpoch)
+	id, epoch := b.f.s.leaderHint(b.f.image, p.key, result.LeaderID, result.LeaderEpoch)
 	if id < 0 {
 		return
 	}
@@ -309,7 +309,7 @@ func (b *fetchBuilder) addLeader(out *kafkaproto.FetchResponsePartition, p *sess
 			return
 		}
 	}
-	if l, rack, ok := endpoint(b.f.r.conn.topology(b.f.session.image), id); ok {
+	if l, rack, ok := endpoint(b.f.r.conn.topology(b.f.image), id); ok {
 		b.resp.Brokers = append(b.resp.Brokers, kafkaproto.ResponseBroker{NodeID: id, Host: l.Host, Port: l.Port, Rack: rack})
 	}
 }

@@ -49,6 +49,7 @@ type fetch struct {
 	copies    bool       // a partition is diskless, so reading it copies its records
 	measuring bool       // see mayComplete
 	completed bool
+	image     *controller.Image // from readAll until its results are sent or released, so that a waiting fetch keeps no old metadata
 	waiter    *partition.Waiter
 	waiting   []*partition.Partition
 	timer     env.Timer
@@ -176,14 +177,11 @@ func (f *fetch) forceComplete() {
 //
 // The results stay in the session's partitions. The caller must follow with finish or releaseReads.
 func (f *fetch) readAll() bool {
-	image := f.s.quorum.Image()
+	f.image = f.s.quorum.Image()
 	f.session.unparkFor(f.fetchMode(), f.s.env.Clock, f.maxWait, f.s.limits.maxParkTime)
-	if f.session.image == nil { // the first pass
+	if !f.session.hasRead {
+		f.session.hasRead = true
 		f.session.backlogged = min(len(f.session.partitions), maxAssumedBacklogs)
-	}
-	if f.session.image != image {
-		f.session.image = image
-		f.session.imageChanges++
 	}
 	budget := newFetchBudget(f.r.responsePool(), f.maxBytes, f.session.backlogged)
 	defer budget.release()
@@ -249,13 +247,13 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 		p.result = failedRead(err)
 		return
 	}
-	if p.part == nil || p.resolvedIn != f.session.imageChanges { // the metadata has changed, so the topic may have been re-created
+	if p.part == nil || p.resolvedIn != f.image.LastIndex() { // the metadata has changed, so the topic may have been re-created
 		var err error
-		if p.part, err = f.s.findPartition(f.session.image, p.key); err != nil {
+		if p.part, err = f.s.findPartition(f.image, p.key); err != nil {
 			p.result = failedRead(err)
 			return
 		}
-		p.resolvedIn = f.session.imageChanges
+		p.resolvedIn = f.image.LastIndex()
 	}
 	if f.waiter != nil && p.waitedIn != f.session.waits && !p.hasOwnWaiter() {
 		p.waitedIn = f.session.waits
@@ -269,10 +267,10 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	}
 	currentEpoch, lastEpoch := p.currentEpoch, p.lastEpoch
 	// This client of a standby does not know the mirror's leader epochs, and must not learn them.
-	if f.replica < 0 && redirectLink(f.r, f.session.image) != nil && standbyClient(f.r).PollsMetadata {
+	if f.replica < 0 && redirectLink(f.r, f.image) != nil && standbyClient(f.r).PollsMetadata {
 		currentEpoch, lastEpoch = kafkaproto.NoLeaderEpoch, kafkaproto.NoLeaderEpoch
 	}
-	if f.replica < 0 && lastEpoch >= 0 && upstreamFor(f.r, f.session.image) != nil { // a lagging mirror would report a truncation
+	if f.replica < 0 && lastEpoch >= 0 && upstreamFor(f.r, f.image) != nil { // a lagging mirror would report a truncation
 		lastEpoch = kafkaproto.NoLeaderEpoch
 	}
 	if budget.scarce {
@@ -320,10 +318,10 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 // authorize checks READ on the topic. A follower needs CLUSTER_ACTION instead, but gets the same error.
 func (f *fetch) authorize(key partitionKey) error {
 	if f.replica < 0 {
-		if l := redirectLink(f.r, f.session.image); l != nil && l.State == controller.LinkFollowing && !readsFromMirrors(f.r, l) {
+		if l := redirectLink(f.r, f.image); l != nil && l.State == controller.LinkFollowing && !readsFromMirrors(f.r, l) {
 			return kafkaproto.ErrNotLeaderOrFollower // this cluster has become a standby while the fetch was waiting
 		}
-		return f.r.authorizeTopic(readTopic, f.session.image, key)
+		return f.r.authorizeTopic(readTopic, f.image, key)
 	}
 	if f.r.authorize(clusterAction, clusterResource) != nil {
 		return kafkaproto.ErrTopicAuthorizationFailed
@@ -343,6 +341,7 @@ func failedRead(err error) partition.ReadResult {
 
 // releaseReads releases the results of readAll when they are not going to be sent.
 func (f *fetch) releaseReads() {
+	f.image = nil
 	for p := f.session.first; p != nil; p = p.next {
 		p.dropResult()
 	}
@@ -364,4 +363,5 @@ func (f *fetch) finish(mayBlock bool) {
 		contact.Responding(f.s.env.Clock.Now())
 	}
 	f.respond(mayBlock)
+	f.image = nil
 }

@@ -17,7 +17,8 @@ const (
 	finalEpoch   int32 = -1 // a sessionless full fetch, which also closes the session that it names
 )
 
-// sessionCache holds the fetch sessions of all clients. When it is full, a new session evicts the first of these that
+// sessionCache holds the fetch sessions of all clients. A session expires when it has been idle for sessionIdle.
+// When the cache is full, a new session evicts the first of these that
 // exists:
 //
 //  1. The least recently used session, if it has been idle for more than sessionIdle.
@@ -62,9 +63,8 @@ const sessionIdle = 2 * time.Minute
 
 const rescanInterval = time.Second
 
-// idleSessionSlots is the number of sessions above which idle ones are removed even if slots are free. Otherwise a large
-// cache would fill with the sessions of clients that have gone, and then be scanned for each new one.
-const idleSessionSlots = 1000
+// expiryInterval is the time between the periodic scans for idle sessions.
+const expiryInterval = 30 * time.Second
 
 func (c *sessionCache) init(max int, rand env.Rand) {
 	c.max, c.rand = max, rand
@@ -159,15 +159,13 @@ func (c *sessionCache) add(s *fetchSession, now time.Time) {
 		return
 	}
 	fits := s.charge.Resize(s.footprint.bytes())
-	if !fits && !c.expiryDue(now) {
+	if !fits {
+		c.expire(now, rescanInterval) // frees quota for the client's next attempt
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !fits || c.count > idleSessionSlots {
-		c.expire(now) // frees quota for the client's next attempt
-	}
-	if !fits || c.count >= c.max && !c.evict(s, now) {
+	if c.count >= c.max && !c.evict(s, now) {
 		return
 	}
 	if !s.privileged {
@@ -185,9 +183,10 @@ func (c *sessionCache) add(s *fetchSession, now time.Time) {
 
 // sessionUse is a copy of the fields of a session that its fetches change.
 type sessionUse struct {
-	session *fetchSession
-	used    time.Time
-	value   sessionValue
+	session  *fetchSession
+	used     time.Time
+	value    sessionValue
+	fetching bool
 }
 
 // uses iterates over the sessions. The caller holds mu.
@@ -195,25 +194,22 @@ func (c *sessionCache) uses(yield func(sessionUse) bool) {
 	c.sessions.Range(func(_, found any) bool {
 		s := found.(*fetchSession)
 		s.mu.Lock()
-		use := sessionUse{s, s.used, s.value()}
+		use := sessionUse{s, s.used, s.value(), s.fetching != nil}
 		s.mu.Unlock()
 		return yield(use)
 	})
 }
 
-func (c *sessionCache) expiryDue(now time.Time) bool {
+// expire removes idle sessions, whose clients may have gone without closing them. It does nothing if it has run within the interval.
+func (c *sessionCache) expire(now time.Time, interval time.Duration) {
 	last := c.expired.Load()
-	return last == nil || now.Sub(*last) >= rescanInterval
-}
-
-// expire removes idle sessions, whose clients may have gone without closing them.
-func (c *sessionCache) expire(now time.Time) {
-	if !c.expiryDue(now) {
+	if last != nil && now.Sub(*last) < interval || !c.expired.CompareAndSwap(last, new(now)) {
 		return
 	}
-	c.expired.Store(new(now))
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for x := range c.uses {
-		if now.Sub(x.used) > sessionIdle {
+		if !x.fetching && now.Sub(x.used) > sessionIdle {
 			c.remove(x.session)
 			c.evicted.Add(1)
 		}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -19,6 +18,8 @@ import (
 // A session is reused across requests, and holds the working state of the current fetch as well. session_cache.go
 // validates session epochs and evicts sessions. fetch_parking.go keeps the cost of a fetch independent of the number of
 // idle partitions.
+//
+// A session outlives a client that is killed, so it must not refer to a metadata image, which no quota would count.
 
 // partitionKey identifies a partition as the client does, by topic id or by topic name. byID specifies which, because a
 // client may also send an all-zero id.
@@ -52,7 +53,7 @@ type sessionPartition struct {
 	sentTieredEnd     kafkaproto.Offset
 
 	part           *partition.Partition // nil if it must be looked up
-	resolvedIn     uint32               // value of fetchSession.imageChanges at that lookup
+	resolvedIn     uint64               // the metadata's index at that lookup
 	cursor         log.Cursor
 	result         partition.ReadResult // of the current fetch
 	unknownAtFirst bool                 // the partition was unknown when the current fetch arrived; see isUnknown
@@ -95,13 +96,12 @@ type fetchSession struct {
 	partitions      map[partitionKey]*sessionPartition
 	first           *sessionPartition
 	last            *sessionPartition
-	image           *controller.Image // the metadata used by the last pass of reads
-	imageChanges    uint32            // counts the changes of image
-	fullFetches     uint32            // counts the full fetch requests
-	loan            log.Loan          // files that sockets may still read for responses to a follower; see fetch.lend
-	waits           uint32            // counts the fetches that have waited
-	backlogged      int               // partitions whose last read reached its limit of spans
-	sentRecords     bool              // the last response had records
+	hasRead         bool     // a fetch has read the partitions
+	fullFetches     uint32   // counts the full fetch requests
+	loan            log.Loan // files that sockets may still read for responses to a follower; see fetch.lend
+	waits           uint32   // counts the fetches that have waited
+	backlogged      int      // partitions whose last read reached its limit of spans
+	sentRecords     bool     // the last response had records
 	parking         parking
 	footprint       footprint
 

@@ -190,18 +190,6 @@ func TestFetchesDoNotTakeTheSessionCacheLock(t *testing.T) {
 	}
 }
 
-func TestLargeSessionCacheRemovesIdleSessions(t *testing.T) {
-	c, add := cacheOf(10 * idleSessionSlots)
-	for range idleSessionSlots {
-		add(sessionTime, false, 1)
-	}
-	add(sessionTime.Add(sessionIdle), false, 1)
-	add(sessionTime.Add(sessionIdle+time.Second), false, 1)
-	if c.size() != 2 {
-		t.Errorf("%d sessions, want the 2 recent ones", c.size())
-	}
-}
-
 func TestFullSessionCacheIsScannedOncePerInterval(t *testing.T) {
 	_, add := cacheOf(1)
 	add(sessionTime, false, 5)

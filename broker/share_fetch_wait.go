@@ -25,7 +25,6 @@ import (
 type shareFetch struct {
 	s          *shareServer
 	r          *request
-	image      *controller.Image
 	session    *shareSession
 	first      bool // the request opens the session, so the response lists every partition
 	last       bool // the session closes after the response
@@ -90,8 +89,9 @@ func (f *shareFetch) begin() {
 
 // register adds the waiter to the partitions. acquire adds it to their share state.
 func (f *shareFetch) register() {
+	image := f.s.quorum.Image()
 	for _, tp := range f.partitions {
-		if part, err := f.s.findPartition(f.image, tp); err == nil {
+		if part, err := f.s.findPartition(image, tp); err == nil {
 			part.Wait(f.waiter)
 			f.waiting = append(f.waiting, waitingShare{f.keyOf(tp), part})
 		}
@@ -157,14 +157,14 @@ func (f *shareFetch) finish() {
 //
 // As in Kafka, unknown and unauthorized partitions end the wait only if the request has no others.
 func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
-	f.image = f.s.quorum.Image()
+	image := f.s.quorum.Image()
 	f.results = f.results[:0]
 	bytes, records, urgent, anyKnown := 0, f.maxRecords, false, false
 	parts := make([]*partition.Partition, len(f.partitions))
 	for i, tp := range f.partitions {
-		err := f.r.authorizeTopic(readTopic, f.image, tp)
+		err := f.r.authorizeTopic(readTopic, image, tp)
 		if err == nil {
-			parts[i], err = f.s.findPartition(f.image, tp)
+			parts[i], err = f.s.findPartition(image, tp)
 		}
 		if anyKnown = anyKnown || err == nil || needsLeaderHint(err); err != nil {
 			f.results = append(f.results, shareResult{tp: tp, err: err})

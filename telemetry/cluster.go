@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"sync"
+	"weak"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -15,7 +16,7 @@ type clusterState struct {
 	image  func() *controller.Image
 
 	mu     sync.Mutex
-	seen   *controller.Image // the image that counts was made of; images never change
+	seen   weak.Pointer[controller.Image] // the image that counts was made of; images never change
 	counts clusterCounts
 }
 
@@ -72,7 +73,7 @@ func (s *clusterState) count() clusterCounts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	image := s.image()
-	if image == s.seen {
+	if image == s.seen.Value() {
 		return s.counts
 	}
 	c := clusterCounts{topics: image.NumTopics(), partitions: image.NumPartitions()}
@@ -93,6 +94,7 @@ func (s *clusterState) count() clusterCounts {
 			c.activeBrokers++
 		}
 	}
-	s.seen, s.counts = image, c
+	s.seen = weak.Make(image)
+	s.counts = c
 	return c
 }

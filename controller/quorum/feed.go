@@ -121,6 +121,7 @@ func (f *feed) step() {
 		return
 	}
 	next := f.pending[0]
+	f.pending[0] = change{} // the array would keep the images of a whole backlog
 	f.pending = f.pending[1:]
 	if f.ready {
 		f.call(f.watchers, next.image, next.changes)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"weak"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -50,7 +51,7 @@ const (
 // Manager tracks clients and their subscriptions. It is safe for concurrent use.
 type Manager struct {
 	mu            sync.Mutex
-	image         *controller.Image // the metadata that subscriptions were read from
+	image         weak.Pointer[controller.Image] // the metadata that subscriptions were read from
 	configured    map[string]map[string]string
 	subscriptions []config.ClientMetrics
 	clients       map[InstanceID]*list.Element // elements hold *Client
@@ -92,10 +93,10 @@ func NewManager() *Manager {
 // refresh reloads the subscriptions if they have changed. It then drops all clients, so that each may request its new
 // subscription immediately.
 func (m *Manager) refresh(image *controller.Image) {
-	if image == m.image {
+	if image == m.image.Value() {
 		return
 	}
-	m.image = image
+	m.image = weak.Make(image)
 	configured := map[string]map[string]string{}
 	for name := range image.ConfigNames(controller.ClientMetricsConfig) {
 		configured[name] = image.Config(controller.ClientMetricsConfig, name)
