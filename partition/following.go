@@ -223,7 +223,8 @@ func (f *followerState) update(change func(*replication.Follower)) {
 
 // reportError reports an error after which the follower retries.
 func (f *followerState) reportError(err error) {
-	f.p.manager.reportRetry("replica_fetch", err, append(f.p.logAttrs(), "leader", f.metadataLeader.id)...)
+	attrs := append(f.p.logAttrs(), "topic_id", f.p.id.Topic, "leader", f.metadataLeader.id, "leader_epoch", f.metadataLeader.epoch)
+	f.p.manager.reportRetry("replica_fetch", err, attrs...)
 }
 
 // backOff reports an error, delays the next fetch, and reloads the offsets of the log.

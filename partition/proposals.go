@@ -76,7 +76,12 @@ func (q *proposalSender) run() {
 			return
 		}
 		var rows []partitionProposal
+		taken := map[*Partition]bool{} // a partition is queued again if its leader epoch changes while it waits
 		for _, p := range partitions {
+			if taken[p] {
+				continue
+			}
+			taken[p] = true
 			if proposal, ok := p.takeProposal(); ok {
 				rows = append(rows, partitionProposal{p, proposal})
 			}
@@ -113,7 +118,7 @@ func (q *proposalSender) send(rows []partitionProposal) bool {
 		if results[i].Err != nil || results[i].Partition == nil {
 			accepted = false
 			if !errors.Is(results[i].Err, kafkaproto.ErrNewLeaderElected) { // the normal end of a reassignment
-				q.m.reportRetry("isr_update", results[i].Err, r.p.logAttrs()...)
+				q.m.reportRetry("isr_update", results[i].Err, append(r.p.logAttrs(), "partition_epoch", r.PartitionEpoch)...)
 			}
 			r.p.handleProposalResult(r.Proposal, replication.Decided{}, results[i].Err)
 			continue

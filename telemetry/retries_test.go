@@ -47,3 +47,41 @@ func TestRetriesAreCountedAndLoggedWithRateLimit(t *testing.T) {
 		t.Errorf("metrics %v, error %v", families, err)
 	}
 }
+
+func TestOnlyALastingTransientErrorIsLogged(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	r := newRetries(prometheus.NewRegistry(), slog.New(slog.NewTextHandler(&out, nil)))
+	now := time.Unix(0, 0)
+	churn := func(d time.Duration, also func()) {
+		for end := now.Add(d); now.Before(end); now = now.Add(50 * time.Millisecond) {
+			r.observe(now, "replica_fetch", kafkaproto.ErrUnknownTopicID, "topic", now.UnixMilli(), "partition", 0)
+			r.observe(now, "replica_fetch", kafkaproto.ErrFencedLeaderEpoch, "topic", "moved", "leader_epoch", now.Unix())
+			also()
+		}
+	}
+	churn(10*time.Minute, func() {})
+	if out.Len() > 0 || len(r.streaks) > maxRetrySubjects {
+		t.Fatalf("churn left %d subjects, and logged %s", len(r.streaks), out.String())
+	}
+	churn(transientGrace+retryLogInterval, func() {
+		for partition := range 3 {
+			r.observe(now, "replica_fetch", kafkaproto.ErrUnknownTopicID, "topic", "stuck", "partition", partition)
+		}
+	})
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "topic=stuck") {
+		t.Errorf("logged %q, want one line about the topic that keeps failing", got)
+	}
+}
+
+func TestTransientErrorsOfTooManySubjectsAreLogged(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	r := newRetries(prometheus.NewRegistry(), slog.New(slog.NewTextHandler(&out, nil)))
+	for i := range 3 * maxRetrySubjects {
+		r.observe(time.UnixMilli(int64(i)), "replica_fetch", kafkaproto.ErrNotLeaderOrFollower, "partition", i)
+	}
+	if out.Len() == 0 || len(r.streaks) > maxRetrySubjects+1 {
+		t.Errorf("kept %d subjects, and logged %q", len(r.streaks), out.String())
+	}
+}
