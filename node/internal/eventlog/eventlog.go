@@ -64,6 +64,12 @@ type change struct {
 	before, after *controller.Partition
 }
 
+// reassignedAway reports whether a reassignment has removed a replica. One image can hold several changes, so the next reassignment may
+// already be adding it again. The removal has then left a higher leader epoch, which a leader that shrinks its ISR does not.
+func (c change) reassignedAway(id int32) bool {
+	return !slices.Contains(c.after.Replicas, id) || slices.Contains(c.after.Adding, id) && c.after.LeaderEpoch > c.before.LeaderEpoch
+}
+
 // group collects the partitions that have the same event.
 type group struct {
 	event
@@ -158,7 +164,8 @@ func (d *diff) leaderEvent(c change) event {
 		return event{slog.LevelWarn, "partition has no leader", reason, old}
 	case d.compared(c):
 		return event{slog.LevelWarn, changed, "most complete running replica after an unclean shutdown", leader}
-	case !slices.Contains(c.before.ISR, leader) && !slices.Contains(c.before.ELR, leader) && len(c.after.ISR) == 1 && len(c.before.Adding) == 0:
+	case !slices.Contains(c.before.ISR, leader) && !slices.Contains(c.before.ELR, leader) && len(c.after.ISR) == 1 && len(c.before.Adding) == 0 &&
+		slices.Contains(c.before.Replicas, leader):
 		if slices.Contains(c.before.LastKnownELR, leader) {
 			return event{slog.LevelWarn, changed, "last known leader returned after an unclean shutdown", leader}
 		}
@@ -190,7 +197,7 @@ func (d *diff) removal(c change, id int32) (slog.Level, string) {
 	switch departure := d.departure(id); {
 	case departure != "":
 		return slog.LevelInfo, departure
-	case !slices.Contains(c.after.Replicas, id):
+	case c.reassignedAway(id):
 		return slog.LevelInfo, "reassignment"
 	case d.slow(c, id):
 		return slog.LevelWarn, "slow disk"
