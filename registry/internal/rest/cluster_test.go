@@ -142,9 +142,9 @@ func TestIDsSurviveCompaction(t *testing.T) {
 		POST /subjects/gone/versions {$long} => 200 "id":2,
 		DELETE /subjects/gone => 200
 		DELETE /subjects/gone?permanent=true => 200`)
-	testwait.Until(t, "the schema and its tombstone are compacted", func() bool {
+	testwait.Until(t, "the subject's records and their tombstones are compacted", func() bool {
 		f.run(`PUT /config {"compatibility":"FULL"} => 200`)
-		return !slices.ContainsFunc(f.records(), func(r *kgo.Record) bool { return strings.Contains(string(r.Key), `"gone","version"`) })
+		return !slices.ContainsFunc(f.records(), func(r *kgo.Record) bool { return strings.Contains(string(r.Key), `"gone"`) })
 	})
 	check(t, f.Node(1).Restart(t.Context()))
 	f.run(`

@@ -86,7 +86,7 @@ func (v View) checkUnreferenced(to *Version, permanent bool, alsoDeleted Subject
 	return nil
 }
 
-// purge returns the records that remove versions of a subject. Its settings go with the last version.
+// purge returns the records that remove versions of a subject. Its settings and the record of its soft deletion go with the last version.
 func (m *Image) purge(s Subject, versions []*Version) []Record {
 	records := []Record{m.highestIDRecord(s.Context())}
 	for _, v := range versions {
@@ -95,6 +95,7 @@ func (m *Image) purge(s Subject, versions []*Version) []Record {
 	if len(versions) < len(slices.Collect(m.index.versions(s))) {
 		return records
 	}
+	records = append(records, tombstones(recordKey{Type: deleteSubjectKey, Subject: s}, nil)...)
 	return slices.Concat(records, m.settings.tombstones(configKey, s), m.settings.tombstones(modeKey, s))
 }
 
