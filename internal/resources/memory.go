@@ -150,7 +150,8 @@ func (l Limits) PageCache(budget Memory) int64 {
 }
 
 // cgroupLimit returns the lowest memory limit of the process's cgroup and its ancestors, or 0. Missing directories are skipped: a
-// container without a cgroup namespace sees the host's path in /proc, but has its own cgroup mounted at the root.
+// container without a cgroup namespace sees the host's path in /proc, but has its own cgroup mounted at the root. Its ancestors are
+// then hidden, but cgroup v1 reports their limit in memory.stat. ECS sets a task's limit there.
 func cgroupLimit(root fs.FS) (lowest int64) {
 	membership, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {
@@ -163,7 +164,7 @@ func cgroupLimit(root fs.FS) (lowest int64) {
 		files := []string{"memory.max", "memory.high"}
 		if slices.Contains(strings.Split(controllers, ","), "memory") { // v1
 			mount = "sys/fs/cgroup/memory"
-			files = []string{"memory.limit_in_bytes"}
+			files = []string{"memory.limit_in_bytes", "memory.stat"}
 		} else if controllers != "" {
 			continue
 		}
@@ -181,9 +182,14 @@ func cgroupLimit(root fs.FS) (lowest int64) {
 	return lowest
 }
 
-// readLimit returns 0 if the file is missing or contains "max".
+// readLimit returns 0 if the file is missing or contains "max". Of memory.stat, it reads hierarchical_memory_limit.
 func readLimit(root fs.FS, name string) int64 {
-	text, _ := fs.ReadFile(root, name)
-	n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	data, _ := fs.ReadFile(root, name)
+	text := string(data)
+	if path.Base(name) == "memory.stat" {
+		_, text, _ = strings.Cut(text, "hierarchical_memory_limit ")
+	}
+	text, _, _ = strings.Cut(text, "\n")
+	n, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	return n
 }

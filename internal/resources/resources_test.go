@@ -22,11 +22,15 @@ func TestCgroupLimit(t *testing.T) {
 		files      map[string]string
 		want       int64
 	}{
-		"v2 container":     {"0::/\n", map[string]string{"memory.max": "500\n", "memory.high": "max\n"}, 500},
-		"v2 unlimited":     {"0::/a\n", map[string]string{"a/memory.max": "max\n"}, 0},
-		"v2 lower parent":  {"0::/a/b:c\n", map[string]string{"a/memory.max": "300", "a/b:c/memory.max": "500"}, 300},
-		"v2 high":          {"0::/a\n", map[string]string{"a/memory.max": "500", "a/memory.high": "400"}, 400},
-		"v1 host path":     {"5:cpu:/x\n4:memory:/docker/1\n0::/\n", map[string]string{"memory/memory.limit_in_bytes": "700"}, 700},
+		"v2 container":    {"0::/\n", map[string]string{"memory.max": "500\n", "memory.high": "max\n"}, 500},
+		"v2 unlimited":    {"0::/a\n", map[string]string{"a/memory.max": "max\n"}, 0},
+		"v2 lower parent": {"0::/a/b:c\n", map[string]string{"a/memory.max": "300", "a/b:c/memory.max": "500"}, 300},
+		"v2 high":         {"0::/a\n", map[string]string{"a/memory.max": "500", "a/memory.high": "400"}, 400},
+		"v1 host path":    {"5:cpu:/x\n4:memory:/docker/1\n0::/\n", map[string]string{"memory/memory.limit_in_bytes": "700"}, 700},
+		"v1 hidden parent": {"4:memory:/ecs/task/1\n", map[string]string{
+			"memory/memory.limit_in_bytes": "9223372036854771712\n",
+			"memory/memory.stat":           "cache 1\nhierarchical_memory_limit 600\nhierarchical_memsw_limit 900\n",
+		}, 600},
 		"other controller": {"5:cpu:/x\n", map[string]string{"x/memory.max": "1"}, 0},
 	} {
 		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(c.membership)}}
