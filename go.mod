@@ -2,6 +2,8 @@ module github.com/streambus/streambus
 
 go 1.26.0
 
+toolchain go1.26.8
+
 require (
 	connectrpc.com/connect/v2 v2.0.2
 	github.com/Azure/azure-sdk-for-go/sdk/azcore v1.23.3

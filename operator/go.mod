@@ -2,6 +2,8 @@ module github.com/streambus/streambus/operator
 
 go 1.26.0
 
+toolchain go1.26.8
+
 require (
 	github.com/twmb/franz-go v1.22.5
 	github.com/twmb/franz-go/pkg/kadm v1.20.1
