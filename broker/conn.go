@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
@@ -76,12 +77,11 @@ type conn struct {
 	hasShareSession atomic.Bool                  // a share session was opened on this connection
 	sendsOffsets    atomic.Bool                  // see stale_coordinator.go
 
-	// These four times are in Unix nanoseconds. The sweeper (listener.go) uses the first three to detect idle and
-	// stalled connections.
-	lastActive   atomic.Int64 // last request read or response written
-	readingSince atomic.Int64 // last progress of the current frame; 0 between frames
-	sendingSince atomic.Int64 // last progress of the current write; 0 if there is none
-	mutedUntil   atomic.Int64 // end of quota throttling; see quota.go
+	// The sweeper (listener.go) uses the first three times to detect idle and stalled connections.
+	lastActive   monotime.Atomic // last request read or response written
+	readingSince monotime.Atomic // last progress of the current frame; 0 between frames
+	sendingSince monotime.Atomic // last progress of the current write; 0 if there is none
+	mutedUntil   monotime.Atomic // end of quota throttling; see quota.go
 
 	memory        connMemory
 	receivedFrame bool // a complete frame has arrived, so the peer speaks the Kafka protocol
@@ -136,7 +136,7 @@ func newConn(s *Server, nc net.Conn, listener, ip string) *conn {
 	c.in.init(c)
 	c.writeTask = c.writeReady
 	c.opened = s.env.Clock.Now()
-	c.lastActive.Store(c.opened.UnixNano())
+	c.lastActive.Store(monotime.Of(c.opened))
 	if sc, ok := nc.(syscall.Conn); ok {
 		c.raw, _ = sc.SyscallConn()
 	}
@@ -381,3 +381,5 @@ func (c *conn) finish() {
 	c.s.sharing.disconnected(c)
 	c.s.removeConn(c)
 }
+
+func (c *conn) instant() monotime.Instant { return monotime.Of(c.s.env.Clock.Now()) }

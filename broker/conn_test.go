@@ -417,7 +417,7 @@ func TestSlowButSteadyRequestIsNotClosed(t *testing.T) {
 				b.server.mu.Lock()
 				defer b.server.mu.Unlock()
 				for c := range b.server.conns {
-					return c.readingSince.Load() == time.Now().UnixNano()
+					return c.readingSince.Load() == c.instant()
 				}
 				return false
 			})

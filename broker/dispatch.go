@@ -3,13 +3,13 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -31,9 +31,9 @@ const minHeaderBytes = 8
 func (c *conn) dispatch(f *frame) bool {
 	c.awaitResumed(f)
 	now := c.s.env.Clock.Now()
-	nanos := now.UnixNano()
-	idle := time.Duration(nanos - c.lastActive.Swap(nanos))
-	if nanos > c.authCheckAfter { // not authenticated yet, or the SASL session has expired (sasl.go)
+	instant := monotime.Of(now)
+	idle := instant.Sub(c.lastActive.Swap(instant))
+	if instant > c.authCheckAfter { // not authenticated yet, or the SASL session has expired (sasl.go)
 		if pass, keepOpen := c.checkAuthenticated(f); !pass {
 			return keepOpen
 		}

@@ -68,7 +68,7 @@ type testBroker struct {
 type brokerSetup struct {
 	settings  []string // key=value, as --set
 	prompt    bool
-	clock     env.Clock // only for startServer, outside a bubble
+	clock     env.Clock // for startServer outside a bubble, or one whose timers are the bubble's
 	events    Events
 	verifier  partition.Verifier
 	carrier   *carrier.Carrier
@@ -133,6 +133,9 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	mem := env.NewMem()
 	b := &testBroker{t: t, env: bubble.Env(t), prompt: set.prompt, mem: mem, fs: env.NewFaultFS(mem), logged: &logBuffer{}}
 	b.env.FS = b.fs
+	if set.clock != nil {
+		b.env.Clock = set.clock
+	}
 	path := "data"
 	if set.onDisk {
 		b.env.FS, path = env.System().FS, t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/certs"
 )
@@ -174,17 +175,18 @@ func (s *Server) sweep() {
 	s.node.eviction.check(s, now)
 	pressure := s.memory.responses.takePressure() || s.memory.handlersWait() || s.lowOnSpace()
 	handedOver := takeHandover(s.quorum)
+	instant := monotime.Of(now)
 	s.mu.Lock()
 	for c := range s.conns {
-		if err := c.overdue(now.UnixNano(), s.limits.idle); err != nil {
+		if err := c.overdue(instant, s.limits.idle); err != nil {
 			victims = append(victims, victim{c, err})
-		} else if since := c.sendingSince.Load(); pressure && since != 0 && now.UnixNano()-since > int64(stalledResponseTimeout) {
+		} else if since := c.sendingSince.Load(); pressure && since != 0 && instant.Sub(since) > stalledResponseTimeout {
 			victims = append(victims, victim{c, errResponseStalled})
 		} else if handedOver {
 			victims = append(victims, victim{c, errDiskStalled})
-		} else if s.memory.blocksOthers(c, now.UnixNano()) {
+		} else if s.memory.blocksOthers(c, instant) {
 			victims = append(victims, victim{c, errBlocksOthers})
-		} else if c.mayAwaitStaleCoordinator(now.UnixNano()) {
+		} else if c.mayAwaitStaleCoordinator(instant) {
 			go c.drain(errRedirected)
 		} else if c.credentials.present() {
 			authenticated = append(authenticated, c)
@@ -215,18 +217,18 @@ func (s *Server) lowOnSpace() bool {
 
 // overdue returns the timeout that the connection has exceeded, or nil. A connection with a delayed request is not
 // idle.
-func (c *conn) overdue(now int64, idle time.Duration) error {
+func (c *conn) overdue(now monotime.Instant, idle time.Duration) error {
 	if until := c.authDeadline.Load(); until != 0 && now > until {
 		return errAuthTimeout
 	}
-	if since := c.readingSince.Load(); since != 0 && now-since > int64(frameStall) {
+	if since := c.readingSince.Load(); since != 0 && now.Sub(since) > frameStall {
 		return errStalled
 	}
 	if idle <= 0 {
 		return nil
 	}
 	if since := c.sendingSince.Load(); since != 0 {
-		if now-since > int64(idle) {
+		if now.Sub(since) > idle {
 			return errNotRead
 		}
 		return nil
@@ -238,8 +240,8 @@ func (c *conn) overdue(now int64, idle time.Duration) error {
 }
 
 // idleFor reports whether the connection has had no request in progress for longer than d.
-func (c *conn) idleFor(now int64, d time.Duration) bool {
-	if now-max(c.lastActive.Load(), c.readingSince.Load()) <= int64(d) {
+func (c *conn) idleFor(now monotime.Instant, d time.Duration) bool {
+	if now.Sub(max(c.lastActive.Load(), c.readingSince.Load())) <= d {
 		return false
 	}
 	c.mu.Lock()

@@ -3,9 +3,9 @@ package broker
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
@@ -31,10 +31,10 @@ var plaintextOptions ListenerOptions
 // credentials, which the sweeper checks.
 type listenerSecurity struct {
 	options        *ListenerOptions
-	tls            *tls.Conn // conn.nc, if the listener has TLS
-	authCheckAfter int64     // in Unix nanoseconds; see sasl.go
+	tls            *tls.Conn        // conn.nc, if the listener has TLS
+	authCheckAfter monotime.Instant // see sasl.go
 	sasl           saslState
-	authDeadline   atomic.Int64 // for TLS and SASL, in Unix nanoseconds; 0 once both have completed
+	authDeadline   monotime.Atomic // for TLS and SASL; 0 once both have completed
 	credentials    credentials
 }
 

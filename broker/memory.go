@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/internal/peak"
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/security"
@@ -85,8 +86,8 @@ type connMemory struct {
 	backlog      int                 // queued requests at the reader's last check; reader only
 	handlerBytes int64               // what the latest request took from a handler pool; reader only
 	leases       atomic.Int32        // requests that hold memory of a handler pool until their response is sent
-	received     atomic.Int64        // last progress of a frame that is waiting for its client, in Unix nanoseconds; 0 if there is none
-	doubled      atomic.Int64        // likewise, when the received part of that frame last doubled
+	received     monotime.Atomic     // last progress of a frame that is waiting for its client; 0 if there is none
+	doubled      monotime.Atomic     // likewise, when the received part of that frame last doubled
 }
 
 // accountOf returns the account of the connection's current principal. Only the reader may call it.
@@ -149,10 +150,10 @@ func (a *account) unused() bool {
 }
 
 // blocksOthers reports whether a connection has stalled while it holds memory that other requests are waiting for.
-func (m *memoryPools) blocksOthers(c *conn, now int64) bool {
-	stalled := func(since int64) bool { return since != 0 && now-since > int64(congestedStall) }
+func (m *memoryPools) blocksOthers(c *conn, now monotime.Instant) bool {
+	stalled := func(since monotime.Instant) bool { return since != 0 && now.Sub(since) > congestedStall }
 	doubled := c.memory.doubled.Load()
-	slow := doubled != 0 && now-doubled > int64(frameStall) // a large frame could otherwise keep its memory for hours
+	slow := doubled != 0 && now.Sub(doubled) > frameStall // a large frame could otherwise keep its memory for hours
 	if (slow || stalled(c.memory.received.Load())) && m.pools[c.framePool()].Congested() {
 		return true
 	}

@@ -84,7 +84,7 @@ func TestUnreadResponseHoldsItsAdmission(t *testing.T) {
 		sent := next.send(req)
 		testwait.Idle(t, "the next large request waits", func() bool { return pool.Waiters() == 1 })
 		roundTrip[*kmsg.MetadataResponse](b.dial(), metadataRequest())
-		stalled.sendingSince.Add(-int64(2 * congestedStall))
+		stalled.sendingSince.Store(stalled.sendingSince.Load().Add(-2 * congestedStall))
 		b.server.sweep()
 		next.receive(sent, req)
 		testwait.Idle(t, "the memory is released", func() bool { return pool.Used() == 0 })

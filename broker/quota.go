@@ -226,7 +226,7 @@ func (r *request) recordMutations(partitions int, strictSince int16) error {
 
 // mute stops reading from the connection for at least d.
 func (c *conn) mute(d time.Duration) {
-	until := c.s.env.Clock.Now().Add(d).UnixNano()
+	until := c.instant().Add(d)
 	for was := c.mutedUntil.Load(); was < until && !c.mutedUntil.CompareAndSwap(was, until); was = c.mutedUntil.Load() {
 	}
 }
@@ -243,10 +243,10 @@ func (c *conn) awaitUnmuted() bool {
 		return true
 	}
 	c.readingSince.Store(0) // this wait must not count as a client stall
-	if c.s.env.Clock.Now().UnixNano()-until < int64(c.s.quotas.size) {
+	if c.instant().Sub(until) < c.s.quotas.size {
 		c.awaitWriter()
 	}
-	left := time.Duration(c.mutedUntil.Load() - c.s.env.Clock.Now().UnixNano())
+	left := c.mutedUntil.Load().Sub(c.instant())
 	if left <= 0 {
 		return true
 	}
@@ -254,6 +254,6 @@ func (c *conn) awaitUnmuted() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	env.WaitAtMost(c.s.env.Clock, &c.changed, left, func() bool { return c.closed || c.draining })
-	c.lastActive.Store(c.s.env.Clock.Now().UnixNano()) // throttled time is not idle time
+	c.lastActive.Store(c.instant()) // throttled time is not idle time
 	return !c.closed && !c.draining
 }

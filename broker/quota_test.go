@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
@@ -43,6 +44,31 @@ func TestProducerOverQuotaGetsResponseThenIsMuted(t *testing.T) {
 		c.mustBeWaiting()
 		advance(time.Millisecond)
 		c.receive(next, metadataRequest())
+	})
+}
+
+func TestClockStepsNeitherMuteNorCloseAConnection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		clock := &steppedclock.Clock{}
+		b := startBroker(t, withPromptResponses(), func(s *brokerSetup) { s.clock = clock })
+		b.createTopic("t", 1)
+		b.setQuota(security.ProducerByteRate, 1_450)
+		c := b.dial()
+		throttled := roundTrip[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(strings.Repeat("x", 15_000))))
+		if throttled.ThrottleMillis == 0 {
+			t.Fatal("not throttled")
+		}
+		for _, step := range []time.Duration{-10 * time.Minute, 6 * time.Hour} {
+			clock.Step(step)
+			advance(15 * time.Second)
+			began := time.Now()
+			for range 2 {
+				roundTrip[*kmsg.MetadataResponse](c, metadataRequest())
+			}
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("after a step by %v, two requests took %v", step, took)
+			}
+		}
 	})
 }
 

@@ -83,7 +83,7 @@ func (fr *frameReader) hasBufferedFrame() bool {
 }
 
 // noteProgress restarts the frameStall timeout; see conn.overdue.
-func (fr *frameReader) noteProgress() { fr.c.readingSince.Store(fr.c.s.env.Clock.Now().UnixNano()) }
+func (fr *frameReader) noteProgress() { fr.c.readingSince.Store(fr.c.instant()) }
 
 // next reads one frame, and returns it with one reference. It waits for the first byte without a deadline. If the frame
 // stalls after that, the periodic sweep of all connections (conn.overdue) closes this one.
@@ -210,7 +210,7 @@ func (fr *frameReader) await(lease *fairshare.Lease, size int64) bool {
 // counts as stalled meanwhile.
 func (fr *frameReader) awaitResponses(r *request) {
 	if r.bytesIn > frameStep {
-		fr.c.memory.received.Store(fr.c.s.env.Clock.Now().UnixNano())
+		fr.c.memory.received.Store(fr.c.instant())
 		defer fr.c.memory.received.Store(0)
 	}
 	fr.c.awaitWriter()
@@ -227,7 +227,7 @@ func (fr *frameReader) receive(buf []byte, read int) error {
 	defer c.memory.received.Store(0)
 	defer c.memory.doubled.Store(0)
 	for stepEnd, twice := 0, 0; read < len(buf); {
-		now := c.s.env.Clock.Now().UnixNano()
+		now := c.instant()
 		c.readingSince.Store(now)
 		if read >= stepEnd {
 			c.memory.received.Store(now)

@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/gather"
 	"github.com/streambus/streambus/internal/bufferpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/internal/pagecache"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/certs"
@@ -213,7 +214,7 @@ func (c *conn) takeReady(fits func(r *request, bytes int) bool) *request {
 // batchSent reports metrics and frees queue space after a batch has been written, or its write has failed.
 func (c *conn) batchSent(batch *request) {
 	now := c.s.env.Clock.Now()
-	c.lastActive.Store(now.UnixNano())
+	c.lastActive.Store(monotime.Of(now))
 	count, pending, bytes := 0, 0, 0
 	for r := batch; r != nil; r = r.next {
 		count++
@@ -310,7 +311,7 @@ func (w *responseWriter) free() {
 // send writes a batch of responses, and discards each of them. If one fails, the responses before it are still written,
 // and its error is returned.
 func (w *responseWriter) send(batch *request) error {
-	w.c.sendingSince.Store(w.c.s.env.Clock.Now().UnixNano())
+	w.c.sendingSince.Store(w.c.instant())
 	defer w.c.sendingSince.Store(0)
 	var failed error
 	for r := batch; r != nil; r = r.next {
@@ -541,7 +542,7 @@ func (c *conn) sendPipe(pipe *env.Pipe) error {
 	}))
 }
 
-func (c *conn) noteWriteProgress() { c.sendingSince.Store(c.s.env.Clock.Now().UnixNano()) }
+func (c *conn) noteWriteProgress() { c.sendingSince.Store(c.instant()) }
 
 // peerError returns errPeerClosed, which is not logged as a warning, if a write failed because the connection ended.
 func peerError(err error) error {

@@ -101,7 +101,7 @@ func testStalledConsumer(t *testing.T, exhaust func(*testBroker)) {
 	client, c := pipeTo(t, b) // unbuffered, so the response stalls
 	writeChunks(t, client, frameOf(req, 1))
 	testwait.Idle(t, "the response is being sent", func() bool { return c.sendingSince.Load() != 0 })
-	c.sendingSince.Add(-int64(stalledResponseTimeout + time.Second))
+	c.sendingSince.Store(c.sendingSince.Load().Add(-stalledResponseTimeout - time.Second))
 	b.server.sweep()
 	if c.ctx.Err() != nil {
 		t.Fatal("closed although memory is free")

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -187,7 +188,7 @@ func (c *conn) completeSASL(mechanism *LoginMechanism, l *security.Login) (lifet
 			lifetime = left
 		}
 		lifetime = min(lifetime, maxSessionLifetime)
-		c.authCheckAfter = now.Add(lifetime).UnixNano()
+		c.authCheckAfter = monotime.Of(now).Add(lifetime)
 	}
 	c.authDeadline.Store(0)
 	c.in.bytesLimit = c.s.limits.frameBytes

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 const (
@@ -31,8 +32,8 @@ func (c *conn) noteTransactionStep(key kmsg.Key) {
 	}
 }
 
-// mayAwaitStaleCoordinator reports whether the connection should be closed. now is in Unix nanoseconds.
-func (c *conn) mayAwaitStaleCoordinator(now int64) bool {
+// mayAwaitStaleCoordinator reports whether the connection should be closed.
+func (c *conn) mayAwaitStaleCoordinator(now monotime.Instant) bool {
 	return c.sendsOffsets.Load() && c.idleFor(now, staleCoordinatorSilence)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -36,7 +37,7 @@ func TestOnlyClientsThatMayHangAreDisconnected(t *testing.T) {
 		c := &conn{peer: peer{software: test.software, softwareVersion: test.version}}
 		c.noteTransactionStep(kmsg.AddOffsetsToTxn)
 		c.noteTransactionStep(test.next)
-		if got := c.mayAwaitStaleCoordinator(int64(time.Minute)); got != test.mayHang {
+		if got := c.mayAwaitStaleCoordinator(monotime.Instant(time.Minute)); got != test.mayHang {
 			t.Errorf("%s: disconnected: %v", name, got)
 		}
 	}

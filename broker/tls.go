@@ -41,7 +41,7 @@ func (c *conn) secure() {
 		c.requireSASL()
 	}
 	if c.tls != nil || c.sasl.required {
-		c.authDeadline.Store(c.s.env.Clock.Now().Add(authTimeout).UnixNano())
+		c.authDeadline.Store(c.instant().Add(authTimeout))
 	}
 }
 

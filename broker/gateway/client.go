@@ -15,13 +15,13 @@ import (
 	"errors"
 	"net"
 	"sync"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -87,8 +87,8 @@ type Client struct {
 	firstBatches firstBatches
 
 	uploads       uploadQueue
-	uploaded      bool         // uploads has been used; owned by the caller of Forward
-	fallbackUntil atomic.Int64 // in Unix nanoseconds; see resolve
+	uploaded      bool            // uploads has been used; owned by the caller of Forward
+	fallbackUntil monotime.Atomic // see resolve
 
 	// The current Serial request owns these fields, so they need no lock.
 	session  *clientSession // nil unless the client has a fetch session

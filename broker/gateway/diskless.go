@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -130,7 +131,7 @@ func (c *Client) resolves(image *controller.Image, it item) bool {
 		return false
 	}
 	t, ok := topicOf(image, it)
-	return ok && image.HasReferences(t) && c.o.Clock.Now().UnixNano() >= c.fallbackUntil.Load()
+	return ok && image.HasReferences(t) && monotime.Of(c.o.Clock.Now()) >= c.fallbackUntil.Load()
 }
 
 // resolve replaces each partition's references with the records, in buffers from get. A partition keeps only the batches
@@ -160,7 +161,7 @@ func (c *Client) resolve(partitions []*[]byte, get func(int) []byte) (unresolved
 		}
 	}
 	if downloads.Wait() != nil && (failed.Load() || !arrived.Load()) {
-		c.fallbackUntil.Store(c.o.Clock.Now().Add(fallbackTime).UnixNano())
+		c.fallbackUntil.Store(monotime.Of(c.o.Clock.Now()).Add(fallbackTime))
 	}
 	return unresolved
 }

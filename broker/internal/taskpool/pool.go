@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 const (
@@ -219,14 +220,14 @@ const (
 // Rate tracks whether the request rate is low, over the last rateWindow requests.
 type Rate struct {
 	low  atomic.Bool
-	last atomic.Int64 // when the measurement began, in nanoseconds
+	last monotime.Atomic // when the measurement began
 }
 
 // Observe counts the n-th request.
 func (r *Rate) Observe(n int64, now time.Time) {
 	if n%rateWindow == 0 {
-		at := now.UnixNano()
-		r.low.Store(at-r.last.Swap(at) > int64(rateWindow*lowRateInterval))
+		at := monotime.Of(now)
+		r.low.Store(at.Sub(r.last.Swap(at)) > rateWindow*lowRateInterval)
 	}
 }
 
