@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -90,13 +91,14 @@ func (m *Machine) dispatch(req request) {
 
 // Loaded is called when the whole log has been replayed and this node is the coordinator. It resends all markers of the
 // transactions in a Prepare state, because the log does not record which were written. It also sets the timeout timers
-// of Ongoing transactions, which keep their original deadlines.
+// of Ongoing transactions, which keep their original deadlines, unless they seem to have started in the future.
 func (m *Machine) Loaded(now time.Time) machine.Result[machine.Record] {
 	m.now, m.loaded = now, true
 	for _, t := range m.sorted() {
 		if t.preparing() && !planted.Is(planted.MarkersForgotten) {
 			m.sendMarkers(t)
 		} else {
+			t.began = monotime.Past(now, time.UnixMilli(int64(t.startedAt)))
 			m.armTimeout(t)
 		}
 	}
@@ -129,6 +131,7 @@ func (m *Machine) sorted() []*transaction {
 // write makes s the state of t, and adds the record for it to the result.
 func (m *Machine) write(t *transaction, s status) {
 	if t.state != kmsg.TransactionStateOngoing {
+		t.began = m.now
 		t.pausedBefore = m.paused
 	}
 	t.status = s

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -30,6 +31,7 @@ type script struct {
 	o       Options
 	m       *Machine
 	now     time.Time
+	offset  time.Duration // of the wall clock
 	epoch   int32
 	log     []machine.Record
 	timers  map[string]time.Time
@@ -41,7 +43,7 @@ type script struct {
 }
 
 func newScript() *script {
-	s := &script{now: time.UnixMilli(1_700_000_000_000), lastID: 999, o: Options{
+	s := &script{now: steppedclock.Stepped(time.UnixMilli(1_700_000_000_000), 0), lastID: 999, o: Options{
 		Version: 2, MaxTimeout: 15 * time.Minute, Expiration: 7 * 24 * time.Hour, ExpiryCheck: time.Hour,
 	}}
 	s.load()
@@ -52,7 +54,7 @@ func newScript() *script {
 func (s *script) load() {
 	s.epoch++
 	s.m, s.timers, s.waiting, s.sends = s.replayed(), map[string]time.Time{}, map[machine.Ticket]string{}, nil
-	s.apply(s.m.Loaded(s.now))
+	s.apply(s.m.Loaded(steppedclock.Stepped(s.now, s.offset)))
 }
 
 func (s *script) replayed() *Machine {
@@ -70,7 +72,7 @@ func (s *script) step(name string, input any) {
 	if name != "" {
 		s.waiting[s.last] = name
 	}
-	s.apply(s.m.Step(s.now, s.last, input))
+	s.apply(s.m.Step(steppedclock.Stepped(s.now, s.offset), s.last, input))
 }
 
 // apply carries out a result as a driver would, and prints it.
@@ -127,7 +129,7 @@ func (s *script) advance(d time.Duration) {
 			return
 		}
 		if at := s.timers[key]; at.After(s.now) {
-			s.now = at
+			s.now = s.now.Add(at.Sub(s.now)) // without the offset
 		}
 		delete(s.timers, key)
 		s.step("", TimerFired{Key: key})
@@ -162,12 +164,16 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.step(name, in)
 	case "marker":
 		s.marker(a)
-	case "advance":
+	case "advance", "step-clock":
 		step, err := time.ParseDuration(id)
 		if err != nil {
 			d.Fatalf(t, "%v", err)
 		}
-		s.advance(step)
+		if d.Cmd == "advance" {
+			s.advance(step)
+		} else {
+			s.offset += step
+		}
 	case "deleted":
 		s.step(name, TopicsDeleted{Names: []string{id}})
 	case "describe":

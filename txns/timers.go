@@ -45,7 +45,7 @@ func (m *Machine) timerFired(key string) {
 // deadline returns the time at which an Ongoing transaction is aborted. It counts from the start of the transaction, so
 // neither adding partitions nor a coordinator failover extends it. A pause of this coordinator does.
 func (m *Machine) deadline(t *transaction) time.Time {
-	return time.UnixMilli(int64(t.startedAt)).Add(t.timeout + m.paused - t.pausedBefore)
+	return t.began.Add(t.timeout + m.paused - t.pausedBefore)
 }
 
 // armTimeout ensures that a timer fires no later than the deadline of an Ongoing transaction. Kafka instead scans all

@@ -52,6 +52,7 @@ type transaction struct {
 	retryArmed     bool                          // the retry timer is set
 	delayed        []request
 	timeoutAt      time.Time     // when the timeout timer fires; zero if it is not set
+	began          time.Time     // startedAt of the Ongoing transaction, on this node's monotonic clock
 	pausedBefore   time.Duration // Machine.paused when the Ongoing transaction began
 }
 
