@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 const (
@@ -50,8 +52,11 @@ type series struct {
 
 // Store keeps series. It is safe for concurrent use.
 type Store struct {
-	mu     sync.RWMutex
-	step   int64 // of the last sample, since 1970
+	mu   sync.RWMutex
+	step int64 // of the last sample, in monotonic time
+	// offset is how far the wall clock is ahead of monotonic time, in whole Steps. A step of the clock thus relabels all points, instead
+	// of leaving a gap or hiding the following samples.
+	offset time.Duration
 	series map[Key]*series
 	full   bool // no series was idle in this step
 	spare  []series
@@ -64,7 +69,11 @@ func New() *Store { return &Store{series: map[Key]*series{}} }
 func (s *Store) Sample(now time.Time, fill func(add func(Key, Fold, float64))) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.step, s.full = now.UnixNano()/int64(Step), false
+	if offset := time.Duration(now.UnixNano() - int64(monotime.Of(now))); (offset - s.offset).Abs() >= Step {
+		s.offset = offset.Round(Step)
+	}
+	s.step = now.Add(-s.offset).UnixNano() / int64(Step)
+	s.full = false
 	fill(s.add)
 }
 
@@ -110,7 +119,7 @@ var unknown = float32(math.NaN())
 
 func (x *series) add(step int64, value float32) {
 	if step <= x.last {
-		return // the clock was set back
+		return // two samples in one step
 	}
 	before := x.fine[x.last%finePoints]
 	for missing := max(x.last+1, step-finePoints); missing < step; missing++ {
@@ -182,7 +191,7 @@ func (s *Store) Read(key Key, from time.Time, interval time.Duration, points int
 	if interval >= time.Minute {
 		ring, newest, unit = x.coarse[:], x.last/perMinute, time.Minute
 	}
-	first, each := from.UnixNano()/int64(unit), int64(interval/unit)
+	first, each := from.Add(-s.offset).UnixNano()/int64(unit), int64(interval/unit)
 	values := make([]float32, points)
 	for i := range values {
 		values[i] = x.fold.point(ring, newest, first, first+each-1)

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 )
 
 var start = time.Unix(1_700_000_040, 0) // a whole minute
@@ -100,4 +102,17 @@ func TestIdleSeriesAreEvictedAndMemoryIsBounded(t *testing.T) {
 		t.Errorf("%d series take %d bytes", MostSeries, used)
 	}
 	runtime.KeepAlive(s)
+}
+
+func TestClockStepsRelabelThePoints(t *testing.T) {
+	s, key := New(), Key{"in", ""}
+	for i, offset := range []time.Duration{0, 6 * time.Hour, 6 * time.Hour, 0, -90 * time.Second, 0} {
+		now := steppedclock.Stepped(start.Add(time.Duration(i)*Step+time.Second), offset)
+		s.Sample(now, func(add func(Key, Fold, float64)) { add(key, Mean, number(i)) })
+		for at, v := range s.Read(key, start.Add(offset), Step, i+1) {
+			if v != float32(at) {
+				t.Errorf("after sample %d, point %d is %v", i, at, v)
+			}
+		}
+	}
 }
