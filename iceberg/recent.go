@@ -109,7 +109,7 @@ func (old *recentLetters) add(rows, letters, earlierRows int64, reasons reasonCo
 
 // report returns nil unless the share of dead letters is high or rising. rows and letters are the totals of the two tables.
 func (r *recentLetters) report(rows, letters int64, commitInterval time.Duration, now time.Time) *icebergstatus.RecentDeadLetters {
-	if r == nil || now.Sub(r.Last) > max(minQuietTime, quietIntervals*commitInterval) {
+	if r == nil || now.Sub(r.Last).Abs() > max(minQuietTime, quietIntervals*commitInterval) {
 		return nil
 	}
 	share := r.Letters / max(r.Records, 1)

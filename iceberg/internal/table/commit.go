@@ -78,7 +78,7 @@ func (t *Table) checkFiles(dataFiles []spec.DataFile) error {
 // publish commits an updated clone of the metadata. Every commit also expires snapshots.
 func (t *Table) publish(ctx context.Context, next *spec.Metadata) error {
 	next.LastUpdatedMs = max(next.LastUpdatedMs, t.now().UnixMilli())
-	expired, thinned := t.history.obsolete(next, t.now())
+	expired, thinned := t.obsolete(next)
 	next.RemoveSnapshots(expired)
 	next.ThinSnapshots(thinned)
 	s, err := t.w.catalog.commit(ctx, t.id, t.state, next)

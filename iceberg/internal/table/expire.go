@@ -22,11 +22,12 @@ const (
 type historyPolicy struct {
 	retention time.Duration
 	limit     int
+	noticed   map[int64]time.Time // see Table.obsolete
 }
 
 func newHistoryPolicy(m Maintenance) historyPolicy {
 	limit := int(m.CommitInterval.Seconds() * snapshotsPerIntervalSecond)
-	return historyPolicy{m.SnapshotRetention, min(max(limit, minSnapshotLimit), maxSnapshotLimit)}
+	return historyPolicy{retention: m.SnapshotRetention, limit: min(max(limit, minSnapshotLimit), maxSnapshotLimit)}
 }
 
 // obsolete returns the snapshots that are older than the retention, and those that are thinned out because too many are younger. It spares
@@ -37,7 +38,9 @@ func (p historyPolicy) obsolete(m *spec.Metadata, now time.Time) (expired, thinn
 	if !ok || !gcEnabled(m) || p.limit == 0 {
 		return nil, nil
 	}
-	age := func(s *spec.Snapshot) int64 { return max(0, now.UnixMilli()-s.TimestampMs) }
+	age := func(s *spec.Snapshot) int64 {
+		return max(now.Sub(cmp.Or(p.noticed[s.ID], now)).Milliseconds(), now.UnixMilli()-s.TimestampMs)
+	}
 	pinned := pinnedSnapshots(m)
 	history := mainHistory(m)
 	inHistory := make(map[int64]bool, len(history))
@@ -58,6 +61,21 @@ func (p historyPolicy) obsolete(m *spec.Metadata, now time.Time) (expired, thinn
 		}
 	}
 	return expired, slices.DeleteFunc(p.thin(history[:retained]), func(id int64) bool { return pinned[id] })
+}
+
+// obsolete applies the history policy. Timestamps never decrease, so after one commit from a clock that was ahead, all later snapshots are
+// dated in the future too. Such a snapshot ages from the moment that this committer has noticed it.
+func (t *Table) obsolete(m *spec.Metadata) (expired, thinned []int64) {
+	now := t.now()
+	policy := t.history
+	policy.noticed = map[int64]time.Time{}
+	for _, s := range m.Snapshots {
+		if at, ok := t.futureSnapshots[s.ID]; ok || s.TimestampMs > now.Add(time.Second).UnixMilli() {
+			policy.noticed[s.ID] = cmp.Or(at, now)
+		}
+	}
+	t.futureSnapshots = policy.noticed
+	return policy.obsolete(m, now)
 }
 
 // pinnedSnapshots returns the snapshots of all references, and the history of branches other than the main one.
@@ -116,10 +134,11 @@ func (p historyPolicy) thin(history []*spec.Snapshot) (thinned []int64) {
 func (t *Table) expireIdle(ctx context.Context) error {
 	t.expiryFailure = nil
 	m := t.state.metadata
-	if t.now().Sub(time.UnixMilli(m.LastUpdatedMs)) < t.history.retention {
+	now := t.now()
+	if now.Sub(t.updatedAt.Resolve(now, time.UnixMilli(m.LastUpdatedMs), 0)) < t.history.retention {
 		return nil
 	}
-	if expired, _ := t.history.obsolete(m, t.now()); len(expired) == 0 {
+	if expired, _ := t.obsolete(m); len(expired) == 0 {
 		return nil
 	}
 	err := t.publish(ctx, m.Clone())

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -34,9 +35,10 @@ const (
 )
 
 type gcSchedule struct {
-	sweepAt   time.Time
-	failure   error // of the last sweep or its deletions
-	conflicts conflictCount
+	sweepAt      time.Time
+	checkpointAt monotime.Anchor // of checkpoint.Time
+	failure      error           // of the last sweep or its deletions
+	conflicts    conflictCount
 	// A table that two sweeps found unchanged can only gain orphans, so it is not swept before idleUntil while it stays at sweptLocation.
 	sweptLocation string
 	idleUntil     time.Time
@@ -86,7 +88,8 @@ func (t *Table) sweep(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if due := previous.Time.Add(t.w.deleteDelay); now.Before(due) {
+	due := t.gc.checkpointAt.Resolve(now, previous.Time, 0).Add(t.w.deleteDelay)
+	if now.Before(due) {
 		t.gc.sweepAt = due
 		t.gc.failure = nil
 		return nil
@@ -119,7 +122,7 @@ func (t *Table) sweep(ctx context.Context, now time.Time) error {
 	if err := t.writeCheckpoint(ctx, current, version); err != nil {
 		return err
 	}
-	t.gc.sweepAt = now.Add(t.w.deleteDelay)
+	t.gc.sweepAt = t.gc.checkpointAt.Resolve(now, current.Time, 0).Add(t.w.deleteDelay)
 	t.gc.idleUntil = now
 	if t.gc.sweptLocation == t.state.location {
 		t.gc.idleUntil = now.Add(orphanAge)
@@ -129,7 +132,8 @@ func (t *Table) sweep(ctx context.Context, now time.Time) error {
 }
 
 func (t *Table) listGarbage(ctx context.Context, previous, current checkpoint) ([]string, error) {
-	var garbage []string
+	var candidates []objstore.Object
+	var stored time.Time // of the previous checkpoint
 	dir := t.id.dir() + "/"
 	for object, err := range t.w.files.store.List(ctx, dir) {
 		if err != nil {
@@ -139,12 +143,25 @@ func (t *Table) listGarbage(ctx context.Context, previous, current checkpoint) (
 		if parent := path.Dir(name); parent != "data" && parent != "metadata" {
 			continue
 		}
+		if path.Base(name) == checkpointFile {
+			stored = object.Modified
+		}
 		delete(current.unlisted, hashFile(name))
-		if previous.Time.IsZero() || len(garbage) == maxGarbage {
+		if previous.Time.IsZero() || len(candidates) == maxGarbage {
 			continue
 		}
 		if !current.references(name) && !previous.references(name) && t.settled(object, previous) {
-			garbage = append(garbage, strings.Clone(name))
+			candidates = append(candidates, objstore.Object{Name: strings.Clone(name), Modified: object.Modified})
+		}
+	}
+	// The store's clock dates the files. A checkpoint from a clock that was ahead would make files look old that still await their commit.
+	if !stored.IsZero() && stored.Before(previous.Time) {
+		previous.Time = stored
+	}
+	var garbage []string
+	for _, object := range candidates {
+		if t.settled(object, previous) {
+			garbage = append(garbage, object.Name)
 		}
 	}
 	return garbage, nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/iceberg/internal/spec"
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 // The table properties that this package sets.
@@ -25,7 +26,9 @@ type Table struct {
 	w               *Warehouse
 	id              Identity
 	state           state
-	history         historyPolicy // from the last Maintain
+	history         historyPolicy       // from the last Maintain
+	futureSnapshots map[int64]time.Time // see obsolete
+	updatedAt       monotime.Anchor     // of the metadata's LastUpdatedMs
 	renaming        renameSchedule
 	partitionBy     string // from the last ResolveTransform
 	compaction      compactionSchedule
