@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 // catalog is the in-memory view of the files in the index. It keeps totals and the candidates of each background job up to date with
@@ -15,7 +17,7 @@ type catalog struct {
 
 	erasure  bool              // see Engine.EnableErasure
 	unlinked map[uint32]bool   // files that are gone from the disk, but still in the index
-	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again, in seconds since 1970
+	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again; see seconds
 	mustCopy map[uint32]bool   // files that erasure has refused since their last change
 	sortAt   map[uint32]uint32 // like retryAt, for deferSorting; 0 after that time
 
@@ -188,7 +190,7 @@ func (c *catalog) deadlineStart(f *fileInfo) uint32 {
 // postpone hides a file with live records from the picker.
 func (c *catalog) postpone(id uint32, until time.Time) {
 	if f := c.infos[id]; f != nil && f.live > 0 {
-		c.update(id, func() { c.retryAt[id] = uint32(until.Unix()) + 1 })
+		c.update(id, func() { c.retryAt[id] = uint32(seconds(until)) + 1 })
 	}
 }
 
@@ -205,7 +207,7 @@ func (c *catalog) deferSorting(id uint32, until time.Time) bool {
 	if _, again := c.sortAt[id]; again || c.infos[id] == nil {
 		return false
 	}
-	c.update(id, func() { c.sortAt[id] = uint32(min(until.Unix()+1, math.MaxUint32)) })
+	c.update(id, func() { c.sortAt[id] = uint32(min(seconds(until)+1, math.MaxUint32)) })
 	return true
 }
 
@@ -340,9 +342,13 @@ func (q *fileQueue) change(sign int64, rank, id uint32) {
 	}
 }
 
+// seconds is the time scale of postponements and deletion deadlines. It is monotonic, and close enough to the Unix time to be stored:
+// see fileStats.clampTimes.
+func seconds(t time.Time) int64 { return monotime.Of(t).Seconds() }
+
 // countUpTo counts the files with a rank up to t, in a queue that is ranked by time.
 func (q fileQueue) countUpTo(t time.Time) int {
-	n, _ := slices.BinarySearch(q, uint64(max(t.Unix()+1, 0))<<32)
+	n, _ := slices.BinarySearch(q, uint64(max(seconds(t)+1, 0))<<32)
 	return n
 }
 

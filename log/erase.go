@@ -170,7 +170,7 @@ func (c *rewriter) newErasure(j *job, id uint32) *erasure {
 		return nil
 	}
 	x.info, x.start = f, s.catalog.deadlineStart(f)
-	isDue := func(start uint32) bool { return start != 0 && int64(start) <= c.purgeBefore().Unix() }
+	isDue := func(start uint32) bool { return start != 0 && int64(start) <= seconds(c.purgeBefore()) }
 	x.due = isDue(x.start)
 	x.final = isDue(s.catalog.limits.deadlineStart(f))
 	// After a deletion, or when space is low, the space is freed first, which is much faster. But a file's records expire at many
@@ -209,7 +209,7 @@ func (c *rewriter) erasureFailed(x *erasure, err error) {
 	if busy {
 		delay = min(delay, busyRetryDelay)
 	}
-	urgent := x.start != 0 && int64(x.start) <= c.hurryBefore().Unix() || c.e.disk.low.Load() && !busy
+	urgent := x.start != 0 && int64(x.start) <= seconds(c.hurryBefore()) || c.e.disk.low.Load() && !busy
 	// A copy needs more space than a list. And the copy of a file with another link would neither free space nor remove a record.
 	copyHelps := !env.IsNoSpace(err) && !errors.Is(err, env.ErrHardLinked)
 	s := &c.e.seal
@@ -383,7 +383,7 @@ func (x *erasure) store(b *indexChange) {
 	var later uint32 // the earliest time of a removal that this erasure has not seen, or 0 if there was none
 	b.s.mu.Lock()
 	if b.s.catalog.infos[info.id] != x.info {
-		later = uint32(x.began.Unix())
+		later = uint32(seconds(x.began))
 	}
 	b.s.mu.Unlock()
 	if info.unerasedAt != 0 && (x.clearsRemnants || !info.hasLargeWrites()) {

@@ -178,7 +178,15 @@ func (m fileLimits) deadlineStart(f *fileInfo) uint32 {
 	return uint32(min(int64(f.deletedAt)+int64(m.expiryDelay/time.Second), int64(latest)))
 }
 
-func (b *indexChange) now() uint32 { return uint32(max(b.s.e.env.Clock.Now().Unix(), 1)) }
+// clampTimes keeps times that were stored while the clock was ahead from postponing the deadline.
+func (s *fileStats) clampTimes(now time.Time) {
+	limit := uint32(max(seconds(now), 1))
+	s.deletedAt = min(s.deletedAt, limit)
+	s.untieredAt = min(s.untieredAt, limit)
+	s.unerasedAt = min(s.unerasedAt, limit)
+}
+
+func (b *indexChange) now() uint32 { return uint32(max(seconds(b.s.e.env.Clock.Now()), 1)) }
 
 // exempt reports whether a log has no deletion deadline. Internal topics have none: nearly every WAL file has an outdated offset commit,
 // so all data would be written twice.

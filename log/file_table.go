@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/log/internal/ring"
 )
 
@@ -58,8 +59,8 @@ type file struct {
 	lentForever atomic.Bool
 	reads       atomic.Int32 // pins by unreleased Reads
 	complete    completeReads
-	// suspectUntil is set after a failed read, in nanoseconds since 1970; see read_errors.go.
-	suspectUntil atomic.Int64
+	// suspectUntil is set after a failed read; see read_errors.go.
+	suspectUntil monotime.Atomic
 	// hasErasures is set once this process erases frames of the file. erased has all their ranges, or is nil; see checkNotErased.
 	hasErasures atomic.Bool
 	erased      atomic.Pointer[erasedRanges]

@@ -3,7 +3,9 @@ package log
 import (
 	"fmt"
 	"sync"
+	"time"
 
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -73,6 +75,7 @@ type rareState struct {
 	cleanPauses   int                                 // see PauseCompaction
 	tiered        *Tiered                             // nil unless an object store has part of the log; replaced, never modified
 	quarantined   int64                               // since when, in ms since 1970; 0 if not quarantined
+	quarantinedAt monotime.Instant                    // the same, for the end of the quarantine
 }
 
 var noRareState rareState
@@ -96,7 +99,9 @@ func (l *Log) mutableRare() *rareState {
 // setQuarantined allocates no rare state for a log that is not quarantined. The lock is held.
 func (l *Log) setQuarantined(since int64) {
 	if since != l.rare().quarantined {
-		l.mutableRare().quarantined = since
+		rare := l.mutableRare()
+		rare.quarantined = since
+		rare.quarantinedAt = monotime.Of(monotime.Past(l.e.env.Clock.Now(), time.UnixMilli(since)))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 // How failed reads lead to the detection of corruption. Most reads happen outside the engine, through spans, and one
@@ -76,7 +77,7 @@ func (s *spanFile) probe(pos int64, n int) error {
 	if until == 0 {
 		return nil
 	}
-	if f.table.checker.e.env.Clock.Now().UnixNano() >= until {
+	if monotime.Of(f.table.checker.e.env.Clock.Now()) >= until {
 		f.suspectUntil.CompareAndSwap(until, 0)
 		return nil
 	}
@@ -139,7 +140,7 @@ func (c *readChecker) init(e *Engine) {
 }
 
 func (c *readChecker) report(f *file, r failedRange) {
-	f.suspectUntil.Store(c.e.env.Clock.Now().Add(suspectTime).UnixNano())
+	f.suspectUntil.Store(monotime.Of(c.e.env.Clock.Now()).Add(suspectTime))
 	c.mu.Lock()
 	if old, ok := c.ranges[f.id]; ok {
 		r.begin = min(r.begin, old.begin)

@@ -280,6 +280,7 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 		}
 		f.fileStats = stats[f.id]
 		delete(stats, f.id)
+		f.clampTimes(e.env.Clock.Now())
 		e.seal.catalog.put(&f)
 		if f.kind != fileLinked && !f.existsIn(ids, sorted) {
 			e.seal.catalog.markUnlinked(f.id)

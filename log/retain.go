@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 const (
@@ -380,7 +382,7 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		return nil, false
 	}
 	if l.rare().quarantined != 0 {
-		return nil, now.UnixMilli()-l.rare().quarantined >= l.e.opts.QuarantineTime.Milliseconds()
+		return nil, monotime.Of(now).Sub(l.rare().quarantinedAt) >= l.e.opts.QuarantineTime
 	}
 	if l.state != nil {
 		before := l.state.producers().size()

@@ -102,7 +102,7 @@ func (p *picker) fills(s *step, limit int64) bool { return s.input > max(limit-p
 func (p *picker) blocksPurge(s *step) bool {
 	return s.kind.sorts() && slices.ContainsFunc(s.files, func(planned *fileInfo) bool {
 		f := p.catalog.infos[planned.id]
-		return f != nil && f.deletedAt != 0 && int64(p.catalog.deadlineStart(f)) <= p.purgeBefore.Unix()
+		return f != nil && f.deletedAt != 0 && int64(p.catalog.deadlineStart(f)) <= seconds(p.purgeBefore)
 	})
 }
 

@@ -122,7 +122,7 @@ func (d deadFiles) worthUnlinking(dependencies []dependency) deadFiles {
 // describe returns the catalog's information about dead files.
 func (u *unlinker) describe(ids []uint32) deadFiles {
 	e := u.e
-	purgeBefore := e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2).Unix()
+	purgeBefore := seconds(e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2))
 	low := e.disk.low.Load()
 	e.seal.mu.Lock()
 	defer e.seal.mu.Unlock()
