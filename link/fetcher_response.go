@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -60,7 +61,8 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 	if m.caughtUp = m.from >= m.sourceEnd; m.caughtUp {
 		m.completeAt = sentAt
 	} else if last != nil {
-		if written := time.UnixMilli(int64(last.MaxTimestamp())); last.MaxTimestamp() > 0 && written.After(m.completeAt) && written.Before(sentAt) {
+		written := monotime.Past(sentAt, time.UnixMilli(int64(last.MaxTimestamp())))
+		if last.MaxTimestamp() > 0 && written.After(m.completeAt) && written.Before(sentAt) {
 			m.completeAt = written
 		}
 	}

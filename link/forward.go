@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/internal/rawconn"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/link/wire"
@@ -34,7 +35,7 @@ type upstream struct {
 	versions reloaded[gateway.Versions]
 	topics   reloaded[struct{}] // a load creates the missing mirrors
 	pending  atomic.Int64
-	deniedAt atomic.Int64 // Unix ms; see NoteDenied
+	deniedAt monotime.Atomic // see NoteDenied
 	clientLedger
 }
 
@@ -103,7 +104,7 @@ var noRoutes = controller.NewImage()
 // watchUpstream repeats the checks of a forwarding node while it has no clients, so that its problems are current.
 func (r *runningLink) watchUpstream(ctx context.Context) {
 	for r.Forwarding && env.Sleep(ctx, r.Env.Clock, metadataInterval) {
-		if r.now().Sub(time.UnixMilli(r.upstream.deniedAt.Load())) > denialPeriod || r.Quorum.Image().Standby() == nil {
+		if monotime.Of(r.now()).Sub(r.upstream.deniedAt.Load()) > denialPeriod || r.Quorum.Image().Standby() == nil {
 			r.problems.set("denied", nil)
 		}
 		if r.Quorum.Image().Standby() == nil {
@@ -344,7 +345,7 @@ func (u *upstream) NoteDenied(api kmsg.Key, err error) {
 	if run == nil {
 		return
 	}
-	u.deniedAt.Store(u.s.now().UnixMilli())
+	u.deniedAt.Store(monotime.Of(u.s.now()))
 	began := run.problems.set("denied", []string{fmt.Sprintf("the source has denied a forwarded %s request within %v (%v): "+
 		"give the link's user the permissions in docs/live-switch.md", api.Name(), denialPeriod, err)})
 	if began {

@@ -75,7 +75,7 @@ func (s *source) syncState(ctx context.Context, l *controller.Link) error {
 	switch {
 	case l.State == controller.LinkPromoting:
 		return s.finishPromotion(ctx)
-	case l.Paired && l.State == controller.LinkHolding && s.now().UnixMilli() > l.Deadline:
+	case l.Paired && l.State == controller.LinkHolding && !s.holding(l):
 		s.Logger.Warn("switch timed out; accepting writes again", "link", l.Name)
 		return s.alter(ctx, stateChange(l, controller.LinkLeading, l.Epoch))
 	case l.State == controller.LinkHolding || !l.Paired:

@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/link/wire"
 )
@@ -30,6 +31,7 @@ type source struct {
 	err    error // set if the client could not be created
 
 	aclDelays aclDelays
+	holdEnd   monotime.Anchor // see holding
 }
 
 // openSource returns the source of a link. It connects on the first request.
@@ -56,6 +58,11 @@ func (s *source) open() (err error) {
 	opts, err := access.Options()
 	if err != nil {
 		return err
+	}
+	if memory, ok := s.Env.Net.(*env.MemNet); ok { // on the real network, the client's own dialer also handles TLS
+		opts = append(opts, kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			return env.DialTCP(ctx, memory, address, 0)
+		}))
 	}
 	s.user = cmp.Or(access.User, "NAME")
 	s.client, err = kgo.NewClient(append(opts, kgo.RequestRetries(3), kgo.DisableClientMetrics(),

@@ -297,3 +297,10 @@ func (s *Service) handOver(ctx context.Context, r *request) (any, error) {
 	c.Link.Deadline = s.now().Add(relayPeriod).UnixMilli()
 	return nil, s.alter(ctx, c)
 }
+
+// holding reports whether a switch has set a deadline that has not passed. The deadline is another node's wall-clock time. It is converted
+// once, so whatever the clocks do, clients wait no longer than maxHold.
+func (s *source) holding(l *controller.Link) bool {
+	now := s.now()
+	return l.Deadline != 0 && !now.After(s.holdEnd.Resolve(now, time.UnixMilli(l.Deadline), maxHold))
+}

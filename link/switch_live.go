@@ -39,7 +39,7 @@ func (s *source) switchLive(ctx context.Context, l *controller.Link, r *request,
 	}
 	began := s.now()
 	paused := s.following()
-	if paused == nil || paused.Deadline > began.UnixMilli() {
+	if paused == nil || s.holding(paused) {
 		return nil, errors.New("another switch is in progress")
 	}
 	deadline := began.Add(hold)
@@ -152,7 +152,7 @@ func (s *source) cancelLive(ctx context.Context, deadline time.Time, cause error
 		case l.State == controller.LinkLeading:
 			switched = true
 			return nil
-		case l.Deadline > s.now().UnixMilli() && l.Deadline != deadline.UnixMilli():
+		case s.holding(l) && l.Deadline != deadline.UnixMilli():
 			return errors.New("another switch is in progress")
 		}
 		return s.alter(ctx, stateChange(l, controller.LinkFollowing, l.Epoch))
@@ -174,7 +174,7 @@ func (s *source) cancelLive(ctx context.Context, deadline time.Time, cause error
 func (s *source) cancelOverdueSwitches(ctx context.Context) {
 	for s.Forwarding && env.Sleep(ctx, s.Env.Clock, stateInterval) {
 		l := s.Quorum.Image().Standby()
-		if l == nil || l.Deadline == 0 || s.now().UnixMilli() <= l.Deadline {
+		if l == nil || l.Deadline == 0 || s.holding(l) {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, nodeTimeout)

@@ -8,8 +8,10 @@ import (
 
 // newLinks creates the broker's service for links to other clusters.
 func (n *Node) newLinks() *link.Service {
+	e := n.o.Env
+	e.Net = n.o.linkNet
 	return link.New(link.Options{
-		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host,
+		Env: e, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host,
 		Peers: n.peers, CatchUp: n.catchUp, Retrying: n.metrics.Retrying, CreateOffsetsTopic: func() { n.server.CreateOffsetsTopic() },
 		CreateShareStateTopic: func() { n.server.CreateShareStateTopic() },
 	})

@@ -52,6 +52,7 @@ type Options struct {
 	QuorumTimeout time.Duration
 
 	catchUpTimeout time.Duration // zero selects defaultCatchUpTimeout
+	linkNet        env.Net       // Env.Net without the budget of the connections within the cluster
 	noSocketPairs  bool          // for tests in virtual time, which does not advance while a goroutine waits on a socket
 	// starting is the context of Start, which interrupts the recovery of the logs. It lacks server.max.startup.time.ms, because an index
 	// rebuild that exceeded that limit would start over forever.
@@ -131,6 +132,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	o.starting = ctx
 	o.catchUpTimeout = cmp.Or(o.catchUpTimeout, defaultCatchUpTimeout)
 	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
+	o.linkNet = o.Env.Net
 	o.Env.Net = set.budget.descriptors.Cluster.Dialer(o.Env.Net)
 	set.budget.report(o.Logger, o.Config)
 	if o.SetMemoryLimit {
