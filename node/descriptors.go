@@ -2,10 +2,10 @@ package node
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/log"
 )
 
@@ -21,7 +21,7 @@ const (
 // out of service if a write waits for long.
 type descriptorWait struct {
 	node   *Node
-	logged atomic.Int64 // in nanoseconds since 1970
+	logged monotime.Atomic
 }
 
 // retry is an env.Retry.
@@ -32,8 +32,8 @@ func (w *descriptorWait) retry(name string, op func() error) error {
 			return err
 		}
 		n := w.node
-		if now := n.clock.Now(); now.Sub(time.Unix(0, w.logged.Load())).Abs() >= descriptorLogInterval {
-			w.logged.Store(now.UnixNano())
+		if now := monotime.Of(n.clock.Now()); now.Sub(w.logged.Load()) >= descriptorLogInterval {
+			w.logged.Store(now)
 			n.log.Warn("storage is waiting for a file descriptor: raise the open file limit", "file", name, "error", err)
 		}
 		stopping := n.ctx.Err() != nil

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 	"github.com/streambus/streambus/tier/carrier"
@@ -156,8 +157,8 @@ type traffic struct {
 	produces, failedProduces, fetches, failedFetches atomic.Uint64
 	store                                            carrier.Traffic
 
-	fullValidationUntil atomic.Int64 // in Unix milliseconds; see stopSampling
-	sharedUntil         atomic.Int64 // the same; see NoteShareFetch
+	fullValidationUntil monotime.Atomic // see stopSampling
+	sharedUntil         monotime.Atomic // see NoteShareFetch
 }
 
 // TopicTraffic returns the counters of all topics of which this node has replicas, sorted by name.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -44,8 +45,8 @@ func (s *Sampler) notePassed(random env.Rand) {
 // validateSampled is validate for a client's append to a topic with sampled validation.
 func (t *topicSettings) validateSampled(m *Manager, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
 	b, skippable := t.skippable(r, now)
-	s, suspendedUntil := r.Sampler, max(t.traffic.fullValidationUntil.Load(), t.traffic.sharedUntil.Load())
-	if skippable && s.skip > 0 && !s.failed && int64(now) >= suspendedUntil && b.CheckCRC() == nil {
+	s := r.Sampler
+	if skippable && s.skip > 0 && !s.failed && !t.samplingSuspended(m) && b.CheckCRC() == nil {
 		s.skip--
 		return b, nil
 	}
@@ -57,14 +58,19 @@ func (t *topicSettings) validateSampled(m *Manager, r *AppendRequest, now kafkap
 	switch {
 	case errors.Is(err, kafkaproto.ErrMessageTooLarge), errors.Is(err, kafkaproto.ErrRecordListTooLarge): // producers split and retry
 	case err != nil:
-		t.stopSampling(m, s, now, err)
+		t.stopSampling(m, s, err)
 	case !skippable:
 	case kafkaproto.Batch(data).CRC() != sent:
-		t.stopSampling(m, s, now, errBatchCorrected)
+		t.stopSampling(m, s, errBatchCorrected)
 	default:
 		s.notePassed(m.env.Rand)
 	}
 	return data, err
+}
+
+func (t *topicSettings) samplingSuspended(m *Manager) bool {
+	until := max(t.traffic.fullValidationUntil.Load(), t.traffic.sharedUntil.Load())
+	return until != 0 && monotime.Of(m.now()) < until
 }
 
 var errBatchCorrected = errors.New("the broker had to correct the offsets or the max timestamp of a batch")
@@ -82,7 +88,7 @@ func (t *topicSettings) skippable(r *AppendRequest, now kafkaproto.Timestamp) (k
 // and its producer would not learn of that.
 func (p *Partition) NoteShareFetch() {
 	if t := p.topic.Load(); t.sampled {
-		t.traffic.sharedUntil.Store(p.manager.now().Add(fullValidationPeriod).UnixMilli())
+		t.traffic.sharedUntil.Store(monotime.Of(p.manager.now()).Add(fullValidationPeriod))
 	}
 }
 
@@ -98,11 +104,12 @@ func (p *Partition) ValidatedFrom(epoch kafkaproto.LeaderEpoch) kafkaproto.Offse
 }
 
 // stopSampling returns the connection and the topic to full validation.
-func (t *topicSettings) stopSampling(m *Manager, s *Sampler, now kafkaproto.Timestamp, cause error) {
+func (t *topicSettings) stopSampling(m *Manager, s *Sampler, cause error) {
+	now := monotime.Of(m.now())
 	s.failed = true
 	m.samplingFailures.Add(1)
-	before := t.traffic.fullValidationUntil.Swap(int64(now) + fullValidationPeriod.Milliseconds())
-	if before <= int64(now) && m.events.SamplingStopped != nil {
+	before := t.traffic.fullValidationUntil.Swap(now.Add(fullValidationPeriod))
+	if before <= now && m.events.SamplingStopped != nil {
 		m.events.SamplingStopped(t.name, cause)
 	}
 }

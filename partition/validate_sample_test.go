@@ -38,7 +38,7 @@ func TestSampledValidationChecksTheFirstBatchesAndASample(t *testing.T) {
 	settings := n.one("t", "message.validation", "sampled").topic.Load()
 	good, bad := badbatch.Good(int64(testTime)), garbage()
 	const gap = 7
-	m := &Manager{env: env.Env{Rand: fixedRand{n: gap}}}
+	m := &Manager{env: env.Env{Clock: n.manager.env.Clock, Rand: fixedRand{n: gap}}}
 	var s Sampler
 	for i := range probationBatches + 3*(gap+1) {
 		probe := s
@@ -80,10 +80,10 @@ func TestFailureEndsSamplingForTheConnectionAndTheTopic(t *testing.T) {
 			if !n.accepts(other, trusted(), garbage()) {
 				t.Error("another topic lost its sampling")
 			}
-			later := testTime + kafkaproto.Timestamp(fullValidationPeriod.Milliseconds())
+			later := &Manager{env: env.Env{Clock: env.NewFakeClock(n.manager.now().Add(fullValidationPeriod)), Rand: n.manager.env.Rand}}
 			skips := func(s *Sampler) bool {
 				r := &AppendRequest{Records: garbage(), Client: true, Version: 13, Sampler: s}
-				_, err := n.partition(topic, 0).topic.Load().validateSampled(n.manager, r, later)
+				_, err := n.partition(topic, 0).topic.Load().validateSampled(later, r, testTime)
 				return err == nil
 			}
 			c.sampler.skip = 10

@@ -325,14 +325,16 @@ func (m *Machine) timerFired(key string) {
 	m.setTimer(snapshotTimer, m.o.SnapshotInterval)
 }
 
-// snapshotColdPartitions writes new snapshots for the share partitions whose latest one is older than SnapshotInterval.
-// Otherwise one idle share partition would prevent all pruning. Kafka: ShareCoordinatorShard.snapshotColdPartitions.
+// snapshotColdPartitions writes new snapshots for the share partitions whose latest one is older than SnapshotInterval,
+// or dated in the future. Otherwise one idle share partition would prevent all pruning. Kafka: ShareCoordinatorShard.snapshotColdPartitions.
 func (m *Machine) snapshotColdPartitions() {
 	if !m.written {
 		return // the log has not grown since the last snapshots
 	}
 	now := m.step.Now.UnixMilli()
-	cold := m.sorted(func(p *partition) bool { return now-p.writtenAt >= m.o.SnapshotInterval.Milliseconds() })
+	cold := m.sorted(func(p *partition) bool {
+		return p.writtenAt > now || now-p.writtenAt >= m.o.SnapshotInterval.Milliseconds()
+	})
 	for _, p := range cold {
 		next := p.snapshot
 		next.epoch++

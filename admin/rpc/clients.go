@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -183,7 +182,7 @@ func (c *clients) closeOldest() bool {
 		return false
 	}
 	c.end(slices.MinFunc(idle, func(a, b security.Client) int {
-		return cmp.Compare(c.open[a].lastCall.UnixNano(), c.open[b].lastCall.UnixNano())
+		return c.open[a].lastCall.Compare(c.open[b].lastCall)
 	}))
 	return true
 }
