@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"testing"
@@ -63,5 +64,20 @@ func TestImageRemembersTheLatestDeletedTopics(t *testing.T) {
 	restored, err := img.Restored(RestoreOptions{})
 	if err != nil || len(DeletedTopics(restored)) > 0 {
 		t.Errorf("a restored image has deleted topics, error %v", err)
+	}
+}
+
+func TestBackupOmitsDeletedTopics(t *testing.T) {
+	t.Parallel()
+	before, _, err := NewImage().Replay(firstReleaseCluster())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var backup, want bytes.Buffer
+	if err := WriteBackup(&backup, afterDeleting(t, before, 0, 100), true); err != nil {
+		t.Fatal(err)
+	}
+	if err := before.WriteSnapshot(&want); err != nil || !bytes.Equal(backup.Bytes(), want.Bytes()) {
+		t.Errorf("the backup has %d bytes, and the snapshot before the deletions %d; error %v", backup.Len(), want.Len(), err)
 	}
 }

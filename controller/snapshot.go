@@ -21,13 +21,22 @@ const (
 )
 
 // WriteSnapshot writes the image.
-func (img *Image) WriteSnapshot(w io.Writer) error { return img.write(w, true) }
+func (img *Image) WriteSnapshot(w io.Writer) error {
+	return img.write(w, snapshotWriter{secrets: true})
+}
 
 // WriteWithoutSecrets writes the image without the credentials of users and links, the delegation tokens, and sensitive broker configs.
-func (img *Image) WriteWithoutSecrets(w io.Writer) error { return img.write(w, false) }
+func (img *Image) WriteWithoutSecrets(w io.Writer) error { return img.write(w, snapshotWriter{}) }
 
-func (img *Image) write(w io.Writer, secrets bool) error {
-	out := snapshotWriter{w: bufio.NewWriter(w), base: img.lastIndex, secrets: secrets}
+// WriteBackup is WriteSnapshot or WriteWithoutSecrets for an image that will only be passed to Restored. It omits the IDs of deleted
+// topics, which every restore drops, and which can be most of a small cluster's image.
+func WriteBackup(w io.Writer, img *Image, secrets bool) error {
+	return img.write(w, snapshotWriter{secrets: secrets, omitDeletedTopics: true})
+}
+
+func (img *Image) write(w io.Writer, out snapshotWriter) error {
+	out.w = bufio.NewWriter(w)
+	out.base = img.lastIndex
 	img.addEvents(&out)
 	out.flush(true)
 	out.bytes(binary.AppendUvarint(nil, 0))
@@ -45,6 +54,8 @@ type snapshotWriter struct {
 	events  []Event
 	buf     []byte
 	err     error
+
+	omitDeletedTopics bool
 }
 
 func (s *snapshotWriter) add(e Event) { s.events = append(s.events, e) }
@@ -96,6 +107,9 @@ func (img *Image) addEvents(s *snapshotWriter) {
 	}
 	for key, m := range img.configs.Scan {
 		r := ConfigResource{Kind: ConfigKind(key[0]), Name: key[1:]}
+		if r.Kind == deletedTopicsConfig && s.omitDeletedTopics {
+			continue
+		}
 		if r.Kind == BrokerConfig && !s.secrets {
 			m = config.WithoutSecrets(m)
 		}
