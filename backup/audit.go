@@ -25,8 +25,10 @@ const (
 	minRoundsPerAudit = 6
 	roundsPerListPage = 3
 	listPageObjects   = 1000
-	// retainedAuditInterval is how often the active controller audits the rounds of all restore points.
+	// retainedAuditInterval is how often the active controller audits a window of the older rounds.
 	retainedAuditInterval = time.Hour
+	// roundsPerWindow is the size of that window: a day by default.
+	roundsPerWindow = 8640
 )
 
 // noNode is the node of a roundID that stands for a metadata object.
@@ -46,24 +48,25 @@ type lostRound struct {
 // auditor is a Writer's state between audits. An audit runs in the background, so that a long listing delays no round.
 type auditor struct {
 	running        *audit
-	next, nextFull kafkaproto.Timestamp
+	next, nextFull kafkaproto.Timestamp // the rounds from which an audit, and one with a window, are due
+	nextWindow     kafkaproto.Timestamp // where that window begins; 0: at the oldest restore point
 	oldestSeen     kafkaproto.Timestamp // the oldest round that an audit has listed
 	expected       map[roundID]bool     // rounds that were complete, and whose loss may leave no gap before a later round
 	linked         map[roundID]bool     // rounds whose predecessor is in expected
 	reported       map[roundID]bool
-	summaries      map[kafkaproto.Timestamp]roundSummary // of the last retainedAudit
+	summaries      map[kafkaproto.Timestamp]roundSummary // see retainedAudit.known
 }
 
 // audit is one comparison. Its goroutine owns it until done is closed.
 type audit struct {
 	catalog          *Catalog
 	interval         kafkaproto.Timestamp
-	from, needed, to kafkaproto.Timestamp // it lists [from, to], and the writer builds on the rounds from needed on
+	from, needed, to kafkaproto.Timestamp // the writer builds on the rounds [needed, to]; a window begins at from
 	oldestSeen       kafkaproto.Timestamp
 	expected, linked map[roundID]bool
 	singles          []string       // further objects that a restore needs
 	lastChunk        string         // of the round at to
-	retained         *retainedAudit // nil unless it covers all restore points
+	retained         *retainedAudit // nil without a window
 
 	done         chan struct{}
 	lost         []lostRound
@@ -94,18 +97,19 @@ func (w *Writer) startAudit(ctx context.Context) {
 		expected: map[roundID]bool{}, linked: map[roundID]bool{}, lastChunk: w.written[len(w.written)-1], done: make(chan struct{}),
 	}
 	a.catalog.briefBefore = a.to + 1
+	a.catalog.steps = w.steps
 	for _, pos := range w.at {
 		a.needed = min(a.needed, pos.base())
 	}
 	a.from = a.needed
 	a.oldestSeen = min(a.needed, cmp.Or(s.oldestSeen, a.needed))
-	retained := min(a.needed, max(w.last-millis(w.o.Keep), 0))
+	retainedFrom := w.steps.before(w.last, w.o.Keep)
+	retained := min(a.needed, retainedFrom)
 	if w.digest != "" { // this node has backed up the current metadata
 		a.singles = []string{clustersFolder + w.root, w.root + metadataFolder + timeName(w.metadataAt)}
 		if w.last >= s.nextFull {
-			a.from = 0 // until findBase
-			a.retained = &retainedAudit{from: w.last - millis(w.o.Keep), known: s.summaries}
-			s.nextFull = w.last + millis(retainedAuditInterval)
+			a.retained = &retainedAudit{from: retainedFrom, start: s.nextWindow, known: s.summaries}
+			s.nextFull = w.steps.after(w.last, retainedAuditInterval)
 		}
 	}
 	for _, rounds := range []map[roundID]bool{s.expected, s.linked, s.reported} {
@@ -114,9 +118,11 @@ func (w *Writer) startAudit(ctx context.Context) {
 	maps.Copy(a.expected, s.expected)
 	maps.Copy(a.linked, s.linked)
 	s.running = a
+	w.progress.auditPause.CompareAndSwap(0, int64(minRoundsPerAudit*w.o.Interval))
 	go func() {
 		defer close(a.done)
-		a.err = a.run(ctx)
+		a.err = a.run(objstore.OnPage(ctx, w.progress.audit.Advance))
+		w.progress.audit.Finish(a.err == nil)
 	}()
 }
 
@@ -136,10 +142,13 @@ func (a *audit) run(ctx context.Context) error {
 		}
 		a.lacksSingle = a.lacksSingle || err != nil
 	}
-	for _, prefix := range a.prefixes() {
-		if err := a.list(ctx, c, prefix); err != nil {
+	if a.retained != nil {
+		if err := a.listWindow(ctx); err != nil {
 			return err
 		}
+	}
+	if err := addReadable(ctx, c, dataFolder, a.needed, a.to); err != nil {
+		return err
 	}
 	c.dropIncomplete()
 	for _, at := range c.times {
@@ -149,7 +158,7 @@ func (a *audit) run(ctx context.Context) error {
 		}
 	}
 	if a.retained != nil {
-		if err := a.examineRetained(ctx); err != nil {
+		if err := a.findLostMetadata(ctx); err != nil {
 			return err
 		}
 	}
@@ -163,26 +172,18 @@ func (a *audit) run(ctx context.Context) error {
 	return err
 }
 
-// prefixes divides the audited time into prefixes of names, of about a day each. Only S3 can begin a listing at any name.
-func (a *audit) prefixes() (out []string) {
-	const step, digits = 100_000_000, 8
-	if a.to-a.from > 2*step {
-		return []string{""}
-	}
-	for t := a.from - a.from%step; t <= a.to; t += step {
-		name := timeName(t)
-		out = append(out, name[:len(name)-digits])
-	}
-	return out
+// covers reports whether the audit has listed a round.
+func (a *audit) covers(at kafkaproto.Timestamp) bool {
+	return at >= a.from && at <= a.to && (at >= a.needed || at <= a.retained.end)
 }
 
-// list adds the readable chunks of the audited time that have a prefix to a catalog.
-func (a *audit) list(ctx context.Context, c *Catalog, prefix string) error {
-	for o, err := range c.store.ListAfter(ctx, c.root+dataFolder+prefix, c.root+dataFolder+timeName(a.from)) {
+// addReadable is Catalog.addRange for the objects that can be read.
+func addReadable(ctx context.Context, c *Catalog, folder string, from, to kafkaproto.Timestamp) error {
+	for o, err := range listRange(ctx, c.store, c.root, folder, from, to) {
 		if err != nil {
 			return err
 		}
-		if id, ok := parseChunk(c.root, o); ok && id.at <= a.to && !o.Archived && o.Size > 0 {
+		if !o.Archived && o.Size > 0 {
 			c.add(o)
 		}
 	}
@@ -195,11 +196,11 @@ func (a *audit) findLost(ctx context.Context) error {
 	listings := objstore.NewTransfers(ctx, 0)
 	for r := range a.expected {
 		swept := r.at < a.oldestSeen // before this process began, the retention may have been shorter
-		if r.at < a.from || r.at > a.to || swept || c.hasRound(r) {
+		if !a.covers(r.at) || swept || c.hasRound(r) {
 			continue
 		}
 		again := newCatalog(c.store, c.root, c.key)
-		listings.GoInOrder(0, func(ctx context.Context) error { return a.list(ctx, again, timeName(r.at)) }, func() error {
+		listings.GoInOrder(0, func(ctx context.Context) error { return addReadable(ctx, again, dataFolder, r.at, r.at) }, func() error {
 			again.dropIncomplete()
 			if !again.hasRound(r) {
 				a.lost = append(a.lost, lostRound{r, c.roundBefore(r)})
@@ -221,7 +222,7 @@ func (a *audit) followGaps(ctx context.Context) error {
 			if !c.hasRound(r) {
 				a.expected[r] = true
 			}
-			follows := at-last[node] <= a.interval
+			follows := c.steps.between(last[node], at) <= a.interval
 			last[node] = at
 			if follows || a.linked[r] {
 				continue
@@ -240,7 +241,7 @@ func (a *audit) followGaps(ctx context.Context) error {
 		}
 	}
 	for node, at := range last {
-		if at < a.to-a.interval { // otherwise its next round names it, or the next audit finds it here
+		if c.steps.between(at, a.to) > a.interval { // otherwise its next round names it, or the next audit finds it here
 			a.expected[roundID{at, node}] = true
 		}
 	}
@@ -280,7 +281,9 @@ func (w *Writer) applyAudit() {
 		return
 	}
 	s.running = nil
-	s.next = a.to + a.interval*kafkaproto.Timestamp(max(minRoundsPerAudit, roundsPerListPage*(a.objects/listPageObjects+1)))
+	pause := w.o.Interval * time.Duration(max(minRoundsPerAudit, roundsPerListPage*(a.objects/listPageObjects+1)))
+	s.next = w.steps.after(a.to, pause)
+	w.progress.auditPause.Store(int64(pause))
 	if a.err != nil {
 		if !errors.Is(a.err, context.Canceled) {
 			w.failed(fmt.Errorf("audit of the backup: %w", a.err))
@@ -298,13 +301,14 @@ func (w *Writer) applyAudit() {
 	}
 	if a.retained != nil {
 		s.summaries = a.retained.known
+		s.nextWindow = a.nextWindow()
 	}
 	for _, at := range a.lostMetadata {
-		w.reportLost(roundID{at, noNode}, fmt.Errorf("the store has lost the backup's metadata of %s, which older restore points need", timeOf(at).Format(time.RFC3339)))
+		w.reportLost(roundID{at, noNode}, fmt.Errorf("the store has lost the backup's metadata of %s, which older restore points need", w.steps.time(at).Format(time.RFC3339)))
 	}
 	for _, r := range a.lost {
 		w.reportLost(r.roundID, fmt.Errorf("the store has lost the backup round of node %d at %s; copying the affected partitions again: "+
-			"remove any lifecycle rule that deletes objects", r.node, timeOf(r.at).Format(time.RFC3339)))
+			"remove any lifecycle rule that deletes objects", r.node, w.steps.time(r.at).Format(time.RFC3339)))
 	}
 	for id, pos := range w.at {
 		if a.spoils(pos, w.o.NodeID) {
@@ -317,7 +321,7 @@ func (w *Writer) applyAudit() {
 // spoils reports whether a position of the node self may build on a lost round.
 func (a *audit) spoils(pos position, self int32) bool {
 	base := pos.base()
-	if base >= a.from && base <= a.to && a.catalog.rounds[base] == nil {
+	if a.covers(base) && a.catalog.rounds[base] == nil {
 		return true
 	}
 	return slices.ContainsFunc(a.lost, func(r lostRound) bool { return r.at >= base && (r.node == self || r.after < pos.inherited) })
@@ -335,6 +339,6 @@ func (w *Writer) reportLost(r roundID, err error) {
 	s.reported[r] = true
 	w.failed(err)
 	if f := w.o.Events.Lost; f != nil {
-		f(timeOf(r.at))
+		f(w.steps.time(r.at))
 	}
 }

@@ -35,6 +35,8 @@ type Catalog struct {
 	times      []kafkaproto.Timestamp // of rounds, in order
 	metadata   []kafkaproto.Timestamp // in order
 	pending    []pendingRange
+	steps      clockSteps
+	swept      kafkaproto.Timestamp // sweepRecord.Oldest
 	images     map[kafkaproto.Timestamp]*controller.Image
 	bytes      int64
 	// briefBefore limits the memory of a node that lists all rounds: terabytes of records are millions of chunks. Of each earlier round, the
@@ -47,6 +49,8 @@ type roundOf struct{ nodes map[int32][]chunkID }
 
 // ErrNoBackup: the store has none that could be restored.
 var ErrNoBackup = errors.New("the store has no backup")
+
+func isNoBackup(err error) bool { return errors.Is(err, ErrNoBackup) }
 
 // Open lists a cluster's backup. An empty cluster stands for the only one in the store.
 func Open(ctx context.Context, s *objstore.Store, cluster string, k *Key) (*Catalog, error) {
@@ -77,10 +81,29 @@ func listRoot(ctx context.Context, s *objstore.Store, root string, k *Key) (*Cat
 			return nil, err
 		}
 		c.add(o)
+		switch o.Name {
+		case root + stepsName:
+			c.steps, _, err = readSteps(ctx, s, root)
+		case root + sweepRecordName:
+			var record sweepRecord
+			record, _, err = readSweepRecord(ctx, s, root)
+			c.swept = record.Oldest
+		}
+		if err != nil && !unreadable(err) { // planMetadata notices if a restore needs the steps
+			return nil, err
+		}
 	}
 	c.dropIncomplete()
 	return c, nil
 }
+
+// earliestTime is the time of the first round, unless a clock was set back beyond it.
+func (c *Catalog) earliestTime() time.Time {
+	return c.steps.time(slices.MinFunc(c.times, c.steps.compareLabels))
+}
+
+// firstKept returns the round from which no sweep has deleted anything. Earlier ones are remnants that the store has refused to delete.
+func (c *Catalog) firstKept() kafkaproto.Timestamp { return max(c.times[0], c.swept) }
 
 // fullCopyHint explains a backup that has begun, but has no restore point.
 const fullCopyHint = "the first restore point follows when every broker has finished its full copy"
@@ -169,30 +192,65 @@ func (c *Catalog) allAt(ctx context.Context, t kafkaproto.Timestamp) ([]chunkID,
 
 // Point is a moment to which a cluster can be restored.
 type Point struct {
-	At    time.Time
+	At    time.Time // as the cluster's clocks showed it
+	round kafkaproto.Timestamp
 	image *controller.Image
 }
 
-func (p Point) timestamp() kafkaproto.Timestamp { return kafkaproto.Timestamp(p.At.UnixMilli()) }
+func (p Point) label() kafkaproto.Timestamp { return kafkaproto.Timestamp(p.At.UnixMilli()) }
 
-// Point returns the newest one that is not after a time, zero for any. All nodes that were alive then have a whole round.
+// Point returns the newest one, or, unless upTo is zero, the one whose time is closest to upTo and not after it. If the clocks have shown
+// that time twice, it is the later one. All nodes that were alive then have a whole round.
 func (c *Catalog) Point(ctx context.Context, upTo time.Time) (Point, error) {
-	for _, at := range slices.Backward(c.times) {
-		if !upTo.IsZero() && timeOf(at).After(upTo) {
-			continue
-		}
+	if upTo.IsZero() {
+		return c.newestPoint(ctx)
+	}
+	rounds := slices.DeleteFunc(slices.Clone(c.times), func(at kafkaproto.Timestamp) bool { return c.steps.time(at).After(upTo) })
+	slices.SortStableFunc(rounds, c.steps.compareLabels)
+	p, err := c.lastPoint(ctx, rounds)
+	if isNoBackup(err) {
+		return p, fmt.Errorf("%w from before %s", ErrNoBackup, upTo.Format(time.RFC3339))
+	}
+	return p, err
+}
+
+// pointUpTo returns the point with the highest number up to a round.
+func (c *Catalog) pointUpTo(ctx context.Context, round kafkaproto.Timestamp) (Point, error) {
+	end, found := slices.BinarySearch(c.times, round)
+	if found {
+		end++
+	}
+	return c.lastPoint(ctx, c.times[:end])
+}
+
+// lastPoint returns the last of some rounds that is a point.
+func (c *Catalog) lastPoint(ctx context.Context, rounds []kafkaproto.Timestamp) (Point, error) {
+	for _, at := range slices.Backward(rounds) {
 		image, err := c.image(ctx, at)
 		if err != nil {
 			return Point{}, err
 		}
-		if c.missingRounds(at, image) == "" {
-			return Point{timeOf(at), image}, nil
+		if c.missingRounds(at, image) != "" {
+			continue
+		}
+		p, err := c.describedPoint(ctx, Point{c.steps.time(at), at, image})
+		if err != nil || c.missingRounds(at, p.image) == "" {
+			return p, err
 		}
 	}
-	if upTo.IsZero() {
-		return Point{}, fmt.Errorf("%w: no round of %s includes every live broker; %s", ErrNoBackup, c.root, fullCopyHint)
+	return Point{}, fmt.Errorf("%w: no round of %s includes every live broker; %s", ErrNoBackup, c.root, fullCopyHint)
+}
+
+// describedPoint gives a point the time and the metadata that its rounds name. The last metadata before it may be displaced.
+func (c *Catalog) describedPoint(ctx context.Context, p Point) (Point, error) {
+	s, _, err := c.summaryAt(ctx, p.round)
+	if s.label != 0 {
+		p.At = timeOf(s.label)
 	}
-	return Point{}, fmt.Errorf("%w from before %s", ErrNoBackup, upTo.Format(time.RFC3339))
+	if _, listed := slices.BinarySearch(c.metadata, s.metadata); err == nil && listed && s.metadata != 0 {
+		p.image, err = c.image(ctx, s.metadata)
+	}
+	return p, err
 }
 
 // image returns the metadata as it was at a time; nil if the backup begins later.

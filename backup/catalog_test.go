@@ -3,6 +3,7 @@ package backup
 import (
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,13 +36,11 @@ func TestMonitoringKeepsOneChunkOfEachOldRound(t *testing.T) {
 			s.chunks(day, 2, pieces...)
 		}
 		watcher := pointWatcher{o: s.options()}
-		s.check(watcher.check(t.Context(), onDay(41)))
+		s.check(watcher.check(t.Context(), timeOf(onDay(41))))
 		if kept := len(watcher.catalog.at(onDay(5))); watcher.newest != onDay(30) || kept != 2 {
 			t.Errorf("the newest point is of day %d, and the catalog has %d chunks of two rounds", watcher.newest/onDay(1), kept)
 		}
-		w := NewWriter(s.options())
-		w.root = "C"
-		s.check(w.sweep(t.Context()))
+		s.sweep(onDay(40), true)
 		names := s.bucket.Names("")
 		if slices.Contains(names, chunkName("C", onDay(5), 2, 1, false)) || !slices.Contains(names, chunkName("C", onDay(30), 2, 1, false)) {
 			t.Errorf("the sweep has left %q", names)
@@ -52,26 +51,20 @@ func TestMonitoringKeepsOneChunkOfEachOldRound(t *testing.T) {
 func TestRoundsDoNotWaitForTheSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newPointStore(t)
-		s.rounds("C", 1, 40, 1, 2)
-		s.bucket.SetNetwork(100*time.Millisecond, 0)
-		w := NewWriter(s.options())
-		w.root = "C"
-		began := time.Now()
-		s.check(w.startSweep(t.Context()))
-		running := w.sweeping
-		s.check(w.startSweep(t.Context()))
-		if waited := time.Since(began); waited > 0 || w.sweeping != running {
-			t.Errorf("waited for %v, or started a second sweep", waited)
+		s.age(5*time.Hour, time.Minute)
+		var sweeps atomic.Int64
+		s.bucket.SetFaults(func(call, name string) (f objstore.Fault) {
+			if call == "list" && name == "C"+pendingFolder {
+				sweeps.Add(1)
+				f.Delay = 4 * time.Second
+			}
+			return f
+		})
+		n := s.startWriters(time.Second, time.Hour)[0]
+		time.Sleep(20*time.Second + time.Second/2)
+		if rounds, failures := n.take(); rounds != 20 || sweeps.Load() != 1 || len(failures) > 0 {
+			t.Errorf("%d rounds and %d sweeps, with the failures %v", rounds, sweeps.Load(), failures)
 		}
-		time.Sleep(time.Minute)
-		s.check(w.startSweep(t.Context()))
-		if w.sweeping != nil || slices.Contains(s.bucket.Names(""), chunkName("C", onDay(1), 1, 0, true)) {
-			t.Error("the sweep has deleted nothing, or is repeated")
-		}
-		time.Sleep(sweepInterval)
-		s.check(w.startSweep(t.Context()))
-		w.awaitSweep()
-		w.awaitSweep() // as at the end of a second Run
 	})
 }
 

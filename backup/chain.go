@@ -81,6 +81,7 @@ func (c *Catalog) lastChunk(at kafkaproto.Timestamp, node int32) (last chainedCh
 // foreignRounds checks the links of the rounds up to a time whose tables the catalog has read. It describes the rounds from oldest on that
 // do not belong to the chain.
 func (c *Catalog) foreignRounds(oldest, newest kafkaproto.Timestamp) (problems []string) {
+	lifetimes := c.writerLifetimes()
 	report := func(at kafkaproto.Timestamp, node int32) {
 		if at >= oldest {
 			problems = append(problems, fmt.Sprintf("%s%s%s-%d: foreign round: it does not match the node's hash chain, so a clone has written to this timeline",
@@ -105,7 +106,8 @@ func (c *Catalog) foreignRounds(oldest, newest kafkaproto.Timestamp) (problems [
 			}
 			// A process skips its own round if the response was lost. Its first round may also skip any that reached the store late.
 			for j := i - 1; last.writer == previous.writer && j >= 0 && c.times[j] > last.previousAt; j-- {
-				if skipped, read, _ := c.lastChunk(c.times[j], node); read && skipped.writer != last.writer {
+				skipped, read, _ := c.lastChunk(c.times[j], node)
+				if read && skipped.writer != last.writer && lifetimes[skipped.writer].overlaps(lifetimes[last.writer]) {
 					report(c.times[j], node)
 				}
 			}
@@ -115,27 +117,57 @@ func (c *Catalog) foreignRounds(oldest, newest kafkaproto.Timestamp) (problems [
 	return slices.Compact(problems)
 }
 
+// lifetime is when a process has stored its chunks, by the store's clock.
+type lifetime struct{ first, last kafkaproto.Timestamp }
+
+// overlaps is false for two processes of which one began after the other had ended. Their rounds can still alternate (displaced.go).
+// The margin allows for stores with a resolution of a second.
+func (a lifetime) overlaps(b lifetime) bool {
+	return a.first <= b.last+skewMillis && b.first <= a.last+skewMillis
+}
+
+// writerLifetimes returns the lifetimes by link.writer, as far as the catalog has read their rounds.
+func (c *Catalog) writerLifetimes() map[uint64]lifetime {
+	lifetimes := map[uint64]lifetime{}
+	for _, at := range c.times {
+		for _, chunks := range c.rounds[at].nodes {
+			end := chunks[len(chunks)-1]
+			seen, ok := c.chain.Load(end.name)
+			if !ok {
+				continue
+			}
+			writer := seen.(chainedChunk).writer
+			l, known := lifetimes[writer]
+			if !known {
+				l.first = end.stored
+			}
+			lifetimes[writer] = lifetime{min(l.first, chunks[0].stored), max(l.last, end.stored)}
+		}
+	}
+	return lifetimes
+}
+
 // foreignRoundsOf returns the foreign rounds among those that a restore reads.
 func (c *Catalog) foreignRoundsOf(pl *plan) []string {
-	oldest := pl.timestamp()
+	oldest := pl.round
 	for _, h := range pl.logs {
 		if h.seen {
 			oldest = min(oldest, h.first.at)
 		}
 	}
-	return c.foreignRounds(oldest, pl.timestamp())
+	return c.foreignRounds(oldest, pl.round)
 }
 
 // continueChain makes the next round follow one of an earlier process.
-func (w *Writer) continueChain(ctx context.Context, c *Catalog, at kafkaproto.Timestamp) error {
-	chunks := c.rounds[at].nodes[w.o.NodeID]
-	_, pieces, err := c.head(ctx, chunks[len(chunks)-1])
+func (w *Writer) continueChain(ctx context.Context, last chunkID) error {
+	_, pieces, err := newCatalog(w.o.Store, w.root, w.o.Key).head(ctx, last)
 	if err == nil {
 		w.lastHash = hashTable(pieces)
 	} else if !unreadable(err) {
 		return err
 	}
-	w.last = at
+	w.last = last.at
+	w.first = last.at
 	return nil
 }
 

@@ -40,7 +40,7 @@ type committedReaders map[kafkaproto.TopicPartition]*committedReader
 // newCommittedReaders returns a reader for each of some logs of a plan. emit may be nil.
 func newCommittedReaders(pl *plan, logs map[kafkaproto.TopicPartition]*history, emit func(int32, kafkaproto.Record) error) committedReaders {
 	readers := committedReaders{}
-	cut := newOutcomes(pl.timestamp())
+	cut := newOutcomes(pl.label())
 	for id, h := range logs {
 		readers[id] = &committedReader{log: newRestoredLog(id, h, pl.image), cut: cut}
 		if emit != nil {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
@@ -54,14 +55,14 @@ type copying struct {
 func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64)) (Copied, error) {
 	c := &copying{from: from, to: to, there: map[string]int64{}, handled: map[string]bool{}, done: done}
 	// A restore finds a timeline by its descriptor or marker. Until the destination has one, the order of rounds does not matter.
-	phases := []func(context.Context) error{c.copyImmutable, c.copyManifests, c.copyAll(&c.roundEnds), c.copyDescriptors, c.copyAll(&c.markers)}
+	phases := []func(context.Context) error{c.copyImmutable, c.copyManifests, c.copyAll(&c.roundEnds), c.copyDescriptors, c.copyAll(&c.markers), c.reopenSwept}
 	for o, err := range to.List(ctx, "") {
 		if err != nil {
 			return c.found, err
 		}
 		c.there[o.Name] = o.Size
 		if strings.HasPrefix(o.Name, timeline.Folder) || strings.HasPrefix(o.Name, clustersFolder) {
-			phases = []func(context.Context) error{c.copyImmutable, c.copyManifests, c.copyDescriptors, c.copyRoundEndsInOrder, c.copyAll(&c.markers)}
+			phases = []func(context.Context) error{c.copyImmutable, c.copyManifests, c.copyDescriptors, c.copyRoundEndsInOrder, c.copyAll(&c.markers), c.reopenSwept}
 		}
 	}
 	for _, phase := range phases {
@@ -87,7 +88,7 @@ func (c *copying) copyImmutable(ctx context.Context) error {
 		switch {
 		case path.Base(o.Name) == tier.ManifestName:
 			c.manifests = append(c.manifests, o)
-		case strings.HasPrefix(o.Name, timeline.Folder), strings.HasPrefix(o.Name, timeline.MarkersFolder):
+		case strings.HasPrefix(o.Name, timeline.Folder), strings.HasPrefix(o.Name, timeline.MarkersFolder), strings.HasSuffix(o.Name, stepsName):
 			c.descriptors = append(c.descriptors, o)
 		case strings.HasPrefix(o.Name, clustersFolder):
 			c.markers = append(c.markers, o)
@@ -121,6 +122,28 @@ func (c *copying) copyUnlistedChunks() {
 			}
 		}
 	}
+}
+
+// reopenSwept makes a cluster that uses the destination sweep the expired objects that the copy has brought back.
+func (c *copying) reopenSwept(ctx context.Context) error {
+	for name := range c.there {
+		root, ok := strings.CutSuffix(name, sweepRecordName)
+		if !ok {
+			continue
+		}
+		record, version, err := readSweepRecord(ctx, c.to, root)
+		for copied := range c.handled {
+			if _, present := c.there[copied]; !present && record.expired(root, copied) {
+				record.Oldest = 0
+				err = record.write(ctx, c.to, root, version)
+				break
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *copying) copyAll(objects *[]objstore.Object) func(context.Context) error {
@@ -367,8 +390,14 @@ func (c *copying) replace(ctx context.Context, name string, data []byte) error {
 // checkReplacement protects a manifest or descriptor in the destination, which may be a live cluster's store.
 func checkReplacement(old, next []byte) error {
 	var was, is timeline.Descriptor
-	if json.Unmarshal(old, &was) == nil && json.Unmarshal(next, &is) == nil && was.Heartbeat.After(is.Heartbeat) {
+	if json.Unmarshal(old, &was) == nil && json.Unmarshal(next, &is) == nil && was.Heartbeat.After(is.Heartbeat) &&
+		was.Heartbeat.Before(time.Now().Add(maxRoundGap)) { // a time in the future is from a wrong clock
 		return ErrDestinationNewer
+	}
+	if have, _ := decodeSteps(old); len(have) > 0 {
+		if steps, _ := decodeSteps(next); steps.latest() < have.latest() {
+			return ErrDestinationNewer
+		}
 	}
 	if have, err := tier.DecodeManifest(old); err == nil {
 		return checkSuccessor(have, next)

@@ -58,7 +58,8 @@ type history struct {
 	state      piece                // the kindState piece beside it, if any
 	stateAt    kafkaproto.Timestamp
 	copyEnd    *rank          // up to here the records come from a periodic full copy
-	ignored    []rank         // see outOfOrder
+	ignored    []rank         // in descending order; see outOfOrder and displaced
+	detour     *detour        // nil in the first attempt
 	manifest   *tier.Manifest // the tiered objects, without pages; nil: none
 }
 
@@ -106,7 +107,7 @@ func collect(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestam
 // add takes in a piece that is older than those before. It returns true if no older one is needed.
 func (h *history) add(id kafkaproto.TopicPartition, r rank, p *piece, at kafkaproto.Timestamp) bool {
 	switch {
-	case h.outOfOrder(r):
+	case h.outOfOrder(r), h.displaced(r, p):
 		h.ignored = append(h.ignored, r)
 	case r.kind == kindIncomplete && !h.seen:
 		h.incomplete = true
@@ -189,7 +190,12 @@ func (h *history) finish(id kafkaproto.TopicPartition) {
 
 // needs reports whether a piece has records of the restored log.
 func (h *history) needs(r rank, p *piece) bool {
-	return h.seen && h.inChain(r) && r.compare(h.first) >= 0 && p.Next > h.begin && p.From < h.end && !slices.Contains(h.ignored, r)
+	return h.seen && h.inChain(r) && r.compare(h.first) >= 0 && p.Next > h.begin && p.From < h.end && !h.ignores(r)
+}
+
+func (h *history) ignores(r rank) bool {
+	_, found := slices.BinarySearchFunc(h.ignored, r, func(a, b rank) int { return b.compare(a) })
+	return found
 }
 
 // trim returns the batches of a piece that belong to the log, of which it has everything below next already.

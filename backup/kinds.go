@@ -39,10 +39,11 @@ type roundSummary struct {
 	metadata  kafkaproto.Timestamp // of the current metadata object; 0 unless the active controller wrote the round
 	oldest    kafkaproto.Timestamp // of the oldest round that a restore to this one reads
 	retention kafkaproto.Timestamp // backup.retention.ms
+	label     kafkaproto.Timestamp // 0 if it equals the round's number
 }
 
 func (s roundSummary) piece() piece {
-	p := piece{Since: s.metadata, From: kafkaproto.Offset(s.oldest), Next: kafkaproto.Offset(s.retention)}
+	p := piece{Since: s.metadata, From: kafkaproto.Offset(s.oldest), Next: kafkaproto.Offset(s.retention), Cut: kafkaproto.Offset(s.label)}
 	p.setKind(kindSummary)
 	return p
 }
@@ -66,6 +67,7 @@ func (c *Catalog) summaryOf(ctx context.Context, at kafkaproto.Timestamp, ends [
 		s.metadata = max(s.metadata, p.Since)
 		s.oldest = min(s.oldest, kafkaproto.Timestamp(p.From))
 		s.retention = max(s.retention, kafkaproto.Timestamp(p.Next))
+		s.label = max(s.label, kafkaproto.Timestamp(p.Cut))
 	}
 	return s, ok, err
 }

@@ -176,7 +176,7 @@ func TestRepeatedCopyDoesNotWaitOncePerPoint(t *testing.T) {
 			}
 			c, err := openRoot(t.Context(), to.store, "C", nil)
 			to.check(err)
-			if p, err := c.Point(t.Context(), time.Time{}); err != nil || p.timestamp() != onDay(step.newest) || len(c.times) != step.newest {
+			if p, err := c.Point(t.Context(), time.Time{}); err != nil || p.round != onDay(step.newest) || len(c.times) != step.newest {
 				t.Errorf("%+v: %d points up to %v: %v", step, len(c.times), p.At, err)
 			}
 		}

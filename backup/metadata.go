@@ -20,7 +20,7 @@ const metadataInterval = time.Hour
 
 // putMetadata puts the metadata if it has changed.
 func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at kafkaproto.Timestamp) error {
-	recent := at-w.metadataAt < millis(metadataInterval)
+	recent := w.steps.between(w.metadataAt, at) < millis(metadataInterval)
 	if recent && image.LastIndex() == w.metadata {
 		return nil
 	}
@@ -51,11 +51,7 @@ func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at ka
 // encodeMetadata returns magic, whether it is sealed, and the image's snapshot with its sum. Secrets of users stay out unless it is sealed.
 func encodeMetadata(image *controller.Image, k *Key) ([]byte, error) {
 	var snapshot bytes.Buffer
-	write := image.WriteSnapshot
-	if k == nil {
-		write = image.WriteWithoutSecrets
-	}
-	if err := write(&snapshot); err != nil {
+	if err := controller.WriteBackup(&snapshot, image, k != nil); err != nil {
 		return nil, err
 	}
 	body := binary.BigEndian.AppendUint32(snapshot.Bytes(), crc32.Checksum(snapshot.Bytes(), castagnoli))

@@ -20,15 +20,19 @@ import (
 //	ROOT/backup/data/TIME-NODE-SEQ.end    its last chunk: without it the round is not whole, and does not count
 //	ROOT/backup/metadata/TIME             the metadata, when it has changed
 //	ROOT/backup/pending/TIME-TIME         hides the rounds of an unfinished copy (pending.go)
+//	ROOT/backup/steps.json                numbers the rounds after a clock was set back (steps.go)
+//	ROOT/backup/sweep.json                says where the live rounds begin (sweep_record.go)
 //
-// TIME is in milliseconds, with 13 digits, so names are listed in the order of time.
+// TIME is the round's number, which is normally its time in milliseconds. It has 13 digits, so names are listed in the order of rounds.
 const (
-	folder         = "/backup/"
-	dataFolder     = folder + "data/"
-	metadataFolder = folder + "metadata/"
-	pendingFolder  = folder + "pending/"
-	lastSuffix     = ".end"
-	clustersFolder = timeline.BackupsFolder
+	folder          = "/backup/"
+	dataFolder      = folder + "data/"
+	metadataFolder  = folder + "metadata/"
+	pendingFolder   = folder + "pending/"
+	stepsName       = folder + "steps.json"
+	sweepRecordName = folder + "sweep.json"
+	lastSuffix      = ".end"
+	clustersFolder  = timeline.BackupsFolder
 )
 
 func timeName(at kafkaproto.Timestamp) string { return fmt.Sprintf("%013d", int64(at)) }
@@ -51,6 +55,7 @@ type chunkID struct {
 	seq     int
 	last    bool
 	size    int64
+	stored  kafkaproto.Timestamp // by the store's clock
 }
 
 func parseChunk(root string, o objstore.Object) (c chunkID, ok bool) {
@@ -66,7 +71,7 @@ func parseChunk(root string, o objstore.Object) (c chunkID, ok bool) {
 	at, err1 := strconv.ParseInt(parts[0], 10, 64)
 	node, err2 := strconv.ParseInt(parts[1], 10, 32)
 	seq, err3 := strconv.Atoi(parts[2])
-	c = chunkID{name: o.Name, at: kafkaproto.Timestamp(at), node: int32(node), seq: seq, last: last, size: o.Size}
+	c = chunkID{name: o.Name, at: kafkaproto.Timestamp(at), node: int32(node), seq: seq, last: last, size: o.Size, stored: kafkaproto.Timestamp(o.Modified.UnixMilli())}
 	return c, err1 == nil && err2 == nil && err3 == nil
 }
 

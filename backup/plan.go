@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -41,7 +40,7 @@ func (c *Catalog) settled(ctx context.Context, p Point, wants func(*controller.T
 		return first, err
 	}
 	for try := 1; try < maxTries && len(first.gaps) == 0; try++ {
-		p, err = c.Point(ctx, p.At.Add(-time.Millisecond))
+		p, err = c.pointUpTo(ctx, p.round-1)
 		if errors.Is(err, ErrNoBackup) || unreadable(err) {
 			break
 		} else if err != nil {
@@ -66,23 +65,28 @@ func (c *Catalog) plan(ctx context.Context, p Point, wants func(*controller.Topi
 	if err := c.planMetadata(ctx, pl); err != nil {
 		return nil, err
 	}
-	broken, err := c.readTables(ctx, pl)
+	broken, err := c.readTables(ctx, pl.logs, 0, p.round)
 	if err != nil {
+		return nil, err
+	}
+	for id, h := range pl.logs {
+		h.finish(id)
+	}
+	if err := c.avoidDisplaced(ctx, pl); err != nil {
 		return nil, err
 	}
 	pl.gaps = append(pl.gaps, c.foreignRoundsOf(pl)...)
 	causes := map[string]bool{}
 	for id, h := range pl.logs {
-		h.finish(id)
-		h.upTo = h.newest
+		h.upTo = c.steps.label(h.newest)
 		if part, _ := p.image.Partition(id); part.Leader != controller.NoLeader && h.current(part) {
-			h.upTo = p.timestamp() // an idle log gets no piece
+			h.upTo = p.label() // an idle log gets no piece
 		}
 		if b, ok := broken[h.node]; ok && h.seen && b.at >= h.newest {
 			h.gaps = append(h.gaps, fmt.Sprintf("%s: records from offset %d on may be missing", h.name(id), h.end))
 		}
 		for _, b := range broken {
-			if len(h.gaps) > 0 || !h.seen && b.at == p.timestamp() {
+			if len(h.gaps) > 0 || !h.seen && b.at == p.round {
 				causes[b.why] = true
 			}
 		}
@@ -104,9 +108,12 @@ func (c *Catalog) plan(ctx context.Context, p Point, wants func(*controller.Topi
 
 // planMetadata checks that the point's image is the one that the active controller had.
 func (c *Catalog) planMetadata(ctx context.Context, pl *plan) error {
-	s, ok, err := c.summaryAt(ctx, pl.timestamp())
+	s, ok, err := c.summaryAt(ctx, pl.round)
 	if ok && s.metadata == 0 {
 		pl.unsettled = append(pl.unsettled, "the metadata may be stale: no active controller took part in the round")
+	}
+	if s.label != 0 && c.steps.label(pl.round) == pl.round {
+		pl.gaps = append(pl.gaps, c.root+stepsName+": it is missing or corrupt, so --to cannot select the restore points after a step of the clock")
 	}
 	if _, found := slices.BinarySearch(c.metadata, s.metadata); s.metadata != 0 && !found {
 		pl.gaps = append(pl.gaps, c.root+metadataFolder+timeName(s.metadata)+": it is missing")
@@ -129,14 +136,15 @@ type brokenRound struct {
 	why string
 }
 
-// readTables reads tables backwards from the point until the beginning of every log is found. It returns each node's newest broken round,
-// which may have held the last records of a log that has been idle since.
-func (c *Catalog) readTables(ctx context.Context, pl *plan) (map[int32]brokenRound, error) {
+// readTables reads tables backwards from a point until the beginning of every log is found, or the round oldest. It returns each node's newest
+// broken round, which may have held the last records of a log that has been idle since.
+func (c *Catalog) readTables(ctx context.Context, logs map[kafkaproto.TopicPartition]*history, oldest, point kafkaproto.Timestamp) (map[int32]brokenRound, error) {
 	broken := map[int32]brokenRound{}
-	i, _ := slices.BinarySearch(c.times, pl.timestamp())
-	for open := len(pl.logs); i >= 0 && open > 0; {
+	i, _ := slices.BinarySearch(c.times, point)
+	first, _ := slices.BinarySearch(c.times, oldest)
+	for open := len(logs); i >= first && open > 0; {
 		var chunks []chunkID
-		for ; i >= 0 && len(chunks) < 4*readers; i-- {
+		for ; i >= first && len(chunks) < 4*readers; i-- {
 			chunks = append(chunks, c.at(c.times[i])...)
 		}
 		tables, err := c.tables(ctx, chunks)
@@ -150,7 +158,7 @@ func (c *Catalog) readTables(ctx context.Context, pl *plan) (map[int32]brokenRou
 				broken[id.node] = b
 			}
 		}
-		open -= collect(pl.logs, pl.timestamp(), chunks, pieces)
+		open -= collect(logs, point, chunks, pieces)
 	}
 	return broken, nil
 }
@@ -161,10 +169,10 @@ func (c *Catalog) brokenBefore(id chunkID, t table) brokenRound {
 		return brokenRound{id.at, t.err.Error()}
 	}
 	_, found := slices.BinarySearchFunc(c.rounds[id.at].nodes[id.node], id.seq-1, func(other chunkID, seq int) int { return other.seq - seq })
-	if id.seq > 0 && !found {
+	if id.seq > 0 && !found && id.at >= c.swept {
 		return brokenRound{id.at, chunkName(c.root, id.at, id.node, id.seq-1, false) + ": it is missing"}
 	}
-	if r := c.rounds[t.previous]; t.previous >= c.times[0] && (r == nil || r.nodes[id.node] == nil) {
+	if r := c.rounds[t.previous]; t.previous >= c.firstKept() && (r == nil || r.nodes[id.node] == nil) {
 		return brokenRound{t.previous, fmt.Sprintf("%s%s%s-%d: the object or its last part is missing", c.root, dataFolder, timeName(t.previous), id.node)}
 	}
 	return brokenRound{}

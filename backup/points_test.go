@@ -96,15 +96,13 @@ func testRoundsWithoutRestorePoints(t *testing.T) {
 		for day := 31; day <= 70; day++ {
 			breakRound(s, day)
 		}
-		w := NewWriter(s.options())
-		w.root = "C"
-		s.check(w.sweep(t.Context()))
+		s.sweep(onDay(70), true)
 		if names := s.bucket.Names(""); slices.Contains(names, chunkName("C", onDay(1), 1, 0, true)) {
 			t.Errorf("%s: the sweep has kept the first round", cause)
 		}
 		watcher := pointWatcher{o: s.options()}
 		for range 2 {
-			s.check(watcher.check(t.Context(), onDay(71)))
+			s.check(watcher.check(t.Context(), timeOf(onDay(71))))
 			if watcher.newest != onDay(30) || !strings.Contains(watcher.cause, cause) {
 				t.Errorf("%s: the newest point is of day %d, because %q", cause, watcher.newest/onDay(1), watcher.cause)
 			}
@@ -113,7 +111,7 @@ func testRoundsWithoutRestorePoints(t *testing.T) {
 			for node := range int32(2) {
 				s.round("C", day, node+1, roundSummary{metadata: onDay(30)}.piece())
 			}
-			s.check(watcher.check(t.Context(), onDay(day)+1))
+			s.check(watcher.check(t.Context(), timeOf(onDay(day)+1)))
 			if watcher.newest != onDay(day) || watcher.cause != "" {
 				t.Errorf("%s: on day %d the newest point is of day %d, because %q", cause, day, watcher.newest/onDay(1), watcher.cause)
 			}

@@ -71,39 +71,69 @@ func (w *Writer) startOver(cause error) {
 	w.failed(cause)
 	w.audits.expect(roundID{w.last, w.o.NodeID}) // an audit reports it, unless the store was only unmounted
 	w.audits.nextFull = 0
-	*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1, audits: w.audits, sweeping: w.sweeping}
+	w.audits.nextWindow = w.last
+	w.distrustUpTo(w.last)
+	w.written = nil
+	w.known = false
+	w.last = 0
+	w.lastHash = tableHash{}
+	w.lastBytes = 0
+	w.id = 0
+	w.digest = ""
 }
 
-// findLast looks for the node's last round before its start. The next one names it, so that Verify can tell if it is gone.
+// findLast looks for the node's last round before its start. The next one names it, so that Verify can tell if it is gone. It also raises
+// w.floor, because the clock may have been set back while the node was down.
 func (w *Writer) findLast(ctx context.Context, at kafkaproto.Timestamp) error {
 	if w.last != 0 {
 		return nil
 	}
-	c, err := w.recent(ctx, at)
-	if err != nil {
+	record, _, err := readSweepRecord(ctx, w.o.Store, w.root)
+	if err != nil && !unreadable(err) {
 		return err
 	}
-	for _, t := range slices.Backward(c.times) {
-		if c.rounds[t].nodes[w.o.NodeID] != nil {
-			return w.continueChain(ctx, c, t)
+	var last, earlier chunkID // the last chunks of the node's last round, and of its last one before at
+	var highest, laterStored kafkaproto.Timestamp
+	for o, err := range listRange(ctx, w.o.Store, w.root, dataFolder, max(w.recentFrom(at), record.Oldest), lastRound) {
+		if err != nil {
+			return err
+		}
+		id, _ := parseChunk(w.root, o)
+		if id.node != w.o.NodeID {
+			continue
+		}
+		highest = id.at
+		if id.last {
+			last = id
+		}
+		if id.at >= at {
+			laterStored = max(laterStored, id.stored)
+		} else if id.last {
+			earlier = id
 		}
 	}
-	return nil
+	if earlier.at != 0 && earlier.stored > laterStored+skewMillis {
+		// Any later rounds are displaced: an earlier release has gone back since. Its nodes, which ignore steps, may still be running.
+		last = earlier
+		highest = earlier.at
+	}
+	w.floor = max(w.floor, highest, record.Oldest)
+	if last.at == 0 {
+		return nil
+	}
+	return w.continueChain(ctx, last)
+}
+
+// recentFrom returns the first of the rounds that tell of every log.
+func (w *Writer) recentFrom(at kafkaproto.Timestamp) kafkaproto.Timestamp {
+	return max(w.trustedFrom, w.steps.before(at, idlePieceInterval+2*w.o.Interval+time.Minute))
 }
 
 // recent lists the whole rounds of the last hour.
 func (w *Writer) recent(ctx context.Context, at kafkaproto.Timestamp) (*Catalog, error) {
 	c := newCatalog(w.o.Store, w.root, w.o.Key)
-	oldest := max(w.trustedFrom, at-kafkaproto.Timestamp((idlePieceInterval+2*w.o.Interval+time.Minute).Milliseconds()))
-	for _, prefix := range timePrefixes(oldest, at) {
-		for o, err := range w.o.Store.List(ctx, w.root+dataFolder+prefix) {
-			if err != nil {
-				return nil, err
-			}
-			if id, ok := parseChunk(w.root, o); ok && id.at >= oldest && id.at < at {
-				c.add(o)
-			}
-		}
+	if err := c.addRange(ctx, dataFolder, w.recentFrom(at), at-1); err != nil {
+		return nil, err
 	}
 	c.dropIncomplete()
 	return c, nil
@@ -138,14 +168,4 @@ func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunk
 			w.audits.expect(roundID{p.at, p.node})
 		}
 	}
-}
-
-// timePrefixes returns the beginnings of names between two times: of a thousand seconds each.
-func timePrefixes(from, to kafkaproto.Timestamp) (out []string) {
-	const step, digits = 1_000_000, 6
-	for t := from - from%step; t <= to; t += step {
-		name := timeName(t)
-		out = append(out, name[:len(name)-digits])
-	}
-	return out
 }

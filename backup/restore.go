@@ -62,7 +62,8 @@ var ErrNotEmpty = errors.New("not empty")
 type restore struct {
 	c        *Catalog
 	o        Target
-	at       kafkaproto.Timestamp
+	at       kafkaproto.Timestamp // the point's number
+	label    kafkaproto.Timestamp
 	image    *controller.Image // as the new cluster begins
 	logs     map[kafkaproto.TopicPartition]*history
 	dirs     []*log.Directory
@@ -114,8 +115,8 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	}
 	p = pl.Point
 	r := &restore{
-		c: c, o: o, at: p.timestamp(), logs: pl.logs, open: map[kafkaproto.TopicPartition]*restoredLog{},
-		outcomes: newOutcomes(p.timestamp()), found: Restored{At: p.At, Gaps: pl.gaps, IcebergTopics: icebergTopics(p.image), Heartbeat: d.Heartbeat},
+		c: c, o: o, at: p.round, label: p.label(), logs: pl.logs, open: map[kafkaproto.TopicPartition]*restoredLog{},
+		outcomes: newOutcomes(p.label()), found: Restored{At: p.At, Gaps: pl.gaps, IcebergTopics: icebergTopics(p.image), Heartbeat: d.Heartbeat},
 	}
 	if len(pl.gaps) > 0 && !o.AcceptGaps {
 		return r.found, gapsError(pl.gaps)
@@ -127,7 +128,7 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 		return r.found, nil
 	}
 	if r.image, err = p.image.Restored(controller.RestoreOptions{
-		ForkedAt:  r.at,
+		ForkedAt:  r.label,
 		Directory: func(node int32) [16]byte { return r.directory(node, 0) }, ProducerID: producerIDs(c.root, r.at) + 1<<39, // above those of newProducerID
 	}); err != nil {
 		return r.found, err

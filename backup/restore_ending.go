@@ -92,7 +92,7 @@ func (r *restore) lastBatches(l *restoredLog, producers []log.ProducerState, epo
 	}
 	if err == nil && next < l.end { // the last records are an accepted gap; their offsets must not be used again
 		next = l.end - 1
-		err = add(leaderChange(r.at))
+		err = add(leaderChange(r.label))
 	}
 	return batches, err
 }
@@ -141,7 +141,7 @@ func (r *restore) newProducerID(log kafkaproto.TopicPartition) func() int64 {
 func (r *restore) batch(records []kafkaproto.Record) kafkaproto.Batch {
 	bb := kafkaproto.NewBuilder()
 	for _, rec := range records {
-		rec.Timestamp = r.at
+		rec.Timestamp = r.label
 		bb.Append(rec)
 	}
 	return mustBatch(bb)

@@ -43,7 +43,7 @@ func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, e
 	} else if own != c.Timeline {
 		return Restored{}, fmt.Errorf("%s belongs to timeline %s, and the backup to %s", dir, own, c.Timeline)
 	}
-	image, err := p.image.Restored(controller.RestoreOptions{ProducerID: producerIDs(c.root, p.timestamp())})
+	image, err := p.image.Restored(controller.RestoreOptions{ProducerID: producerIDs(c.root, p.round)})
 	if err == nil && !dryRun {
 		err = writeImage(o.Env.FS, dir, image)
 	}

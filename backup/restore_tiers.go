@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
@@ -22,10 +23,15 @@ import (
 // finalAfter is how long before a restore point a round must be for its objects to be final. It also covers outcomes.lastCompleted.
 const finalAfter = 4 * skewMillis
 
-// recentlyTiered reports whether a log may have objects that are not final at a restore point.
-func (h *history) recentlyTiered(at kafkaproto.Timestamp) bool {
-	pinnedEarlier := h.state.Since != 0 && h.state.Since <= at-finalAfter
-	return h.manifest != nil && h.newest > at-finalAfter && !pinnedEarlier
+// lastFinal returns the last round whose objects are final at a restore point.
+func (c *Catalog) lastFinal(point kafkaproto.Timestamp) kafkaproto.Timestamp {
+	return c.steps.before(point, time.Duration(finalAfter-1)*time.Millisecond) - 1
+}
+
+// recentlyTiered reports whether a log may have objects that are not final. final is the result of lastFinal.
+func (h *history) recentlyTiered(final kafkaproto.Timestamp) bool {
+	pinnedEarlier := h.state.Since != 0 && h.state.Since <= final
+	return h.manifest != nil && h.newest > final && !pinnedEarlier
 }
 
 // cutTiers shortens the manifests of the node's logs.
@@ -33,13 +39,14 @@ func (r *restore) cutTiers(ctx context.Context) error {
 	if _, ok := r.image.Topic(kafkaproto.TransactionsTopic); !ok {
 		return nil
 	}
+	final := r.c.lastFinal(r.at)
 	recent := map[kafkaproto.TopicPartition]*piece{}
 	for id, l := range r.open {
-		if l.origin.Link == "" && l.recentlyTiered(r.at) {
+		if l.origin.Link == "" && l.recentlyTiered(final) {
 			recent[id] = nil
 		}
 	}
-	if err := r.c.findLastPieces(ctx, r.at-finalAfter, recent); err != nil {
+	if err := r.c.findLastPieces(ctx, final, recent); err != nil {
 		return err
 	}
 	scans, err := r.scanTiers(ctx, recent)
@@ -82,7 +89,9 @@ func (r *restore) scanTiers(ctx context.Context, logs map[kafkaproto.TopicPartit
 // findLastPieces sets each entry to a data piece of that log's last round up to a time, if there is one.
 func (c *Catalog) findLastPieces(ctx context.Context, upTo kafkaproto.Timestamp, logs map[kafkaproto.TopicPartition]*piece) error {
 	end, _ := slices.BinarySearch(c.times, upTo+1)
-	inRange := func(i int) bool { return i >= 0 && c.times[end-1]-c.times[i] <= millis(idlePieceInterval) }
+	inRange := func(i int) bool {
+		return i >= 0 && c.steps.between(c.times[i], c.times[end-1]) <= millis(idlePieceInterval)
+	}
 	for i, left := end-1, len(logs); left > 0 && inRange(i); {
 		var chunks []chunkID
 		for ; inRange(i) && len(chunks) < readers; i-- {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -20,7 +21,8 @@ import (
 type round struct {
 	w         *Writer
 	ctx       context.Context
-	at        kafkaproto.Timestamp
+	at        kafkaproto.Timestamp // its number
+	due       time.Time
 	positions map[kafkaproto.TopicPartition]position
 	chunk     builder
 	uploads   uploads
@@ -30,6 +32,17 @@ type round struct {
 	bytes     int64     // uploaded
 	read      int64     // bytes of records
 	failures  error     // of logs that this node still leads
+	complete  bool      // it is in the store, with all its logs
+}
+
+// end stops the uploads of a round that has failed, and records the outcome.
+func (r *round) end() {
+	r.cancelUploads()
+	r.w.failedChunks = max(r.w.failedChunks, len(r.names))
+	if r.complete {
+		r.w.failedChunks = 0
+		r.w.progress.rounds.Add(1)
+	}
 }
 
 // begin is the first offset that the backup must copy. Earlier records are deleted or tiered.
@@ -51,7 +64,7 @@ func (l led) continues(old position) bool {
 // overtaken reports whether compaction may have removed tombstones or transaction markers that the backup does not have yet. A restore
 // would then bring back deleted keys and aborted records from the earlier pieces, so the log needs a full backup.
 func (l led) overtaken(next kafkaproto.Offset, seen kafkaproto.Timestamp) bool {
-	return next < l.High && l.p.MayHaveExpired(next, seen)
+	return next < l.High && l.p.MayHaveExpired(next, l.steps.notBefore(seen))
 }
 
 var (
@@ -95,7 +108,7 @@ func (r *round) add(l *led) error {
 	}
 	l.High = max(l.High, pos.next) // a new leader's high watermark may lag
 	unchanged := !whole && pos.next == l.High && pos.start == l.Start && pos.tiered == l.Tiered && pos.pinned == l.Manifest
-	if unchanged && r.at-pos.told < millis(idlePieceInterval) && r.at < r.w.expires(id, pos.whole) {
+	if unchanged && r.w.steps.between(pos.told, r.at) < millis(idlePieceInterval) && !r.w.copyIsDue(id, pos.whole, r.at) {
 		pos.seen = r.at
 		r.positions[id] = pos
 		return nil
@@ -103,7 +116,7 @@ func (r *round) add(l *led) error {
 	p := l.piece(kindData, pos.next)
 	p.Whole = whole
 	p.Since = pos.whole
-	err := r.copy(l, &p, newCutter(r.at, l.p.TopicName()), nil)
+	err := r.copy(l, &p, newCutter(r.w.label, l.p.TopicName()), nil)
 	if err != nil && !errors.Is(err, errRead) {
 		return err
 	}
@@ -160,13 +173,13 @@ func (r *round) addState(l *led, pos *position) {
 // round's new records, so that each copy catches up with its log.
 func (r *round) refresh(all []led) error {
 	minimum := 2*r.read + readBytes
-	deadline := timeOf(r.at).Add(r.w.o.Interval / 2)
+	deadline := r.due.Add(r.w.o.Interval / 2)
 	spent := func() bool { return r.read >= minimum && !r.w.o.Env.Clock.Now().Before(deadline) }
 	for _, inProgress := range []bool{true, false} {
 		for i := range all {
 			id := all[i].p.ID()
 			pos := r.positions[id]
-			if pos.told != r.at || pos.whole == r.at || (pos.copyBegan != 0) != inProgress || r.at < r.w.expires(id, pos.whole) || spent() {
+			if pos.told != r.at || pos.whole == r.at || (pos.copyBegan != 0) != inProgress || !r.w.copyIsDue(id, pos.whole, r.at) || spent() {
 				continue
 			}
 			if err := r.refreshLog(all[i], &pos, spent); err != nil {
@@ -309,6 +322,9 @@ func (r *round) finish(metadata kafkaproto.Timestamp) error {
 		}
 	}
 	s := roundSummary{metadata: metadata, oldest: r.at, retention: millis(r.w.o.Keep)}
+	if r.w.label != r.at {
+		s.label = r.w.label
+	}
 	for _, pos := range r.positions {
 		s.oldest = min(s.oldest, pos.whole, cmp.Or(pos.pinnedAt, r.at))
 	}

@@ -46,21 +46,29 @@ func (c *Catalog) Summary(ctx context.Context) (Summary, error) {
 // retained returns the restore points up to newest, oldest first. It omits rounds that remain only as the base of later ones, and those with
 // another key.
 func (c *Catalog) retained(ctx context.Context, newest Point) ([]Point, error) {
-	last, _, err := c.summaryAt(ctx, newest.timestamp())
+	last, _, err := c.summaryAt(ctx, newest.round)
 	if err != nil {
 		return nil, err
 	}
-	c.prefetchImages(ctx, newest.timestamp()-cmp.Or(last.retention, newest.timestamp()))
-	var points []Point
-	for _, at := range slices.Backward(c.times) {
+	expired := newest.label() - cmp.Or(last.retention, newest.label())
+	end, _ := slices.BinarySearch(c.times, newest.round)
+	rounds := c.times[:end]
+	for len(rounds) > 0 && c.steps.label(rounds[0]) < expired {
+		rounds = rounds[1:]
+	}
+	if len(rounds) > 0 {
+		c.prefetchImages(ctx, rounds[0])
+	}
+	points := []Point{newest}
+	for _, at := range slices.Backward(rounds) {
 		image, err := c.image(ctx, at)
-		if len(points) > 0 && (errors.Is(err, ErrKey) || last.retention > 0 && at < newest.timestamp()-last.retention) {
+		if errors.Is(err, ErrKey) {
 			break
 		} else if err != nil {
 			return nil, err
 		}
 		if c.missingRounds(at, image) == "" {
-			points = append(points, Point{timeOf(at), image})
+			points = append(points, Point{c.steps.time(at), at, image})
 		}
 	}
 	slices.Reverse(points)
@@ -76,8 +84,8 @@ func (c *Catalog) retained(ctx context.Context, newest Point) ([]Point, error) {
 
 // hasBase reports whether the rounds that a point builds on have not been swept.
 func (c *Catalog) hasBase(ctx context.Context, p Point) (bool, error) {
-	if s, ok, err := c.summaryAt(ctx, p.timestamp()); ok || err != nil {
-		return s.oldest >= c.times[0], err
+	if s, ok, err := c.summaryAt(ctx, p.round); ok || err != nil {
+		return s.oldest >= c.firstKept(), err
 	}
 	pl, err := c.plan(ctx, p, allTopics)
 	return err == nil && len(pl.gaps) == 0, err

@@ -1,139 +1,195 @@
 package backup
 
+// The active controller deletes expired rounds beside its own rounds. Each sweep continues where the last one has ended (sweepRecord),
+// so its requests depend on the time since then, and not on the size of the backup.
+//
+// The age of a round is the time that later rounds cover. The clock alone would expire the whole backup after a wrong jump forward, and a
+// node that starts cannot tell such a jump from its own downtime. Both leave a gap between two rounds, of which only maxGap counts.
+
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
-// sweepInterval is how often the active controller deletes expired rounds.
-const sweepInterval = time.Hour
+const (
+	// sweepInterval is how often the active controller deletes expired rounds.
+	sweepInterval = time.Hour
+	// sweepRetryDelay follows a sweep that could not finish.
+	sweepRetryDelay = 5 * time.Minute
+	// maxUndeleted limits sweepRecord.Undeleted. A sweep with more failures ends, and the next one repeats its range.
+	maxUndeleted = 1000
+)
 
-// sweepResult has the error of a sweep, and Writer.sweptAt after it.
-type sweepResult struct {
-	at  time.Time
-	err error
+// sweepStart is what a sweep takes from the rounds of its node.
+type sweepStart struct {
+	root   string
+	steps  clockSteps
+	newest kafkaproto.Timestamp // the node's last round
+	first  kafkaproto.Timestamp // its last round before its start, or 0
 }
 
-func (w *Writer) sweepIsDue(now time.Time) bool {
-	return w.o.Leads() && !now.Before(w.o.DeleteFrom) && now.Sub(w.sweptAt) >= sweepInterval
-}
-
-// startSweep starts a sweep if one is due, and returns the error of one that has ended. It runs in the background, because listing a
-// large backup takes minutes, during which the cluster would get no restore point.
-func (w *Writer) startSweep(ctx context.Context) (err error) {
-	select {
-	case r := <-w.sweeping:
-		w.sweeping = nil
-		w.sweptAt = r.at
-		err = r.err
-	default:
-	}
-	if w.sweeping == nil && w.sweepIsDue(w.o.Env.Clock.Now()) {
-		sweeper := &Writer{o: w.o, root: w.root, sweptAt: w.sweptAt}
-		done := make(chan sweepResult, 1)
-		w.sweeping = done
-		go func() {
-			err := sweeper.sweep(ctx)
-			done <- sweepResult{sweeper.sweptAt, err}
-		}()
-	}
-	return err
-}
-
-// awaitSweep waits for the running sweep, whose context has ended.
-func (w *Writer) awaitSweep() {
-	if w.sweeping != nil {
-		w.sweptAt = (<-w.sweeping).at
-		w.sweeping = nil // Run may be called again
-	}
-}
-
-// sweep deletes the rounds and metadata that no restore point within the retention needs. It keeps the newest restore point at any age.
-func (w *Writer) sweep(ctx context.Context) error {
-	now := w.o.Env.Clock.Now()
-	if !w.sweepIsDue(now) {
-		return nil
-	}
-	expired := kafkaproto.Timestamp(now.Add(-w.o.Keep).UnixMilli())
-	c := newCatalog(w.o.Store, w.root, w.o.Key)
-	c.briefBefore = kafkaproto.Timestamp(now.UnixMilli())
-	first := expired // the time of the oldest expired chunk
-	for o, err := range w.o.Store.List(ctx, w.root+folder) {
+// runSweeps sweeps while this node is the active controller, until ctx ends.
+func (w *Writer) runSweeps(ctx context.Context) {
+	var last time.Time
+	var pause time.Duration
+	deleted := false // the last sweep was allowed to
+	for env.Sleep(ctx, w.o.Env.Clock, min(w.o.Interval, time.Minute)) {
+		now := w.o.Env.Clock.Now()
+		start := w.progress.sweepStart.Load()
+		deletes := !now.Before(w.o.DeleteFrom)
+		if start == nil || !w.o.Leads() || now.Sub(last) < pause && deleted == deletes {
+			continue
+		}
+		s := sweep{liveRange: liveRange{o: &w.o, root: start.root, steps: start.steps}, advance: w.progress.sweep.Advance}
+		err := s.run(objstore.OnPage(ctx, s.advance), *start, deletes)
+		if ctx.Err() != nil {
+			return
+		}
+		w.progress.sweep.Finish(err == nil && (s.rejection == nil || s.deleted > 0))
+		last = w.o.Env.Clock.Now()
+		deleted = deletes
+		pause = sweepInterval
 		if err != nil {
-			return err
+			pause = sweepRetryDelay
 		}
-		c.add(o)
-		if id, ok := parseChunk(w.root, o); ok {
-			first = min(first, id.at)
+		if err := errors.Join(err, s.rejection); err != nil {
+			w.failed(fmt.Errorf("deleting expired backup rounds: %w", err))
 		}
 	}
-	c.dropIncomplete()
-	oldest, err := w.oldestNeeded(ctx, c, expired)
-	if err == nil && first < min(oldest, expired) {
-		err = w.deleteChunksBefore(ctx, min(oldest, expired))
-	}
+}
+
+// sweep is one deletion of the rounds and metadata that no restore point within the retention needs. It keeps the newest restore point at
+// any age.
+type sweep struct {
+	liveRange
+	record  sweepRecord
+	advance func()
+
+	mu        sync.Mutex
+	deleted   int
+	undeleted []string
+	rejection error // of the first of those
+}
+
+// run returns no error for single objects that it cannot delete.
+func (s *sweep) run(ctx context.Context, start sweepStart, deletes bool) error {
+	record, version, err := readSweepRecord(ctx, s.o.Store, s.root)
 	if err != nil {
 		return err
 	}
-	var names []string
-	for i := 0; i < len(c.metadata) && c.metadata[i] < oldest; i++ {
-		names = append(names, w.root+metadataFolder+timeName(c.metadata[i]))
+	if record.Surveyed == 0 {
+		record.Surveyed = start.first
 	}
-	for _, p := range c.pending {
-		if p.before < oldest {
-			names = append(names, p.name(w.root))
-		}
+	s.record = record
+	s.oldest = record.Oldest
+	if err := s.surveyGaps(ctx, start.newest); err != nil {
+		return err
 	}
-	err = objstore.Each(ctx, slices.Values(names), w.o.Store.Delete)
-	if err == nil {
-		w.sweptAt = now
+	if deletes {
+		err = s.deleteExpired(ctx, start.newest)
 	}
-	return err
+	return errors.Join(err, s.record.write(ctx, s.o.Store, s.root, version))
 }
 
-func (w *Writer) deleteChunksBefore(ctx context.Context, end kafkaproto.Timestamp) error {
-	deletions := objstore.NewTransfers(ctx, 0)
-	for o, err := range w.o.Store.List(ctx, w.root+dataFolder) {
-		deletions.Fail(err)
-		id, ok := parseChunk(w.root, o)
-		if deletions.Err() != nil || ok && id.at >= end {
+// maxGap is how much of the time between two consecutive rounds counts towards the retention.
+func (s *sweep) maxGap() time.Duration { return max(2*s.o.Interval, min(s.o.Keep/10, time.Hour)) }
+
+// surveyGaps records the gaps between the rounds since the last sweep.
+func (s *sweep) surveyGaps(ctx context.Context, newest kafkaproto.Timestamp) error {
+	r := &s.record
+	for o, err := range listRange(ctx, s.o.Store, s.root, dataFolder, r.Surveyed+1, newest) {
+		if err != nil {
+			return err
+		}
+		id, _ := parseChunk(s.root, o)
+		if !id.last {
+			continue
+		}
+		if r.Surveyed != 0 && s.steps.between(r.Surveyed, id.at) > millis(s.maxGap()) {
+			r.Gaps = append(r.Gaps, roundGap{r.Surveyed, id.at})
+		}
+		r.Surveyed = id.at
+	}
+	return nil
+}
+
+// retainedFrom returns the number below which rounds have expired.
+func (s *sweep) retainedFrom(newest kafkaproto.Timestamp) kafkaproto.Timestamp {
+	at := newest
+	left := s.o.Keep
+	for _, gap := range slices.Backward(s.record.Gaps) {
+		if gap.After >= at {
+			continue
+		}
+		covered := max(s.steps.between(gap.Before, at), 0)
+		if covered >= millis(left) {
 			break
 		}
-		if ok {
-			deletions.Go(0, func(ctx context.Context) error { return w.o.Store.Delete(ctx, o.Name) })
-		}
+		left = max(left-time.Duration(covered)*time.Millisecond-s.maxGap(), 0)
+		at = gap.After
 	}
-	return deletions.Wait()
+	return s.steps.before(at, left)
 }
 
 // oldestNeeded returns the oldest round that the last expired rounds and the newest restore point depend on. Later rounds depend on nothing
 // older. It returns 0 while rounds yield no restore point, or while a partition has no leader: no round then says what that log depends on.
-func (w *Writer) oldestNeeded(ctx context.Context, c *Catalog, expired kafkaproto.Timestamp) (kafkaproto.Timestamp, error) {
-	n, _ := slices.BinarySearch(c.times, expired)
-	if n == 0 {
+func (s *sweep) oldestNeeded(ctx context.Context, newest kafkaproto.Timestamp) (kafkaproto.Timestamp, error) {
+	expired := s.retainedFrom(newest) - 1
+	c, err := s.lastRounds(ctx, expired)
+	if err != nil || len(c.times) == 0 {
+		return 0, err
+	}
+	tail, point, err := s.findNewest(ctx, newest)
+	if err != nil {
+		return 0, err
+	}
+	if len(tail.metadata) > 0 && (!point.found || hasOfflinePartition(point.image)) { // without metadata there is no restore point to keep
 		return 0, nil
 	}
-	if len(c.metadata) > 0 { // else there is no restore point to keep
-		point, err := c.newestComplete(ctx, 0)
-		if err != nil || !point.found || hasOfflinePartition(point.image) {
-			return 0, err
-		}
-		n, _ = slices.BinarySearch(c.times, min(expired, point.at+1))
+	if point.found && point.at < expired {
+		c, err = s.lastRounds(ctx, point.at)
 	}
-	oldest := c.times[n-1] - millis(w.o.Whole) - millis(2*metadataInterval) // enough unless a full copy is late
-	for _, at := range c.times[max(n-maxStep, 0):n] {
-		s, _, err := c.summaryAt(ctx, at)
+	if err != nil || len(c.times) == 0 {
+		return 0, err
+	}
+	n := len(c.times)
+	oldest := s.steps.before(s.steps.before(c.times[n-1], s.o.Whole), 2*metadataInterval) // enough unless a full copy is late
+	for _, at := range c.times[max(n-maxStep, 0):] {
+		summary, _, err := c.summaryAt(ctx, at)
 		if err != nil {
 			return 0, err
 		}
-		oldest = min(oldest, s.oldest)
+		oldest = min(oldest, summary.oldest)
 	}
 	return oldest, nil
+}
+
+// lastRounds lists the last maxStep rounds up to a number, or more.
+func (s *sweep) lastRounds(ctx context.Context, to kafkaproto.Timestamp) (*Catalog, error) {
+	c := s.newCatalog(to)
+	if to < s.oldest {
+		return c, nil
+	}
+	for from := range s.widening(to) {
+		c = s.newCatalog(to)
+		if err := c.addRange(ctx, dataFolder, from, to); err != nil {
+			return nil, err
+		}
+		c.dropIncomplete()
+		if len(c.times) >= maxStep {
+			break
+		}
+	}
+	return c, nil
 }
 
 func hasOfflinePartition(image *controller.Image) bool {
@@ -145,4 +201,73 @@ func hasOfflinePartition(image *controller.Image) bool {
 		}
 	}
 	return false
+}
+
+// deleteExpired also retries the objects that earlier sweeps could not delete. After an error the record is unchanged.
+func (s *sweep) deleteExpired(ctx context.Context, newest kafkaproto.Timestamp) error {
+	end, err := s.oldestNeeded(ctx, newest)
+	if err != nil {
+		return err
+	}
+	deletions := objstore.NewTransfers(ctx, 0)
+	start := func(name string) { deletions.Go(0, func(ctx context.Context) error { return s.delete(ctx, name) }) }
+	for _, name := range s.record.Undeleted {
+		start(s.root + folder + name)
+	}
+	if end > s.oldest {
+		deletions.Fail(s.eachExpired(ctx, end, func(name string) error {
+			start(name)
+			return deletions.Err()
+		}))
+	}
+	if err := deletions.Wait(); err != nil {
+		return err
+	}
+	r := &s.record
+	r.Oldest = max(r.Oldest, end)
+	r.Gaps = slices.DeleteFunc(r.Gaps, func(gap roundGap) bool { return gap.Before <= r.Oldest })
+	r.Undeleted = slices.Compact(slices.Sorted(slices.Values(s.undeleted)))
+	return nil
+}
+
+// eachExpired calls do with the names of the live objects before a round.
+func (s *sweep) eachExpired(ctx context.Context, end kafkaproto.Timestamp, do func(name string) error) error {
+	for _, folder := range []string{dataFolder, metadataFolder} {
+		for o, err := range listRange(ctx, s.o.Store, s.root, folder, s.oldest, end-1) {
+			if err == nil {
+				err = do(o.Name)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	for o, err := range s.o.Store.List(ctx, s.root+pendingFolder) {
+		if p, ok := parsePending(s.root, o.Name); ok && p.before < end {
+			err = do(o.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// delete deletes an object, or notes it for the next sweep.
+func (s *sweep) delete(ctx context.Context, name string) error {
+	err := s.o.Store.Delete(ctx, name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case err == nil:
+		s.deleted++
+		s.advance()
+		return nil
+	case ctx.Err() != nil || len(s.undeleted) == maxUndeleted:
+		return err
+	case s.rejection == nil:
+		s.rejection = err
+	}
+	s.undeleted = append(s.undeleted, name[len(s.root+folder):])
+	return nil
 }

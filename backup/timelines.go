@@ -67,7 +67,7 @@ func chooseTimeline(ctx context.Context, all []listed, at time.Time) (*Catalog, 
 	}
 	// A cluster whose backup has no round for that time may still have replaced the chosen one.
 	for _, t := range all {
-		if !candidate(t) && !t.Retired && reached(t.backupBegan) && t.Parent != "" && t.backupBegan.After(timeOf(chosen.times[0])) && !t.forksAt(ctx, chosen, at) {
+		if !candidate(t) && !t.Retired && reached(t.backupBegan) && t.Parent != "" && t.backupBegan.After(chosen.earliestTime()) && !t.forksAt(ctx, chosen, at) {
 			choices = append(choices, t.describe())
 		}
 	}
@@ -202,8 +202,8 @@ func listTimelines(ctx context.Context, s *objstore.Store, cluster string, k *Ke
 			t.backupBegan = d.Heartbeat // its rounds only await the restart
 		}
 		if t.catalog, err = openRoot(ctx, s, root, k); err == nil {
-			t.Oldest = timeOf(t.catalog.times[0])
-			t.Newest = timeOf(t.catalog.times[len(t.catalog.times)-1])
+			t.Oldest = t.catalog.earliestTime()
+			t.Newest = t.catalog.steps.time(t.catalog.newestRound())
 		} else if !errors.Is(err, ErrNoBackup) {
 			return nil, err
 		}
@@ -282,5 +282,42 @@ func Unretire(ctx context.Context, s *objstore.Store, o RetireOptions) error {
 // CollectAncestors deletes the unreferenced objects of a timeline's retired ancestors. With retire, it first retires the ancestors that have
 // been silent for the backup retention, and returns their ids. The active controller calls it daily.
 func CollectAncestors(ctx context.Context, s *objstore.Store, own timeline.Descriptor, retire bool) (retired []string, err error) {
+	if retire && len(own.Ancestors) > 0 {
+		own.Heartbeat, err = withoutJumps(ctx, s, own)
+	}
+	if err != nil {
+		return nil, err
+	}
 	return gc.CollectAncestors(ctx, s, own, retire)
+}
+
+// withoutJumps returns a timeline's heartbeat, less the time that a jump of the clock may have added: the gaps between its rounds, and
+// whatever the store's clock does not confirm.
+func withoutJumps(ctx context.Context, s *objstore.Store, own timeline.Descriptor) (time.Time, error) {
+	now := own.Heartbeat
+	earlier := func(t time.Time) {
+		if t.Before(now) {
+			now = t
+		}
+	}
+	for o, err := range s.List(ctx, timeline.Folder+own.Root()) {
+		if err != nil {
+			return now, err
+		}
+		earlier(o.Modified)
+		break
+	}
+	steps, _, err := readSteps(ctx, s, own.Root())
+	if err != nil {
+		return now, err
+	}
+	record, _, err := readSweepRecord(ctx, s, own.Root())
+	if record.Surveyed != 0 {
+		covered := steps.label(record.Surveyed)
+		for _, gap := range record.Gaps {
+			covered -= steps.between(gap.After, gap.Before)
+		}
+		earlier(timeOf(covered))
+	}
+	return now, err
 }

@@ -30,8 +30,9 @@ func (c *Catalog) planWithOutcomes(ctx context.Context, p Point, wants func(*con
 
 // needsOutcomes reports whether a log of a plan may have an open transaction, or a marker that is in doubt.
 func (c *Catalog) needsOutcomes(ctx context.Context, pl *plan) (bool, error) {
+	final := c.lastFinal(pl.round)
 	for _, h := range pl.logs {
-		if h.recentlyTiered(pl.timestamp()) {
+		if h.recentlyTiered(final) {
 			return true, nil
 		}
 	}
@@ -43,18 +44,18 @@ func (c *Catalog) needsOutcomes(ctx context.Context, pl *plan) (bool, error) {
 // outcomesOf reads the decisions about the last transactions of some producers. A read downloads whole chunks, with the records of all
 // topics, so it begins with the recent rounds. Only a producer that they do not mention needs the older ones.
 func (c *Catalog) outcomesOf(ctx context.Context, pl *plan, producers map[kafkaproto.ProducerID]bool, skip func(error)) (*outcomes, error) {
-	o := newOutcomes(pl.timestamp())
+	o := newOutcomes(pl.label())
 	state, ok := pl.image.Topic(kafkaproto.TransactionsTopic)
 	if !ok {
 		return o, nil
 	}
 	logs := pl.logsOf(state.ID)
 	unknown := func(id kafkaproto.ProducerID) bool { return o.ids[int64(id)] == "" }
-	for _, since := range []kafkaproto.Timestamp{pl.timestamp() - millis(remembered), 0} {
+	for _, since := range []kafkaproto.Timestamp{c.steps.before(pl.round, remembered), 0} {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(producers)), unknown) {
 			break
 		}
-		o = newOutcomes(pl.timestamp())
+		o = newOutcomes(pl.label())
 		next := map[kafkaproto.TopicPartition]kafkaproto.Offset{}
 		err := c.readLogs(ctx, pl, logs, since, skip, func(id kafkaproto.TopicPartition, data []byte) (err error) {
 			if data, next[id], err = logs[id].trim(data, next[id]); err != nil {
@@ -80,7 +81,7 @@ func (pl *plan) logsOf(topic kafkaproto.TopicID) map[kafkaproto.TopicPartition]*
 func (c *Catalog) readLogs(ctx context.Context, pl *plan, logs map[kafkaproto.TopicPartition]*history, since kafkaproto.Timestamp,
 	skip func(error), take func(kafkaproto.TopicPartition, []byte) error,
 ) error {
-	chunks := slices.DeleteFunc(c.needed(logs, pl.timestamp()), func(id chunkID) bool { return id.at < since })
+	chunks := slices.DeleteFunc(c.needed(logs, pl.round), func(id chunkID) bool { return id.at < since })
 	return c.eachPiece(ctx, chunks, pieceReader{
 		wants: func(id chunkID, p *piece) bool { return logs[p.log()] != nil && logs[p.log()].needs(rankOf(id, p), p) },
 		take:  take,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/objstore"
@@ -31,7 +30,6 @@ func (r *round) chunkLimit() int {
 type uploads struct {
 	transfers *objstore.Transfers // nil if there are none
 	free      chan []byte         // the buffers of finished ones
-	reporting sync.Mutex          // serializes Events.Failed
 }
 
 // put uploads the collected chunk, or starts to. An error ends the round.
@@ -59,6 +57,9 @@ func (r *round) put(last bool) error {
 		return err
 	}
 	r.names = append(r.names, name)
+	if !last && len(r.names) > r.w.failedChunks { // rounds that always fail at the same chunk make no progress
+		r.w.progress.rounds.Add(1)
+	}
 	r.bytes += data.Size()
 	r.hash = hashTable(r.chunk.pieces)
 	r.link.addChunk(r.hash)
@@ -97,9 +98,7 @@ func (r *round) putUntilStored(ctx context.Context, name string, data object) er
 		if err == nil || errors.Is(err, errNameTaken) || !env.Sleep(ctx, r.w.o.Env.Clock, r.w.o.Interval) {
 			return err
 		}
-		r.uploads.reporting.Lock()
 		r.w.failed(err)
-		r.uploads.reporting.Unlock()
 	}
 }
 

@@ -222,7 +222,7 @@ func (v *verification) chunk(id chunkID) error {
 	if b := v.c.brokenBefore(id, table{previous: previousOf(chunk)}); b.why != "" {
 		v.problem("%s", b.why)
 	}
-	if n := len(pieces); n > 0 && pieces[n-1].kind() == kindSummary && (pieces[n-1].Since >= v.c.times[0] || v.retains(id)) {
+	if n := len(pieces); n > 0 && pieces[n-1].kind() == kindSummary && (pieces[n-1].Since >= v.c.firstKept() || v.retains(id)) {
 		if _, found := slices.BinarySearch(v.c.metadata, pieces[n-1].Since); !found && pieces[n-1].Since != 0 {
 			v.problem("%s: it is missing", v.c.root+metadataFolder+timeName(pieces[n-1].Since))
 		}
@@ -292,6 +292,10 @@ func (v *verification) plans() error {
 	if err != nil {
 		return err
 	}
+	v.oldest, err = c.describedPoint(v.ctx, v.oldest)
+	if err != nil {
+		return err
+	}
 	first, err := c.plan(v.ctx, v.oldest, allTopics)
 	if err != nil {
 		return err
@@ -317,8 +321,11 @@ func (v *verification) plans() error {
 func (v *verification) checkLag(newest Point) error {
 	const tolerated = 2 // one round during a broker's failure, and one in progress
 	c := v.c
-	i, _ := slices.BinarySearch(c.times, newest.timestamp()+1)
-	later := c.times[i:]
+	i, _ := slices.BinarySearch(c.times, newest.round+1)
+	stored := c.at(newest.round)[0].stored
+	later := slices.DeleteFunc(slices.Clone(c.times[i:]), func(at kafkaproto.Timestamp) bool { // displaced rounds came earlier
+		return !slices.ContainsFunc(c.at(at), func(id chunkID) bool { return id.stored+skewMillis >= stored })
+	})
 	if len(later) <= tolerated {
 		return nil
 	}
@@ -330,8 +337,8 @@ func (v *verification) checkLag(newest Point) error {
 	}
 	s, _, err := c.summaryAt(v.ctx, last)
 	text := fmt.Sprintf("%s has no restore point after %s, although rounds continue until %s: %s",
-		c.root, newest.At.Format(time.RFC3339), timeOf(last).Format(time.RFC3339), c.missingRounds(finished, image))
-	if lag := last - newest.timestamp(); lag > millis(health.MaxBackupDelay) || s.retention > 0 && lag >= s.retention {
+		c.root, newest.At.Format(time.RFC3339), c.steps.time(last).Format(time.RFC3339), c.missingRounds(finished, image))
+	if lag := c.steps.between(newest.round, last); lag > millis(health.MaxBackupDelay) || s.retention > 0 && lag >= s.retention {
 		v.problem("%s", text)
 	} else {
 		v.found.Warnings = append(v.found.Warnings, text)
@@ -340,7 +347,7 @@ func (v *verification) checkLag(newest Point) error {
 }
 
 func (v *verification) retains(id chunkID) bool {
-	return v.oldest.image != nil && id.at >= v.oldest.timestamp()
+	return v.oldest.image != nil && id.at >= v.oldest.round
 }
 
 // pinned checks that the objects of a pinned manifest exist. carrier.Verify checks their content.

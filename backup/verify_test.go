@@ -114,7 +114,7 @@ func TestVerifyNamesTheLastRoundBeforeAStart(t *testing.T) {
 		w := NewWriter(Options{
 			Env: env.System(), Store: store, NodeID: node, Interval: 10 * time.Second, Image: func() *controller.Image { return image }, Leads: func() bool { return false },
 		})
-		if err := w.round(t.Context(), 60_000); err != nil {
+		if err := w.round(t.Context(), timeOf(60_000)); err != nil {
 			t.Fatal(err)
 		}
 	}

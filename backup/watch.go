@@ -14,6 +14,7 @@ type pointWatcher struct {
 	o        Options
 	catalog  *Catalog             // of the last check; nil before the first
 	newest   kafkaproto.Timestamp // there is no later restore point
+	newestAt time.Time            // its time, with a monotonic reading
 	examined kafkaproto.Timestamp // rounds up to here need not be listed again
 	cause    string
 }
@@ -29,13 +30,13 @@ func WatchRestorePoints(ctx context.Context, o Options) {
 			continue
 		}
 		now := o.Env.Clock.Now()
-		if now.Sub(timeOf(w.newest)) < o.Interval {
+		if now.Sub(w.newestAt) < o.Interval {
 			continue
 		}
-		if err := w.check(ctx, kafkaproto.Timestamp(now.UnixMilli())); err != nil {
+		if err := w.check(ctx, now); err != nil {
 			w.cause = "the object store cannot be read"
 		}
-		o.Events.RestorePoint(timeOf(w.newest), w.cause)
+		o.Events.RestorePoint(w.newestAt, w.cause)
 	}
 }
 
@@ -51,54 +52,69 @@ func (w *pointWatcher) responsible() bool {
 	return w.o.Partitions != nil
 }
 
-// check lists the whole backup the first time, and later only its end.
-func (w *pointWatcher) check(ctx context.Context, now kafkaproto.Timestamp) error {
+// check looks for a newer restore point. It ignores the rounds of nodes whose clocks are ahead.
+func (w *pointWatcher) check(ctx context.Context, now time.Time) error {
 	image := w.o.Image()
-	c := newCatalog(w.o.Store, timeline.Root(image.ClusterID(), image.Timeline().ID), w.o.Key)
-	if w.catalog == nil || w.catalog.root != c.root {
-		*w = pointWatcher{o: w.o, catalog: newCatalog(c.store, c.root, c.key), newest: now}
+	root := timeline.Root(image.ClusterID(), image.Timeline().ID)
+	if w.newestAt.IsZero() || w.catalog != nil && w.catalog.root != root {
+		*w = pointWatcher{o: w.o, newestAt: now}
 	}
-	prefix := commonPrefix(timeName(w.examined), timeName(now))
-	c.images = w.catalog.images
-	c.briefBefore = now - 2*maxStep*millis(w.o.Interval) // so that a check normally lists no round twice
-	for _, at := range w.catalog.metadata {
-		if timeName(at) < prefix {
-			c.metadata = append(c.metadata[:0], at) // the last one before the listing
-		}
+	steps, _, err := readSteps(ctx, w.o.Store, root)
+	if err != nil {
+		return err
 	}
-	for _, folder := range []string{dataFolder, metadataFolder} {
-		for o, err := range c.store.List(ctx, c.root+folder+prefix) {
-			if err != nil {
-				return err
-			}
-			c.add(o)
-		}
-	}
-	c.dropIncomplete()
-	s, err := c.newestComplete(ctx, w.examined)
+	label := kafkaproto.Timestamp(now.UnixMilli())
+	present := steps.number(label)
+	c, s, err := w.search(ctx, liveRange{o: &w.o, root: root, steps: steps}, steps.number(label+skewMillis))
 	if err != nil {
 		return err
 	}
 	w.catalog = c
 	w.cause = s.cause
+	if s.found || s.at != 0 && (w.newest == 0 || s.at < w.newest) {
+		age := max(label-steps.label(s.at), steps.between(s.at, present), 0)
+		at := now.Add(-time.Duration(age) * time.Millisecond)
+		w.newest = s.at
+		if s.found || at.Before(w.newestAt) {
+			w.newestAt = at
+		}
+	}
 	switch {
 	case s.found:
-		w.newest = s.at
 		w.examined = s.at
 		if f := w.o.Events.Restorable; f != nil {
-			f(timeOf(s.at))
+			f(steps.time(s.at))
 		}
 	case s.at != 0:
-		w.newest = min(w.newest, s.at)
 		w.examined = max(w.examined, c.times[max(len(c.times)-2*maxStep, 0)]-1) // a slow node may still complete the later ones
 	}
 	return nil
 }
 
-func commonPrefix(a, b string) string {
-	n := 0
-	for n < min(len(a), len(b)) && a[n] == b[n] {
-		n++
+// search searches backwards from a round the first time, and later lists only the rounds that it has not examined.
+func (w *pointWatcher) search(ctx context.Context, live liveRange, to kafkaproto.Timestamp) (*Catalog, pointSearch, error) {
+	if w.catalog == nil {
+		record, _, err := readSweepRecord(ctx, w.o.Store, live.root)
+		if err != nil {
+			return nil, pointSearch{}, err
+		}
+		live.oldest = record.Oldest
+		w.examined = max(record.Oldest-1, 0)
+		return live.findNewest(ctx, to)
 	}
-	return a[:n]
+	c := live.newCatalog(to)
+	c.images = w.catalog.images
+	for _, at := range w.catalog.metadata {
+		if at <= w.examined {
+			c.metadata = append(c.metadata[:0], at) // the last one before the listing
+		}
+	}
+	for _, folder := range []string{dataFolder, metadataFolder} {
+		if err := c.addRange(ctx, folder, w.examined+1, to); err != nil {
+			return nil, pointSearch{}, err
+		}
+	}
+	c.dropIncomplete()
+	s, err := c.newestComplete(ctx, w.examined)
+	return c, s, err
 }

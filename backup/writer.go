@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -35,7 +36,8 @@ type Options struct {
 	MemoryBytes int64
 }
 
-// Events tell telemetry what happens. Each may be nil; none may block.
+// Events tell telemetry what happens. Each may be nil; none may block. The times of Started, Done and RestorePoint have a monotonic reading,
+// so their age is right after a step of the clock.
 type Events struct {
 	// Started: the writer has begun to run.
 	Started func(at time.Time)
@@ -67,10 +69,16 @@ type Writer struct {
 	digest     string // controller.ContentDigest of the image that was put last
 	metadata   uint64 // index of the image that was put last
 	metadataAt kafkaproto.Timestamp
-	sweptAt    time.Time
-	sweeping   chan sweepResult // nil unless a sweep was started
 
-	audits auditor
+	steps clockSteps
+	label kafkaproto.Timestamp // of the last round that began
+	floor kafkaproto.Timestamp // the next round needs a higher number
+	first kafkaproto.Timestamp // see sweepStart
+
+	audits       auditor
+	progress     progress
+	failedChunks int        // the most chunks that a round has stored and then failed, since the last complete one
+	reporting    sync.Mutex // serializes Events.Failed
 }
 
 // position is up to where the store has a log.
@@ -103,18 +111,27 @@ func (w *Writer) Run(ctx context.Context) {
 	if f := w.o.Events.Started; f != nil {
 		f(w.o.Env.Clock.Now())
 	}
+	var sweeps sync.WaitGroup
+	sweeps.Go(func() { w.runSweeps(ctx) })
+	defer sweeps.Wait()
 	defer w.audits.wait()
-	defer w.awaitSweep()
 	var took time.Duration
 	for {
-		next := w.next(w.o.Env.Clock.Now(), took)
-		if !env.Sleep(ctx, w.o.Env.Clock, next.Sub(w.o.Env.Clock.Now())) {
+		now := w.o.Env.Clock.Now()
+		next := w.next(now, took)
+		wait := next.Sub(now.Round(0))
+		w.progress.roundDelay.Store(int64(wait))
+		if !env.Sleep(ctx, w.o.Env.Clock, wait) {
 			return
 		}
-		if err := w.round(ctx, kafkaproto.Timestamp(next.UnixMilli())); err != nil && ctx.Err() == nil {
+		due := now.Add(wait) // next with a monotonic reading
+		w.progress.began.Store(&due)
+		if err := w.round(ctx, due); err != nil && ctx.Err() == nil {
 			w.failed(err)
 		}
-		took = w.o.Env.Clock.Now().Sub(next)
+		took = w.o.Env.Clock.Now().Sub(due)
+		w.progress.lastTook.Store(int64(took))
+		w.progress.began.Store(nil)
 	}
 }
 
@@ -129,14 +146,16 @@ func (w *Writer) next(now time.Time, took time.Duration) time.Time {
 		step *= 2
 	}
 	next := now.Truncate(step).Add(step)
-	if last := timeOf(w.last); !next.After(last) { // the clock was set back
-		next = last.Add(w.o.Interval)
+	if next.UnixMilli() == int64(w.label) { // the clock was set back by too little for a step
+		next = next.Add(step)
 	}
 	return next
 }
 
 func (w *Writer) failed(err error) {
 	if f := w.o.Events.Failed; f != nil {
+		w.reporting.Lock()
+		defer w.reporting.Unlock()
 		f(err)
 	}
 }
@@ -145,10 +164,12 @@ func (w *Writer) failed(err error) {
 type led struct {
 	p *partition.Partition
 	partition.Span
+	steps clockSteps // of the round
 }
 
 // round puts what is new since the last one.
-func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
+func (w *Writer) round(ctx context.Context, due time.Time) error {
+	w.label = kafkaproto.Timestamp(due.UnixMilli())
 	leads := w.o.Leads()
 	if !leads {
 		w.digest = "" // another node writes the metadata meanwhile
@@ -158,7 +179,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	if w.o.Partitions != nil {
 		for _, p := range w.o.Partitions.Partitions() {
 			if s, err := p.Span(); err == nil {
-				all = append(all, led{p, s})
+				all = append(all, led{p: p, Span: s})
 			}
 		}
 	}
@@ -167,14 +188,18 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 		return err
 	}
 	w.applyAudit()
-	if err := w.findLast(ctx, at); err != nil {
+	at, err := w.takeNumber(ctx)
+	if err != nil {
 		return err
+	}
+	for i := range all {
+		all[i].steps = w.steps
 	}
 	if err := w.findPositions(ctx, all, at); err != nil {
 		return err
 	}
-	r := round{w: w, ctx: ctx, at: at, positions: make(map[kafkaproto.TopicPartition]position, len(all))}
-	defer r.cancelUploads()
+	r := round{w: w, ctx: ctx, at: at, due: due, positions: make(map[kafkaproto.TopicPartition]position, len(all))}
+	defer r.end()
 	for w.id == 0 {
 		w.id = w.o.Env.Rand.Uint64()
 	}
@@ -202,26 +227,45 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	w.lastHash = r.hash
 	w.lastBytes = r.bytes
 	w.written = r.names
+	w.progress.sweepStart.Store(&sweepStart{root: w.root, steps: w.steps, newest: at, first: w.first})
 	w.startAudit(ctx)
 	if r.failures != nil {
 		return r.failures
 	}
+	r.complete = true
 	if f := w.o.Events.Done; f != nil {
-		f(timeOf(at), r.bytes)
+		f(due, r.bytes)
 	}
-	return w.startSweep(ctx)
+	return nil
 }
 
-// expires is when a log is put anew. That differs from log to log, so that not all are put in the same round.
-func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestamp) kafkaproto.Timestamp {
+// takeNumber returns the number of the round with w.label, which exceeds all that this node has used.
+func (w *Writer) takeNumber(ctx context.Context) (kafkaproto.Timestamp, error) {
+	if err := w.syncSteps(ctx, w.label); err != nil {
+		return 0, err
+	}
+	if err := w.findLast(ctx, w.steps.number(w.label)); err != nil {
+		return 0, err
+	}
+	if w.steps.number(w.label) <= w.floor {
+		if err := w.syncSteps(ctx, w.label); err != nil {
+			return 0, err
+		}
+	}
+	w.floor = w.steps.number(w.label)
+	return w.floor, nil
+}
+
+// copyIsDue reports whether a round starts a log's periodic full copy. The period differs from log to log, so that not all begin together.
+func (w *Writer) copyIsDue(id kafkaproto.TopicPartition, whole, at kafkaproto.Timestamp) bool {
 	h := fnv.New32a()
 	_, _ = fmt.Fprint(h, id)
 	ms := w.o.Whole.Milliseconds()
-	return whole + kafkaproto.Timestamp(ms*3/4+int64(h.Sum32())%(ms/4+1))
+	return w.steps.between(whole, at) >= kafkaproto.Timestamp(ms*3/4+int64(h.Sum32())%(ms/4+1))
 }
 
 // errNameTaken: another process of this node has put something else under the same name. The next round has another one.
-var errNameTaken = errors.New("a different object with this name exists: a clone of this node has written it, or the clock was set back")
+var errNameTaken = errors.New("a different object with this name exists: a clone of this node has written it")
 
 // put creates an object. One that is there may have been made by an earlier try.
 func (w *Writer) put(ctx context.Context, name string, data object) error {

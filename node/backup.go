@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/jobs"
 )
 
 // readBackupKey returns the key of backup.key.file. It returns nil if backups are disabled or no key is configured.
@@ -36,7 +37,16 @@ func (n *Node) runBackups() {
 		o.DeleteFrom = end
 	}
 	n.running.Go(func() { backup.WatchRestorePoints(n.ctx, o) })
-	backup.NewWriter(o).Run(n.ctx)
+	writer := backup.NewWriter(o)
+	n.stores.backups.Store(writer)
+	writer.Run(n.ctx)
+}
+
+// backupJobs is the jobs.Source of the backup. It reports nothing unless backups run.
+func (n *Node) backupJobs(report func(jobs.Sample)) {
+	if writer := n.stores.backups.Load(); writer != nil {
+		writer.ReportJobs(report)
+	}
 }
 
 // deleteDelay returns how long an object stays in the store after its log no longer references it. With backups, the

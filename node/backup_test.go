@@ -13,7 +13,9 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
@@ -124,6 +126,68 @@ func TestBackupReplacesExpiredFullCopy(t *testing.T) {
 		o.check(topic.Read(ctx, env.System(), t.TempDir(), func(int32, kafkaproto.Record) error { restored++; return nil }))
 		if restored != 1 || len(failures) != 1 {
 			t.Errorf("restored %d records, with the failures %v; want one of each", restored, failures)
+		}
+	})
+}
+
+func TestNewestRestorePointHasAllRecordsAfterClockSteps(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		b := &backupTest{T: t}
+		disk := env.NewMem()
+		var clock steppedclock.Clock
+		b.store = objstore.NewMem(env.System().Clock).Store("", objstore.Options{Env: env.System(), Attempts: 1})
+		start := func() {
+			b.node = startNode(t, disk)
+			b.client = client(t, b.node, kgo.ProducerBatchCompression(kgo.NoCompression()))
+			b.writer = nil
+			b.options = backup.Options{
+				Env: env.System(), Store: b.store, NodeID: 1, Partitions: b.node.manager, Image: b.node.quorum.Image, Leads: func() bool { return true },
+				Interval: time.Second, Whole: 1000 * 24 * time.Hour, Keep: time.Hour,
+				Events: backup.Events{Done: func(at time.Time, bytes int64) { b.done(at, bytes) }},
+			}
+			b.options.Env.Clock = &clock
+		}
+		start()
+		b.produceLarge("t", "a")
+		first, full := b.round()
+		want := "a"
+		for i, step := range []time.Duration{6 * time.Hour, -6 * time.Hour, -400 * 24 * time.Hour, 400 * 24 * time.Hour, time.Minute, -time.Hour} {
+			clock.Step(step)
+			if i%3 == 2 {
+				stopNode(t, b.node)
+				start()
+			}
+			produce(t, b.client, "t", "x")
+			want += "x"
+			at, size := b.round()
+			if size > full/2 {
+				t.Errorf("the round after a step of %v has %d bytes of %d", step, size, full)
+			}
+			b.expectBackup("t", time.Time{}, want)
+			b.expectBackup("t", at, want)
+			b.expectBackup("t", first, "a")
+		}
+		b.expectVerified()
+	})
+}
+
+func TestBackupJobsAreReportedOnlyIfEnabled(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		plain := startNode(t, env.NewMem())
+		enabled := startNode(t, env.NewMem(), "backup.enable=true", "remote.log.storage.url=file://"+t.TempDir())
+		time.Sleep(30 * time.Second)
+		for n, want := range map[*Node][]jobs.Name{plain: nil, enabled: {jobs.Backup, jobs.BackupAudit, jobs.BackupSweep}} {
+			var advanced []jobs.Name
+			n.backupJobs(func(s jobs.Sample) {
+				if s.Progress > 0 || want == nil {
+					advanced = append(advanced, s.Job)
+				}
+			})
+			if !slices.Equal(advanced, want) {
+				t.Errorf("got %v, want %v", advanced, want)
+			}
 		}
 	})
 }

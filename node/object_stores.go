@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/backup"
@@ -44,6 +45,8 @@ type objectStores struct {
 	unguarded  *objstore.Store  // only for the cluster's marker, which belongs to no timeline
 	remoteLogs *carrier.Carrier // nil without tiered storage
 	backupKey  *backup.Key      // encrypts the secrets in backups; may be nil
+
+	backups atomic.Pointer[backup.Writer] // nil unless backups run
 
 	diskless  *diskless.Service // nil without tiered storage
 	lineage   timeline.Lineage  // of diskless

@@ -69,12 +69,12 @@ func CollectAncestors(ctx context.Context, s *objstore.Store, own timeline.Descr
 // superseded reports whether an ancestor has been silent, and the own timeline has existed, for a duration. Without the second condition,
 // restoring an old backup would delete that backup at once.
 func superseded(ctx context.Context, s *objstore.Store, ancestor, own timeline.Descriptor, silence time.Duration) (bool, error) {
-	last, err := LastActive(ctx, s, ancestor)
-	if err != nil || own.Heartbeat.Sub(last) < silence {
-		return false, err
-	}
 	for o, err := range s.List(ctx, timeline.BackupsFolder+own.Root()) {
-		return err == nil && own.Heartbeat.Sub(o.Modified) >= silence, err
+		if err != nil || own.Heartbeat.Sub(o.Modified) < silence {
+			return false, err
+		}
+		last, err := LastActive(ctx, s, ancestor)
+		return err == nil && own.Heartbeat.Sub(last) >= silence, err
 	}
 	return false, nil
 }

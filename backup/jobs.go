@@ -1,0 +1,40 @@
+package backup
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/internal/jobs"
+)
+
+// progress is the part of a Writer that other goroutines read.
+type progress struct {
+	rounds       atomic.Int64 // complete rounds, and the chunks of long ones
+	sweep, audit jobs.Meter
+
+	roundDelay atomic.Int64              // the time.Duration between two rounds
+	lastTook   atomic.Int64              // the time.Duration of the last round
+	began      atomic.Pointer[time.Time] // of the running round; nil between rounds
+	auditPause atomic.Int64              // a time.Duration
+
+	sweepStart atomic.Pointer[sweepStart] // nil before the first round
+}
+
+// ReportJobs is the writer's jobs.Source. It may be called at any time, also before Run.
+func (w *Writer) ReportJobs(report func(jobs.Sample)) {
+	p := &w.progress
+	delay := max(w.o.Interval, time.Duration(p.roundDelay.Load()))
+	report(jobs.Sample{Job: jobs.Backup, Progress: p.rounds.Load(), Periodic: true, Delay: delay})
+	if p.sweepStart.Load() == nil {
+		return // the other jobs begin after the first round
+	}
+	inRound := time.Duration(p.lastTook.Load())
+	if began := p.began.Load(); began != nil {
+		inRound = max(inRound, w.o.Env.Clock.Now().Sub(*began))
+	}
+	// An audit begins when a round ends.
+	report(p.audit.Sample(jobs.Sample{Job: jobs.BackupAudit, Delay: time.Duration(p.auditPause.Load()) + delay + inRound}))
+	if w.o.Leads() {
+		report(p.sweep.Sample(jobs.Sample{Job: jobs.BackupSweep, Delay: sweepInterval}))
+	}
+}
