@@ -152,8 +152,8 @@ func (l *listedBackup) WriteTable(w io.Writer) error {
 }
 
 func (l *listedBackup) writeSummary(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "cluster    %s\ntimeline   %s\noldest     %s\nnewest     %s (%s ago)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, excluding tiered objects\n",
-		l.Cluster, l.Timeline, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), time.Since(l.Newest).Round(time.Second), l.Moments, l.Brokers, l.Topics, l.Partitions,
+	_, err := fmt.Fprintf(w, "cluster    %s\ntimeline   %s\noldest     %s\nnewest     %s (%s)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, excluding tiered objects\n",
+		l.Cluster, l.Timeline, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), describeAge(l.Newest), l.Moments, l.Brokers, l.Topics, l.Partitions,
 		cli.FormatBytes(l.Bytes))
 	return err
 }

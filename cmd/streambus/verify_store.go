@@ -71,6 +71,7 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 		}
 	}
 	chunks.Empty = len(v.Problems) > inObjects
+	v.Problems = append(v.Problems, futurePoints(v.Newest)...)
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	err = chunks.Record(ctx, s, slices.Concat(found.Problems, walProblems), deep, started, time.Now())
@@ -84,6 +85,28 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 		return errSilent
 	}
 	return nil
+}
+
+// maxClockLead is how far a cluster's clock may be ahead of this machine's before the age of a restore point counts as unknown.
+const maxClockLead = 5 * time.Second
+
+func describeAge(at time.Time) string {
+	age := time.Since(at)
+	if age < -maxClockLead {
+		return fmt.Sprintf("%s in the future", -age.Round(time.Second))
+	}
+	return fmt.Sprintf("%s ago", max(age, 0).Round(time.Second))
+}
+
+// futurePoints returns a problem for each restore point whose age is unknown. They are not recorded, because the cause may be this machine.
+func futurePoints(newest []backup.NewestPoint) (problems []string) {
+	for _, p := range newest {
+		if time.Until(p.At) > maxClockLead {
+			problems = append(problems, fmt.Sprintf("cluster %s, timeline %s: the newest restore point is %s, so the backup may have stopped: "+
+				"check the clocks of the cluster and of this machine", p.Cluster, p.Timeline, describeAge(p.At)))
+		}
+	}
+	return problems
 }
 
 // checkInUse keeps a wrong URL or a missing mount from passing verification. It is called for a store in which nothing was verified.
@@ -132,7 +155,7 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 		newest = "the problems may affect the newest restore point,"
 	}
 	for _, p := range v.Newest {
-		fmt.Fprintf(w, "cluster %s, timeline %s: %s %s (%s ago)\n", p.Cluster, p.Timeline, newest, p.At.Format(time.RFC3339), time.Since(p.At).Round(time.Second))
+		fmt.Fprintf(w, "cluster %s, timeline %s: %s %s (%s)\n", p.Cluster, p.Timeline, newest, p.At.Format(time.RFC3339), describeAge(p.At))
 	}
 	if v.WALObjects > 0 {
 		found += fmt.Sprintf(" in %d WAL objects,", v.WALObjects)

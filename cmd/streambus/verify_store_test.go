@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -32,6 +33,17 @@ func TestVerifyPromisesNoRestoreBesideProblems(t *testing.T) {
 		v := verifiedStore{Problems: problems, Newest: make([]backup.NewestPoint, 1)}
 		if err := v.WriteTable(&out); err != nil || strings.Contains(out.String(), "restorable") != (problems == nil) {
 			t.Errorf("got %s, %v", &out, err)
+		}
+	}
+}
+
+func TestRestorePointInTheFutureIsAProblem(t *testing.T) {
+	for lead, want := range map[time.Duration]string{-time.Hour: " ago", 2 * time.Second: "0s ago", time.Hour: " in the future"} {
+		at := time.Now().Add(lead)
+		age := describeAge(at)
+		problems := futurePoints([]backup.NewestPoint{{At: at}})
+		if !strings.HasSuffix(age, want) || strings.Contains(age, "-") || (len(problems) > 0) != (lead == time.Hour) {
+			t.Errorf("%v ahead: %s, with the problems %q", lead, age, problems)
 		}
 	}
 }
