@@ -54,6 +54,15 @@ func regionOfHost(host string) string {
 	return region
 }
 
+// regionOfEndpoint is regionOfHost for the other Amazon endpoints too, such as those of FIPS and PrivateLink.
+func regionOfEndpoint(u url.URL) string {
+	region := cmp.Or(regionOfHost(u.Hostname()), s3utils.GetRegionFromURL(u))
+	if region == "accelerate" || !awsRegionName.MatchString(region) { // minio-go takes whatever follows "s3-" for a region
+		return ""
+	}
+	return region
+}
+
 // s3Endpoint decides where the requests for a bucket go.
 type s3Endpoint struct {
 	bucket    string
@@ -71,7 +80,7 @@ func parseS3Endpoint(bucket string, options url.Values) (e s3Endpoint, region st
 		if err != nil {
 			return e, "", err
 		}
-		region = cmp.Or(region, regionOfHost(e.given.Hostname()), s3utils.GetRegionFromURL(*e.given))
+		region = cmp.Or(region, regionOfEndpoint(*e.given))
 	}
 	region = cmp.Or(region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 	if e.isGlobal() && region != "" && !awsRegionName.MatchString(region) {
@@ -110,6 +119,7 @@ func (e s3Endpoint) service(region string) url.URL {
 	u.Host = strings.TrimSuffix(u.Host, map[string]string{"http": ":80", "https": ":443"}[u.Scheme])
 	dualstack := e.dualstack != nil && *e.dualstack
 	switch {
+	case dualstack && u.Host == "s3-"+region+".amazonaws.com": // the legacy form of a regional endpoint
 	case u.Host != globalS3Host:
 		region = regionOfHost(u.Host)
 		if region == "" || e.dualstack == nil {
@@ -182,8 +192,11 @@ func (s *s3Store) findRegion(ctx context.Context) (string, error) {
 		return region, nil
 	case failure.Retriable():
 		return "", failure
-	case !s.endpoint.isGlobal() && (resp.StatusCode == http.StatusOK || rejection.Code == "AccessDenied" && resp.StatusCode == http.StatusForbidden):
+	case s.endpoint.isGlobal(): // Amazon has no default
+	case resp.StatusCode == http.StatusOK || rejection.Code == "AccessDenied" || rejection.Status == http.StatusNotImplemented:
 		return globalRegion, nil
+	case rejection.Status == http.StatusForbidden: // the credentials or the clock are wrong, which a region does not cure
+		return "", rejection
 	}
 	rejection.Text = strings.TrimSpace(rejection.Text + " (" + errNoRegion.Error() + ")")
 	return "", rejection

@@ -67,6 +67,26 @@ func TestS3Endpoints(t *testing.T) {
 	}
 }
 
+// Not every Amazon host has a region where the usual ones do.
+func TestS3RegionOfOtherAmazonEndpoints(t *testing.T) {
+	t.Setenv("AWS_REGION", "us-gov-west-1")
+	for endpoint, want := range map[string]string{
+		"s3-accelerate.amazonaws.com":                          "s3-accelerate.amazonaws.com/a us-gov-west-1",
+		"s3-accelerate.dualstack.amazonaws.com":                "s3-accelerate.dualstack.amazonaws.com/a us-gov-west-1",
+		"s3-fips-us-gov-west-1.amazonaws.com":                  "s3-fips-us-gov-west-1.amazonaws.com/a us-gov-west-1",
+		"s3-fips.dualstack.us-east-2.amazonaws.com":            "s3-fips.dualstack.us-east-2.amazonaws.com/a us-east-2",
+		"bucket.vpce-1a-2b.s3.eu-west-1.vpce.amazonaws.com":    "bucket.vpce-1a-2b.s3.eu-west-1.vpce.amazonaws.com/a eu-west-1",
+		"s3-eu-west-1.amazonaws.com":                           "s3-eu-west-1.amazonaws.com/a eu-west-1",
+		"s3-eu-west-1.amazonaws.com&dualstack=true":            "s3.dualstack.eu-west-1.amazonaws.com/a eu-west-1",
+		"s3.dualstack.eu-west-1.amazonaws.com&dualstack=false": "s3.eu-west-1.amazonaws.com/a eu-west-1",
+	} {
+		got, err := deleteRequest(t, "s3://bucket?endpoint=https://"+endpoint, http.NotFound)
+		if err != nil || got != "https://bucket."+want {
+			t.Errorf("%s: got %s, %v; want https://bucket.%s", endpoint, got, err, want)
+		}
+	}
+}
+
 func TestS3RegionIsFound(t *testing.T) {
 	locates := func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, "<LocationConstraint>xx-new-9</LocationConstraint>")
@@ -80,6 +100,13 @@ func TestS3RegionIsFound(t *testing.T) {
 		w.Header().Set("X-Amz-Bucket-Region", "xx-new-9")
 		w.WriteHeader(http.StatusMovedPermanently)
 	}
+	lacksLocation := func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodHead {
+			denies(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusNotImplemented)
+	}
 	for _, c := range []struct {
 		address string
 		bucket  http.HandlerFunc
@@ -90,11 +117,22 @@ func TestS3RegionIsFound(t *testing.T) {
 		{"s3://bucket", denies, ""},
 		{"s3://bucket?endpoint=http://store.invalid", locates, "http://store.invalid/bucket/a xx-new-9"},
 		{"s3://bucket?endpoint=http://store.invalid", denies, "http://store.invalid/bucket/a us-east-1"},
+		{"s3://bucket?endpoint=http://store.invalid", lacksLocation, "http://store.invalid/bucket/a us-east-1"},
 	} {
 		got, err := deleteRequest(t, c.address, c.bucket)
 		if got != c.want || (c.want == "") != (err != nil && strings.Contains(err.Error(), "set the option region")) {
 			t.Errorf("%s: got %q, %v; want %q", c.address, got, err, c.want)
 		}
+	}
+}
+
+func TestWrongS3KeyIsNotBlamedOnTheRegion(t *testing.T) {
+	_, err := deleteRequest(t, "s3://bucket?endpoint=http://store.invalid", func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		io.WriteString(w, "<Error><Code>SignatureDoesNotMatch</Code></Error>")
+	})
+	if err == nil || !strings.Contains(err.Error(), "SignatureDoesNotMatch") || strings.Contains(err.Error(), "region") {
+		t.Errorf("got %v", err)
 	}
 }
 
