@@ -129,8 +129,17 @@ func (s *s3Store) putObject(ctx context.Context, name string, content Content, m
 	if err != nil {
 		return "", replaced(err, "NoSuchKey")
 	}
-	resp.Body.Close()
-	return s3Version(resp), nil
+	v := s3Version(resp)
+	if v != Absent {
+		resp.Body.Close()
+		return v, nil
+	}
+	// A gateway may have answered in the store's place, or the store may have failed after it had sent the status.
+	e, _ := s.readError(resp, name)
+	if resp.StatusCode != http.StatusOK || e.Code != "" {
+		return "", transportError(fmt.Errorf("the response does not confirm the upload: %d %s %s", resp.StatusCode, e.Code, e.Text))
+	}
+	return Absent, nil // Probe refuses a store without versions
 }
 
 func s3Version(resp *http.Response) Version {

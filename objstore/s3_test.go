@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -111,6 +112,22 @@ func TestChecksumMismatchIsRetried(t *testing.T) {
 		return rejectIf(requests.Add(1) == 1, http.StatusBadRequest, "BadDigest")
 	})
 	put(t, s, "a", "text", Absent)
+}
+
+func TestS3PutNeedsAConfirmation(t *testing.T) {
+	t.Parallel()
+	for status, body := range map[int]string{http.StatusAccepted: "", http.StatusNoContent: "", http.StatusOK: "<Error><Code>InternalError</Code></Error>"} {
+		endpoint := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			w.WriteHeader(status)
+			io.WriteString(w, body)
+		})
+		s := open(t, "s3://bucket?region=us-east-1&endpoint="+endpoint).Separate(1, nil)
+		_, err := s.Put(t.Context(), "a", strings.NewReader("text"), Absent)
+		if !errors.Is(err, ErrUncertain) {
+			t.Errorf("status %d: got %v, want an uncertain outcome", status, err)
+		}
+	}
 }
 
 func TestCanceledListingIsNotEmpty(t *testing.T) {
