@@ -8,6 +8,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -54,6 +56,29 @@ func TestEveryStoreStartsAListingAtTheName(t *testing.T) {
 		}
 		if sent := names(t, s.listUnfiltered(t.Context(), "wal/", "wal/b/1")); slices.Contains(sent, "wal/a/1") {
 			t.Errorf("%s sent %q", s, sent)
+		}
+	}
+}
+
+// Azurite has ignored startFrom, which only costs time. OneLake has answered it with an empty listing.
+func TestProbeRejectsAStartThatOmitsObjects(t *testing.T) {
+	for start, usable := range map[string]bool{"": true, "z": false} {
+		target, err := url.Parse(fakeAzure(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		proxy := httputil.NewSingleHostReverseProxy(target)
+		endpoint := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			query := r.URL.Query()
+			if query.Has("startFrom") {
+				query.Set("startFrom", start)
+				r.URL.RawQuery = query.Encode()
+			}
+			proxy.ServeHTTP(w, r)
+		})
+		err = open(t, "azblob://bucket/pre?account=name&endpoint="+endpoint).Probe(t.Context())
+		if usable && err != nil || !usable && !errors.Is(err, ErrUnsupported) {
+			t.Errorf("start %q: %v", start, err)
 		}
 	}
 }

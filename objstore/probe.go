@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"strings"
@@ -105,18 +106,19 @@ func (p *probe) listing(ctx context.Context) error {
 		}
 	}
 	want := slices.Sorted(slices.Values(p.created))
-	if err := p.expectListing(ctx, "listing by prefix", "", want); err != nil {
+	if err := p.expectListing("listing by prefix", p.s.listUnfiltered(ctx, p.name, ""), want); err != nil {
 		return err
 	}
-	if _, ok := p.s.b.(*s3Store); !ok {
-		return nil // emulators of the other services ignore the start, which ListAfter tolerates
+	if _, ok := p.s.b.(*s3Store); ok {
+		return p.expectListing("listing with start-after", p.s.listUnfiltered(ctx, p.name, want[0]), want[1:])
 	}
-	return p.expectListing(ctx, "listing with start-after", want[0], want[1:])
+	// The other services include the start, and their emulators may ignore it. ListAfter tolerates both, but cannot notice an omission.
+	return p.expectListing("listing from a name", p.s.ListAfter(ctx, p.name, want[0]), want[1:])
 }
 
-func (p *probe) expectListing(ctx context.Context, what, after string, want []string) error {
+func (p *probe) expectListing(what string, listing iter.Seq2[Object, error], want []string) error {
 	var got []string
-	for o, err := range p.s.listUnfiltered(ctx, p.name, after) {
+	for o, err := range listing {
 		var e *Error
 		if errors.As(err, &e) && e.Status == http.StatusBadRequest && (e.Code == "InvalidRequest" || e.Code == "InvalidArgument") {
 			return p.unsupported("it rejected %s, as S3 directory buckets do: %v", what, err)
