@@ -98,7 +98,7 @@ func (a *azureStore) put(ctx context.Context, name string, content Content, repl
 	if replaces == Absent {
 		any := azcore.ETagAny
 		condition.IfNoneMatch = &any
-	} else {
+	} else if replaces != Any {
 		tag := azcore.ETag(replaces)
 		condition.IfMatch = &tag
 	}

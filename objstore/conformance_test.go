@@ -166,6 +166,12 @@ func conditions(t *testing.T, s *Store) {
 	_, err = s.Get(ctx, "conditions/a", 0, -1, io.Discard)
 	wantError(t, err, ErrNotFound)
 	put(t, s, "conditions/a", "five", Absent)
+	for _, name := range []string{"conditions/a", "conditions/new"} {
+		put(t, s, name, "six", Any)
+		if text, _ := get(t, s, name); text != "six" {
+			t.Errorf("%s has %q after an unconditional put", name, text)
+		}
+	}
 }
 
 func ranges(t *testing.T, s *Store) {

@@ -69,6 +69,7 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 	path := d.path(name)
 	old, err := d.stat(name)
 	switch {
+	case replaces == Any:
 	case errors.Is(err, fs.ErrNotExist):
 		if replaces != Absent {
 			return "", responseError(http.StatusPreconditionFailed, "", "")

@@ -145,6 +145,9 @@ func (g *gcsStore) put(ctx context.Context, name string, content Content, replac
 		generation = string(replaces)
 	}
 	query := url.Values{"uploadType": {"media"}, "name": {name}, "ifGenerationMatch": {generation}, "fields": {"generation"}}
+	if replaces == Any {
+		query.Del("ifGenerationMatch")
+	}
 	if g.kmsKey != "" {
 		query.Set("kmsKeyName", g.kmsKey)
 	}

@@ -236,7 +236,7 @@ func (m *Mem) put(ctx context.Context, name string, content Content, replaces Ve
 	err = m.change(ctx, "put", name, func(f Fault) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if m.objects[name].version != replaces && !f.IgnoresCondition {
+		if m.objects[name].version != replaces && replaces != Any && !f.IgnoresCondition {
 			return responseError(http.StatusPreconditionFailed, "PreconditionFailed", "")
 		}
 		made := m.store(name, data)

@@ -88,7 +88,7 @@ func (s *s3Store) put(ctx context.Context, name string, content Content, replace
 	}
 	bare := s.bareETags.Load()
 	v, err := s.putObject(ctx, name, content, sum, replaces, bare)
-	if bare || replaces == Absent {
+	if bare || replaces == Absent || replaces == Any {
 		return v, err
 	}
 	if err == nil {
@@ -120,6 +120,7 @@ func (s *s3Store) putObject(ctx context.Context, name string, content Content, m
 	switch {
 	case replaces == Absent:
 		header.Set("If-None-Match", "*")
+	case replaces == Any:
 	case bareETag:
 		header.Set("If-Match", string(replaces))
 	default:

@@ -97,6 +97,8 @@ func serveGCS(t testing.TB, m *Mem) string {
 		case r.Method == http.MethodPost && r.URL.Path == "/upload/storage/v1/b/bucket/o" && q.Get("uploadType") == "media":
 			if is == "0" {
 				is = Absent
+			} else if !q.Has("ifGenerationMatch") {
+				is = Any
 			}
 			var v Version
 			if v, err = m.put(r.Context(), q.Get("name"), checkedBody(t, r, crc32.New(crc32.MakeTable(crc32.Castagnoli)), "X-Goog-Hash", "crc32c="), is); err == nil {
@@ -144,7 +146,10 @@ func fakeAzure(t testing.TB) string {
 		is := Version(strings.Trim(r.Header.Get("If-Match"), `"`))
 		var err error
 		switch {
-		case r.Method == http.MethodPut && r.Header.Get("X-Ms-Blob-Type") == "BlockBlob" && (is != Absent || r.Header.Get("If-None-Match") == "*"):
+		case r.Method == http.MethodPut && r.Header.Get("X-Ms-Blob-Type") == "BlockBlob":
+			if is == Absent && r.Header.Get("If-None-Match") != "*" {
+				is = Any
+			}
 			var v Version
 			if v, err = m.put(r.Context(), name, checkedBody(t, r, md5.New(), "Content-MD5", ""), is); err == nil {
 				w.Header().Set("ETag", `"`+string(v)+`"`)

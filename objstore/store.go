@@ -20,6 +20,9 @@ type Version string
 // Absent is the version of an object that does not exist.
 const Absent Version = ""
 
+// Any makes a Put unconditional. It is for an object whose name determines its content, and whose version cannot be read.
+const Any Version = "*"
+
 // Object is the metadata of an object.
 type Object struct {
 	Name     string
