@@ -56,7 +56,11 @@ type (
 		View *Manifest
 		// PageDropped is set once all nodes can read pages of dropped objects (dropped.go).
 		PageDropped bool
+		// WallTime is the time with which the records' timestamps are compared. If it is 0, the time of Step is used.
+		WallTime kafkaproto.Timestamp
 	}
+	// StoreTime gives the current time by the store's clock (store_time.go), and replaces Config.DeleteFrom with one by that clock.
+	StoreTime struct{ Now, DeleteFrom kafkaproto.Timestamp }
 	// Deleted is the result of Delete or DeleteDroppedPage.
 	Deleted struct{ Names []Name }
 	// Listed is the result of List. Names are the objects and pages below the log's prefix that are at least a day old
@@ -83,6 +87,7 @@ func (ManifestWritten) input()  {}
 func (ManifestRejected) input() {}
 func (StartMoved) input()       {}
 func (Retain) input()           {}
+func (StoreTime) input()        {}
 func (Deleted) input()          {}
 func (Listed) input()           {}
 func (ManifestMissing) input()  {}
@@ -174,6 +179,8 @@ type Config struct {
 	DeleteFrom kafkaproto.Timestamp
 	// Quarantine is log.quarantine.ms. If it is longer than DeleteDelay, it applies to the objects that a truncation drops.
 	Quarantine time.Duration
+	// AwaitStoreTime keeps all dropped objects until the first StoreTime. Otherwise the time of Step counts as the store's.
+	AwaitStoreTime bool
 }
 
 const (

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -64,6 +65,7 @@ var (
 // after an unclean election, the log discards its uncommitted end, or else the manifest is truncated.
 type Machine struct {
 	cfg       Config
+	clock     storeClock
 	startedAt kafkaproto.Timestamp
 	state     state
 	hasLed    bool // the leader has been allowed to append
@@ -117,7 +119,9 @@ type upload struct {
 
 // New returns the machine of a new leader, and its first action, which reads the manifest.
 func New(now kafkaproto.Timestamp, cfg Config) (*Machine, []Action) {
-	return &Machine{cfg: cfg, startedAt: now, lastWriteAt: after(now, -minWriteInterval), epoch: kafkaproto.NoLeaderEpoch}, []Action{ReadManifest{}}
+	m := &Machine{cfg: cfg, startedAt: now, lastWriteAt: after(now, -minWriteInterval), epoch: kafkaproto.NoLeaderEpoch}
+	m.clock.known = !cfg.AwaitStoreTime
+	return m, []Action{ReadManifest{}}
 }
 
 // Ready reports whether the leader may append records. Before that, the store may hold committed records that the log
@@ -143,12 +147,16 @@ func (m *Machine) Next() kafkaproto.Offset {
 func (m *Machine) Wake() kafkaproto.Timestamp { return m.wake }
 
 // Step applies an input and returns the resulting actions. The driver may execute the actions of one step concurrently.
+// now must be monotonic.
 func (m *Machine) Step(now kafkaproto.Timestamp, in Input) []Action {
 	m.actions, m.wake = nil, 0
 	if m.state == stopped {
 		return nil
 	}
+	now = after(now, m.clock.offset)
 	switch in := in.(type) {
+	case StoreTime:
+		now = m.setStoreTime(now, in)
 	case ManifestRead:
 		if m.state == reading {
 			m.manifestRead(now, in)
@@ -161,6 +169,7 @@ func (m *Machine) Step(now kafkaproto.Timestamp, in Input) []Action {
 		}
 	case Offer:
 		m.offered = in
+		m.offered.Since = after(in.Since, m.clock.offset)
 	case ObjectPut:
 		m.objectPut(in)
 	case PagePut:
@@ -176,7 +185,7 @@ func (m *Machine) Step(now kafkaproto.Timestamp, in Input) []Action {
 		m.start = max(m.start, in.Start)
 	case Retain:
 		m.retain = &in
-		m.paging.enabled = in.PageDropped
+		m.paging.enabled = in.PageDropped && m.clock.known
 	case ManifestMissing:
 		m.dirty = true
 	case Deleted:
@@ -197,6 +206,7 @@ func (m *Machine) stop(err error) {
 }
 
 func (m *Machine) wakeAt(t kafkaproto.Timestamp) {
+	t = after(t, -m.clock.offset)
 	if m.wake == 0 || t < m.wake {
 		m.wake = t
 	}
@@ -249,9 +259,8 @@ func (m *Machine) manifestRead(now kafkaproto.Timestamp, in ManifestRead) {
 		m.manifest, m.dirty, m.writingPage, m.readingPage = stored.clone(), false, nil, nil
 		m.manifest.Counter = max(counter, stored.Counter)
 		m.dropsDeleted, m.dropsWritten = 0, len(stored.Dropped)
-		for i, d := range stored.Dropped { // the operator may have shortened the quarantine
-			m.manifest.Dropped[i].At = min(d.At, m.quarantinedAt(now))
-		}
+		m.clock.inherited = len(stored.Dropped)
+		m.limitQuarantine(now)
 		m.compare(now)
 	}
 }
@@ -462,9 +471,10 @@ func (m *Machine) drop(now kafkaproto.Timestamp) {
 	page := m.manifest.trim(now)
 	m.dirty = m.dirty || len(m.manifest.Dropped) > before
 	if page == nil && m.retain != nil && m.readingPage == nil {
-		m.dirty = m.manifest.dateUntimed(now) || m.dirty
+		wall := cmp.Or(m.retain.WallTime, now)
+		m.dirty = m.manifest.dateUntimed(wall) || m.dirty
 		var to kafkaproto.Offset
-		if to, page = m.manifest.expired(now, m.retain.Retention, m.retain.untiered(m.manifest)); to > m.manifest.Start {
+		if to, page = m.manifest.expired(wall, m.retain.Retention, m.retain.untiered(m.manifest)); to > m.manifest.Start {
 			m.emit(MoveStart{to})
 		}
 		if page == nil || to > m.manifest.Start {
@@ -535,7 +545,7 @@ func (m *Machine) delete(now kafkaproto.Timestamp) {
 	}
 	n := min(len(m.orphans), maxDeleteBatch)
 	names := slices.Clone(m.orphans[:n])
-	for i := 0; i < m.dropsWritten-m.dropsDeleted && len(names) < maxDeleteBatch; i++ {
+	for i := 0; m.clock.known && i < m.dropsWritten-m.dropsDeleted && len(names) < maxDeleteBatch; i++ {
 		if due := max(after(m.manifest.Dropped[i].At, m.cfg.DeleteDelay), m.cfg.DeleteFrom); now < due {
 			m.wakeAt(due)
 			break

@@ -6,7 +6,6 @@ package carrier
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,43 +21,50 @@ import (
 const maxFirstAuditDelay = 15 * time.Minute
 
 type auditSchedule struct {
-	since   kafkaproto.Timestamp // set before the first audit
-	next    time.Time
-	running atomic.Bool
+	since time.Time    // the start of the Lead
+	next  atomic.Int64 // by Carrier.now
+}
+
+func (l *Lead) scheduleFirstAudit() {
+	if interval := l.c.o.AuditInterval; interval > 0 {
+		delay := time.Duration(l.c.o.Env.Rand.Uint64() % uint64(min(interval, maxFirstAuditDelay)))
+		l.audits.since = l.c.o.Env.Clock.Now()
+		l.audits.next.Store(int64(l.c.now()) + delay.Milliseconds())
+	}
 }
 
 // auditIfDue starts an audit in the background. l.reconciling is held.
 func (l *Lead) auditIfDue(m *tier.Machine) {
-	interval, now := l.c.o.AuditInterval, l.c.o.Env.Clock.Now()
-	if interval <= 0 || l.readOnly.Load() {
+	interval, now := l.c.o.AuditInterval, int64(l.c.now())
+	if interval <= 0 || l.readOnly.Load() || now < l.audits.next.Load() || l.jobs.audit.pending.Load() > 0 {
 		return
 	}
-	if l.audits.next.IsZero() {
-		l.audits.next = now.Add(time.Duration(l.c.o.Env.Rand.Uint64() % uint64(min(interval, maxFirstAuditDelay))))
-		l.audits.since = l.c.now()
-	}
-	if now.Before(l.audits.next) || !l.audits.running.CompareAndSwap(false, true) {
-		return
-	}
-	l.audits.next = now.Add(interval)
-	l.retry(m, l.c.copiersOf(l.src.Log()), "audit", func() (tier.Input, error) {
-		in, err := l.audit()
-		l.audits.running.Store(err != nil) // it is retried
+	t := l.jobs.audit.newTask(&l.c.listers, "audit")
+	l.audits.next.Store(now + interval.Milliseconds())
+	l.retry(m, t, func(ctx context.Context) (tier.Input, error) {
+		in, err := l.audit(ctx)
+		if err == nil {
+			l.jobs.audit.advance()
+		}
 		return in, err
 	}, 0)
 }
 
 // audit takes the manifest before the listing, so all its objects were uploaded by then.
-func (l *Lead) audit() (tier.Input, error) {
+func (l *Lead) audit(ctx context.Context) (tier.Input, error) {
 	view := l.view.Load()
 	if view == nil || view.Next() == 0 && len(view.Dropped) == 0 {
 		return tier.Tick{}, nil
 	}
-	sizes, err := l.listSizes()
+	dropped, fault := LoadDropped(ctx, l.c.o.Store, l.c.lineage, view)
+	if fault != nil && !l.c.isLost(ctx, l.id, fault) {
+		return nil, fault
+	}
+	sizes, err := l.listSizes(ctx, lowestOffset(view, dropped))
 	if err != nil {
 		return nil, err
 	}
-	if err := l.auditDropped(view, sizes); err != nil {
+	if err := l.auditDropped(ctx, dropped, fault, sizes); err != nil {
 		return nil, err
 	}
 	objects := slices.Concat(view.Old, view.Objects)
@@ -85,7 +91,7 @@ func (l *Lead) audit() (tier.Input, error) {
 		return nil, err
 	}
 	for i := 0; i < len(lost) && l.ctx.Err() == nil; i++ {
-		l.repair(view, &lost[i])
+		l.repair(ctx, view, &lost[i])
 	}
 	if !hasManifest {
 		return tier.ManifestMissing{}, nil
@@ -95,20 +101,26 @@ func (l *Lead) audit() (tier.Input, error) {
 
 // auditDropped reports a missing dropped object that is not due for deletion, because older restore points or a quarantine need it. A former
 // leader with a shorter delay may have deleted the first entries without writing the manifest, so those count only after one that exists.
-func (l *Lead) auditDropped(view *tier.Manifest, sizes map[string]int64) error {
-	dropped, fault := LoadDropped(l.ctx, l.c.o.Store, l.c.lineage, view)
-	if fault != nil && !errors.Is(fault, tier.ErrCorrupt) {
-		return fault
+// fault is the error of a page of dropped objects, if any.
+func (l *Lead) auditDropped(ctx context.Context, dropped []tier.Dropped, fault error, sizes map[string]int64) error {
+	if len(dropped) == 0 {
+		return nil
 	}
-	keptFrom := l.c.o.Env.Clock.Now()
+	storeNow, err := l.c.storeTime(ctx)
+	if err != nil {
+		return err
+	}
+	now := l.c.o.Env.Clock.Now()
+	var kept time.Duration
 	if l.c.o.BackedUp {
-		keptFrom = keptFrom.Add(-l.c.o.DeleteDelay)
+		kept = l.c.o.DeleteDelay
 	}
-	known := l.audits.since // no entry from this time on was deleted by another leader
+	// No entry from this time on was deleted by another leader.
+	known := storeNow - kafkaproto.Timestamp(now.Sub(l.audits.since).Milliseconds())
 	for _, d := range dropped {
 		if _, listed := sizes[d.Name.String()]; listed {
 			known = min(known, d.At+1)
-		} else if d.Size > 0 && d.At >= known && int64(d.At) > keptFrom.UnixMilli() {
+		} else if d.Size > 0 && d.At >= known && int64(storeNow-d.At) < kept.Milliseconds() {
 			fault = fmt.Errorf("%s is missing, which older restore points or a quarantine need", l.path(d.Name.String()))
 		}
 	}
@@ -118,22 +130,38 @@ func (l *Lead) auditDropped(view *tier.Manifest, sizes map[string]int64) error {
 	if err := l.c.checkStore(l.ctx); err != nil {
 		return err
 	}
-	if f := l.c.o.Events.Failed; f != nil {
-		f(l.src.Log().ID(), "audit", fault)
-	}
+	l.c.failed(l.src.Log().ID(), "audit", fault)
 	if f := l.c.o.Events.LostDropped; f != nil {
-		f(keptFrom)
+		f(now.Add(-kept))
 	}
 	return nil
 }
 
-// listSizes returns the sizes of the log's readable objects, including inherited ones, by their names below its prefix.
-func (l *Lead) listSizes() (map[string]int64, error) {
+// lowestOffset returns the lowest offset in the name of an object or page that a manifest needs.
+func lowestOffset(m *tier.Manifest, dropped []tier.Dropped) kafkaproto.Offset {
+	var lowest kafkaproto.Offset
+	switch o, page := m.Find(-1); {
+	case o != nil:
+		lowest = o.First
+	case page != nil:
+		lowest = page.First
+	default:
+		lowest = dropped[0].First
+	}
+	for _, d := range dropped {
+		lowest = min(lowest, d.First)
+	}
+	return lowest
+}
+
+// listSizes returns the sizes of the log's manifest and of its readable objects from an offset on, including inherited ones, by their
+// names below its prefix. The objects below were deleted, and a versioned bucket would have to skip a marker for each.
+func (l *Lead) listSizes(ctx context.Context, from kafkaproto.Offset) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	for _, root := range slices.Backward(l.c.lineage) {
 		delete(sizes, tier.ManifestName) // an ancestor's
 		prefix := root + "/" + tier.LogPrefix(l.id)
-		for o, err := range l.c.o.Store.List(l.ctx, prefix) {
+		for o, err := range l.c.list(ctx, prefix, fmt.Sprintf("%s%020d", prefix, from)) {
 			if err != nil {
 				return nil, err
 			}
@@ -148,20 +176,20 @@ func (l *Lead) listSizes() (map[string]int64, error) {
 // auditPage returns the objects of a page. It uploads a lost page again if it is cached, and otherwise reports it.
 func (l *Lead) auditPage(ctx context.Context, ref *tier.PageRef, sizes map[string]int64) ([]tier.Object, error) {
 	page, err := l.c.page(ctx, l.id, ref)
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, tier.ErrCorrupt) {
+	if l.c.isLost(ctx, l.id, err) {
 		l.readFailed(offsetRange{ref.First, ref.Next}, err)
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
 	if _, listed := sizes[ref.Name.String()]; !listed {
-		_, err = l.putPage(tier.PutPage{Name: ref.Name, Data: page.Encode()})
+		err = l.c.replacePage(ctx, ref, page)
 	}
 	return page.Objects, err
 }
 
 // repair uploads an object again, or reports it. It sends no request for an object whose records have left the disk.
-func (l *Lead) repair(view *tier.Manifest, o *tier.Object) {
+func (l *Lead) repair(ctx context.Context, view *tier.Manifest, o *tier.Object) {
 	lg := l.src.Log()
 	ends := lg.Ends()
 	if o.Next <= ends.Start { // it has expired during the audit
@@ -169,12 +197,7 @@ func (l *Lead) repair(view *tier.Manifest, o *tier.Object) {
 	}
 	err := fmt.Errorf("%w: %s is missing, archived or of the wrong size", tier.ErrCorrupt, l.path(o.Name.String()))
 	if o.First >= ends.Local {
-		version, fault := l.c.checkObject(l.id, o, false)
-		if errors.Is(fault, tier.ErrCorrupt) {
-			err = l.c.replace(lg, view, o, version, err)
-		} else if fault == nil {
-			return
-		}
+		err = l.c.checkOrReplace(ctx, lg, view, o, false)
 	}
 	if err != nil {
 		l.readFailed(offsetRange{o.First, o.Next}, err)

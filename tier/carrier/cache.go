@@ -58,6 +58,7 @@ type chunkKey struct {
 // chunk is a cached chunk, or the end of one.
 type chunk struct {
 	chunkKey
+	origin   chunkOrigin
 	from, to int64          // positions in the object
 	data     []byte         // nil on disk
 	buf      *[1 << 20]byte // holds data, if that is from chunkBuffers

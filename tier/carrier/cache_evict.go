@@ -10,8 +10,8 @@ import (
 
 // put stores a verified chunk in memory or on disk. It takes ownership of buf. A read of the chunk's first batch needs the object from
 // scanFrom on. If the disk fails, put stores the chunk in memory, and returns the error only to have it reported.
-func (c *cache) put(key chunkKey, buf *[1 << 20]byte, size int, scanFrom int64) (err error) {
-	k := &chunk{chunkKey: key, from: int64(key.index) * tier.ChunkSize, medium: &c.memory}
+func (c *cache) put(key chunkKey, origin chunkOrigin, buf *[1 << 20]byte, size int, scanFrom int64) (err error) {
+	k := &chunk{chunkKey: key, origin: origin, from: int64(key.index) * tier.ChunkSize, medium: &c.memory}
 	k.to = k.from + int64(size)
 	admitted := c.space.AdmitsCache(int64(size))
 	if admitted {
@@ -155,7 +155,7 @@ func (c *cache) trimAll(partial []trimmed) {
 
 // trim replaces a chunk with its end. If the disk fails or is short of space, the chunk is only evicted.
 func (c *cache) trim(t trimmed) {
-	k := &chunk{chunkKey: t.old.chunkKey, from: t.from, to: t.old.to, medium: t.old.medium}
+	k := &chunk{chunkKey: t.old.chunkKey, origin: t.old.origin, from: t.from, to: t.old.to, medium: t.old.medium}
 	data := make([]byte, k.to-k.from)
 	copied := c.readChunk(t.old, data, k.from) == nil
 	if k.medium == &c.memory {

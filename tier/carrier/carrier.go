@@ -42,6 +42,8 @@ type Options struct {
 	// Dir is the directory of the read cache, and CacheBytes is its max size. New empties the directory.
 	Dir        string
 	CacheBytes int64
+	// DeletionDeadline is log.deletion.deadline.ms, within which deleted records leave the cache. Zero selects a few minutes.
+	DeletionDeadline time.Duration
 	// Space owns the disk space of Dir. It may be nil.
 	Space *diskspace.Dir
 	Limits
@@ -64,6 +66,8 @@ type Options struct {
 	// KeepUntil, if set, returns the end of the quarantine that follows a metadata restore or a quorum recovery. The older configs may
 	// drop objects that the lost ones kept, so no dropped object is deleted earlier.
 	KeepUntil func() time.Time
+	// Tiered, if set, reports whether a topic is tiered. Its leaders then delete its objects, and Sweep need not list them.
+	Tiered func(kafkaproto.TopicID) bool
 	// PageDropped, if set, returns tier.Retain.PageDropped.
 	PageDropped func() bool
 	// AuditInterval is the interval between the audits of a log's objects. 0 disables them.
@@ -108,6 +112,11 @@ type Carrier struct {
 	copiers, readers, metadataWorkers pool
 	resolvingCopiers                  pool // see copiersOf
 	manifestWorkers                   pool
+	listers                           pool         // audits and searches for orphans, which may take minutes
+	logWorkers                        pool         // change local logs, and never wait for the store
+	started                           clockReading // of the wall clock
+	storeClock                        storeClock
+	faults                            knownFaults
 	copyThrottle, readThrottle        throttle
 	smoothThrottle, checksumThrottle  throttle
 	wrongStore                        atomic.Bool // result of the last checkStore
@@ -120,15 +129,18 @@ type Carrier struct {
 	cancel                            context.CancelFunc
 
 	mu          sync.Mutex
-	leads       map[*Lead]bool                        // nil after Close
-	forgets     map[kafkaproto.TopicPartition][]*Lead // logs being deleted, with the Leads that wait for them
+	leads       map[*Lead]bool // nil after Close
+	forgets     map[kafkaproto.TopicPartition]*forgetting
 	timer       env.Timer
+	purgeTimer  env.Timer
 	reconciling sync.Mutex // held by reconcile
 }
 
 // New returns a Carrier without logs. It sends no request to the store.
 func New(o Options) (*Carrier, error) {
-	c := &Carrier{o: o, incarnation: incarnationOf(o.ClusterID), leads: map[*Lead]bool{}, forgets: map[kafkaproto.TopicPartition][]*Lead{}}
+	c := &Carrier{o: o, incarnation: incarnationOf(o.ClusterID), leads: map[*Lead]bool{}, forgets: map[kafkaproto.TopicPartition]*forgetting{}}
+	now := o.Env.Clock.Now()
+	c.started = clockReading{shown: now, instant: now}
 	c.copyThrottle.clock, c.readThrottle.clock = o.Env.Clock, o.Env.Clock
 	c.copyThrottle.burst, c.readThrottle.burst = time.Second, time.Second
 	c.SetLimits(o.Limits)
@@ -138,6 +150,7 @@ func New(o Options) (*Carrier, error) {
 	c.pages.maxSize = c.footers.maxSize / 4
 	c.lineage = timeline.LineageOf(o.ClusterID, o.Timeline, o.Ancestors)
 	c.inherited.maxSize = maxInherited
+	c.faults.logs.maxSize = maxFaultyLogs
 	c.manifestWorkers.maxSize = maxManifestWorkers
 	var err error
 	c.cache, err = newCache(&o)
@@ -148,6 +161,7 @@ func New(o Options) (*Carrier, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.timer = o.Env.Clock.AfterFunc(reconcileInterval, c.reconcile)
+	c.purgeTimer = o.Env.Clock.AfterFunc(c.purgeInterval(), c.purgeCache)
 	return c, nil
 }
 
@@ -169,6 +183,7 @@ func (c *Carrier) Close() {
 	c.cancel()
 	c.mu.Lock()
 	c.timer.Stop()
+	c.purgeTimer.Stop()
 	leads := c.leads
 	c.leads = nil
 	c.mu.Unlock()
@@ -177,23 +192,17 @@ func (c *Carrier) Close() {
 	}
 	c.reconciling.Lock() // waits for a running reconcile
 	defer c.reconciling.Unlock()
-	for _, p := range []*pool{&c.copiers, &c.resolvingCopiers, &c.readers, &c.manifestWorkers, &c.metadataWorkers} {
+	for _, p := range []*pool{&c.copiers, &c.resolvingCopiers, &c.readers, &c.manifestWorkers, &c.metadataWorkers, &c.listers, &c.logWorkers} {
 		p.close()
 	}
 	c.cache.close()
 }
 
-func (c *Carrier) now() kafkaproto.Timestamp {
-	return kafkaproto.Timestamp(c.o.Env.Clock.Now().UnixMilli())
-}
-
-// deleteFrom returns the earliest time at which a dropped object may be deleted.
-func (c *Carrier) deleteFrom() kafkaproto.Timestamp {
-	from := c.o.DeleteFrom.UnixMilli()
-	if c.o.KeepUntil != nil {
-		from = max(from, c.o.KeepUntil().UnixMilli())
+// failed reports an operation that will be retried.
+func (c *Carrier) failed(id kafkaproto.TopicPartition, what string, err error) {
+	if f := c.o.Events.Failed; f != nil {
+		f(id, what, err)
 	}
-	return kafkaproto.Timestamp(from)
 }
 
 // reconcile reconciles every Lead, and resets the timer that calls it.
@@ -236,6 +245,8 @@ func (c *Carrier) read(ctx context.Context, id kafkaproto.TopicPartition, name t
 
 // pool runs queued functions on at most maxSize goroutines. An idle pool has no goroutines.
 type pool struct {
+	progress atomic.Int64 // changes while the queue moves
+
 	mu      sync.Mutex
 	maxSize int
 	queue   []func()
@@ -266,9 +277,11 @@ func (p *pool) work() {
 			return
 		}
 		f := p.queue[0]
+		p.queue[0] = nil
 		p.queue = p.queue[1:]
 		p.mu.Unlock()
 		f()
+		p.progress.Add(1)
 	}
 }
 

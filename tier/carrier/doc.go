@@ -12,5 +12,5 @@
 //
 // Read carrier.go first, then lead.go, manifest.go and upload.go for uploads, and read.go for reads. check.go verifies
 // objects before their local records are deleted, and audit.go periodically. forget.go and sweep.go delete whole logs, and
-// foreign.go handles a manifest that a clone of the cluster has written.
+// foreign.go handles a manifest that a clone of the cluster has written. clock.go has the clocks, and jobs.go reports progress.
 package carrier

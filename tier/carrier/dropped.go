@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
+	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -59,6 +61,20 @@ func (c *Carrier) deleteDroppedEntry(ctx context.Context, id kafkaproto.TopicPar
 
 func (c *Carrier) deleteObjects(ctx context.Context, id kafkaproto.TopicPartition, names []tier.Name, traffic *Traffic) error {
 	return objstore.Each(ctx, slices.Values(names), func(ctx context.Context, n tier.Name) error {
-		return countAttempt(&traffic.Deletes, &traffic.FailedDeletes, c.o.Store.Delete(ctx, c.path(id, n.String())))
+		return countAttempt(&traffic.Deletes, &traffic.FailedDeletes, c.delete(ctx, c.path(id, n.String())))
 	})
+}
+
+// delete deletes an object, and counts that as progress.
+func (c *Carrier) delete(ctx context.Context, name string) error {
+	err := c.o.Store.Delete(ctx, name)
+	if err == nil {
+		progress.Add(ctx, 1)
+	}
+	return err
+}
+
+// list lists the names after one, and counts each page as progress.
+func (c *Carrier) list(ctx context.Context, prefix, after string) iter.Seq2[objstore.Object, error] {
+	return c.o.Store.ListAfter(objstore.OnPage(ctx, func() { progress.Add(ctx, 1) }), prefix, after)
 }

@@ -2,6 +2,7 @@ package carrier
 
 import (
 	"bytes"
+	"context"
 	"math"
 	"strings"
 
@@ -15,33 +16,41 @@ import (
 // runs in the background and retries until it succeeds. Objects from later leader epochs are kept. A new Lead for the
 // same log waits until Forget has finished.
 func (c *Carrier) Forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) {
+	f := &forgetting{id: id, since: since}
+	t := f.job.newTask(&c.metadataWorkers, "delete the log")
 	c.mu.Lock()
-	_, busy := c.forgets[id]
+	busy := c.forgets[id] != nil
 	if !busy {
-		c.forgets[id] = nil
+		c.forgets[id] = f
 	}
 	c.mu.Unlock()
 	if !busy {
-		c.forget(id, since, 0)
+		c.forget(f, t, 0)
 	}
 }
 
-func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch, retries int) {
-	c.metadataWorkers.run(func() {
-		err := c.deleteLog(id, since)
+// forgetting is a call of Forget that has not finished.
+type forgetting struct {
+	id      kafkaproto.TopicPartition
+	since   kafkaproto.LeaderEpoch
+	job     job
+	waiting []*Lead // guarded by Carrier.mu
+}
+
+func (c *Carrier) forget(f *forgetting, t *task, retries int) {
+	t.pool.run(func() {
+		err := t.attempt(c.ctx, func(ctx context.Context) error { return c.deleteLog(ctx, f.id, f.since) })
 		if c.ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			if f := c.o.Events.Failed; f != nil {
-				f(id, "delete the log", err)
-			}
-			c.o.Env.Clock.AfterFunc(backoff.Delay(c.o.RetryPause, c.o.LongestPause, retries), func() { c.forget(id, since, retries+1) })
+			c.failed(f.id, t.what, err)
+			c.o.Env.Clock.AfterFunc(backoff.Delay(c.o.RetryPause, c.o.LongestPause, retries), func() { c.forget(f, t, retries+1) })
 			return
 		}
 		c.mu.Lock()
-		waiting := c.forgets[id]
-		delete(c.forgets, id)
+		waiting := f.waiting
+		delete(c.forgets, f.id)
 		c.mu.Unlock()
 		for _, l := range waiting {
 			l.startMachine()
@@ -62,7 +71,7 @@ const topicDeleted kafkaproto.LeaderEpoch = math.MaxInt32
 //   - The topic was deleted. Everything is deleted after Options.DeleteDelay, unless the manifest has changed by then.
 //   - Tiering was disabled. The objects are dropped now, so that a later leader starts with an empty manifest, and are
 //     deleted after the delay.
-func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
+func (c *Carrier) deleteLog(ctx context.Context, id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
 	if err := c.checkStore(c.ctx); err != nil {
 		return err
 	}
@@ -74,28 +83,43 @@ func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.Leade
 		return err // the objects belong to the timeline's owner
 	}
 	m, err := tier.DecodeManifest(data)
-	switch {
-	case err == nil && m.Epoch > since:
+	if err == nil && m.Epoch > since {
 		return nil
-	case err == nil && (c.o.BackedUp || since != topicDeleted && c.o.KeepUntil != nil && c.o.Env.Clock.Now().Before(c.o.KeepUntil())):
+	}
+	quarantined := false
+	if err == nil && since != topicDeleted {
+		now, err := c.storeTime(ctx)
+		if err != nil {
+			return err
+		}
+		quarantined = c.quarantineLeft(now) > 0
+	}
+	switch {
+	case err == nil && (c.o.BackedUp || quarantined):
 		return c.dropAll(m, version, since)
 	case c.o.BackedUp:
 		return c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName))
 	case err != nil || !c.o.DelayForget || c.o.DeleteDelay == 0:
-		return c.purge(id, since)
+		return c.purge(ctx, id, since)
 	case since == topicDeleted:
 		c.afterDeleteDelay(id, func() error {
 			if _, now, err := c.get(c.ctx, id, tier.ManifestName); err != nil || now != version {
 				return err // a new mirror may use the same ID
 			}
-			return c.purge(id, since)
+			return c.purge(c.ctx, id, since)
 		})
 		return nil
 	}
 	if err := c.dropAll(m, version, since); err != nil {
 		return err
 	}
-	c.afterDeleteDelay(id, func() error { return c.deleteDropped(c.ctx, objstore.Object{Name: c.path(id, tier.ManifestName)}) })
+	droppedAt, err := c.storeTime(ctx)
+	if err != nil {
+		return err
+	}
+	c.afterDeleteDelay(id, func() error { // the timer has measured the delay, whatever the store's clock has done
+		return c.deleteDropped(c.ctx, c.path(id, tier.ManifestName), droppedAt+kafkaproto.Timestamp(c.o.DeleteDelay.Milliseconds()))
+	})
 	return nil
 }
 
@@ -112,12 +136,12 @@ func (c *Carrier) afterDeleteDelay(id kafkaproto.TopicPartition, remove func() e
 
 // purge deletes a log's manifest, and its objects up to the leader epoch since. The manifest goes first, so that it
 // never references a missing object.
-func (c *Carrier) purge(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
-	if err := c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName)); err != nil {
+func (c *Carrier) purge(ctx context.Context, id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
+	if err := c.o.Store.Delete(ctx, c.path(id, tier.ManifestName)); err != nil {
 		return err
 	}
 	prefix := c.path(id, "")
-	return c.deleteListed(c.ctx, prefix, func(key string) bool {
+	return c.deleteListed(ctx, prefix, func(key string) bool {
 		name, ok := tier.ParseName(strings.TrimPrefix(key, prefix))
 		return ok && name.Epoch <= since
 	})
@@ -133,9 +157,13 @@ func (c *Carrier) dropAll(m *tier.Manifest, version objstore.Version, epoch kafk
 	for _, p := range m.Pages {
 		objects = append(objects, tier.Object{Name: p.Name, Next: p.Next, Size: p.Size})
 	}
+	now, err := c.storeTime(c.ctx)
+	if err != nil {
+		return err
+	}
 	empty := tier.Manifest{Log: m.Log, Incarnation: m.Incarnation, Epoch: epoch, Counter: m.Counter + 1, Start: m.Start, Dropped: m.Dropped}
 	for _, o := range objects {
-		empty.Dropped = append(empty.Dropped, tier.Dropped{Object: o, At: c.now()})
+		empty.Dropped = append(empty.Dropped, tier.Dropped{Object: o, At: now})
 	}
 	_, err = c.o.Store.Put(c.ctx, c.path(m.Log, tier.ManifestName), bytes.NewReader(empty.Encode()), version)
 	return err

@@ -22,7 +22,7 @@ func (c *Carrier) checkStore(ctx context.Context) error {
 // Replacing a version fails in any other store, but creating an object succeeds anywhere. So put checks the store
 // before it creates an object, and again afterwards, because the store may have been unmounted in between.
 func (c *Carrier) put(ctx context.Context, name string, content objstore.Content, replaces objstore.Version) (objstore.Version, error) {
-	if replaces != objstore.Absent {
+	if replaces != objstore.Absent && replaces != objstore.Any {
 		return c.o.Store.Put(ctx, name, content, replaces)
 	}
 	if err := c.checkStore(ctx); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -32,6 +33,7 @@ type world struct {
 	epoch   kafkaproto.LeaderEpoch
 	all     []byte // all batches, as stored in the log
 	events  chan struct{}
+	change  func(*Options) // of the next Carrier; may be nil
 
 	mu     sync.Mutex
 	errors []string
@@ -45,6 +47,9 @@ type skippingClock struct {
 
 func (c *skippingClock) Now() time.Time       { return c.Clock.Now().Add(time.Duration(c.skipped.Load())) }
 func (c *skippingClock) skip(d time.Duration) { c.skipped.Add(int64(d)) }
+
+// step moves only the wall clock.
+func (c *skippingClock) step(d time.Duration) { c.Clock.(*steppedclock.Clock).Step(d) }
 
 var logID = kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1, 2, 3}, Partition: 4}
 
@@ -67,7 +72,7 @@ type emptyDisk struct{ env.FS }
 func (emptyDisk) Usage(string) (free, total uint64, err error) { return 1 << 40, 1 << 40, nil }
 
 func newWorld(t testing.TB, changes ...func(*log.Options)) *world {
-	w := &world{t: t, clock: &skippingClock{Clock: env.System().Clock}, fs: emptyDisk{env.NewOSFS()}, dir: t.TempDir(), events: make(chan struct{}, 1), epoch: 1}
+	w := &world{t: t, clock: &skippingClock{Clock: new(steppedclock.Clock)}, fs: emptyDisk{env.NewOSFS()}, dir: t.TempDir(), events: make(chan struct{}, 1), epoch: 1}
 	w.bucket = objstore.NewMem(w.clock)
 	dir, err := log.OpenDirectory(w.env(), w.dir, 1)
 	must(t, err)
@@ -101,7 +106,7 @@ func (w *world) begin() {
 		w.c.Close()
 	}
 	store := w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1})
-	c, err := New(Options{
+	o := Options{
 		Env: w.env(), Store: store, ClusterID: "abcdefghijklmnopqrstuv", Dir: filepath.Join(w.dir, "cold"), CacheBytes: 8 << 20,
 		Limits: Limits{Copiers: 2, Readers: 2, Clerks: 2}, RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Minute, RetentionInterval: time.Minute,
 		ReadBack: true,
@@ -109,7 +114,11 @@ func (w *world) begin() {
 			Failed:  func(_ kafkaproto.TopicPartition, what string, err error) { w.note(what + ": " + err.Error()) },
 			Stopped: func(_ kafkaproto.TopicPartition, err error) { w.note("stopped: " + err.Error()) },
 		},
-	})
+	}
+	if w.change != nil {
+		w.change(&o)
+	}
+	c, err := New(o)
 	must(w.t, err)
 	w.c = c
 	w.lead = c.Lead(source{w}, w.epoch, Settings{Copy: true, Retention: tier.Retention{Time: -1, Bytes: -1}, LocalRetention: -1})

@@ -3,6 +3,8 @@ package carrier
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -86,21 +88,24 @@ type Lead struct {
 	waiting     atomic.Pointer[Stock] // segments waiting for upload; nil if none
 
 	segments localSegments
+	jobs     leadJobs
 
 	mu        sync.Mutex // guards the fields of this group
 	machine   *tier.Machine
 	timer     env.Timer
 	tiered    kafkaproto.Offset // latest offset for Source.Tiered
 	recording bool              // a worker is calling Source.Tiered
+	uploading []tier.Name       // the uploads that have not succeeded yet
 
 	reconciling   sync.Mutex           // held by reconcile; guards the fields of this group
 	idleSettings  *Settings            // the settings for which idleStable and idleUntil hold
 	idleStable    kafkaproto.Offset    // no upload is due while Source.Stable returns this
-	idleUntil     kafkaproto.Timestamp // and until this time; 0 means indefinitely
+	idleUntil     kafkaproto.Timestamp // and until this wall time; 0 means indefinitely
 	start         kafkaproto.Offset    // log start offset last reported to the machine
 	lastRetention time.Time
 	countedAt     time.Time // of the last count of the waiting segments
 	audits        auditSchedule
+	storeReading  *clockReading // the last one that the machine has received
 }
 
 // objectBytes is the max size of an object, unless a single batch is larger. Partitions divide tiered logs into
@@ -112,13 +117,15 @@ func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Le
 	l := &Lead{c: c, src: src, id: timeline.StorageID(src.Log().ID(), s.Generation), epoch: epoch, tiered: kafkaproto.NoOffset, lastRetention: c.o.Env.Clock.Now()}
 	l.settings.Store(&s)
 	l.ctx, l.cancel = context.WithCancel(c.ctx)
+	l.scheduleFirstAudit()
 	c.mu.Lock()
 	waits := c.leads == nil
 	if !waits {
 		c.leads[l] = true
 	}
-	if list, busy := c.forgets[l.id]; busy {
-		c.forgets[l.id], waits = append(list, l), true
+	if f := c.forgets[l.id]; f != nil {
+		f.waiting = append(f.waiting, l)
+		waits = true
 	}
 	c.mu.Unlock()
 	if !waits {
@@ -132,7 +139,7 @@ func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Le
 func (l *Lead) startMachine() {
 	m, actions := tier.New(l.c.now(), tier.Config{
 		Log: l.id, Incarnation: l.c.incarnation, Epoch: l.epoch, Random: l.c.o.Env.Rand.Uint64(), ObjectBytes: objectBytes, LeastBytes: 1,
-		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, DeleteFrom: l.c.deleteFrom(), Quarantine: l.c.o.Quarantine, MaxAge: never,
+		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, Quarantine: l.c.o.Quarantine, MaxAge: never, AwaitStoreTime: true,
 	})
 	l.mu.Lock()
 	if l.ctx.Err() != nil {
@@ -188,7 +195,16 @@ func (l *Lead) step(m *tier.Machine, in tier.Input) {
 	notify := false
 	if !l.readOnly.Load() {
 		changed := l.ready.Swap(m.Ready()) != m.Ready()
-		notify = l.view.Swap(m.View()) == nil && m.View() != nil || changed
+		old, view := l.view.Swap(m.View()), m.View()
+		notify = old == nil && view != nil || changed
+		if view != old && view != nil && view.Next() == 0 { // otherwise flushTiered completes the job
+			l.jobs.manifest.advance()
+		}
+	}
+	for _, a := range actions {
+		if put, ok := a.(tier.PutObject); ok {
+			l.uploading = append(l.uploading, put.Name)
+		}
 	}
 	l.scheduleTick(m)
 	l.mu.Unlock()
@@ -215,38 +231,41 @@ func (l *Lead) scheduleTick(m *tier.Machine) {
 }
 
 func (l *Lead) execute(m *tier.Machine, actions []tier.Action) {
+	c := l.c
+	onManifest := func(what string, do func() (tier.Input, error)) {
+		l.runAction(m, l.jobs.manifest.newTask(&c.manifestWorkers, what), func(context.Context) (tier.Input, error) { return do() })
+	}
 	for _, a := range actions {
 		switch a := a.(type) {
 		case tier.ReadManifest:
-			l.runAction(m, &l.c.manifestWorkers, "read the manifest", l.readManifest)
+			onManifest("read the manifest", l.readManifest)
 		case tier.ReadPage:
-			l.runAction(m, &l.c.manifestWorkers, "read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
+			onManifest("read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
 		case tier.TakeBack:
-			l.runAction(m, &l.c.manifestWorkers, "adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.adopt(a) })
-		case tier.PutObject:
-			l.runAction(m, l.c.copiersOf(l.src.Log()), "upload", func() (tier.Input, error) {
-				in, err := l.upload(a)
-				return in, countAttempt(&l.src.Traffic().Copies, &l.src.Traffic().FailedCopies, err)
-			})
+			onManifest("adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.adopt(a) })
 		case tier.PutPage:
-			l.runAction(m, &l.c.manifestWorkers, "write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
+			onManifest("write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
 		case tier.WriteManifest:
-			l.runAction(m, &l.c.manifestWorkers, "write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
+			onManifest("write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
+		case tier.PutObject:
+			l.startUpload(m, a)
 		case tier.Tiered:
 			l.recordTiered(m, a.End)
 		case tier.MoveStart:
-			l.runAction(m, &l.c.metadataWorkers, "advance the log start offset", func() (tier.Input, error) {
+			l.runAction(m, l.jobs.sweep.newTask(&c.logWorkers, "advance the log start offset"), func(context.Context) (tier.Input, error) {
 				err := l.src.MoveStart(a.To)
 				return tier.StartMoved{Start: l.src.Log().Ends().Start}, err
 			})
 		case tier.Delete:
-			l.runAction(m, &l.c.metadataWorkers, "delete", func() (tier.Input, error) { return l.deleteObjects(a) })
+			l.runAction(m, l.jobs.sweep.newTask(&c.metadataWorkers, "delete"), func(ctx context.Context) (tier.Input, error) {
+				return tier.Deleted(a), c.deleteObjects(ctx, l.id, a.Names, l.src.Traffic())
+			})
 		case tier.DeleteDroppedPage:
-			l.runAction(m, &l.c.metadataWorkers, "delete", func() (tier.Input, error) {
-				return tier.Deleted{Names: []tier.Name{a.Page.Name}}, l.c.deleteDroppedEntry(l.ctx, l.id, a.Page, l.src.Traffic())
+			l.runAction(m, l.jobs.sweep.newTask(&c.metadataWorkers, "delete"), func(ctx context.Context) (tier.Input, error) {
+				return tier.Deleted{Names: []tier.Name{a.Page.Name}}, c.deleteDroppedEntry(ctx, l.id, a.Page, l.src.Traffic())
 			})
 		case tier.List:
-			l.runAction(m, &l.c.metadataWorkers, "list", l.list)
+			l.runAction(m, l.jobs.sweep.newTask(&c.listers, "list"), l.list)
 		case tier.Stop:
 			l.unavailable.Store(&a.Err)
 			l.src.Arrived()
@@ -260,11 +279,23 @@ func (l *Lead) execute(m *tier.Machine, actions []tier.Action) {
 // ErrMoved reports that the log has changed, so that an action no longer applies. The Lead then starts a new machine.
 var ErrMoved = errors.New("the log has changed")
 
+func (l *Lead) startUpload(m *tier.Machine, a tier.PutObject) {
+	l.runAction(m, l.jobs.upload.newTask(l.c.copiersOf(l.src.Log()), "upload"), func(ctx context.Context) (tier.Input, error) {
+		in, err := l.upload(ctx, a)
+		if err == nil || errors.Is(err, ErrMoved) {
+			l.mu.Lock()
+			l.uploading = slices.DeleteFunc(l.uploading, func(n tier.Name) bool { return n == a.Name })
+			l.mu.Unlock()
+		}
+		return in, countAttempt(&l.src.Traffic().Copies, &l.src.Traffic().FailedCopies, err)
+	})
+}
+
 // runAction is retry for an action of the machine. It also counts the action in l.retrying while it is failing.
-func (l *Lead) runAction(m *tier.Machine, p *pool, what string, do func() (tier.Input, error)) {
+func (l *Lead) runAction(m *tier.Machine, t *task, do func(context.Context) (tier.Input, error)) {
 	failed := false
-	l.retry(m, p, what, func() (tier.Input, error) {
-		in, err := do()
+	l.retry(m, t, func(ctx context.Context) (tier.Input, error) {
+		in, err := do(ctx)
 		fails := err != nil && !errors.Is(err, ErrMoved)
 		if fails && !failed {
 			l.retrying.Add(1)
@@ -276,27 +307,31 @@ func (l *Lead) runAction(m *tier.Machine, p *pool, what string, do func() (tier.
 	}, 0)
 }
 
-// retry calls do on the pool until it succeeds, with exponential backoff, and feeds its result to the machine.
-func (l *Lead) retry(m *tier.Machine, p *pool, what string, do func() (tier.Input, error), retries int) {
-	p.run(func() {
+// retry calls do on the task's pool until it succeeds, with exponential backoff, and feeds its result to the machine.
+func (l *Lead) retry(m *tier.Machine, t *task, do func(context.Context) (tier.Input, error), retries int) {
+	t.pool.run(func() {
 		if l.ctx.Err() != nil {
 			return
 		}
-		in, err := do()
+		var in tier.Input
+		err := t.attempt(l.ctx, func(ctx context.Context) (err error) {
+			in, err = do(ctx)
+			return err
+		})
 		switch {
 		case err == nil:
+			t.end()
 			l.step(m, in)
 		case l.ctx.Err() != nil:
 		case errors.Is(err, ErrMoved):
+			t.end()
 			l.startMachine()
 		default:
 			if l.view.Load() == nil {
 				l.loadErr.Store(&err)
 			}
-			if f := l.c.o.Events.Failed; f != nil {
-				f(l.src.Log().ID(), what, err)
-			}
-			l.c.o.Env.Clock.AfterFunc(backoff.Delay(l.c.o.RetryPause, l.c.o.LongestPause, retries), func() { l.retry(m, p, what, do, retries+1) })
+			l.c.failed(l.src.Log().ID(), t.what, err)
+			l.c.o.Env.Clock.AfterFunc(backoff.Delay(l.c.o.RetryPause, l.c.o.LongestPause, retries), func() { l.retry(m, t, do, retries+1) })
 		}
 	})
 }
@@ -310,11 +345,11 @@ func (l *Lead) recordTiered(m *tier.Machine, end kafkaproto.Offset) {
 	l.recording = true
 	l.mu.Unlock()
 	if start {
-		l.retry(m, &l.c.metadataWorkers, "record the tiered end offset", l.flushTiered, 0)
+		l.retry(m, l.jobs.manifest.newTask(&l.c.logWorkers, "record the tiered end offset"), l.flushTiered, 0)
 	}
 }
 
-func (l *Lead) flushTiered() (tier.Input, error) {
+func (l *Lead) flushTiered(context.Context) (tier.Input, error) {
 	for {
 		l.mu.Lock()
 		end := l.tiered
@@ -322,6 +357,7 @@ func (l *Lead) flushTiered() (tier.Input, error) {
 		if err := l.src.Tiered(end); err != nil {
 			return nil, err
 		}
+		l.jobs.manifest.advance()
 		l.mu.Lock()
 		if l.tiered == end {
 			l.recording = false
@@ -341,7 +377,11 @@ func (l *Lead) reconcile() {
 	defer l.reconciling.Unlock()
 	l.mu.Lock()
 	m := l.machine
+	restarted := l.restarted.Swap(false)
 	l.mu.Unlock()
+	if restarted {
+		l.idleSettings, l.storeReading = nil, nil
+	}
 	view := l.view.Load() // loaded once, because a new machine resets it to nil
 	if m == nil || view == nil {
 		return
@@ -353,8 +393,11 @@ func (l *Lead) reconcile() {
 	l.recheckUnreadable(view, max(view.Start, l.start))
 	l.auditIfDue(m)
 	s := l.settings.Load()
-	if l.restarted.Swap(false) || s != l.idleSettings {
+	if s != l.idleSettings {
 		l.idleSettings, l.idleStable = s, 0
+	}
+	if l.shareStoreTime(m, view) && !l.overslept() {
+		l.jobs.sweep.idlePass()
 	}
 	if now := l.c.o.Env.Clock.Now(); now.Sub(l.lastRetention) >= l.c.o.RetentionInterval {
 		l.lastRetention = now
@@ -362,19 +405,31 @@ func (l *Lead) reconcile() {
 		if held, ok := l.src.(HeldSource); ok {
 			retention.HeldFrom, retention.HoldBytes = held.HeldFrom()
 		}
-		l.step(m, tier.Retain{Retention: retention, Untiered: l.untieredBytes(view.Next()), View: view, PageDropped: l.c.o.PageDropped != nil && l.c.o.PageDropped()})
+		l.step(m, tier.Retain{
+			Retention: retention, Untiered: l.untieredBytes(view.Next()), View: view,
+			PageDropped: l.c.o.PageDropped != nil && l.c.o.PageDropped(), WallTime: l.c.wallTime(),
+		})
 		l.expireUntiered(m, retention)
 	}
-	defer l.countWaiting()
+	l.offerDue(m, s)
+	l.countWaiting()
+}
+
+// offerDue offers the segments that are due for upload. l.reconciling is held.
+func (l *Lead) offerDue(m *tier.Machine, s *Settings) {
 	for s.Copy && l.ctx.Err() == nil {
 		next := l.next()
 		stable := l.src.Stable()
-		if stable <= next || stable == l.idleStable && (l.idleUntil == 0 || l.c.now() < l.idleUntil) {
+		if stable <= next || stable == l.idleStable && (l.idleUntil == 0 || l.c.wallTime() < l.idleUntil) {
+			l.jobs.upload.idlePass()
 			return
 		}
-		end, later := l.dueRange(next, stable, s)
+		end, later, err := l.dueRange(next, stable, s)
 		if end <= next {
 			l.idleStable, l.idleUntil = stable, later
+			if err == nil {
+				l.jobs.upload.idlePass()
+			}
 			return
 		}
 		l.step(m, tier.Offer{First: next, Next: end, Bytes: 1, Since: l.c.now(), Wanted: true})
@@ -394,41 +449,44 @@ func (l *Lead) next() kafkaproto.Offset {
 	return l.machine.Next()
 }
 
+// anyTime precedes every wall time.
+const anyTime kafkaproto.Timestamp = math.MinInt64
+
 // dueRange returns the end of the range that should be uploaded now, starting at next. If nothing is due, end equals
-// next, and later is the time at which the range becomes due without further appends, or 0.
+// next, and later is the wall time at which the range may become due without further appends, or 0.
 //
 //   - A complete segment is due when it is entirely below the last stable offset, and its copy lag has passed (see
 //     Settings.CopyLag).
 //   - The active segment is due when all its records are stable, and the newest is older than local retention. Kafka
 //     rolls the segment at that point. Otherwise an idle partition would keep its last records on disk forever.
-func (l *Lead) dueRange(next, stable kafkaproto.Offset, s *Settings) (end kafkaproto.Offset, later kafkaproto.Timestamp) {
+func (l *Lead) dueRange(next, stable kafkaproto.Offset, s *Settings) (end kafkaproto.Offset, later kafkaproto.Timestamp, err error) {
 	lg := l.src.Log()
 	if s.Segmenter != nil {
 		end, err := s.Segmenter.Due(lg, next, stable)
-		if f := l.c.o.Events.Failed; err != nil && f != nil {
-			f(lg.ID(), "read references", err)
+		if err != nil {
+			l.c.failed(lg.ID(), "read references", err)
 		}
-		return end, l.c.now() + 1
+		return end, anyTime, err
 	}
 	end, newest, complete, err := l.segments.end(lg, next)
 	minAge := s.LocalRetention
 	switch {
 	case err != nil:
-		return next, l.c.now() + 1
+		return next, anyTime, err
 	case complete && end > stable || !complete && stable < lg.Ends().Written:
-		return next, 0
+		return next, 0, nil
 	case complete && (s.CopyLag == 0 || s.CopyLagBytes == 0 || s.CopyLagBytes > 0 && log.Carry(lg).SizeFrom(end) >= s.CopyLagBytes):
-		return end, 0
+		return end, 0, nil
 	case complete:
 		minAge = s.CopyLag
 	default:
 		end = stable
 	}
 	if minAge < 0 {
-		return next, 0
+		return next, 0, nil
 	}
-	if later = newest + kafkaproto.Timestamp(minAge.Milliseconds()); l.c.now() < later {
-		return next, later
+	if later = newest + kafkaproto.Timestamp(minAge.Milliseconds()); l.c.wallTime() < later {
+		return next, later, nil
 	}
-	return end, 0
+	return end, 0, nil
 }

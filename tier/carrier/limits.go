@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/objstore"
 )
@@ -21,7 +22,11 @@ type Limits struct {
 
 // SetLimits changes the limits.
 func (c *Carrier) SetLimits(l Limits) {
-	for p, maxSize := range map[*pool]int{&c.copiers: l.Copiers, &c.resolvingCopiers: l.Copiers, &c.readers: l.Readers, &c.metadataWorkers: l.Clerks} {
+	sizes := map[*pool]int{
+		&c.copiers: l.Copiers, &c.resolvingCopiers: l.Copiers, &c.readers: l.Readers,
+		&c.metadataWorkers: l.Clerks, &c.listers: l.Clerks, &c.logWorkers: l.Clerks,
+	}
+	for p, maxSize := range sizes {
 		p.mu.Lock()
 		p.maxSize = max(maxSize, 1)
 		p.mu.Unlock()
@@ -35,9 +40,26 @@ type throttle struct {
 	clock env.Clock
 	burst time.Duration
 
-	mu      sync.Mutex
-	rate    int64 // bytes per second; 0: unlimited
-	limiter ratelimit.Limiter
+	mu        sync.Mutex
+	rate      int64 // bytes per second; 0: unlimited
+	limiter   ratelimit.Limiter
+	longest   time.Duration // of the waits since the throttle was last idle
+	busyUntil time.Time
+}
+
+// longestWait returns how long the throttle may hold back the current transfers.
+func (p *throttle) longestWait() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.longestAt(p.clock.Now())
+}
+
+// longestAt requires mu.
+func (p *throttle) longestAt(now time.Time) time.Duration {
+	if now.After(p.busyUntil) {
+		return 0
+	}
+	return p.longest
 }
 
 func (p *throttle) set(rate int64) {
@@ -49,7 +71,12 @@ func (p *throttle) set(rate int64) {
 // take waits until the bytes may be transferred. They stay charged if ctx ends first.
 func (p *throttle) take(ctx context.Context, bytes int64) error {
 	p.mu.Lock()
-	wait := p.limiter.Take(p.clock.Now(), bytes, p.rate, p.burst)
+	now := p.clock.Now()
+	wait := p.limiter.Take(now, bytes, p.rate, p.burst)
+	p.longest = max(p.longestAt(now), wait)
+	if end := now.Add(wait); end.After(p.busyUntil) {
+		p.busyUntil = end
+	}
 	p.mu.Unlock()
 	if wait > 0 && !env.Sleep(ctx, p.clock, wait) {
 		return ctx.Err()
@@ -78,5 +105,6 @@ func (e throttledContent) ReadAt(p []byte, off int64) (int, error) {
 	if err := e.throttle.take(e.ctx, int64(len(p))); err != nil {
 		return 0, err
 	}
+	progress.Add(e.ctx, int64(len(p)))
 	return e.Content.ReadAt(p, off)
 }

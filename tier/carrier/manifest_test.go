@@ -55,7 +55,7 @@ func TestDisabledTieringKeepsObjectsForBackup(t *testing.T) {
 		o.BackedUp = true
 		c, err := New(o)
 		must(t, err)
-		must(t, c.deleteLog(logID, w.epoch))
+		must(t, c.deleteLog(t.Context(), logID, w.epoch))
 		c.Close()
 		for _, kept := range []bool{true, false} {
 			must(t, Sweep(t.Context(), o, func(kafkaproto.TopicID) bool { return true }))
@@ -82,7 +82,7 @@ func TestForgetDeletesAfterDelay(t *testing.T) {
 			w.c, err = New(o)
 			must(t, err)
 			due := w.clock.Now().Add(o.DeleteDelay)
-			must(t, w.c.deleteLog(logID, since))
+			must(t, w.c.deleteLog(t.Context(), logID, since))
 			w.eventually("the object is deleted", func() bool { return w.bucket.Peek(object) == nil })
 			if early := due.Sub(w.clock.Now()); early > 0 {
 				t.Errorf("epoch %d: the object was deleted %v early", since, early)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -108,6 +109,7 @@ func (d *pendingObject) verify(read *log.Read, f func(kafkaproto.Batch) error) e
 		if err := eachBatch(s, f); err != nil {
 			return err
 		}
+		progress.Add(d.ctx, int64(s.Len))
 	}
 	return nil
 }

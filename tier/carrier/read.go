@@ -349,7 +349,8 @@ func (w *chunkWriter) store(at int, buf *[1 << 20]byte, size int, done chan<- er
 	}
 	// A scan starts at the index entry before its batch, or at the previous one if compaction has removed the requested offset.
 	next := sort.Search(len(w.f.Index), func(i int) bool { return w.f.Index[i].Position > uint32(at)*tier.ChunkSize })
-	err = w.l.c.cache.put(chunkKey{w.object, at}, buf, size, int64(w.f.Index[max(next-2, 0)].Position))
+	origin := chunkOrigin{w.l, w.f.Index[max(next-1, 0)].Offset}
+	err = w.l.c.cache.put(chunkKey{w.object, at}, origin, buf, size, int64(w.f.Index[max(next-2, 0)].Position))
 	if report := w.l.c.o.Events.Failed; err != nil && report != nil {
 		report(w.l.id, "write the cache", err)
 	}

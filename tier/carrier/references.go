@@ -53,7 +53,7 @@ func (l *Lead) expireUntiered(m *tier.Machine, r tier.Retention) {
 		return
 	}
 	ends := l.src.Log().Ends()
-	to := g.Expired(l.c.now() - kafkaproto.Timestamp(max(r.Time, r.MinAge).Milliseconds()))
+	to := g.Expired(l.c.wallTime() - kafkaproto.Timestamp(max(r.Time, r.MinAge).Milliseconds()))
 	if view := l.view.Load(); view != nil && view.Next() <= ends.Start && ends.Start == ends.Local && to > ends.Start {
 		l.execute(m, []tier.Action{tier.MoveStart{To: to}})
 	}

@@ -5,7 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
+	"iter"
 	"maps"
 	"path"
 	"slices"
@@ -23,6 +23,15 @@ import (
 // first found the topic missing.
 const goneName = "gone"
 
+const (
+	// afterPartitions sorts between the numbers of partitions and goneName.
+	afterPartitions = "f"
+	// skipAfter is the size of a page. A new listing would cost more than reading fewer names.
+	skipAfter = 1000
+	// maxSweepTime allows for objects that are written during a sweep.
+	maxSweepTime = 24 * time.Hour
+)
+
 // Sweep deletes the tiered data of topics that no longer exist. Partition leaders normally do that with Forget, but a
 // leader that was down at the time has not. One node of the cluster calls Sweep periodically.
 //
@@ -36,48 +45,80 @@ func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) boo
 		return err
 	}
 	prefix := c.lineage[0] + "/" + tier.LogFolder
-	isOld := func(o objstore.Object) bool {
-		return now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.Quarantine, c.o.DeleteDelay)
-	}
+	age := func(o objstore.Object) time.Duration { return time.UnixMilli(int64(now)).Sub(o.Modified) }
+	minAge := max(log.QuarantineTime, c.o.Quarantine, c.o.DeleteDelay)
+	mayDelete := now >= c.deleteFrom(now)
 	unmarked := map[string]bool{} // missing topics
 	work := objstore.NewTransfers(ctx, 0)
-	for o, err := range c.o.Store.List(ctx, prefix) {
+	needsManifests := func(topic string) bool {
+		id, ok := parseTopic(topic)
+		return ok && exists(id) && (c.o.Tiered == nil || !c.o.Tiered(id))
+	}
+	for o, err := range c.listTopics(ctx, prefix, needsManifests) {
 		work.Fail(err)
 		if work.Err() != nil {
 			break
 		}
 		topic, name, _ := strings.Cut(strings.TrimPrefix(o.Name, prefix), "/")
-		switch missing := !known(topic, exists); {
+		id, ok := parseTopic(topic)
+		inFuture := age(o) < -maxSweepTime // the store's clock was ahead
+		switch missing := ok && !exists(id); {
 		case missing && name == goneName: // it is listed after the topic's partitions
 			delete(unmarked, topic)
-			if isOld(o) {
+			if age(o) >= minAge && mayDelete {
 				work.Go(0, func(ctx context.Context) error { return c.deleteTopic(ctx, prefix+topic+"/") })
+			} else if inFuture {
+				work.Go(0, func(ctx context.Context) error { return c.markGone(ctx, o.Name, objstore.Any) })
 			}
 		case missing:
 			unmarked[topic] = true
 		case name == goneName:
-			work.Go(0, func(ctx context.Context) error { return c.o.Store.Delete(ctx, o.Name) })
-		case path.Base(name) == tier.ManifestName && isOld(o):
-			work.Go(0, func(ctx context.Context) error { return c.deleteDropped(ctx, o) })
+			work.Go(0, func(ctx context.Context) error { return c.delete(ctx, o.Name) })
+		case path.Base(name) == tier.ManifestName && needsManifests(topic) && (age(o) >= minAge || inFuture):
+			work.Go(0, func(ctx context.Context) error { return c.deleteDropped(ctx, o.Name, now) })
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(unmarked)) {
-		work.Go(0, func(ctx context.Context) error {
-			_, err := c.o.Store.Put(ctx, prefix+topic+"/"+goneName, strings.NewReader("x"), objstore.Absent)
-			if errors.Is(err, objstore.ErrConflict) {
-				return nil
-			}
-			return err
-		})
+		work.Go(0, func(ctx context.Context) error { return c.markGone(ctx, prefix+topic+"/"+goneName, objstore.Absent) })
 	}
 	return work.Wait()
 }
 
-// deleteTopic deletes all objects below a topic's prefix. The marker goes last, so that the next Sweep continues after a failure.
-func (c *Carrier) deleteTopic(ctx context.Context, prefix string) error {
-	if c.now() < c.deleteFrom() {
+func (c *Carrier) markGone(ctx context.Context, name string, replaces objstore.Version) error {
+	_, err := c.o.Store.Put(ctx, name, strings.NewReader("x"), replaces)
+	if errors.Is(err, objstore.ErrConflict) {
 		return nil
 	}
+	return err
+}
+
+// listTopics lists the folder of all logs. Unless whole is true for a topic, it skips the topic's objects beyond the first skipAfter, and
+// continues with its marker. So the cost depends on the number of topics, and not on their size.
+func (c *Carrier) listTopics(ctx context.Context, prefix string, whole func(topic string) bool) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		for after, skipped := "", true; skipped; {
+			skipped = false
+			current, count := "", 0
+			for o, err := range c.list(ctx, prefix, after) {
+				if !yield(o, err) {
+					return
+				}
+				topic, _, _ := strings.Cut(strings.TrimPrefix(o.Name, prefix), "/")
+				if topic != current {
+					current, count = topic, 0
+				}
+				count++
+				if end := prefix + topic + "/" + afterPartitions; count >= skipAfter && o.Name < end && !whole(topic) {
+					after, skipped = end, true
+					break
+				}
+			}
+		}
+	}
+}
+
+// deleteTopic deletes all objects below a topic's prefix. The marker goes last, so that the next Sweep continues after a failure.
+func (c *Carrier) deleteTopic(ctx context.Context, prefix string) error {
 	if err := c.deleteListed(ctx, prefix, func(name string) bool { return name != prefix+goneName }); err != nil {
 		return err
 	}
@@ -86,13 +127,13 @@ func (c *Carrier) deleteTopic(ctx context.Context, prefix string) error {
 
 func (c *Carrier) deleteListed(ctx context.Context, prefix string, matches func(name string) bool) error {
 	deletions := objstore.NewTransfers(ctx, 0)
-	for o, err := range c.o.Store.List(ctx, prefix) {
+	for o, err := range c.list(ctx, prefix, "") {
 		deletions.Fail(err)
 		if deletions.Err() != nil {
 			break
 		}
 		if matches(o.Name) {
-			deletions.Go(0, func(ctx context.Context) error { return c.o.Store.Delete(ctx, o.Name) })
+			deletions.Go(0, func(ctx context.Context) error { return c.delete(ctx, o.Name) })
 		}
 	}
 	return deletions.Wait()
@@ -118,16 +159,16 @@ func Sweep(ctx context.Context, o Options, exists func(kafkaproto.TopicID) bool)
 }
 
 // deleteDropped deletes the objects of a log whose tiering was disabled, once the delete delay has passed since they
-// were dropped.
-func (c *Carrier) deleteDropped(ctx context.Context, listed objstore.Object) error {
+// were dropped. now is by the store's clock.
+func (c *Carrier) deleteDropped(ctx context.Context, manifest string, now kafkaproto.Timestamp) error {
 	var data bytes.Buffer
-	current, err := c.o.Store.Get(ctx, listed.Name, 0, -1, &data)
+	current, err := c.o.Store.Get(ctx, manifest, 0, -1, &data)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
 	}
 	m, _ := tier.DecodeManifest(data.Bytes()) // Verify reports corrupt manifests
-	isRecent := func(d tier.Dropped) bool { return int64(c.now()-d.At) < c.o.DeleteDelay.Milliseconds() }
-	if m == nil || m.Next() > 0 || len(m.Dropped) == 0 || c.now() < c.deleteFrom() || slices.ContainsFunc(m.Dropped, isRecent) {
+	isRecent := func(d tier.Dropped) bool { return int64(now-d.At) < c.o.DeleteDelay.Milliseconds() }
+	if m == nil || m.Next() > 0 || len(m.Dropped) == 0 || now < c.deleteFrom(now) || slices.ContainsFunc(m.Dropped, isRecent) {
 		return nil
 	}
 	err = objstore.Each(ctx, slices.Values(m.Dropped), func(ctx context.Context, d tier.Dropped) error {
@@ -137,28 +178,12 @@ func (c *Carrier) deleteDropped(ctx context.Context, listed objstore.Object) err
 		return err
 	}
 	m.Dropped = nil // releases inherited objects too; Counter stays, because it identifies a leader's writes
-	_, err = c.o.Store.Put(ctx, listed.Name, bytes.NewReader(m.Encode()), current.Version)
+	_, err = c.o.Store.Put(ctx, manifest, bytes.NewReader(m.Encode()), current.Version)
 	return err
 }
 
-func known(topic string, exists func(kafkaproto.TopicID) bool) bool {
-	var id kafkaproto.TopicID
-	n, err := hex.Decode(id[:], []byte(topic))
-	return err != nil || n != len(id) || exists(id)
-}
-
-// storeTime returns the time by the store's clock, against which the ages of objects are measured. It writes and lists
-// a temporary object to get it.
-func (c *Carrier) storeTime(ctx context.Context) (now time.Time, err error) {
-	name := fmt.Sprintf("%s/time-%016x", c.lineage[0], c.o.Env.Rand.Uint64())
-	if _, err := c.o.Store.Put(ctx, name, strings.NewReader("x"), objstore.Absent); err != nil {
-		return now, err
-	}
-	for o, err := range c.o.Store.List(ctx, name) {
-		if err != nil {
-			return now, err
-		}
-		now = o.Modified
-	}
-	return now, c.o.Store.Delete(ctx, name)
+func parseTopic(name string) (id kafkaproto.TopicID, ok bool) {
+	b, err := hex.DecodeString(name)
+	copy(id[:], b)
+	return id, err == nil && len(b) == len(id)
 }

@@ -1,7 +1,6 @@
 package carrier
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
 
@@ -24,7 +22,7 @@ const (
 // offsetRange is the offsets [first, next) of an object or a page.
 type offsetRange struct{ first, next kafkaproto.Offset }
 
-// unreadableRanges are the ranges whose object or page a read has found missing or corrupt. They make Stock report the
+// unreadableRanges are the ranges whose object or page a read has found missing, corrupt or rejected. They make Stock report the
 // log as unavailable, but unlike Lead.Err they stop neither uploads nor reads of other objects.
 //
 // A range stays until it passes a check or its records are deleted. It must not expire with the failed read: the records
@@ -41,12 +39,23 @@ func (l *Lead) readFailed(r offsetRange, err error) {
 	if l.ctx.Err() != nil {
 		return
 	}
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || errors.Is(err, tier.ErrCorrupt) {
+	if l.c.isLost(l.ctx, l.id, err) {
 		l.loads.unreadable.add(r, l.c.o.Env.Clock.Now())
 		err = fmt.Errorf("tiered object is missing or corrupt: %w", err)
 	}
 	if f := l.c.o.Events.Failed; f != nil {
 		f(l.src.Log().ID(), "read", fmt.Errorf("offsets %d to %d: %w", r.first, r.next-1, err))
+	}
+}
+
+// reportUnreadable adds a range to the log's Lead, if this node has one.
+func (c *Carrier) reportUnreadable(id kafkaproto.TopicPartition, r offsetRange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for l := range c.leads {
+		if l.id == id {
+			l.loads.unreadable.add(r, c.o.Env.Clock.Now())
+		}
 	}
 }
 
@@ -80,7 +89,7 @@ func (l *Lead) recheckUnreadable(view *tier.Manifest, start kafkaproto.Offset) {
 	}
 	u.checking = true
 	firsts := slices.Sorted(maps.Keys(u.ranges))
-	l.c.copiers.run(func() {
+	l.c.listers.run(func() {
 		passed := 0
 		for passed < len(firsts) && l.readable(view, max(firsts[passed], start)) {
 			passed++

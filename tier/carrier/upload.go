@@ -50,13 +50,10 @@ func (l *Lead) putPage(a tier.PutPage) (tier.Input, error) {
 func (l *Lead) writeManifest(a tier.WriteManifest) (tier.Input, error) {
 	version, err := l.c.put(l.ctx, l.path(tier.ManifestName), bytes.NewReader(a.Data), objstore.Version(a.Replaces))
 	if errors.Is(err, objstore.ErrConflict) || errors.Is(err, objstore.ErrUncertain) {
+		l.jobs.manifest.failing.Store(true)
 		return tier.ManifestRejected{}, nil
 	}
 	return tier.ManifestWritten{Version: string(version)}, err
-}
-
-func (l *Lead) deleteObjects(a tier.Delete) (tier.Input, error) {
-	return tier.Deleted(a), l.c.deleteObjects(l.ctx, l.id, a.Names, l.src.Traffic())
 }
 
 // orphanAge is the min age of an unreferenced object before it counts as an orphan.
@@ -64,11 +61,11 @@ const orphanAge = 24 * time.Hour
 
 // list executes tier.List. It measures ages by the store's clock, with the manifest's modification time as the current
 // time. An old manifest can only make objects appear younger, which is safe.
-func (l *Lead) list() (tier.Input, error) {
+func (l *Lead) list(ctx context.Context) (tier.Input, error) {
 	var found []objstore.Object
 	var now time.Time
 	prefix := l.path("")
-	for o, err := range l.c.o.Store.List(l.ctx, prefix) {
+	for o, err := range l.c.list(ctx, prefix, "") {
 		if err != nil {
 			return nil, err
 		}
@@ -113,12 +110,12 @@ func (l *Lead) list() (tier.Input, error) {
 }
 
 // upload executes tier.PutObject: it uploads a range of the log as one object.
-func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
+func (l *Lead) upload(ctx context.Context, a tier.PutObject) (tier.Input, error) {
 	lg := l.src.Log()
 	if ends := lg.Ends(); ends.Local >= a.Next || ends.Written < a.Next {
 		return nil, ErrMoved // the records were deleted or truncated
 	}
-	d, err := l.c.prepareObject(l.ctx, lg, l.id, a.Name, a.Next)
+	d, err := l.c.prepareObject(ctx, lg, l.id, a.Name, a.Next)
 	defer d.release()
 	if err != nil {
 		return nil, err
@@ -139,6 +136,7 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 		err = nil
 	}
 	if err == nil {
+		l.jobs.upload.advance()
 		l.src.Traffic().CopiedBytes.Add(uint64(o.Size))
 		if l.c.o.Events.Uploaded != nil {
 			l.c.o.Events.Uploaded(lg.ID(), int64(o.Size))

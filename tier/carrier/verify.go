@@ -188,6 +188,8 @@ func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object,
 	records := fmt.Sprintf("%s/%s%s: offsets %d to %d of %s", l[0], prefix, name, o.First, o.Next-1, logName(prefix))
 	if errors.Is(err, objstore.ErrNotFound) {
 		v.problem("%s are lost: there is no such object", records)
+	} else if isRejection(err) {
+		v.problem("%s cannot be read: %v", records, err)
 	} else if err != nil {
 		v.problem("%s are corrupt: %v", records, err)
 	}

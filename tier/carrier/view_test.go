@@ -49,7 +49,7 @@ func TestUnsentResponsesKeepFewCacheFilesOpen(t *testing.T) {
 	for i := range objects {
 		name := strconv.Itoa(i)
 		buf := chunkBuffers.Get().(*[1 << 20]byte)
-		must(t, c.put(chunkKey{name, 0}, buf, copy(buf[:], name), 0))
+		must(t, c.put(chunkKey{name, 0}, chunkOrigin{}, buf, copy(buf[:], name), 0))
 		views = append(views, c.view(name, 0))
 		want = append(want, name...)
 	}

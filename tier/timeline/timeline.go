@@ -198,3 +198,14 @@ func Roots(ctx context.Context, s *objstore.Store, folder, cluster string) (root
 	}
 	return roots, nil
 }
+
+// LastWritten returns when the descriptor of a root was written, by the store's clock. While the cluster runs, that is at most
+// HeartbeatInterval ago.
+func LastWritten(ctx context.Context, s *objstore.Store, root string) (time.Time, error) {
+	for o, err := range s.List(ctx, Folder+root) {
+		if err != nil || o.Name == Folder+root {
+			return o.Modified.Round(0), err
+		}
+	}
+	return time.Time{}, fmt.Errorf("%s%s: %w: it is missing", Folder, root, ErrDescriptor)
+}

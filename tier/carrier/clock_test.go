@@ -1,0 +1,86 @@
+package carrier
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/objstore"
+)
+
+const longStep = 400 * 24 * time.Hour
+
+// oneObjectWorld returns a world with one object, whose records are still on disk. The store has the node's clock, as a directory does, or
+// else a correct one.
+func oneObjectWorld(t *testing.T, ownClock bool, change func(*Options)) (w *world, object string) {
+	w = newWorld(t)
+	if ownClock {
+		w.bucket = objstore.NewMem(env.System().Clock)
+	}
+	w.change = change
+	w.begin()
+	w.log.SetConfig(keepLocal)
+	w.fill(segmentBytes + 100_000)
+	w.eventually("the first segment is uploaded", func() bool { return w.tieredEnd() > 0 })
+	return w, w.bucket.Names("")[0]
+}
+
+func (w *world) restart() {
+	w.epoch++
+	w.begin()
+}
+
+func TestManifestIsWrittenAfterTheClockWasSetBack(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, _ := oneObjectWorld(t, true, nil)
+		first := w.tieredEnd()
+		w.clock.step(-6 * time.Hour)
+		w.fill(2*segmentBytes + 200_000)
+		w.eventually("the second segment is tiered", func() bool { return w.tieredEnd() > first })
+	})
+}
+
+func TestClockStepsDoNotChangeTheDeleteDelay(t *testing.T) {
+	type scenario struct {
+		ownClock      bool
+		before, after time.Duration // steps of the node's clock, before and after the object is dropped
+		restarts      bool
+	}
+	for _, s := range []scenario{
+		{true, 0, longStep, false}, {true, 0, longStep, true}, {true, -longStep, longStep, true}, {true, longStep, -longStep, true},
+		{false, 0, longStep, false}, {false, 0, longStep, true}, {false, 0, -longStep, true},
+	} {
+		t.Run(fmt.Sprint(s), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w, object := oneObjectWorld(t, s.ownClock, nil)
+				w.clock.step(s.before)
+				w.restart()
+				must(t, w.log.AdvanceStart(w.tieredEnd()))
+				dropped := time.Now()
+				time.Sleep(10 * time.Second)
+				w.clock.step(s.after)
+				time.Sleep(10 * time.Second)
+				if s.restarts {
+					w.restart()
+				}
+				w.eventually("the object is deleted", func() bool { return w.bucket.Peek(object) == nil })
+				if took, delay := time.Since(dropped), w.c.o.DeleteDelay; took < delay || took > delay+10*time.Second {
+					t.Errorf("the object was deleted after %v, want %v", took, delay)
+				}
+			})
+		})
+	}
+}
+
+func TestRetentionFollowsTheWallClock(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, _ := oneObjectWorld(t, true, nil)
+		s := *w.lead.settings.Load()
+		s.Retention.Time = 24 * time.Hour
+		w.lead.Configure(s)
+		w.clock.step(longStep)
+		w.eventually("the object has expired", func() bool { return w.log.Ends().Start > 0 })
+	})
+}

@@ -1,0 +1,75 @@
+package tier
+
+// A Machine deals with three clocks:
+//
+//   - The time of Step is monotonic, and measures all intervals.
+//   - Retention compares the records' timestamps with the wall clock, as in Kafka (Retain.WallTime).
+//   - Dropped.At must mean the same to the next leader, whose wall clock may be wrong. It is by the store's clock, which all leaders share.
+//
+// The machine adds an offset to the time of Step, and so works in the store's time. That is only a guess until the first StoreTime, and
+// nothing depends on the age of a dropped object until then.
+//
+// When the offset changes, all times that the machine has measured move with it, so that no delay becomes shorter or longer. The
+// manifest is then written again, so that the same holds for the next leader. This matters for a directory, whose clock is a node's own.
+
+import (
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// clockTolerance is the difference between two clocks that is ignored. Stores report whole seconds, and a request takes time.
+const clockTolerance = 10 * time.Second
+
+// storeClock is a Machine's knowledge of the store's clock.
+type storeClock struct {
+	offset time.Duration // from the time of Step
+	known  bool
+	// inherited is the number of leading entries of Dropped that were read from the store. Their times do not depend on the guess.
+	inherited int
+}
+
+// setStoreTime applies a StoreTime, and returns the corrected now.
+func (m *Machine) setStoreTime(now kafkaproto.Timestamp, in StoreTime) kafkaproto.Timestamp {
+	if by := time.Duration(in.Now-now) * time.Millisecond; by.Abs() > clockTolerance {
+		m.shiftTimes(by)
+		now = in.Now
+	}
+	m.cfg.DeleteFrom = in.DeleteFrom
+	if !m.clock.known {
+		m.clock.known = true
+		m.limitQuarantine(now)
+	}
+	return now
+}
+
+func (m *Machine) shiftTimes(by time.Duration) {
+	m.clock.offset += by
+	m.startedAt = after(m.startedAt, by)
+	m.lastWriteAt = after(m.lastWriteAt, by)
+	m.offered.Since = after(m.offered.Since, by)
+	if m.manifest == nil {
+		return
+	}
+	measured := m.manifest.Dropped
+	if !m.clock.known {
+		measured = measured[m.clock.inherited:]
+	}
+	for i := range measured {
+		measured[i].At = after(measured[i].At, by)
+		m.dirty = true
+	}
+}
+
+// limitQuarantine lowers the times of dropped objects that are further ahead than a quarantine: the operator has shortened it, or a clock
+// was ahead. The result is stored, because leaders may change more often than a quarantine lasts.
+func (m *Machine) limitQuarantine(now kafkaproto.Timestamp) {
+	if !m.clock.known || m.manifest == nil {
+		return
+	}
+	limit := m.quarantinedAt(now)
+	for i, d := range m.manifest.Dropped {
+		m.dirty = m.dirty || d.At > after(limit, clockTolerance)
+		m.manifest.Dropped[i].At = min(d.At, limit)
+	}
+}
