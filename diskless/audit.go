@@ -12,7 +12,9 @@ import (
 	"iter"
 	"maps"
 	"math"
+	"sync/atomic"
 
+	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -84,6 +86,7 @@ func (l AuditedLog) untiered() iter.Seq2[kafkaproto.Batch, extent] {
 
 // removeListed removes the objects that the store has with the right size.
 func (s *Service) removeListed(ctx context.Context, objects map[extent]bool) error {
+	pages := objstore.OnPage(ctx, func() { progress.Add(ctx, 1) })
 	for _, root := range s.o.Lineage {
 		if len(objects) == 0 {
 			break
@@ -94,7 +97,7 @@ func (s *Service) removeListed(ctx context.Context, objects map[extent]bool) err
 			byName[root+"/"+e.name()] = e
 			first = min(first, e.wal.epoch)
 		}
-		for o, err := range s.downloads.store.ListAfter(ctx, root+"/"+timeline.WALFolder, root+"/"+epochPrefix(first)) {
+		for o, err := range s.downloads.store.ListAfter(pages, root+"/"+timeline.WALFolder, root+"/"+epochPrefix(first)) {
 			if err != nil {
 				return err
 			}
@@ -111,6 +114,7 @@ func (s *Service) uploadCached(ctx context.Context, missing map[extent]bool) err
 	if err := s.o.CheckStore(ctx); err != nil {
 		return err
 	}
+	var rejecting atomic.Bool
 	uploads := objstore.NewTransfers(ctx, auditBytes)
 	for e := range maps.Clone(missing) {
 		if !s.cache.Has(e) {
@@ -118,7 +122,7 @@ func (s *Service) uploadCached(ctx context.Context, missing map[extent]bool) err
 		}
 		stored := false
 		uploads.GoInOrder(int64(e.size), func(ctx context.Context) (err error) {
-			stored, err = s.uploadAgain(ctx, e)
+			stored, err = s.uploadAgain(ctx, e, &rejecting)
 			return err
 		}, func() error {
 			if stored {
@@ -130,7 +134,8 @@ func (s *Service) uploadCached(ctx context.Context, missing map[extent]bool) err
 	return uploads.Wait()
 }
 
-func (s *Service) uploadAgain(ctx context.Context, e extent) (stored bool, err error) {
+// uploadAgain uploads a cached object. rejecting is set once the store has rejected reads of a replacement too, which makes others futile.
+func (s *Service) uploadAgain(ctx context.Context, e extent, rejecting *atomic.Bool) (stored bool, err error) {
 	data := make([]byte, e.size)
 	if !s.cache.Read(e, 0, data) || verifyObject(data) != nil {
 		return false, nil
@@ -140,6 +145,10 @@ func (s *Service) uploadAgain(ctx context.Context, e extent) (stored bool, err e
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		found.Version = objstore.Absent
+	case isRejection(err) && rejecting.Load():
+		return false, nil
+	case isRejection(err):
+		found.Version = objstore.Any
 	case err != nil:
 		return false, err
 	case found.Size == int64(e.size): // another broker has uploaded it
@@ -149,6 +158,16 @@ func (s *Service) uploadAgain(ctx context.Context, e extent) (stored bool, err e
 	_, err = s.o.Store.Put(ctx, name, bytes.NewReader(data), found.Version)
 	if errors.Is(err, objstore.ErrConflict) {
 		return true, nil
+	}
+	if err == nil && found.Version == objstore.Any {
+		_, err = s.o.Store.Get(ctx, name, 0, 1, io.Discard)
+		if isRejection(err) {
+			rejecting.Store(true)
+			return false, nil
+		}
+	}
+	if err == nil {
+		progress.Add(ctx, 1)
 	}
 	return err == nil, err
 }

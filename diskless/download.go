@@ -50,8 +50,14 @@ type downloads struct {
 	active     map[extent]map[Reader]bool
 	failed     map[extent]failure
 	lastFailed extent
-	completed  map[extent]int // see maxWholeDownloads
+	completed  map[extent]wholeDownloads
 	misses     map[extent]miss
+}
+
+// wholeDownloads counts the downloads of a WAL object, for maxWholeDownloads.
+type wholeDownloads struct {
+	count int
+	last  time.Time
 }
 
 // miss describes the reads of single batches from a recent WAL object.
@@ -160,13 +166,13 @@ func (d *downloads) prefetch(references []reference, choose func(reference) exte
 }
 
 func (d *downloads) isCached(r reference) bool {
-	return d.completed[r.in] < maxWholeDownloads && d.s.cache.Has(r.in) || d.s.cache.Has(r.batchExtent())
+	return d.completed[r.in].count < maxWholeDownloads && d.s.cache.Has(r.in) || d.s.cache.Has(r.batchExtent())
 }
 
 // extentOf returns what to download for a batch.
 func (d *downloads) extentOf(r reference, needed demand, reader Reader, purpose readPurpose) extent {
 	switch {
-	case d.completed[r.in] >= maxWholeDownloads || d.active[r.batchExtent()] != nil:
+	case d.completed[r.in].count >= maxWholeDownloads || d.active[r.batchExtent()] != nil:
 		return r.batchExtent()
 	case purpose != forConsumer || !r.in.wholeWAL() || d.active[r.in] != nil:
 		return r.in
@@ -204,8 +210,9 @@ func (d *downloads) load(e extent, r reference) error {
 	defer release()
 	buffer := bytes.NewBuffer(make([]byte, 0, int(e.size)+bytes.MinRead))
 	_, _, err = s.o.Lineage.Get(s.ctx, d.store, e.name(), int64(e.from), int64(e.size), buffer)
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) {
-		return cmp.Or(s.o.CheckStore(s.ctx), fmt.Errorf("object %s is %w: %w", e.name(), errLost, err)) // an unmounted store has lost nothing
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || isRejection(err) {
+		// A store that is unmounted, or denies all access, has lost nothing.
+		return cmp.Or(s.o.CheckStore(s.ctx), fmt.Errorf("object %s is %w: %w", e.name(), errLost, err))
 	} else if err != nil {
 		return err
 	}
@@ -226,7 +233,7 @@ func (d *downloads) finish(e extent, err error) {
 		remember(d.failed, e, failure{err, d.s.o.Env.Clock.Now()})
 		d.lastFailed = e
 	} else if e.wholeWAL() {
-		remember(d.completed, e, d.completed[e]+1)
+		d.countWhole(e)
 	}
 	d.mu.Unlock()
 	if err != nil && d.s.ctx.Err() == nil {
@@ -237,12 +244,22 @@ func (d *downloads) finish(e extent, err error) {
 	}
 }
 
+// countWhole counts a download, unless the previous one may have left the cache for its age rather than for space. mu is held.
+func (d *downloads) countWhole(e extent) {
+	w, now := d.completed[e], d.s.o.Env.Clock.Now()
+	if maxAge := d.s.maxCacheAge(); w.count == 0 || maxAge == 0 || now.Sub(w.last) < maxAge/2 {
+		w.count++
+	}
+	w.last = now
+	remember(d.completed, e, w)
+}
+
 // distrust makes later downloads from an extent fetch single batches, because its cached copy has a corrupt one. That
 // repairs corruption in the cache, and confines corruption in the store to the affected batches.
 func (d *downloads) distrust(e extent) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	remember(d.completed, e, maxWholeDownloads)
+	remember(d.completed, e, wholeDownloads{count: maxWholeDownloads})
 }
 
 func remember[V any](m map[extent]V, e extent, value V) {

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 )
 
 // maxLostReported limits the partitions in Status.Lost.
@@ -16,6 +18,15 @@ const maxLostReported = 100
 
 // errLost marks a download that the store has answered without the batch.
 var errLost = errors.New("missing or corrupt")
+
+// isRejection reports whether the store will not serve an object that may exist, because it is archived or access is denied.
+func isRejection(err error) bool {
+	e, ok := errors.AsType[*objstore.Error](err)
+	if !ok || e.Retriable() || env.IsNoDescriptor(err) {
+		return false
+	}
+	return !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, objstore.ErrRange) && !errors.Is(err, objstore.ErrConflict)
+}
 
 // batchError is the error of Download. It names the offsets, which an operator needs to give up lost records.
 type batchError struct {

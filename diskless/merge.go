@@ -15,9 +15,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -30,6 +34,8 @@ const (
 	maxRoundObjects = 50_000
 	// mergeUploads limits the merged objects that are being built or uploaded.
 	mergeUploads = 4
+	// mergeBackoff is the pause after a failed merge.
+	mergeBackoff = 30 * time.Second
 )
 
 // merger counts the rounds of a node, and writes its merged objects.
@@ -37,6 +43,8 @@ type merger struct {
 	s          *Service
 	roundBytes int64
 	round      atomic.Uint64
+	merged     atomic.Uint64 // the last round that was merged completely
+	progress   atomic.Int64
 	merges     uint64 // owned by run
 
 	mu      sync.Mutex
@@ -75,17 +83,31 @@ func (m *merger) piecesOf(id kafkaproto.TopicPartition) *pieces {
 
 // run merges until it has caught up with the rounds.
 func (m *merger) run() {
-	for merged := uint64(0); ; {
+	ctx := m.s.uploader.ctx
+	newTask := func() *progress.Task { return progress.NewTask(func() { m.progress.Add(1) }) }
+	for task := newTask(); ; {
 		m.mu.Lock()
-		if m.running = merged != m.round.Load(); !m.running {
+		round := m.round.Load()
+		if m.running = round != m.merged.Load() && ctx.Err() == nil; !m.running {
 			m.mu.Unlock()
 			return
 		}
-		merged = m.round.Load()
 		leaders := maps.Clone(m.leaders)
 		m.mu.Unlock()
-		m.merge(leaders)
+		if m.merge(task.Attempt(ctx), leaders) != nil {
+			env.Sleep(ctx, m.s.o.Env.Clock, mergeBackoff)
+			continue
+		}
+		m.merged.Store(round)
+		m.progress.Add(1)
+		task = newTask()
 	}
+}
+
+// ReportJobs is a jobs.Source for package node.
+func (s *Service) ReportJobs(report func(jobs.Sample)) {
+	merged := s.merger.merged.Load() // before the round, which is never lower
+	report(jobs.Sample{Job: jobs.DisklessMerge, Progress: s.merger.progress.Load(), Backlog: int64(s.merger.round.Load() - merged)})
 }
 
 // mergeInput is a range of a log that becomes a piece.
@@ -96,8 +118,8 @@ type mergeInput struct {
 	bytes       int64 // at most
 }
 
-// merge stops when the store fails, which the upload or download has reported. The next round covers the remaining batches.
-func (m *merger) merge(leaders map[kafkaproto.TopicPartition]*pieces) {
+// merge stops when the store fails, which the upload or download has reported. The next call covers the remaining batches.
+func (m *merger) merge(ctx context.Context, leaders map[kafkaproto.TopicPartition]*pieces) error {
 	m.merges++
 	// This limit keeps the work of merging pieces again below that of a round.
 	smallBytes := m.roundBytes / int64(max(len(leaders), 1))
@@ -111,7 +133,7 @@ func (m *merger) merge(leaders map[kafkaproto.TopicPartition]*pieces) {
 		}
 	}
 	objectBytes := min(2*int64(m.s.o.UploadBytes), m.s.segments.bytes/2)
-	uploads, ctx := errgroup.WithContext(m.s.uploader.ctx)
+	uploads, ctx := errgroup.WithContext(ctx)
 	uploads.SetLimit(mergeUploads)
 	for _, inputs := range [][]mergeInput{small, large} {
 		for len(inputs) > 0 && ctx.Err() == nil {
@@ -124,7 +146,7 @@ func (m *merger) merge(leaders map[kafkaproto.TopicPartition]*pieces) {
 			uploads.Go(func() error { return m.writeObject(ctx, shared, bytes) })
 		}
 	}
-	_ = uploads.Wait()
+	return uploads.Wait()
 }
 
 // writeObject uploads one merged object, and gives the partitions their pieces.
@@ -149,6 +171,7 @@ func (m *merger) writeObject(ctx context.Context, inputs []mergeInput, bytes int
 		}, func() error {
 			written[i] = piece{first: in.first, next: in.next, from: uint32(len(data)), size: uint32(len(batches)), merge: m.merges}
 			data = append(data, batches...)
+			progress.Add(ctx, 1)
 			return nil
 		})
 	}
@@ -168,6 +191,7 @@ func (m *merger) writeObject(ctx context.Context, inputs []mergeInput, bytes int
 			inputs[i].pieces.add(p)
 		}
 	}
+	m.progress.Add(1)
 	return nil
 }
 

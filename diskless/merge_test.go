@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -243,9 +244,33 @@ func TestMergeDoesNotWaitOncePerPartition(t *testing.T) {
 		n.s.Evict(2)
 		n.s.downloads.memory = newMemoryLimit(1 << 20)
 		began := time.Now()
-		n.s.merger.merge(n.s.merger.leaders)
+		if err := n.s.merger.merge(t.Context(), n.s.merger.leaders); err != nil {
+			t.Fatal(err)
+		}
 		if took := time.Since(began); took > partitions*50*time.Millisecond/2 || len(n.segments[partitions-1].pieces.list) != 1 {
 			t.Errorf("the merge took %v and %d downloads", took, n.gets.Load())
+		}
+	})
+}
+
+func TestFailedMergeIsBacklogUntilItsRetrySucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newLeaders(t, 1)
+		n.s.merger.roundBytes = 1 << 30
+		n.writeObject(0)
+		sampleLater := func() (sample jobs.Sample) {
+			time.Sleep(2 * mergeBackoff)
+			n.s.ReportJobs(func(s jobs.Sample) { sample = s })
+			return sample
+		}
+		n.inject(objstore.Fault{Status: 403})
+		n.s.merger.add(extent{size: 1 << 30}) // ends the round
+		if first, second := sampleLater(), sampleLater(); first.Backlog != 1 || second != first {
+			t.Errorf("while the store fails: %+v, then %+v", first, second)
+		}
+		n.inject(objstore.Fault{})
+		if s := sampleLater(); s.Backlog != 0 || len(n.segments[0].pieces.list) != 1 {
+			t.Errorf("after the store has returned: %+v", s)
 		}
 	})
 }

@@ -46,6 +46,9 @@ type Options struct {
 	// CacheDir is created on first use, and must not have files. CacheBytes limits its size.
 	CacheDir   string
 	CacheBytes int64
+	// DeletionDeadline is log.deletion.deadline.ms. A gateway cannot know which records were deleted, so every object leaves the cache
+	// within that time. Zero means no limit.
+	DeletionDeadline time.Duration
 	// Space owns the disk space of CacheDir. It may be nil.
 	Space *diskspace.Dir
 	// Observe is called after each request to the store, and Failed after each failed operation. Neither may block.
@@ -84,12 +87,12 @@ func New(ctx context.Context, o Options) *Service {
 	s.uploader = uploader{s: s, ctx: ctx, store: o.Store.Separate(1, o.Observe)}
 	s.downloads = downloads{
 		s: s, store: o.Store.Separate(2, o.Observe), memory: newMemoryLimit(eighth),
-		active: map[extent]map[Reader]bool{}, failed: map[extent]failure{}, completed: map[extent]int{}, misses: map[extent]miss{},
+		active: map[extent]map[Reader]bool{}, failed: map[extent]failure{}, completed: map[extent]wholeDownloads{}, misses: map[extent]miss{},
 	}
 	s.segments = newMemoryLimit(2 * eighth)
 	s.cache = cache.New[extent](cache.Options{
 		FS: o.Env.FS, Space: o.Space, Dir: o.CacheDir, MemoryBytes: 3 * eighth, DiskBytes: o.CacheBytes, Go: s.spawn,
-		Failed: func(err error) { o.Failed("diskless_cache", err) },
+		Failed: func(err error) { o.Failed("diskless_cache", err) }, Clock: o.Env.Clock, MaxAge: s.maxCacheAge(),
 	})
 	s.lost.byLog = map[kafkaproto.TopicPartition]Lost{}
 	s.merger = merger{
@@ -97,6 +100,9 @@ func New(ctx context.Context, o Options) *Service {
 	}
 	return s
 }
+
+// maxCacheAge leaves a quarter of the deadline for removing the files.
+func (s *Service) maxCacheAge() time.Duration { return s.o.DeletionDeadline - s.o.DeletionDeadline/4 }
 
 // spawn runs f on a new goroutine. After Close it still does, so that callbacks receive their errors.
 func (s *Service) spawn(f func()) {
@@ -120,6 +126,7 @@ func (s *Service) Close() {
 	s.writer.fail(errStopping)
 	s.writer.mu.Unlock()
 	s.gathering.run()
+	s.cache.Close()
 	s.running.Wait()
 }
 

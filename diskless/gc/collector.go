@@ -1,5 +1,5 @@
 // Package gc deletes the WAL objects of diskless topics. Package node runs a Collector on every broker, and the active
-// broker with the lowest ID does the work. Read collector.go first, then report.go.
+// broker with the lowest ID does the work. Read collector.go first, then report.go and delete.go.
 //
 // References are not counted. Each object's name has the upload epoch in which it was written, and whole epochs are
 // deleted, including the objects of failed uploads and rejected batches. One round takes these steps:
@@ -27,23 +27,22 @@ import (
 	"context"
 	"errors"
 	"net"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/tier/timeline"
 )
 
 const (
 	// concurrency limits the reports in flight.
-	concurrency       = 16
-	fullListingRounds = 30
+	concurrency = 16
 	// firstAuditDelay is short, so that health shows stray references soon after a restore of the metadata.
 	firstAuditDelay = 5 * time.Second
 	// maxReferenceAge is far above the time after which references are normally replaced by tiered objects.
@@ -74,29 +73,37 @@ type Options struct {
 type Collector struct {
 	o Options
 
-	// Only Run uses these.
-	lastDeleted string // all objects up to this name were deleted
-	listings    int
+	delay     deleteDelay   // only Run uses it
+	deletions chan deletion // the result of the last round, unless the deleter has taken it
+	sweeps    atomic.Int64  // the progress of jobs.DisklessSweep
+	audits    atomic.Int64  // the progress of jobs.DisklessAudit
 
-	mu       sync.Mutex
-	err      error
-	failures int // consecutive rounds
+	mu        sync.Mutex
+	err       error
+	failures  int   // consecutive rounds
+	deleteErr error // of the last deletion
 }
 
 // New returns a Collector.
-func New(o Options) *Collector { return &Collector{o: o} }
+func New(o Options) *Collector {
+	c := &Collector{o: o, deletions: make(chan deletion, 1)}
+	c.delay = newDeleteDelay(o.Image().Diskless(), o.Clock.Now(), o.DeleteDelay, o.DeleteFrom)
+	return c
+}
 
 // Run works until ctx ends. It sends no request until the cluster has had a diskless topic.
 func (c *Collector) Run(ctx context.Context) {
-	var audits sync.WaitGroup
-	defer audits.Wait()
-	audits.Go(func() { c.audit(ctx) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { c.audit(ctx) })
+	background.Go(func() { c.runDeleter(ctx) })
 	for env.Sleep(ctx, c.o.Clock, c.o.Interval) {
 		image := c.o.Image()
 		state := image.Diskless()
 		if state.Epoch == 0 {
 			continue
 		}
+		c.delay.observe(state, c.o.Clock.Now())
 		if service := c.o.Partitions.Diskless(); service != nil {
 			service.Evict(state.Unreferenced)
 		}
@@ -118,15 +125,33 @@ func (c *Collector) Run(ctx context.Context) {
 
 // audit periodically looks for stray references, and for lost objects. It also does so if the metadata has never had a diskless topic.
 func (c *Collector) audit(ctx context.Context) {
+	advance := func() { c.audits.Add(1) }
+	task := progress.NewTask(advance)
 	for pause := min(c.o.Interval, firstAuditDelay); env.Sleep(ctx, c.o.Clock, pause); pause = c.o.Interval {
-		image := c.o.Image()
-		_, err := partition.FindStrayReferences(ctx, c.o.Partitions, image)
+		image, attempt := c.o.Image(), task.Attempt(ctx)
+		_, err := partition.FindStrayReferences(attempt, c.o.Partitions, image)
 		if service := c.o.Partitions.Diskless(); service != nil {
-			err = errors.Join(err, service.Audit(ctx, image.Diskless().Unreferenced, partition.AuditedLogs(c.o.Partitions)))
+			err = errors.Join(err, service.Audit(attempt, image.Diskless().Unreferenced, partition.AuditedLogs(c.o.Partitions)))
 		}
-		if err != nil && ctx.Err() == nil {
+		if err == nil {
+			advance()
+			task = progress.NewTask(advance)
+		} else if ctx.Err() == nil {
 			c.o.Failed(err)
 		}
+	}
+}
+
+// ReportJobs is a jobs.Source for package node.
+func (c *Collector) ReportJobs(report func(jobs.Sample)) {
+	image := c.o.Image()
+	state := image.Diskless()
+	if state.Epoch == 0 || c.o.Store == nil {
+		return
+	}
+	report(jobs.Sample{Job: jobs.DisklessAudit, Progress: c.audits.Load(), Periodic: true, Delay: c.o.Interval})
+	if c.responsible(image) { // any election can fail one round
+		report(jobs.Sample{Job: jobs.DisklessSweep, Progress: c.sweeps.Load(), Periodic: true, Delay: 2 * c.o.Interval})
 	}
 }
 
@@ -157,7 +182,7 @@ func (c *Collector) round(ctx context.Context, image *controller.Image) error {
 	oldest, err := c.gather(ctx, image)
 	now := c.o.Clock.Now()
 	if err == nil {
-		state = withOldest(state, oldest.Epoch, now, c.o.DeleteDelay)
+		state = withOldest(state, oldest.Epoch, now, c.delay.passed(now))
 	}
 	state.Epoch++
 	submitting, cancel := context.WithTimeout(ctx, reportTimeout)
@@ -165,9 +190,8 @@ func (c *Collector) round(ctx context.Context, image *controller.Image) error {
 	if _, submitErr := c.o.Submit(submitting, controller.AdvanceUploadEpoch(state)); err != nil || submitErr != nil {
 		return errors.Join(err, submitErr)
 	}
-	if !now.Before(c.o.DeleteFrom) {
-		err = c.deleteBelow(ctx, state.Deletable, controller.RewindsOf(image))
-	}
+	c.delay.observe(state, c.o.Clock.Now())
+	err = c.requestDeletion(deletion{state.Deletable, controller.RewindsOf(image)})
 	switch age := time.Duration(state.Epoch-oldest.Epoch-1) * c.o.Interval; {
 	case err != nil || oldest.absence != nil || age <= maxReferenceAge+2*c.o.Interval:
 		return cmp.Or(err, oldest.absence)
@@ -181,10 +205,10 @@ func (c *Collector) round(ctx context.Context, image *controller.Image) error {
 
 // withOldest returns the state after a round that has found no reference below an epoch. The state has room for one
 // pending minimum, so an epoch becomes deletable one to two delays after its last reference has gone.
-func withOldest(s controller.DisklessState, oldest uint32, now time.Time, delay time.Duration) controller.DisklessState {
+func withOldest(s controller.DisklessState, oldest uint32, now time.Time, delayPassed bool) controller.DisklessState {
 	s.Unreferenced = min(s.Unreferenced, oldest) // a replica may have returned from a disk snapshot
 	s.Deletable = min(s.Deletable, oldest)
-	if s.Deletable == s.Unreferenced || now.Sub(time.UnixMilli(int64(s.UnreferencedAt))) >= delay {
+	if s.Deletable == s.Unreferenced || delayPassed {
 		s.Deletable = s.Unreferenced
 		s.Unreferenced = oldest
 		s.UnreferencedAt = kafkaproto.Timestamp(now.UnixMilli())
@@ -192,43 +216,27 @@ func withOldest(s controller.DisklessState, oldest uint32, now time.Time, delay 
 	return s
 }
 
-// quarantined reports whether a rewind keeps an object. It allows for a difference of one interval between the clocks of the controller and
-// the store. Unclean elections can recur without an operator, so one does not renew the quarantine of much older objects.
-func (c *Collector) quarantined(rewinds controller.Rewinds, written time.Time) bool {
-	keeps := func(rewind time.Time) bool {
-		return c.o.Clock.Now().Sub(rewind) < c.o.Quarantine && written.Before(rewind.Add(c.o.Interval))
-	}
-	election := time.UnixMilli(int64(rewinds.DisklessLog))
-	return keeps(time.UnixMilli(int64(rewinds.Metadata))) || keeps(election) && election.Sub(written) < c.o.Quarantine
+// deleteDelay measures the delete delay of DisklessState.Unreferenced by the monotonic clock, from the moment at which this broker has first
+// seen its UnreferencedAt. That time only identifies the value, because it is by the wall clock of any broker.
+type deleteDelay struct {
+	delay time.Duration
+	label kafkaproto.Timestamp
+	end   time.Time
 }
 
-// deleteBelow continues after the last deleted object. Every fullListingRounds it lists from the start, to find uploads that the store has
-// applied late, and objects whose quarantine has ended.
-func (c *Collector) deleteBelow(ctx context.Context, below uint32, rewinds controller.Rewinds) error {
-	deletions := objstore.NewTransfers(ctx, 0)
-	root := c.o.Root + "/"
-	last, after := c.lastDeleted, c.lastDeleted
-	if c.listings++; c.listings%fullListingRounds == 0 {
-		after = ""
-	}
-	for o, err := range c.o.Store.ListAfter(ctx, root+timeline.WALFolder, after) {
-		if err != nil {
-			return errors.Join(deletions.Wait(), err)
-		}
-		epoch, ok := diskless.EpochOf(strings.TrimPrefix(o.Name, root))
-		if ok && epoch >= below || deletions.Err() != nil {
-			break
-		}
-		if ok {
-			last = max(last, o.Name)
-		}
-		if ok && !c.quarantined(rewinds, o.Modified) {
-			deletions.Go(0, func(ctx context.Context) error { return c.o.Store.Delete(ctx, o.Name) })
-		}
-	}
-	if err := deletions.Wait(); err != nil {
-		return err
-	}
-	c.lastDeleted = last
-	return nil
+// newDeleteDelay has to trust the wall clock for the time before the broker's start, or frequent restarts would stop all deletions. The
+// delay still does not end before deleteFrom.
+func newDeleteDelay(s controller.DisklessState, now time.Time, delay time.Duration, deleteFrom time.Time) deleteDelay {
+	age := min(max(now.Sub(time.UnixMilli(int64(s.UnreferencedAt))), 0), delay)
+	left := max(delay-age, deleteFrom.Sub(now))
+	return deleteDelay{delay: delay, label: s.UnreferencedAt, end: now.Add(left)}
 }
+
+func (d *deleteDelay) observe(s controller.DisklessState, now time.Time) {
+	if s.UnreferencedAt != d.label {
+		d.label = s.UnreferencedAt
+		d.end = now.Add(d.delay)
+	}
+}
+
+func (d *deleteDelay) passed(now time.Time) bool { return !now.Before(d.end) }

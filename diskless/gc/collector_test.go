@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestEpochIsDeletableAfterOneToTwoDelays(t *testing.T) {
+func TestEpochIsDeletableAfterOneToTwoDelaysDespiteClockSteps(t *testing.T) {
 	const delay = 12 // rounds
 	random := rand.New(rand.NewPCG(1, 2))
 	var state controller.DisklessState
@@ -26,25 +26,32 @@ func TestEpochIsDeletableAfterOneToTwoDelays(t *testing.T) {
 		return lowest
 	}
 	oldest := uint32(1000)
+	began, wrongBy := time.Now(), time.Duration(0)
+	pending := newDeleteDelay(state, began, delay*time.Second, began)
 	for round := range 2000 {
 		if oldest += random.Uint32N(3); random.IntN(50) == 0 {
 			oldest -= 30
 		}
 		history = append(history, oldest)
-		state = withOldest(state, oldest, time.Unix(int64(round), 0), delay*time.Second)
+		if random.IntN(20) == 0 {
+			wrongBy = time.Duration(random.IntN(2000)-1000) * time.Hour
+		}
+		now := steppedclock.Stepped(began.Add(time.Duration(round)*time.Second), wrongBy)
+		state = withOldest(state, oldest, now, pending.passed(now))
+		pending.observe(state, now)
 		if state.Deletable > minSince(delay) || state.Deletable < minSince(2*delay) {
 			t.Fatalf("round %d: %+v after %v", round, state, history[max(round-2*delay, 0):])
 		}
 	}
 }
 
-func TestUncleanElectionKeepsOnlyTheObjectsOfThePrecedingQuarantineTime(t *testing.T) {
-	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
-	rewinds := controller.Rewinds{DisklessLog: kafkaproto.Timestamp(day(10).UnixMilli())}
-	for days, want := range map[[2]int]bool{{9, 16}: true, {9, 17}: false, {11, 12}: false, {2, 12}: false} {
-		c := New(Options{Clock: env.NewFakeClock(day(days[1])), Interval: time.Minute, Quarantine: 7 * 24 * time.Hour})
-		if got := c.quarantined(rewinds, day(days[0])); got != want {
-			t.Errorf("an object of day %d on day %d: %v", days[0], days[1], got)
+func TestRestartWithAWrongClockNeitherSkipsNorExtendsTheDelay(t *testing.T) {
+	state := controller.DisklessState{UnreferencedAt: kafkaproto.Timestamp(time.Now().UnixMilli())}
+	for _, wrongBy := range []time.Duration{-1000 * time.Hour, 1000 * time.Hour} {
+		now := steppedclock.Stepped(time.Now(), wrongBy)
+		d := newDeleteDelay(state, now, time.Hour, now.Add(time.Hour))
+		if early, due := d.passed(now.Add(59*time.Minute)), d.passed(now.Add(time.Hour)); early || !due {
+			t.Errorf("clock wrong by %v: passed early %t, passed when due %t", wrongBy, early, due)
 		}
 	}
 }

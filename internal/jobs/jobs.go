@@ -21,6 +21,7 @@ const (
 	TierAudit     Name = "tier_audit"
 	DisklessMerge Name = "diskless_merge"
 	DisklessSweep Name = "diskless_sweep"
+	DisklessAudit Name = "diskless_audit"
 	Iceberg       Name = "iceberg"
 	Link          Name = "link"
 	Retention     Name = "retention"
@@ -35,7 +36,7 @@ const (
 var All = []Name{
 	Backup, BackupSweep, BackupAudit,
 	TierUpload, TierManifest, TierSweep, TierAudit,
-	DisklessMerge, DisklessSweep,
+	DisklessMerge, DisklessSweep, DisklessAudit,
 	Iceberg, Link,
 	Retention, Reclamation, Sorting, Cleaner, Scrubber, ReplicaCheck,
 }

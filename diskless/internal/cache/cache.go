@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
@@ -33,6 +34,9 @@ type Options struct {
 	MemoryBytes, DiskBytes int64
 	Go                     func(func())
 	Failed                 func(error)
+	// An object is removed within MaxAge, but not before half of that. Without a MaxAge, Clock is not needed.
+	MaxAge time.Duration
+	Clock  env.Clock
 }
 
 // Cache is safe for concurrent use.
@@ -46,10 +50,13 @@ type Cache[K comparable] struct {
 	files                   uint64   // ever created
 	obsolete                []string // files to remove
 	working                 bool
+	expiry                  env.Timer // nil while the cache is empty
+	closed                  bool
 }
 
 type entry[K comparable] struct {
 	key                     K
+	old                     bool   // it has seen a call of expire
 	data                    []byte // nil if it is only on disk
 	file                    string
 	fileBytes               int64
@@ -91,7 +98,38 @@ func (c *Cache[K]) Put(key K, data []byte, toDisk bool) {
 	for c.memoryBytes > c.o.MemoryBytes && c.memory.Len() > 1 {
 		c.dropMemory(c.memory.Front().Value.(*entry[K]))
 	}
+	if c.expiry == nil && c.o.MaxAge > 0 && !c.closed {
+		c.expiry = c.o.Clock.AfterFunc(c.o.MaxAge/2, c.expire)
+	}
 	c.startWork()
+}
+
+// expire removes the objects that were there at its last call.
+func (c *Cache[K]) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range c.entries {
+		if e.old {
+			c.dropMemory(e)
+			c.dropFile(e)
+		}
+		e.old = true
+	}
+	c.expiry = nil
+	if len(c.entries) > 0 && !c.closed {
+		c.expiry = c.o.Clock.AfterFunc(c.o.MaxAge/2, c.expire)
+	}
+	c.startWork()
+}
+
+// Close ends the expiry of objects.
+func (c *Cache[K]) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	if c.expiry != nil {
+		c.expiry.Stop()
+	}
 }
 
 // Has reports whether an object is cached.
