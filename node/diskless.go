@@ -44,7 +44,8 @@ func (n *Node) openDiskless(tieredCacheDir string, checkStore func(context.Conte
 		UploadInterval: c.Duration("diskless.upload.interval.ms"), UploadBytes: c.Int("diskless.upload.bytes"),
 		MemoryBytes: memory.Diskless(), MaxHeldBytes: requestBytes / 4,
 		CacheDir: filepath.Join(tieredCacheDir, "diskless"), CacheBytes: n.cacheBytes("diskless.cache.bytes"), Space: n.space.Dir(tieredCacheDir),
-		Observe: n.metrics.DisklessRequest, Failed: func(operation string, err error) { n.metrics.Retrying(operation, err) },
+		DeletionDeadline: c.Duration("log.deletion.deadline.ms"),
+		Observe:          n.metrics.DisklessRequest, Failed: func(operation string, err error) { n.metrics.Retrying(operation, err) },
 	})
 	n.metrics.WatchDiskless(n.stores.diskless.Status)
 }

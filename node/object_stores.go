@@ -17,6 +17,8 @@ import (
 	"github.com/streambus/streambus/diskless/gc"
 	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
@@ -47,6 +49,7 @@ type objectStores struct {
 	backupKey  *backup.Key      // encrypts the secrets in backups; may be nil
 
 	backups atomic.Pointer[backup.Writer] // nil unless backups run
+	sweep   storeSweep                    // of the active controller
 
 	diskless  *diskless.Service // nil without tiered storage
 	lineage   timeline.Lineage  // of diskless
@@ -141,7 +144,7 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 			return n.quorum.Image().Features()[controller.StreambusVersion] >= controller.KeepsObjectsLevel
 		},
 		ReadBack: c.Bool("remote.log.storage.read.back"), Events: events, CheckStore: binding.Check, Resolver: n.stores.diskless,
-		ChunkMemoryBytes: n.settings.budget.memory.TierChunks(), Space: n.space.Dir(dir),
+		ChunkMemoryBytes: n.settings.budget.memory.TierChunks(), Space: n.space.Dir(dir), DeletionDeadline: c.Duration("log.deletion.deadline.ms"),
 	})
 	return err
 }
@@ -190,6 +193,29 @@ func (n *Node) retryProbe(property string, store *objstore.Store) {
 			n.log.Info("object store is available", "store", store.String())
 			return
 		}
+	}
+}
+
+// storeJobs is the jobs.Source of tiered storage and diskless topics.
+func (n *Node) storeJobs(report func(jobs.Sample)) {
+	s := &n.stores
+	if s.store != nil && n.isActiveController() {
+		report(s.sweep.sample(n.o.Env.Clock.Now()))
+	}
+	if s.remoteLogs != nil {
+		image := n.quorum.Image()
+		s.remoteLogs.ReportJobs(func(id kafkaproto.TopicID) string {
+			if t, ok := image.TopicByID(id); ok {
+				return t.Name
+			}
+			return id.String()
+		}, report)
+	}
+	if s.diskless != nil {
+		s.diskless.ReportJobs(report)
+	}
+	if s.collector != nil {
+		s.collector.ReportJobs(report)
 	}
 }
 

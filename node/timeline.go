@@ -4,21 +4,19 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
 )
 
@@ -27,6 +25,9 @@ const (
 	sweepInterval = 24 * time.Hour
 	// firstSweepDelay is short, so that nodes that restart daily sweep too.
 	firstSweepDelay = 10 * time.Minute
+	// The backoff of a task of the active controller. Health reports a stalled one until it succeeds.
+	minTaskBackoff = 30 * time.Second
+	maxTaskBackoff = 10 * time.Minute
 	// releaseTimeout limits how long a shutdown waits for the store to release the writer token.
 	releaseTimeout = time.Second
 	// describeTimeout limits how long a fork waits for the store to accept the new descriptor.
@@ -36,9 +37,9 @@ const (
 )
 
 // whileActiveController runs a task periodically while this node is the active controller, starting after delay. A
-// failed task is retried after a tenth of the interval.
+// failed task is retried with a backoff of at most a tenth of the interval.
 func (n *Node) whileActiveController(name string, delay, interval time.Duration, task func() error) {
-	for env.Sleep(n.ctx, n.o.Env.Clock, delay) {
+	for failures := 0; env.Sleep(n.ctx, n.o.Env.Clock, delay); {
 		delay = time.Second
 		if !n.isActiveController() {
 			continue
@@ -46,7 +47,10 @@ func (n *Node) whileActiveController(name string, delay, interval time.Duration,
 		delay = interval
 		if err := task(); err != nil && n.ctx.Err() == nil {
 			n.metrics.Retrying(name, err)
-			delay = interval / 10
+			delay = min(backoff.Delay(minTaskBackoff, maxTaskBackoff, failures), interval/10)
+			failures++
+		} else {
+			failures = 0
 		}
 	}
 }
@@ -179,9 +183,9 @@ func (n *Node) maintainStore() {
 			return timeline.Write(n.ctx, n.stores.store, n.describeTimeline(n.quorum.Image()))
 		})
 	})
-	n.running.Go(func() {
-		n.whileActiveController("tiered_storage", max(firstSweepDelay, deletePause(n.o.Config)), sweepInterval, func() error { return n.sweepStore() })
-	})
+	delay := max(firstSweepDelay, deletePause(n.o.Config))
+	n.stores.sweep.schedule(n.o.Env.Clock.Now(), delay)
+	n.running.Go(func() { n.whileActiveController("tiered_storage", delay, sweepInterval, n.sweepStore) })
 }
 
 func storageID(image *controller.Image, t *controller.Topic) kafkaproto.TopicID {
@@ -214,27 +218,4 @@ func (n *Node) describeTimeline(image *controller.Image) timeline.Descriptor {
 		}
 	}
 	return d
-}
-
-// sweepStore deletes the objects of deleted topics and of retired ancestors. Only a cluster with a backup of its own retires an ancestor.
-func (n *Node) sweepStore() error {
-	image := n.quorum.Image()
-	exists := map[kafkaproto.TopicID]bool{}
-	for t := range image.Topics() {
-		exists[storageID(image, t)] = true
-		exists[t.ID] = true // releases without generations upload under this ID
-	}
-	own := n.describeTimeline(image)
-	if err := timeline.Write(n.ctx, n.stores.store, own); err != nil {
-		return err
-	}
-	retired, err := backup.CollectAncestors(n.ctx, n.stores.store, own, n.o.Config.Bool("backup.enable"))
-	for _, id := range retired {
-		n.log.Info("retired an inactive ancestor timeline", "timeline", id)
-	}
-	o := carrier.Options{
-		Env: n.o.Env, Store: n.stores.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n.o.Config),
-		Quarantine: n.o.Config.Duration("log.quarantine.ms"), DeleteFrom: quarantineEnd(n.o.Config, image),
-	}
-	return errors.Join(err, carrier.Sweep(n.ctx, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
 }
