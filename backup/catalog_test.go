@@ -54,7 +54,7 @@ func TestRoundsDoNotWaitForTheSweep(t *testing.T) {
 		s.age(5*time.Hour, time.Minute)
 		var sweeps atomic.Int64
 		s.bucket.SetFaults(func(call, name string) (f objstore.Fault) {
-			if call == "list" && name == "C"+pendingFolder {
+			if call == "list" && name == "C"+folder {
 				sweeps.Add(1)
 				f.Delay = 4 * time.Second
 			}

@@ -25,7 +25,7 @@ func (c *Catalog) newestPoint(ctx context.Context) (Point, error) {
 	}
 	end, _ := slices.BinarySearch(c.times, newest.round)
 	checked := newest.round
-	for i, runs := end-1, 0; i >= 0 && runs < maxRuns && c.times[i] >= c.steps.latest(); i-- {
+	for i, runs := end-1, 0; i >= 0 && runs < maxRuns; i-- {
 		if c.times[i] >= checked || i > 0 && c.times[i+1]-c.times[i] <= c.times[i]-c.times[i-1] {
 			continue
 		}

@@ -19,6 +19,9 @@ const lastRound kafkaproto.Timestamp = math.MaxInt64
 // listRange returns the objects of the rounds [from, to] in the data or the metadata folder.
 func listRange(ctx context.Context, s *objstore.Store, root, folder string, from, to kafkaproto.Timestamp) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
+		if to < from {
+			return
+		}
 		after := ""
 		if from > 0 {
 			after = root + folder + timeName(from-1)

@@ -214,12 +214,10 @@ func (s *sweep) deleteExpired(ctx context.Context, newest kafkaproto.Timestamp) 
 	for _, name := range s.record.Undeleted {
 		start(s.root + folder + name)
 	}
-	if end > s.oldest {
-		deletions.Fail(s.eachExpired(ctx, end, func(name string) error {
-			start(name)
-			return deletions.Err()
-		}))
-	}
+	deletions.Fail(s.eachExpired(ctx, end, func(name string) error {
+		start(name)
+		return deletions.Err()
+	}))
 	if err := deletions.Wait(); err != nil {
 		return err
 	}
@@ -242,7 +240,7 @@ func (s *sweep) eachExpired(ctx context.Context, end kafkaproto.Timestamp, do fu
 			}
 		}
 	}
-	for o, err := range s.o.Store.List(ctx, s.root+pendingFolder) {
+	for o, err := range s.o.Store.ListAfter(ctx, s.root+folder, s.root+pendingFolder) {
 		if p, ok := parsePending(s.root, o.Name); ok && p.before < end {
 			err = do(o.Name)
 		}
