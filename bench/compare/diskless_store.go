@@ -93,10 +93,21 @@ type storeProxy struct {
 	inFlight  int
 	latency   time.Duration
 	bandwidth float64 // of a connection, in bytes per second; 0: unlimited
+	front     interceptor
+}
+
+// interceptor answers a request itself, or passes it to the store.
+type interceptor func(w http.ResponseWriter, r *http.Request, store http.Handler)
+
+func (p *storeProxy) intercept(front interceptor) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.front = front
 }
 
 func newStoreProxy(backend string, certificate tls.Certificate) *storeProxy {
 	p := &storeProxy{downloads: map[string]int{}, latency: storeLatency}
+	p.front = func(w http.ResponseWriter, r *http.Request, store http.Handler) { store.ServeHTTP(w, r) }
 	forward := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { // the Host header is signed, so it stays
 			r.Out.URL.Scheme = "http"
@@ -116,7 +127,10 @@ func newStoreProxy(backend string, certificate tls.Certificate) *storeProxy {
 		p.count(r)
 		defer p.addInFlight(-1)
 		time.Sleep(p.addInFlight(1))
-		forward.ServeHTTP(w, r)
+		p.mu.Lock()
+		front := p.front
+		p.mu.Unlock()
+		front(w, r, forward)
 	}))
 	p.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	p.StartTLS()

@@ -39,7 +39,7 @@ type transferPlan struct {
 }
 
 func (p *transferPlan) addFlags() {
-	flag.StringVar(&p.rows, "transfers", "", "measure a slow object store: a regular expression of the rows replay, partitions and bandwidth")
+	flag.StringVar(&p.rows, "transfers", "", "measure a slow object store: a regular expression of the rows replay, partitions, bandwidth and aged")
 	flag.Float64Var(&p.scale, "scale", 1, "-transfers: a factor for the partitions, the disk cache and the size of the backup")
 	flag.Float64Var(&p.connectionMB, "connection-rate", 2, "-transfers: the MB/s of one connection in the row bandwidth")
 }
@@ -68,7 +68,10 @@ func (s settings) transfers(ctx context.Context, p transferPlan, minio string, r
 	for _, row := range []struct {
 		name string
 		run  func(*transferRun, context.Context) error
-	}{{"replay", (*transferRun).seekAndReplay}, {"partitions", (*transferRun).restorePartitions}, {"bandwidth", (*transferRun).bandwidth}} {
+	}{
+		{"replay", (*transferRun).seekAndReplay}, {"partitions", (*transferRun).restorePartitions}, {"bandwidth", (*transferRun).bandwidth},
+		{"aged", (*transferRun).agedBackup},
+	} {
 		if !selected.MatchString(row.name) {
 			continue
 		}
