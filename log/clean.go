@@ -46,22 +46,15 @@ func (d *dirtyPart) mapBytes(e *Engine) int64 {
 
 // clean reads the keys of the dirty part, and returns the runs to copy, with the filter that removes records.
 func (j *job) clean(d *dirtyPart) ([]copyTask, error) {
-	aborted, err := d.l.Aborted(d.start, d.bound)
-	if err != nil {
-		return nil, err
-	}
-	// The log drops aborted transactions below its start offset, which may have advanced. So the start offset is read
-	// after them.
 	d.start = d.l.Ends().Local
-	m, end, err := j.keys(d, aborted)
+	m, end, err := j.keys(d)
 	if err != nil {
 		return nil, err
 	}
 	d.l.mu.Lock()
 	err = d.l.load()
 	rules := cleanRules{
-		now: kafkaproto.Timestamp(j.e.env.Clock.Now().UnixMilli()), deleteRetention: d.cfg.DeleteRetention,
-		aborted: aborted, bound: d.bound,
+		now: kafkaproto.Timestamp(j.e.env.Clock.Now().UnixMilli()), deleteRetention: d.cfg.DeleteRetention, bound: d.bound,
 	}
 	if err == nil {
 		rules.last = d.l.state.producers().lastRecords()
@@ -72,9 +65,13 @@ func (j *job) clean(d *dirtyPart) ([]copyTask, error) {
 	}
 	rules.replicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
 	pass := newCleanPass(m, rules)
+	aborted := abortedLoader{l: d.l, bound: d.bound}
 	filter := func(b kafkaproto.Batch) (kafkaproto.Batch, error) {
 		if d.cancelled() {
 			return nil, errStop
+		}
+		if err := aborted.loadFor(b, &pass.txns); err != nil {
+			return nil, err
 		}
 		out, err := pass.batch(b)
 		if err == nil {
@@ -94,10 +91,10 @@ func (d *dirtyPart) cancelled() bool {
 	return d.l.truncations != d.truncations || d.l.rare().cleanPauses > 0
 }
 
-// unlessOutdated returns the error of a pass, or errStop if the log start offset has advanced since the pass began. The
-// pass may then have missed markers, which is not corruption. The next iteration starts over.
+// unlessOutdated returns the error of a pass, or errStop if the log has lost records at either end since the pass began. The log
+// drops their aborted transactions, so the pass may have missed some, which is not corruption. The next iteration starts over.
 func (d *dirtyPart) unlessOutdated(err error) error {
-	if errors.Is(err, errAbortNotListed) && d.l.Ends().Local != d.start {
+	if errors.Is(err, errAbortNotListed) && (d.l.Ends().Local != d.start || d.cancelled()) {
 		return errStop
 	}
 	return err
@@ -105,7 +102,7 @@ func (d *dirtyPart) unlessOutdated(err error) error {
 
 // keys builds the offset map for the dirty part, and returns the offset at which the map ends. That is before the end
 // of the dirty part if not all keys fit. The map grows until at least one batch fits.
-func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset, err error) {
+func (j *job) keys(d *dirtyPart) (m *cleanMap, end offset, err error) {
 	var salt [16]byte
 	j.e.env.Rand.Read(salt[:])
 	unreadable := false // the dirty part has such a batch
@@ -114,15 +111,19 @@ func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset,
 	for {
 		end = d.bound
 		m.omitUnreadable = unreadable
-		if err := m.begin(d.from, salt, aborted); err != nil {
+		if err := m.begin(d.from, salt, nil); err != nil {
 			return nil, 0, err
 		}
+		aborted := abortedLoader{l: d.l, bound: d.bound}
 		all := copyTask{sortedRun: sortedRun{log: d.l.id, first: d.from, last: d.bound - 1}, skipBelow: d.start}
 		for i := range d.runs {
 			all.sources = append(all.sources, &source{run: d.runs[i]})
 		}
 		full := false
 		err := j.read([]copyTask{all}, func(_ *copyTask, b kafkaproto.Batch, _ *frameHeader) (err error) {
+			if err := aborted.loadFor(b, &m.txns); err != nil {
+				return err
+			}
 			if full, err = m.add(b); full {
 				end = b.BaseOffset()
 				return errStop

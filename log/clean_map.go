@@ -56,7 +56,7 @@ func newCleanMap(bytes int) *cleanMap {
 
 // begin resets the map for the dirty part that starts at from. The salt must be random and secret. aborted must be
 // sorted by First, and must include the aborted transactions that end at or above from and start below the first
-// uncleanable offset.
+// uncleanable offset, unless an abortedLoader supplies them.
 func (m *cleanMap) begin(from offset, salt [16]byte, aborted []AbortedTxn) error {
 	block, err := aes.NewCipher(salt[:])
 	if err != nil {

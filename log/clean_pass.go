@@ -38,7 +38,7 @@ import (
 type cleanRules struct {
 	now             kafkaproto.Timestamp
 	deleteRetention time.Duration // delete.retention.ms
-	// aborted lists the aborted transactions that start below the end of the pass, sorted by First.
+	// aborted lists the aborted transactions that start below the end of the pass, sorted by First, unless an abortedLoader does.
 	aborted []AbortedTxn
 	// last has an element for each known producer (producerTable.lastRecords).
 	last map[kafkaproto.ProducerID]lastRecord
@@ -105,11 +105,6 @@ func newCleanPass(m *cleanMap, rules cleanRules) *cleanPass {
 	p.txns.start(rules.aborted)
 	return p
 }
-
-// abortedWithoutBatches returns the aborted transactions that have no batch left below the end of the pass. The log
-// must drop them atomically with their markers. Otherwise consumers would treat all later records of the producer as
-// aborted.
-func (p *cleanPass) abortedWithoutBatches() []AbortedTxn { return p.txns.withoutBatches }
 
 // batch filters the next batch. It returns nil if the batch is removed, b itself if it is unchanged, or else a new
 // batch that is valid until the next call. Batches from m.upTo on are unchanged. After an error, which wraps

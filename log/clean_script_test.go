@@ -16,6 +16,7 @@ import (
 
 // cleanLog is a log in memory that can be compacted.
 type cleanLog struct {
+	emptied   []AbortedTxn // the aborted transactions of which the last pass has found no batch
 	batches   []kafkaproto.Batch
 	next      offset
 	dirty     offset // compacted up to here
@@ -67,6 +68,8 @@ func (l *cleanLog) clean(slots int, rules cleanRules) (*cleanPass, error) {
 		m.skipTo(rules.bound)
 	}
 	p := newCleanPass(m, rules)
+	l.emptied = nil
+	p.txns.withoutBatches = func(a AbortedTxn) { l.emptied = append(l.emptied, a) }
 	var left []kafkaproto.Batch
 	for _, b := range l.batches {
 		out, err := p.batch(b)
@@ -78,7 +81,7 @@ func (l *cleanLog) clean(slots int, rules cleanRules) (*cleanPass, error) {
 		}
 	}
 	l.batches, l.dirty = left, m.upTo()
-	l.aborted = slices.DeleteFunc(l.aborted, func(a AbortedTxn) bool { return slices.Contains(p.abortedWithoutBatches(), a) })
+	l.aborted = slices.DeleteFunc(l.aborted, func(a AbortedTxn) bool { return slices.Contains(l.emptied, a) })
 	return p, nil
 }
 
@@ -213,7 +216,7 @@ func (s *cleanScript) clean(d *datadriven.TestData, number func(string, int64) i
 		fmt.Fprintf(&out, ", next horizon %d", c.horizon)
 	}
 	out.WriteString("\n")
-	for _, a := range p.abortedWithoutBatches() {
+	for _, a := range s.l.emptied {
 		fmt.Fprintf(&out, "aborted transaction of %d at %d-%d is gone\n", a.Producer, a.First, a.Last)
 	}
 	return out.String()

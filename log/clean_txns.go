@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -16,8 +17,9 @@ type cleanTxns struct {
 	upcoming []AbortedTxn // start after the batches read so far; sorted by First
 	aborted  map[kafkaproto.ProducerID]openAborted
 	// committed has the producers with a batch of a committed transaction whose marker has not been read yet.
-	committed      map[kafkaproto.ProducerID]struct{}
-	withoutBatches []AbortedTxn // aborted transactions that have ended and have no batch left
+	committed map[kafkaproto.ProducerID]struct{}
+	// withoutBatches, which tests set, is called with each aborted transaction that has ended and has no batch left.
+	withoutBatches func(AbortedTxn)
 }
 
 // openAborted is an aborted transaction whose marker has not been read.
@@ -49,8 +51,8 @@ func (t *cleanTxns) beginUpTo(last offset) {
 func (t *cleanTxns) endAborted(id kafkaproto.ProducerID) bool {
 	a, ok := t.aborted[id]
 	delete(t.aborted, id)
-	if ok && !a.hasBatch {
-		t.withoutBatches = append(t.withoutBatches, a.AbortedTxn)
+	if ok && !a.hasBatch && t.withoutBatches != nil {
+		t.withoutBatches(a.AbortedTxn)
 	}
 	return a.hasBatch
 }
@@ -98,4 +100,35 @@ func (t *cleanTxns) addMarker(b kafkaproto.Batch) (empty bool, err error) {
 		return !t.endAborted(id), nil
 	}
 	return b.NumRecords() == 0, nil
+}
+
+// abortedWindow is the number of offsets whose aborted transactions are loaded together. They take 2 MiB at most.
+const abortedWindow = 64 << 10
+
+// abortedLoader supplies a cleanTxns with the aborted transactions just ahead of the batches, because a log may have millions.
+//
+// All transactions that begin below bound are decided, so a later window finds the same ones as an earlier lookup would have, unless the
+// log has lost their records since (dirtyPart.unlessOutdated). A pass that installs a part of its output drops only those behind it.
+type abortedLoader struct {
+	l     *Log
+	bound offset // first uncleanable offset
+	end   offset // the transactions that begin below it are loaded, or have no batch to come
+}
+
+// loadFor must be called before t receives the batch.
+func (a *abortedLoader) loadFor(b kafkaproto.Batch, t *cleanTxns) error {
+	if !b.IsTransactional() && !b.IsControl() || b.LastOffset() < a.end || b.BaseOffset() >= a.bound {
+		return nil
+	}
+	end := b.NextOffset() + min(abortedWindow, max(a.bound-b.NextOffset(), 0))
+	found, err := a.l.Aborted(b.BaseOffset(), end)
+	if err != nil && a.l.e.lookup(a.l.id) != a.l {
+		return errStop // the log was deleted
+	}
+	if err != nil {
+		return err
+	}
+	t.upcoming = append(t.upcoming, slices.DeleteFunc(found, func(txn AbortedTxn) bool { return txn.First < a.end })...)
+	a.end = end
+	return nil
 }
