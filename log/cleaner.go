@@ -89,7 +89,7 @@ func (c *cleaner) work() {
 		more, err := c.cleanOnce(true)
 		c.iterations.RUnlock()
 		if more || err != nil || len(c.claims()) == 0 { // or else an idle worker would hide one that hangs
-			c.e.meters.cleaner.Finish(err == nil || errors.Is(err, errStop))
+			c.e.meters.cleaner.Finish(!isFailure(err))
 		}
 		if err != nil || !more {
 			c.e.rewrite.report("compact by key", err)

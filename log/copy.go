@@ -129,7 +129,7 @@ func (j *job) copy(tasks []copyTask) error {
 		if j.kind == jobClean && len(files) > 0 && written+bytes > j.e.opts.SortedFileBytes {
 			err := j.install(files)
 			if err == nil && j.background {
-				err = j.e.unlink.runThrottled()
+				err = j.e.rewrite.awaitUnlinker()
 			}
 			if err != nil {
 				return err

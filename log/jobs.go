@@ -1,8 +1,10 @@
 package log
 
 import (
-	"math"
+	"errors"
+	"sync/atomic"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
 )
 
@@ -10,6 +12,14 @@ import (
 // due, or that it must yield to other work, is progress: the backlog gauges and the check compaction_backlog show what waits.
 type meters struct {
 	retention, reclamation, unlinking, sorting, cleaner, scrubber jobs.Meter
+
+	longWaits atomic.Int32 // see awaitUnlinker
+}
+
+// isFailure reports whether an attempt that has ended with err counts as failed. A job waits for space by design, and the checks of the
+// disk report that.
+func isFailure(err error) bool {
+	return err != nil && !errors.Is(err, errStop) && !errors.Is(err, errSourcesChanged) && !errors.Is(err, ErrFull) && !env.IsNoSpace(err)
 }
 
 func (m *meters) of(kind jobKind) *jobs.Meter {
@@ -34,16 +44,30 @@ func (e *Engine) ReportJobs(report func(jobs.Sample)) {
 	report(m.unlinking.Sample(jobs.Sample{
 		Job: jobs.Reclamation, Scope: jobs.Scope{Directory: e.dir, Task: "removing files"}, Progress: e.counts.unlinks.Load(), Delay: maxStepTime,
 	}))
-	stepTime := maxStepTime
-	if e.unlink.running.IsLocked() { // the jobs wait for it between steps, which takes long after a large deletion
-		stepTime = math.MaxInt64
+	if m.longWaits.Load() > 0 {
+		m.reclamation.Advance()
+		m.sorting.Advance()
+		m.cleaner.Advance()
 	}
-	report(m.reclamation.Sample(jobs.Sample{Job: jobs.Reclamation, Scope: scope, Backlog: stats.Backlog.Reclaim, Delay: stepTime}))
-	report(m.sorting.Sample(jobs.Sample{Job: jobs.Sorting, Scope: scope, Backlog: stats.Backlog.Sort, Delay: stepTime}))
+	report(m.reclamation.Sample(jobs.Sample{Job: jobs.Reclamation, Scope: scope, Backlog: stats.Backlog.Reclaim, Delay: maxStepTime}))
+	report(m.sorting.Sample(jobs.Sample{Job: jobs.Sorting, Scope: scope, Backlog: stats.Backlog.Sort, Delay: maxStepTime}))
 	report(m.cleaner.Sample(jobs.Sample{
-		Job: jobs.Cleaner, Scope: scope, Backlog: stats.Backlog.Clean, Delay: max(stepTime, e.rewrite.cleaner.interval()),
+		Job: jobs.Cleaner, Scope: scope, Backlog: stats.Backlog.Clean, Delay: max(maxStepTime, e.rewrite.cleaner.interval()),
 	}))
 	if e.counts.scrubbing.Load() {
 		report(m.scrubber.Sample(jobs.Sample{Job: jobs.Scrubber, Scope: scope, Backlog: e.counts.unscrubbed.Load()}))
 	}
+}
+
+// awaitUnlinker unlinks files between two steps. After a large deletion that takes long, and holds up all jobs of the rewriter. They count
+// as advancing meanwhile, because the unlinker has a meter of its own. The usual short waits must not hide a job that hangs.
+func (c *rewriter) awaitUnlinker() error {
+	longWaits := &c.e.meters.longWaits
+	timer := c.e.env.Clock.AfterFunc(usualStepTime, func() { longWaits.Add(1) })
+	err := c.e.unlink.runThrottled()
+	fired := !timer.Stop()
+	if fired {
+		longWaits.Add(-1)
+	}
+	return err
 }

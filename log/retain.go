@@ -135,7 +135,7 @@ func (m *maintenance) unlinkFiles() {
 		return
 	}
 	err := m.e.unlink.runThrottled()
-	m.e.meters.unlinking.Finish(err == nil)
+	m.e.meters.unlinking.Finish(!isFailure(err))
 	if err != nil && m.e.Failed() == nil {
 		m.e.reportRetriable("unlink files", err)
 	}
@@ -193,7 +193,9 @@ func (m *maintenance) retain(now time.Time) {
 }
 
 func (m *maintenance) reportFailure(operation string, err error) {
-	m.failures.Add(1)
+	if isFailure(err) {
+		m.failures.Add(1)
+	}
 	m.e.reportRetriable(operation, err)
 }
 

@@ -105,7 +105,7 @@ func (c *rewriter) run() {
 			var err error
 			more, err = c.round(true)
 			if more && err == nil {
-				err = c.e.unlink.runThrottled()
+				err = c.awaitUnlinker()
 			}
 			c.report("reclaim space or sort records", err)
 			more = more && err == nil
@@ -237,7 +237,7 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 			c.startPeriodic()
 		case err == nil && background:
 			c.cleaner.startWorkers()
-			err = c.e.unlink.runThrottled()
+			err = c.awaitUnlinker()
 		}
 	}
 }
@@ -256,7 +256,7 @@ func (c *rewriter) noteIdleJobs(running []*step) {
 
 func (c *rewriter) performMetered(s *step, background bool) error {
 	err := c.perform(s, background)
-	c.e.meters.of(s.kind).Finish(err == nil)
+	c.e.meters.of(s.kind).Finish(!isFailure(err))
 	return err
 }
 

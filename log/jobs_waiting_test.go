@@ -1,0 +1,66 @@
+package log
+
+import (
+	"slices"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
+)
+
+// stalledWithin samples the engine's jobs once a minute, and returns those that were stalled at any time.
+func stalledWithin(w *world, e *Engine, watcher *jobs.Watcher, minutes int) (names []jobs.Name) {
+	for range minutes {
+		w.advance(time.Minute)
+		for _, status := range watcher.Observe(w.clock.Now(), e.ReportJobs) {
+			if len(status.Stalled) > 0 && !slices.Contains(names, status.Job) {
+				names = append(names, status.Job)
+			}
+		}
+	}
+	return names
+}
+
+func TestJobsThatWaitForSpaceAreNotStalled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(rewriting)
+		gone, compacted := mustLog(t, e, topic(1, 0)), logWith(t, e, 2, byKey)
+		for range 40 {
+			mustAppend(t, gone, spec{size: 1000})
+			write(t, compacted, w.clock.Now(), "key", "value")
+		}
+		must(t, e.DeleteLogs(gone.id))
+		w.fault.Set(env.FaultHooks{WriteVAt: func(string, int64, int) (int, error) { return 0, syscall.ENOSPC }})
+		if stalled := stalledWithin(w, e, new(jobs.Watcher), 30); len(stalled) > 0 || e.Failed() != nil {
+			t.Errorf("stalled: %v, %v", stalled, e.Failed())
+		}
+	})
+}
+
+func TestOnlyJobsThatWaitForTheUnlinkerAreExcused(t *testing.T) {
+	t.Parallel()
+	for _, waits := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(rewriting)
+			var watcher jobs.Watcher
+			e.rewrite.planning.Lock() // stops the rounds
+			defer e.rewrite.planning.Unlock()
+			e.unlink.running.Lock()
+			if waits {
+				go func() { _ = e.rewrite.awaitUnlinker() }()
+			}
+			during := stalledWithin(w, e, &watcher, 30)
+			e.unlink.running.Unlock()
+			after := stalledWithin(w, e, &watcher, 1)
+			if slices.Contains(during, jobs.Sorting) == waits || slices.Contains(after, jobs.Sorting) == waits {
+				t.Errorf("waits: %v; stalled during the removal: %v, after it: %v", waits, during, after)
+			}
+		})
+	}
+}
