@@ -341,12 +341,23 @@ type badSectors struct {
 	env.FS
 	path  string
 	pages *sync.Map // of int64
+	// fails, unless nil, replaces pages. direct reads bypass the page cache.
+	fails  func(page int64, direct bool) error
+	direct bool
 }
 
 func (b badSectors) check(off int64, n int) error {
 	for page := off / parity.PageBytes; page*parity.PageBytes < off+int64(n); page++ {
-		if _, bad := b.pages.Load(page); bad {
-			return &fs.PathError{Op: "read", Path: b.path, Err: syscall.EIO}
+		var err error
+		if b.fails != nil {
+			err = b.fails(page, b.direct)
+		} else if _, bad := b.pages.Load(page); bad && b.direct {
+			err = syscall.ENODATA
+		} else if bad {
+			err = syscall.EIO
+		}
+		if err != nil {
+			return &fs.PathError{Op: "read", Path: b.path, Err: err}
 		}
 	}
 	return nil
@@ -360,8 +371,13 @@ func (b badSectors) wrap(open func(string) (env.File, error), name string) (env.
 	return badSectorsFile{f, b}, nil
 }
 
-func (b badSectors) Open(name string) (env.File, error)     { return b.wrap(b.FS.Open, name) }
-func (b badSectors) OpenDisk(name string) (env.File, error) { return b.wrap(b.FS.OpenDisk, name) }
+func (b badSectors) Open(name string) (env.File, error) { return b.wrap(b.FS.Open, name) }
+
+func (b badSectors) OpenDisk(name string) (env.File, error) {
+	b.direct = true
+	return b.wrap(b.FS.OpenDisk, name)
+}
+
 func (b badSectors) OpenReadWrite(name string) (env.File, error) {
 	return b.wrap(b.FS.OpenReadWrite, name)
 }
@@ -418,7 +434,7 @@ func TestBadSectorsOfTheIndex(t *testing.T) {
 			w, pages := original.crashed(false), new(sync.Map)
 			e := w.open(func(o *Options) {
 				manual(o)
-				o.Env.FS = badSectors{o.Env.FS, path, pages}
+				o.Env.FS = badSectors{FS: o.Env.FS, path: path, pages: pages}
 			})
 			for _, page := range bad {
 				pages.Store(page, true)
@@ -453,5 +469,28 @@ func TestBadSectorsOfTheIndex(t *testing.T) {
 		}
 		pages.Clear()
 		wantLogs(t, "after an outage of the disk", e, want)
+
+		var reads atomic.Int64
+		for name, fails := range map[string]func(page int64, direct bool) bool{
+			"the page cache has the first page": func(page int64, direct bool) bool { return page > 0 || direct },
+			"it ends during the repair":         func(int64, bool) bool { return reads.Add(1) <= 12 },
+		} {
+			var outage atomic.Bool
+			e := original.crashed(false).open(func(o *Options) {
+				manual(o)
+				o.Env.FS = badSectors{FS: o.Env.FS, path: path, pages: new(sync.Map), fails: func(page int64, direct bool) error {
+					if outage.Load() && fails(page, direct) {
+						return syscall.EIO
+					}
+					return nil
+				}}
+			})
+			outage.Store(true)
+			if _, err := describeLogs(e); !errors.Is(err, syscall.EIO) || e.Stats().IndexCorrupt {
+				t.Errorf("an outage, and %s: %v; rebuild: %v", name, err, e.Stats().IndexCorrupt)
+			}
+			outage.Store(false)
+			wantLogs(t, name, e, want)
+		}
 	})
 }

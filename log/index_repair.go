@@ -146,7 +146,7 @@ func (t *indexTables) removeObsolete(tables []string) (missing []string, err err
 
 // protect writes the parity of a table, unless that is corrupt or gone. It returns the table's size. w may be nil.
 func (t *indexTables) protect(path string, w *iosched.Worker) (size int, err error) {
-	table, _, err := readTable(t.e.fs.Open, path, w)
+	table, _, err := t.readTable(t.e.fs.Open, path, w)
 	if err != nil {
 		return 0, ignoreMissing(err)
 	}
@@ -182,32 +182,50 @@ func readWhole(open func(string) (env.File, error), path string, w *iosched.Work
 }
 
 func readParity(open func(string) (env.File, error), table string, w *iosched.Worker) ([]byte, error) {
-	return readWhole(open, table+paritySuffix, w, func(f env.File, data []byte) error { return readFull(f, data, 0) })
+	return readWhole(open, table+paritySuffix, w, readFromStart)
 }
+
+func readFromStart(f env.File, data []byte) error { return readFull(f, data, 0) }
 
 // readTable returns zeros for the pages with bad sectors, which then look like any other damage. If the disk seems to have failed as a
 // whole, it returns the error, because that is no evidence against the table.
-func readTable(open func(string) (env.File, error), path string, w *iosched.Worker) (table []byte, bad int, err error) {
-	table, err = readWhole(open, path, w, func(f env.File, data []byte) error {
-		err := readFull(f, data, 0)
-		if !pebbledb.IsBadSector(err) {
-			return err
+//
+// The search for those pages bypasses the page cache. Cached pages would make an outage look like a few bad sectors, and a buffered read
+// can fail for the neighbors of a bad sector too.
+func (t *indexTables) readTable(open func(string) (env.File, error), path string, w *iosched.Worker) (table []byte, bad int, err error) {
+	table, err = readWhole(open, path, w, readFromStart)
+	if !pebbledb.IsBadSector(err) {
+		return table, 0, err
+	}
+	table, err = readWhole(t.e.fs.OpenDisk, path, w, func(f env.File, data []byte) (err error) {
+		pages := make([]int, (len(data)+parity.PageBytes-1)/parity.PageBytes)
+		for n := range pages {
+			pages[n] = n
 		}
-		for n := 0; n*parity.PageBytes < len(data); n++ {
-			page := parity.Page(data, n)
-			err := readFull(f, page, int64(n)*parity.PageBytes)
-			if err == nil {
-				continue
-			}
-			clear(page)
-			bad++
-			if !pebbledb.IsBadSector(err) || bad > maxBadPages || bad*parity.PageBytes >= len(data) {
-				return err
-			}
+		for attempt := 0; attempt < 2 && err == nil; attempt++ { // an outage may have ended during the first
+			pages, err = readPages(f, data, pages)
 		}
-		return nil
+		bad = len(pages)
+		return err
 	})
 	return table, bad, err
+}
+
+// readPages reads some pages of a table into data. It clears and returns those with bad sectors.
+func readPages(f env.File, data []byte, pages []int) (bad []int, _ error) {
+	for _, n := range pages {
+		page := parity.Page(data, n)
+		err := readFull(f, page, int64(n)*parity.PageBytes)
+		if err == nil {
+			continue
+		}
+		clear(page)
+		bad = append(bad, n)
+		if !pebbledb.IsBadSector(err) || len(bad) > maxBadPages || len(bad)*parity.PageBytes >= len(data) {
+			return nil, err
+		}
+	}
+	return bad, nil
 }
 
 // repair is pebbledb.Owner.Repair.
@@ -217,7 +235,7 @@ func (t *indexTables) repair(path string, cause error) (retry bool) {
 	if t.lost[path] {
 		return false
 	}
-	table, bad, tableErr := readTable(t.e.fs.Open, path, nil)
+	table, bad, tableErr := t.readTable(t.e.fs.Open, path, nil)
 	if pebbledb.IsBadSector(cause) && (bad == 0 || tableErr != nil) {
 		return false // a mere I/O error
 	}
@@ -302,7 +320,7 @@ func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (mor
 
 // scrubTable uses Pebble's checksums to decide whether a table or its parity is wrong.
 func (t *indexTables) scrubTable(path string, w *iosched.Worker) (size int, err error) {
-	table, _, err := readTable(t.e.fs.OpenDisk, path, w)
+	table, _, err := t.readTable(t.e.fs.OpenDisk, path, w)
 	if err != nil {
 		return 0, err
 	}

@@ -98,7 +98,7 @@ func isDataLoss(err error) bool {
 	if errors.Is(err, errUnlinked) {
 		return false
 	}
-	losses := []error{ErrCorrupt, io.ErrUnexpectedEOF, fs.ErrNotExist, syscall.EIO, syscall.EBADMSG, euclean}
+	losses := []error{ErrCorrupt, io.ErrUnexpectedEOF, fs.ErrNotExist, syscall.EIO, syscall.ENODATA, syscall.EBADMSG, euclean}
 	return slices.ContainsFunc(losses, func(loss error) bool {
 		return errors.Is(err, loss)
 	})

@@ -104,9 +104,10 @@ func unreadableTable(err error) string {
 	return failed.Path
 }
 
-// IsBadSector reports whether a read has failed as it does at a bad sector, or at a wrong checksum of the file system.
+// IsBadSector reports whether a read has failed as it does at a bad sector, or at a wrong checksum of the file system. Linux
+// reports a medium error as EIO to a buffered read, but can pass ENODATA on to a direct one.
 func IsBadSector(err error) bool {
-	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENODATA) || errors.Is(err, syscall.EBADMSG)
 }
 
 // listen replaces the handlers of Pebble's errors.
@@ -124,7 +125,7 @@ func (c *corruption) listen(o *pebble.Options, s *scheduler) {
 	}
 	events.BackgroundError = func(err error) {
 		err = c.check(err, c.beforeCompaction.Load())
-		if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrRetry) {
+		if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrRetry) || unreadableTable(err) != "" {
 			s.backOff.Store(true)
 		}
 		o.Logger.Errorf("background error: %s", err)

@@ -83,7 +83,7 @@ type scheduler struct {
 	db      pebble.DBForCompaction
 	failure *failure
 	offers  sync.WaitGroup // calls to db that Unregister waits for
-	backOff atomic.Bool    // the running compaction has found corruption
+	backOff atomic.Bool    // the running compaction has found corruption or a bad sector
 	started func()
 
 	mu      sync.Mutex
