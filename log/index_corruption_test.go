@@ -340,11 +340,13 @@ func TestParityFollowsTheTables(t *testing.T) {
 type badSectors struct {
 	env.FS
 	path  string
-	pages *sync.Map // of int64
+	pages *sync.Map // of int64, and hardLinked if the file is
 	// fails, unless nil, replaces pages. direct reads bypass the page cache.
 	fails  func(page int64, direct bool) error
 	direct bool
 }
+
+type hardLinked struct{}
 
 func (b badSectors) check(off int64, n int) error {
 	for page := off / parity.PageBytes; page*parity.PageBytes < off+int64(n); page++ {
@@ -379,6 +381,9 @@ func (b badSectors) OpenDisk(name string) (env.File, error) {
 }
 
 func (b badSectors) OpenReadWrite(name string) (env.File, error) {
+	if _, linked := b.pages.Load(hardLinked{}); linked && name == b.path {
+		return nil, env.ErrHardLinked
+	}
 	return b.wrap(b.FS.OpenReadWrite, name)
 }
 
@@ -460,7 +465,23 @@ func TestBadSectorsOfTheIndex(t *testing.T) {
 		}
 		wantLogs(t, "two sectors of a stripe", w.crashed(false).open(manual), want)
 
-		_, e, pages := open()
+		_, e, pages := open(2)
+		pages.Store(hardLinked{}, true)
+		_, _ = describeLogs(e) // replaces the table, but not the one that Pebble has open
+		if _, err := describeLogs(e); err == nil || !e.Stats().IndexCorrupt {
+			t.Errorf("a sector of a hard-linked table is not reported: %v", err)
+		}
+
+		_, e, pages = open()
+		for page := range int64(len(mustRead(original, path)) / parity.PageBytes) {
+			pages.Store(page+1, true)
+		}
+		must(t, e.DeleteLogs(e.Logs()...))
+		if err := e.sealActive(); err == nil || !errors.Is(e.Failed(), errIndexLost) {
+			t.Errorf("a seal that can never succeed: %v; the engine: %v", err, e.Failed())
+		}
+
+		_, e, pages = open()
 		for page := range int64(len(mustRead(original, path))/parity.PageBytes + 1) {
 			pages.Store(page, true)
 		}

@@ -96,6 +96,7 @@ func (e *Engine) OnIndexCorrupt(f func()) {
 func (e *Engine) dropIndex(reason error) error {
 	e.indexCorruption = indexCorruption{}
 	clear(e.tables.lost) // the new tables have the same names
+	clear(e.tables.replaced)
 	if e.opts.Events.IndexRebuilt != nil {
 		e.opts.Events.IndexRebuilt(reason)
 	}

@@ -48,6 +48,7 @@ type indexTables struct {
 
 	mu       sync.Mutex      // held during a repair, which may run under any lock of the engine or of Pebble
 	lost     map[string]bool // paths of the tables that cannot be repaired
+	replaced map[string]bool // paths of those that were repaired by a copy
 	repaired int
 }
 
@@ -56,6 +57,7 @@ func (t *indexTables) init(e *Engine) {
 	t.dir = filepath.Join(e.dir, indexDir)
 	t.changed = make(chan struct{}, 1)
 	t.lost = map[string]bool{}
+	t.replaced = map[string]bool{}
 }
 
 func (t *indexTables) signal() {
@@ -235,6 +237,11 @@ func (t *indexTables) repair(path string, cause error) (retry bool) {
 	if t.lost[path] {
 		return false
 	}
+	if t.replaced[path] && pebbledb.IsBadSector(cause) { // Pebble still reads the old file
+		t.lost[path] = true
+		t.e.scheduleRebuild(cause)
+		return false
+	}
 	table, bad, tableErr := t.readTable(t.e.fs.Open, path, nil)
 	if pebbledb.IsBadSector(cause) && (bad == 0 || tableErr != nil) {
 		return false // a mere I/O error
@@ -270,6 +277,7 @@ func (t *indexTables) writePages(path string, table []byte, pages []int) error {
 	switch {
 	case errors.Is(err, env.ErrHardLinked): // a copy of the directory must not change; a descriptor that Pebble has open stays corrupt
 		err = t.e.fs.WriteFileAtomic(path, table)
+		t.replaced[path] = t.replaced[path] || err == nil
 	case err == nil:
 		for i := 0; i < len(pages) && err == nil; i++ {
 			_, err = f.WriteVAt([][]byte{parity.Page(table, pages[i])}, int64(pages[i])*parity.PageBytes)

@@ -3,11 +3,13 @@ package log
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -271,8 +273,12 @@ func durableBeforeSeal(f *file) position {
 // could ever be sealed, and appends would eventually block. So the engine fails in that case, and the next startup
 // rebuilds the index.
 func (s *sealer) reportFailure(f *file, err error) {
-	if corrupt := s.e.handleIndexError(err); errors.Is(corrupt, errIndexLost) {
-		s.e.fail(corrupt)
+	cause := s.e.handleIndexError(err)
+	if pebbledb.IsBadSector(err) && s.e.indexCorruption.found.Load() { // the repair has given up
+		cause = fmt.Errorf("%w: %w", errIndexLost, err)
+	}
+	if errors.Is(cause, errIndexLost) {
+		s.e.fail(cause)
 		return
 	}
 	s.e.reportRetriable("seal "+f.path, err)
