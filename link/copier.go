@@ -54,6 +54,8 @@ type mirror struct {
 	err        error // why the mirror is not being copied
 	retryAt    time.Time
 	failures   int
+	assignedAt int64             // fetcher.responses at that time
+	copiedEnd  kafkaproto.Offset // from, for other goroutines
 	sourceEnd  kafkaproto.Offset
 	idleSince  time.Time                       // when sourceEnd was first seen
 	grew       bool                            // sourceEnd has changed since it was first known
@@ -282,6 +284,8 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 		return nil
 	}
 	m.fetcher = f
+	m.assignedAt = f.responses
+	m.copiedEnd = m.from
 	f.joining = append(f.joining, m)
 	return nil
 }

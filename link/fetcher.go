@@ -24,7 +24,8 @@ type fetcher struct {
 	joining, leaving []*mirror
 	sentAt           time.Time // send time of the last request whose response was applied
 	responses        int64     // counts the changes of sentAt
-	confirmedSeq     int       // copier.confirmSeq before that request
+	received         int64     // bytes of records in those responses
+	confirmedSeq     int       // copier.confirmSeq before the request of sentAt
 
 	// Owned by the goroutine in run, and keyed by the source's topic IDs. members are the partitions of the session.
 	// changed and removed are the updates for the next incremental request.
@@ -201,6 +202,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		f.mu.Lock()
 		f.sentAt = sentAt
 		f.responses++
+		f.received += int64(bytes)
 		f.confirmedSeq = f.seenSeq
 		f.mu.Unlock()
 	}

@@ -57,6 +57,7 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 	defer f.mu.Unlock()
 	m.completeAt = m.completeTime()
 	m.err, m.failures = nil, 0
+	m.copiedEnd = m.from
 	m.setSourceEnd(resp.HighWatermark, f.now())
 	if m.caughtUp = m.from >= m.sourceEnd; m.caughtUp {
 		m.completeAt = sentAt

@@ -3,6 +3,7 @@ package link
 import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -24,27 +25,35 @@ func (s *Service) ReportJobs(report func(jobs.Sample)) {
 		}
 		s.forEachLedPartition(mirrorsOf(image, l.Name), func(_ *controller.Topic, at topicPartition, led partition.Mirror) {
 			sample := jobs.Sample{Job: jobs.Link, Scope: jobs.Scope{Link: l.Name, Topic: at.Topic, Partition: at.Partition}, Periodic: true}
-			r.copier.completeSample(led, &sample)
+			r.copier.completeSample(led.P.ID(), led, &sample)
 			report(sample)
 		})
 	}
 }
 
-func (c *copier) completeSample(led partition.Mirror, sample *jobs.Sample) {
-	ends, err := led.Ends()
+// responsesToJoin is how many responses may arrive after the assignment of a mirror before its fetcher requests it.
+const responsesToJoin = 2
+
+// completeSample does not consult the log, whose lock may be held during I/O.
+func (c *copier) completeSample(id kafkaproto.TopicPartition, led partition.Mirror, sample *jobs.Sample) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m := c.mirrors[led.P.ID()]
-	if err != nil || m == nil || m.Mirror != led {
+	m := c.mirrors[id]
+	if m == nil || m.Mirror != led {
 		return
 	}
-	sample.Backlog = max(int64(m.sourceEnd-ends.Next), 0)
-	sample.Progress = int64(ends.Next)
-	if m.caughtUp { // responses omit it while nothing changes
-		sample.Progress += m.fetcher.responses
+	if m.verifying { // which reads the whole log, with a timeout for each request
+		sample.Periodic = false
+		return
 	}
-	sample.Periodic = !m.verifying // which reads the whole log, with a timeout for each request
-	if m.verifying {
-		sample.Backlog = 0
+	sample.Backlog = max(int64(m.sourceEnd-m.copiedEnd), 0)
+	sample.Progress = int64(m.copiedEnd)
+	switch f := m.fetcher; {
+	case m.caughtUp: // responses omit it while nothing changes
+		sample.Progress += f.responses
+	case f != nil && f.responses > m.assignedAt+responsesToJoin:
+		// A full response has records of few mirrors, so on a slow or limited link the others wait long for their turn. One that fails
+		// leaves its fetcher at once.
+		sample.Progress += f.received
 	}
 }
