@@ -32,6 +32,7 @@ type committer struct {
 	topic  atomic.Pointer[topic]
 	status atomic.Pointer[publishedStatus]
 	meter  jobs.Meter
+	queued atomic.Bool // it waits for the rounds of other tables
 
 	// These belong to the committer's goroutine.
 	rows        openTable
@@ -66,7 +67,7 @@ func (c *committer) update(t *topic) {
 
 func (c *committer) run(ctx context.Context) {
 	clock := c.s.o.Env.Clock
-	for retries := 0; ctx.Err() == nil && c.s.limits.rounds.acquire(ctx) == nil; {
+	for retries := 0; ctx.Err() == nil && c.awaitTurn(ctx) == nil; {
 		r := &round{committer: c, topic: c.topic.Load(), began: clock.Now()}
 		c.step(ctx, r)
 		c.s.limits.rounds.release()
@@ -89,6 +90,12 @@ func (c *committer) run(ctx context.Context) {
 		}
 		timer.Stop()
 	}
+}
+
+func (c *committer) awaitTurn(ctx context.Context) error {
+	c.queued.Store(true)
+	defer c.queued.Store(false)
+	return c.s.limits.rounds.acquire(ctx)
 }
 
 // step runs a round and the maintenance, and reports both.

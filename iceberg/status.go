@@ -35,14 +35,18 @@ func (s *Service) LocalStatus() []icebergstatus.Topic {
 	return list
 }
 
-// ReportJobs is the service's jobs.Source. The backlog is in offsets.
+// ReportJobs is the service's jobs.Source. The backlog is in offsets. A round and its maintenance may take roundTimeout.
 func (s *Service) ReportJobs(report func(jobs.Sample)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.committers {
+		if c.queued.Load() { // a round that hangs is reported for its own table
+			c.meter.Advance()
+		}
 		t := c.topic.Load()
 		report(c.meter.Sample(jobs.Sample{
-			Job: jobs.Iceberg, Scope: jobs.Scope{Topic: t.Name, Partition: jobs.AllPartitions}, Backlog: c.status.Load().Lag, Delay: t.config.CommitInterval,
+			Job: jobs.Iceberg, Scope: jobs.Scope{Topic: t.Name, Partition: jobs.AllPartitions}, Backlog: c.status.Load().Lag,
+			Delay: t.config.CommitInterval + roundTimeout,
 		}))
 	}
 }

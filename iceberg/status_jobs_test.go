@@ -1,0 +1,37 @@
+package iceberg
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+func TestTableIsStalledOnlyIfItsOwnRoundIsOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Service{limits: limits{rounds: make(semaphore, 1)}, committers: map[kafkaproto.TopicID]*committer{}}
+		for i, name := range []string{"running", "queued"} {
+			c := &committer{s: s}
+			c.topic.Store(&topic{Topic: &controller.Topic{Name: name}})
+			c.status.Store(new(publishedStatus))
+			s.committers[kafkaproto.TopicID{byte(i)}] = c
+			go func() { _ = c.awaitTurn(t.Context()) }()
+			synctest.Wait()
+		}
+		var watcher jobs.Watcher
+		stalledAfter := func(d time.Duration) []jobs.Stall {
+			time.Sleep(d)
+			return watcher.Observe(time.Now(), s.ReportJobs)[0].Stalled
+		}
+		stalledAfter(0)
+		if stalled := stalledAfter(roundTimeout); len(stalled) > 0 {
+			t.Errorf("during a slow round: %+v", stalled)
+		}
+		if stalled := stalledAfter(time.Hour); len(stalled) != 1 || stalled[0].Scope.Topic != "running" {
+			t.Errorf("after an hour: %+v", stalled)
+		}
+	})
+}
