@@ -95,7 +95,9 @@ func (m *Image) purge(s Subject, versions []*Version) []Record {
 	if len(versions) < len(slices.Collect(m.index.versions(s))) {
 		return records
 	}
-	records = append(records, tombstones(recordKey{Type: deleteSubjectKey, Subject: s}, nil)...)
+	if !m.cleared {
+		records = append(records, tombstones(recordKey{Type: deleteSubjectKey, Subject: s}, nil)...)
+	}
 	return slices.Concat(records, m.settings.tombstones(configKey, s), m.settings.tombstones(modeKey, s))
 }
 

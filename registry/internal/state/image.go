@@ -9,6 +9,9 @@ type Image struct {
 	contexts   sortedMap[Context, []string] // with foreign keys
 	highestIDs sortedMap[Context, ID]       // never decrease
 	skipped    int
+	// cleared is set once a CLEAR_SUBJECT record has dropped a version. That version has no tombstone, so it would return without the
+	// DELETE_SUBJECT record that precedes it.
+	cleared bool
 }
 
 // NewImage returns the state of an empty topic.
@@ -22,7 +25,10 @@ func NewImage() *Image {
 //
 //go:noinline
 func (m *Image) Clone() *Image {
-	return &Image{index: m.index.clone(), settings: m.settings.clone(), contexts: copyMap(m.contexts), highestIDs: copyMap(m.highestIDs), skipped: m.skipped}
+	return &Image{
+		index: m.index.clone(), settings: m.settings.clone(), contexts: copyMap(m.contexts), highestIDs: copyMap(m.highestIDs),
+		skipped: m.skipped, cleared: m.cleared,
+	}
 }
 
 // Skipped returns the number of records that Replay could not apply as written.

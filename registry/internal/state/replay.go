@@ -42,6 +42,7 @@ func (m *Image) replay(offset int64, r Record) error {
 		for _, v := range slices.Collect(m.index.inScope(key.Subject)) {
 			if v.Deleted && r.Value != nil {
 				m.index.remove(v)
+				m.cleared = true
 			}
 		}
 	case contextKey:
