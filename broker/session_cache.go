@@ -160,7 +160,7 @@ func (c *sessionCache) add(s *fetchSession, now time.Time) {
 	}
 	fits := s.charge.Resize(s.footprint.bytes())
 	if !fits {
-		c.expire(now, rescanInterval) // frees quota for the client's next attempt
+		c.evicted.Add(c.expire(now, rescanInterval)) // frees quota for the client's next attempt
 		return
 	}
 	c.mu.Lock()
@@ -201,19 +201,21 @@ func (c *sessionCache) uses(yield func(sessionUse) bool) {
 }
 
 // expire removes idle sessions, whose clients may have gone without closing them. It does nothing if it has run within the interval.
-func (c *sessionCache) expire(now time.Time, interval time.Duration) {
+// They count as evictions only if a new session needed their memory, because that metric shows that the cache is too small.
+func (c *sessionCache) expire(now time.Time, interval time.Duration) (removed uint64) {
 	last := c.expired.Load()
 	if last != nil && now.Sub(*last) < interval || !c.expired.CompareAndSwap(last, new(now)) {
-		return
+		return 0
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for x := range c.uses {
 		if !x.fetching && now.Sub(x.used) > sessionIdle {
 			c.remove(x.session)
-			c.evicted.Add(1)
+			removed++
 		}
 	}
+	return removed
 }
 
 // evict removes one session to free a slot for s. It returns false if no session may be evicted.
