@@ -100,6 +100,7 @@ func (p *probe) mountOptions(context.Context) error {
 	if !ok {
 		return nil
 	}
+	d.revalidate("") // mounts an automount point
 	root, err := filepath.EvalSymlinks(d.root)
 	if err != nil {
 		return nil // the next step reports it
