@@ -125,7 +125,7 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		next.Done(at, bytes)
 		l.backupMu.Lock()
 		defer l.backupMu.Unlock()
-		l.backup = health.Backup{LastSuccess: at.UTC()}
+		l.backup = health.Backup{LastSuccess: at} // with its monotonic reading
 		if l.firstRound.IsZero() {
 			l.firstRound = at
 		}
@@ -304,11 +304,8 @@ func (l *Local) backupStatus(s *Sources) *health.Backup {
 		b.LostFrom = l.lostFrom.UTC()
 	}
 	l.backupMu.Unlock()
-	since := b.LastSuccess
-	if since.IsZero() {
-		since = l.started
-	}
-	b.AgeMs = s.Env.Clock.Now().Sub(since).Milliseconds()
+	b.AgeMs = s.Env.Clock.Now().Sub(cmp.Or(b.LastSuccess, l.started)).Milliseconds()
+	b.LastSuccess = b.LastSuccess.UTC()
 	b.IntervalMs = s.Config.Duration("backup.interval.ms").Milliseconds()
 	b.RestorePoint = l.restorePoint(s)
 	return &b
