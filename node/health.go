@@ -38,7 +38,7 @@ func (n *Node) connectMonitor() {
 
 // jobSource reports all background jobs of the node. Both arguments are nil on a dedicated controller.
 func (n *Node) jobSource(links *link.Service, replicaCheck *replicacheck.Service) jobs.Source {
-	sources := []jobs.Source{n.storeJobs}
+	sources := []jobs.Source{n.backupJobs, n.storeJobs}
 	for e := range n.engines {
 		sources = append(sources, e.ReportJobs)
 	}
