@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// sweepInterval is how often the active controller deletes expired rounds.
+	// sweepInterval is how often the active controller deletes expired rounds, unless the retention is short.
 	sweepInterval = time.Hour
 	// sweepRetryDelay follows a sweep that could not finish.
 	sweepRetryDelay = 5 * time.Minute
@@ -57,7 +57,7 @@ func (w *Writer) runSweeps(ctx context.Context) {
 		w.progress.sweep.Finish(err == nil && (s.rejection == nil || s.deleted > 0))
 		last = w.o.Env.Clock.Now()
 		deleted = deletes
-		pause = sweepInterval
+		pause = min(sweepInterval, w.o.Keep/2)
 		if err != nil {
 			pause = sweepRetryDelay
 		}
