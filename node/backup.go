@@ -6,6 +6,7 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 // readBackupKey returns the key of backup.key.file. It returns nil if backups are disabled or no key is configured.
@@ -34,7 +35,8 @@ func (n *Node) runBackups() {
 		Events:      n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 	}
 	if end := quarantineEnd(c, n.quorum.Image()); end.After(o.DeleteFrom) {
-		o.DeleteFrom = end
+		quarantine := c.Duration("log.quarantine.ms")
+		o.DeleteFrom = monotime.Past(n.o.Env.Clock.Now(), end.Add(-quarantine)).Add(quarantine)
 	}
 	n.running.Go(func() { backup.WatchRestorePoints(n.ctx, o) })
 	writer := backup.NewWriter(o)
