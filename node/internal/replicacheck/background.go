@@ -3,6 +3,7 @@ package replicacheck
 import (
 	"context"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -104,7 +105,8 @@ func (s *Service) checkAll(resumeAt runPosition, rate int64) (incomplete []kafka
 	if resumeAt.topic == "" {
 		noted = time.Time{}
 	}
-	partitions := remaining(s.o.Image(), resumeAt)
+	image := s.o.Image()
+	partitions := remaining(image, resumeAt)
 	for range partitions {
 		s.unchecked.Add(1)
 	}
@@ -129,9 +131,15 @@ func (s *Service) checkAll(resumeAt runPosition, rate int64) (incomplete []kafka
 		d.ResumeAt = ""
 		d.ResumePartition = 0
 	})
-	if len(incomplete) > 0 {
-		s.o.Logger.Warn("replica check could not compare all replicas, retrying later", "partitions", len(incomplete),
-			"topic", s.topicName(incomplete[0]), "partition", incomplete[0].Partition)
+	// A deletion or a reassignment interrupts a comparison, which is no reason for a warning.
+	unexplained := slices.DeleteFunc(slices.Clone(incomplete), func(id kafkaproto.TopicPartition) bool {
+		before, _ := image.Partition(id)
+		now, exists := s.o.Image().Partition(id)
+		return !exists || !slices.Equal(now.Replicas, before.Replicas)
+	})
+	if len(unexplained) > 0 {
+		s.o.Logger.Warn("replica check could not compare all replicas, retrying later", "partitions", len(unexplained),
+			"topic", s.topicName(unexplained[0]), "partition", unexplained[0].Partition)
 	}
 	return incomplete
 }
