@@ -250,7 +250,7 @@ ci: ## Run what continuous integration runs: check, test, test-gate and race; a 
 .PHONY: nightly
 nightly: ## Run for hours: fuzzing, long simulations, the race detector everywhere, all client matrices, full sizes, chaos and soak
 	$(MAKE) -k check-slow fuzz sim sim-quorum sim-bugs io-errors tool-diff race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
-	$(MAKE) -k model chaos soak DURATION=30m
+	$(MAKE) -k model chaos soak uptime DURATION=30m EPISODES=200
 
 .PHONY: slowest
 slowest: bin/gotestsum ## List the slowest tests of the last runs
@@ -310,6 +310,10 @@ sim-quorum: ## Run N seeds of the real metadata quorum under message and disk fa
 model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see sim/README.md
 	go test ./sim/internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
 	  -args -seed=$(SEED) -duration=$(or $(DURATION),5m) -plan='$(abspath $(PLAN))' -wait=30s -minimise=10m $(ARGS)
+
+.PHONY: uptime
+uptime: ## Age three nodes in virtual time, with churn and EPISODES=12 wrong clocks (SEED=n; default: random)
+	go test ./node/internal/uptimetest -v -count=1 -timeout=0 -args -seed=$(or $(filter-out 0,$(SEED)),$$RANDOM) -episodes=$(or $(EPISODES),12)
 
 # In parts, because Pebble leaks memory after a fatal error.
 .PHONY: io-errors

@@ -25,4 +25,5 @@
 //   - internal/stall detects stalled disks, hands over the node's roles, and bounds the steps of a shutdown.
 //   - internal/startup serves the admin port during startup.
 //   - internal/quorumtest is a controller without Raft, for component tests.
+//   - internal/uptimetest ages a whole cluster in virtual time. internal/storehook gives its nodes object stores in memory.
 package node

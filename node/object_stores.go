@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/ownership"
+	"github.com/streambus/streambus/node/internal/storehook"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -96,7 +97,7 @@ func (n *Node) openStore(ctx context.Context) error {
 // openProbed opens the store that a property names, and checks that it supports conditional writes. If it is unavailable, the check continues
 // in the background.
 func (n *Node) openProbed(ctx context.Context, property string, o objstore.Options) (*objstore.Store, error) {
-	store, err := objstore.Open(n.o.Config.String(property), o)
+	store, err := storehook.From(ctx)(n.o.Config.String(property), o)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", property, err)
 	}
