@@ -39,17 +39,17 @@ type cleanable struct {
 type pendingSegment struct {
 	from, next offset // the offsets that were seen
 	segment    segment
-	closed     bool  // see segmentWalk
-	below      int64 // likewise
-	since      int64 // when a search first saw it, in ms since 1970
+	closed     bool      // see segmentWalk
+	below      int64     // likewise
+	since      time.Time // when a search first saw it
 }
 
 // firstSeen returns when a search first saw the segment that begins at an offset.
-func (p *pendingSegment) firstSeen(from offset, now time.Time) int64 {
+func (p *pendingSegment) firstSeen(from offset, now time.Time) time.Time {
 	if p != nil && p.from == from {
 		return p.since
 	}
-	return now.UnixMilli()
+	return now
 }
 
 // resume moves a walk past the offsets that were seen, if the walk is at their start.
@@ -90,7 +90,7 @@ func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 	w.ended = func() bool {
 		begin := max(from, known.end)
 		since := known.pending.firstSeen(begin, now)
-		aged := w.cfg.SegmentTime > 0 && olderThan(since, w.cfg.SegmentTime) && olderThan(w.segment.first, w.cfg.SegmentTime)
+		aged := w.cfg.SegmentTime > 0 && now.Sub(since) >= w.cfg.SegmentTime && olderThan(w.segment.first, w.cfg.SegmentTime)
 		closed := w.next < w.end || aged || w.cfg.MaxCompactionLag > 0 && olderThan(w.segment.first, w.cfg.MaxCompactionLag)
 		young := w.cfg.MinCompactionLag > 0 && !olderThan(w.segment.maxTime, w.cfg.MinCompactionLag)
 		if !closed || young || w.next > stable {
