@@ -48,7 +48,8 @@ type lostRound struct {
 // auditor is a Writer's state between audits. An audit runs in the background, so that a long listing delays no round.
 type auditor struct {
 	running        *audit
-	next, nextFull kafkaproto.Timestamp // the rounds from which an audit, and one with a window, are due
+	last, lastFull kafkaproto.Timestamp // the rounds of the last audit, and of the last one with a window; future numbers depend on the clock
+	pause          time.Duration        // after last
 	nextWindow     kafkaproto.Timestamp // where that window begins; 0: at the oldest restore point
 	oldestSeen     kafkaproto.Timestamp // the oldest round that an audit has listed
 	expected       map[roundID]bool     // rounds that were complete, and whose loss may leave no gap before a later round
@@ -89,7 +90,7 @@ func (a *auditor) expect(r roundID) {
 // startAudit starts an audit up to the last round, if one is due.
 func (w *Writer) startAudit(ctx context.Context) {
 	s := &w.audits
-	if s.running != nil || w.last < s.next {
+	if s.running != nil || w.steps.between(s.last, w.last) < millis(s.pause) {
 		return
 	}
 	a := &audit{
@@ -107,9 +108,9 @@ func (w *Writer) startAudit(ctx context.Context) {
 	retained := min(a.needed, retainedFrom)
 	if w.digest != "" { // this node has backed up the current metadata
 		a.singles = []string{clustersFolder + w.root, w.root + metadataFolder + timeName(w.metadataAt)}
-		if w.last >= s.nextFull {
+		if w.steps.between(s.lastFull, w.last) >= millis(retainedAuditInterval) {
 			a.retained = &retainedAudit{from: retainedFrom, start: s.nextWindow, known: s.summaries}
-			s.nextFull = w.steps.after(w.last, retainedAuditInterval)
+			s.lastFull = w.last
 		}
 	}
 	for _, rounds := range []map[roundID]bool{s.expected, s.linked, s.reported} {
@@ -282,7 +283,8 @@ func (w *Writer) applyAudit() {
 	}
 	s.running = nil
 	pause := w.o.Interval * time.Duration(max(minRoundsPerAudit, roundsPerListPage*(a.objects/listPageObjects+1)))
-	s.next = w.steps.after(a.to, pause)
+	s.last = a.to
+	s.pause = pause
 	w.progress.auditPause.Store(int64(pause))
 	if a.err != nil {
 		if !errors.Is(a.err, context.Canceled) {

@@ -56,7 +56,7 @@ func TestAuditCopiesOnlyTheLogsThatALossAffects(t *testing.T) {
 			}
 			w.audits.expect(roundID{at(3), 2})
 			for range 2 {
-				w.audits.next = 0
+				w.audits.pause = 0
 				w.startAudit(t.Context())
 				w.audits.wait()
 				w.applyAudit()

@@ -70,7 +70,7 @@ func (w *Writer) checkLast(ctx context.Context) error {
 func (w *Writer) startOver(cause error) {
 	w.failed(cause)
 	w.audits.expect(roundID{w.last, w.o.NodeID}) // an audit reports it, unless the store was only unmounted
-	w.audits.nextFull = 0
+	w.audits.lastFull = 0
 	w.audits.nextWindow = w.last
 	w.distrustUpTo(w.last)
 	w.written = nil
