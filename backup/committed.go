@@ -85,7 +85,7 @@ func (r *committedReader) take(h *history, data []byte) error {
 			return err
 		}
 		data = rest
-		if len(r.held) > 0 || b.IsControl() && b.IsTransactional() && !r.log.mirrored(b) && r.cut.inDoubt(b) {
+		if len(r.held) > 0 || b.IsControl() && b.IsTransactional() && !r.log.mirrored(b) && r.log.inDoubt(r.cut, b) {
 			r.held = append(r.held, b)
 		} else if err := r.add(nil, b); err != nil {
 			return err

@@ -60,6 +60,7 @@ type history struct {
 	copyEnd    *rank          // up to here the records come from a periodic full copy
 	ignored    []rank         // in descending order; see outOfOrder and displaced
 	detour     *detour        // nil in the first attempt
+	final      finalRecords   // see findFinalRecords
 	manifest   *tier.Manifest // the tiered objects, without pages; nil: none
 }
 

@@ -127,6 +127,9 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	if o.DryRun {
 		return r.found, nil
 	}
+	if err := c.findFinalRecords(ctx, pl); err != nil {
+		return r.found, err
+	}
 	if r.image, err = p.image.Restored(controller.RestoreOptions{
 		ForkedAt:  r.label,
 		Directory: func(node int32) [16]byte { return r.directory(node, 0) }, ProducerID: producerIDs(c.root, r.at) + 1<<39, // above those of newProducerID
@@ -446,7 +449,10 @@ func (l *restoredLog) correctMarker(o *outcomes, b kafkaproto.Batch) error {
 	if !b.IsControl() || l.mirrored(b) {
 		return nil
 	}
-	err := o.correct(l.place(), b, l.lastMarker(o, b.ProducerID(), b.MaxTimestamp()))
+	var err error
+	if !l.final.contains(b) {
+		err = o.correct(l.place(), b, l.lastMarker(o, b.ProducerID(), b.MaxTimestamp()))
+	}
 	l.markers[b.ProducerID()] = b.MaxTimestamp()
 	return err
 }

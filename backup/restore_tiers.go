@@ -164,7 +164,7 @@ func (s *transactionScan) add(o *outcomes, l *restoredLog, data []byte) error {
 		if !b.IsControl() {
 			continue
 		}
-		if o.inDoubt(b) {
+		if l.inDoubt(o, b) {
 			s.cut = min(s.cut, s.open[id])
 		}
 		delete(s.open, id)

@@ -58,6 +58,9 @@ func PlanTopics(ctx context.Context, topics ...*Topic) error {
 	if err != nil {
 		return err
 	}
+	if err := topics[0].c.findFinalRecords(ctx, pl); err != nil {
+		return err
+	}
 	var rejected []string
 	for _, t := range topics {
 		t.At = pl.At

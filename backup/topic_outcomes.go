@@ -36,6 +36,9 @@ func (c *Catalog) needsOutcomes(ctx context.Context, pl *plan) (bool, error) {
 			return true, nil
 		}
 	}
+	if err := c.findFinalRecords(ctx, pl); err != nil {
+		return false, err
+	}
 	readers := newCommittedReaders(pl, pl.logs, nil)
 	err := c.readLogs(ctx, pl, pl.logs, 0, func(error) {}, readers.take) // Topic.Read reports corrupt data
 	return len(readers.undecided()) > 0, err
