@@ -98,6 +98,7 @@ func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) erro
 	if all := o.decided[v.ProducerID]; len(all) > 0 && all[len(all)-1].at < o.at-millis(remembered) {
 		o.decided[v.ProducerID] = all[:len(all)-1]
 	}
+	o.forgetLaterThan(v.ProducerID, kafkaproto.Timestamp(v.LastUpdateTimestamp))
 	var previous kafkaproto.Timestamp
 	if all := o.decided[v.ProducerID]; len(all) > 0 {
 		last := &all[len(all)-1]
@@ -113,6 +114,14 @@ func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) erro
 		})
 	}
 	return nil
+}
+
+// forgetLaterThan drops a producer's decisions whose timestamps exceed that of its next record, because the clock was set back between them.
+// With version 1 of transactions, they would count for its later ones. If the record is recent, their markers may still be in doubt.
+func (o *outcomes) forgetLaterThan(producer int64, record kafkaproto.Timestamp) {
+	if all := o.decided[producer]; len(all) > 0 && record < o.at-millis(active) && all[len(all)-1].at > record+skewMillis {
+		o.decided[producer] = nil
+	}
 }
 
 func ends(s kmsg.TransactionState) bool {

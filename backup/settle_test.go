@@ -179,6 +179,26 @@ func TestGroupsAheadOfTheirDataAreSetBack(t *testing.T) {
 	}
 }
 
+// With version 1 of transactions, a decision with a later timestamp than the last marker would count for the open transaction.
+func TestDecisionFromAClockThatWasAheadDoesNotCommitOpenTransaction(t *testing.T) {
+	const ahead, corrected = restoredAt + 3_600_000, restoredAt - 120_000
+	o := newOutcomes(restoredAt)
+	for _, s := range []state{
+		{"a", 7, 3, 1, kmsg.TransactionStatePrepareCommit, ahead, []int32{0}},
+		{"a", 7, 3, 1, kmsg.TransactionStateCompleteCommit, ahead + 1, nil},
+		{"a", 7, 3, 1, kmsg.TransactionStatePrepareCommit, corrected, []int32{0}},
+		{"a", 7, 3, 1, kmsg.TransactionStateCompleteCommit, corrected + 2, nil},
+		{"a", 7, 3, 1, kmsg.TransactionStateOngoing, restoredAt - 2000, []int32{0}},
+	} {
+		if err := o.addAll(kafkaproto.TopicPartition{}, s.batch(t), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if d := o.decision(place{"t", 0}, 7, 3, corrected+1); d != nil {
+		t.Errorf("the open transaction has the decision %+v", d)
+	}
+}
+
 // With version 1 of transactions, only time tells a producer's transactions apart. Here the marker of the earlier one is tiered.
 func TestEarlierDecisionDoesNotCommitOpenTransaction(t *testing.T) {
 	o := newOutcomes(restoredAt)
