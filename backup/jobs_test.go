@@ -56,6 +56,23 @@ func TestFailingJobsStallAndRecover(t *testing.T) {
 	}
 }
 
+func TestNoJobStallsAfterClockSteps(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newPointStore(t)
+		nodes := s.startWriters(time.Minute, day)
+		var watcher jobs.Watcher
+		for _, step := range []time.Duration{0, -6 * time.Hour, 400 * day, -400 * day} {
+			for _, n := range nodes {
+				n.step(step, false)
+			}
+			if names := stalled(&watcher, nodes[0].writer, 90*time.Minute); len(names) > 0 {
+				t.Errorf("after a step of %v, the jobs %v are stalled", step, names)
+			}
+		}
+	})
+}
+
 func TestChunksAreProgressUnlessAFailedRoundHasStoredAsMany(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
