@@ -89,6 +89,7 @@ func (s *sweep) run(ctx context.Context, start sweepStart, deletes bool) error {
 	if record.Surveyed == 0 {
 		record.Surveyed = start.first
 	}
+	record.forgetAfter(start.newest)
 	s.record = record
 	s.oldest = record.Oldest
 	if err := s.surveyGaps(ctx, start.newest); err != nil {
@@ -122,10 +123,8 @@ func (s *sweep) surveyGaps(ctx context.Context, newest kafkaproto.Timestamp) err
 	return nil
 }
 
-// retainedFrom returns the number below which rounds have expired.
-func (s *sweep) retainedFrom(newest kafkaproto.Timestamp) kafkaproto.Timestamp {
-	at := newest
-	left := s.o.Keep
+// before is clockSteps.before for the time that rounds cover.
+func (s *sweep) before(at kafkaproto.Timestamp, left time.Duration) kafkaproto.Timestamp {
 	for _, gap := range slices.Backward(s.record.Gaps) {
 		if gap.After >= at {
 			continue
@@ -143,7 +142,7 @@ func (s *sweep) retainedFrom(newest kafkaproto.Timestamp) kafkaproto.Timestamp {
 // oldestNeeded returns the oldest round that the last expired rounds and the newest restore point depend on. Later rounds depend on nothing
 // older. It returns 0 while rounds yield no restore point, or while a partition has no leader: no round then says what that log depends on.
 func (s *sweep) oldestNeeded(ctx context.Context, newest kafkaproto.Timestamp) (kafkaproto.Timestamp, error) {
-	expired := s.retainedFrom(newest) - 1
+	expired := s.before(newest, s.o.Keep) - 1
 	c, err := s.lastRounds(ctx, expired)
 	if err != nil || len(c.times) == 0 {
 		return 0, err
@@ -162,7 +161,7 @@ func (s *sweep) oldestNeeded(ctx context.Context, newest kafkaproto.Timestamp) (
 		return 0, err
 	}
 	n := len(c.times)
-	oldest := s.steps.before(s.steps.before(c.times[n-1], s.o.Whole), 2*metadataInterval) // enough unless a full copy is late
+	oldest := s.before(s.before(c.times[n-1], s.o.Whole), 2*metadataInterval) // enough unless a full copy is late
 	for _, at := range c.times[max(n-maxStep, 0):] {
 		summary, _, err := c.summaryAt(ctx, at)
 		if err != nil {

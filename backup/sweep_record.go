@@ -49,6 +49,15 @@ func readSweepRecord(ctx context.Context, s *objstore.Store, root string) (r swe
 	return r, o.Version, nil
 }
 
+// forgetAfter takes back the survey beyond a round. A controller whose clock was ahead has made it, and the rounds continue below.
+func (r *sweepRecord) forgetAfter(round kafkaproto.Timestamp) {
+	if i := slices.IndexFunc(r.Gaps, func(gap roundGap) bool { return gap.Before > round }); i >= 0 {
+		round = min(round, r.Gaps[i].After)
+		r.Gaps = r.Gaps[:i]
+	}
+	r.Surveyed = max(min(r.Surveyed, round), r.Oldest)
+}
+
 // expired reports whether a name is that of an object below Oldest.
 func (r sweepRecord) expired(root, name string) bool {
 	if id, ok := parseChunk(root, objstore.Object{Name: name}); ok {

@@ -83,6 +83,61 @@ func TestJumpOfTheClockExpiresNoRestorePoints(t *testing.T) {
 	}
 }
 
+// The node never records a step, so its rounds and its survey stay ahead of the cluster.
+func TestBackupExpiresAfterTheLossOfAControllerThatWasAhead(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		const interval, keep = 10 * time.Minute, 12 * time.Hour
+		s := newPointStore(t)
+		var leader atomic.Int32
+		leader.Store(3)
+		var nodes []*writerNode
+		for id := int32(1); id <= 3; id++ {
+			n := s.newWriter(id, interval, keep)
+			n.o.Leads = func() bool { return leader.Load() == id }
+			n.start()
+			nodes = append(nodes, n)
+		}
+		sleepUntilIdle(time.Hour, interval)
+		nodes[2].step(400*day, false)
+		time.Sleep(2 * time.Hour)
+		nodes[2].stop()
+		leader.Store(1)
+		time.Sleep(time.Hour)
+		name := chunkName("C", s.point(time.Now()).round, 1, 0, true)
+		time.Sleep(keep)
+		if s.bucket.Peek(name) == nil {
+			t.Error("a restore point within the retention has expired")
+		}
+		time.Sleep(5 * time.Hour)
+		if s.bucket.Peek(name) != nil {
+			t.Error("restore points no longer expire")
+		}
+	})
+}
+
+// Node 1 jumps ahead before node 2 does, so the last expired rounds do not say what node 2 builds on.
+func TestSweepKeepsBaseFromBeforeAJump(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newPointStore(t)
+		o := s.options()
+		o.Interval = day
+		o.Keep = 5 * day
+		o.Whole = 40 * day
+		s.rounds("C", 1, 10, 1, 2)
+		s.rounds("C", 1000, 1024, 1)
+		for n := 1022; n <= 1024; n++ {
+			s.round("C", n, 2, roundSummary{oldest: onDay(8)}.piece())
+		}
+		sweep := sweep{liveRange: liveRange{o: &o, root: "C"}, advance: func() {}}
+		s.check(sweep.run(t.Context(), sweepStart{newest: onDay(1024)}, true))
+		if s.bucket.Peek(chunkName("C", onDay(8), 2, 0, true)) == nil {
+			t.Error("the base of the newest restore point is deleted")
+		}
+	})
+}
+
 func TestJumpOfTheClockRetiresNoAncestor(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
