@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -61,8 +62,8 @@ type storeClock struct {
 	last      atomic.Pointer[clockReading]
 	requested atomic.Bool
 
-	reading sync.Mutex // held during the requests; guards name
-	name    string     // of the temporary object
+	reading fifolock.Mutex // held during the requests; guards name
+	name    string         // of the temporary object
 
 	mu        sync.Mutex
 	keepLabel time.Time // the last result of Options.KeepUntil
@@ -72,7 +73,9 @@ type storeClock struct {
 // storeTime returns the time by the store's clock. It may block on the store.
 func (c *Carrier) storeTime(ctx context.Context) (kafkaproto.Timestamp, error) {
 	s := &c.storeClock
-	s.reading.Lock()
+	if !s.reading.LockContext(ctx) {
+		return 0, ctx.Err()
+	}
 	defer s.reading.Unlock()
 	if !s.last.Load().valid(c.o.Env.Clock.Now()) {
 		r, err := c.readStoreClock(ctx)

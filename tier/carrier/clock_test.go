@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/objstore"
@@ -12,8 +14,8 @@ import (
 
 const longStep = 400 * 24 * time.Hour
 
-// oneObjectWorld returns a world with one object, whose records are still on disk. The store has the node's clock, as a directory does, or
-// else a correct one.
+// oneObjectWorld returns a world with one object, whose records are still on disk. With ownClock, the store has a correct clock. Otherwise it
+// has the node's, as a directory does.
 func oneObjectWorld(t *testing.T, ownClock bool, change func(*Options)) (w *world, object string) {
 	w = newWorld(t)
 	if ownClock {
@@ -82,5 +84,23 @@ func TestRetentionFollowsTheWallClock(t *testing.T) {
 		w.lead.Configure(s)
 		w.clock.step(longStep)
 		w.eventually("the object has expired", func() bool { return w.log.Ends().Start > 0 })
+	})
+}
+
+func TestConcurrentCallersShareAReadingOfTheStoreClock(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		puts := w.respond(func(string, string, int64) int { return 0 })
+		var callers errgroup.Group
+		for range 3 {
+			callers.Go(func() error {
+				_, err := w.c.storeTime(t.Context())
+				return err
+			})
+		}
+		must(t, callers.Wait())
+		if left := w.bucket.Names(""); puts.Load() != 1 || len(left) > 0 {
+			t.Errorf("%d puts have left %q, want one put and no object", puts.Load(), left)
+		}
 	})
 }
