@@ -94,9 +94,7 @@ func (c *Carrier) readStoreClock(ctx context.Context) (*clockReading, error) {
 		s.name = fmt.Sprintf("%s/time-%016x", c.lineage[0], c.o.Env.Rand.Uint64())
 	}
 	before := c.o.Env.Clock.Now()
-	if _, err := c.o.Store.Put(ctx, s.name, strings.NewReader("x"), objstore.Absent); errors.Is(err, objstore.ErrConflict) {
-		return nil, errors.Join(err, c.o.Store.Delete(ctx, s.name)) // an earlier attempt has left it
-	} else if err != nil {
+	if _, err := c.o.Store.Put(ctx, s.name, strings.NewReader("x"), objstore.Any); err != nil {
 		return nil, err
 	}
 	after := c.o.Env.Clock.Now()
@@ -105,7 +103,8 @@ func (c *Carrier) readStoreClock(ctx context.Context) (*clockReading, error) {
 	for o, listErr := range c.o.Store.List(ctx, s.name) {
 		written, err = o.Modified.Round(0), listErr
 	}
-	if err := errors.Join(err, c.o.Store.Delete(ctx, s.name)); err != nil {
+	_ = c.o.Store.Delete(ctx, s.name) // the next reading tries again, and audits must continue while deletions are denied
+	if err != nil {
 		return nil, err
 	}
 	if written.After(before.Add(-storeTimePrecision)) && written.Before(after.Add(storeTimePrecision)) {

@@ -8,8 +8,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
 )
 
 const longStep = 400 * 24 * time.Hour
@@ -101,6 +103,31 @@ func TestConcurrentCallersShareAReadingOfTheStoreClock(t *testing.T) {
 		must(t, callers.Wait())
 		if left := w.bucket.Names(""); puts.Load() != 1 || len(left) > 0 {
 			t.Errorf("%d puts have left %q, want one put and no object", puts.Load(), left)
+		}
+	})
+}
+
+func TestOnlyDeletionsFailIfTheStoreDeniesThem(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, object := oneObjectWorld(t, true, func(o *Options) {
+			o.AuditInterval = 30 * time.Second
+			o.BackedUp = true
+		})
+		w.respond(func(call, _ string, _ int64) int { return statusIf(call == "delete", 403) })
+		first := w.tieredEnd()
+		must(t, w.log.AdvanceStart(first))
+		w.fill(len(w.all) + segmentBytes)
+		w.eventually("the second segment is tiered", func() bool { return w.tieredEnd() > first })
+		w.expectStalled("deletions are denied", jobs.TierSweep)
+
+		w.lead.Close()
+		w.c.Forget(logID, w.epoch)
+		w.eventually("tiering is disabled", func() bool {
+			m, err := tier.DecodeManifest(w.bucket.Peek(w.lead.path(tier.ManifestName)))
+			return err == nil && m.Next() == 0
+		})
+		if w.bucket.Peek(object) == nil {
+			t.Error("the store has not denied the deletion")
 		}
 	})
 }
