@@ -20,6 +20,10 @@ import (
 // maxFirstAuditDelay spreads the audits of a node's logs. It is short, because a new leader does not know what the last one has found.
 const maxFirstAuditDelay = 15 * time.Minute
 
+// dueMargin is how long before its deletion a dropped object may be missing. It exceeds the difference from the store's clock that a
+// tier.Machine ignores.
+const dueMargin = 15 * time.Second
+
 type auditSchedule struct {
 	since time.Time    // the start of the Lead
 	next  atomic.Int64 // by Carrier.now
@@ -115,12 +119,13 @@ func (l *Lead) auditDropped(ctx context.Context, dropped []tier.Dropped, fault e
 	if l.c.o.BackedUp {
 		kept = l.c.o.DeleteDelay
 	}
+	neededFrom := storeNow - kafkaproto.Timestamp((kept - dueMargin).Milliseconds())
 	// No entry from this time on was deleted by another leader.
 	known := storeNow - kafkaproto.Timestamp(now.Sub(l.audits.since).Milliseconds())
 	for _, d := range dropped {
 		if _, listed := sizes[d.Name.String()]; listed {
 			known = min(known, d.At+1)
-		} else if d.Size > 0 && d.At >= known && int64(storeNow-d.At) < kept.Milliseconds() {
+		} else if d.Size > 0 && d.At >= known && d.At > neededFrom {
 			fault = fmt.Errorf("%s is missing, which older restore points or a quarantine need", l.path(d.Name.String()))
 		}
 	}

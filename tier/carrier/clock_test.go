@@ -131,3 +131,18 @@ func TestOnlyDeletionsFailIfTheStoreDeniesThem(t *testing.T) {
 		}
 	})
 }
+
+func TestAuditAllowsForASmallClockSkew(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, object := oneObjectWorld(t, true, func(o *Options) {
+			o.AuditInterval = time.Second
+			o.BackedUp = true
+			o.Events.LostDropped = func(time.Time) { t.Error("an object that was due for deletion is reported as lost") }
+		})
+		w.clock.step(9 * time.Second)
+		w.restart()
+		must(t, w.log.AdvanceStart(w.tieredEnd()))
+		w.eventually("the object is deleted", func() bool { return w.bucket.Peek(object) == nil })
+		time.Sleep(time.Minute)
+	})
+}
