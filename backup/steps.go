@@ -4,7 +4,7 @@ package backup
 // which the round is due, its label, so the nodes agree on it without communication.
 //
 // Numbers must never decrease, but a clock can be set back. A node whose next number would not exceed its last one therefore records a
-// step in the store, which all nodes read before each round. A step is a counter: it gives one label a number above the node's last, and
+// step in the store, which all nodes read before each round. A step is a counter: it gives one label a number above all in the store, and
 // adds stepStride for each later interval. A round's number is the greater of its label and the counter:
 //
 //	label    12:00:00  18:00:10  12:00:20      12:00:30      ...  18:00:10      18:00:20
@@ -177,7 +177,11 @@ func (w *Writer) syncSteps(ctx context.Context, label kafkaproto.Timestamp) erro
 			steps = w.steps
 		}
 		if steps.number(label) <= w.floor {
-			step := clockStep{Round: (max(w.floor, steps.latest()) + stepMargin) | 1, Label: label, Interval: max(millis(w.o.Interval), 1)}
+			highest, err := w.highestRound(ctx)
+			if err != nil {
+				return err
+			}
+			step := clockStep{Round: (max(highest, steps.latest()) + stepMargin) | 1, Label: label, Interval: max(millis(w.o.Interval), 1)}
 			steps = slices.Concat(steps[max(len(steps)+1-maxSteps, 0):], clockSteps{step})
 		}
 		if steps.latest() != stored.latest() {
@@ -190,6 +194,20 @@ func (w *Writer) syncSteps(ctx context.Context, label kafkaproto.Timestamp) erro
 			return err
 		}
 	}
+}
+
+// highestRound returns the highest number that any node has used. A step below it would change the labels of the rounds that other nodes
+// have written while this one was down.
+func (w *Writer) highestRound(ctx context.Context) (kafkaproto.Timestamp, error) {
+	highest := w.floor
+	for o, err := range listRange(ctx, w.o.Store, w.root, dataFolder, w.floor+1, lastRound) {
+		if err != nil {
+			return 0, err
+		}
+		id, _ := parseChunk(w.root, o)
+		highest = id.at
+	}
+	return highest, nil
 }
 
 // adoptSteps makes the first round after a step describe the metadata and every log again. A node whose clock was ahead may have written

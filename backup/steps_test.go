@@ -157,6 +157,32 @@ func TestRestorePointsContinueAfterClockSteps(t *testing.T) {
 	}
 }
 
+// Node 3 is only a controller, so the restore points continue without it.
+func TestNodeThatReturnsWithAClockInThePastChangesNoRestorePoint(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		const interval = 10 * time.Minute
+		s := newPointStore(t)
+		s.startWriters(interval, day)
+		third := s.newWriter(3, interval, day)
+		third.start()
+		sleepUntilIdle(8*time.Hour, interval)
+		third.stop()
+		old := s.point(time.Now().Add(-7 * time.Hour))
+		time.Sleep(2 * time.Hour)
+		meanwhile := s.point(time.Time{})
+		time.Sleep(2 * time.Hour)
+		third.clock.Step(-20 * 365 * day)
+		third.start()
+		time.Sleep(2 * time.Hour)
+		for _, want := range []Point{old, meanwhile} {
+			if got := s.point(want.At); got.round != want.round || !got.At.Equal(want.At) {
+				t.Errorf("a restore to %v gets round %d of %v, want %d", want.At, got.round, got.At, want.round)
+			}
+		}
+	})
+}
+
 func TestLostStepsAreReportedAndReplaced(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -89,7 +89,6 @@ func (s *sweep) run(ctx context.Context, start sweepStart, deletes bool) error {
 	if record.Surveyed == 0 {
 		record.Surveyed = start.first
 	}
-	record.forgetAfter(start.newest)
 	s.record = record
 	s.oldest = record.Oldest
 	if err := s.surveyGaps(ctx, start.newest); err != nil {
@@ -107,6 +106,11 @@ func (s *sweep) maxGap() time.Duration { return max(2*s.o.Interval, min(s.o.Keep
 // surveyGaps records the gaps between the rounds since the last sweep.
 func (s *sweep) surveyGaps(ctx context.Context, newest kafkaproto.Timestamp) error {
 	r := &s.record
+	r.forgetAfter(newest) // a controller whose clock was ahead has surveyed that, and the rounds continue below
+	if i := slices.IndexFunc(s.steps, func(step clockStep) bool { return step.Round > r.Step }); i >= 0 {
+		r.forgetAfter(s.steps[i].Round - 1) // a step changes the times of rounds that were in progress
+	}
+	r.Step = s.steps.latest()
 	for o, err := range listRange(ctx, s.o.Store, s.root, dataFolder, r.Surveyed+1, newest) {
 		if err != nil {
 			return err

@@ -23,6 +23,8 @@ type sweepRecord struct {
 	// Surveyed is the round up to which Gaps is complete.
 	Surveyed kafkaproto.Timestamp `json:"surveyed,omitempty"`
 	Gaps     []roundGap           `json:"gaps,omitempty"`
+	// Step is clockSteps.latest at that survey.
+	Step kafkaproto.Timestamp `json:"step,omitempty"`
 }
 
 // roundGap is a long time between two consecutive rounds.
@@ -49,7 +51,7 @@ func readSweepRecord(ctx context.Context, s *objstore.Store, root string) (r swe
 	return r, o.Version, nil
 }
 
-// forgetAfter takes back the survey beyond a round. A controller whose clock was ahead has made it, and the rounds continue below.
+// forgetAfter takes back the survey beyond a round.
 func (r *sweepRecord) forgetAfter(round kafkaproto.Timestamp) {
 	if i := slices.IndexFunc(r.Gaps, func(gap roundGap) bool { return gap.Before > round }); i >= 0 {
 		round = min(round, r.Gaps[i].After)

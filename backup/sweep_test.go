@@ -138,6 +138,25 @@ func TestSweepKeepsBaseFromBeforeAJump(t *testing.T) {
 	})
 }
 
+// A round may be in progress while another node records a step below its number. The step then turns the time before that round into a jump.
+func TestSweepSurveysAgainAfterALateStep(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newPointStore(t)
+		o := s.options()
+		o.Interval = day
+		o.Keep = 40 * day
+		s.rounds("C", 1001, 1030, 1, 2)
+		for _, steps := range []clockSteps{nil, {{Round: onDay(1029) + 33, Label: onDay(1), Interval: onDay(1)}}} {
+			sweep := sweep{liveRange: liveRange{o: &o, root: "C", steps: steps}, advance: func() {}}
+			s.check(sweep.run(t.Context(), sweepStart{newest: onDay(1030)}, true))
+		}
+		if s.bucket.Peek(chunkName("C", onDay(1001), 1, 0, true)) == nil {
+			t.Error("a restore point within the retention has expired")
+		}
+	})
+}
+
 func TestJumpOfTheClockRetiresNoAncestor(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
