@@ -174,7 +174,7 @@ func (m *maintenance) retain(now time.Time) {
 		if start < 0 && r.isWorthStoring() {
 			walks = append(walks, r)
 		}
-		if start >= 0 && !m.checks.begin(l, start, now) {
+		if start >= 0 && !m.checks.begin(l, start) {
 			body = m.moveStart(body, l, start)
 		}
 	}
@@ -189,7 +189,7 @@ func (m *maintenance) retain(now time.Time) {
 			m.reportFailure("delete quarantined logs", err)
 		}
 	}
-	m.e.meters.retention.Finish(m.failures.Load() == failures && !m.checks.isOverdue(now))
+	m.e.meters.retention.Finish(m.failures.Load() == failures)
 }
 
 func (m *maintenance) reportFailure(operation string, err error) {

@@ -18,7 +18,7 @@ type StoreChecker interface {
 // storeChecks tracks the verifications that retention has requested, at most one per log.
 type storeChecks struct {
 	mu      sync.Mutex
-	running map[*Log]time.Time // since when
+	running map[*Log]bool
 	passed  []passedCheck
 }
 
@@ -29,7 +29,7 @@ type passedCheck struct {
 
 // begin requests a verification of the records below start, unless one is running. It returns false if the log has no
 // StoreChecker.
-func (s *storeChecks) begin(l *Log, start offset, now time.Time) bool {
+func (s *storeChecks) begin(l *Log, start offset) bool {
 	l.mu.Lock()
 	checker, from := l.cfg.Store, l.start
 	l.mu.Unlock()
@@ -37,13 +37,11 @@ func (s *storeChecks) begin(l *Log, start offset, now time.Time) bool {
 		return false
 	}
 	s.mu.Lock()
-	_, running := s.running[l]
+	running := s.running[l]
 	if s.running == nil {
-		s.running = map[*Log]time.Time{}
+		s.running = map[*Log]bool{}
 	}
-	if !running {
-		s.running[l] = now
-	}
+	s.running[l] = true
 	s.mu.Unlock()
 	if !running {
 		checker.CheckStored(l, from, start, func(passed offset) { s.end(l, passed) })
@@ -56,18 +54,6 @@ func (s *storeChecks) end(l *Log, to offset) {
 	defer s.mu.Unlock()
 	delete(s.running, l)
 	s.passed = append(s.passed, passedCheck{l, to})
-}
-
-// isOverdue reports whether a verification keeps retention from a log for too long.
-func (s *storeChecks) isOverdue(now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, began := range s.running {
-		if now.Sub(began) > maxStepTime {
-			return true
-		}
-	}
-	return false
 }
 
 // retainChecked deletes the records that have passed their verification, as far as retention still requires it.

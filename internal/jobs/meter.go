@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// maxFailures is the number of consecutive failed attempts from which the steps of further attempts are no progress. A job that always
-// fails at its last step would otherwise look busy.
+// maxFailures is the number of consecutive failed attempts from which a step is progress only if none of them got that far. A job that
+// always fails at its last step would otherwise look busy.
 const maxFailures = 2
 
 // Meter counts the progress of a periodic job. The zero value is ready for use, and it is safe for concurrent use.
@@ -15,6 +15,8 @@ type Meter struct {
 	progress int64
 	pause    time.Duration
 	failures int
+	steps    int64 // of the current attempt
+	furthest int64 // the most steps of those that have failed
 }
 
 // Advance records a step of an attempt.
@@ -25,7 +27,8 @@ func (m *Meter) Pause(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pause = d
-	if m.failures < maxFailures {
+	m.steps++
+	if m.failures < maxFailures || m.steps > m.furthest {
 		m.progress++
 	}
 }
@@ -34,11 +37,14 @@ func (m *Meter) Pause(d time.Duration) {
 func (m *Meter) Finish(succeeded bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.furthest = max(m.furthest, m.steps)
+	m.steps = 0
 	if !succeeded {
 		m.failures++
 		return
 	}
 	m.failures = 0
+	m.furthest = 0
 	m.pause = 0
 	m.progress++
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestRule(t *testing.T) {
-	var failing, pausing Meter
+	var failing, recovering, pausing Meter
 	for name, test := range map[string]struct {
 		sample  func(minute int64) Sample
 		stalled [2]int64 // the first and the last minute; zeros for never
@@ -26,6 +26,13 @@ func TestRule(t *testing.T) {
 			failing.Finish(m >= 30)
 			return failing.Sample(Sample{})
 		}, [2]int64{7, 29}},
+		"gets further after failures": {func(m int64) Sample {
+			recovering.Advance()
+			if m < 3 {
+				recovering.Finish(false)
+			}
+			return recovering.Sample(Sample{})
+		}, [2]int64{}},
 		"oversleeps": {func(m int64) Sample {
 			if m == 0 {
 				pausing.Pause(40 * time.Minute)

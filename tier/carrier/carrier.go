@@ -117,6 +117,7 @@ type Carrier struct {
 	started                           clockReading // of the wall clock
 	storeClock                        storeClock
 	faults                            knownFaults
+	checks                            job // those of all logs before local retention
 	copyThrottle, readThrottle        throttle
 	smoothThrottle, checksumThrottle  throttle
 	wrongStore                        atomic.Bool // result of the last checkStore

@@ -32,14 +32,19 @@ func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, don
 
 // CheckAs is Check for a log that is tiered under another ID (see Settings.Generation).
 func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
-	c.copiersOf(lg).run(func() {
+	t := c.checks.newTask(c.copiersOf(lg), "verify objects before local deletion")
+	t.pool.run(func() {
+		c.checks.running.Add(1)
+		defer c.checks.running.Add(-1)
+		defer c.checks.advance() // other findings report a check that fails
+		defer t.end()
 		if stale, _ := c.stale(c.ctx); stale { // check reports an unreachable store
 			done(from) // the timeline's owner may delete the objects
 			return
 		}
 		passed, err := c.check(lg, id, from, to, leads && c.o.ReadBack)
 		if err != nil && c.ctx.Err() == nil {
-			c.failed(lg.ID(), "verify objects before local deletion", err)
+			c.failed(lg.ID(), t.what, err)
 		}
 		done(passed)
 	})
@@ -97,6 +102,7 @@ func (c *Carrier) checkRange(lg *log.Log, id kafkaproto.TopicPartition, manifest
 			return from, err
 		}
 		from = o.Next
+		c.checks.advance()
 	}
 	return to, nil
 }

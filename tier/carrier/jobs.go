@@ -95,6 +95,9 @@ func (c *Carrier) ReportJobs(name func(kafkaproto.TopicID) string, report func(j
 		report(f.job.sample(jobs.TierSweep, jobs.Scope{Topic: id.Topic.String(), Partition: int32(id.Partition)}))
 	}
 	now, throttled := c.now(), c.copyThrottle.longestWait()
+	checks := c.checks.sample(jobs.Retention, jobs.Scope{Task: "verifying tiered objects"})
+	checks.Delay = throttled + c.smoothThrottle.longestWait() // a replacement is an upload
+	report(checks)
 	for _, l := range leads {
 		if id := l.src.Log().ID(); forgets[l.id] == nil {
 			l.reportJobs(jobs.Scope{Topic: name(id.Topic), Partition: int32(id.Partition)}, now, throttled, report)
