@@ -35,6 +35,6 @@ func (w *Writer) ReportJobs(report func(jobs.Sample)) {
 	// An audit begins when a round ends.
 	report(p.audit.Sample(jobs.Sample{Job: jobs.BackupAudit, Delay: time.Duration(p.auditPause.Load()) + delay + inRound}))
 	if w.o.Leads() {
-		report(p.sweep.Sample(jobs.Sample{Job: jobs.BackupSweep, Delay: sweepInterval}))
+		report(p.sweep.Sample(jobs.Sample{Job: jobs.BackupSweep, Delay: max(w.o.sweepPause(), sweepRetryDelay)}))
 	}
 }

@@ -29,6 +29,8 @@ const (
 	maxUndeleted = 1000
 )
 
+func (o *Options) sweepPause() time.Duration { return min(sweepInterval, o.Keep/2) }
+
 // sweepStart is what a sweep takes from the rounds of its node.
 type sweepStart struct {
 	root   string
@@ -57,7 +59,7 @@ func (w *Writer) runSweeps(ctx context.Context) {
 		w.progress.sweep.Finish(err == nil && (s.rejection == nil || s.deleted > 0))
 		last = w.o.Env.Clock.Now()
 		deleted = deletes
-		pause = min(sweepInterval, w.o.Keep/2)
+		pause = w.o.sweepPause()
 		if err != nil {
 			pause = sweepRetryDelay
 		}
