@@ -313,7 +313,7 @@ model: ## Check random operations on three real nodes against a model (DURATION=
 
 .PHONY: uptime
 uptime: ## Age three nodes in virtual time, with churn and EPISODES=12 wrong clocks (SEED=n; default: random)
-	go test ./node/internal/uptimetest -v -count=1 -timeout=0 -args -seed=$(or $(filter-out 0,$(SEED)),$$RANDOM) -episodes=$(or $(EPISODES),12)
+	go test ./node/internal/uptimetest -v -count=1 -timeout=0 -run=TestUptime -args -seed=$(or $(filter-out 0,$(SEED)),$$RANDOM) -episodes=$(or $(EPISODES),12)
 
 # In parts, because Pebble leaks memory after a fatal error.
 .PHONY: io-errors

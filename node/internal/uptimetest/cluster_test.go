@@ -93,6 +93,7 @@ type cluster struct {
 	host     string
 	members  []*member
 	warnings warnings
+	hung     atomic.Pointer[hungFunction]
 }
 
 func newCluster(t *testing.T, host string, size int) *cluster {
@@ -114,8 +115,8 @@ func (c *cluster) addresses(firstPort int) (addresses []string) {
 func (c *cluster) brokers() []string { return c.addresses(9000) }
 
 // start starts all nodes. b is nil for a cluster without object stores.
-func (c *cluster) start(b *buckets) {
-	ctx, settings, voters := c.t.Context(), commonSettings, c.addresses(9100)
+func (c *cluster) start(b *buckets, extra ...string) {
+	ctx, settings, voters := c.t.Context(), slices.Concat(commonSettings, extra), c.addresses(9100)
 	if b != nil {
 		ctx = storehook.With(ctx, b.open)
 		settings = slices.Concat(settings, storeSettings)
@@ -129,7 +130,7 @@ func (c *cluster) start(b *buckets) {
 		check(c.t, err)
 		e := bubble.Env(c.t)
 		e.FS = m.disk
-		e.Clock = &m.clock
+		e.Clock = hangingClock{&m.clock, &c.hung}
 		logger := slog.New(slog.NewTextHandler(&c.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})).With("node", i+1)
 		starts.Go(func() {
 			var err error

@@ -53,16 +53,16 @@ func newWorkload(c, source *cluster, random *rand.Rand) *workload {
 	w.t.Cleanup(w.close)
 	w.admin = kadm.NewClient(w.client)
 	for name, configs := range topics {
-		replicas := int16(3)
+		replicas := int16(len(c.members))
 		if name == "moving" {
-			replicas = 2
+			replicas = min(replicas, 2)
 		}
 		w.createTopic(w.client, name, 1, replicas, configs...)
 	}
 	w.createTopic(w.source, mirrorTopic, 1, 1)
 	_, err := cli.AskLink(w.t.Context(), c.target(), cli.LinkRequest{
 		Op: "create", Name: "source", Mode: "readable", Source: &cli.LinkAccess{Bootstrap: source.brokers()},
-		Settings: cli.LinkSettings{Readable: true, Replicas: 3},
+		Settings: cli.LinkSettings{Readable: true, Replicas: int16(len(c.members))},
 	})
 	check(w.t, err)
 	return w
