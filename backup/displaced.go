@@ -45,9 +45,10 @@ func (c *Catalog) newestPoint(ctx context.Context) (Point, error) {
 	return newest, nil
 }
 
-// follows reports whether an image is certainly later than another. The index alone may restart when metadata is restored.
+// follows reports whether an image is certainly later than another. The index alone may restart when metadata is restored, and two
+// restores of the same point raise the leader epochs to the same values.
 func follows(image, other *controller.Image) bool {
-	if image.LastIndex() <= other.LastIndex() {
+	if image.LastIndex() <= other.LastIndex() || controller.RewindsOf(image).Metadata < controller.RewindsOf(other).Metadata {
 		return false
 	}
 	higher := false

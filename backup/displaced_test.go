@@ -99,3 +99,33 @@ func TestDisplacedRoundsOfEarlierReleases(t *testing.T) {
 		})
 	}
 }
+
+// The first recovery has run for a while, so its index and its leader epochs are ahead of the second one's.
+func TestEarlierRecoveryDoesNotFollowALaterOne(t *testing.T) {
+	t.Parallel()
+	replay := func(image *controller.Image, events ...controller.Event) *controller.Image {
+		next, _, err := image.ApplyBatch(image.LastIndex()+1, 0, controller.Batch{Base: image.LastIndex(), Events: events}.Encode(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return next
+	}
+	id := kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}}
+	original := replay(controller.NewImage(), &controller.ClusterCreated{ClusterID: "C"}, &controller.TopicCreated{ID: id.Topic, Name: "t"},
+		&controller.PartitionChanged{Topic: id.Topic, Partition: controller.Partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}})
+	recoveredAt := func(at kafkaproto.Timestamp) *controller.Image {
+		image, _, err := original.Recovered(controller.RecoverOptions{ID: fmt.Sprint(at), Index: 5, Survivor: 1, At: at})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return image
+	}
+	first := recoveredAt(1000)
+	p, _ := first.Partition(id)
+	elected := *p
+	elected.LeaderEpoch++
+	later := replay(first, &controller.PartitionChanged{Topic: id.Topic, Partition: elected})
+	if !follows(later, first) || follows(later, recoveredAt(2000)) {
+		t.Errorf("it follows its own start: %v; the second recovery: %v", follows(later, first), follows(later, recoveredAt(2000)))
+	}
+}
