@@ -14,7 +14,7 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/progress"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -86,7 +86,7 @@ func (l AuditedLog) untiered() iter.Seq2[kafkaproto.Batch, extent] {
 
 // removeListed removes the objects that the store has with the right size.
 func (s *Service) removeListed(ctx context.Context, objects map[extent]bool) error {
-	pages := objstore.OnPage(ctx, func() { progress.Add(ctx, 1) })
+	pages := objstore.OnPage(ctx, func() { jobs.AddProgress(ctx, 1) })
 	for _, root := range s.o.Lineage {
 		if len(objects) == 0 {
 			break
@@ -167,7 +167,7 @@ func (s *Service) uploadAgain(ctx context.Context, e extent, rejecting *atomic.B
 		}
 	}
 	if err == nil {
-		progress.Add(ctx, 1)
+		jobs.AddProgress(ctx, 1)
 	}
 	return err == nil, err
 }

@@ -21,7 +21,6 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -84,7 +83,7 @@ func (m *merger) piecesOf(id kafkaproto.TopicPartition) *pieces {
 // run merges until it has caught up with the rounds.
 func (m *merger) run() {
 	ctx := m.s.uploader.ctx
-	newTask := func() *progress.Task { return progress.NewTask(func() { m.progress.Add(1) }) }
+	newTask := func() *jobs.Task { return jobs.NewTask(func() { m.progress.Add(1) }) }
 	for task := newTask(); ; {
 		m.mu.Lock()
 		round := m.round.Load()
@@ -171,7 +170,7 @@ func (m *merger) writeObject(ctx context.Context, inputs []mergeInput, bytes int
 		}, func() error {
 			written[i] = piece{first: in.first, next: in.next, from: uint32(len(data)), size: uint32(len(batches)), merge: m.merges}
 			data = append(data, batches...)
-			progress.Add(ctx, 1)
+			jobs.AddProgress(ctx, 1)
 			return nil
 		})
 	}

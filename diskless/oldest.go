@@ -6,7 +6,7 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/progress"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -96,7 +96,7 @@ func (s *ReferenceSearch) Oldest(ctx context.Context, l *log.Log, end kafkaproto
 		}
 		found.logPosition = logPosition{b.NextOffset(), b.PartitionLeaderEpoch()}
 		found.crc = b.CRC()
-		progress.Add(ctx, 1)
+		jobs.AddProgress(ctx, 1)
 		if found.oldest == math.MaxUint32 {
 			s.inline.Store(new(found.logPosition))
 		}

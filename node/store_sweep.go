@@ -10,7 +10,6 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -27,7 +26,7 @@ type storeSweep struct {
 	progress atomic.Int64
 
 	running   sync.Mutex // held by sweepStore; guards the rest
-	task      *progress.Task
+	task      *jobs.Task
 	checkedAt time.Time
 	steps     []clockStep
 }
@@ -40,7 +39,7 @@ type clockStep struct {
 
 func (s *storeSweep) schedule(now time.Time, delay time.Duration) {
 	s.due.Store(new(now.Add(delay)))
-	s.task = progress.NewTask(func() { s.progress.Add(1) })
+	s.task = jobs.NewTask(func() { s.progress.Add(1) })
 	if s.checkedAt.IsZero() {
 		s.checkedAt = now
 	}
@@ -79,7 +78,7 @@ func (n *Node) sweepStore() error {
 	store := n.stores.store.Separate(storeAttempts, func(r objstore.Request) {
 		n.metrics.StoreRequest(r)
 		if r.Err == nil {
-			progress.Add(attempt, 1)
+			jobs.AddProgress(attempt, 1)
 		}
 	})
 	if err := n.sweepOnce(n.ctx, store); err != nil {

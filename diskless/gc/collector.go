@@ -34,7 +34,6 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
@@ -126,7 +125,7 @@ func (c *Collector) Run(ctx context.Context) {
 // audit periodically looks for stray references, and for lost objects. It also does so if the metadata has never had a diskless topic.
 func (c *Collector) audit(ctx context.Context) {
 	advance := func() { c.audits.Add(1) }
-	task := progress.NewTask(advance)
+	task := jobs.NewTask(advance)
 	for pause := min(c.o.Interval, firstAuditDelay); env.Sleep(ctx, c.o.Clock, pause); pause = c.o.Interval {
 		image, attempt := c.o.Image(), task.Attempt(ctx)
 		_, err := partition.FindStrayReferences(attempt, c.o.Partitions, image)
@@ -135,7 +134,7 @@ func (c *Collector) audit(ctx context.Context) {
 		}
 		if err == nil {
 			advance()
-			task = progress.NewTask(advance)
+			task = jobs.NewTask(advance)
 		} else if ctx.Err() == nil {
 			c.o.Failed(err)
 		}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/progress"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/timeline"
@@ -45,7 +45,7 @@ func (c *Collector) requestDeletion(d deletion) error {
 
 func (c *Collector) runDeleter(ctx context.Context) {
 	d := deleter{o: &c.o, advance: func() { c.sweeps.Add(1) }}
-	task := progress.NewTask(d.advance)
+	task := jobs.NewTask(d.advance)
 	for {
 		select {
 		case <-ctx.Done():
@@ -54,7 +54,7 @@ func (c *Collector) runDeleter(ctx context.Context) {
 			err := d.delete(task.Attempt(ctx), request)
 			if err == nil {
 				d.advance()
-				task = progress.NewTask(d.advance)
+				task = jobs.NewTask(d.advance)
 			}
 			c.mu.Lock()
 			c.deleteErr = err
@@ -158,7 +158,7 @@ func (d *deleter) deleteEpochs(ctx context.Context, from, to uint32, running con
 	deletions := objstore.NewTransfers(ctx, 0)
 	root := d.o.Root + "/"
 	folder := root + timeline.WALFolder
-	pages := objstore.OnPage(ctx, func() { progress.Add(ctx, 1) })
+	pages := objstore.OnPage(ctx, func() { jobs.AddProgress(ctx, 1) })
 	for o, err := range d.o.Store.ListAfter(pages, folder, fmt.Sprintf("%s%010d", folder, from)) {
 		if err != nil {
 			return errors.Join(deletions.Wait(), err)

@@ -2,7 +2,7 @@
 // no progress for too long. The rule ignores errors, so it also finds a job that hangs, oversleeps or was never started.
 //
 // A subsystem implements Source. The node's monitor reads all sources at an interval, and gives the samples to a Watcher (watcher.go).
-// A job without a counter of its own uses a Meter (meter.go). Only the Watcher is told the time.
+// A job counts its progress with a Meter (meter.go), or with a Task (task.go) if its attempts run concurrently. Only the Watcher is told the time.
 package jobs
 
 import "time"

@@ -7,7 +7,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/streambus/streambus/internal/progress"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -69,12 +69,12 @@ func (c *Carrier) deleteObjects(ctx context.Context, id kafkaproto.TopicPartitio
 func (c *Carrier) delete(ctx context.Context, name string) error {
 	err := c.o.Store.Delete(ctx, name)
 	if err == nil {
-		progress.Add(ctx, 1)
+		jobs.AddProgress(ctx, 1)
 	}
 	return err
 }
 
 // list lists the names after one, and counts each page as progress.
 func (c *Carrier) list(ctx context.Context, prefix, after string) iter.Seq2[objstore.Object, error] {
-	return c.o.Store.ListAfter(objstore.OnPage(ctx, func() { progress.Add(ctx, 1) }), prefix, after)
+	return c.o.Store.ListAfter(objstore.OnPage(ctx, func() { jobs.AddProgress(ctx, 1) }), prefix, after)
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/internal/progress"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -60,13 +59,13 @@ type task struct {
 	job      *job
 	pool     *pool
 	what     string
-	progress *progress.Task
+	progress *jobs.Task
 }
 
 func (j *job) newTask(p *pool, what string) *task {
 	j.pool.Store(p)
 	j.pending.Add(1)
-	return &task{job: j, pool: p, what: what, progress: progress.NewTask(func() {
+	return &task{job: j, pool: p, what: what, progress: jobs.NewTask(func() {
 		j.advance()
 		p.progress.Add(1)
 	})}

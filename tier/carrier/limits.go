@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/progress"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/objstore"
 )
@@ -105,6 +105,6 @@ func (e throttledContent) ReadAt(p []byte, off int64) (int, error) {
 	if err := e.throttle.take(e.ctx, int64(len(p))); err != nil {
 		return 0, err
 	}
-	progress.Add(e.ctx, int64(len(p)))
+	jobs.AddProgress(e.ctx, int64(len(p)))
 	return e.Content.ReadAt(p, off)
 }

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/streambus/streambus/internal/progress"
+	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -109,7 +109,7 @@ func (d *pendingObject) verify(read *log.Read, f func(kafkaproto.Batch) error) e
 		if err := eachBatch(s, f); err != nil {
 			return err
 		}
-		progress.Add(d.ctx, int64(s.Len))
+		jobs.AddProgress(d.ctx, int64(s.Len))
 	}
 	return nil
 }

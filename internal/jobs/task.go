@@ -1,13 +1,12 @@
-// Package progress tells a long task that advances from one that keeps failing, for jobs.Sample.Progress. The code that does the work
-// counts it on its context. Work that a retry only repeats is not progress.
-package progress
+package jobs
 
 import (
 	"context"
 	"sync/atomic"
 )
 
-// Task is a piece of work that is retried until it succeeds.
+// Task is a piece of work that is retried until it succeeds. The code that does the work counts it on its context, and work that a retry
+// only repeats is not progress.
 type Task struct {
 	advanced func()
 	furthest atomic.Int64 // the work of the longest attempt
@@ -28,8 +27,8 @@ func (t *Task) Attempt(ctx context.Context) context.Context {
 	return context.WithValue(ctx, attemptKey{}, &attempt{task: t})
 }
 
-// Add counts completed work, such as bytes or objects. It does nothing unless ctx is that of an attempt.
-func Add(ctx context.Context, work int64) {
+// AddProgress counts completed work, such as bytes or objects. It does nothing unless ctx is that of an attempt.
+func AddProgress(ctx context.Context, work int64) {
 	a, ok := ctx.Value(attemptKey{}).(*attempt)
 	if !ok {
 		return

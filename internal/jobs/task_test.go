@@ -1,4 +1,4 @@
-package progress
+package jobs
 
 import "testing"
 
@@ -8,9 +8,9 @@ func TestRepeatedWorkIsNotProgress(t *testing.T) {
 	for _, c := range []struct{ steps, want int }{{3, 3}, {3, 3}, {1, 3}, {5, 5}} {
 		ctx := task.Attempt(t.Context())
 		for range c.steps {
-			Add(ctx, 10)
+			AddProgress(ctx, 10)
 		}
-		Add(t.Context(), 100)
+		AddProgress(t.Context(), 100)
 		if advances != c.want {
 			t.Fatalf("%d advances after an attempt of %d steps, want %d", advances, c.steps, c.want)
 		}
