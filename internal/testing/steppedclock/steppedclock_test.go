@@ -21,7 +21,7 @@ func TestStepMovesOnlyWallClockInBubble(t *testing.T) {
 			if d := after.Round(0).Sub(before); d != time.Minute+step {
 				t.Errorf("step %v: wall time advanced by %v", step, d)
 			}
-			if d := after.Sub(time.Now()); d != c.Offset() {
+			if d := time.Until(after); d != c.Offset() {
 				t.Errorf("step %v: the clock is wrong by %v, want %v", step, d, c.Offset())
 			}
 		}
