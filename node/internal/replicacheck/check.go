@@ -238,7 +238,8 @@ var errLagging = errors.New("timed out")
 // awaitAll waits until an offset has reached target on all replicas. It returns their highest last stable offset.
 func (c *check) awaitAll(name string, target kafkaproto.Offset, offset func(*replicaResponse) kafkaproto.Offset) (lastStable kafkaproto.Offset, _ error) {
 	clock := c.s.o.Env.Clock
-	deadline := clock.Now().Add(waitTimeout)
+	// A follower may need one fetch to end before it requests a new partition, and another to learn the high watermark.
+	deadline := clock.Now().Add(waitTimeout + 2*c.s.o.Config.Duration("replica.fetch.wait.max.ms"))
 	for _, broker := range c.brokers {
 		for delay := time.Millisecond; ; delay = min(2*delay, 100*time.Millisecond) {
 			resp, err := c.send(broker, replicaRequest{}, nil)
