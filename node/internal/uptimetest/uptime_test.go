@@ -225,6 +225,7 @@ func readAll(c *cluster) contents {
 	for _, name := range names {
 		got.records[name] = map[int64]string{}
 	}
+	latest := map[string]int64{} // the offset of each key of the compacted topic
 	for idle := false; !idle; {
 		poll, cancel := context.WithTimeout(ctx, 20*time.Second)
 		fetches := client.PollFetches(poll)
@@ -233,7 +234,16 @@ func readAll(c *cluster) contents {
 		if !idle {
 			check(c.t, fetches.Err())
 		}
-		fetches.EachRecord(func(r *kgo.Record) { got.records[r.Topic][r.Offset] = string(r.Value) })
+		for _, r := range fetches.Records() {
+			got.records[r.Topic][r.Offset] = string(r.Value)
+			if r.Topic != "compacted" {
+				continue
+			}
+			if replaced, ok := latest[string(r.Key)]; ok { // each cluster's cleaner runs at its own times
+				delete(got.records[r.Topic], replaced)
+			}
+			latest[string(r.Key)] = r.Offset
+		}
 	}
 	admin := kadm.NewClient(client)
 	listed, err := admin.ListTopics(ctx)
