@@ -324,6 +324,9 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 		frame.retain()
 		req.Release = p.release
 	}
+	if p.req.Acks != -1 { // the lease may have ended since dispatch, and a resuming leader admits only acks=all
+		p.s.partitions.AwaitResumed(p.r.conn.ctx)
+	}
 	p.appending = records
 	part.Append(req)
 }

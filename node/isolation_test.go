@@ -127,6 +127,15 @@ func rawBatch(value string) []byte {
 // expectWriteRejected fails the test unless a node responds to a write with a retriable error.
 func expectWriteRejected(t *testing.T, n *Node, topic string, acks int16) {
 	t.Helper()
+	err := kerr.TypedErrorForCode(writeErrorCode(t, n, topic, acks))
+	if err == nil || !err.Retriable {
+		t.Errorf("acks=%d: %v", acks, err)
+	}
+}
+
+// writeErrorCode sends one write to a node, without retries.
+func writeErrorCode(t *testing.T, n *Node, topic string, acks int16) int16 {
+	t.Helper()
 	c := client(t, n)
 	if err := c.Ping(t.Context()); err != nil { // so that the client knows it by its id
 		t.Fatal(err)
@@ -140,10 +149,7 @@ func expectWriteRejected(t *testing.T, n *Node, topic string, acks int16) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	code := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
-	if err := kerr.TypedErrorForCode(code); err == nil || !err.Retriable {
-		t.Errorf("acks=%d: %v", acks, err)
-	}
+	return response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 }
 
 // A minority cannot know the majority's decisions. It accepts no writes and changes no metadata, but serves committed

@@ -142,6 +142,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	n.session.node = n
 	n.session.elected = make(chan struct{}, 1)
 	n.clock = pause.Watch(o.Env.Clock, n.logPause)
+	n.clock.OnSuspend(n.resumeFromSuspend)
 	n.o.Env.Clock = n.clock
 	own := withImportedDirs(set, &o)
 	n.o.Env.FS = env.RetryOpens(o.Env.FS, (&descriptorWait{node: n}).retry)
@@ -206,6 +207,17 @@ const minLoggedPause = 2 * time.Second
 func (n *Node) logPause(length time.Duration) {
 	if length >= minLoggedPause {
 		n.log.Warn("process was paused", "duration", length.Round(100*time.Millisecond))
+	}
+}
+
+// resumeFromSuspend requests a heartbeat, as an election does, because requests wait until the lease is renewed.
+func (n *Node) resumeFromSuspend(length time.Duration) {
+	select {
+	case n.session.elected <- struct{}{}:
+	default:
+	}
+	if length >= minLoggedPause {
+		n.log.Warn("machine was suspended, or its clock was set forward", "duration", length.Round(100*time.Millisecond))
 	}
 }
 

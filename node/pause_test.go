@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -106,4 +107,54 @@ func TestPauseDoesNotEndAControlledShutdown(t *testing.T) {
 			testwait.Until(t, "the broker gives up", gaveUp.Load)
 		})
 	}
+}
+
+// The resumed broker sees a step of its wall clock, after which no peer responds. Without fast fencing, the broken connections alone
+// do not affect its lease.
+func TestSuspendEndsTheLease(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		clock := new(steppedclock.Clock)
+		nodes, lan := startWithDedicatedControllerOn(t, clock, "broker.fast.fencing.enable=false")
+		produce(t, client(t, nodes[1]), "orders", "one")
+		lan.isolate(1)
+		if !nodes[1].quorum.Lease().After(clock.Now()) {
+			t.Fatal("the lease has ended before the suspend")
+		}
+		clock.Step(time.Minute)
+		if nodes[1].quorum.Lease().After(clock.Now()) {
+			t.Error("the lease has outlasted the suspend")
+		}
+		expectWriteRejected(t, nodes[1], "orders", 1)
+	})
+}
+
+func TestClockStepFailsNoWriteAndKeepsLeaders(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		clock := new(steppedclock.Clock)
+		nodes, lan := startWithDedicatedControllerOn(t, clock)
+		produce(t, client(t, nodes[1]), "orders", "one")
+		before := partitionOf(nodes[1].quorum.Image(), "orders")
+		writeAfterSteps := func(maxHold time.Duration) {
+			for _, step := range []time.Duration{time.Hour, -time.Hour, 200 * time.Millisecond, -time.Minute, time.Minute} {
+				clock.Step(step)
+				began := time.Now()
+				code := writeErrorCode(t, nodes[1], "orders", 1)
+				if held := time.Since(began); code != 0 || held > maxHold || step < 0 && held > 100*time.Millisecond {
+					t.Errorf("after a step of %v, a write got error code %d after %v", step, code, held)
+				}
+				time.Sleep(1100 * time.Millisecond)
+			}
+		}
+		writeAfterSteps(300 * time.Millisecond)
+		time.Sleep(10 * time.Second)
+		if after := partitionOf(nodes[1].quorum.Image(), "orders"); after.PartitionEpoch != before.PartitionEpoch {
+			t.Errorf("%+v has become %+v", before, after)
+		}
+
+		lan.isolate(dedicatedController) // only the followers can confirm the leader now
+		time.Sleep(10 * time.Second)
+		writeAfterSteps(2 * time.Second)
+	})
 }

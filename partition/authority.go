@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
@@ -116,6 +117,9 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 		return replication.Confirmed // the suspension has just ended
 	}
 	since := a.m.now().Add(-a.contactTimeout)
+	if resumed := pause.LastSuspend(a.m.env.Clock); resumed.After(since) {
+		since = resumed
+	}
 	followed := false
 	authority := s.isr.AuthorityWithoutLease(func(replica int32) replication.Contact {
 		switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -87,6 +88,34 @@ func TestResumedLeaderWithoutFollowersBecomesIsolated(t *testing.T) {
 		}
 		if err := <-waiting; !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
 			t.Errorf("the waiting append: %v", err)
+		}
+	})
+}
+
+// The contact timeout is 45 minutes, so only the suspend can invalidate the fetches.
+func TestFetchesBeforeASuspendConfirmNoLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always", "broker.session.timeout.ms=3600000")
+		clock := new(steppedclock.Clock)
+		watched := pause.Watch(clock, func(time.Duration) {})
+		t.Cleanup(watched.Stop)
+		n := c.nodes[1]
+		n.crash(false)
+		n.clock = watched
+		n.start()
+		id := part(c.topicOn("orders", 1, 2, 3), 0)
+		c.mustProduce(id, "one")
+		n.leaseExpired.Store(true)
+		c.awaitAuthority(id, replication.Confirmed)
+
+		synctest.Wait()
+		clock.Step(time.Minute)
+		if got := n.manager.Authority(id); got == replication.Confirmed || !n.manager.authority.resuming() {
+			t.Errorf("after a suspend, the authority is %v, and resuming is %v", got, n.manager.authority.resuming())
+		}
+		n.manager.AwaitResumed(t.Context())
+		if got := c.produceTo(1, id, replication.AcksLeader, batch("two")); got.Err != nil {
+			t.Errorf("after the followers have fetched again: %v", got.Err)
 		}
 	})
 }

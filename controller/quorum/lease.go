@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/lease"
+	"github.com/streambus/streambus/internal/pause"
 )
 
 // leaseHolder passes this node's events to its broker's lease. Readers take no lock, because every replicated append is one.
@@ -23,14 +24,20 @@ type leaseHolder struct {
 // Lease returns the time until which this node's broker may accept writes without other evidence that it still leads
 // its partitions: one session timeout (standby.leaseDuration) after it sent the last heartbeat or registration that the
 // controller has acknowledged. The time is on the monotonic clock. It is zero if there is no lease, or if the lease is
-// suspended.
-func (q *Quorum) Lease() time.Time { return q.lease.status.Load().Until() }
+// suspended. After a suspend of the machine, it is in the past until the next renewal.
+func (q *Quorum) Lease() time.Time {
+	return q.lease.status.Load().AfterSuspend(pause.LastSuspend(q.options.Env.Clock)).Until()
+}
 
 // LeaseSuspended reports whether the lease has not expired, but the controller may have taken this node's broker for
 // dead because their connection has broken.
 func (q *Quorum) LeaseSuspended() bool {
-	end := q.lease.status.Load().SuspendedUntil()
-	return !end.IsZero() && q.options.Env.Clock.Now().Before(end)
+	status := q.lease.status.Load()
+	if status.SuspendedUntil().IsZero() {
+		return false // without reading the clock, because every fetch asks
+	}
+	clock := q.options.Env.Clock
+	return clock.Now().Before(status.AfterSuspend(pause.LastSuspend(clock)).SuspendedUntil())
 }
 
 func (l *leaseHolder) beginRenewal(to leadership) lease.Attempt[raft.ServerID] {

@@ -19,6 +19,8 @@
 // A break is forgotten when the connection is open again and a later heartbeat has been acknowledged. A new leader alone
 // ends no suspension, because it may still commit its predecessor's fencing. It has done so by the time it acknowledges a heartbeat.
 //
+// A suspend of the machine, which is unrelated to a suspension, stops the clock and therefore ends the lease (Status.AfterSuspend).
+//
 // The table trusts the known leader. If a voter to which the connection has just broken wins an election, it may fence the
 // broker before that learns of the election. Until it does, for one fetch timeout at most, it accepts acks=1 writes.
 package lease
@@ -31,6 +33,7 @@ import (
 
 // Lease is the lease of one broker process. ID identifies a voter. The zero value has never been renewed.
 type Lease[ID comparable] struct {
+	start  time.Time // when the attempt that has set end was sent
 	end    time.Time
 	breaks uint64 // counts the calls of Broken
 	// broken holds the voters to which a connection has broken, with the value of breaks after the last time.
@@ -55,6 +58,7 @@ func (l *Lease[ID]) Begin(now time.Time, to ID) Attempt[ID] {
 // connected reports whether the connection to a voter is open.
 func (l *Lease[ID]) Renew(a Attempt[ID], duration time.Duration, connected func(ID) bool) {
 	if end := a.sent.Add(duration); end.After(l.end) {
+		l.start = a.sent
 		l.end = end
 	}
 	if l.suspendedAt <= a.breaks {
@@ -91,7 +95,7 @@ func (l *Lease[ID]) Update(v View[ID]) Status {
 	if l.mayBeFenced(v) {
 		l.suspendedAt = l.breaks
 	}
-	return Status{l.end, l.suspendedAt > 0}
+	return Status{start: l.start, end: l.end, suspended: l.suspendedAt > 0}
 }
 
 // mayBeFenced applies the table of the package comment.
@@ -115,8 +119,18 @@ func (l *Lease[ID]) mayBeFenced(v View[ID]) bool {
 
 // Status is an immutable snapshot of a Lease. A nil Status has no lease.
 type Status struct {
+	start     time.Time
 	end       time.Time
 	suspended bool
+}
+
+// AfterSuspend returns the status given pause.LastSuspend. A lease that began before that has expired at its start, so that only a
+// renewal can make its end later.
+func (s *Status) AfterSuspend(lastSuspend time.Time) *Status {
+	if s == nil || s.start.After(lastSuspend) {
+		return s
+	}
+	return &Status{start: s.start, end: s.start, suspended: s.suspended}
 }
 
 // Until returns the end of the lease, or the zero time if there is none or it is suspended.

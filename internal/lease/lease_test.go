@@ -86,3 +86,15 @@ func TestSuspensionOutlastsItsControllerUntilTheNextHeartbeat(t *testing.T) {
 		t.Error("the suspension outlasts the new controller's response")
 	}
 }
+
+func TestOnlyARequestAfterASuspendRenews(t *testing.T) {
+	var l Lease[int]
+	resumed := start.Add(time.Second)
+	for _, sent := range []time.Time{start, resumed, resumed.Add(1)} {
+		l.Renew(l.Begin(sent, 2), session, connected)
+		s := l.Update(View[int]{Self: 1, Leader: 2, Voters: []int{1, 2, 3}})
+		if end := s.AfterSuspend(resumed).Until(); end.After(resumed) != sent.After(resumed) {
+			t.Errorf("a request at %v gives a lease until %v", sent.Sub(start), end.Sub(start))
+		}
+	}
+}

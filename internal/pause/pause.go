@@ -4,6 +4,11 @@
 // client or a disk counts only running time, which excludes the pauses. A time limit on this process's own rights, such as its
 // lease, must never do that, because the other nodes may have kept running.
 //
+// A suspend, such as a machine's sleep, also stops the monotonic clock, so it takes nothing from a timeout. But it also leaves the lease
+// and other evidence looking fresh, so their users must discard what is not after LastSuspend. A suspend shows as a forward step of the
+// wall clock, which every reading of the time already contains. That includes each sleep that CLOCK_BOOTTIME counts, because the kernel
+// adds it to both. A mere step looks the same, and costs only a wait for new evidence.
+//
 // A node wraps its clock with Watch, and its components pass that clock to the functions here. Any other clock has no pauses.
 package pause
 
@@ -22,6 +27,8 @@ const (
 	maxGap = 2 * tickInterval
 	// MaxGrace is the longest running time after a pause for which JustResumed is true. It covers a controller election and a heartbeat.
 	MaxGrace = 4 * time.Second
+	// minStep is the smallest difference between the progress of the wall clock and of the monotonic clock that counts as a step.
+	minStep = 100 * time.Millisecond
 )
 
 // Clock is an env.Clock that also measures pauses. Its time and its timers are those of the clock that it wraps.
@@ -30,9 +37,10 @@ type Clock struct {
 	report func(time.Duration)
 	last   atomic.Pointer[sample]
 
-	mu       sync.Mutex
-	timer    env.Timer // nil after Stop
-	reported time.Duration
+	mu            sync.Mutex
+	timer         env.Timer // nil after Stop
+	reported      sample
+	reportSuspend func(time.Duration)
 }
 
 // sample is a moment at which the process was running.
@@ -40,6 +48,14 @@ type sample struct {
 	at       time.Time
 	paused   time.Duration // the total until then
 	graceEnd time.Time
+
+	suspended   time.Duration // the total of the wall clock's forward steps
+	lastSuspend time.Time     // when the last one was detected
+}
+
+// wallStep returns how much further the wall clock has advanced between two readings than the monotonic clock.
+func wallStep(from, to time.Time) time.Duration {
+	return time.Duration(to.UnixNano()-from.UnixNano()) - to.Sub(from)
 }
 
 // next returns the sample that follows s.
@@ -49,6 +65,12 @@ func (s sample) next(now time.Time) sample {
 		unused := max(s.graceEnd.Sub(began), 0)
 		s.graceEnd = now.Add(min(unused+length, MaxGrace))
 		s.paused += length
+	}
+	if step := wallStep(s.at, now); step >= minStep {
+		s.graceEnd = now.Add(MaxGrace) // even the shortest suspend discards the lease
+		s.paused++                     // see Read
+		s.suspended += step
+		s.lastSuspend = now
 	}
 	s.at = now
 	return s
@@ -65,6 +87,13 @@ func Watch(clock env.Clock, report func(time.Duration)) *Clock {
 	return c
 }
 
+// OnSuspend makes the clock call report after each suspend or forward step of the wall clock, with its length. report may block.
+func (c *Clock) OnSuspend(report func(time.Duration)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reportSuspend = report
+}
+
 // Stop ends the measurement. The clock's users must have stopped, because idle time looks like a pause afterwards.
 func (c *Clock) Stop() {
 	c.mu.Lock()
@@ -78,13 +107,18 @@ func (c *Clock) Stop() {
 func (c *Clock) tick() {
 	c.mu.Lock()
 	_, s := c.read(0)
-	length := s.paused - c.reported
-	c.reported = s.paused
+	length := s.paused - c.reported.paused
+	suspended := s.suspended - c.reported.suspended
+	reportSuspend := c.reportSuspend
+	c.reported = *s
 	if c.timer != nil {
 		c.timer.Reset(tickInterval)
 	}
 	c.mu.Unlock()
-	if length > 0 {
+	if suspended > 0 && reportSuspend != nil {
+		reportSuspend(suspended)
+	}
+	if length >= time.Microsecond { // more than the nanoseconds of suspends
 		c.report(length + maxGap)
 	}
 }
@@ -97,8 +131,14 @@ func (c *Clock) read(maxAge time.Duration) (time.Time, *sample) {
 	for {
 		last := c.last.Load()
 		now := c.Now()
-		if now.Sub(last.at) <= maxAge {
+		stepped := wallStep(last.at, now).Abs() >= minStep
+		if !stepped && now.Sub(last.at) <= maxAge {
 			return now, last
+		}
+		// time.Now reads the wall clock first. If the thread is descheduled before it reads the monotonic clock, the result looks like
+		// a backward step, and the next one like a suspend.
+		if stepped && wallStep(now, c.Now()) >= minStep {
+			continue
 		}
 		next := last.next(now)
 		if c.last.CompareAndSwap(last, &next) {
@@ -107,7 +147,8 @@ func (c *Clock) read(maxAge time.Duration) (time.Time, *sample) {
 	}
 }
 
-// Read returns the time, and the total length of the pauses before it. It takes no lock.
+// Read returns the time, and the total length of the pauses before it. It takes no lock. A suspend counts as one nanosecond, so that
+// the total identifies the last pause of either kind.
 func Read(clock env.Clock) (now time.Time, paused time.Duration) {
 	c, ok := clock.(*Clock)
 	if !ok {
@@ -124,7 +165,7 @@ func RunningTime(clock env.Clock) time.Time {
 }
 
 // JustResumed reports whether a pause has ended so recently that the process's view of its peers may still be outdated.
-// That lasts for as long as the pause did, up to MaxGrace.
+// That lasts for as long as the pause did, up to MaxGrace, and for MaxGrace after a suspend.
 func JustResumed(clock env.Clock) bool {
 	c, ok := clock.(*Clock)
 	if !ok {
@@ -132,4 +173,15 @@ func JustResumed(clock env.Clock) bool {
 	}
 	now, s := c.read(maxGap)
 	return now.Before(s.graceEnd)
+}
+
+// LastSuspend returns when the process detected its last suspend, or the zero time. A time that is not after it may be much older than
+// the monotonic clock shows. It takes no lock.
+func LastSuspend(clock env.Clock) time.Time {
+	c, ok := clock.(*Clock)
+	if !ok {
+		return time.Time{}
+	}
+	_, s := c.read(maxGap)
+	return s.lastSuspend
 }

@@ -1,11 +1,13 @@
 package pause
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
 )
 
 // run advances the clock in steps, so that every tick is on time.
@@ -65,4 +67,66 @@ func TestBlockedReportIsNoPause(t *testing.T) {
 			t.Errorf("ran for %v", ran)
 		}
 	})
+}
+
+func TestForwardStepCountsAsASuspendAndChangesNoTimeout(t *testing.T) {
+	for step, suspend := range map[time.Duration]bool{time.Hour: true, minStep: true, minStep - 1: false, -time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			inner := new(steppedclock.Clock)
+			c := Watch(inner, func(d time.Duration) { t.Errorf("a step of %v is reported as a pause of %v", step, d) })
+			defer c.Stop()
+			reports := make(chan time.Duration, 10)
+			c.OnSuspend(func(d time.Duration) { reports <- d })
+			inner.Step(-2 * time.Hour) // must not offset the later step
+			time.Sleep(time.Second + tickInterval/2)
+			before, pausedBefore := Read(c)
+
+			inner.Step(step)
+			if discarded := !before.After(LastSuspend(c)); discarded != suspend || JustResumed(c) != suspend {
+				t.Errorf("step %v: earlier times are discarded: %v, just resumed: %v", step, discarded, JustResumed(c))
+			}
+			time.Sleep(MaxGrace)
+			now, paused := Read(c)
+			if added := paused - pausedBefore; now.Sub(before) != MaxGrace || added > time.Nanosecond || (added > 0) != suspend {
+				t.Errorf("step %v: %v have passed, with a pause of %v", step, now.Sub(before), added)
+			}
+			if JustResumed(c) || !now.After(LastSuspend(c)) {
+				t.Errorf("step %v: the suspend does not end", step)
+			}
+			if suspend && (len(reports) != 1 || <-reports != step) || len(reports) > 0 {
+				t.Errorf("step %v: wrong reports", step)
+			}
+		})
+	}
+}
+
+// descheduledClock returns one reading whose wall time is older than its monotonic time.
+type descheduledClock struct {
+	steppedclock.Clock
+	delay atomic.Int64
+}
+
+func (c *descheduledClock) Now() time.Time {
+	return steppedclock.Stepped(time.Now(), -time.Duration(c.delay.Swap(0)))
+}
+
+func TestDelayWithinOneReadingIsNoSuspend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		inner := new(descheduledClock)
+		c := Watch(inner, func(time.Duration) {})
+		defer c.Stop()
+		inner.delay.Store(int64(2 * minStep))
+		time.Sleep(time.Second)
+		if !LastSuspend(c).IsZero() {
+			t.Error("the next reading counts as a suspend")
+		}
+	})
+}
+
+func BenchmarkLastSuspend(b *testing.B) {
+	c := Watch(env.System().Clock, func(time.Duration) {})
+	defer c.Stop()
+	for b.Loop() {
+		LastSuspend(c)
+	}
 }

@@ -74,6 +74,7 @@ func NewLeader(partitions *partition.Manager, clock env.Clock, lease func() time
 }
 
 func (l *Leader) handle(ctx context.Context, req *request) *response {
+	l.partitions.AwaitResumed(ctx)
 	resp := &response{}
 	p, err := l.partitions.Partition(kafkaproto.TopicPartition{Topic: req.At.Topic})
 	switch {
