@@ -141,9 +141,10 @@ func (m *liveMigration) add(start func(routineCluster) routineApplication) {
 func (m *liveMigration) run(kills bool) {
 	t := m.t
 	var generations map[string]int32
-	switching := routineOperation{name: "Switch", outlastsTimeouts: kills, killsNodes: kills} // a kill repeats writes without idempotence
+	switching := routineOperation{name: "Switch", killsNodes: kills}
 	if kills {
 		switching.steps = m.kills()
+		switching.unanswered = len(switching.steps) // a kill repeats writes without idempotence
 	}
 	switching.steps = append(switching.steps, func() { m.repeatSwitch("") })
 	operations := []routineOperation{
@@ -187,9 +188,6 @@ func (m *liveMigration) run(kills bool) {
 		t.Logf("%s during the switch: longest write %v, longest stall %v", l.name, m.pauses[l.name].Round(time.Millisecond), n.stall.Round(time.Millisecond))
 		if !kills && len(n.writeErrors) > 0 {
 			t.Errorf("%s: writes failed during the switch: %q", l.name, n.writeErrors)
-		}
-		if n.duplicated > 0 && (l.client == "franz-go" || strings.HasPrefix(l.client, "kafka-clients")) {
-			t.Errorf("%s: %d idempotent writes are duplicated", l.name, n.duplicated)
 		}
 	}
 	reportRoutine(t, operations, make([]int, len(operations)), m.loads)

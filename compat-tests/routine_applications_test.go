@@ -17,10 +17,10 @@ const routinePartitions = 4
 
 // routineApplication is an application of TestRoutineOperations. Each of its records is a unique word.
 type routineApplication struct {
-	name        string
-	client      string
-	exactlyOnce bool
-	interval    time.Duration // between two writes
+	name       string
+	client     string
+	idempotent bool          // its producer, which includes every transactional one
+	interval   time.Duration // between two writes
 	// write returns nil if all words are acknowledged.
 	write func(words []string) error
 	// read returns the words that the application's consumer has received since the last call. It is nil without a consumer.
@@ -67,9 +67,13 @@ func (c routineCluster) connect(of client) *driver {
 // is shorter than its default, because it is restarted after errors, and then waits for its previous session.
 var routineSessions = map[string]any{"franz-go": 45_000, "kcat": 45_000, "kafka-go": 30_000, "sarama": 10_000, "sarama-1.45": 10_000, "platformatic-kafka": 10_000}
 
+// idempotentByDefault are the clients whose default producer is idempotent.
+var idempotentByDefault = []string{"franz-go", "kafka-clients-4.4.0", "kafka-clients-3.9.1", "kafka-python"}
+
 // defaultApplication produces with the library's defaults, consumes in a group, and commits.
 func (c routineCluster) defaultApplication(of client) routineApplication {
 	a := c.newApplication(of, "defaults", 100*time.Millisecond)
+	a.idempotent = slices.Contains(idempotentByDefault, of.Name)
 	if of.Name == "kcat" {
 		a.interval = time.Second // each record takes a process and a login
 	}
@@ -134,7 +138,7 @@ func (c routineCluster) acksOneApplication(of client) routineApplication {
 func (c routineCluster) transactionalApplication(of client) routineApplication {
 	a := c.newApplication(of, "transactions", 200*time.Millisecond)
 	d := c.connect(of)
-	a.exactlyOnce = true
+	a.idempotent = true
 	var opened struct{ Producer int }
 	open := false
 	a.restart = func() {
@@ -187,7 +191,7 @@ func (c routineCluster) streamsApplication(t *testing.T, args func() []string) r
 	start()
 	counts := map[string]int{}
 	a := routineApplication{name: "kafka-streams", client: "kafka-clients-4.4.0", interval: 200 * time.Millisecond, stored: func() map[string]int { return counts }}
-	a.exactlyOnce = true
+	a.idempotent = true
 	a.restart = func() {
 		app.end(waitTimeout)
 		client.Close()

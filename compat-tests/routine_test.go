@@ -16,11 +16,12 @@ import (
 
 // routineOperation is a row of the table. All applications must make progress after each of its steps.
 type routineOperation struct {
-	name             string
-	steps            []func()
-	keepsLeaders     bool
-	outlastsTimeouts bool // of some clients, which then resend a request that is waiting in a socket
-	killsNodes       bool
+	name              string
+	steps             []func()
+	keepsLeaders      bool // otherwise each step may move each partition and each coordinator once
+	unanswered        int  // how often a producer may get no response to a request that the broker executes
+	closesConnections bool // in each step
+	killsNodes        bool
 }
 
 func (c routineCluster) operations() []routineOperation {
@@ -38,7 +39,11 @@ func (c routineCluster) operations() []routineOperation {
 		seconds = []time.Duration{2, 4, 6, 9, 12, 20}
 		passwords = 10
 	}
+	timeouts := 0
 	for _, n := range seconds {
+		if full { // otherwise only gateClients run, whose timeouts are longer than the pause
+			timeouts += int(n * time.Second / shortestRequestTimeout)
+		}
 		pauses = append(pauses, func() { c.pause(n * time.Second) })
 	}
 	pauses = append(pauses, func() { time.Sleep(7 * time.Second) }) // a fencing may take an election and a session
@@ -46,8 +51,8 @@ func (c routineCluster) operations() []routineOperation {
 		{name: "Start", steps: []func(){func() {}}},
 		{name: "Rolling restart", steps: restarts},
 		{name: "Preferred elections", steps: []func(){c.electPreferredLeaders}},
-		{name: "Pauses", steps: pauses, outlastsTimeouts: full, keepsLeaders: true},
-		{name: "Unchanged password", steps: slices.Repeat([]func(){func() { c.addUser(routineUser) }}, passwords), keepsLeaders: true},
+		{name: "Pauses", steps: pauses, unanswered: timeouts, keepsLeaders: true},
+		{name: "Unchanged password", steps: slices.Repeat([]func(){func() { c.addUser(routineUser) }}, passwords), keepsLeaders: true, closesConnections: true},
 		{name: "Certificate reload", steps: []func(){c.reloadCertificates}, keepsLeaders: true},
 		{name: "Reassignment", steps: []func(){c.reassignLeaders}},
 		{name: "Drain", steps: []func(){c.drain}},
@@ -255,26 +260,6 @@ func (l *routineLoad) countRecords() {
 	}
 }
 
-// blamesCluster reports whether the counts show more than the client's own behaviour. Errors of consumers never do, because
-// libraries report retriable ones, such as a commit to a coordinator that has moved. Nor do failed writes of clients other
-// than gateClients, whose defaults may allow few retries or none.
-func (n *routineCounts) blamesCluster(o routineOperation, a routineApplication) bool {
-	dropsRecords := silentOf[a.client] != "" && !o.keepsLeaders
-	resendsWholeCall := (silentOf[a.client] != "" || ends[a.client] != "") && !o.keepsLeaders // if one of its partitions has moved
-	timesOut := o.outlastsTimeouts && !a.exactlyOnce
-	return n.lost > 0 && !dropsRecords ||
-		n.duplicated > 0 && !resendsWholeCall && !timesOut ||
-		n.hangs > 0 && ends[a.client] == "" ||
-		len(n.writeErrors) > 0 && slices.Contains(gateClients, a.client) && !(o.killsNodes && n.isCoordinatorLookupRace())
-}
-
-// isCoordinatorLookupRace reports whether the only failed write is due to a race within franz-go. To send AddPartitionsToTxn, it looks
-// up the coordinator in its broker list twice, and does not retry if a Metadata response has removed that broker in between. The race is
-// rare, so a second such error counts against the cluster, whose broker list may be unstable.
-func (n *routineCounts) isCoordinatorLookupRace() bool {
-	return len(n.writeErrors) == 1 && n.writeErrors[0].Error() == "franz-go: txn_produce: unknown broker"
-}
-
 // reportRoutine prints each application's findings, and the table.
 func reportRoutine(t *testing.T, operations []routineOperation, elections []int, loads []*routineLoad) {
 	fail := t.Errorf
@@ -292,7 +277,7 @@ func reportRoutine(t *testing.T, operations []routineOperation, elections []int,
 				len(n.readErrors), n.readErrors[:min(1, len(n.readErrors))], n.stall.Round(time.Second))
 			switch {
 			case n.blamesCluster(o, l.routineApplication):
-				fail("%s", finding)
+				fail("%s; the client explains at most %+v", finding, o.allowance(l.routineApplication))
 			case n.lost+n.duplicated+n.hangs+len(n.writeErrors)+len(n.readErrors) > 0:
 				t.Log(finding)
 			}
