@@ -146,6 +146,7 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		if err != nil || c.Name == "" {
 			return err
 		}
+		next = s.withoutRejected(image, c, next, s.config.CheckGroup)
 		if err = s.config.CheckGroup(next); err != nil {
 			return kafkaproto.ErrInvalidConfig.With("%w", err)
 		}
@@ -164,15 +165,42 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 				return kafkaproto.ErrInvalidConfig.With("%s implies cleanup.policy=delete, which this topic does not have. Set that first.", config.DisklessKey)
 			}
 		}
-		checked := pointers(next)
+		checked := pointers(s.withoutRejected(image, c, next, validateTopicValues))
 		if config.Canonical(before, config.IcebergModeKey) == config.Canonical(next, config.IcebergModeKey) { // a broker without a warehouse must accept other changes
 			delete(checked, config.IcebergModeKey)
 		}
 		return s.checkConfigCombination(checked)
 	case controller.ClientMetricsConfig:
+		next, _ := c.Resulting(image.Config(c.Kind, c.Name)) // the controller validates the change; this only warns
+		s.withoutRejected(image, c, next, func(set map[string]string) error {
+			_, err := config.CheckClientMetrics(set)
+			return err
+		})
 		return nil
 	}
 	return kafkaproto.ErrInvalidRequest.With("Unknown resource type %d", int8(c.Kind))
+}
+
+// withoutRejected returns the configs to validate, and logs the others: see config.WithoutRejected.
+func (s *Server) withoutRejected(image *controller.Image, c *configChange, next map[string]string, check func(map[string]string) error) map[string]string {
+	rest, rejected := config.WithoutRejected(image.Config(c.Kind, c.Name), next, check)
+	for _, key := range rejected {
+		s.warnOfStoredConfig(c, key)
+	}
+	return rest
+}
+
+func (s *Server) warnOfStoredConfig(c *configChange, key string) {
+	s.log.Warn("keeping a stored config that this broker does not support", "type", kmsg.ConfigResourceType(c.Kind).String(), "name", c.Name, "key", key)
+}
+
+func validateTopicValues(set map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		if err := config.ValidateTopic(name, set[name]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func disablesTiering(before, next map[string]string) bool {
@@ -207,7 +235,8 @@ func (s *Server) checkBrokerChange(image *controller.Image, c *configChange) err
 	if err != nil {
 		return err
 	}
-	if err = s.config.CheckDynamic(next, c.Name != ""); err != nil {
+	check := func(set map[string]string) error { return s.config.CheckDynamic(set, c.Name != "") }
+	if err = check(s.withoutRejected(image, c, next, check)); err != nil {
 		return kafkaproto.ErrInvalidRequest.With("%w", err)
 	}
 	if c.Name != "" && s.checkListeners != nil && slices.ContainsFunc(slices.Collect(maps.Keys(c.names)), config.OfListener) {
@@ -218,6 +247,11 @@ func (s *Server) checkBrokerChange(image *controller.Image, c *configChange) err
 	for name := range c.Set {
 		if next[name] != "" && !config.HasDynamicEffect(name) || config.IgnoresValue(name, next[name]) {
 			s.log.Warn("dynamic broker config has no effect in StreamBus", "key", name)
+		}
+	}
+	for name := range next { // CheckDynamic accepts unknown names, as Kafka does for plugins
+		if _, known := config.LookupDynamic(name); !known && !c.names[name] {
+			s.warnOfStoredConfig(c, name)
 		}
 	}
 	return nil

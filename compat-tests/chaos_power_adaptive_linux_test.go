@@ -20,6 +20,7 @@ func TestPowerChaosAdaptive(t *testing.T) {
 	current := r.program
 	r.program = r.inNamespace("earlier", programOf(t, "0.6.0"))
 	r.start("always")
+	r.upgradedFlags = []string{"--set", "log.flush.policy=adaptive"} // a dynamic value needs the new level
 	upgrade := func(ids ...int32) {
 		r.cut(r.moment(ids[0]), ids...)
 		for _, id := range ids {
@@ -29,7 +30,6 @@ func TestPowerChaosAdaptive(t *testing.T) {
 	}
 	r.cause(fault{"upgrade of two", func() { upgrade(1, 2) }})
 	r.cause(fault{"power cut of all, with mixed releases", func() {
-		r.setFlushPolicy("adaptive")
 		r.awaitFinding("adaptive_inactive")
 		r.cutUnsynced(1, 2, 3)
 		r.c.node(3).program = current

@@ -58,7 +58,7 @@ func (c *Config) DescribeTopic(set map[string]string, names ...string) []Describ
 		}
 		out = append(out, k.describe(set, parsed, SourceTopic, synonyms))
 	}
-	return out
+	return append(out, describeUnknown(TopicScope, set, SourceTopic, names...)...)
 }
 
 // DescribeGroup lists every property of a group that has these set.
@@ -84,7 +84,7 @@ func (c *Config) DescribeGroup(set map[string]string) []Described {
 		}
 		out = append(out, k.describe(set, parsed, SourceGroup, own))
 	}
-	return out
+	return append(out, describeUnknown(GroupScope, set, SourceGroup)...)
 }
 
 // DescribeClientMetrics lists every property of a subscription to clients' metrics that has these set.
@@ -95,7 +95,7 @@ func DescribeClientMetrics(set map[string]string) []Described {
 		parsed, _ := parse(k.Type, k.Default)
 		out = append(out, k.describe(set, parsed, SourceClientMetrics, nil))
 	}
-	return out
+	return append(out, describeUnknown(ClientMetricsScope, set, SourceClientMetrics)...)
 }
 
 // shown reports whether the property is listed for a resource that has these properties set.

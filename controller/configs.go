@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -199,6 +200,7 @@ func (d *decision) checkConfigs(id ConfigResource, current, next map[string]stri
 		}
 		changed = append(changed, key)
 	}
+	gated := checkGatedConfigs(d.img.level(), id, addedConfigs(id.Kind, current, next))
 	switch id.Kind {
 	case TopicConfig:
 		if err := validateTopicConfigs(changed, next); err != nil {
@@ -207,13 +209,11 @@ func (d *decision) checkConfigs(id ConfigResource, current, next map[string]stri
 		if t, ok := d.img.Topic(id.Name); ok && enablesRegistryRetention(t, current, next) {
 			return errRegistryRetention
 		}
-		if err := checkGatedConfigs(d.img.level(), id, maps.Keys(next)); err != nil {
-			return err
-		}
-		return checkRegistryConfigs(d.img.level(), id.Name, next)
-	case GroupConfig:
-		return checkGatedConfigs(d.img.level(), id, maps.Keys(next))
+		return cmp.Or(gated, checkRegistryConfigs(d.img.level(), id.Name, next))
 	case BrokerConfig:
+		if gated != nil {
+			return gated
+		}
 		// Tools write back all values that they have described, so a single broker accepts the value that is already in
 		// effect.
 		trust, err := strconv.ParseBool(config.Canonical(next, TrustCrashedReplicas))
@@ -237,14 +237,18 @@ func (d *decision) checkConfigs(id ConfigResource, current, next map[string]stri
 			return kafkaproto.ErrInvalidConfig.With("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
 		}
 	case ClientMetricsConfig:
-		request, err := config.CheckClientMetrics(next)
+		checked, _ := config.WithoutRejected(current, next, func(set map[string]string) error {
+			_, err := config.CheckClientMetrics(set)
+			return err
+		})
+		request, err := config.CheckClientMetrics(checked)
 		if request {
 			return kafkaproto.ErrInvalidRequest.With("%w", err)
 		} else if err != nil {
 			return kafkaproto.ErrInvalidConfig.With("%w", err)
 		}
 	}
-	return nil
+	return gated
 }
 
 // validateTopicConfigs checks all names first, and then the values.

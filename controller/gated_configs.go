@@ -2,6 +2,7 @@ package controller
 
 import (
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/streambus/streambus/config"
@@ -13,36 +14,110 @@ import (
 // their records immediately. Iceberg topics need the same level, because an earlier release would not hold retention for them.
 const DeliveryDelayLevel = 5
 
-// messageValidationLevel is the first level with the topic config message.validation. An earlier release would not know the name, and
-// would replace all configs of the topic, including its retention, with the broker's defaults.
-const messageValidationLevel = 7
-
-// FlushPolicyLevel is the first level with the topic config flush.policy, which an earlier release would ignore, and at which
-// the policy "adaptive" takes effect. An earlier controller would elect a replica that has lost its unsynced records.
+// FlushPolicyLevel is the first level with the configs flush.policy and log.flush.policy, and at which the policy "adaptive" takes
+// effect. An earlier controller would elect a replica that has lost its unsynced records.
 const FlushPolicyLevel = 8
 
-// checkGatedConfigs checks that a topic or group may have the delay, Iceberg, diskless, validation and flush configs among keys.
+// configLevels has the first level of streambus.version at which every release accepts a dynamic config. After a rollback, an earlier
+// release would ignore the config, and might reject all other changes of its resource, or replace all configs of a topic with the defaults.
+//
+// A test compares this table with config/testdata/dynamic_levels.txt, which must list every dynamic config. checkRegistryConfigs gates
+// the configs of the schema registry.
+var configLevels = map[ConfigKind]map[string]int16{
+	BrokerConfig: {
+		"balancer.bytes.per.second":                        3,
+		"balancer.concurrent.moves":                        3,
+		"balancer.dead.broker.ms":                          3,
+		"balancer.mode":                                    3,
+		"broker.drain":                                     3,
+		"broker.drain.leaders":                             3,
+		"errors.deadletterqueue.auto.create.topics.enable": 3,
+		"errors.deadletterqueue.topic.name.prefix":         3,
+		"group.consumer.assignor.offload.enable":           3,
+		"group.share.assignor.offload.enable":              3,
+		"group.streams.assignor.offload.enable":            3,
+		"import.back.step":                                 3,
+		"log.remote.copy.lag.bytes":                        3,
+		"log.remote.copy.lag.ms":                           3,
+		"max.decompressed.message.bytes":                   3,
+		"slow.request.ms":                                  3,
+		"leader.election.trust.crashed.replicas":           6,
+		"log.message.validation":                           7,
+		"ssl.client.ca.certificates":                       7,
+		"ssl.client.ca.user.NAME":                          7,
+		"log.flush.policy":                                 FlushPolicyLevel,
+	},
+	TopicConfig: {
+		"errors.deadletterqueue.group.enable": 3,
+		"internal.segment.bytes":              3,
+		"max.decompressed.message.bytes":      3,
+		"remote.copy.lag.bytes":               3,
+		"remote.copy.lag.ms":                  3,
+		"delivery.delay.ms":                   DeliveryDelayLevel,
+		"iceberg.commit.interval.ms":          DeliveryDelayLevel,
+		"iceberg.mode":                        DeliveryDelayLevel,
+		"iceberg.partition.by":                DeliveryDelayLevel,
+		"iceberg.retention.bytes":             DeliveryDelayLevel,
+		"iceberg.snapshot.retention.ms":       DeliveryDelayLevel,
+		"iceberg.table.name":                  DeliveryDelayLevel,
+		"diskless.enable":                     DisklessLevel,
+		"iceberg.json.max.columns":            6,
+		"iceberg.json.subject":                6,
+		"iceberg.table.namespace":             6,
+		"message.validation":                  7,
+		"flush.policy":                        FlushPolicyLevel,
+	},
+	GroupConfig: {
+		"consumer.assignor.offload.enable":          3,
+		"errors.deadletterqueue.copy.record.enable": 3,
+		"errors.deadletterqueue.topic.name":         3,
+		"share.assignor.offload.enable":             3,
+		"streams.acceptable.recovery.lag":           3,
+		"streams.assignor.name":                     3,
+		"streams.assignor.offload.enable":           3,
+		"streams.num.warmup.replicas":               3,
+		"streams.rack.aware.assignment.tags":        3,
+		"streams.task.offset.interval.ms":           3,
+		"share.redelivery.backoff.max.ms":           DeliveryDelayLevel,
+		"share.redelivery.backoff.ms":               DeliveryDelayLevel,
+	},
+}
+
+// gatedName returns the name under which configLevels lists a key, which may contain the name of a listener or user.
+func gatedName(kind ConfigKind, key string) string {
+	if k, ok := config.LookupDynamic(key); ok && kind == BrokerConfig {
+		return k.Name
+	}
+	return key
+}
+
+// addedConfigs returns the keys of next for whose property the resource has no value yet. Only those are gated. Earlier releases have
+// gated fewer configs, and a stored one must remain changeable, for example to revoke a user's certificates.
+func addedConfigs(kind ConfigKind, current, next map[string]string) iter.Seq[string] {
+	stored := map[string]bool{}
+	for key := range current {
+		stored[gatedName(kind, key)] = true
+	}
+	added := maps.Clone(next)
+	maps.DeleteFunc(added, func(key, _ string) bool { return stored[gatedName(kind, key)] })
+	return maps.Keys(added)
+}
+
+// checkGatedConfigs checks that the cluster's level permits the keys, and that an internal topic gets none that would break it.
 func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) error {
+	internal := id.Kind == TopicConfig && (kafkaproto.InternalTopic(id.Name) || id.Name == topicconfig.Topic)
 	for _, key := range slices.Sorted(keys) {
-		var required int16
-		if key == config.DisklessKey {
-			required = DisklessLevel
-		} else if key == config.MessageValidationKey {
-			required = messageValidationLevel
-		} else if key == "flush.policy" {
-			required = FlushPolicyLevel
-		} else if config.DelaysDelivery(key) || config.IsIcebergKey(key) {
-			required = DeliveryDelayLevel
-		}
-		switch {
-		case required == 0:
-		case level < required:
+		if required := configLevels[id.Kind][gatedName(id.Kind, key)]; level < required {
 			return kafkaproto.ErrInvalidConfig.With("%[1]s requires %[2]s %[3]d, but the cluster is at %[4]d. When all nodes run a release "+
 				"that supports it, raise the level: streambus feature upgrade %[2]s=%[3]d", key, StreambusVersion, required, level)
-		case key == "flush.policy": // like flush.ms, it applies to internal topics too
-		case id.Kind == TopicConfig && (kafkaproto.InternalTopic(id.Name) || id.Name == topicconfig.Topic):
+		}
+		if internal && onlyForUserTopics(key) {
 			return kafkaproto.ErrInvalidConfig.With("%s cannot be set on the internal topic %s.", key, id.Name)
 		}
 	}
 	return nil
+}
+
+func onlyForUserTopics(key string) bool {
+	return key == config.DisklessKey || key == config.MessageValidationKey || config.DelaysDelivery(key) || config.IsIcebergKey(key)
 }

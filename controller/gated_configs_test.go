@@ -1,8 +1,13 @@
 package controller
 
 import (
+	"cmp"
+	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -14,6 +19,66 @@ func TestFlushPolicyNeedsItsLevel(t *testing.T) {
 			if (err == nil) != allowed {
 				t.Errorf("%s at level %d: %v", topic, level, err)
 			}
+		}
+	}
+}
+
+// A test in package config checks that the file lists every dynamic property.
+func TestDynamicConfigsNeedTheirLevels(t *testing.T) {
+	text, err := os.ReadFile("../config/testdata/dynamic_levels.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	kinds := map[string]ConfigKind{"broker": BrokerConfig, "topic": TopicConfig, "group": GroupConfig, "client metrics": ClientMetricsConfig}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.SplitN(strings.TrimSpace(line), " ", 3)
+		if fields[0] == "#" {
+			continue
+		}
+		required, err := strconv.Atoi(fields[0])
+		if err != nil || required > newestLevel {
+			t.Fatalf("invalid level in %q", line)
+		}
+		key := fields[1]
+		for level := range int16(newestLevel + 1) {
+			err := cmp.Or(checkGatedConfigs(level, ConfigResource{kinds[fields[2]], "1"}, slices.Values([]string{key})),
+				checkRegistryConfigs(level, "t", map[string]string{key: ""}))
+			if (err == nil) != (int(level) >= required) {
+				t.Errorf("%s needs level %d, but level %d returns %v", key, required, level, err)
+			}
+		}
+	}
+}
+
+func TestOnlyAddedBrokerConfigsAreGated(t *testing.T) {
+	defaults := ConfigResource{Kind: BrokerConfig}
+	image, _, err := NewImage().Replay(append(firstReleaseCluster(), &FeatureChanged{Name: StreambusVersion, Level: 6, Epoch: 4},
+		&ConfigChanged{Resource: defaults, Key: "log.flush.policy", Value: new("never")},
+		&ConfigChanged{Resource: defaults, Key: "ssl.client.ca.user.alice", Value: new("0")}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := NewMachine(image, Defaults{})
+	for _, step := range []struct {
+		key      string
+		value    *string
+		accepted bool
+	}{
+		{"log.retention.ms", new("1000"), true},
+		{"log.message.validation", new("full"), false},
+		{"listener.name.client.ssl.client.ca.certificates", new(""), false},
+		{"ssl.client.ca.user.alice/revoked", new("1"), true},
+		{"log.flush.policy", new("always"), true},
+		{"log.flush.policy", nil, true},
+		{"log.flush.policy", new("always"), false},
+	} {
+		change := ChangeConfig{Kind: BrokerConfig, Set: map[string]*string{step.key: step.value}}
+		r := m.Step(time.Time{}, Input{Command: ChangeConfigs{Resources: []ChangeConfig{change}}})
+		if err := m.Replay(r.Records); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.Replies[0].Value.([]ChangeConfigsResult)[0].Err; (err == nil) != step.accepted {
+			t.Errorf("changing %s returns %v, want accepted: %v", step.key, err, step.accepted)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 )
 
@@ -41,7 +42,8 @@ func (s *source) applyGroupConfigs(ctx context.Context, configs groupConfigs, go
 		if !s.groups.selects(group) || maps.Equal(have, want) {
 			continue
 		}
-		if err := s.Config.CheckGroup(want); err != nil {
+		checked, _ := config.WithoutRejected(have, want, s.Config.CheckGroup)
+		if err := s.Config.CheckGroup(checked); err != nil {
 			errs = append(errs, wrapError("group "+group, err))
 			continue
 		}

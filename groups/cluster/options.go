@@ -42,7 +42,7 @@ func OptionsChanged(c controller.Changes) bool {
 
 // maxBatchBytes returns the size of the largest batch that __consumer_offsets accepts.
 func maxBatchBytes(c *config.Config, image *controller.Image) int {
-	topic, err := c.Topic(image.Config(controller.TopicConfig, kafkaproto.OffsetsTopic))
+	topic, err := c.StoredTopic(image.Config(controller.TopicConfig, kafkaproto.OffsetsTopic))
 	if err != nil {
 		return c.Int("message.max.bytes") // the partitions report the error, and also fall back to the broker's defaults
 	}

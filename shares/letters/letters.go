@@ -99,7 +99,7 @@ func newLetterBatch(s *Sender, k shares.Key, from *partition.Partition, l *deliv
 	set := s.Image().Config(controller.GroupConfig, k.Group)
 	b := &letterBatch{key: k, builder: kafkaproto.NewBuilder(), next: next}
 	maxBytes := 1 << 20
-	if topic, err := s.Config.Topic(s.Image().Config(controller.TopicConfig, config.GroupText(set, topicKey))); err == nil {
+	if topic, err := s.Config.StoredTopic(s.Image().Config(controller.TopicConfig, config.GroupText(set, topicKey))); err == nil {
 		maxBytes = topic.MaxMessageBytes
 	}
 	copies := config.GroupText(set, "errors.deadletterqueue.copy.record.enable") == "true"

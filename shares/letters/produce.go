@@ -83,7 +83,7 @@ func (s *Sender) topic(name string) (*controller.Topic, error) {
 			return nil, fmt.Errorf("creating topic %q: %w", name, cmp.Or(err, errMetadataBehind))
 		}
 	}
-	if c, err := s.Config.Topic(s.Image().Config(controller.TopicConfig, name)); err != nil || !c.DeadLetterQueueGroup {
+	if c, err := s.Config.StoredTopic(s.Image().Config(controller.TopicConfig, name)); err != nil || !c.DeadLetterQueueGroup {
 		return nil, fmt.Errorf("%w: %q does not have errors.deadletterqueue.group.enable", errNotAllowed, name)
 	}
 	return topic, nil

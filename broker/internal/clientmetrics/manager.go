@@ -7,6 +7,7 @@ import (
 	"container/list"
 	"encoding/base64"
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"maps"
 	"slices"
@@ -108,11 +109,22 @@ func (m *Manager) refresh(image *controller.Image) {
 	clear(m.clients)
 	m.lru.Init()
 	for _, name := range slices.Sorted(maps.Keys(configured)) {
-		// The controller has validated the config, so parsing can fail only on a property of a later release.
-		if s, err := config.ParseClientMetrics(configured[name]); err == nil {
+		// The controller has validated the config, so parsing can fail only on a property of a later release. An unknown name is
+		// ignored, but the default in place of an unknown value of "match" would select all clients.
+		known, _ := config.WithoutRejected(configured[name], configured[name], checkNames)
+		if s, err := config.ParseClientMetrics(known); err == nil {
 			m.subscriptions = append(m.subscriptions, s)
 		}
 	}
+}
+
+// checkNames returns an error if a subscription has an unknown property.
+func checkNames(set map[string]string) error {
+	_, err := config.ParseClientMetrics(set)
+	if e, ok := errors.AsType[*config.Error](err); ok && e.Unknown {
+		return err
+	}
+	return nil
 }
 
 // subscribe creates a client with the union of its matching subscriptions.
