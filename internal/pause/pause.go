@@ -37,10 +37,11 @@ type Clock struct {
 	report func(time.Duration)
 	last   atomic.Pointer[sample]
 
-	mu            sync.Mutex
-	timer         env.Timer // nil after Stop
-	reported      sample
-	reportSuspend func(time.Duration)
+	reportSuspend atomic.Pointer[func(time.Duration)]
+
+	mu       sync.Mutex
+	timer    env.Timer // nil after Stop
+	reported time.Duration
 }
 
 // sample is a moment at which the process was running.
@@ -49,8 +50,7 @@ type sample struct {
 	paused   time.Duration // the total until then
 	graceEnd time.Time
 
-	suspended   time.Duration // the total of the wall clock's forward steps
-	lastSuspend time.Time     // when the last one was detected
+	lastSuspend time.Time // when it was detected
 }
 
 // wallStep returns how much further the wall clock has advanced between two readings than the monotonic clock.
@@ -66,10 +66,9 @@ func (s sample) next(now time.Time) sample {
 		s.graceEnd = now.Add(min(unused+length, MaxGrace))
 		s.paused += length
 	}
-	if step := wallStep(s.at, now); step >= minStep {
+	if wallStep(s.at, now) >= minStep {
 		s.graceEnd = now.Add(MaxGrace) // even the shortest suspend discards the lease
 		s.paused++                     // see Read
-		s.suspended += step
 		s.lastSuspend = now
 	}
 	s.at = now
@@ -87,12 +86,9 @@ func Watch(clock env.Clock, report func(time.Duration)) *Clock {
 	return c
 }
 
-// OnSuspend makes the clock call report after each suspend or forward step of the wall clock, with its length. report may block.
-func (c *Clock) OnSuspend(report func(time.Duration)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.reportSuspend = report
-}
+// OnSuspend makes the clock call report after each suspend or forward step of the wall clock, with its length. The time is then after
+// LastSuspend, even on a coarse clock, so that report can gather new evidence. report may block.
+func (c *Clock) OnSuspend(report func(time.Duration)) { c.reportSuspend.Store(&report) }
 
 // Stop ends the measurement. The clock's users must have stopped, because idle time looks like a pause afterwards.
 func (c *Clock) Stop() {
@@ -107,17 +103,12 @@ func (c *Clock) Stop() {
 func (c *Clock) tick() {
 	c.mu.Lock()
 	_, s := c.read(0)
-	length := s.paused - c.reported.paused
-	suspended := s.suspended - c.reported.suspended
-	reportSuspend := c.reportSuspend
-	c.reported = *s
+	length := s.paused - c.reported
+	c.reported = s.paused
 	if c.timer != nil {
 		c.timer.Reset(tickInterval)
 	}
 	c.mu.Unlock()
-	if suspended > 0 && reportSuspend != nil {
-		reportSuspend(suspended)
-	}
 	if length >= time.Microsecond { // more than the nanoseconds of suspends
 		c.report(length + maxGap)
 	}
@@ -131,7 +122,8 @@ func (c *Clock) read(maxAge time.Duration) (time.Time, *sample) {
 	for {
 		last := c.last.Load()
 		now := c.Now()
-		stepped := wallStep(last.at, now).Abs() >= minStep
+		step := wallStep(last.at, now)
+		stepped := step.Abs() >= minStep
 		if !stepped && now.Sub(last.at) <= maxAge {
 			return now, last
 		}
@@ -141,9 +133,14 @@ func (c *Clock) read(maxAge time.Duration) (time.Time, *sample) {
 			continue
 		}
 		next := last.next(now)
-		if c.last.CompareAndSwap(last, &next) {
-			return now, &next
+		swapped := c.last.CompareAndSwap(last, &next)
+		if !swapped {
+			continue
 		}
+		if report := c.reportSuspend.Load(); report != nil && step >= minStep {
+			c.AfterFunc(time.Millisecond, func() { (*report)(step) })
+		}
+		return now, &next
 	}
 }
 

@@ -76,7 +76,11 @@ func TestForwardStepCountsAsASuspendAndChangesNoTimeout(t *testing.T) {
 			c := Watch(inner, func(d time.Duration) { t.Errorf("a step of %v is reported as a pause of %v", step, d) })
 			defer c.Stop()
 			reports := make(chan time.Duration, 10)
-			c.OnSuspend(func(d time.Duration) { reports <- d })
+			c.OnSuspend(func(d time.Duration) {
+				if c.Now().After(LastSuspend(c)) {
+					reports <- d
+				}
+			})
 			inner.Step(-2 * time.Hour) // must not offset the later step
 			time.Sleep(time.Second + tickInterval/2)
 			before, pausedBefore := Read(c)
