@@ -22,21 +22,19 @@ const FlushPolicyLevel = 8
 // release would ignore the config, and might reject all other changes of its resource, or replace all configs of a topic with the defaults.
 //
 // A test compares this table with config/testdata/dynamic_levels.txt, which must list every dynamic config. checkRegistryConfigs gates
-// the configs of the schema registry.
+// the configs of the schema registry. Those for drains and streambus import back are exempt, because they are steps of upgrades and
+// rollbacks, and release 0.1.0 passes over them.
 var configLevels = map[ConfigKind]map[string]int16{
 	BrokerConfig: {
 		"balancer.bytes.per.second":                        3,
 		"balancer.concurrent.moves":                        3,
 		"balancer.dead.broker.ms":                          3,
 		"balancer.mode":                                    3,
-		"broker.drain":                                     3,
-		"broker.drain.leaders":                             3,
 		"errors.deadletterqueue.auto.create.topics.enable": 3,
 		"errors.deadletterqueue.topic.name.prefix":         3,
 		"group.consumer.assignor.offload.enable":           3,
 		"group.share.assignor.offload.enable":              3,
 		"group.streams.assignor.offload.enable":            3,
-		"import.back.step":                                 3,
 		"log.remote.copy.lag.bytes":                        3,
 		"log.remote.copy.lag.ms":                           3,
 		"max.decompressed.message.bytes":                   3,
