@@ -22,6 +22,9 @@ const (
 // without this note a crash in between would look like a snapshot from before that start.
 const noteIncarnation = "streambus.broker.incarnation"
 
+// noteCache is the broker epoch in which the directory last served, and the env.FS.CacheID at that time.
+const noteCache = "streambus.broker.cache"
+
 // Directory is the part of log.Directory that stores notes durably.
 type Directory interface {
 	Note(key string) string
@@ -30,8 +33,9 @@ type Directory interface {
 
 // Notes are those of one directory.
 type Notes struct {
-	Dir   Directory
-	Clean bool // its log was closed cleanly
+	Dir     Directory
+	Clean   bool   // its log was closed cleanly
+	CacheID string // of its file system
 }
 
 // Epoch returns 0 for a directory that is new, or that only older releases have used.
@@ -44,12 +48,19 @@ func (n Notes) Epoch() (epoch int64, cleanShutdown bool) {
 	return epoch, stopped && n.Clean
 }
 
-// MayHaveLostWrites reports whether the last process that served from the directory may have left writes unsynced. Clean alone does not
-// tell: a start that ends before it registers closes the log cleanly, although the controller has not learned of the crash before it.
+// MayHaveLostWrites reports whether the last process that served from the directory has crashed, and its page cache is gone too. Clean
+// alone does not tell: a start that ends before it registers closes the log cleanly, although the controller has not learned of the crash
+// before it.
 func (n Notes) MayHaveLostWrites() bool {
 	epoch, cleanShutdown := n.Epoch()
-	return !n.Clean || epoch > 0 && !cleanShutdown
+	crashed := !n.Clean || epoch > 0 && !cleanShutdown
+	return crashed && (n.CacheID == "" || n.Dir.Note(noteCache) != n.cacheNote(epoch))
 }
+
+func (n Notes) cacheNote(epoch int64) string { return strconv.FormatInt(epoch, 10) + " " + n.CacheID }
+
+// DistrustCache follows a failed write or sync, after which the kernel may have dropped unwritten pages.
+func (n Notes) DistrustCache() error { return n.Dir.SetNote(noteCache, "") }
 
 // StoreIncarnation precedes a registration.
 func (n Notes) StoreIncarnation(incarnation [16]byte) error {
@@ -58,6 +69,13 @@ func (n Notes) StoreIncarnation(incarnation [16]byte) error {
 
 // StoreEpoch follows a registration, and a clean shutdown.
 func (n Notes) StoreEpoch(epoch int64, cleanShutdown bool) error {
+	if err := n.storeEpoch(epoch, cleanShutdown); err != nil || n.CacheID == "" {
+		return err
+	}
+	return n.Dir.SetNote(noteCache, n.cacheNote(epoch))
+}
+
+func (n Notes) storeEpoch(epoch int64, cleanShutdown bool) error {
 	note := strconv.FormatInt(epoch, 10)
 	if cleanShutdown {
 		note += cleanShutdownSuffix
@@ -72,5 +90,5 @@ func (n Notes) CompleteRegistration(epoch int64, incarnation [16]byte) error {
 	if stored, _ := n.Epoch(); stored >= epoch || n.Dir.Note(noteIncarnation) != hex.EncodeToString(incarnation[:]) {
 		return nil
 	}
-	return n.StoreEpoch(epoch, false)
+	return n.storeEpoch(epoch, false) // the page cache of that process is unknown
 }

@@ -48,6 +48,9 @@ type FS interface {
 	LockFcntl(name string) (io.Closer, error)
 	// Usage returns how many bytes this process may still write to the file system of dir, and the file system's size.
 	Usage(dir string) (free, total uint64, err error)
+	// CacheID identifies the page cache of dir's file system. As long as it stays the same, no write has been lost, synced or not. It is
+	// empty if that cannot be known.
+	CacheID(dir string) string
 }
 
 // File is an open file. All methods may be called from several goroutines.

@@ -179,6 +179,9 @@ func (f *FaultFS) Link(oldName, newName string) error {
 	return f.inner.Link(oldName, newName)
 }
 
+// CacheID is empty, because an injected fault may have dropped writes.
+func (f *FaultFS) CacheID(string) string { return "" }
+
 // Usage is as FS says.
 func (f *FaultFS) Usage(dir string) (free, total uint64, err error) {
 	free, total, err = f.inner.Usage(dir)

@@ -237,3 +237,6 @@ func (f *memFile) Close() error {
 	f.fs.mu.Unlock()
 	return f.f.Close()
 }
+
+// CacheID implements FS. Any restart may follow a Crash.
+func (*MemFS) CacheID(string) string { return "" }

@@ -82,3 +82,5 @@ func replaceDescriptor(fd, with uintptr) error {
 	defer syscall.CloseOnExec(int(fd))
 	return syscall.Dup2(int(with), int(fd))
 }
+
+func (osFS) CacheID(string) string { return "" }
