@@ -300,11 +300,18 @@ func (d *drainer) hostedPartitions(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
+// leaderStallTimeout is the time after which a handover has been postponed at least once.
+const leaderStallTimeout = 10 * time.Second
+
 // awaitLeaders waits until the broker leads nothing that another one could lead.
 func (d *drainer) awaitLeaders(ctx context.Context) error {
-	for {
+	for reportedAt := time.Now(); ; {
 		if waits, err := d.checkLeadership(ctx); err != nil || !waits {
 			return err
+		}
+		if time.Since(reportedAt) > leaderStallTimeout && d.o.Say != nil {
+			reportedAt = time.Now()
+			d.o.Say("waiting for a follower to catch up, so that no acks=1 record is lost: " + summarizeNames(d.Leads))
 		}
 		select {
 		case <-ctx.Done():

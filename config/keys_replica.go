@@ -42,6 +42,8 @@ var replicaKeys = []Key{
 		Doc: "Number of windows over which replication is measured."},
 	{Name: "replication.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Meaning: Accepted,
 		Doc: "Duration of each quota window."},
+	{Name: "leader.election.return.wait.ms", Type: Long, Default: "30000", Valid: atLeast(0), Meaning: Own,
+		Doc: "How long a partition whose replicas have all stopped waits for one that may have more records than the first to return, if it can do without. Set it on the controllers."},
 	{Name: "leader.election.trust.crashed.replicas", Type: Boolean, Default: "false", Update: ClusterWide, Meaning: Own,
 		Doc: "Let one in-sync replica lead after a crash, without a second log to compare. Loses no records unless disks are restored from snapshots."},
 	{Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Update: ClusterWide, Meaning: Served,

@@ -139,8 +139,8 @@ func (d *decision) fence(b *Broker) {
 }
 
 // brokerHeartbeat renews the session and applies the state that the broker requests, like Kafka's
-// processBrokerHeartbeat. A shutdown is allowed in the first response, because that is sent only after the leader
-// changes are committed.
+// processBrokerHeartbeat. A shutdown is allowed in the first response, because that is sent only after the handovers have ended
+// and the leader changes are committed.
 func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatResult, error) {
 	b, err := d.knownBroker(c.ID, c.Epoch)
 	if err != nil {
@@ -148,7 +148,7 @@ func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatResult, er
 	}
 	d.renewSession(c.ID, c.Epoch)
 	switch {
-	case c.WantShutdown && !b.ShuttingDown:
+	case c.WantShutdown && !(b.ShuttingDown && c.WantFenced):
 		d.shutDown(b)
 	case c.WantFenced:
 		d.sessions.setWantsFenced(c.ID)
@@ -167,10 +167,12 @@ func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatResult, er
 	return BrokerHeartbeatResult{Fenced: !d.img.brokerServes(c.ID), ShutdownAllowed: c.WantShutdown}, nil
 }
 
-// shutDown starts a controlled shutdown, like Kafka's handleBrokerInControlledShutdown. The broker leaves its ISRs and
+// shutDown starts or continues a controlled shutdown, like Kafka's handleBrokerInControlledShutdown. The broker leaves its ISRs and
 // its leaderships move, except that it keeps leading the partitions without another candidate until it stops.
 func (d *decision) shutDown(b *Broker) {
-	d.emit(&BrokerChanged{ID: b.ID, Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: true})
+	if !b.ShuttingDown {
+		d.emit(&BrokerChanged{ID: b.ID, Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: true})
+	}
 	e := d.election()
 	e.leaving, e.leavingServes = b.ID, true
 	d.electForBroker(b.ID, e)

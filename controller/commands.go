@@ -47,19 +47,23 @@ type RegisterBroker struct {
 	Rack        *string
 	Listeners   []Listener
 	Directories [][16]byte
-	// Clean is set if the broker has every record that it acknowledged, because it shut down cleanly or flushes before
-	// it acknowledges. So with the default flush policy, it is set even after a crash. Otherwise it leaves the ELR as
-	// well as the ISR (KIP-966). Unlike Previous, Clean does not rule out a restored disk snapshot.
+	// Clean is set unless the broker is known to have lost records, in which case it leaves the ELR as well as the ISR (KIP-966). It does
+	// not imply a clean shutdown. Brokers also clear it to tell an older controller about Unflushed or AllUnflushed.
 	Clean bool
-	// Unflushed lists the topics to which Clean does not apply: the broker has crashed, and their configs allow records
-	// to be acknowledged before they are flushed. It requires Previous, and a controller of release 0.5.0 or later.
+	// Unflushed lists the topics in which the broker may have lost acknowledged records: its machine has crashed, and their configs allow
+	// records to be acknowledged before they are flushed. It requires Previous, and a controller of release 0.5.0 or later.
 	Unflushed []kafkaproto.TopicID
+	// AllUnflushed is Unflushed for all topics. It requires a controller of a release after 0.7.0.
+	AllUnflushed bool
+	// Killed is set if only the previous process has crashed, while its file systems have stayed mounted, so that it has lost no write. It
+	// has the same requirements.
+	Killed bool
 	// Features are the feature levels that the broker supports (Image.FeaturesToRegister). Nil means those of the first
 	// release.
 	Features []FeatureRange
 	// Site must be empty unless Image.KnowsSites.
 	Site Site
-	// Previous is the evidence of whether the log directories are current (unproven.go). It is nil if the broker or the
+	// Previous is the evidence of whether the log directories are current (replica_marks.go). It is nil if the broker or the
 	// controller runs an older release.
 	Previous *PreviousRun
 }
@@ -110,7 +114,7 @@ type BrokerHeartbeat struct {
 // BrokerHeartbeatResult is the result of BrokerHeartbeat.
 type BrokerHeartbeatResult struct {
 	Fenced bool
-	// ShutdownAllowed is set when no more leaderships can be moved, so the broker may stop.
+	// ShutdownAllowed is set when no more leaderships can be moved, so the broker may stop. The reply waits for their handovers.
 	ShutdownAllowed bool
 }
 
@@ -322,6 +326,11 @@ type Defaults struct {
 	SessionTimeout    time.Duration // broker.session.timeout.ms
 	// TrustCrashedReplicas is leader.election.trust.crashed.replicas.
 	TrustCrashedReplicas bool
+	// ReturnWait is leader.election.return.wait.ms.
+	ReturnWait time.Duration
+	// Handovers makes a running leader hand over before it is replaced (handover.go). The driver must then deliver Result.Sends, and accept
+	// a reply from a later Step. Otherwise leaders change at once, as in Kafka.
+	Handovers bool
 	// RebalanceInterval is the interval between preferred leader elections (leader.imbalance.check.interval.seconds).
 	// It is 0 if auto.leader.rebalance.enable is false.
 	RebalanceInterval time.Duration

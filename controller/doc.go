@@ -8,15 +8,16 @@
 // Read image.go, commands.go, events.go and machine.go first, in this order. docs/format/events.md describes the
 // encoding.
 //
-// To follow a partition leader election, read:
+// standing.go says who may lead. To follow a partition leader election, read:
 //
 //  1. sessions.go and brokers.go: a broker is fenced, registers or shuts down.
-//  2. elect.go: the new leader, ISR and ELR, by Kafka's rules. Its first comment defines the terms.
-//  3. unproven.go and log_comparison.go: a replica that has crashed leads only after the logs have been compared.
-//     protectors.go adds the rule for the flush policy "adaptive".
+//  2. elect.go: the new ISR and ELR, by Kafka's rules. Its first comment defines the terms.
+//  3. replica_marks.go and log_comparison.go: a replica that has restarted leads only after the logs have been compared.
+//     protectors.go adds the replicas that may have its unsynced records.
 //  4. silent_brokers.go and witnesses.go: the ISR does not shrink to brokers that may have failed too.
 //  5. lost_replicas.go and offline_replicas.go: a broker returns with an empty disk, or one of its directories fails.
-//  6. unclean_election.go and elect_leaders.go: unclean and preferred elections.
+//  6. unclean_election.go and possible_loss.go: elections that may lose records.
+//  7. planned_changes.go and handover.go: a running leader is replaced.
 //
 // isr.go handles the ISR changes that partition leaders request. The comment of package quorum follows an election from
 // the detection of the crash to the commit, and partition.Manager.Apply continues on the brokers.

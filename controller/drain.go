@@ -62,9 +62,7 @@ func (d *decision) electAfterDrainChange() error {
 			if first := p.Replicas[0]; !e.resigning[p.Leader] && (!wasAvoided[first] || e.drained[first]) {
 				continue
 			}
-			if next := e.electPreferred(t.ID, p); next != nil {
-				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
-			}
+			d.changeLeader(e, t, p, e.preferredCause(p))
 		}
 	}
 	return nil

@@ -20,19 +20,14 @@ import (
 //   - The ELR (eligible leader replicas, KIP-966) holds replicas that left the ISR when that made it smaller than
 //     min.insync.replicas. The high watermark cannot advance in that state, so they still have all committed records. A
 //     cluster without the ELR feature keeps the last member in the ISR instead.
-//   - A candidate is a replica that a clean election may choose: a member of the ISR or ELR or, if both are empty, the
-//     last known leader.
+//   - standing.go defines candidates, says which of them are proven, and chooses the leader.
 //   - A broker is active if it is registered, unfenced and not in controlled shutdown.
-//   - A candidate is unproven if its broker has restarted without proof of a clean shutdown (unproven.go).
 //   - A broker is silent if it has sent no recent message, although its session may not have expired yet
 //     (silent_brokers.go).
 //   - A partition is suspended if the controller has deliberately left it without a leader, rather than shrink its ISR
 //     to silent brokers.
 //   - A witness is a replica that has left such an ISR. It is not a candidate, but its log can corroborate a
 //     candidate's (witnesses.go).
-//
-// The first three are Kafka's rules. The others protect committed records from power failures and from restored disk
-// snapshots.
 type election struct {
 	img           *Image
 	defaults      Defaults
@@ -51,6 +46,9 @@ type election struct {
 	reports    logReports
 	departures *[]departure
 
+	uncleanChoices map[kafkaproto.TopicPartition]uncleanChoice // of the decision (possible_loss.go)
+	successor      int32                                       // the leader that a handover has chosen, or NoLeader
+
 	// The broker whose change causes the election. It may have several of these roles. NoLeader means that no broker
 	// has the role.
 	leaving     int32 // may no longer lead, and leaves the ISR (see withoutLeaving)
@@ -62,7 +60,7 @@ type election struct {
 	mayLackRecords bool // it may have lost acknowledged records, so it leaves the ELR too
 	emptyDisk      bool // its log directories are new, so only an unclean election can choose it (lost_replicas.go)
 
-	mark replicaMark // of the registering broker's replica of the current partition (unproven.go)
+	mark replicaMark // of the registering broker's replica of the current partition (replica_marks.go)
 }
 
 // election returns an election on d.img in which no broker has a role yet.
@@ -79,7 +77,7 @@ func (d *decision) election() election {
 		img: d.img, defaults: d.defaults, activeBrokers: activeBrokers, drained: d.img.avoidedLeaders(),
 		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
 		now:       d.runningTime, sessions: d.sessions, alive: alive, liveness: livenessByBroker, reports: d.reports, departures: &d.departures,
-		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
+		uncleanChoices: d.uncleanChoices, successor: NoLeader, leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
 	}
 }
 
@@ -92,6 +90,12 @@ func (d *decision) electForBroker(broker int32, e election) {
 		for _, p := range t.Partitions {
 			if !slices.Contains(p.Replicas, broker) || !e.affects(p) {
 				continue
+			}
+			if e.leavingServes && p.Leader == broker {
+				began := d.changeLeader(e, t, p, causeShutdown)
+				if began {
+					continue
+				}
 			}
 			if rules == (topicRules{}) {
 				rules = rulesOf(d.img, d.defaults, t)
@@ -211,7 +215,11 @@ func (e election) nextState(p *Partition, rules topicRules) *Partition {
 		return nil
 	}
 	n.PartitionEpoch++
-	return n.maybeCompleteReassignment(e.active, rules.minISR)
+	// If the completion removes a leader that has been serving, or that a handover has chosen, it is a planned change.
+	if done := n.reassigned(e.active, rules.minISR); done != nil && (done.Leader == n.Leader || n.Leader != p.Leader && e.successor == NoLeader) {
+		return done
+	}
+	return &n
 }
 
 // withoutLeaving returns the ISR, ELR and last known leader after the leaving broker has been removed.
@@ -270,45 +278,6 @@ func updateELR(p *Partition, isr []int32, leaving int32, mayLackRecords bool, mi
 		return isr, elr, []int32{leaving}
 	}
 	return isr, elr, p.LastKnownELR
-}
-
-// chooseLeader returns the leader for a partition whose ISR and ELR are already updated, while p.Leader is still the
-// previous leader. It corresponds to Kafka's electAnyLeader, and returns the first of:
-//
-//  1. The current leader, if it is active and in the ISR.
-//  2. An available member of the ISR, or else of the ELR, in assignment order. Within each list, drained brokers and
-//     replicas on slow disks come last.
-//  3. A candidate that step 2 cannot find: the last known leader, or the registering broker, which is still fenced.
-//  4. The result of an unclean election, if the topic allows one.
-//  5. NoLeader.
-//
-// Steps 2 and 3 skip unproven candidates.
-func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
-	if slices.Contains(p.ISR, p.Leader) && e.active(p.Leader) {
-		return p.Leader
-	}
-	// A leaderless partition does not elect a silent broker, because that would undo a suspension (silent_brokers.go).
-	// A failover may choose one, and mustSuspend then checks the result.
-	available := func(r int32) bool { return e.active(r) && (p.Leader != NoLeader || !e.silent(r)) }
-	for _, eligible := range [][]int32{p.ISR, p.ELR} {
-		for _, avoided := range []bool{false, true} {
-			for _, r := range p.Replicas {
-				if e.avoids(rules.topic, p, r) == avoided && slices.Contains(eligible, r) && available(r) && !e.unproven(rules.topic, p, r) {
-					return r
-				}
-			}
-		}
-	}
-	for _, r := range p.candidates() { // the last known leader, or the registering broker
-		if (r == e.registering || available(r)) && !e.unproven(rules.topic, p, r) {
-			return r
-		}
-	}
-	if rules.unclean {
-		leader, _ := e.uncleanLeader(p, rules.topic)
-		return leader
-	}
-	return NoLeader
 }
 
 // active reports whether a broker is active once the change that causes the election has been applied.

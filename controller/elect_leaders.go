@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"slices"
-
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -11,7 +9,7 @@ import (
 type ElectLeaders struct {
 	// Unclean selects an unclean election: the most complete running replica becomes the leader of a leaderless
 	// partition, even if it lacks records. Otherwise the election is a preferred one: the first replica becomes the
-	// leader if it is active and in the ISR.
+	// leader if it is active, in the ISR, and catches up in a handover.
 	Unclean bool
 	// Topics are the partitions to hold elections for. Nil means all partitions, and the result then lists only those
 	// that changed or failed.
@@ -41,16 +39,17 @@ type ElectedLeader struct {
 
 func (ElectLeaders) command() {}
 
-// These errors have Kafka's messages.
+// These errors have Kafka's messages, which errBehind extends.
 var (
 	errNotNeeded    = kafkaproto.ErrElectionNotNeeded.With("Leader election not needed for topic partition.")
 	errNotPreferred = kafkaproto.ErrPreferredLeaderNotAvailable.With("The preferred leader was not available.")
+	errBehind       = kafkaproto.ErrPreferredLeaderNotAvailable.With("The preferred leader was not available: it has not caught up with the current leader.")
 	errNotEligible  = kafkaproto.ErrEligibleLeadersNotAvailable.With("Eligible topic partition leaders are not available.")
 )
 
 func (d *decision) electLeaders(c ElectLeaders) ([]ElectLeadersResult, error) {
 	results := d.electAll(d.election(), c)
-	if len(d.events) > maxEventsPerRequest {
+	if len(d.events)+len(d.steps.awaited) > maxEventsPerRequest {
 		return nil, errTooManyChanges
 	}
 	return results, nil
@@ -98,26 +97,37 @@ func (d *decision) electNamed(e election, topic string, n kafkaproto.PartitionID
 }
 
 func (d *decision) electLeader(e election, t *Topic, p *Partition, unclean bool) error {
-	next, err := e.electOnRequest(t, p, unclean)
-	if err == nil {
-		d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+	if unclean || p.Leader == NoLeader {
+		next, err := e.electLeaderlessOnRequest(t, p, unclean)
+		if err == nil {
+			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+		}
+		return err
 	}
-	return err
+	if p.Leader == p.Replicas[0] {
+		return errNotNeeded
+	}
+	cause := e.preferredCause(p)
+	return d.requestChange(e, t, p, cause, func(after *Partition) error {
+		switch {
+		case after.Leader == after.Replicas[0], cause == causeDrain && after.Leader != p.Leader && after.Leader != NoLeader:
+			return nil
+		case after.Leader == p.Leader && len(e.successors(after, rulesOf(e.img, e.defaults, t), cause)) > 0:
+			return errBehind
+		}
+		return errNotPreferred
+	})
 }
 
-// electOnRequest returns the partition after an election that an operator has requested.
-func (e election) electOnRequest(t *Topic, p *Partition, unclean bool) (*Partition, error) {
-	if unclean && p.Leader != NoLeader || !unclean && p.Leader == p.Replicas[0] {
+// electLeaderlessOnRequest returns the partition after an election that an operator has requested, if it has no leader.
+func (e election) electLeaderlessOnRequest(t *Topic, p *Partition, unclean bool) (*Partition, error) {
+	if p.Leader != NoLeader {
 		return nil, errNotNeeded
 	}
 	e.forced = unclean
-	next := e.electPreferred(t.ID, p)
-	if next == nil {
-		rules := rulesOf(e.img, e.defaults, t)
-		rules.unclean = unclean
-		next = e.nextState(p, rules)
-	}
-	if next != nil && next.Leader != p.Leader {
+	rules := rulesOf(e.img, e.defaults, t)
+	rules.unclean = unclean
+	if next := e.nextState(p, rules); next != nil && next.Leader != NoLeader {
 		return next, nil
 	}
 	if !unclean {
@@ -127,29 +137,4 @@ func (e election) electOnRequest(t *Topic, p *Partition, unclean bool) (*Partiti
 		return nil, ErrElectionPending
 	}
 	return nil, errNotEligible
-}
-
-// electPreferred returns the partition with its preferred (first) replica as the leader, or nil if the leader does not
-// change. The new leader must be active, in the ISR, not drained and not on a slow disk.
-//
-// If the current leader is resigning (drain.go), the first replica that meets these conditions takes over, preferred or
-// not. If there is none, a replica on a slow disk may. A leaderless partition is left to chooseLeader, because its
-// candidates may be unproven.
-func (e election) electPreferred(topic kafkaproto.TopicID, p *Partition) *Partition {
-	first := p.Replicas[0]
-	mayLead := func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.avoids(topic, p, r) }
-	if e.resigning[p.Leader] && !slices.ContainsFunc(p.Replicas, mayLead) {
-		mayLead = func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.drained[r] }
-	}
-	if i := slices.IndexFunc(p.Replicas, mayLead); i > 0 && e.resigning[p.Leader] {
-		first = p.Replicas[i]
-	}
-	if p.Leader == first || p.Leader == NoLeader || !mayLead(first) {
-		return nil
-	}
-	n := *p
-	n.Leader = first
-	n.LeaderEpoch++
-	n.PartitionEpoch++
-	return &n
 }

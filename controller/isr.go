@@ -32,6 +32,7 @@ func (d *decision) alterPartition(c AlterPartition) ([]AlterPartitionResult, err
 			results[i].Err = kafkaproto.ErrNewLeaderElected // a reassignment has completed; the leader learns the new state from the metadata
 		}
 	}
+	d.steps.awaited = nil // the leader sends no other proposal before it has this reply
 	return results, nil
 }
 
@@ -139,6 +140,12 @@ func (d *decision) replicasCorrupted(c ReplicasCorrupted) error {
 		seen[id] = true
 		if p.Leader == NoLeader {
 			continue
+		}
+		if p.Leader == c.BrokerID {
+			began := d.changeLeader(e, t, p, causeCorruption)
+			if began {
+				continue
+			}
 		}
 		next := e.nextState(p, rulesOf(d.img, d.defaults, t))
 		if next == nil && p.Leader != c.BrokerID {

@@ -3,19 +3,17 @@ package controller
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Log comparison chooses the leader of a partition whose running candidates are all unproven (unproven.go). Kafka has
+// Log comparison chooses the leader of a partition whose running candidates are all unproven (standing.go). Kafka has
 // no counterpart, although the unclean recovery that KIP-966 proposes is similar.
 //
 //  1. The partition has no leader, so its logs do not change.
 //  2. Each running replica reports its log's offsets and leader epochs (ReportLogs).
-//  3. When it has enough reports (hasEnoughReports, shouldWait), the controller finds the most complete log
+//  3. When it has enough reports (mustWait), the controller finds the most complete log
 //     (bestReplicas).
 //  4. The controller removes that replica's mark, or adds it to the ELR if it is not a candidate (proveBest). An
 //     ordinary election follows.
@@ -28,10 +26,6 @@ import (
 // leader may have uncommitted records of a high epoch in place of older records that were committed later. Such a
 // replica wins only if its log contains the best candidate's, which is safe after any history (contains), or if it
 // proves that the rest of the candidate's log was never committed (supersedes).
-
-// TrustCrashedReplicas is the name of the config that lets a crashed candidate lead without a second log to compare
-// with.
-const TrustCrashedReplicas = "leader.election.trust.crashed.replicas"
 
 // MaxReportedEpochs limits LogReport.Epochs.
 const MaxReportedEpochs = 16
@@ -235,11 +229,8 @@ func (c ReportLogs) decide(d *decision) error {
 		seen[l.ID] = true
 		waiting = append(waiting, l.ID)
 		d.reports.add(reportedLog{LogReport: l, broker: c.BrokerID, brokerEpoch: c.BrokerEpoch, since: d.runningTime})
-		if len(UnprovenReplicas{d.img}.Of(l.ID.Topic, p)) == 0 {
-			continue
-		}
 		t, _ := d.img.TopicByID(l.ID.Topic)
-		if logs := e.gatherReports(t.ID, p); logs.hasEnoughReports(e, rulesOf(d.img, d.defaults, t)) && !logs.shouldWait(d, e) {
+		if logs := e.gatherReports(t.ID, p); logs.best.unproven() && !logs.mustWait(d, e, rulesOf(d.img, d.defaults, t)) {
 			logs.proveBest(d)
 		}
 	}
@@ -256,8 +247,8 @@ func (c ReportLogs) decide(d *decision) error {
 	return nil
 }
 
-// add stores a report. A repeated report keeps the time of the first, so that repetitions do not extend the wait in
-// shouldWait.
+// add stores a report. A repeated report keeps the time of the first, so that repetitions do not extend the waits in
+// mustWait.
 func (r logReports) add(l reportedLog) {
 	if r[l.ID] == nil {
 		r[l.ID] = map[int32]reportedLog{}
@@ -286,142 +277,102 @@ func (r logReports) forget(before *Image, events []Event) {
 	}
 }
 
-// logComparison holds the current reports for one partition, classified by the role of each replica.
+// logComparison holds the current reports for one partition, classified by the standing of each replica.
 type logComparison struct {
-	topic      kafkaproto.TopicID
-	partition  *Partition
-	usable     []reportedLog
-	trusted    []reportedLog // the usable candidates that are not stale
-	witnesses  []int32
-	stale      bool      // a usable candidate is marked as stale
-	proven     bool      // a candidate needs no comparison, and leads as soon as it is unfenced
-	missing    []int32   // replicas on registered brokers that have no current report, are offline or are not running
-	reliedOn   []int32   // if all trusted candidates may have lost unsynced records, the replicas that may have them
-	unreadable bool      // one of those has reported, but cannot lead with them
-	lastJoined time.Time // when the latest of the replicas sent its first report
+	img       *Image
+	topic     kafkaproto.TopicID
+	partition *Partition
+	standings map[int32]standing // of the replicas on registered brokers
+
+	missing   []int32 // those of them that have no current report, are offline or are not running
+	usable    []reportedLog
+	corrupt   []reportedLog
+	trusted   []reportedLog // the usable candidates whose logs are at worst unsynced
+	witnesses []int32
+	best      standing // among the usable logs and the proven candidates
+
+	reliedOn        []int32 // if no usable candidate has all its records for certain, the replicas that may have them
+	lacksProtectors bool    // see Image.lacksProtectors
+
+	firstJoined, lastJoined time.Time // when the first candidate, and the last replica, sent its first report
 }
 
-// gatherReports classifies the replicas of a partition by their reports. It ignores the replicas of unregistered
-// brokers. Logs with corrupt ranges count as usable only if no trusted candidate is intact: they may then have the most
-// records, which a shorter log must not replace.
-func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) logComparison {
-	c := logComparison{topic: topic, partition: p}
-	marks := UnprovenReplicas{e.img}
-	var corrupt []reportedLog
+func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) *logComparison {
+	return newLogComparison(e.img, topic, p, func(r int32) (reportedLog, bool) {
+		l, ok := e.currentReport(topic, p, r)
+		return l, ok && !l.offline() && e.running(r)
+	})
+}
+
+// newLogComparison classifies the replicas of a partition. Logs with corrupt ranges count as usable only if no trusted candidate is
+// intact: they may then have the most records, which a shorter log must not replace.
+func newLogComparison(img *Image, topic kafkaproto.TopicID, p *Partition, logOf func(broker int32) (reportedLog, bool)) *logComparison {
+	c := &logComparison{img: img, topic: topic, partition: p, standings: map[int32]standing{}}
 	for _, r := range p.Replicas {
-		if _, registered := e.img.Broker(r); !registered {
+		if _, registered := img.Broker(r); !registered {
 			continue
 		}
-		l, ok := e.currentReport(topic, p, r)
-		if !ok || l.offline() || !e.running(r) {
+		c.standings[r] = img.standingOf(topic, p, r)
+		l, ok := logOf(r)
+		switch {
+		case !ok:
 			c.missing = append(c.missing, r)
 			continue
+		case l.Unusable && c.standings[r] != standingProven:
+			c.corrupt = append(c.corrupt, l)
+		default:
+			c.add(l)
 		}
 		if l.since.After(c.lastJoined) {
 			c.lastJoined = l.since
 		}
-		mark := marks.mark(topic, p, r)
-		c.proven = c.proven || c.isCandidate(r) && !mark.unproven()
-		if l.Unusable {
-			corrupt = append(corrupt, l)
-		} else {
-			c.add(l, mark)
+		if c.standings[r].candidate() && (c.firstJoined.IsZero() || l.since.Before(c.firstJoined)) {
+			c.firstJoined = l.since
 		}
 	}
 	if len(c.trusted) == 0 {
-		for _, l := range corrupt {
-			c.add(l, marks.mark(topic, p, l.broker))
+		for _, l := range c.corrupt {
+			c.add(l)
 		}
 	}
-	if !slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return !p.isProtector(l.broker) }) {
-		c.reliedOn = marks.ReliedOn(topic, p)
-		c.awaitUnreadable(e.img, corrupt)
+	if c.best < standingCrashed {
+		c.reliedOn = removeIf(UnprovenReplicas{img}.ReliedOn(topic, p), func(r int32) bool {
+			_, registered := c.standings[r]
+			return !registered
+		})
+		c.lacksProtectors = img.lacksProtectors(topic, p)
 	}
 	return c
 }
 
-func (c *logComparison) add(l reportedLog, mark replicaMark) {
-	candidate := c.isCandidate(l.broker)
+func (c *logComparison) add(l reportedLog) {
+	s := c.standings[l.broker]
 	c.usable = append(c.usable, l)
-	switch {
-	case candidate && mark == markStale:
-		c.stale = true
-	case candidate:
+	c.best = max(c.best, s)
+	if s >= standingUnsynced {
 		c.trusted = append(c.trusted, l)
-	case mark == markWitness:
+	} else if s == standingWitness {
 		c.witnesses = append(c.witnesses, l.broker)
 	}
 }
 
-func (c *logComparison) isCandidate(broker int32) bool {
-	return slices.Contains(c.partition.candidates(), broker)
+func (c *logComparison) reported(broker int32) bool {
+	_, registered := c.standings[broker]
+	return registered && !slices.Contains(c.missing, broker)
 }
 
-// corroborated reports whether the best log is complete even if one disk was rolled back. That takes two logs that
-// should each have all committed records. At least one must be a candidate's, because a witness may lack the last of
-// them (silent_brokers.go).
-func (c *logComparison) corroborated() bool {
-	return len(c.trusted) > 0 && len(c.trusted)+len(c.witnesses) >= 2
-}
-
-// hasEnoughReports reports whether the comparison may decide without the missing reports. The first matching rule
-// applies:
+// mustWait reports whether the comparison needs more reports. Besides those that outage names, it waits briefly in two cases:
 //
-//  1. A proven candidate has reported: no. It will lead without a comparison as soon as it is unfenced.
-//  2. The topic allows unclean elections: yes, because it prefers availability to waiting for stopped brokers.
-//  3. A missing or unreadable replica may be the only one that has synced a committed record (protectors.go): no.
-//  4. The best log is corroborated: yes.
-//  5. All usable candidates are stale: only when every replica has reported, because any of them may have the most
-//     records.
-//  6. A candidate may lead on its own (trustedAlone): yes.
-//  7. Otherwise only when every candidate has reported. In particular, a sole candidate does not have to wait.
-func (c *logComparison) hasEnoughReports(e election, rules topicRules) bool {
-	switch {
-	case c.proven:
-		return false
-	case rules.unclean:
-		return true
-	case c.unreadable, slices.ContainsFunc(c.missing, func(r int32) bool { return slices.Contains(c.reliedOn, r) }):
-		return false
-	case c.corroborated():
-		return true
-	case len(c.trusted) == 0 && c.stale:
-		return len(c.missing) == 0
-	case slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return e.trustedAlone(c.partition, rules, l.broker) }):
-		return true
-	}
-	return !slices.ContainsFunc(c.missing, c.isCandidate)
-}
-
-// trustsCrashedReplicas returns the cluster-wide dynamic value of TrustCrashedReplicas, or else the static one.
-func (d Defaults) trustsCrashedReplicas(img *Image) bool {
-	if trust, err := strconv.ParseBool(config.Canonical(img.Config(BrokerConfig, ""), TrustCrashedReplicas)); err == nil {
-		return trust
-	}
-	return d.TrustCrashedReplicas
-}
-
-// trustedAlone reports whether a crashed candidate that is not stale may lead while other candidates are down. There
-// are two cases:
-//
-//   - With TrustCrashedReplicas, the operator has ruled out disk rollbacks.
-//   - With min.insync.replicas=1 or without the ELR feature, an ISR shrinks to a sole candidate, which would be
-//     trusted. A suspension (silent_brokers.go) keeps more candidates, but must not make the partition less available.
-//     So the member that would have been left, which it records as the last known leader, is still trusted.
-func (e election) trustedAlone(p *Partition, rules topicRules, broker int32) bool {
-	shrinksToOne := rules.minISR == 1 || e.img.Features()[EligibleReplicas] == 0
-	return e.defaults.trustsCrashedReplicas(e.img) || shrinksToOne && slices.Contains(p.LastKnownELR, broker)
-}
-
-// shouldWait reports whether a comparison that has enough reports should still wait briefly for more. There are two
-// reasons:
-//
-//   - The best log is not corroborated, and the controller has just become active. The whole cluster may be starting,
+//   - It would rely on a single crashed log, and the controller has just become active. The whole cluster may be starting,
 //     so the missing brokers get coldStartWait to register.
 //   - A running broker has not reported yet, so its report should arrive soon. The wait ends after a session timeout,
 //     because brokers of older releases send no reports.
-func (c *logComparison) shouldWait(d *decision, e election) bool {
-	if len(c.missing) > 0 && !c.corroborated() && d.runningTime.Sub(d.activeSince) < coldStartWait {
+func (c *logComparison) mustWait(d *decision, e election, rules topicRules) bool {
+	o := c.outage(d.defaults, rules)
+	if o.Reason != Electing && (!o.Temporary || d.runningTime.Sub(c.firstJoined) < d.defaults.ReturnWait) || !rules.unclean && c.longestIsCorrupt() {
+		return true
+	}
+	if len(c.missing) > 0 && c.best < standingRestarted && !c.corroborated() && d.runningTime.Sub(d.activeSince) < coldStartWait {
 		return true
 	}
 	expected := func(r int32) bool { return e.running(r) && !e.offline(c.topic, c.partition, r) }
@@ -432,15 +383,13 @@ func (c *logComparison) shouldWait(d *decision, e election) bool {
 // other replica. It returns none if no candidate has a usable log: a candidate's disk may only be unmounted, so only an
 // unclean election can replace it.
 //
-// The reference is the best log among the trusted candidates. Another replica competes only if its log contains or
-// supersedes the reference. If all usable candidates are stale there is no reference, and all usable logs compete.
+// Another replica competes only if its log contains or supersedes the reference. Without a reference, all usable logs compete.
 func (c *logComparison) bestReplicas() (brokers []int32) {
-	if len(c.trusted) == 0 && !c.stale {
+	if !c.best.candidate() {
 		return nil
 	}
 	contenders := c.usable
-	if len(c.trusted) > 0 {
-		reference := slices.MaxFunc(c.trusted, compareLogs)
+	if reference, ok := c.reference(); ok {
 		contenders = slices.DeleteFunc(slices.Clone(c.usable), func(l reportedLog) bool {
 			// Two trusted candidates corroborate each other, so a witness then needs the same proof as any other
 			// replica.
@@ -451,7 +400,7 @@ func (c *logComparison) bestReplicas() (brokers []int32) {
 	}
 	winner := slices.MaxFunc(contenders, compareLogs)
 	for _, l := range contenders {
-		if c.isCandidate(l.broker) && compareLogs(l, winner) == 0 {
+		if c.standings[l.broker].candidate() && compareLogs(l, winner) == 0 {
 			brokers = append(brokers, l.broker)
 		}
 	}
@@ -461,13 +410,29 @@ func (c *logComparison) bestReplicas() (brokers []int32) {
 	return brokers
 }
 
+// reference returns the best log among the trusted candidates, or among those that cannot be snapshots if there are any. There is none
+// if the candidates may have gone back to an earlier history: unlike a protector, a replica that never syncs can also lose a truncation.
+func (c *logComparison) reference() (reportedLog, bool) {
+	if len(c.trusted) == 0 || c.lacksProtectors {
+		return reportedLog{}, false
+	}
+	logs := c.trusted
+	if c.best >= standingRestarted {
+		logs = slices.DeleteFunc(slices.Clone(logs), func(l reportedLog) bool { return c.standings[l.broker] < standingRestarted })
+	}
+	return slices.MaxFunc(logs, compareLogs), true
+}
+
 // proveBest makes the best replicas electable. It removes the mark of a candidate, and adds any other replica to the
 // ELR.
 func (c *logComparison) proveBest(d *decision) {
 	best := c.bestReplicas()
-	c.recordPossibleLoss(d, best)
+	if cause := c.possibleLoss(); cause != "" {
+		winner := c.usable[slices.IndexFunc(c.usable, func(l reportedLog) bool { return l.broker == best[0] })]
+		d.recordLoss(c.topic, c.partition, cause, winner.End)
+	}
 	for _, r := range best {
-		if c.isCandidate(r) {
+		if c.standings[r].candidate() {
 			d.emit(removeMark(c.topic, c.partition, r))
 			continue
 		}

@@ -157,8 +157,8 @@ func (d *decision) electForRegistration(e election, latest *Broker, c RegisterBr
 			record, lost := d.img.lostReplica(t.ID, p, broker)
 			found := lost && record.foundIn(current)
 			e.emptyDisk = replaced && !found
-			e.mayLackRecords = e.emptyDisk || !c.Clean || unflushed[t.ID] // Clean does not imply a clean shutdown
-			e.mark = e.markAtRegistration(t.ID, p, c, latest)
+			e.mayLackRecords = e.emptyDisk || !c.Clean // Clean does not imply a clean shutdown
+			e.mark = e.markAtRegistration(t.ID, p, c, latest, c.AllUnflushed || unflushed[t.ID])
 			var next *Partition
 			switch {
 			case found && record.couldLead():

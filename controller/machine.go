@@ -30,11 +30,15 @@ type Machine struct {
 	activeSince     time.Time
 	reports         logReports
 	departures      []departure
+
+	handovers     map[kafkaproto.TopicPartition]*pendingHandover
+	lastRequest   uint64    // the ID of the last handover.Request
+	owedChangesAt time.Time // when the timer with owedChangesKey fires; zero if it is not set
 }
 
 // NewMachine returns a machine that starts from an image.
 func NewMachine(img *Image, d Defaults) *Machine {
-	return &Machine{img: img, defaults: d, sessions: sessionTable{}, reports: logReports{}}
+	return &Machine{img: img, defaults: d, sessions: sessionTable{}, reports: logReports{}, handovers: map[kafkaproto.TopicPartition]*pendingHandover{}}
 }
 
 // Image returns the image on which the next Step decides.
@@ -42,45 +46,59 @@ func (m *Machine) Image() *Image { return m.img }
 
 // Step handles one input. It returns the events to replicate, the timers to set, and the reply to the command, which is
 // valid once the events are committed. A command that fails produces no events. The notes describe what the events delete.
+// With Defaults.Handovers, the reply to a command that replaces running leaders comes from a later Step.
 //
 // Step does not change the image. The caller must pass the events to Replay before the next Step, or discard the
 // machine.
 func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
-	d := &decision{Machine: m, img: m.img, now: now, runningTime: now.Add(-in.Paused), level: m.img.level()}
-	if in.Command == nil {
-		switch in.Timer {
-		case rebalanceKey, returnKey:
-			d.rebalanceTimer()
-		case witnessKey:
-			d.emit(d.election().updateWitnesses()...)
-		case tokensKey:
-			d.tokensTimer()
-		default: // sessionKey
-			if err := d.sessionTimer(); err != nil {
-				d.events = nil
-			}
-		}
-		if d.unsupported != nil {
-			d.events = nil
-		}
-		d.recordUncleanElections()
-		d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
-		return machine.Result[Event]{Records: d.events, Timers: d.timers, Notes: deletions(m.img, d.events)}
+	d := &decision{
+		Machine: m, img: m.img, now: now, runningTime: now.Add(-in.Paused), level: m.img.level(),
+		uncleanChoices: map[kafkaproto.TopicPartition]uncleanChoice{},
 	}
-	value, err := d.decide(in.Command)
-	if err == nil {
-		err = d.raiseInternalMinISR()
+	reply := machine.Reply{Ticket: in.Ticket}
+	if in.Command == nil {
+		reply.Err = d.timerFired(in.Timer)
+	} else {
+		reply.Value, reply.Err = d.decide(in.Command)
+	}
+	if in.Command != nil && reply.Err == nil {
+		reply.Err = d.raiseInternalMinISR()
 	}
 	if d.unsupported != nil {
-		value, err = nil, d.unsupported
+		reply.Value, reply.Err = nil, d.unsupported
 	}
-	if err != nil {
+	if reply.Err != nil {
 		d.events = nil
+		d.steps = handoverSteps{}
 	}
 	d.recordUncleanElections()
+	d.watchOwedChanges()
 	d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
-	reply := machine.Reply{Ticket: in.Ticket, Value: value, Err: err}
-	return machine.Result[Event]{Records: d.events, Replies: []machine.Reply{reply}, Timers: d.timers, Notes: deletions(m.img, d.events)}
+	result := machine.Result[Event]{Records: d.events, Timers: d.timers, Sends: d.sendHandovers(), Notes: deletions(m.img, d.events)}
+	if in.Command != nil {
+		held := d.holdReply(reply)
+		if !held {
+			result.Replies = []machine.Reply{reply}
+		}
+	}
+	result.Replies = append(result.Replies, d.steps.released...)
+	return result
+}
+
+func (d *decision) timerFired(key string) error {
+	switch key {
+	case rebalanceKey, returnKey:
+		d.rebalanceTimer()
+	case owedChangesKey:
+		d.beginOwedChanges()
+	case witnessKey:
+		d.emit(d.election().updateWitnesses()...)
+	case tokensKey:
+		d.tokensTimer()
+	default: // sessionKey
+		return d.sessionTimer()
+	}
+	return nil
 }
 
 // Replay applies the events of the last Step to the machine's image, before they are committed.
@@ -111,6 +129,9 @@ type decision struct {
 	timers      []machine.Timer
 	level       int16 // the level of streambus.version after the events
 	unsupported error // set if an event is above the level, which cancels the whole Step
+
+	uncleanChoices map[kafkaproto.TopicPartition]uncleanChoice
+	steps          handoverSteps
 
 	icebergNames map[icebergconfig.Name][]icebergconfig.Name // by their lower-case form; see claimIcebergName
 }
@@ -166,6 +187,12 @@ func (d *decision) decide(c Command) (any, error) {
 		return nil, c.decide(d)
 	case ReportOfflineReplicas:
 		return nil, c.decide(d)
+	case DismissLosses:
+		return nil, c.decide(d)
+	case HandoverResult:
+		c.decide(d)
+		d.steps.awaited = nil
+		return nil, nil
 	case ReportSlowReplicas:
 		return nil, c.decide(d)
 	case BrokerHeartbeat:

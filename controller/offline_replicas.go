@@ -13,7 +13,7 @@ import (
 //
 //   - It gives up the leadership, even if no other replica can take over.
 //   - It stays a candidate, because the directory may return with all committed records. It is marked as unproven
-//     (unproven.go), so it leads only after it has reported a log again.
+//     (standing.go), so it leads only after it has reported a log again.
 //   - A log comparison counts it as missing, and an unclean election does not choose it.
 //
 // For example, with min.insync.replicas=1, broker 1 is the last member of the ISR when its directory fails:
@@ -51,12 +51,12 @@ func (c ReportLogs) withdrawOffline(d *decision) error {
 		}
 		seen[l.ID] = true
 		t, _ := d.img.TopicByID(l.ID.Topic)
-		marked := e.unproven(t.ID, p, broker)
+		mark := d.img.mark(t.ID, p, broker)
 		if p.Leader == broker {
 			p = e.nextState(p, rulesOf(d.img, d.defaults, t)) // not nil, because the leader changes
 			d.emit(&PartitionChanged{Topic: t.ID, Partition: *p})
 		}
-		if !marked && p.markApplies(markUnclean, broker) {
+		if markUnclean.worse(mark) != mark && p.markApplies(markUnclean, broker) {
 			d.emit(replicaMarkField.withKey(replicaKey(t.ID, p)).set(brokerResource(broker), markUnclean))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -25,6 +26,8 @@ type site struct {
 	exempt   []kafkaproto.TopicID // RegisterBroker.Unflushed
 	starts   byte
 	history  []string
+	sends    []machine.Send
+	replies  []machine.Reply
 }
 
 const siteTick = 250 * time.Millisecond
@@ -56,6 +59,8 @@ func (s *site) replay(events []Event) {
 func (s *site) step(in Input) (reply any) {
 	r := s.machine.Step(s.now, in)
 	s.replay(r.Records)
+	s.sends = append(s.sends, r.Sends...)
+	s.replies = append(s.replies, r.Replies...)
 	for _, timer := range r.Timers {
 		s.timers[timer.Key] = timer.At
 	}

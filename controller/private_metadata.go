@@ -225,7 +225,7 @@ var (
 	catalogKeyField        = textField(catalogKeysConfig, "key")
 	catalogKeyExpiresField = newField(catalogKeysConfig, "expires", timestampCodec, 0)
 
-	// The resource is a topic ID, and the key a partition. Only health reads it.
+	// The resource is a topic ID, and the key a partition. No election reads it.
 	possibleLossField = newField(possibleLossConfig, "", possibleLossCodec, PossibleLoss{})
 )
 

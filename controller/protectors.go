@@ -1,10 +1,7 @@
 package controller
 
 import (
-	"fmt"
 	"slices"
-	"strconv"
-	"time"
 
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
@@ -18,7 +15,7 @@ import (
 //   - A protector that has crashed may lack the last of them, and any other protector may be the only one that has synced them.
 //
 // Kafka's rule for such a replica does not suit: it leaves the ELR, and when no candidate remains the last known leader is elected,
-// whatever the other replicas have. Here it stays an unproven candidate (unproven.go). If the comparison has no other kind of candidate,
+// whatever the other replicas have. Here it stays an unproven candidate (standing.go). If the comparison has no other kind of candidate,
 // it waits for all candidates and all protectors:
 //
 //	event                          leader  ISR      ELR    protectors
@@ -28,7 +25,10 @@ import (
 //	1 and 2 register and report    none    []       [1 2]  [1 2 3]
 //	3 registers and reports        3       [3]      [1 2]  [1 2 3]     its log contains theirs
 //
-// Had 1 and 2 synced after 3 left, the leader would have cleared the protectors, and they would recover without 3.
+// Had 1 and 2 synced after 3 left, the leader would have cleared the protectors, and they would recover without 3. It also clears them
+// while the partition is idle.
+//
+// The policies "interval" and "never" have no protectors. The candidates and the witnesses take their place.
 
 func (p *Partition) isProtector(broker int32) bool { return slices.Contains(p.Protectors, broker) }
 
@@ -56,30 +56,40 @@ func (p *Partition) removesProtector() bool {
 }
 
 // ReliedOn returns the replicas of a leaderless partition that may have committed records which a crashed candidate had not synced. It
-// returns nil if there is no such candidate. A stale candidate does not count, because it waits for all replicas anyway.
+// returns nil if there is no such candidate.
 func (u UnprovenReplicas) ReliedOn(topic kafkaproto.TopicID, p *Partition) []int32 {
-	unsynced := func(r int32) bool { return p.isProtector(r) && u.mark(topic, p, r) == markUnclean }
-	if !slices.ContainsFunc(u.Of(topic, p), unsynced) || planted.Is(planted.UnsyncedReplicaTrusted) {
+	img := u.Image
+	if p.Leader != NoLeader || !slices.ContainsFunc(p.Replicas, func(r int32) bool { return img.standingOf(topic, p, r) == standingUnsynced }) {
 		return nil
 	}
-	return removeIf(p.Replicas, func(r int32) bool { return !p.isProtector(r) && !slices.Contains(p.candidates(), r) })
+	lowest := standingStale
+	if img.lacksProtectors(topic, p) {
+		lowest = standingWitness
+	}
+	return removeIf(p.Replicas, func(r int32) bool { return !p.isProtector(r) && img.standingOf(topic, p, r) < lowest })
 }
 
-// awaitUnreadable notes whether a protector may have the last records but cannot lead with them: its directories are absent,
-// or its log is the longest and has corrupt ranges. Only an operator may give those records up.
-func (c *logComparison) awaitUnreadable(img *Image, corrupt []reportedLog) {
-	for _, r := range c.reliedOn {
-		if _, registered := img.Broker(r); registered && img.replicaEmpty(c.topic, c.partition, r) {
-			c.unreadable = true
-		}
+// lacksProtectors reports whether a candidate has crashed under a policy that does not say which replicas have its unsynced records.
+func (img *Image) lacksProtectors(topic kafkaproto.TopicID, p *Partition) bool {
+	return slices.ContainsFunc(p.candidates(), func(r int32) bool { return img.mark(topic, p, r) == markUnsynced })
+}
+
+// lostProtectors returns the replicas that may have the last records, but whose directories are absent. Only an operator may give those
+// records up.
+func (c *logComparison) lostProtectors() []int32 {
+	return removeIf(c.reliedOn, func(r int32) bool { return c.standings[r] != standingLost })
+}
+
+// longestIsCorrupt reports whether a replica that may have the last records cannot lead with them, because its log has corrupt ranges.
+func (c *logComparison) longestIsCorrupt() bool {
+	if len(c.corrupt) == 0 {
+		return false
 	}
 	best := c.bestReplicas()
-	for _, l := range corrupt {
+	return slices.ContainsFunc(c.corrupt, func(l reportedLog) bool {
 		shorter := func(other reportedLog) bool { return slices.Contains(best, other.broker) && l.extends(other) }
-		if slices.Contains(c.reliedOn, l.broker) && slices.ContainsFunc(c.usable, shorter) {
-			c.unreadable = true
-		}
-	}
+		return slices.Contains(c.reliedOn, l.broker) && slices.ContainsFunc(c.usable, shorter)
+	})
 }
 
 // extends is contains for another log that may have lost its end. Retention runs on each replica by itself, so a lower log start offset
@@ -100,45 +110,4 @@ func (c *logComparison) extendsCandidates(l, best reportedLog) bool {
 		return best.Start == best.End && other.End == best.End && !l.extends(other)
 	}
 	return slices.Contains(c.reliedOn, l.broker) && l.extends(best) && !slices.ContainsFunc(c.trusted, contradicts)
-}
-
-// PossibleLoss records the latest election of a partition in which every candidate had crashed with unsynced records. No replica can
-// know whether any were lost.
-type PossibleLoss struct {
-	At   time.Time
-	From kafkaproto.Offset // the end of the elected log; lost records had offsets from here on
-}
-
-var possibleLossCodec = fieldCodec[PossibleLoss]{
-	format: func(l PossibleLoss) string { return fmt.Sprintf("%d %d", l.At.UnixMilli(), l.From) },
-	parse: func(text string) (l PossibleLoss, ok bool) {
-		var millis int64
-		_, err := fmt.Sscanf(text, "%d %d", &millis, &l.From)
-		l.At = time.UnixMilli(millis).UTC()
-		return l, err == nil
-	},
-}
-
-// PossibleLosses returns the records of a topic, by partition.
-func (u UnprovenReplicas) PossibleLosses(topic kafkaproto.TopicID) map[kafkaproto.PartitionID]PossibleLoss {
-	records := u.Image.Config(possibleLossConfig, topic.String())
-	if len(records) == 0 {
-		return nil
-	}
-	losses := make(map[kafkaproto.PartitionID]PossibleLoss, len(records))
-	for key, text := range records {
-		if id, err := strconv.Atoi(key); err == nil {
-			losses[kafkaproto.PartitionID(id)] = possibleLossField.decode(text)
-		}
-	}
-	return losses
-}
-
-// recordPossibleLoss is called with the winners of the comparison.
-func (c *logComparison) recordPossibleLoss(d *decision, best []int32) {
-	i := slices.IndexFunc(c.usable, func(l reportedLog) bool { return slices.Contains(best, l.broker) })
-	if i >= 0 && c.reliedOn != nil {
-		field := possibleLossField.withKey(strconv.Itoa(int(c.partition.ID)))
-		d.emit(field.set(c.topic.String(), PossibleLoss{At: d.now, From: c.usable[i].End}))
-	}
 }

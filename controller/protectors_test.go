@@ -196,7 +196,10 @@ func TestRetentionDoesNotDisqualifyTheLogWithTheLastRecords(t *testing.T) {
 }
 
 func TestStoredFormOfAPossibleLoss(t *testing.T) {
-	pin(t, possibleLossField.withKey("4"), PossibleLoss{At: time.UnixMilli(5).UTC(), From: 6}, "127 4=5 6")
+	pin(t, possibleLossField.withKey("4"), PossibleLoss{At: time.UnixMilli(5).UTC(), From: 6, Cause: LossHandover}, "127 4=5 6 handover")
+	if got := possibleLossField.decode("5 6"); got != (PossibleLoss{At: time.UnixMilli(5).UTC(), From: 6, Cause: LossUnsynced}) {
+		t.Errorf("a record of release 0.7.0 is read as %+v", got)
+	}
 }
 
 func TestUnreadableProtectorIsAwaited(t *testing.T) {

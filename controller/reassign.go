@@ -10,7 +10,7 @@ import (
 // the order of Partitions. The whole command fails with POLICY_VIOLATION if it would make more than 10,000 changes.
 //
 // A reassignment takes two events. The first sets Replicas to the target replicas, followed by those to be removed. The
-// second follows when the new replicas are in sync (Partition.maybeCompleteReassignment), and drops the removed ones
+// second follows when the new replicas are in sync (Partition.reassigned), and drops the removed ones
 // from Replicas and the ISR. A reassignment that can complete immediately takes one event.
 type AlterReassignments struct {
 	Partitions []Reassignment
@@ -59,7 +59,7 @@ func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResul
 			results[i].Err = d.reassign(t, t.Partitions[r.Partition], r.Replicas, c.KeepFactor)
 		}
 	}
-	if len(d.events) > maxEventsPerRequest {
+	if max(len(d.events), len(d.steps.awaited)) > maxEventsPerRequest {
 		return nil, errTooManyChanges
 	}
 	return results, nil
@@ -111,9 +111,17 @@ func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 		return kafkaproto.ErrNoReassignmentInProgress
 	}
 	n := p.withReplicas(minus(p.Replicas, p.Adding), d.img.Active)
-	if n.Leader == NoLeader {
+	if n.Leader != p.Leader || n.Leader == NoLeader {
 		e := d.election()
 		rules := rulesOf(d.img, d.defaults, t)
+		if len(e.successors(p, rules, causeCancellation)) > 0 {
+			return d.requestChange(e, t, p, causeCancellation, func(after *Partition) error {
+				if after.Moving() || slices.Contains(after.Replicas, p.Leader) {
+					return errOriginalsBehind
+				}
+				return nil
+			})
+		}
 		if next := e.nextState(n, rules); next != nil {
 			n = next
 		}
@@ -128,16 +136,27 @@ func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 	return nil
 }
 
+var errOriginalsBehind = kafkaproto.ErrInvalidReplicaAssignment.With(
+	"The reassignment can't be cancelled now: a replica that it has added leads, and the others have not caught up with it.")
+
+// maybeCompleteReassignment returns the partition with its reassignment completed, or p itself if that must continue or waits for a handover.
 func (d *decision) maybeCompleteReassignment(t *Topic, p *Partition) *Partition {
 	if !p.Moving() {
 		return p
 	}
-	return p.maybeCompleteReassignment(d.img.Active, rulesOf(d.img, d.defaults, t).minISR)
+	done := p.reassigned(d.img.Active, rulesOf(d.img, d.defaults, t).minISR)
+	if done != nil && done.Leader != p.Leader {
+		done, _ = d.replaceLeader(d.election(), t, p, causeReassignment)
+	}
+	if done == nil {
+		return p
+	}
+	done.PartitionEpoch = p.PartitionEpoch // the caller's change and the completion are one event
+	return done
 }
 
-// maybeCompleteReassignment returns the partition with its reassignment completed, or p itself if there is none or it
-// must continue. It corresponds to the method of that name in Kafka's PartitionReassignmentReplicas. A reassignment
-// completes when:
+// reassigned returns the partition with its reassignment completed, or nil if there is none or it must continue. It corresponds to
+// maybeCompleteReassignment in Kafka's PartitionReassignmentReplicas. A reassignment completes when:
 //
 //   - All added replicas are in the ISR.
 //   - If it lowers the replication factor, all target replicas are in the ISR. Otherwise it could remove the replicas
@@ -147,20 +166,20 @@ func (d *decision) maybeCompleteReassignment(t *Topic, p *Partition) *Partition 
 //   - Completing it does not shrink the ISR below min.insync.replicas (capped at the number of target replicas).
 //     Acknowledged records would be on fewer brokers than promised, and produce requests would be rejected. Kafka does
 //     not have this condition.
-func (p *Partition) maybeCompleteReassignment(active func(int32) bool, minISR int) *Partition {
+func (p *Partition) reassigned(active func(int32) bool, minISR int) *Partition {
 	if !p.Moving() || p.removesProtector() {
-		return p
+		return nil
 	}
 	targets, before := p.Targets(), len(p.Replicas)-len(p.Adding)
 	for _, r := range targets {
 		if (len(targets) < before || slices.Contains(p.Adding, r)) && !slices.Contains(p.ISR, r) {
-			return p
+			return nil
 		}
 	}
 	if n := p.withReplicas(targets, active); n.Leader != NoLeader && len(n.ISR) >= min(len(p.ISR), len(targets), minISR) {
 		return n
 	}
-	return p
+	return nil
 }
 
 // withReplicas returns the partition with only the given subset of its replicas, and no reassignment. If the leader is

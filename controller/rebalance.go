@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // rebalanceKey is the key of the timer for preferred leader elections.
@@ -39,16 +40,17 @@ func (d *decision) rebalanceTimer() {
 	e, moved := d.election(), 0
 	for t := range d.img.Topics() {
 		for _, p := range t.Partitions {
-			next := e.electPreferred(t.ID, p)
-			if next == nil {
+			if p.Leader == p.Replicas[0] && !e.resigning[p.Leader] || d.handingOver(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}) {
 				continue
 			}
 			if moved == maxRebalanced {
 				d.timers = append(d.timers, machine.Timer{Key: rebalanceKey, At: d.now})
 				return
 			}
-			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
-			moved++
+			began := d.changeLeader(e, t, p, e.preferredCause(p))
+			if began {
+				moved++
+			}
 		}
 	}
 	d.scheduleRebalance()

@@ -40,7 +40,7 @@ type PartitionLoss struct {
 // Recovered returns the image with which a cluster continues after it has lost the majority of its voters, and the partitions that may
 // lose records. img may be stale, so all epochs and producer IDs jump past those that the lost quorum can have issued.
 func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
-	base, err := img.Restored(RestoreOptions{})
+	base, err := img.withoutLeaders(RestoreOptions{})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -59,7 +59,8 @@ func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
 	var losses []PartitionLoss
 	for t := range base.Topics() {
 		for _, p := range t.Partitions {
-			n, inSync := p.onSurvivors(o.Survivor, func(id int32) bool { return o.LostVoters[id] != "" || base.replicaEmpty(t.ID, p, id) })
+			lost := func(id int32) bool { return o.LostVoters[id] != "" || base.replicaEmpty(t.ID, p, id) }
+			n, inSync := p.onSurvivors(o.Survivor, lost)
 			if n == nil {
 				losses = append(losses, PartitionLoss{t.Name, p.ID, NoLeader})
 				continue
@@ -69,6 +70,9 @@ func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
 				events = append(events, uncleanEpochEvents(base, t, n)...)
 			}
 			events = append(events, &PartitionChanged{Topic: t.ID, Partition: *n})
+			if inSync {
+				events = append(events, base.distrustISR(t.ID, n, lost)...)
+			}
 		}
 	}
 	out, _, err := base.Replay(events)

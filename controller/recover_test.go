@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Node 1 survives, and registers after a crash. It must lead every partition of which it has the best remaining replica.
@@ -64,7 +66,7 @@ func TestUncleanElectionSkipsAnEmptyReplacement(t *testing.T) {
 		}
 		now, _ := m.Image().Topic("t")
 		p := now.Partitions[0]
-		e := election{img: m.Image(), leaving: NoLeader, registering: NoLeader, unfenced: NoLeader, activeBrokers: map[int32]bool{1: true, 2: true}}
+		e := election{img: m.Image(), uncleanChoices: map[kafkaproto.TopicPartition]uncleanChoice{}, successor: NoLeader, leaving: NoLeader, registering: NoLeader, unfenced: NoLeader, activeBrokers: map[int32]bool{1: true, 2: true}}
 		if got := e.chooseLeader(p, topicRules{topic: topic, unclean: true}); got != step.want || !slices.Equal(p.ISR, []int32{3}) {
 			t.Errorf("step %d: leader %d for %+v, want %d", i, got, p, step.want)
 		}

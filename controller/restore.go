@@ -21,8 +21,8 @@ type RestoreOptions struct {
 	// Directory returns the ID of a restored node's first log directory. A node that registers without that directory
 	// has none of the data.
 	//
-	// If Directory is nil, only the metadata is restored. The nodes keep their directories, so only the replicas that
-	// were in sync have all records.
+	// If Directory is nil, only the metadata is restored. The nodes keep their directories, whose logs are newer than the
+	// ISRs, so each partition compares the logs of all its replicas.
 	Directory func(node int32) [16]byte
 	// ProducerID is the lowest producer ID to allocate. It must exceed all IDs that were ever allocated, because a log
 	// would drop the first records of a new producer with a known ID as duplicates.
@@ -34,6 +34,42 @@ type RestoreOptions struct {
 // Restored returns the initial image of a cluster that is restored from a backup of img. All brokers are fenced, and no
 // partition has a leader until they register. If the logs are restored too, every replica is in the ISR.
 func (img *Image) Restored(o RestoreOptions) (*Image, error) {
+	out, err := img.withoutLeaders(o)
+	if err != nil || o.Directory != nil {
+		return out, err
+	}
+	var events []Event
+	for t := range out.Topics() {
+		for _, p := range t.Partitions {
+			events = append(events, out.distrustISR(t.ID, p, func(r int32) bool { return out.replicaEmpty(t.ID, p, r) })...)
+		}
+	}
+	out, _, err = out.Replay(events)
+	return out, err
+}
+
+// distrustISR returns the events that make all surviving replicas of a leaderless partition candidates, none of which leads before all
+// their logs have been compared. It returns none unless there are several.
+func (img *Image) distrustISR(topic kafkaproto.TopicID, p *Partition, lost func(broker int32) bool) []Event {
+	n := *p
+	n.ISR = nil
+	n.ELR = removeIf(p.Replicas, func(r int32) bool {
+		_, registered := img.Broker(r)
+		return !registered || lost(r)
+	})
+	lacksCandidate := !slices.ContainsFunc(p.candidates(), func(r int32) bool { return slices.Contains(n.ELR, r) })
+	if len(n.ELR) < 2 || lacksCandidate {
+		return nil
+	}
+	events := []Event{&PartitionChanged{Topic: topic, Partition: n}}
+	for _, r := range n.ELR {
+		events = append(events, replicaMarkField.withKey(replicaKey(topic, p)).set(brokerResource(r), markRestored.worse(img.mark(topic, p, r))))
+	}
+	return events
+}
+
+// withoutLeaders is Restored with the ISRs of a metadata restore left as they are.
+func (img *Image) withoutLeaders(o RestoreOptions) (*Image, error) {
 	events := img.Events()
 	for i, e := range events {
 		switch e := e.(type) {

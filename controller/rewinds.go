@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"slices"
 	"strconv"
 
 	"github.com/streambus/streambus/config"
@@ -44,33 +43,18 @@ func uncleanEpochEvents(img *Image, t *Topic, p *Partition) []Event {
 	return []Event{uncleanEpochOf(p.ID).set(t.ID.String(), uint64(p.LeaderEpoch))}
 }
 
-// recordUncleanElections adds events if the decision elects replicas of tiered or diskless topics that may lack committed records.
-func (d *decision) recordUncleanElections() {
-	before := d.Machine.img
-	var epochs []Event
-	diskless := false
-	for _, event := range d.events {
-		e, ok := event.(*PartitionChanged)
-		if !ok || e.Partition.Leader == NoLeader {
-			continue
-		}
-		id := kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID}
-		was, existed := before.Partition(id)
-		alone := len(e.Partition.ISR) == 1
-		if existed && !alone && len(was.ISR) == 1 && UncleanEpoch(before, id) > 0 { // a leader that waits for the store admits no follower
-			epochs = append(epochs, uncleanEpochOf(id.Partition).remove(id.Topic.String()))
-		}
-		if !existed || !alone || slices.Contains(was.candidates(), e.Partition.Leader) {
-			continue
-		}
-		t, _ := before.TopicByID(e.Topic)
-		epochs = append(epochs, uncleanEpochEvents(before, t, &e.Partition)...)
-		diskless = diskless || before.HasReferences(t)
-	}
-	if len(epochs) > 0 {
-		d.emit(epochs...)
-	}
-	if diskless && before.UploadEpoch() != 0 {
+// recordRewind follows an election that may have given up committed records of a tiered or diskless topic.
+func (d *decision) recordRewind(t *Topic, p *Partition) {
+	d.emit(uncleanEpochEvents(d.img, t, p)...)
+	if d.img.HasReferences(t) && d.img.UploadEpoch() != 0 {
 		d.emit(uncleanAtField.set("", kafkaproto.Timestamp(d.now.UnixMilli())))
+	}
+}
+
+// endRewind clears UncleanEpoch when the ISR grows, because a leader that waits for the store admits no follower.
+func (d *decision) endRewind(id kafkaproto.TopicPartition, next *Partition) {
+	before := d.Machine.img
+	if was, existed := before.Partition(id); existed && next.Leader != NoLeader && len(next.ISR) > 1 && len(was.ISR) == 1 && UncleanEpoch(before, id) > 0 {
+		d.emit(uncleanEpochOf(id.Partition).remove(id.Topic.String()))
 	}
 }

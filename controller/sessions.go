@@ -93,6 +93,9 @@ func (d *decision) takeOver() error {
 		}
 	}
 	d.scheduleRebalance()
+	if d.defaults.Handovers {
+		d.scheduleOwedChanges(owedChangesDelay)
+	}
 	d.scheduleTokenRemoval(d.defaults.TokenCheckInterval)
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 // So the controller does not shrink an ISR to silent brokers. If a member leaves and all the others are silent, it
 // suspends the partition instead: there is no leader, and every member stays a candidate in the ELR. The first member
 // that contacts the controller again becomes the leader, unless it has restarted and needs a log comparison
-// (unproven.go).
+// (standing.go).
 //
 // For example, brokers 1, 2 and 3 lose power with min.insync.replicas=1, their sessions expire in this order, and
 // broker 3 never returns. Kafka's ISR goes from [1 2 3] to [2 3] to [3], and the partition stays offline. Here the

@@ -69,8 +69,20 @@ func (c ReportSlowReplicas) decide(d *decision) error {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return err
 	}
-	for _, e := range (SlowReplicas{d.img}).changes(c) {
-		d.emit(e)
+	marks, moves := SlowReplicas{d.img}.changes(c)
+	d.emit(marks...)
+	if err := d.applyEmitted(); err != nil {
+		return err
+	}
+	e := d.election()
+	for _, id := range moves {
+		t, _ := d.img.TopicByID(id.Topic)
+		p := t.Partitions[id.Partition]
+		cause := causePreferred
+		if p.Leader == c.BrokerID {
+			cause = causeSlowDisk
+		}
+		d.changeLeader(e, t, p, cause)
 	}
 	return nil
 }
@@ -95,7 +107,10 @@ func (s SlowReplicas) Marked(broker int32) bool {
 }
 
 // Outdated reports whether the controller would act on a report.
-func (s SlowReplicas) Outdated(c ReportSlowReplicas) bool { return len(s.changes(c)) > 0 }
+func (s SlowReplicas) Outdated(c ReportSlowReplicas) bool {
+	marks, moves := s.changes(c)
+	return len(marks)+len(moves) > 0
+}
 
 // Of returns the slow replicas of a partition. It omits those that a reassignment is adding, because the reassignment
 // can complete only after they have joined the ISR.
@@ -122,8 +137,8 @@ func (s SlowReplicas) mark(topic kafkaproto.TopicID, p *Partition, broker int32)
 	return stored.mark
 }
 
-// changes returns the events that a report causes.
-func (s SlowReplicas) changes(c ReportSlowReplicas) (events []Event) {
+// changes returns the events that update the marks after a report, and the partitions whose leadership should leave or return to the broker.
+func (s SlowReplicas) changes(c ReportSlowReplicas) (_ []Event, moves []kafkaproto.TopicPartition) {
 	listed := make(map[kafkaproto.TopicPartition]bool, len(c.Partitions))
 	for _, id := range c.Partitions {
 		listed[id] = true
@@ -135,46 +150,36 @@ func (s SlowReplicas) changes(c ReportSlowReplicas) (events []Event) {
 			if !slices.Contains(p.Replicas, c.BrokerID) {
 				continue
 			}
-			mark, leader := s.next(t.ID, p, c.BrokerID, listed[kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}], drained)
+			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
+			mark, move := s.next(t.ID, p, c.BrokerID, listed[id], drained)
 			if mark != notSlow {
 				marks[replicaKey(t.ID, p)] = slowReplica{mark, c.BrokerEpoch}
 			}
-			if leader != p.Leader {
-				n := *p
-				n.Leader = leader
-				n.LeaderEpoch++
-				n.PartitionEpoch++
-				events = append(events, &PartitionChanged{Topic: t.ID, Partition: n})
+			if move {
+				moves = append(moves, id)
 			}
 		}
 	}
-	return append(events, slowReplicaField.replaceAll(s.Image, brokerResource(c.BrokerID), marks)...)
+	return slowReplicaField.replaceAll(s.Image, brokerResource(c.BrokerID), marks), moves
 }
 
-// next returns the mark of a broker's replica and the partition's leader after a report.
-func (s SlowReplicas) next(topic kafkaproto.TopicID, p *Partition, broker int32, slow bool, drained map[int32]bool) (slowMark, int32) {
+// next returns the mark of a broker's replica after a report, and whether the leadership should move.
+func (s SlowReplicas) next(topic kafkaproto.TopicID, p *Partition, broker int32, slow bool, drained map[int32]bool) (_ slowMark, move bool) {
 	mayLead := func(r int32) bool { return p.inSync(r) && s.Image.Active(r) && !drained[r] }
-	leader := p.Leader
-	if slow && leader == broker {
-		if i := slices.IndexFunc(p.Replicas, func(r int32) bool { return r != broker && mayLead(r) && !s.has(topic, p, r) }); i >= 0 {
-			leader = p.Replicas[i]
-		}
-	}
+	resigns := slow && p.Leader == broker && slices.ContainsFunc(p.Replicas, func(r int32) bool { return r != broker && mayLead(r) && !s.has(topic, p, r) })
 	old := s.mark(topic, p, broker)
-	// The leadership must return to this broker if it is the preferred replica, and has given it up now or earlier
+	// The leadership must return to this broker if it is the preferred replica, and gives it up now or has done so earlier
 	// because of its disk.
-	leadershipOwed := p.Replicas[0] == broker && leader != broker && (p.Leader == broker || old == markResigned || old == markReturning)
+	leadershipOwed := p.Replicas[0] == broker && (resigns || p.Leader != broker && (old == markResigned || old == markReturning))
 	switch {
 	case slow && leadershipOwed:
-		return markResigned, leader
+		return markResigned, resigns
 	case slow:
-		return markSlow, leader
-	case leadershipOwed && mayLead(broker):
-		return notSlow, broker
+		return markSlow, resigns
 	case leadershipOwed && !drained[broker]:
-		return markReturning, leader
+		return markReturning, mayLead(broker)
 	}
-	return notSlow, leader
+	return notSlow, false
 }
 
 // avoids reports whether a replica should lead only if no other can.

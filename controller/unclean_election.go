@@ -24,7 +24,7 @@ var ErrElectionPending = kafkaproto.ErrLeaderNotAvailable.With("The election wai
 //   - several replicas are up, and one of them has not reported its log.
 //   - the best replica is fenced or silent. Electing the second best instead would lose records needlessly.
 func (e election) uncleanLeader(p *Partition, topic kafkaproto.TopicID) (leader int32, pending bool) {
-	unproven := removeIf(p.candidates(), func(r int32) bool { return !e.unproven(topic, p, r) })
+	unproven := removeIf(p.candidates(), func(r int32) bool { return !e.standing(topic, p, r).unproven() })
 	up := removeIf(p.Replicas, func(r int32) bool { return !e.up(r) || e.offline(topic, p, r) })
 	if !e.forced && slices.ContainsFunc(unproven, func(r int32) bool { return slices.Contains(up, r) }) {
 		return NoLeader, true // the log comparison will choose
@@ -141,7 +141,7 @@ func (c PreviewUncleanElections) decide(d *decision) []ElectionPreview {
 			continue
 		}
 		t, _ := d.img.TopicByID(id.Topic)
-		next, err := e.electOnRequest(t, p, true)
+		next, err := e.electLeaderlessOnRequest(t, p, true)
 		if err != nil {
 			next = p
 		}

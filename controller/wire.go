@@ -32,6 +32,8 @@ func versionOf(c Command) uint64 {
 	}
 	if r, ok := c.(RegisterBroker); ok {
 		switch {
+		case r.AllUnflushed, r.Killed:
+			return 5
 		case len(r.Unflushed) > 0:
 			return 4
 		case r.Previous != nil:
@@ -72,7 +74,7 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 4),
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 5),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatResult),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),
@@ -115,6 +117,7 @@ var commandCodecs = []commandCodec{
 	codecOf[AdvanceUploadEpoch, none](func(c *coder, v *AdvanceUploadEpoch) { v.code(c) }, nil),
 	codecOf[AddCatalogKey, none](func(c *coder, v *AddCatalogKey) { v.code(c) }, nil),
 	codecOf[ReportOfflineReplicas, none](func(c *coder, v *ReportOfflineReplicas) { (*ReportSlowReplicas)(v).code(c) }, nil),
+	codecOf[DismissLosses, none](func(c *coder, v *DismissLosses) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -200,6 +203,8 @@ func commandKind(c Command) uint64 {
 		return 39
 	case ReportOfflineReplicas:
 		return 40
+	case DismissLosses:
+		return 41
 	}
 	return 0
 }
@@ -210,7 +215,7 @@ func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasCorrupted, BindStore, SwapWriterToken,
 		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas, SwapIcebergState,
-		AdvanceUploadEpoch, AddCatalogKey, ReportOfflineReplicas:
+		AdvanceUploadEpoch, AddCatalogKey, ReportOfflineReplicas, DismissLosses:
 		return true
 	}
 	return false

@@ -31,6 +31,10 @@ func codeRegisterBroker(c *coder, v *RegisterBroker) {
 	if c.version >= 4 {
 		sliceOf(c, &v.Unflushed, func(c *coder, id *kafkaproto.TopicID) { c.uuid((*[16]byte)(id)) })
 	}
+	if c.version >= 5 {
+		c.bool(&v.AllUnflushed)
+		c.bool(&v.Killed)
+	}
 }
 
 func codeListeners(c *coder, v *[]Listener) {

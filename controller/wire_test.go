@@ -35,6 +35,8 @@ var exchanges = []struct {
 	{FenceBroker{ID: 3, Epoch: 4}, nil},
 	{ReplicasCorrupted{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
 	{ReportSlowReplicas{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
+	{DismissLosses{[]DismissedLoss{{kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}, Partition: 2}, time.UnixMilli(3)}}}, nil},
+	{RegisterBroker{ID: 1, Previous: &PreviousRun{Epoch: 2}, AllUnflushed: true, Killed: true}, RegisterBrokerResult{Epoch: 3}},
 	{ReportOfflineReplicas{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
 	{BrokerHeartbeat{ID: 3, Epoch: 4, WantFenced: true, WantShutdown: true}, BrokerHeartbeatResult{Fenced: true, ShutdownAllowed: true}},
 	{UnregisterBroker{ID: 300}, nil},
@@ -164,6 +166,9 @@ func TestEveryCommandHasAnEncoding(t *testing.T) {
 			f, ok := decl.(*ast.FuncDecl)
 			if !ok || f.Name.Name != "command" || f.Recv == nil {
 				continue
+			}
+			if name.Name() == "handover.go" {
+				continue // HandoverResult never leaves the active controller
 			}
 			found++
 			if id, _ := f.Recv.List[0].Type.(*ast.Ident); id == nil || !covered[id.Name] {

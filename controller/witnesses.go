@@ -60,7 +60,7 @@ func (u UnprovenReplicas) expiredWitnesses(sessions sessionTable, defaults Defau
 				continue
 			}
 			for _, r := range p.Replicas {
-				if u.storedMark(t.ID, p, r) == markWitness {
+				if u.Image.storedMark(t.ID, p, r) == markWitness {
 					removals = append(removals, removeMark(t.ID, p, r))
 				}
 			}
@@ -70,7 +70,7 @@ func (u UnprovenReplicas) expiredWitnesses(sessions sessionTable, defaults Defau
 }
 
 func (u UnprovenReplicas) hasWitness(topic kafkaproto.TopicID, p *Partition) bool {
-	return slices.ContainsFunc(p.Replicas, func(r int32) bool { return u.mark(topic, p, r) == markWitness })
+	return slices.ContainsFunc(p.Replicas, func(r int32) bool { return u.Image.mark(topic, p, r) == markWitness })
 }
 
 func (u UnprovenReplicas) witnessesExist() bool {

@@ -58,11 +58,8 @@ var (
 			"`streambus partition elect TOPIC:PARTITION --type unclean` is the last resort: it elects the most complete running replica, " +
 			"so start all others first, and may lose records",
 		"PartitionsOffline"}
-	replicaUnproven = &Check{"replica_unproven", Critical, "Partitions wait to compare their replicas after a crash or a restored disk snapshot",
-		"They serve no reads or writes. Start a broker that they wait for. If none can return and no disk was restored from a snapshot, " +
-			"`streambus config set broker --default leader.election.trust.crashed.replicas=true` elects a running replica that has only crashed, and loses nothing. " +
-			"Otherwise `streambus partition elect TOPIC:PARTITION --type unclean` elects the most complete running replica, " +
-			"and loses any records that only the lost brokers have", "PartitionsOffline"}
+	replicaUnproven = &Check{"replica_unproven", Critical, "Partitions wait to compare their replicas after a crash or a restore",
+		"They serve no reads or writes. Start the brokers that they wait for. The finding names the other remedies that apply", "PartitionsOffline"}
 	underMinISR = &Check{"under_min_isr", Critical, "Partitions are under min ISR and reject acks=all writes",
 		"Start or repair the brokers whose replicas are out of sync", "PartitionsBelowMinISR"}
 	replicasDiffer = &Check{"replicas_differ", Critical, "Replicas of a partition hold different records",
@@ -107,9 +104,10 @@ var (
 		"Add space, or raise `log.cleaner.io.max.bytes.per.second` and `log.cleaner.threads`. Check the node's log for errors", "CompactionBacklog"}
 	transactionHanging = &Check{"transaction_hanging", Warning, "Hanging transactions block read_committed consumers",
 		"Confirm with `streambus txn find-hanging`, then run `streambus txn abort`, which discards the transaction's records in that partition", "TransactionHanging"}
-	recordsPossiblyLost = &Check{"records_possibly_lost", Warning, "All replicas of partitions have crashed under the flush policy adaptive",
-		"If three racks lost power together, the last acknowledged records may be lost. Produce them again, and move their groups " +
-			"back to before the failure with `streambus group reset-offsets --to-datetime`. The finding ends after a day", "RecordsPossiblyLost"}
+	recordsPossiblyLost = &Check{"records_possibly_lost", Warning, "Elections may have lost acknowledged records",
+		"`streambus partition losses` lists them all. Produce the last records again, restart idempotent producers that have failed, and move groups " +
+			"back to before the failure with `streambus group reset-offsets --to-datetime`. " +
+			"The finding ends with `streambus partition losses --dismiss --all`, or after a day", "RecordsPossiblyLost"}
 	clientLimitNear = &Check{"client_limit_near", Warning, "Clients are near a limit at which a node rejects new ones",
 		"Make applications reuse their producers, groups and consumers. For Kafka clients, raise `node.memory.bytes`, delete unused groups, " +
 			"or lower `producer.id.expiration.ms` or `transactional.id.expiration.ms`. Spread HTTP clients over more nodes. " +
@@ -171,6 +169,8 @@ var (
 		"Start or repair the other voters first", ""}
 	wouldLoseMinISR = &Check{"would_lose_min_isr", Critical, "Partitions would fall below min ISR",
 		"Start the other replicas first, and wait for them to catch up", ""}
+	wouldLoseRecords = &Check{"would_lose_records", Critical, "All followers of partitions that this node leads are too far behind to take over",
+		"A shutdown now could lose acks=1 records. Wait until a follower has caught up, or slow the producers down", ""}
 	noRedundancy = &Check{"no_redundancy", Critical, "There are too few replicas or voters to stop this node without downtime",
 		"Add replicas or voters, or accept the downtime with `--ignore no_redundancy`", ""}
 )
@@ -194,7 +194,7 @@ var ClusterChecks = []*Check{
 }
 
 // RestartChecks are the checks of CheckRestart.
-var RestartChecks = []*Check{quorumLost, notCaughtUp, wouldLoseQuorum, wouldLoseMinISR, noRedundancy, notChecked}
+var RestartChecks = []*Check{quorumLost, notCaughtUp, wouldLoseQuorum, wouldLoseMinISR, wouldLoseRecords, noRedundancy, notChecked}
 
 // Names returns the names of checks.
 func Names(checks []*Check) (names []string) {

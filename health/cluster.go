@@ -49,8 +49,9 @@ type Partition struct {
 	Unproven []int32
 	// Stale are those of them that are known to be older copies, such as restored snapshots, or have discarded corrupt records.
 	Stale []int32
-	// Awaited are the brokers that could lead a leaderless partition, but do not serve.
+	// Awaited are the brokers whose logs a leaderless partition waits for, and Wait says why.
 	Awaited []int32
+	Wait    Wait
 	// Slow are the replicas on slow disks, which stay out of the ISR while it can spare them.
 	Slow []int32
 	// ReliedOn are the replicas of a leaderless partition that may have records which its crashed candidates had not synced.
@@ -181,6 +182,8 @@ type ReplicaFaults struct {
 	Unserved []PartitionIssue `json:"unserved,omitempty"`
 	// Suspended are the partitions that the node leads without authority, because it reaches neither the controller nor their replicas.
 	Suspended []PartitionIssue `json:"suspended,omitempty"`
+	// Behind are the partitions that the node leads, and whose followers are too far behind to take over without losing acks=1 records.
+	Behind []PartitionIssue `json:"behind,omitempty"`
 	// Differing are the partitions in which the node's consistency check found a difference.
 	Differing []PartitionIssue `json:"differing,omitempty"`
 	// Corrupt are the partitions that the node leads, and in which consumers stop at corrupt offsets.

@@ -8,11 +8,26 @@ import (
 // maxPossibleLossAge is how long a possible loss is reported.
 const maxPossibleLossAge = 24 * time.Hour
 
-// PossibleLoss is an election after all in-sync replicas of a partition had crashed under the flush policy adaptive.
+// PossibleLoss is an election that may have lost acknowledged records.
 type PossibleLoss struct {
 	Partition int32
 	At        time.Time
-	From      int64 // the first offset that may have been lost
+	From      int64  // the first offset that may have been lost, or -1
+	Cause     string // a controller.LossCause
+}
+
+var lossCauses = map[string]string{
+	"unsynced": ", after all replicas had crashed with unsynced records",
+	"unclean":  ", after an unclean election",
+	"handover": ", on a follower that lacked acks=1 records",
+}
+
+func (l PossibleLoss) detail() string {
+	var offset string
+	if l.From >= 0 {
+		offset = fmt.Sprintf(" at offset %d", l.From)
+	}
+	return fmt.Sprintf("resumed%s at %s%s", offset, l.At.Format(time.RFC3339), lossCauses[l.Cause])
 }
 
 func (fs *findings) checkAdaptiveFlushing(c *Cluster) {
@@ -31,7 +46,7 @@ func (fs *findings) checkAdaptiveTopic(t *Topic, now time.Time) {
 	}
 	for _, l := range t.PossibleLosses {
 		if now.Sub(l.At) < maxPossibleLossAge {
-			fs.add(recordsPossiblyLost, t.partitionObject(&Partition{ID: l.Partition}), "resumed at offset %d at %s", l.From, l.At.Format(time.RFC3339))
+			fs.add(recordsPossiblyLost, t.partitionObject(&Partition{ID: l.Partition}), "%s", l.detail())
 		}
 	}
 }

@@ -103,14 +103,17 @@ type Options struct {
 
 // findings accumulates the objects of failed checks.
 type findings struct {
-	options Options
-	byCheck map[*Check]*Finding
-	outage  outage
+	options  Options
+	byCheck  map[*Check]*Finding
+	outage   outage
+	remedies map[*Check][]string // see addRemedies
 	// slowOnly counts the under-replicated partitions that lack only replicas on slow disks.
 	slowOnly int
 }
 
-func newFindings(o Options) *findings { return &findings{options: o, byCheck: map[*Check]*Finding{}} }
+func newFindings(o Options) *findings {
+	return &findings{options: o, byCheck: map[*Check]*Finding{}, remedies: map[*Check][]string{}}
+}
 
 // add counts an object. The detail is formatted only if the object is listed.
 func (fs *findings) add(c *Check, o Object, format string, args ...any) {

@@ -45,6 +45,9 @@ func CheckRestart(c *Cluster, id int32, o Options) (*Restart, error) {
 			fs.add(notCaughtUp, t.partitionObject(p), "ISR %v%s", p.ISR, p.slowCause([]int32{id}))
 		}
 	}
+	for _, issue := range n.ReplicaFaults.Behind {
+		fs.add(wouldLoseRecords, Object{Kind: KindPartition, Name: issue.Topic, Partition: &issue.Partition}, "%s", issue.Detail)
+	}
 	r := &Restart{Node: id, Findings: fs.list(RestartChecks)}
 	r.Ready = len(r.Findings) == 0
 	r.CaughtUp = len(fs.list([]*Check{quorumLost, notChecked, notCaughtUp})) == 0

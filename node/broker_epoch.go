@@ -8,10 +8,10 @@ import (
 )
 
 func (d *directory) epochNotes() brokerepoch.Notes {
-	return brokerepoch.Notes{Dir: d.dir, Clean: d.clean}
+	return brokerepoch.Notes{Dir: d.dir, Clean: d.clean, CacheID: d.cacheID}
 }
 
-// mayHaveLostWrites reports whether the previous process may have left unsynced writes in the directory. That is
+// mayHaveLostWrites reports whether the directory may have lost unsynced writes of the previous process. That is
 // assumed of a directory that could not be opened.
 func (d *directory) mayHaveLostWrites() bool {
 	return d.dir == nil || d.epochNotes().MayHaveLostWrites()

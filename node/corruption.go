@@ -114,6 +114,7 @@ func (n *Node) openEngine(d *directory, repair *repairplan.Plan) error {
 	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full
 	o.Events.Recovered = func(r log.Recovery) {
 		d.clean = r.Clean
+		d.cacheID = n.o.Env.FS.CacheID(d.path)
 		recovered(r)
 	}
 	o.Events.Corruption = func(e *log.CorruptionError) {

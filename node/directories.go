@@ -28,6 +28,7 @@ type directory struct {
 	offlineErr error
 	corruption error       // found by recovery in synced records; see openCorruptDirectories
 	clean      bool        // it was closed cleanly, so recovery had nothing to do
+	cacheID    string      // env.FS.CacheID
 	failed     bool        // its engine has failed
 	serving    atomic.Bool // startup has opened the quorum and the partition manager
 }

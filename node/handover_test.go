@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -176,22 +178,24 @@ func TestShutdownKeepsRecordsThatASilentSuccessorLacks(t *testing.T) {
 	}
 }
 
-func TestShutdownWaitsBehindAnotherBrokersHandover(t *testing.T) {
+func TestHandoverDelaysNoOtherChange(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		c := startHandoverCluster(t, slowNet{bubble.Net(t)}, "replica.fetch.max.bytes=1", []int32{2, 1})
-		c.createTopic("other", 3)
-		backlog := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
-		time.Sleep(time.Second)
-		go c.nodes[1].quorum.Submit(t.Context(), controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "orders", Replicas: []int32{1}}}})
-		time.Sleep(100 * time.Millisecond)
+		c := startHandoverCluster(t, bubble.Net(t), "log.dir.stall.timeout.ms=0 log.dir.slow.sync.ms=0", []int32{2, 3})
+		c.createTopic("other", 2, 1)
+		c.delayLogs(3, 6*time.Second)
+		acknowledged := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
+		var stopping sync.WaitGroup
+		stopping.Go(func() { stopNode(t, c.nodes[2]) })
+		time.Sleep(300 * time.Millisecond)
 		start := time.Now()
-		stopNode(t, c.nodes[3])
-		b, _ := c.nodes[1].quorum.Image().Broker(3)
-		if took := time.Since(start); !b.ShuttingDown || took < controlledShutdownTimeout {
-			t.Errorf("stopped after %v as %+v", took, b)
+		c.createTopic("meanwhile", 1)
+		image := c.nodes[1].quorum.Image()
+		if took := time.Since(start); took > time.Second || partitionOf(image, "other").Leader != 1 || partitionOf(image, "orders").Leader != 2 {
+			t.Errorf("a topic took %v, and the leaders are %d and %d", took, partitionOf(image, "other").Leader, partitionOf(image, "orders").Leader)
 		}
-		backlog()
+		stopping.Wait()
+		acknowledged()
 	})
 }
 
@@ -247,27 +251,64 @@ func TestStoppedBrokerIsListedOnlyForLibrdkafka(t *testing.T) {
 	})
 }
 
-func TestStuckHandoverEndsAtItsLimitOrAtACrash(t *testing.T) {
+func TestLaggingSuccessorPostponesAnOptionalChange(t *testing.T) {
 	t.Parallel()
-	for crash, want := range map[bool]time.Duration{false: 2 * time.Second, true: time.Second} {
-		bubble.Test(t, func(t *testing.T) {
-			c := startHandoverCluster(t, bubble.Net(t), "log.dir.stall.timeout.ms=0", []int32{2, 1, 3})
-			c.delayLogs(3, 3*time.Second)
-			acknowledged := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
-			q := c.nodes[1].quorum
-			if crash {
-				time.AfterFunc(want, func() {
-					_, _ = q.Submit(t.Context(), controller.FenceBroker{ID: 3, Epoch: c.nodes[3].session.epoch.Load()})
-				})
+	bubble.Test(t, func(t *testing.T) {
+		c := startHandoverCluster(t, bubble.Net(t), "log.dir.stall.timeout.ms=0 log.dir.slow.sync.ms=0", []int32{2, 3})
+		q := c.nodes[1].quorum
+		reassign := func(to ...int32) {
+			if _, err := q.Submit(t.Context(), controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "orders", Replicas: to}}}); err != nil {
+				t.Fatal(err)
 			}
-			start := time.Now()
-			_, err := q.Submit(t.Context(), controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "orders", Replicas: []int32{1, 3}}}})
-			if took := time.Since(start); err != nil || took.Truncate(time.Second) != want {
-				t.Errorf("crash: %v: the leader changed after %v: %v", crash, took, err)
+		}
+		reassign(3, 2)
+		c.delayLogs(3, 12*time.Second)
+		producer := client(t, c.nodes[2], kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		produce(t, producer, "orders", "one")
+		reply, err := q.Submit(t.Context(), controller.ElectLeaders{Topics: []controller.ElectLeadersTopic{{Name: "orders", Partitions: []kafkaproto.PartitionID{0}}}})
+		if err != nil || !errors.Is(reply.([]controller.ElectLeadersResult)[0].Partitions[0].Err, kafkaproto.ErrPreferredLeaderNotAvailable) {
+			t.Errorf("the election: %+v, %v", reply, err)
+		}
+		produce(t, producer, "orders", "two")
+		reassign(3)
+		if p := partitionOf(q.Image(), "orders"); p.Leader != 2 || !p.Moving() {
+			t.Errorf("before the follower has caught up: %+v", p)
+		}
+		c.delayLogs(3, 0)
+		time.Sleep(20 * time.Second)
+		if end := leader(t, c.nodes[3], "orders", 0).Status().End; end != 2 || partitionOf(q.Image(), "orders").Moving() {
+			t.Errorf("the new leader has %d of 2 records: %+v", end, partitionOf(q.Image(), "orders"))
+		}
+	})
+}
+
+func TestRestartCheckPredictsTheLossOfAShutdown(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := startHandoverCluster(t, slowNet{bubble.Net(t)}, "replica.fetch.max.bytes=1", []int32{2, 3})
+		warns := func() bool {
+			restart, err := c.nodes[1].monitor.CheckRestart(t.Context(), 2, health.Options{})
+			if err != nil {
+				t.Fatal(err)
 			}
-			acknowledged()
-		})
-	}
+			return slices.ContainsFunc(restart.Findings, func(f health.Finding) bool { return f.Check == "would_lose_records" })
+		}
+		if warns() {
+			t.Error("the check warns of an idle partition")
+		}
+		acknowledged := produceUntilRejected(t, leader(t, c.nodes[2], "orders", 0))
+		time.Sleep(6 * time.Second)
+		if !warns() {
+			t.Error("the check does not warn of a follower that falls behind")
+		}
+		stopNode(t, c.nodes[2])
+		acknowledged()
+		image := c.nodes[1].quorum.Image()
+		topic, _ := image.Topic("orders")
+		if loss := (controller.UnprovenReplicas{Image: image}).PossibleLosses(topic.ID)[0]; loss.Cause != controller.LossHandover || topic.Partitions[0].Leader != 3 {
+			t.Errorf("after the shutdown: %+v, %+v", loss, topic.Partitions[0])
+		}
+	})
 }
 
 func TestMisdirectedRequestsDoNotEachWaitForTheController(t *testing.T) {

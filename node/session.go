@@ -68,18 +68,23 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 // firstRegistration returns the registration for startup. It must report where acknowledged records may be missing, or
 // the controller could elect this broker there.
 //
-// Known data loss makes the whole registration unclean. After a mere crash, the loss is limited to unsynced writes.
-// Under log.flush.policy=always those exist only in topics with their own policy, so the registration lists them, and
-// counts as clean for the other topics.
+// Known data loss makes the whole registration unclean. If only the process has crashed, nothing is lost. If the machine has, the loss is
+// limited to unsynced writes, so the registration lists the topics that may have acknowledged those.
 func (s *brokerSession) firstRegistration(previous controller.PreviousRun) controller.RegisterBroker {
 	n := s.node
 	cmd := s.registration(!n.lost.records, previous)
-	if cmd.Clean && slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites) {
+	switch {
+	case !cmd.Clean:
+	case slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites):
 		var dirs []*log.Directory
 		for _, d := range n.dirs {
 			dirs = append(dirs, d.dir)
 		}
-		cmd.Unflushed, cmd.Clean = partition.UnflushedBeforeCrash(n.o.Config, n.quorum.Image(), cmd.ID, dirs...)
+		topics, listed := partition.UnflushedBeforeCrash(n.o.Config, n.quorum.Image(), cmd.ID, dirs...)
+		cmd.Unflushed = topics
+		cmd.AllUnflushed = !listed
+	default:
+		cmd.Killed = previous.Epoch > 0 && !previous.CleanShutdown
 	}
 	return cmd
 }
@@ -104,6 +109,12 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 	var deadline time.Time // counts from the first rejection, because there may be no controller before that
 	for {
 		reply, err := s.submit(ctx, c)
+		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && (c.Killed || c.AllUnflushed) { // an older controller supports neither
+			c.Clean = c.Clean && !c.AllUnflushed
+			c.Killed = false
+			c.AllUnflushed = false
+			continue
+		}
 		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && len(c.Unflushed) > 0 { // an older controller does not support Unflushed
 			c.Clean = false
 			c.Unflushed = nil

@@ -59,6 +59,7 @@ func readSettings(c *config.Config) (settings, error) {
 			MinInSyncReplicas:    c.Int("min.insync.replicas"),
 			UncleanElection:      c.Bool("unclean.leader.election.enable"),
 			TrustCrashedReplicas: c.Bool(controller.TrustCrashedReplicas),
+			ReturnWait:           c.Duration("leader.election.return.wait.ms"),
 			SessionTimeout:       c.Duration("broker.session.timeout.ms"),
 			InternalReplicas:     internalReplicas(c),
 			InternalMinISR: map[string]int{

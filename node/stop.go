@@ -132,6 +132,9 @@ func (n *Node) closeEngines() error {
 		case d.engine.Failed() == nil || n.checkLiveness() != nil:
 			errs = append(errs, err) // an earlier failure of one engine among several has already been logged
 		}
+		if d.engine.Failed() != nil {
+			_ = d.epochNotes().DistrustCache() // the disk may fail this too
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -176,7 +179,7 @@ func ignoreClosed(err error) error {
 // cannot commit, there must still be time to drain the clients.
 const controlledShutdownTimeout = 5 * time.Second
 
-// maxShutdownExtension applies while the controller responds. It covers another broker's handover, and then this one's.
+// maxShutdownExtension applies while the controller responds. It covers a handover that has to be repeated.
 const maxShutdownExtension = 15 * time.Second
 
 // controlledShutdownRoundTrips extends controlledShutdownTimeout on a slow network. An election and two forwarded
@@ -209,6 +212,7 @@ func (s *brokerSession) controlledShutdown(ctx context.Context) bool {
 	n.quorum.StepDown()
 	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: s.epoch.Load(), WantShutdown: true})
 	if err == nil {
+		n.manager.FinishAppends(ctx)
 		_, err = n.quorum.Submit(ctx, controller.FenceBroker{ID: n.settings.nodeID, Epoch: s.epoch.Load()})
 	}
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // (complete). Each drops one reference, and the struct returns to the pool after both.
 type pendingAppend struct {
 	p          *Partition
-	acks       int16
+	write                        // as admit sees it
 	nextOffset kafkaproto.Offset // the offset after the append's last record
 	deadline   time.Duration     // on the clock of Manager.elapsed
 	records    []byte            // the batches, or their references, while they are valid; see recordRejection
@@ -54,7 +54,7 @@ func newPendingAppend(p *Partition, r *AppendRequest) *pendingAppend {
 		pd = new(pendingAppend)
 		pd.logDone = pd.onWritten
 	}
-	pd.p, pd.acks, pd.release, pd.done, pd.publisher = p, r.Acks, r.Release, r.Done, r.Here
+	pd.p, pd.write, pd.release, pd.done, pd.publisher = p, r.write(), r.Release, r.Done, r.Here
 	pd.deadline = p.manager.elapsed() + max(r.Timeout, 0)
 	pd.result, pd.times = emptyResult, r.Times
 	pd.records = r.Records
@@ -151,13 +151,18 @@ func (pd *pendingAppend) reject(err error) {
 	p.mu.Lock()
 	p.endAppend(pd)
 	pd.result.LeaderID, pd.result.LeaderEpoch = p.metadataLeader.id, p.metadataLeader.epoch
-	withhold := err == errPaused && p.pause != nil && p.unavailable == nil
-	if withhold {
-		p.pause.withheld.add(pd)
-	}
+	held := p.hold(pd)
 	p.mu.Unlock()
-	if !withhold {
+	if !held {
 		pd.complete()
+	}
+}
+
+// endAppend is called once for every append, when it is rejected or about to be queued. Until then, it may be in the log but not in an
+// ackQueue, so that a change of leader would fail it however far it was replicated. p.mu is held.
+func (p *Partition) endAppend(pd *pendingAppend) {
+	if pd.counted {
+		p.appending--
 	}
 }
 
@@ -218,7 +223,7 @@ func (p *Partition) completeOrEnqueue(pd *pendingAppend) {
 //  3. acks=0 waits for nothing.
 //  4. This node no longer leads, or its log directory has failed. p.leader is stale, and a new leader may truncate the
 //     records. The result names the current leader.
-//  5. The records have reached the offset that the acks require (replication.Leader.Target).
+//  5. The records have reached the offset that the acks require (replication.Leader.Target), and no successor has been chosen that lacks them.
 //  6. The leader has lost its authority (authority.go), so the append would probably wait for its timeout. This comes
 //     after case 5, because records that have reached their target are acknowledged even without a lease.
 //
@@ -232,8 +237,11 @@ func (p *Partition) canComplete(pd *pendingAppend) bool {
 	case pd.acks == replication.AcksNone:
 	case p.unavailable != nil:
 		pd.result.Err, pd.result.LeaderID, pd.result.LeaderEpoch = p.unavailable, p.metadataLeader.id, p.metadataLeader.epoch
-	case pd.nextOffset <= p.leader.Target(pd.acks):
+	case pd.nextOffset <= p.leader.Target(pd.acks) && !p.withholdsAck(pd):
 		pd.result.Err = p.leader.Outcome(pd.acks)
+		if pd.acks == replication.AcksLeader {
+			p.noteAcknowledged(pd.nextOffset)
+		}
 	case p.manager.authority.lacksAuthority(p):
 		pd.result.Err = errUnconfirmedLeader
 	default:
@@ -253,7 +261,10 @@ func ackQueueIndex(acks int16) int {
 // takeCompleted removes the appends that can complete from their queues. Each queue is sorted by offset, so the scan
 // stops at the first append that must keep waiting. p.mu is held.
 func (p *Partition) takeCompleted() completionList {
-	completed := p.takeWithheld(false)
+	if p.handover != nil && p.handover.epoch < p.metadataLeader.epoch {
+		p.handover = nil
+	}
+	completed := p.takeHeld()
 	for i := range p.acks {
 		q := &p.acks[i]
 		q.checkSyncTimer()
@@ -266,12 +277,10 @@ func (p *Partition) takeCompleted() completionList {
 }
 
 // expire removes the appends that have timed out from their queues. Their records stay in the log and may still be
-// committed. next is the earliest deadline of the remaining appends and the pause, or 0 if there is none. p.mu is held.
+// committed. next is the earliest deadline of the remaining appends and the handover, or 0 if there is none. p.mu is held.
 func (p *Partition) expire(now time.Duration) (completed completionList, next time.Duration) {
-	completed = p.takeWithheld(p.pause != nil && p.pause.until <= now)
-	if p.pause != nil {
-		next = p.pause.until
-	}
+	next = p.endHandover(now)
+	completed = p.takeCompleted()
 	for i := range p.acks {
 		for pd := p.acks[i].first; pd != nil; {
 			succ := pd.succ

@@ -13,9 +13,13 @@ package partition
 //  1. It stops relying, so only synced records count, and the replicas sync at once.
 //  2. When the ISR has synced all committed records, it proposes the ISR as the protectors, or none.
 //  3. When the metadata has that change, it may rely on them.
+//
+// The leader takes the first two steps when the partition becomes idle, too. A power failure then neither delays its election nor
+// counts as a possible loss. Its next writes wait for their syncs, until they are frequent enough to repay two changes of the metadata.
 
 import (
 	"slices"
+	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -23,7 +27,22 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-const adaptivePolicy = "adaptive"
+const (
+	adaptivePolicy = "adaptive"
+	// idleAfter is the time without a write that makes a partition idle, and busyAfter the number of writes without such a gap that ends that.
+	idleAfter = 5 * time.Second
+	busyAfter = 10
+)
+
+// activity tells whether a partition that could have protectors is worth them.
+type activity struct {
+	lastWrite time.Duration // on the clock of Manager.elapsed
+	writes    int           // since it became idle, up to busyAfter
+	// partition is the state in the metadata, if its ISR could be the protectors, and otherwise nil.
+	partition *controller.Partition
+}
+
+func (a *activity) idle() bool { return a.writes < busyAfter }
 
 // mayRely reports whether the topic's replicas may rely on their ISRs. Some topics stay under "always", because other state depends on
 // their committed records: that of transactions and share groups, schema IDs, a link's switchover, and the deletion of WAL objects.
@@ -75,9 +94,8 @@ func (p *Partition) updateReliance(image *controller.Image, part *controller.Par
 	p.log().DeferSyncs(relies)
 	p.mu.Lock()
 	if s := p.isrState; s != nil {
-		if next := nextProtectors(part, wanted); !slices.Equal(next, part.Protectors) {
-			s.protectors = &protectorChange{part.PartitionEpoch, next}
-		}
+		p.watchActivity(part, wanted != nil)
+		p.wantProtectors(part)
 		// The response to a proposal may be ahead of the metadata.
 		relies = relies && part.PartitionEpoch == s.isr.PartitionEpoch() && !s.protectorsDue()
 	}
@@ -97,6 +115,74 @@ func (p *Partition) updateReliance(image *controller.Image, part *controller.Par
 	n := p.collectNotifications(highChanged, changed) // followers may have to sync
 	p.mu.Unlock()
 	n.notify()
+}
+
+// watchActivity begins or ends the search for idle periods. A partition starts as busy if it has just been created or has protectors, so
+// that a failover changes the metadata only of those that are in use. p.mu is held.
+func (p *Partition) watchActivity(part *controller.Partition, protectable bool) {
+	a := &p.isrState.activity
+	if !protectable {
+		a.partition = nil
+		return
+	}
+	if a.lastWrite == 0 && (part.LeaderEpoch == 0 || len(part.Protectors) > 0) {
+		a.lastWrite = p.manager.elapsed()
+		a.writes = busyAfter
+	}
+	a.partition = part
+	if !a.idle() {
+		p.watchDeadline(a.lastWrite + idleAfter)
+	}
+}
+
+// wantProtectors makes a change of the protectors due if they differ from the wanted ones. p.mu is held.
+func (p *Partition) wantProtectors(part *controller.Partition) {
+	s := p.isrState
+	var wanted []int32
+	if s.activity.partition != nil && !s.activity.idle() {
+		wanted = part.ISR
+	}
+	if next := nextProtectors(part, wanted); !slices.Equal(next, part.Protectors) {
+		s.protectors = &protectorChange{part.PartitionEpoch, next}
+	}
+}
+
+// noteWrite is called when a leader's log has grown. p.mu is held.
+func (p *Partition) noteWrite() {
+	if p.isrState == nil || !p.topic.Load().adaptive {
+		return
+	}
+	a := &p.isrState.activity
+	now := p.manager.elapsed()
+	if a.idle() {
+		if now-a.lastWrite >= idleAfter {
+			a.writes = 0
+		}
+		a.writes++
+		if !a.idle() && a.partition != nil {
+			p.wantProtectors(a.partition)
+			p.watchDeadline(now + idleAfter)
+		}
+	}
+	a.lastWrite = now
+}
+
+// endRelianceIfIdle is called at the partition's deadlines. The log defers its syncs until the metadata has the change, which delays a
+// write in between by 50 ms at most. p.mu is held.
+func (p *Partition) endRelianceIfIdle(now time.Duration) {
+	if p.isrState == nil || p.unavailable != nil {
+		return
+	}
+	switch a := &p.isrState.activity; {
+	case a.partition == nil || a.idle():
+	case now < a.lastWrite+idleAfter:
+		p.watchDeadline(a.lastWrite + idleAfter)
+	default:
+		a.writes = 0
+		p.leader.RelyOn(nil, p.manager.now()) // stricter, so the high watermark stays
+		p.wantProtectors(a.partition)
+		p.maybeProposeProtectors()
+	}
 }
 
 // relies reports whether the replica relies on its ISR. p.mu is held.

@@ -122,6 +122,27 @@ func TestAdaptiveFallsBackAndClearsItsProtectorsAfterTheSync(t *testing.T) {
 	}
 }
 
+func TestIdlePartitionHasNoProtectorsUntilItIsBusyAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startAdaptive(t, "orders", log.WALBuffered)
+		m.wantProtectors(1, 2, 3)
+		time.Sleep(idleAfter)
+		m.wantProtectors()
+		for range 2 * busyAfter {
+			m.mustProduce(m.id, "sporadic")
+			time.Sleep(idleAfter)
+			m.wantProtectors()
+		}
+		for range busyAfter {
+			m.mustProduce(m.id, "frequent")
+			time.Sleep(time.Second)
+		}
+		m.wantProtectors(1, 2, 3)
+		defer m.holdAllSyncs()()
+		m.mustProduce(m.id, "unsynced")
+	})
+}
+
 func TestAdaptiveSyncsTransactionsAtOnce(t *testing.T) {
 	t.Parallel()
 	marker := Marker{ProducerID: 7}

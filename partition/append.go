@@ -85,7 +85,7 @@ var emptyResult = AppendResult{
 //
 // An append with acks=all takes these steps:
 //
-//  1. admit checks leadership, the leader epoch and min.insync.replicas, and validate checks the batches.
+//  1. admit decides whether the leader accepts it (admission.go), and validate checks the batches.
 //  2. appendToLog passes the batches to the log, which checks sequence numbers, detects duplicates, assigns offsets and
 //     starts the write (log/wal_writer.go). The first batch of a transaction is verified with its coordinator
 //     beforehand (appendVerified).
@@ -108,15 +108,11 @@ func (p *Partition) Append(r AppendRequest) {
 	}
 	pd := newPendingAppend(p, &r)
 	now := p.manager.now()
-	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil {
+	if err := p.admit(r.write()); err != nil {
 		pd.reject(err)
 		return
 	}
 	t := p.topic.Load()
-	if t.mirror { // reject before contacting a transaction coordinator; appendToLog checks again
-		pd.reject(ErrMirror)
-		return
-	}
 	pd.sampled = t.sampled
 	data, err := t.validateWithSchemas(p, &r, kafkaproto.Timestamp(now.UnixMilli()))
 	if err == nil && r.AdmitProducer != nil {
@@ -162,37 +158,13 @@ func (p *Partition) appendValid(pd *pendingAppend, data []byte, r *AppendRequest
 	p.submit(pd, a)
 }
 
-// admit performs the checks that do not depend on the batches. In order, it checks the value of acks, leadership, the
-// request's leader epoch, the leader's authority, whether writes are paused for tiered storage or a rollback to Kafka,
-// and min.insync.replicas. A leader has authority unless it has lost contact with the controller and may have been
-// replaced (authority.go).
-func (p *Partition) admit(acks int16, requestEpoch kafkaproto.LeaderEpoch) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if acks < replication.AcksAll || acks > replication.AcksLeader {
-		return p.leader.Admit(acks) // INVALID_REQUIRED_ACKS, even on a follower
+func (r *AppendRequest) write() write {
+	w := write{source: fromBroker, acks: r.Acks, epoch: r.CurrentLeaderEpoch}
+	if r.Client {
+		w.source = fromProducer
 	}
-	if p.unavailable != nil {
-		return p.unavailable
-	}
-	if err := replication.CheckEpoch(requestEpoch, p.metadataLeader.epoch); err != nil {
-		return err
-	}
-	if !p.manager.authority.admits(p, acks) {
-		return errUnconfirmedLeader
-	}
-	if p.leader.Held() {
-		return errAwaitingTieredStorage
-	}
-	if p.topic.Load().writesBlocked {
-		return errImportRollback
-	}
-	return p.leader.Admit(acks)
+	return w
 }
-
-// errImportRollback rejects writes during a rollback to Apache Kafka. Its code is retriable, so producers continue if
-// the rollback is cancelled.
-var errImportRollback error = kafkaproto.ErrNotEnoughReplicas.With("the cluster rejects writes during streambus import back")
 
 // submit appends the batches, and completes the append when its acks are satisfied.
 func (p *Partition) submit(pd *pendingAppend, a log.Append) {
@@ -222,34 +194,29 @@ func (p *Partition) finishAppend(pd *pendingAppend, err error) {
 	p.completeOrEnqueue(pd)
 }
 
-// appendToLog appends the batches to the log under the current leader epoch. Leadership may have changed since admit,
+// appendToLog appends the batches to the log under the current leader epoch. The state may have changed since admit,
 // so it checks again under roleMu, which keeps the epoch fixed until the log has accepted the batches. After an error,
 // the log has none of them. The caller must call finishAppend next.
 func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	p.roleMu.RLock()
 	defer p.roleMu.RUnlock()
 	p.mu.Lock()
-	unavailable := p.unavailable
-	if unavailable == nil {
-		unavailable = p.beginAppend(pd)
+	rejection := p.admitLocked(pd.write)
+	if rejection == nil && pd.write.awaitsResponse() {
+		pd.counted = true
+		p.appending++
 	}
 	a.Epoch, pd.writeFailures = p.metadataLeader.epoch, p.writeFailures
 	// Without followers, nothing reads a durable topic's records before their sync, so the write can wait for it.
 	pd.deferToSync = p.isrState == nil && pd.acks != replication.AcksNone && p.leader.Durable()
 	p.mu.Unlock()
-	if unavailable != nil {
-		return unavailable
-	}
-	l := p.log()
-	if p.topic.Load().mirror {
-		if !pd.uploaded {
-			return ErrMirror
-		}
+	if rejection == ErrMirror && pd.uploaded {
 		return errNotLeader // the caller handles ErrMirror only while it still has the records
 	}
-	if p.topic.Load().registryOwned && !kafkaproto.Batch(a.Data).IsControl() {
-		return errRegistryOwned
+	if rejection != nil {
+		return rejection
 	}
+	l := p.log()
 	size := len(a.Data)
 	isReference := size > 0 && kafkaproto.Batch(a.Data).IsReference()
 	if isReference {

@@ -16,8 +16,6 @@ import (
 // authorityCheckInterval is how often a broker without a lease checks its leaders for waiting requests that must fail.
 const authorityCheckInterval = 250 * time.Millisecond
 
-var errUnconfirmedLeader error = kafkaproto.ErrNotLeaderOrFollower.With("this broker reaches neither the controller nor the partition's other replicas")
-
 // Leaderships counts the partitions that a broker without a lease leads. Suspended is unrelated to the controller's
 // suspension of a partition, which removes its leader.
 type Leaderships struct {

@@ -63,11 +63,8 @@ func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, 
 	if n := len(r.Records); n > t.segmentBytes() {
 		return nil, log.Appended{}, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", n, t.config.SegmentBytes)
 	}
-	if err := p.admit(replication.AcksAll, r.Epoch); err != nil {
+	if err := p.admit(write{fromCoordinator, replication.AcksAll, r.Epoch}); err != nil {
 		return nil, log.Appended{}, err
-	}
-	if p.topic.Load().mirror {
-		return nil, log.Appended{}, ErrMirror
 	}
 	l := p.log()
 	appended, err := p.appendAsLeader(l, log.Append{

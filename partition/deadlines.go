@@ -97,15 +97,17 @@ func (p *Partition) expireOverdue(at, now time.Duration) {
 		return
 	}
 	p.nextDeadline = 0
-	pauseExpired := p.pause != nil && p.pause.until <= now && p.unavailable == nil
+	handingOver := p.handover != nil && p.unavailable == nil
 	expired, next := p.expire(now)
 	if next != 0 {
 		p.watchDeadline(next)
 	}
+	handoverExpired := handingOver && p.handover == nil
+	p.endRelianceIfIdle(now)
 	p.mu.Unlock()
 	expired.completeAll()
-	if pauseExpired {
-		p.manager.reportRetry("leader_handover", errPauseExpired, p.logAttrs()...)
+	if handoverExpired {
+		p.manager.reportRetry("leader_handover", errHandoverExpired, p.logAttrs()...)
 	}
 }
 

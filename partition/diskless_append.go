@@ -60,7 +60,7 @@ func (p *Partition) appendDiskless(pd *pendingAppend, data []byte, r AppendReque
 func (p *Partition) appendUploaded(pd *pendingAppend, references []byte, r *AppendRequest, err error) {
 	defer p.uploads.Add(-1)
 	pd.records = references
-	if rejection := p.admit(r.Acks, r.CurrentLeaderEpoch); rejection != nil {
+	if rejection := p.admit(r.write()); rejection != nil && rejection != ErrMirror { // see appendToLog
 		err = rejection
 	} else if r.Abandoned != nil && r.Abandoned() {
 		err = errAbandoned

@@ -13,10 +13,10 @@
 //
 // Read partition.go first, for the state and its locks. Then:
 //
-//   - Produce: append.go (Partition.Append lists the steps), acks.go and flush.go.
+//   - Produce: append.go (Partition.Append lists the steps), admission.go (when a write is accepted), acks.go and flush.go.
 //   - Fetch: read.go and waiter.go.
 //   - A change of leader: apply.go, then becomeLeader in partition.go and becomeFollower in following.go. While a
-//     partition has no leader: log_reports.go.
+//     partition has no leader: log_reports.go. Before a planned change: handover.go.
 //   - ISR changes: insync.go and proposals.go.
 //   - Followers: fetchers.go, fetch_cycle.go, fetch_response.go and following_truncate.go.
 //   - Serving without a controller: authority.go.

@@ -10,31 +10,46 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func handoverOf(p *Partition) handover.Request {
+// handoverOf returns a request as release 0.7.0 sends it, unless there are successors.
+func handoverOf(p *Partition, successors ...int32) handover.Request {
 	epoch, _ := p.Epoch()
 	return handover.Request{WaitMillis: 2000, PauseMillis: 5000, Partitions: []handover.Partition{
-		{Topic: p.id.Topic[:], Partition: int32(p.id.Partition), LeaderEpoch: int32(epoch)},
+		{Topic: p.id.Topic[:], Partition: int32(p.id.Partition), LeaderEpoch: int32(epoch), Successors: successors},
 	}}
+}
+
+// handOverAll returns the last response.
+func (m *Manager) handOverAll(req handover.Request) (last handover.Response) {
+	m.handOver(m.ctx, req, func(resp handover.Response) { last = resp })
+	return last
+}
+
+// behindCluster has an acks=1 record that the isolated follower lacks.
+func behindCluster(t *testing.T, policy string, replicas ...int32) (*testCluster, *Partition) {
+	c := startCluster(t, policy, "replica.lag.time.max.ms=3600000")
+	id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", replicas...)}
+	c.mustProduce(id, "one")
+	c.net.isolate(2, true)
+	if got := c.produceTo(1, id, 1, batch("two")); got.Err != nil {
+		t.Fatal(got.Err)
+	}
+	return c, c.on(1, id)
 }
 
 func TestHandoverWaitsForFollowersWithinItsLimit(t *testing.T) {
 	for _, policy := range []string{"always", "interval", "never", "adaptive"} {
 		t.Run(policy, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startCluster(t, policy, "replica.lag.time.max.ms=3600000")
-				id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", 1, 2, 3)}
-				c.mustProduce(id, "one")
-				c.net.isolate(2, true)
-				if got := c.produceTo(1, id, 1, batch("two")); got.Err != nil {
-					t.Fatal(got.Err)
-				}
-				p := c.on(1, id)
-				if got := p.manager.handOver(handoverOf(p)); got.Lagging != 1 {
+				c, p := behindCluster(t, policy, 1, 2, 3)
+				if got := p.manager.handOverAll(handoverOf(p)); got.Lagging != 1 {
 					t.Errorf("with an isolated follower: %+v", got)
 				}
+				if got := p.manager.handOverAll(handoverOf(p, 2, 3)); got.Choices[0] != (handover.Choice{Successor: 3, End: 2}) || got.WaitedMillis > 500 {
+					t.Errorf("with a second successor: %+v", got)
+				}
 				c.net.isolate(2, false)
-				got := p.manager.handOver(handoverOf(p))
-				if end := c.on(2, id).log().Ends().Written; got.Lagging != 0 || end != 2 {
+				got := p.manager.handOverAll(handoverOf(p))
+				if end := c.on(2, p.id).log().Ends().Written; got.Lagging != 0 || end != 2 {
 					t.Errorf("%+v, and the follower's log ends at %d", got, end)
 				}
 			})
@@ -42,16 +57,56 @@ func TestHandoverWaitsForFollowersWithinItsLimit(t *testing.T) {
 	}
 }
 
+func TestOptionalHandoverToALaggingFollowerIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := behindCluster(t, "always", 1, 2)
+		req := handoverOf(p, 2)
+		req.Partitions[0].Optional = true
+		for _, farBehind := range []bool{false, true} {
+			got := p.manager.handOverAll(req)
+			if got.Choices[0].Successor != handover.NoSuccessor || (got.WaitedMillis == 0) != farBehind || p.LacksSuccessor() != farBehind {
+				t.Errorf("far behind: %v: %+v, and LacksSuccessor is %v", farBehind, got, p.LacksSuccessor())
+			}
+			if got := c.produceTo(1, p.id, 1, batch("at once")); got.Err != nil {
+				t.Errorf("after the refusal: %v", got.Err)
+			}
+			time.Sleep(maxSuccessorLag)
+		}
+		if got := p.manager.handOverAll(handoverOf(p, 2)); got.Choices[0] != (handover.Choice{Successor: 2, End: 1, LosesRecords: true}) || got.WaitedMillis < 2000 {
+			t.Errorf("a shutdown: %+v", got)
+		}
+	})
+}
+
+func TestChoiceOfASuccessor(t *testing.T) {
+	const undecided = -2
+	ends := func(first, second kafkaproto.Offset) []successorEnd { return []successorEnd{{2, first}, {3, second}} }
+	for name, c := range map[string]struct {
+		progress handoverProgress
+		want     int32
+	}{
+		"the best is complete":              {handoverProgress{successors: ends(10, 12)}, 2},
+		"the best gets a moment":            {handoverProgress{successors: ends(9, 10)}, undecided},
+		"the second is complete":            {handoverProgress{successors: ends(9, 10), waited: preferenceWait}, 3},
+		"a request waits for a third":       {handoverProgress{successors: ends(10, 10), awaitingAcks: true}, undecided},
+		"the third has stalled":             {handoverProgress{successors: ends(10, 10), awaitingAcks: true, stalled: true}, 2},
+		"only unacknowledged ones are lost": {handoverProgress{successors: ends(7, 8), acknowledged: 8, stalled: true}, 3},
+		"acknowledged ones would be lost":   {handoverProgress{successors: ends(7, 8), acknowledged: 9, stalled: true}, undecided},
+		"the time is over":                  {handoverProgress{successors: ends(7, 8), acknowledged: 9, overdue: true}, 3},
+		"an optional change":                {handoverProgress{successors: ends(7, 8), optional: true, stalled: true}, handover.NoSuccessor},
+		"all are fenced":                    {handoverProgress{}, handover.NoSuccessor},
+	} {
+		c.progress.end = 10
+		choice, decided := c.progress.choose()
+		if decided != (c.want != undecided) || decided && choice.Successor != c.want {
+			t.Errorf("%s: %+v, decided: %v", name, choice, decided)
+		}
+	}
+}
+
 func TestSlowDiskShortensOnlyItsOwnHandovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, "always", "replica.lag.time.max.ms=3600000")
-		id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", 1, 2, 3)}
-		c.mustProduce(id, "one")
-		c.net.isolate(2, true)
-		if got := c.produceTo(1, id, 1, batch("two")); got.Err != nil {
-			t.Fatal(got.Err)
-		}
-		p := c.on(1, id)
+		_, p := behindCluster(t, "always", 1, 2, 3)
 		disks := &p.manager.proposals.disks
 		for _, slow := range []*Dir{new(Dir), p.Dir()} {
 			synctest.Wait() // the monitor's next check replaces the status
@@ -59,7 +114,7 @@ func TestSlowDiskShortensOnlyItsOwnHandovers(t *testing.T) {
 			disks.dirs[0].status = SlowDisk{Dir: slow, Latency: time.Second, Outlier: true}
 			disks.mu.Unlock()
 			began := time.Now()
-			p.manager.handOver(handoverOf(p))
+			p.manager.handOverAll(handoverOf(p))
 			if waited, own := time.Since(began), slow == p.Dir(); (waited < 2*slowDiskHandoverWait) != own {
 				t.Errorf("waited for %v; the partition's own disk is slow: %v", waited, own)
 			}
@@ -71,7 +126,7 @@ func TestPausedLeaderNamesItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("orders")
-		n.manager.handOver(handoverOf(p))
+		n.manager.handOverAll(handoverOf(p))
 		waiting := n.send(p, 1, batch("rejected"))
 		n.send(p, 0, batch("appended"))
 		n.advance(time.Second)
@@ -90,10 +145,10 @@ func TestPauseExpiresIfTheLeaderStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("orders")
-		n.manager.handOver(handoverOf(p))
+		n.manager.handOverAll(handoverOf(p))
 		waiting := n.send(p, -1, batch("rejected"))
 		n.advance(time.Second)
-		n.manager.handOver(handoverOf(p))
+		n.manager.handOverAll(handoverOf(p))
 		n.advance(4 * time.Second)
 		waiting.silent()
 		n.advance(time.Second)
@@ -107,11 +162,11 @@ func TestPauseDoesNotOutliveItsEpoch(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("orders")
 		req := handoverOf(p)
-		n.manager.handOver(req)
+		n.manager.handOverAll(req)
 		n.bump()
 		n.manager.Apply(n.img, controller.Changes{All: true})
 		n.send(p, -1, batch("in the next epoch")).waitOK()
-		n.manager.handOver(req)
+		n.manager.handOverAll(req)
 		n.send(p, -1, batch("after a late copy")).waitOK()
 	})
 }
@@ -122,7 +177,7 @@ func TestHandoverIsNotThrottled(t *testing.T) {
 	n.manager.throttles.outgoing.set(0)
 	joining := &ReadRequest{ReplicaID: 2}
 	before, _ := p.throttleFollower(joining)
-	n.manager.handOver(handoverOf(p))
+	n.manager.handOverAll(handoverOf(p))
 	if during, _ := p.throttleFollower(joining); !before || during {
 		t.Errorf("the follower waits before the handover: %v; during it: %v", before, during)
 	}

@@ -26,6 +26,7 @@ type isrState struct {
 	queued   bool // the proposal in flight is in the proposalSender's queue
 
 	protectors *protectorChange // the latest one, or nil (adaptive.go)
+	activity   activity
 
 	sessions       followerSessions
 	lacksAuthority bool // the leader lacked authority at the last check (authority.go)

@@ -106,11 +106,8 @@ func (m Mirror) Aborted(from, to kafkaproto.Offset) ([]log.AbortedTxn, error) {
 func (m Mirror) mutateLog(do func(*log.Log) error) error {
 	m.P.roleMu.RLock()
 	defer m.P.roleMu.RUnlock()
-	if err := m.P.admit(replication.AcksLeader, m.Epoch); err != nil {
+	if err := m.P.admit(write{fromMirror, replication.AcksLeader, m.Epoch}); err != nil {
 		return err
-	}
-	if !m.P.topic.Load().mirror {
-		return errEpochChanged
 	}
 	return do(m.P.log())
 }

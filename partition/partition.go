@@ -59,12 +59,15 @@ type Partition struct {
 	logStart          kafkaproto.Offset // the log start offset, as last reported
 	acks              [2]ackQueue       // waiting appends: acks=1, acks=all
 	waiters           []*Waiter
-	replicaWaiters    int           // how many of the waiters are fetches of followers
-	writeFailures     uint32        // counts the appends that the log accepted but could not write
-	appending         int32         // see beginAppend
-	pause             *appendPause  // nil unless the leadership is being handed over (handover.go)
-	flushing          *flushWaiter  // nil unless an append is traced; see AppendTimes
-	nextDeadline      time.Duration // when expireOverdue is next due; 0 if it is not scheduled
+	replicaWaiters    int               // how many of the waiters are fetches of followers
+	writeFailures     uint32            // counts the appends that the log accepted but could not write
+	appending         int32             // the producers' appends between admitLocked in appendToLog and endAppend
+	acknowledged      kafkaproto.Offset // no record from here on has been acknowledged with acks=1
+	replicatedAt      time.Duration     // the last such acknowledgement at which all earlier ones were committed
+	handover          *handoverState    // nil unless the leadership is being handed over
+	held              completionList    // see admission.go
+	flushing          *flushWaiter      // nil unless an append is traced; see AppendTimes
+	nextDeadline      time.Duration     // when expireOverdue is next due; 0 if it is not scheduled
 }
 
 // leaderHint is the leader and the leader epoch according to the metadata.
@@ -127,6 +130,7 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 		LogStart: ends.Start, KnownHighWatermark: known, Held: hold != notHeld,
 	}), true, ends.Written
 	p.unavailable = failed
+	p.acknowledged = ends.Next // by an earlier leader
 	p.metadataLeader, p.logStart = leaderHint{self, a.Epoch}, ends.Start
 	n := p.collectNotifications(true, true)
 	p.mu.Unlock()
@@ -244,6 +248,9 @@ func (p *Partition) onLogUpdate() {
 		} else {
 			p.leader.SetTime(p.manager.now)
 			highChanged = p.leader.ReportPositions(p.manager.nodeID, positions)
+			if logChanged {
+				p.noteWrite()
+			}
 			p.maybeProposeProtectors()
 		}
 	}

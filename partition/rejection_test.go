@@ -51,7 +51,7 @@ var rejectionExits = map[string]rejectionExit{
 	"mirror meanwhile":    {validated: becomeMirror},
 	"after recompression": {validated: resign, configs: []string{"compression.type", "gzip"}},
 	"handover": {
-		validated: func(p *Partition) { p.manager.handOver(handoverOf(p)) },
+		validated: func(p *Partition) { p.manager.handOverAll(handoverOf(p)) },
 		after:     func(n *testNode, _ *Partition) { n.advance(time.Minute) },
 	},
 	"registry unavailable": {configs: validatesSchemas, before: func(_ *Partition, r *AppendRequest) {

@@ -17,7 +17,6 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pause"
-	"github.com/streambus/streambus/replication"
 )
 
 const resumePollInterval = 25 * time.Millisecond
@@ -45,13 +44,6 @@ func (a *authorityChecker) resuming() bool {
 type resumeLimit struct {
 	leaseEnd time.Time     // a later one shows that the lease was renewed in between
 	deadline time.Duration // on the clock of Manager.elapsed
-}
-
-// admits reports whether a leader may append. A resuming one may if the result depends on followers, which is safe without
-// authority (replication.Authority). Coordinators need that: their timers and queued inputs do not pass AwaitResumed, and
-// a rejected append would make them reload. p.mu is held.
-func (a *authorityChecker) admits(p *Partition, acks int16) bool {
-	return a.evaluate(p) == replication.Confirmed || acks == replication.AcksAll && len(p.isrState.isr.Members()) > 1 && a.resuming()
 }
 
 // tryResume ends the resuming if the followers confirm all leaderships, and reports whether they do.

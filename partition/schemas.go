@@ -65,7 +65,7 @@ func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now 
 	if err := r.Schemas.CatchUp(); err != nil {
 		return nil, kafkaproto.ErrNotEnoughReplicas.With("cannot validate a schema id: %v", err) // all producers retry this code
 	}
-	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil { // the lease or the ISR may have changed during the wait
+	if err := p.admit(r.write()); err != nil { // the lease or the ISR may have changed during the wait
 		return nil, err
 	}
 	r.inspector = r.Schemas.Inspector(t.name, t.validation)

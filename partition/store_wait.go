@@ -43,8 +43,6 @@ const (
 // needsManifest reports whether the hold outlasts a manifest that the leader rejects, such as a foreign or fenced one.
 func (h storeHold) needsManifest() bool { return h == heldWhileCopying || h == heldUntilCompared }
 
-var errAwaitingTieredStorage = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
-
 // storeWait returns the hold of a new leader.
 func (p *Partition) storeWait(a replication.Assignment) storeHold {
 	if p.manager.carrier == nil || !p.topic.Load().config.Tiering.Enable {

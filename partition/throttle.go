@@ -151,7 +151,7 @@ func (p *Partition) throttleFollower(r *ReadRequest) (wait, throttled bool) {
 	}
 	p.mu.Lock()
 	inSync := p.isrState != nil && slices.Contains(p.isrState.isr.Members(), r.ReplicaID)
-	awaited := p.pause != nil // a handover waits for the replica that completes a reassignment
+	awaited := p.handover != nil // a handover waits for the replica that completes a reassignment
 	p.mu.Unlock()
 	if inSync || awaited {
 		return false, false

@@ -333,7 +333,8 @@ type MarkerRequest struct {
 // verification, because the transaction has ended. A conditional marker may fail with a *MarkerRejectedError.
 func (p *Partition) AppendMarker(r MarkerRequest) {
 	pd := newPendingAppend(p, &AppendRequest{Acks: replication.AcksAll, Timeout: r.Timeout, Done: r.Done})
-	if err := p.admit(replication.AcksAll, kafkaproto.NoLeaderEpoch); err != nil {
+	pd.write = write{fromMarker, replication.AcksAll, kafkaproto.NoLeaderEpoch}
+	if err := p.admit(pd.write); err != nil {
 		pd.reject(err)
 		return
 	}

@@ -148,6 +148,14 @@ func (s *ISR) Members() []int32 { return s.decided.ISR }
 // PartitionEpoch returns the partition epoch of the latest known decision.
 func (s *ISR) PartitionEpoch() int32 { return s.decided.PartitionEpoch }
 
+// LastCaughtUp returns when a follower is last known to have had all of the leader's records, or the zero time.
+func (s *ISR) LastCaughtUp(id int32) time.Time {
+	if t := s.find(id); t != nil {
+		return t.lastCaughtUpTime
+	}
+	return time.Time{}
+}
+
 // Pending returns the proposal in flight, or nil if there is none.
 func (s *ISR) Pending() *Proposal { return s.pending }
 

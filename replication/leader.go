@@ -202,6 +202,14 @@ func (l *Leader) HighWatermark() kafkaproto.Offset { return l.highWatermark }
 // not depend on min.insync.replicas.
 func (l *Leader) ReplicatedEnd() kafkaproto.Offset { return max(l.highWatermark, l.lowestEnd(true)) }
 
+// EndOf returns the offset below which a member of the ISR or ELR has all records.
+func (l *Leader) EndOf(id int32) kafkaproto.Offset {
+	if r := l.find(id); r != nil {
+		return max(l.highWatermark, l.countedEnd(r.positions))
+	}
+	return kafkaproto.NoOffset
+}
+
 // Epoch returns the leader epoch.
 func (l *Leader) Epoch() kafkaproto.LeaderEpoch { return l.epoch }
 

@@ -71,11 +71,35 @@ func (s *Sim) changeFlushPolicy(d dice) {
 	}
 }
 
-// expectedProtectors returns those of a partition that has recovered, so that a run fails if it keeps waiting for syncs.
+// writeStreak counts a partition's acknowledgements in one leader epoch, since it was last idle.
+type writeStreak struct {
+	epoch kafkaproto.LeaderEpoch
+	count int
+	last  time.Duration
+}
+
+// A streak with these limits is well beyond those at which a leader regards a partition as busy.
+const (
+	maxStreakGap = 3 * time.Second
+	busyStreak   = 20
+)
+
+func (w *writeStreak) add(epoch kafkaproto.LeaderEpoch, now time.Duration) {
+	if epoch != w.epoch || now-w.last > maxStreakGap {
+		w.count = 0
+	}
+	*w = writeStreak{epoch, w.count + 1, now}
+}
+
+// expectedProtectors returns those of a partition that has recovered, so that a run fails if a busy one keeps waiting for syncs.
 func (s *Sim) expectedProtectors(t *controller.Topic, p *controller.Partition) []int32 {
 	own := s.quorum.image.Config(controller.TopicConfig, t.Name)
 	syncs := own["flush.policy"] == always.String() || own["flush.messages"] == "1" || t.ID == s.transactions || t.ID == s.shared
 	if s.plan.policy != adaptive || syncs || len(p.Replicas) < 3 {
+		return nil
+	}
+	w := s.check.part(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}).streak
+	if busy := w.epoch == p.LeaderEpoch && w.count >= busyStreak && s.now()-w.last < maxStreakGap; !busy && len(p.Protectors) == 0 {
 		return nil
 	}
 	return p.ISR

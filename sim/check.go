@@ -14,19 +14,20 @@ import (
 // checks records everything that is observable from outside the nodes: the responses to clients, the metadata, and the
 // contents of the disks. All of StreamBus's guarantees are checked against it.
 type checks struct {
-	s        *Sim
-	findings []string
-	faults   int
-	crashes  int // processes that were killed, by power failures too
-	powered  int // power failures
-	acks     int // acknowledged records
-	read     int // records that consumers were shown
-	progress int // records that members of consumer groups (KIP-848) have committed
-	served   int // probes that had to succeed, and did
-	late     int // requests that arrived after their sender had given up, or again
-	survived int // committed records that running replicas had when an operator dealt with a failed directory
-	rejected int // probes that a replaced leader had to reject
-	stored   int // records that only the object store had in the end
+	s         *Sim
+	findings  []string
+	faults    int
+	crashes   int // processes that were killed, by power failures too
+	powered   int // power failures
+	acks      int // acknowledged records
+	read      int // records that consumers were shown
+	progress  int // records that members of consumer groups (KIP-848) have committed
+	served    int // probes that had to succeed, and did
+	late      int // requests that arrived after their sender had given up, or again
+	survived  int // committed records that running replicas had when an operator dealt with a failed directory
+	rejected  int // probes that a replaced leader had to reject
+	handovers int // successors that running leaders have chosen
+	stored    int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	deleted, compacted int
 	parallelCopies     atomic.Int64
@@ -56,6 +57,8 @@ type partHistory struct {
 	committed   []record                       // the committed records, indexed by offset
 	compared    map[*process]kafkaproto.Offset // up to where a replica was compared
 	complete    completeReplicas
+	streak      writeStreak
+	planned     plannedChanges
 	overwritten bool // an offset that was acknowledged with acks=all was acknowledged again, for another record
 	forced      bool // an operator has requested an unclean election
 }
@@ -175,6 +178,11 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		if r, ok := e.(*controller.BrokerRegistered); ok {
 			brokers[r.Broker.ID] = &r.Broker
 		}
+		if b, ok := e.(*controller.BrokerChanged); ok {
+			changed := *brokers[b.ID]
+			changed.Fenced = b.Fenced
+			brokers[b.ID] = &changed
+		}
 		change, ok := e.(*controller.PartitionChanged)
 		if !ok {
 			continue
@@ -182,6 +190,9 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		id := kafkaproto.TopicPartition{Topic: change.Topic, Partition: change.Partition.ID}
 		if before, known := old.Partition(id); known {
 			c.changed(id, cmp.Or(latest[id], before), &change.Partition)
+			if was := cmp.Or(latest[id], before); was.LeaderEpoch != change.Partition.LeaderEpoch {
+				c.epochEnded(id, was, old, brokers)
+			}
 			c.part(id).complete.update(c.s, brokers, &change.Partition)
 			if c.live != nil {
 				c.live.changed(id, cmp.Or(latest[id], before), &change.Partition)
@@ -241,6 +252,9 @@ func (c *checks) acked(id kafkaproto.TopicPartition, p *producer, base kafkaprot
 		}
 	}
 	c.acks += len(values)
+	if known := c.s.known(id); known != nil {
+		h.streak.add(known.LeaderEpoch, c.s.now())
+	}
 	if p.acks != 1 {
 		c.s.ackReceived()
 	}

@@ -249,6 +249,7 @@ func (c *checks) checkPromises(h *partHistory, all []record) {
 			return
 		}
 	}
+	c.checkLeaderAcks(h, at)
 	for o, s := range h.shown {
 		if r, ok := at[o]; !ok || r != s {
 			c.failLost(h, fmt.Sprintf("%s was shown at offset %d", short(s.value), o), r, ok)

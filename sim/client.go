@@ -96,7 +96,7 @@ func (c *client) learnEpoch(id kafkaproto.TopicPartition, epoch kafkaproto.Leade
 // The brokers' side.
 
 // produce appends what a client has sent.
-func (l *process) produce(id kafkaproto.TopicPartition, records []byte, acks int16, reply func(any)) {
+func (l *process) produce(id kafkaproto.TopicPartition, records []byte, first string, acks int16, reply func(any)) {
 	p, err := l.manager.Partition(id)
 	if err != nil {
 		reply(partition.AppendResult{Err: err})
@@ -106,6 +106,10 @@ func (l *process) produce(id kafkaproto.TopicPartition, records []byte, acks int
 		Records: records, Acks: acks, Timeout: 3 * time.Second, Client: true, Version: 13, CurrentLeaderEpoch: -1,
 		Done: func(r partition.AppendResult) {
 			reply(r)
+			if r.Err == nil && acks == replication.AcksLeader {
+				ack := leaderAck{kafkaproto.Batch(records).PartitionLeaderEpoch(), r.BaseOffset, first}
+				l.s.later(0, "acknowledged", func() { l.s.check.part(id).planned.acks = append(l.s.check.part(id).planned.acks, ack) })
+			}
 			if r.Err == nil && acks == replication.AcksAll {
 				l.s.after(0, &event{owner: l.n, process: l, what: "acknowledged", do: func() { l.s.acknowledged(l, id, r.BaseOffset) }})
 			}

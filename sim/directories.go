@@ -54,11 +54,12 @@ func withProperty(base *config.Config, name, value string) *config.Config {
 // logDir is a log directory of a process.
 type logDir struct {
 	partition.Dir
-	clean bool // its log was closed cleanly
+	clean   bool // its log was closed cleanly
+	cacheID string
 }
 
 func (d *logDir) epochNotes() brokerepoch.Notes {
-	return brokerepoch.Notes{Dir: d.Directory, Clean: d.clean}
+	return brokerepoch.Notes{Dir: d.Directory, Clean: d.clean, CacheID: d.cacheID}
 }
 
 func (l *process) openDirectory(e env.Env, path string) (err error) {
@@ -73,7 +74,7 @@ func (l *process) openDirectory(e env.Env, path string) (err error) {
 		WALIO: []log.WALIO{log.WALBuffered, log.WALDirect}[mix(s.plan.seed)>>l.n.id&1], RecentBytes: 64 << 10, PaceSyncs: true,
 		CPUBusy:      func() bool { return true },
 		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), CleanInterval: 3 * time.Second, Events: log.Events{
-			Recovered:  func(r log.Recovery) { d.clean = r.Clean },
+			Recovered:  func(r log.Recovery) { d.clean, d.cacheID = r.Clean, e.FS.CacheID(path) },
 			Corruption: func(err *log.CorruptionError) { s.fromInside("%s: %v", l.n.name(), err) },
 			Trouble: func(what string, err error) {
 				s.note(l.n.name(), "retriable error: %s: %v", what, err)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -167,6 +168,14 @@ func (d *disk) release() {
 		op.apply()
 		close(op.done)
 	}
+}
+
+// CacheID implements env.FS. In half of the runs, a start cannot tell a killed process from a power failure.
+func (d *disk) CacheID(string) string {
+	if d.s.plan.seed%2 == 0 {
+		return ""
+	}
+	return strconv.Itoa(d.n.boots)
 }
 
 // clone is the disk as the next process finds it: after kill -9 all that was written is there; after a power cut what was

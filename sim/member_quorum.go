@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/lease"
+	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -252,7 +253,7 @@ func (l *process) publishLease() {
 	l.leaseStatus.Store(&status)
 }
 
-func (l *process) leaseEnd() time.Time { return l.leaseStatus.Load().Until() }
+func (l *process) leaseEnd() time.Time { return l.leaseStatus.Load().AfterSuspend(pause.LastSuspend(l.watchedClock)).Until() }
 
 // Submit implements partition.Quorum.
 func (l *process) Submit(ctx context.Context, cmd controller.Command) (any, error) {

@@ -31,6 +31,7 @@ type node struct {
 	disk    *disk
 	process *process // nil: no process
 	starts  int
+	boots   int  // counts the power failures
 	powered bool // the computer runs, so that connections to a dead process are refused
 	paused  bool
 	absent  bool     // it has not joined or has left, so nothing starts it
@@ -227,10 +228,17 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.courier = l.newMarkerSender()
 	l.manager = partition.NewManager(partition.Options{
 		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Lost: l.n.lostDirectory, Stopped: (&stoppedBrokers{l: l}).stopped,
-		LeaseSuspended: func() bool { return l.clock.Now().Before(l.leaseStatus.Load().SuspendedUntil()) },
+		LeaseSuspended: func() bool { return l.clock.Now().Before(l.leaseStatus.Load().AfterSuspend(pause.LastSuspend(l.watchedClock)).SuspendedUntil()) },
 		CPUBusy:        func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
 		Env:            e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: l.n.config(), Quorum: l, Peers: peers{l}, Lease: l.leaseEnd,
-		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
+		Events: partition.Events{
+			Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) },
+			Retrying: func(operation string, _ error, _ ...any) {
+				if operation == "leader_handover" {
+					s.later(0, "handover expired", func() { s.check.handoverExpired(l) })
+				}
+			},
+		},
 	})
 	l.openShares(e)
 	l.host = shard.NewHost(shard.Options{
@@ -291,6 +299,9 @@ func (n *node) loseDisk(power bool) *disk {
 	d := dice{n.s, streamCrash, n.id}
 	old := n.disk
 	old.abandon()
+	if power {
+		n.boots++
+	}
 	kept := []int{0, 30, 70, 100}[d.below(4)]
 	if n.s.plan.policy == adaptive && (d.percent(80) || n.slow()) {
 		kept = 0 // or one of three disks would nearly always keep the last records
@@ -326,7 +337,7 @@ func (n *node) shutDown() {
 			l.end()
 		}
 	}
-	l.s.after(5*time.Second, &event{owner: n, process: l, what: "hand over", do: stop})
+	l.s.after(3*sessionTime, &event{owner: n, process: l, what: "hand over", do: stop})
 	l.submit(controller.BrokerHeartbeat{ID: n.id, Epoch: l.epoch, WantShutdown: true}, func(any, error) { stop() })
 }
 

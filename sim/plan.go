@@ -237,7 +237,7 @@ func makeConfig(d *planDice, p policy, overrides ...string) *config.Config {
 }
 
 func (p *plan) defaults() controller.Defaults {
-	return controller.Defaults{NumPartitions: 1, ReplicationFactor: 3, MinInSyncReplicas: 1, SessionTimeout: p.session()}
+	return controller.Defaults{NumPartitions: 1, ReplicationFactor: 3, MinInSyncReplicas: 1, SessionTimeout: p.session(), ReturnWait: 2 * sessionTime, Handovers: true}
 }
 
 // session is broker.session.timeout.ms.

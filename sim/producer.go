@@ -147,7 +147,7 @@ func (l *partitionQueue) sendOne(b *outBatch, to int32) {
 		return
 	}
 	id, acks := l.id, l.p.acks
-	l.p.call(to, produceLane, requestTimeout, func(at *process, reply func(any)) { at.produce(id, records, acks, reply) }, func(v any, err error) {
+	l.p.call(to, produceLane, requestTimeout, func(at *process, reply func(any)) { at.produce(id, records, b.values[0], acks, reply) }, func(v any, err error) {
 		b.flying = false
 		l.inFlight--
 		r, ok := v.(partition.AppendResult)

@@ -2,10 +2,12 @@ package sim
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/extension/handover"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/internal/pause"
 )
@@ -29,6 +31,8 @@ type quorum struct {
 	machine *controller.Machine
 	flight  *proposal
 	waiting []*command
+	held    map[machine.Ticket]*command // their replies wait for handovers
+	ticket  machine.Ticket
 	timers  map[string]*event
 	running bool // an election is on its way
 	forced  bool // and takes place though the leader is well
@@ -64,6 +68,7 @@ type proposal struct {
 	calls   []*command
 	replies []machine.Reply
 	data    []byte
+	sends   []machine.Send
 }
 
 var (
@@ -196,6 +201,7 @@ func (q *quorum) depose() {
 	}
 	clear(q.timers)
 	fail(calls, errRetry)
+	q.failHeld()
 	if r == nil {
 		return
 	}
@@ -211,6 +217,13 @@ func (q *quorum) depose() {
 			}
 		})
 	}
+}
+
+func (q *quorum) failHeld() {
+	for _, ticket := range slices.Sorted(maps.Keys(q.held)) {
+		q.held[ticket].reply(outcome{err: errUnknown})
+	}
+	q.held = map[machine.Ticket]*command{}
 }
 
 func fail(calls []*command, err error) {
@@ -242,6 +255,7 @@ func (q *quorum) apply(data []byte, term uint64) error {
 
 // takeOver starts a controller's machine on the committed image.
 func (q *quorum) takeOver() {
+	q.failHeld()
 	q.machine = controller.NewMachine(q.image, q.s.plan.defaults())
 	q.step(controller.Input{Command: controller.TakeOver{}})
 	q.ready = true
@@ -289,25 +303,34 @@ func (q *quorum) decide() {
 	if q.flight != nil || !q.ready || len(q.waiting) == 0 {
 		return
 	}
-	r := &proposal{term: q.term, calls: q.waiting}
+	r, calls := &proposal{term: q.term}, q.waiting
 	q.waiting = nil
 	base := q.machine.Image()
 	var events []controller.Event
-	for i, c := range r.calls {
-		res := q.step(controller.Input{Ticket: machine.Ticket(i), Command: c.cmd, Timer: c.timer})
+	for _, c := range calls {
+		q.ticket++
+		if c.reply != nil {
+			q.held[q.ticket] = c
+		}
+		res := q.step(controller.Input{Ticket: q.ticket, Command: c.cmd, Timer: c.timer})
 		q.s.check.moved(q.machine.Image(), c.cmd, res.Records)
 		if err := q.machine.Replay(res.Records); err != nil {
 			q.s.check.fail("the controller's decision on %T does not fit its own image: %v", c.cmd, err)
 			return
 		}
 		events = append(events, res.Records...)
-		if len(res.Replies) == 0 {
-			res.Replies = make([]machine.Reply, 1)
+		r.sends = append(r.sends, res.Sends...)
+		for _, reply := range res.Replies {
+			if held := q.held[reply.Ticket]; held != nil {
+				delete(q.held, reply.Ticket)
+				r.calls = append(r.calls, held)
+				r.replies = append(r.replies, reply)
+			}
 		}
-		r.replies = append(r.replies, res.Replies[0])
 	}
 	took := q.dice().latency(300*time.Microsecond, 15*time.Millisecond) + 2*q.s.net.latency
 	if len(events) == 0 {
+		q.send(r)
 		q.s.later(took, "verify", func() { q.verified(r, base.LastIndex()) })
 		return
 	}
@@ -327,6 +350,12 @@ func (q *quorum) verified(r *proposal, index uint64) {
 		return
 	}
 	r.sendReplies(index)
+}
+
+func (q *quorum) send(r *proposal) {
+	for _, s := range r.sends {
+		q.requestHandover(*s.Message.(*handover.Request))
+	}
 }
 
 func (r *proposal) sendReplies(index uint64) {
@@ -354,6 +383,7 @@ func (q *quorum) commit(r *proposal) {
 	}
 	q.machine.Committed(q.image)
 	r.sendReplies(q.index)
+	q.send(r)
 	q.decide()
 }
 

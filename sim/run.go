@@ -28,6 +28,8 @@ type Result struct {
 	survived int // committed records that running replicas had when an operator dealt with a failed directory
 	rejected int // probes that a replaced leader had to reject
 	Stored   int // records that only the object store had in the end
+	// The successors that running leaders have chosen.
+	handovers int
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
 	reportedLosses     int
@@ -86,7 +88,8 @@ func (s *Sim) result(o Options) Result {
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
 		parallelCopies: s.check.parallelCopies.Load(), reportedLosses: s.check.reportedLosses,
-		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, rejected: s.check.rejected, survived: s.check.survived, Disturbed: s.slowest >= slice,
+		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, rejected: s.check.rejected, survived: s.check.survived,
+		handovers: s.check.handovers, Disturbed: s.slowest >= slice,
 	}
 }
 

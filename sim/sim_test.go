@@ -72,16 +72,17 @@ func few(n int) int {
 
 // The seeds of every test run.
 func TestGuaranteesHold(t *testing.T) {
-	var acked, faults, stored, progress, deleted, compacted int
+	var acked, faults, stored, progress, deleted, compacted, handovers int
 	for seed := range uint64(few(48)) {
 		r := run(t, Options{Seed: 1 + seed})
 		acked, faults, stored = acked+r.Acked, faults+r.Faults, stored+r.Stored
 		progress += r.Progress
 		deleted += r.Deleted
 		compacted += r.Compacted
+		handovers += r.handovers
 	}
-	if deleted == 0 || compacted == 0 {
-		t.Errorf("the checks met %d deleted and %d compacted records", deleted, compacted)
+	if deleted == 0 || compacted == 0 || handovers == 0 {
+		t.Errorf("the checks met %d deleted and %d compacted records, and %d handovers", deleted, compacted, handovers)
 	}
 	if progress < 50*few(48) {
 		t.Errorf("members of consumer groups have committed only %d records", progress)

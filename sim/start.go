@@ -136,10 +136,12 @@ func (l *process) register(previous controller.PreviousRun) {
 	case l.n.lostDirectory:
 		c.Clean = false
 	case c.Clean:
+		c.Killed = !l.older && previous.Epoch > 0 && !previous.CleanShutdown
 	case l.older:
 		c.Clean = partition.Flushes(l.s.plan.config, l.newest(), l.n.id)
 	default:
-		c.Unflushed, c.Clean = partition.UnflushedBeforeCrash(l.s.plan.config, l.newest(), l.n.id, dirs...)
+		topics, listed := partition.UnflushedBeforeCrash(l.s.plan.config, l.newest(), l.n.id, dirs...)
+		c.Clean, c.Unflushed, c.AllUnflushed = true, topics, !listed
 	}
 	l.step(stepIncarnationStored, 0, func() { l.sendRegistration(c) })
 }

@@ -1,7 +1,6 @@
 package telemetry
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,35 +22,20 @@ func newElections(r *prometheus.Registry) *elections {
 	return e
 }
 
-// CountElections is a metadata watcher that counts unclean elections. As in Kafka, every controller runs it, so that the count survives the
-// loss of the active one. It skips snapshots, which lack the states that preceded their leaders' elections.
+// CountElections is a metadata watcher that counts the elections that may have lost committed records. As in Kafka, every controller runs it, so that the count survives the
+// loss of the active one. It skips snapshots, whose records may be old.
 func (m *Metrics) CountElections(next *controller.Image, c controller.Changes) {
 	previous := m.quorum.elections.previous
 	m.quorum.elections.previous = next
 	if previous == nil || c.All {
 		return
 	}
-	for _, id := range c.Topics {
-		before, existed := previous.TopicByID(id)
-		after, exists := next.TopicByID(id)
-		if !existed || !exists {
-			continue
-		}
-		for i := range min(len(before.Partitions), len(after.Partitions)) {
-			if electedUncleanly(before.Partitions[i], after.Partitions[i]) {
+	losses := controller.UnprovenReplicas{Image: next}
+	if losses.LossesChanged(c) {
+		for _, l := range losses.NewLosses(previous) {
+			if l.Cause != controller.LossHandover { // those records were not committed
 				m.quorum.elections.unclean.Add(1)
 			}
 		}
 	}
-}
-
-// electedUncleanly applies Kafka's rule: the new leader was in neither the ISR nor the ELR. A replica can also join the ISR and become the
-// leader within one change, as at the end of a reassignment. An unclean election differs from that by leaving the leader alone in the ISR.
-func electedUncleanly(before, after *controller.Partition) bool {
-	leader := after.Leader
-	if leader == before.Leader || leader == controller.NoLeader || slices.Contains(before.ISR, leader) || slices.Contains(before.ELR, leader) {
-		return false
-	}
-	reassigned := before.Leader != controller.NoLeader && slices.Contains(before.Adding, leader) && len(after.Adding) == 0
-	return len(after.ISR) == 1 && !reassigned
 }

@@ -5,7 +5,6 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -93,28 +92,6 @@ func TestRolesDivideTheMBeans(t *testing.T) {
 	for _, query := range []string{"names=confluent&role=other", "role=broker"} {
 		if code := scrapeWith(m, query).Code; code != 400 {
 			t.Errorf("%s: status %d", query, code)
-		}
-	}
-}
-
-func TestWhichElectionsAreUnclean(t *testing.T) {
-	type ids = []int32
-	type state = controller.Partition
-	for name, c := range map[string]struct {
-		before, after state
-		unclean       bool
-	}{
-		"from the ISR":        {state{Leader: 1, ISR: ids{1, 2}}, state{Leader: 2, ISR: ids{2}}, false},
-		"from the ELR":        {state{Leader: -1, ELR: ids{2}}, state{Leader: 2, ISR: ids{2}}, false},
-		"no leader":           {state{Leader: 1, ISR: ids{1}}, state{Leader: -1, ISR: ids{1}}, false},
-		"joined and elected":  {state{Leader: 1, ISR: ids{1}}, state{Leader: 2, ISR: ids{1, 2}}, false},
-		"reassigned":          {state{Leader: 1, ISR: ids{1}, Adding: ids{2}}, state{Leader: 2, ISR: ids{2}}, false},
-		"out of sync":         {state{Leader: 1, ISR: ids{1}}, state{Leader: 2, ISR: ids{2}}, true},
-		"last known leader":   {state{Leader: -1, LastKnownELR: ids{2}}, state{Leader: 2, ISR: ids{2}}, true},
-		"added while offline": {state{Leader: -1, Adding: ids{2}}, state{Leader: 2, ISR: ids{2}}, true},
-	} {
-		if got := electedUncleanly(&c.before, &c.after); got != c.unclean {
-			t.Errorf("%s: unclean is %v", name, got)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,6 +11,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension/handover"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/kafkaproto"
@@ -68,18 +68,18 @@ type callBatch struct {
 	bytes   int
 	slow    <-chan time.Time // fires after slowBatchDelay; nil from then on
 
-	handsOver bool // it is proposed only after a handover
+	handovers []handover.Request // to send when the batch is committed
 }
 
 // driver runs the controller's state machine while this node is the Raft leader, and proposes its events in batches.
-// All fields except the channels and lastHeartbeats belong to the goroutine of run.
+// All fields except the channels belong to the goroutine of run.
 //
 // A batch goes through these steps:
 //
 //  1. startBatch executes the queued commands in order. It replays each command's events on the machine's own image at
 //     once, so the next command sees them although they are not committed yet.
 //  2. It proposes all events as one Raft entry, marked with the term and with the index of the image that they were
-//     computed from. If they replace partition leaders that are running, those hand over first (handover.go).
+//     computed from.
 //  3. While the entry is in flight, new commands queue up for the next batch. An idle controller thus adds no delay,
 //     and a busy one shares each disk sync and round trip among many commands.
 //  4. When the entry is committed and applied (fsm.go), finishBatch completes the calls. If it fails, the machine's
@@ -99,6 +99,8 @@ type driver struct {
 	unannounced      bool     // the followers do not know yet that the last batch is committed
 	firedTimers      []string // keys of fired timers that wait for the next batch
 	timers           map[string]env.Timer
+	lastTicket       machine.Ticket
+	held             map[machine.Ticket]*call // calls whose replies wait for handovers
 	started          time.Time
 	heartbeatSeen    bool // a heartbeat has arrived since the driver started
 
@@ -109,9 +111,6 @@ type driver struct {
 	calls      chan *call            // commands
 	heartbeats chan *call            // broker heartbeats, which overtake other commands
 	observed   chan raft.Observation // the leader may have changed
-	crashed    chan struct{}         // see interruptHandover
-
-	lastHeartbeats sync.Map // from broker ID to running time; see handover.go
 }
 
 // slowBatchDelay is how long heartbeats wait for the batch in flight. Waiting lets their senders catch up with that
@@ -133,7 +132,7 @@ func newDriver(q *Quorum) *driver {
 		calls:      make(chan *call, maxQueuedCalls),
 		heartbeats: make(chan *call, maxQueuedCalls),
 		observed:   make(chan raft.Observation, 16),
-		crashed:    make(chan struct{}, 1),
+		held:       map[machine.Ticket]*call{},
 	}
 }
 
@@ -255,7 +254,10 @@ func (d *driver) awaitBarrier() {
 // dropMachine discards the state machine and its timers. A batch in flight is still finished.
 func (d *driver) dropMachine() {
 	d.machine, d.leading, d.mustProbeMembers, d.firedTimers = nil, false, false, nil
-	d.lastHeartbeats.Clear()
+	for _, c := range d.held {
+		c.finish(nil, errUnknownOutcome)
+	}
+	clear(d.held)
 	for key, t := range d.timers {
 		t.Stop()
 		delete(d.timers, key)
@@ -270,11 +272,10 @@ func (d *driver) takeOver(term uint64) {
 		return // for a batch in flight, finishBatch repeats the takeover
 	}
 	d.term = term
-	d.machine = controller.NewMachine(d.q.fsm.image.Load(), d.q.options.Defaults)
+	defaults := d.q.options.Defaults
+	defaults.Handovers = d.q.options.ServeClient != nil // otherwise the nodes have no brokers to ask
+	d.machine = controller.NewMachine(d.q.fsm.image.Load(), defaults)
 	d.step(controller.Input{Command: controller.TakeOver{}})
-	for b := range d.machine.Image().Brokers() { // their sessions begin now
-		d.lastHeartbeats.Store(b.ID, pause.RunningTime(d.q.options.Env.Clock))
-	}
 	d.mustProbeMembers = true
 	switch image := d.machine.Image(); {
 	case image.ClusterID() == "":
@@ -317,9 +318,6 @@ func (d *driver) decideHeartbeat(c *call) {
 		d.decide(c)
 		return
 	}
-	if d.queueShutdown(c) {
-		return
-	}
 	committed := d.q.fsm.image.Load()
 	if !d.leading || !changesNothing(c.command, committed) || !changesNothing(c.command, d.machine.Image()) {
 		c.finish(nil, errRetry)
@@ -359,10 +357,6 @@ func (d *driver) decideTimer() {
 func (d *driver) startBatch(calls []*call, drainQueues bool) {
 	b := &callBatch{started: d.q.options.Env.Clock.Now()}
 	base := d.machine.Image()
-	select {
-	case <-d.crashed: // that command is in this batch or an earlier one
-	default:
-	}
 	// Heartbeats come first, so that a session timer in calls cannot fence a broker whose heartbeat is already queued.
 	for drainQueues && len(d.heartbeats) > 0 && len(b.calls) < maxQueuedCalls {
 		d.addCall(b, <-d.heartbeats)
@@ -386,20 +380,10 @@ func (d *driver) startBatch(calls []*call, drainQueues bool) {
 	d.unannounced = false
 	data := base.Batch(d.term, b.events).Encode(nil)
 	b.bytes = len(data)
-	planned := plannedHandovers(base, d.machine.Image(), b.events)
-	b.handsOver = len(planned.byLeader) > 0
-	if !b.handsOver {
-		b.future = d.q.raft.Load().Apply(data, 0)
-	}
+	b.future = d.q.raft.Load().Apply(data, 0)
 	b.slow = time.After(slowBatchDelay)
 	d.inFlight = b
 	go func() {
-		if b.handsOver {
-			if !planned.await(d.q, len(b.events)) {
-				return
-			}
-			b.future = d.q.raft.Load().Apply(data, 0)
-		}
 		_ = awaitFuture(b.future, d.q.closing) // finishBatch checks the error
 		select {
 		case d.finished <- b:
@@ -410,9 +394,6 @@ func (d *driver) startBatch(calls []*call, drainQueues bool) {
 
 // addCall executes a call on the state machine, and adds its events and its reply to a batch.
 func (d *driver) addCall(b *callBatch, c *call) {
-	if h, ok := c.command.(controller.BrokerHeartbeat); ok {
-		d.lastHeartbeats.Store(h.ID, pause.RunningTime(d.q.options.Env.Clock))
-	}
 	if c.ctx != nil && c.ctx.Err() != nil {
 		c.finish(nil, errTimeout(c.ctx.Err()))
 		return
@@ -423,19 +404,29 @@ func (d *driver) addCall(b *callBatch, c *call) {
 			return
 		}
 	}
-	result := d.step(controller.Input{Ticket: machine.Ticket(len(b.calls)), Command: c.command, Timer: c.timer})
-	if err := d.machine.Replay(result.Records); err != nil {
-		c.finish(nil, err) // events that do not fit the machine's own image are a bug, and are dropped
+	d.lastTicket++
+	result := d.step(controller.Input{Ticket: d.lastTicket, Command: c.command, Timer: c.timer})
+	if c.command != nil {
+		d.held[d.lastTicket] = c
+	}
+	err := d.machine.Replay(result.Records)
+	if err == nil {
+		b.events = append(b.events, result.Records...)
+		b.deleted.add(result.Notes, c, d.q.options.NodeID)
+	} else { // events that do not fit the machine's own image are a bug, and are dropped
 		d.q.options.Logger.Error("controller: cannot apply its own events", "error", err)
-		return
 	}
-	b.calls = append(b.calls, c)
-	b.events = append(b.events, result.Records...)
-	b.deleted.add(result.Notes, c, d.q.options.NodeID)
-	if len(result.Replies) == 0 {
-		result.Replies = make([]machine.Reply, 1)
+	for _, reply := range result.Replies {
+		if err != nil {
+			reply = machine.Reply{Ticket: reply.Ticket, Err: err}
+		}
+		b.calls = append(b.calls, d.held[reply.Ticket])
+		b.replies = append(b.replies, reply)
+		delete(d.held, reply.Ticket)
 	}
-	b.replies = append(b.replies, result.Replies[0])
+	for _, send := range result.Sends {
+		b.handovers = append(b.handovers, *send.Message.(*handover.Request))
+	}
 }
 
 func (d *driver) step(in controller.Input) machine.Result[controller.Event] {
@@ -569,6 +560,14 @@ func (d *driver) failCalls(b *callBatch, err error) {
 // that first: an acknowledged heartbeat gives the broker a lease, and a deposed controller could otherwise renew the
 // lease of a broker that its successor is about to fence.
 func (d *driver) completeCalls(b *callBatch, index uint64) {
+	if m := d.machine; m != nil {
+		for _, req := range b.handovers {
+			d.q.spawn(func() { d.requestHandover(m, req) })
+		}
+	}
+	if len(b.calls) == 0 {
+		return
+	}
 	confirm := d.q.confirmations.awaitShared
 	if image := d.q.fsm.image.Load(); slices.ContainsFunc(b.calls, func(c *call) bool { return !changesNothing(c.command, image) }) {
 		confirm = d.q.confirmations.confirmLeadership // a client may be waiting

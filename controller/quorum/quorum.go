@@ -228,7 +228,6 @@ func (q *Quorum) submitToDriver(ctx context.Context, c *call) outcome {
 	}
 	select {
 	case queue <- c:
-		q.driver.interruptHandover(c.command)
 	case <-ctx.Done():
 		return outcome{err: errTimeout(ctx.Err())}
 	case <-q.closing:

@@ -112,6 +112,7 @@ var CommandRules = []Rule[string]{
 		[]string{"BrokerHeartbeat"},
 		"Needs the broker epoch. One that only renews a session is exempt from the arrival window, but not from its deadline.",
 	},
+	{[]string{"DismissLosses"}, "Needs the time of each record."},
 	{[]string{"UnfenceBroker", "FenceBroker", "ReplicasCorrupted", "ReportSlowReplicas", "ReportOfflineReplicas"}, "Needs the broker epoch."},
 	{[]string{"ReportLogs"}, "Needs the broker epoch, and each partition's leader epoch."},
 	{[]string{"AlterPartition"}, "Needs the broker epoch, the leader epoch and the partition epoch."},

@@ -65,7 +65,7 @@ var metricAlerts = []Alert{
 	{"PartitionsOffline", health.Critical, perCluster("sum", "streambus_cluster_offline_partitions") + " > 0 or " + hasFindings("partition_offline"), 1 * time.Minute,
 		"Partitions are offline. `streambus cluster health` lists them; start or repair the brokers that host their replicas"},
 	{"UncleanElection", health.Critical, perCluster("max", "increase(streambus_unclean_elections_total[1h])") + " > 0", 0,
-		"A replica that was not in sync became a leader, so acknowledged records may be lost. The nodes' logs name the partitions"},
+		"An election may have lost committed records. `streambus partition losses` lists the partitions"},
 	{"PartitionsBelowMinISR", health.Critical, perCluster("sum", "streambus_under_min_isr_partitions") + " > 0", 1 * time.Minute,
 		"Writes with acks=all are rejected. Start the brokers that host the missing replicas"},
 	{"PartitionsUnderReplicated", health.Warning, perCluster("sum", "streambus_under_replicated_partitions") + " > 0", 10 * time.Minute,

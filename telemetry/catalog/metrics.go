@@ -76,7 +76,7 @@ var Sections = []Section{
 		{Name: "streambus_cluster_preferred_replica_imbalance", Kind: gauge,
 			Meaning: "Partitions not led by their preferred replica. `streambus partition elect` restores the preferred leaders"},
 		{Name: "streambus_unclean_elections_total", Kind: counter,
-			Meaning: "Elections of a leader that was neither in sync nor an eligible leader replica. As in Kafka, every controller counts each one, so use `max`"},
+			Meaning: "Elections that may have lost committed records: unclean ones, and those after all replicas have lost power with unsynced records. As in Kafka, every controller counts each one, so use `max`"},
 		{Name: "streambus_metadata_commit_seconds", Kind: histogram, Shown: true,
 			Meaning: "Time from proposing a batch of metadata events to its commit"},
 		{Name: "streambus_metadata_events_total", Kind: counter,

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // maxDetailed is the number of partitions with the same event and reason that get a line each. More are summarized in one line.
@@ -94,6 +95,7 @@ func (g *group) write(log *slog.Logger) {
 }
 
 type diff struct {
+	losses        map[kafkaproto.TopicPartition]controller.PossibleLoss // see lossCause
 	before, after *controller.Image
 	groups        []*group
 	departures    map[int32]string // caches departure
@@ -164,11 +166,7 @@ func (d *diff) leaderEvent(c change) event {
 		return event{slog.LevelWarn, "partition has no leader", reason, old}
 	case d.compared(c):
 		return event{slog.LevelWarn, changed, "most complete running replica after an unclean shutdown", leader}
-	case !slices.Contains(c.before.ISR, leader) && !slices.Contains(c.before.ELR, leader) && len(c.after.ISR) == 1 && len(c.before.Adding) == 0 &&
-		slices.Contains(c.before.Replicas, leader):
-		if slices.Contains(c.before.LastKnownELR, leader) {
-			return event{slog.LevelWarn, changed, "last known leader returned after an unclean shutdown", leader}
-		}
+	case d.lossCause(c) == controller.LossUnclean:
 		return event{slog.LevelWarn, changed, "unclean election", leader}
 	case old == controller.NoLeader:
 		return event{slog.LevelInfo, changed, "eligible replica returned", leader}
@@ -179,6 +177,18 @@ func (d *diff) leaderEvent(c change) event {
 		return event{slog.LevelInfo, changed, "broker drained", old}
 	}
 	return event{slog.LevelInfo, changed, "preferred leader election", leader}
+}
+
+// lossCause returns that of a possible loss which the change has recorded, or "".
+func (d *diff) lossCause(c change) controller.LossCause {
+	if d.losses == nil {
+		d.losses = controller.UnprovenReplicas{Image: d.after}.NewLosses(d.before)
+	}
+	t, ok := d.after.Topic(c.topic)
+	if !ok {
+		return ""
+	}
+	return d.losses[kafkaproto.TopicPartition{Topic: t.ID, Partition: c.after.ID}].Cause
 }
 
 // compared reports whether the partition was waiting for a comparison of its replicas' logs, which has now chosen the

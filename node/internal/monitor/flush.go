@@ -3,7 +3,6 @@ package monitor
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/streambus/streambus/config"
@@ -13,21 +12,8 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// addAdaptiveFlushing adds what the metadata says about a topic under the flush policy adaptive. The topic may have another policy by now.
+// addAdaptiveFlushing says why a topic under the flush policy adaptive always waits for syncs.
 func addAdaptiveFlushing(topic *health.Topic, t *controller.Topic, image *controller.Image, defaults *config.Config) {
-	unproven := controller.UnprovenReplicas{Image: image}
-	losses := unproven.PossibleLosses(t.ID)
-	for _, id := range slices.Sorted(maps.Keys(losses)) {
-		topic.PossibleLosses = append(topic.PossibleLosses, health.PossibleLoss{Partition: int32(id), At: losses[id].At, From: int64(losses[id].From)})
-	}
-	for i := range topic.Partitions {
-		p := &topic.Partitions[i]
-		p.ReliedOn = unproven.ReliedOn(t.ID, t.Partitions[i])
-		if p.ReliedOn != nil { // it includes all candidates
-			p.Awaited = slices.DeleteFunc(slices.Clone(p.ReliedOn), image.Active)
-		}
-	}
-
 	own := image.Config(controller.TopicConfig, t.Name)
 	overridden := config.Canonical(own, "flush.policy") == "" && (own["flush.ms"] != "" || config.Canonical(own, "flush.messages") == "1")
 	if overridden || cmp.Or(config.Canonical(own, "flush.policy"), defaults.String("log.flush.policy")) != "adaptive" {

@@ -288,17 +288,18 @@ func fromImage(image *controller.Image, defaults *config.Config) *health.Cluster
 	const key = "min.insync.replicas"
 	c := &health.Cluster{ID: image.ClusterID(), Controller: health.NoNode, Topics: make([]health.Topic, 0, image.NumTopics())}
 	fallback := cmp.Or(config.Canonical(image.Config(controller.BrokerConfig, ""), key), strconv.Itoa(defaults.Int(key)))
+	rules := controller.Defaults{
+		MinInSyncReplicas: defaults.Int(key), UncleanElection: defaults.Bool("unclean.leader.election.enable"),
+		TrustCrashedReplicas: defaults.Bool(controller.TrustCrashedReplicas),
+	}
 	for t := range image.Topics() {
 		topic := health.Topic{Name: t.Name, Partitions: make([]health.Partition, len(t.Partitions))}
 		topic.MinISR, _ = strconv.Atoi(cmp.Or(config.Canonical(image.Config(controller.TopicConfig, t.Name), key), fallback)) // validated when it was set
 		for i, p := range t.Partitions {
 			topic.Partitions[i] = health.Partition{ID: int32(p.ID), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, Removing: p.Removing}
-			unproven := controller.UnprovenReplicas{Image: image}
-			topic.Partitions[i].Unproven = unproven.Of(t.ID, p)
-			topic.Partitions[i].Stale = unproven.Stale(t.ID, p)
-			topic.Partitions[i].Awaited = unproven.Awaited(p)
 			topic.Partitions[i].Slow = controller.SlowReplicas{Image: image}.Of(t.ID, p)
 		}
+		addElections(&topic, t, image, rules)
 		addAdaptiveFlushing(&topic, t, image, defaults)
 		c.Topics = append(c.Topics, topic)
 	}

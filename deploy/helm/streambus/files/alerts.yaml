@@ -29,7 +29,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A replica that was not in sync became a leader, so acknowledged records may be lost. The nodes' logs name the partitions"
+          summary: "An election may have lost committed records. streambus partition losses lists the partitions"
       - alert: StreambusPartitionsBelowMinISR
         expr: "sum by (cluster, namespace, job) (streambus_under_min_isr_partitions) > 0"
         for: 1m
@@ -269,7 +269,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "All replicas of partitions have crashed under the flush policy adaptive. If three racks lost power together, the last acknowledged records may be lost. Produce them again, and move their groups back to before the failure with streambus group reset-offsets --to-datetime. The finding ends after a day"
+          summary: "Elections may have lost acknowledged records. streambus partition losses lists them all. Produce the last records again, restart idempotent producers that have failed, and move groups back to before the failure with streambus group reset-offsets --to-datetime. The finding ends with streambus partition losses --dismiss --all, or after a day"
       - alert: StreambusClientLimitNear
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"client_limit_near\"}) > 0"
         for: 10m

@@ -6,37 +6,32 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// replicaMark records what the controller knows about the log of a replica that is not in sync with a leader.
+// replicaMark records what the controller knows about the log of a replica that is not in sync with a leader. It determines the replica's
+// standing (standing.go).
 //
 // A directory ID does not prove that the directory's contents are current, because a disk snapshot has the same ID.
-// Only a clean shutdown in the broker's latest epoch proves that (KIP-966). After any other start, the broker's
-// replicas are unproven. Electing one could truncate committed records from the intact replicas.
+// Only a clean shutdown in the broker's latest epoch proves that (KIP-966).
 //
-// Usually this has no effect: the replica leaves the ISR, and rejoins it by fetching from the leader. But if it remains
-// a candidate, the controller marks it, and no clean election chooses it until it has rejoined the ISR or won a log
-// comparison (log_comparison.go). When no in-sync replica is running, a returning candidate is therefore treated as
-// follows:
+// Usually a restart leaves no mark: the replica leaves the ISR, and rejoins it by fetching from the leader. But if it remains
+// a candidate, the controller marks it until it has rejoined the ISR or won a log comparison.
 //
-//	previous run                      mark         the partition gets a leader
-//	clean shutdown                    unmarked     immediately
-//	crash, all records flushed        markUnclean  when a second candidate or a witness has reported its log
-//	crash, unflushed records at risk  (leaves ELR) when another candidate returns, or none is left
-//	crash of a protector              markUnclean  when all protectors have reported too (protectors.go)
-//	older than its last registration  markStale    when the other candidates, or else all replicas, have reported
-//	corrupt records were discarded    markStale    likewise
-//
-// The third row is Kafka's rule for every unclean shutdown (see RegisterBroker.Clean). logComparison.hasEnoughReports
-// has the exceptions to the second.
-//
-// The marks are private metadata (private_metadata.go), which every release replays. A controller of an older release
-// ignores them.
+// The marks are private metadata (private_metadata.go), which every release replays. Release 0.7.0 reads those that it does not know as
+// markUnclean.
 type replicaMark string
 
 const (
 	unmarked replicaMark = ""
+	// markStopped means that the broker has shut down cleanly, but another replica may have led after it.
+	markStopped replicaMark = "stopped"
+	// markKilled is markUnclean for a protector whose file system has kept running, and with it all unsynced writes.
+	markKilled replicaMark = "killed"
 	// markUnclean means that the broker crashed, or that its disk is a snapshot of the running broker. The controller
 	// cannot distinguish these cases. An offline replica has this mark too (offline_replicas.go).
 	markUnclean replicaMark = "unclean"
+	// markUnsynced is markUnclean under a flush policy that acknowledges unsynced records without protectors.
+	markUnsynced replicaMark = "unsynced"
+	// markRestored means that the metadata has gone back in time, so its ISR says nothing about the logs.
+	markRestored replicaMark = "restored"
 	// markStale means that a log directory has missed a broker epoch, so it is known to be an older copy, or that the
 	// operator has discarded its corrupt records.
 	markStale replicaMark = "stale"
@@ -46,13 +41,22 @@ const (
 	markWitness replicaMark = "witness"
 )
 
-func (m replicaMark) unproven() bool { return m == markUnclean || m == markStale }
+// candidateMarks are ordered from the mildest to the worst.
+var candidateMarks = []replicaMark{markStopped, markKilled, markUnclean, markUnsynced, markRestored, markStale}
+
+// worse returns the worse of two marks of a candidate. A later run cannot prove that the log was complete before.
+func (m replicaMark) worse(other replicaMark) replicaMark {
+	if slices.Index(candidateMarks, other) > slices.Index(candidateMarks, m) {
+		return other
+	}
+	return m
+}
 
 var replicaMarkCodec = fieldCodec[replicaMark]{
 	format: func(m replicaMark) string { return string(m) },
 	parse: func(text string) (replicaMark, bool) {
 		m := replicaMark(text)
-		return m, m.unproven() || m == markWitness
+		return m, slices.Contains(candidateMarks, m) || m == markWitness
 	},
 }
 
@@ -66,35 +70,6 @@ type PreviousRun struct {
 
 // Stale reports whether a log directory is older than the broker's latest registration.
 func (r PreviousRun) Stale(latest *Broker) bool { return r.Epoch != 0 && r.Epoch < latest.Epoch }
-
-// mark returns the mark that a registration gives to the broker's candidate replicas. latest is nil for a new broker.
-func (c RegisterBroker) mark(latest *Broker) replicaMark {
-	switch {
-	// The broker or the controller runs an older release, which supplies no evidence.
-	case c.Previous == nil:
-		return unmarked
-	case c.Previous.Epoch < 0:
-		return markStale
-	case latest == nil || !shareDirectory(latest.Directories, c.Directories):
-		// The directories are not those of the latest registration. A disk that was unmounted for a while has missed
-		// broker epochs but no records, so it is not stale (lost_replicas.go).
-		return markUnclean
-	case c.Previous.Stale(latest):
-		return markStale
-	case c.Previous.Epoch == latest.Epoch && c.Previous.CleanShutdown && c.Clean:
-		return unmarked
-	}
-	return markUnclean
-}
-
-// candidates returns the replicas that a clean election chooses from: the ISR and ELR or, if both are empty, the last
-// known leader.
-func (p *Partition) candidates() []int32 {
-	if len(p.ISR)+len(p.ELR) == 0 {
-		return p.LastKnownELR[:min(1, len(p.LastKnownELR))]
-	}
-	return slices.Concat(p.ISR, p.ELR)
-}
 
 // inSync reports whether the partition has a leader and the broker is in its ISR.
 func (p *Partition) inSync(broker int32) bool {
@@ -123,17 +98,17 @@ func (u UnprovenReplicas) Exist() bool {
 	return false
 }
 
-// Of returns the unproven candidates of a partition without a leader.
+// Of returns the candidates of a partition without a leader that have crashed, or are unproven for a worse reason.
 func (u UnprovenReplicas) Of(topic kafkaproto.TopicID, p *Partition) []int32 {
 	if p.Leader != NoLeader {
 		return nil
 	}
-	return removeIf(p.candidates(), func(r int32) bool { return !u.mark(topic, p, r).unproven() })
+	return removeIf(p.candidates(), func(r int32) bool { return u.Image.standingOf(topic, p, r) > standingCrashed })
 }
 
 // Stale returns the unproven candidates that are known to be older copies.
 func (u UnprovenReplicas) Stale(topic kafkaproto.TopicID, p *Partition) []int32 {
-	return removeIf(u.Of(topic, p), func(r int32) bool { return u.mark(topic, p, r) != markStale })
+	return removeIf(u.Of(topic, p), func(r int32) bool { return u.Image.standingOf(topic, p, r) != standingStale })
 }
 
 // Awaited returns the candidates of a leaderless partition whose brokers are not active.
@@ -144,18 +119,18 @@ func (u UnprovenReplicas) Awaited(p *Partition) []int32 {
 	return removeIf(p.candidates(), u.Image.Active)
 }
 
-func (u UnprovenReplicas) storedMark(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
-	mark, _ := replicaMarkField.ofReplica(u.Image, topic, p, broker) // unmarked if absent
+func (img *Image) storedMark(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
+	mark, _ := replicaMarkField.ofReplica(img, topic, p, broker) // unmarked if absent
 	return mark
 }
 
 // mark returns the stored mark if it still applies. A controller of an older release does not remove marks, so a stored
 // one may be obsolete.
-func (u UnprovenReplicas) mark(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
+func (img *Image) mark(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
 	if p.inSync(broker) {
 		return unmarked
 	}
-	if m := u.storedMark(topic, p, broker); p.markApplies(m, broker) {
+	if m := img.storedMark(topic, p, broker); p.markApplies(m, broker) {
 		return m
 	}
 	return unmarked
@@ -176,7 +151,7 @@ func (u UnprovenReplicas) obsoleteMarks(events []Event) (removals []Event) {
 	removed := map[ConfigChanged]bool{}
 	check := func(topic kafkaproto.TopicID, before, after *Partition) {
 		for _, r := range before.Replicas {
-			if r == registered || u.storedMark(topic, before, r) == unmarked || after.markApplies(u.mark(topic, before, r), r) {
+			if r == registered || u.Image.storedMark(topic, before, r) == unmarked || after.markApplies(u.Image.mark(topic, before, r), r) {
 				continue
 			}
 			if removal := removeMark(topic, before, r); !removed[*removal] {
@@ -200,44 +175,56 @@ func (u UnprovenReplicas) obsoleteMarks(events []Event) (removals []Event) {
 	return removals
 }
 
-// markAtRegistration returns the mark of one replica of the registering broker. A replica that is already unproven
-// keeps its mark unless the new one is markStale: a clean restart does not prove that the log was complete before.
-func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c RegisterBroker, latest *Broker) replicaMark {
+// markAtRegistration returns the mark of one replica of the registering broker. latest is nil for a new broker.
+func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c RegisterBroker, latest *Broker, unflushed bool) replicaMark {
 	if c.Previous == nil || len(p.Replicas) == 1 {
 		return unmarked // an older release, or there is no other log to compare with
 	}
-	current := c.mark(latest)
-	if earlier := (UnprovenReplicas{e.img}).mark(topic, p, c.ID); earlier.unproven() && current != markStale {
-		return earlier
+	// A disk that was unmounted for a while has missed broker epochs but no records, so it is not stale (lost_replicas.go).
+	sameDirectories := latest != nil && shareDirectory(latest.Directories, c.Directories)
+	current := sameDirectories && c.Previous.Epoch == latest.Epoch
+	mark := markUnclean
+	switch {
+	case c.Previous.Epoch < 0, sameDirectories && c.Previous.Stale(latest):
+		mark = markStale
+	case unflushed || !c.Clean:
+		mark = markUnsynced
+	case current && c.Previous.CleanShutdown:
+		mark = unmarked
+		if e.defaults.ReturnWait > 0 && e.mayBeOutrun(topic, p, latest) {
+			mark = markStopped
+		}
+	case current && c.Killed && p.isProtector(c.ID):
+		mark = markKilled
 	}
-	return current
+	return mark.worse(e.img.mark(topic, p, c.ID))
+}
+
+// mayBeOutrun reports whether another replica may have acks=1 records that a broker lacks after its clean shutdown.
+func (e election) mayBeOutrun(topic kafkaproto.TopicID, p *Partition, stopped *Broker) bool {
+	if stopped.ShuttingDown && p.ledLast(stopped.ID) {
+		return false
+	}
+	return slices.ContainsFunc(p.Replicas, func(r int32) bool { return r != stopped.ID && e.img.mayHaveLed(topic, p, r) })
 }
 
 // markToStore returns the mark to store for the registering broker's replica, given the partition before and after the
 // election.
 //
 //   - A replica that is still a candidate and not in sync keeps the mark of the registration.
-//   - A replica cannot be a witness if its broker sends no log reports (an older release), if it is stale or may have
-//     lost records, or if it is a proven candidate.
+//   - A replica cannot be a witness if its broker sends no log reports (an older release), if it may have lost
+//     records, or if it is a proven candidate.
 //   - Any other replica is a witness if it has just left an ISR whose remaining members are silent, or if it was one
 //     before this restart.
 func (e election) markToStore(topic kafkaproto.TopicID, before, after *Partition, c RegisterBroker) replicaMark {
 	switch {
 	case after.markApplies(e.mark, c.ID):
 		return e.mark
-	case c.Previous == nil || e.mark == markStale || e.mayLackRecords || slices.Contains(after.candidates(), c.ID):
+	case c.Previous == nil, e.mayLackRecords, e.mark.standing(before.isProtector(c.ID)) < standingCrashed, slices.Contains(after.candidates(), c.ID):
 		return unmarked
 	case slices.Contains(before.ISR, c.ID) && e.allSilent(after.ISR),
-		UnprovenReplicas{e.img}.mark(topic, before, c.ID) == markWitness:
+		e.img.mark(topic, before, c.ID) == markWitness:
 		return markWitness
 	}
 	return unmarked
-}
-
-// unproven reports whether a candidate must not be elected yet.
-func (e election) unproven(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
-	if broker == e.registering {
-		return e.mark.unproven()
-	}
-	return UnprovenReplicas{e.img}.mark(topic, p, broker).unproven()
 }
