@@ -23,6 +23,7 @@ import (
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/consistency"
 	"github.com/streambus/streambus/internal/extension/keyrefresh"
+	"github.com/streambus/streambus/internal/extension/losses"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -47,6 +48,10 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 	extension.RefreshKeys: {
 		kmsg.ACLOperationAlter:         keyrefresh.Request{},
 		kmsg.ACLOperationClusterAction: keyrefresh.Request{Local: true},
+	},
+	extension.PossibleLosses: {
+		kmsg.ACLOperationDescribe: losses.Request{},
+		kmsg.ACLOperationAlter:    losses.Request{Dismiss: true},
 	},
 	extension.IcebergTakeOver: {kmsg.ACLOperationAlter: struct{}{}},
 	extension.ExplainACL:      {kmsg.ACLOperationDescribe: struct{}{}},

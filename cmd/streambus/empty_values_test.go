@@ -101,6 +101,7 @@ var clusterChanges = map[string]string{
 	"group delete-offsets": "audit --topic=orders:0",
 	"group reset-offsets":  "billing --topic=orders:0 --to-earliest --execute",
 	"partition elect":      "orders:0",
+	"partition losses":     "orders:0 --dismiss",
 	"partition move":       "orders:0 --to=1",
 	"produce":              "sink --format=json",
 	"quota remove":         "--user=alice --client=etl producer_byte_rate",

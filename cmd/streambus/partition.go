@@ -19,7 +19,7 @@ func newPartition(a *app) *cobra.Command {
   streambus partition elect orders --type preferred
   streambus partition producers orders:0`,
 	}
-	c.AddCommand(newPartitionList(a), newPartitionDescribe(a), newPartitionElect(a), newPartitionMove(a), newPartitionProducers(a))
+	c.AddCommand(newPartitionList(a), newPartitionDescribe(a), newPartitionElect(a), newPartitionLosses(a), newPartitionMove(a), newPartitionProducers(a))
 	group(c)
 	return c
 }
@@ -79,7 +79,8 @@ func newPartitionElect(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "elect TOPIC[:PARTITIONS]...",
 		Short: "Elect partition leaders",
-		Long: `A preferred election makes the first replica the leader if it is in sync.
+		Long: `A preferred election makes the first replica the leader if it is in sync, and catches up with the leader within a few
+seconds. It loses no records.
 
 An unclean election picks the most complete running replica for a partition without a leader. Records missing from that
 replica are lost permanently, even if they were already consumed. Restart the missing replicas if possible, and use an
@@ -123,6 +124,39 @@ type offlineElections cli.Elections
 // WriteTable prints one line for each partition that had no leader.
 func (l offlineElections) WriteTable(w io.Writer) error {
 	return slices.DeleteFunc(slices.Clone(cli.Elections(l)), func(e cli.Election) bool { return e.Result == "not needed" }).WriteTable(w)
+}
+
+func newPartitionLosses(a *app) *cobra.Command {
+	var o cli.PossibleLossesOptions
+	c := &cobra.Command{
+		Use:   "losses [TOPIC[:PARTITIONS]...]",
+		Short: "List or dismiss the elections that may have lost records",
+		Long: `Lists the latest election of each partition that may have lost acknowledged records, and the offset from which it reused offsets.
+
+The cause is "unsynced" if all replicas had crashed with unsynced records, "unclean" if the election did without a replica that may
+have had more, and "handover" if a leader had to go before any follower had all its acks=1 records.
+
+Health reports each for a day, as records_possibly_lost. --dismiss removes the listed entries, and so ends that finding.`,
+		Example: `  streambus partition losses
+  streambus partition losses orders:0 --dismiss
+  streambus partition losses --all --dismiss`,
+		Args:              takes(0, -1),
+		ValidArgsFunction: a.topicNames(true),
+	}
+	c.Flags().BoolVar(&o.All, "all", false, "all partitions in the cluster; the default without --dismiss")
+	c.Flags().BoolVar(&o.Dismiss, "dismiss", false, "remove the entries")
+	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
+		var err error
+		o.Partitions, err = cli.ParseSelections(args)
+		if err != nil {
+			return nil, err
+		}
+		list, err := cli.ListPossibleLosses(ctx, a.target(), o)
+		if err != nil {
+			return nil, err
+		}
+		return list, nil
+	})
 }
 
 func newPartitionProducers(a *app) *cobra.Command {

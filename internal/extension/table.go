@@ -8,7 +8,8 @@
 // Tags and names never change, because nodes of two releases talk to each other during an upgrade. Read table.go first, then call.go.
 // late.go has the rule for a late copy of every other request between nodes. docs/HACKING.md explains how to add a call.
 //
-// The subpackages have the messages of features: aclexplain, backoffpage, consistency, electionpreview, handover, icebergstatus and keyrefresh.
+// The subpackages have the messages of features: aclexplain, backoffpage, consistency, electionpreview, handover, icebergstatus,
+// keyrefresh and losses.
 package extension
 
 import (
@@ -41,7 +42,7 @@ type Call struct {
 // Calls lists every call.
 var Calls = []*Call{
 	Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, IcebergAlter, IcebergTakeOver,
-	ElectionPreview, SyncLatency, RefreshKeys,
+	ElectionPreview, SyncLatency, RefreshKeys, PossibleLosses,
 }
 
 var (
@@ -114,6 +115,13 @@ var (
 		ErrUnsupported: errors.New("the broker cannot preview elections: it is Apache Kafka or an older release"),
 		Late:           readOnly,
 	}
+	// PossibleLosses carries a losses.Request. Dismissing needs ALTER.
+	PossibleLosses = &Call{
+		Name: "possible losses", API: kmsg.DescribeCluster, Tag: 10180, MaxRequestBytes: 320 << 10,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter},
+		ErrUnsupported: errors.New("the broker cannot list possible losses: it is Apache Kafka or an older release"),
+		Late:           fromClient,
+	}
 	// Verify carries a consistency.Request from the command line. A repair needs ALTER.
 	Verify = &Call{
 		Name: "verify", API: kmsg.DescribeCluster, Tag: 10070, MaxRequestBytes: 4096,
@@ -174,7 +182,7 @@ var (
 	// GatewayStreams carries a gateway's forwarded connections for diskless topics (package multiplex).
 	GatewayStreams = &Service{Name: "shared streams", Late: fromClient}
 	// LeaderHandover carries a handover.Request from the active controller to a partition leader that it is about to replace.
-	LeaderHandover = &Service{Name: "leader handover", Late: "Needs each partition's leader epoch. A copy pauses its writes for about 5 seconds."}
+	LeaderHandover = &Service{Name: "leader handover", Late: "Needs each partition's leader epoch. A copy holds its writes for a few seconds."}
 )
 
 // ServiceNamed returns the service with a name, or nil.
