@@ -230,9 +230,6 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if now := s.Quorum.Image().Link(l.Name); now != nil && switchOf(l) != nil && switchOf(now) != nil {
-		l = now // watchSource may have changed its version meanwhile
-	}
 	err = s.alter(ctx, controller.AlterLink{Link: controller.Link{Name: l.Name, Version: l.Version}, ValidateOnly: r.DryRun})
 	return commandResponse(r, append(notes, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors))...), err
 }

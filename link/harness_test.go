@@ -188,12 +188,12 @@ func (c *cluster) command(r cli.LinkRequest) (*cli.LinkAnswer, error) {
 	return cli.AskLink(c.context(), cli.Target{Bootstrap: c.Addrs(), Timeout: timeout}, r)
 }
 
-// commandWhenReady repeats a command only while the mirrors are slow to start, or the link's own tasks change it concurrently.
+// commandWhenReady repeats a command only while the mirrors are slow to start.
 func (c *cluster) commandWhenReady(r cli.LinkRequest) (resp *cli.LinkAnswer, err error) {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
 		resp, err = c.command(r)
-		for _, transient := range []string{"partitions are not being copied", "timed out comparing", "was modified concurrently"} {
+		for _, transient := range []string{"partitions are not being copied", "timed out comparing"} {
 			if err != nil && strings.Contains(err.Error(), transient) {
 				return err
 			}

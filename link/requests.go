@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -93,8 +94,8 @@ func operations() map[string]operation {
 		"save":     {alter, (*Service).save},
 		"describe": {describe, (*Service).describe},
 		"switch":   {alter, (*Service).switchover},
-		"promote":  {alter, (*Service).promote},
-		"delete":   {alter, (*Service).delete},
+		"promote":  {alter, repeatedOnConflict((*Service).promote)},
+		"delete":   {alter, repeatedOnConflict((*Service).delete)},
 		"users":    {alter, (*Service).users},
 		opPeer:     {describe, (*Service).servePeerState},
 		opPair:     {alter, (*Service).pair},
@@ -109,6 +110,24 @@ func operations() map[string]operation {
 		opSaveLost: {node, (*Service).saveLost},
 		opClients:  {node, (*Service).reportClients},
 		opSettle:   {node, (*Service).settle},
+	}
+}
+
+// maxConflicts limits the attempts of repeatedOnConflict.
+const maxConflicts = 10
+
+// repeatedOnConflict is for a command that decides with one conditional change of the link. The link's own tasks change its version too.
+// The command then runs again with all its checks, because that change may have been the discovery of a late write.
+func repeatedOnConflict(serve func(*Service, context.Context, *request) (any, error)) func(*Service, context.Context, *request) (any, error) {
+	return func(s *Service, ctx context.Context, r *request) (resp any, err error) {
+		for range maxConflicts {
+			resp, err = serve(s, ctx, r)
+			if !errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) {
+				break
+			}
+			s.CatchUp(ctx)
+		}
+		return resp, err
 	}
 }
 
