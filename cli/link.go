@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -74,7 +76,7 @@ func AskLink(ctx context.Context, t Target, r LinkRequest) (*LinkAnswer, error) 
 		if _, err = kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, seed); err == nil {
 			err = checkLinkMode(ctx, seed, r)
 			if err == nil {
-				err = CallLink(ctx, seed, r, response)
+				err = explainLostResponse(r, CallLink(ctx, seed, r, response))
 			}
 			break
 		}
@@ -83,6 +85,16 @@ func AskLink(ctx context.Context, t Target, r LinkRequest) (*LinkAnswer, error) 
 		return nil, fmt.Errorf("link %s: %w", r.Op, err)
 	}
 	return response, nil
+}
+
+// explainLostResponse says that a command may have taken effect, if its connection has failed or timed out.
+func explainLostResponse(r LinkRequest, err error) error {
+	_, isNet := errors.AsType[net.Error](err)
+	lost := isNet || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled)
+	if !lost || r.DryRun || r.Op == "describe" {
+		return err
+	}
+	return fmt.Errorf("the broker has not responded, so the outcome is unknown: see `streambus link describe %s`: %w", r.Name, err)
 }
 
 // checkLinkMode uses a dry run to detect a broker that would ignore the mode of a new link, as those of release 0.6.0 do.
