@@ -152,6 +152,8 @@ type forwarding struct {
 	image  *controller.Image
 	reject func(id, topic string, partition int32) error // see gateway.Request
 
+	batchLengths map[partitionKey]kafkaproto.Offset // of a produce request, whose records are released before its response
+
 	refreshed bool // see isAtSource
 	rejected  bool // the response has errors of this node too
 }
@@ -243,6 +245,9 @@ func (f *forwarding) finish(resp kmsg.Response) {
 			}
 		}
 	})
+	if produced, ok := resp.(*kmsg.ProduceResponse); ok {
+		f.noteAcknowledged(produced)
+	}
 	f.filter(resp)
 	r.reply(resp)
 }

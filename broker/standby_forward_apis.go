@@ -134,6 +134,9 @@ func (f *forwarding) authorizeGroupRequest() (err error) {
 				err = f.authorizeCommit(req.Group, t.Topic, t.Partitions[i].Partition, &t.Partitions[i].LeaderEpoch)
 			}
 		}
+		if err == nil {
+			f.up.NoteTransaction(kafkaproto.ProducerID(req.ProducerID), kafkaproto.ProducerEpoch(req.ProducerEpoch))
+		}
 	case *kmsg.OffsetFetchRequest, *kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest: // see also filter
 		f.reject = func(group, _ string, _ int32) error { return r.authorize(describeGroup, group) }
 	case *kmsg.ListGroupsRequest: // see filter
@@ -198,7 +201,7 @@ func (f *forwarding) authorizeProduce(req *kmsg.ProduceRequest) error {
 			if err != nil {
 				rejected[partitionKey{name: t.Topic, partition: p.Partition}] = err
 			} else if len(p.Records) >= kafkaproto.BatchHeaderLen {
-				f.up.NoteBatch(t.Topic, p.Partition, kafkaproto.Batch(p.Records).ProducerID())
+				f.noteBatch(t.Topic, p.Partition, p.Records)
 			}
 			if err != nil && req.Acks == 0 {
 				r.conn.drain(errAcksZeroFailed(err))
@@ -209,6 +212,31 @@ func (f *forwarding) authorizeProduce(req *kmsg.ProduceRequest) error {
 		return rejected[partitionKey{name: topic, partition: partition}]
 	}
 	return nil
+}
+
+// noteBatch records a batch that is about to be forwarded.
+func (f *forwarding) noteBatch(topic string, partition int32, b kafkaproto.Batch) {
+	f.up.NoteBatch(topic, partition, b.ProducerID())
+	if b.IsTransactional() {
+		f.up.NoteTransaction(b.ProducerID(), b.ProducerEpoch())
+	}
+	if f.batchLengths == nil {
+		f.batchLengths = map[partitionKey]kafkaproto.Offset{}
+	}
+	f.batchLengths[partitionKey{name: topic, partition: partition}] = b.NextOffset() - b.BaseOffset()
+}
+
+// noteAcknowledged records the ends of the batches that the source has appended.
+func (f *forwarding) noteAcknowledged(resp *kmsg.ProduceResponse) {
+	for _, t := range resp.Topics {
+		mirror, ok := f.image.Topic(t.Topic)
+		for _, p := range t.Partitions {
+			if ok && p.ErrorCode == 0 && p.BaseOffset >= 0 {
+				id := kafkaproto.TopicPartition{Topic: mirror.ID, Partition: kafkaproto.PartitionID(p.Partition)}
+				f.up.NoteAcknowledged(id, kafkaproto.Offset(p.BaseOffset)+f.batchLengths[partitionKey{name: t.Topic, partition: p.Partition}])
+			}
+		}
+	}
 }
 
 func (f *forwarding) authorizeMember(group, id string) error {

@@ -18,23 +18,30 @@ import (
 )
 
 // groupMember is a member of a group at the source.
-type groupMember struct{ group, id, clientID, host string }
+type groupMember struct {
+	group, id, clientID, host string
+	share                     bool
+}
 
 // checkMembers returns an error for each group with members that a switchover would leave at the source.
 func (s *source) checkMembers(ctx context.Context) error {
 	members, err := s.directMembers(ctx)
 	errs := []error{wrapError("cannot list the source's group members", err)}
-	clients := map[string][]string{}
+	clients, remedies := map[string][]string{}, map[string]string{}
 	for _, m := range members {
 		clients[m.group] = append(clients[m.group], m.clientID+" at "+strings.TrimPrefix(m.host, "/"))
-	}
-	remedy := "stop them, or leave the group there with `link alter --exclude-groups`"
-	if s.Forwarding {
-		remedy = "point them at this cluster"
+		switch {
+		case !s.Forwarding:
+			remedies[m.group] = "stop them, or leave the group there with `link alter --exclude-groups`"
+		case m.share && s.following() != nil:
+			remedies[m.group] = "stop them, and start them here after the switch, because share groups are not forwarded"
+		default:
+			remedies[m.group] = "point them at this cluster"
+		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(clients)) {
 		errs = append(errs, fmt.Errorf("group %s has members that use the source directly (%s): %s. A killed member counts until its session expires",
-			group, listOf(clients[group]), remedy))
+			group, listOf(clients[group]), remedies[group]))
 	}
 	return errors.Join(errs...)
 }
@@ -44,8 +51,8 @@ func (s *source) checkMembers(ctx context.Context) error {
 func (s *source) directMembers(ctx context.Context) ([]groupMember, error) {
 	members, err := s.readMembers(ctx)
 	if s.Forwarding && len(members) > 0 {
-		forwarded, _, nodesErr := s.gatherClients(ctx)
-		members = slices.DeleteFunc(members, func(m groupMember) bool { return forwarded[memberKey(m.group, m.id)] })
+		known, nodesErr := s.gatherClients(ctx)
+		members = slices.DeleteFunc(members, func(m groupMember) bool { return known.forwarded[memberKey(m.group, m.id)] })
 		err = errors.Join(err, nodesErr)
 	}
 	if len(members) == 0 || !isPartial(&s.LinkSettings) {
@@ -136,28 +143,28 @@ func membersIn(resp kmsg.Response) (members []groupMember, codes map[string]int1
 		for _, g := range resp.Groups {
 			codes[g.Group] = g.ErrorCode
 			for _, m := range g.Members {
-				members = append(members, groupMember{g.Group, m.MemberID, m.ClientID, m.ClientHost})
+				members = append(members, groupMember{g.Group, m.MemberID, m.ClientID, m.ClientHost, false})
 			}
 		}
 	case *kmsg.ConsumerGroupDescribeResponse:
 		for _, g := range resp.Groups {
 			codes[g.Group] = g.ErrorCode
 			for _, m := range g.Members {
-				members = append(members, groupMember{g.Group, m.MemberID, m.ClientID, m.ClientHost})
+				members = append(members, groupMember{g.Group, m.MemberID, m.ClientID, m.ClientHost, false})
 			}
 		}
 	case *kmsg.ShareGroupDescribeResponse:
 		for _, g := range resp.Groups {
 			codes[g.GroupID] = g.ErrorCode
 			for _, m := range g.Members {
-				members = append(members, groupMember{g.GroupID, m.MemberID, m.ClientID, m.ClientHost})
+				members = append(members, groupMember{g.GroupID, m.MemberID, m.ClientID, m.ClientHost, true})
 			}
 		}
 	case *kmsg.StreamsGroupDescribeResponse:
 		for _, g := range resp.Groups {
 			codes[g.Group] = g.ErrorCode
 			for _, m := range g.Members {
-				members = append(members, groupMember{g.Group, m.MemberID, m.ClientID, m.ClientHost})
+				members = append(members, groupMember{g.Group, m.MemberID, m.ClientID, m.ClientHost, false})
 			}
 		}
 	}
@@ -212,22 +219,13 @@ func (s *source) recentProducers(ctx context.Context, req *kmsg.DescribeProducer
 	if err != nil {
 		return nil
 	}
-	transactional := map[int64]string{}
-	if list, err := kmsg.NewPtrListTransactionsRequest().RequestWith(ctx, s); err == nil {
-		for _, t := range list.TransactionStates {
-			transactional[t.ProducerID] = t.TransactionalID
-		}
-	}
+	ids := s.transactionalIDs(ctx)
 	names := map[string][]string{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			for _, producer := range p.ActiveProducers {
-				switch id := transactional[producer.ProducerID]; {
-				case s.now().Sub(time.UnixMilli(producer.LastTimestamp)) > recentPeriod:
-				case id != "":
-					names[t.Topic] = append(names[t.Topic], "transactional id "+id)
-				default:
-					names[t.Topic] = append(names[t.Topic], fmt.Sprint("producer id ", producer.ProducerID))
+				if s.now().Sub(time.UnixMilli(producer.LastTimestamp)) <= recentPeriod {
+					names[t.Topic] = append(names[t.Topic], producerName(ids, producer.ProducerID))
 				}
 			}
 		}

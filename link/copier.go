@@ -49,31 +49,33 @@ type mirror struct {
 	sourceID kafkaproto.TopicID
 
 	// copier.mu guards these.
-	fetcher    *fetcher // if nil and not verifying, the copier owns the mirror
-	verifying  bool
-	err        error // why the mirror is not being copied
-	retryAt    time.Time
-	failures   int
-	assignedAt int64             // fetcher.responses at that time
-	copiedEnd  kafkaproto.Offset // from, for other goroutines
-	sourceEnd  kafkaproto.Offset
-	idleSince  time.Time                       // when sourceEnd was first seen
-	grew       bool                            // sourceEnd has changed since it was first known
-	completeAt time.Time                       // the mirror has everything that the source had committed by then
-	caughtUp   bool                            // if set, a fetch response that omits the mirror advances completeAt
-	missing    string                          // see describeMissing
-	ahead      map[kafkaproto.Offset]time.Time // see upstream.EndsBefore
+	fetcher         *fetcher // if nil and not verifying, the copier owns the mirror
+	verifying       bool
+	err             error // why the mirror is not being copied
+	retryAt         time.Time
+	failures        int
+	assignedAt      int64             // fetcher.responses at that time
+	copiedEnd       kafkaproto.Offset // from, for other goroutines
+	sourceEnd       kafkaproto.Offset
+	acknowledgedEnd kafkaproto.Offset               // of the forwarded writes that this node has seen acknowledged
+	idleSince       time.Time                       // when sourceEnd was first seen
+	grew            bool                            // sourceEnd has changed since it was first known
+	completeAt      time.Time                       // the mirror has everything that the source had committed by then
+	caughtUp        bool                            // if set, a fetch response that omits the mirror advances completeAt
+	missing         string                          // see describeMissing
+	ahead           map[kafkaproto.Offset]time.Time // see upstream.EndsBefore
 
 	// Only the goroutine that owns the mirror accesses these.
-	sourceEpoch int32
-	from        kafkaproto.Offset      // offset of the next record to append
-	lastEpoch   kafkaproto.LeaderEpoch // leader epoch of the record before from
-	sourceStart kafkaproto.Offset
-	lease       gapLease
-	overlap     overlap
-	unverified  bool // the mirror needs verification before the next append
-	verified    bool // the mirror has just passed verification, so the next comparison is skipped
-	saved       savedTail
+	sourceEpoch  int32
+	from         kafkaproto.Offset      // offset of the next record to append
+	lastEpoch    kafkaproto.LeaderEpoch // leader epoch of the record before from
+	sourceStart  kafkaproto.Offset
+	inheritedEnd kafkaproto.Offset // the source's high watermark in the first response
+	lease        gapLease
+	overlap      overlap
+	unverified   bool // the mirror needs verification before the next append
+	verified     bool // the mirror has just passed verification, so the next comparison is skipped
+	saved        savedTail
 }
 
 // setSourceEnd records the source's high watermark. The caller holds copier.mu.

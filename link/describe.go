@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/partition"
 )
@@ -25,11 +26,12 @@ type report struct {
 
 type partitionReport struct {
 	wire.LinkPartition
-	Next      int64             `json:"next"` // log end offset; -1 if no leader has reported it
-	LastEpoch int32             `json:"last_epoch"`
-	LogStart  *int64            `json:"log_start,omitempty"` // nil from earlier releases
-	Open      []openTransaction `json:"open,omitempty"`
-	Missing   string            `json:"missing,omitempty"` // see describeMissing
+	Next       int64                      `json:"next"` // log end offset; -1 if no leader has reported it
+	LastEpoch  int32                      `json:"last_epoch"`
+	LogStart   *int64                     `json:"log_start,omitempty"` // nil from earlier releases
+	Open       []openTransaction          `json:"open,omitempty"`
+	OpenEpochs []kafkaproto.ProducerEpoch `json:"open_epochs,omitempty"` // of Open; none from release 0.7.0
+	Missing    string                     `json:"missing,omitempty"`     // see describeMissing
 	// Unconfirmed is set if the source has not responded to a fetch since the last request.Confirm.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Idle is how long the source's high watermark has been unchanged. Unless Grew is set, the leader has seen no change,
@@ -133,6 +135,7 @@ func (r *runningLink) localReport(l *controller.Link) report {
 		p.LogStart = new(int64(ends.Start))
 		for _, open := range m.OpenTransactions() {
 			p.Open = append(p.Open, openTransaction{int64(open.ID), int64(open.TxnStart)})
+			p.OpenEpochs = append(p.OpenEpochs, open.Epoch)
 		}
 		r.copier.addProgress(m, &p)
 		out.Partitions = append(out.Partitions, p)
@@ -151,7 +154,11 @@ func (c *copier) addProgress(led partition.Mirror, p *partitionReport) {
 	if m == nil || m.Mirror != led {
 		return
 	}
-	p.SourceEnd, p.RecordsBehind = int64(m.sourceEnd), max(0, int64(m.sourceEnd)-p.End)
+	p.SourceEnd = int64(m.sourceEnd)
+	if m.acknowledgedEnd > 0 {
+		p.SourceEnd = int64(max(m.sourceEnd, m.acknowledgedEnd))
+	}
+	p.RecordsBehind = max(0, p.SourceEnd-p.End)
 	if at := m.completeTime(); !at.IsZero() {
 		p.SecondsBehind = float64(c.now().Sub(at).Milliseconds()+1) / 1000
 	}

@@ -26,6 +26,9 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 	case len(resp.RecordBatches) >= kafkaproto.PrefixLen && kafkaproto.Batch(resp.RecordBatches).Magic() < 2:
 		return stoppedError{fmt.Errorf("offset %d uses a message format older than Kafka 0.11, which links do not support", m.from)}
 	}
+	if m.sourceEnd == kafkaproto.NoOffset { // only the owner changes it
+		m.inheritedEnd = kafkaproto.Offset(resp.HighWatermark)
+	}
 	if m.overlap.pending {
 		if err := m.compareOverlap(resp.FetchResponseTopicPartition); err != nil || m.overlap.pending {
 			f.mu.Lock()
@@ -44,7 +47,7 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 		return err
 	}
 	if f.Forwarding {
-		f.upstream.noteCopied(m.topicPartition, resp.RecordBatches, m.from, f.staysAtSource)
+		f.upstream.noteCopied(m, resp.RecordBatches, f.staysAtSource)
 	}
 	last, err := m.Append(resp.RecordBatches, m.from)
 	if err == nil && last != nil {

@@ -46,7 +46,7 @@ type linkMode struct {
 }
 
 func newUpstream(s *Service) *upstream {
-	u := &upstream{s: s, clientLedger: clientLedger{now: s.now}}
+	u := &upstream{s: s, clientLedger: clientLedger{now: s.now, maxTransaction: time.Duration(s.Config.Int64("transaction.max.timeout.ms")) * time.Millisecond}}
 	u.routes.init(u, (*source).readRoutes)
 	u.versions.init(u, func(s *source, ctx context.Context) (*gateway.Versions, error) {
 		versions, err := s.readVersions(ctx)
@@ -304,23 +304,36 @@ func (u *upstream) CreateTopics(req *kmsg.CreateTopicsRequest) (resp *kmsg.Creat
 // maxOffsetsAhead limits mirror.ahead.
 const maxOffsetsAhead = 64
 
-// EndsBefore implements gateway.Upstream. The proof is a fetch of the link that was sent after a consumer had first requested the offset.
-func (u *upstream) EndsBefore(id kafkaproto.TopicPartition, offset kafkaproto.Offset) bool {
+// withMirror calls do under copier.mu, if this node copies the partition.
+func (u *upstream) withMirror(id kafkaproto.TopicPartition, do func(*mirror)) {
 	l := u.s.Quorum.Image().Standby()
 	if l == nil {
-		return false
+		return
 	}
 	run := u.s.runningFor(l)
 	if run == nil {
-		return false
+		return
 	}
 	run.copier.mu.Lock()
 	defer run.copier.mu.Unlock()
-	m := run.copier.mirrors[id]
-	if m == nil {
-		return false
+	if m := run.copier.mirrors[id]; m != nil {
+		do(m)
 	}
-	now := u.s.now()
+}
+
+// NoteAcknowledged implements gateway.Upstream.
+func (u *upstream) NoteAcknowledged(id kafkaproto.TopicPartition, end kafkaproto.Offset) {
+	u.withMirror(id, func(m *mirror) { m.acknowledgedEnd = max(m.acknowledgedEnd, end) })
+}
+
+// EndsBefore implements gateway.Upstream.
+func (u *upstream) EndsBefore(id kafkaproto.TopicPartition, offset kafkaproto.Offset) (ends bool) {
+	u.withMirror(id, func(m *mirror) { ends = m.sourceEndsBefore(offset, u.s.now()) })
+	return ends
+}
+
+// sourceEndsBefore takes as proof a fetch of the link that was sent after a consumer had first requested the offset.
+func (m *mirror) sourceEndsBefore(offset kafkaproto.Offset, now time.Time) bool {
 	maps.DeleteFunc(m.ahead, func(_ kafkaproto.Offset, since time.Time) bool { return now.Sub(since) > requestTimeout })
 	switch since, known := m.ahead[offset]; {
 	case known:

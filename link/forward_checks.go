@@ -74,8 +74,8 @@ func (s *source) checkCoordinatorLimits(ctx context.Context, f *findings) error 
 
 // checkNoClients objects to the deletion of a link that is forwarding. Its clients would continue in an empty cluster.
 func (s *source) checkNoClients(ctx context.Context) error {
-	forwarded, _, err := s.gatherClients(ctx)
-	if len(forwarded) > 0 {
+	known, err := s.gatherClients(ctx)
+	if len(known.forwarded) > 0 {
 		return errors.New("this cluster has forwarded requests in the last two minutes, and would then accept them itself: point its clients at the source, and wait")
 	}
 	return err
@@ -99,14 +99,4 @@ func (s *source) checkForwardingRights(ctx context.Context, visible []kmsg.Metad
 		}
 	}
 	return errs
-}
-
-// checkDirectWrites returns an error if records or commits have recently bypassed this cluster.
-func (s *source) checkDirectWrites(ctx context.Context) error {
-	_, written, err := s.gatherClients(ctx)
-	if err != nil || len(written) == 0 {
-		return err
-	}
-	return fmt.Errorf("writes that this cluster did not forward have arrived within %v, for %s: point their clients at this cluster",
-		directWindow, listOf(written))
 }

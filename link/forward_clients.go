@@ -5,7 +5,6 @@ package link
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
 	"maps"
@@ -52,15 +51,31 @@ func batchKey(at topicPartition, producer kafkaproto.ProducerID) clientKey {
 type directWriter struct {
 	Name string    `json:"name"`          // of the topic or group, for messages
 	Key  clientKey `json:"key,omitempty"` // set if another node may have forwarded it
+	// Inherited is set if the write is older than this node's leadership. A node that has since restarted may have forwarded it.
+	Inherited bool `json:"inherited,omitempty"`
+}
+
+// transactionKey identifies one instance of a producer. One that returns to the source has to restart, and gets another epoch.
+func transactionKey(producer kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) clientKey {
+	return keyOfClient("transaction %d %d", producer, epoch)
+}
+
+// forwardedTransaction is the latest transaction of a producer.
+type forwardedTransaction struct {
+	epoch kafkaproto.ProducerEpoch
+	at    time.Time
 }
 
 type clientLedger struct {
 	now func() time.Time
+	// maxTransaction is how long a transaction can stay open. A switch checks that the source's limit is no higher.
+	maxTransaction time.Duration
 
-	mu        sync.Mutex
-	forwarded [2]map[clientKey]int // counts of requests: since rotatedAt, and in the period before
-	rotatedAt time.Time
-	direct    map[directWriter]time.Time
+	mu           sync.Mutex
+	forwarded    [2]map[clientKey]int // counts of requests: since rotatedAt, and in the period before
+	rotatedAt    time.Time
+	direct       map[directWriter]time.Time
+	transactions map[kafkaproto.ProducerID]forwardedTransaction
 }
 
 // lock also removes expired entries.
@@ -69,6 +84,7 @@ func (c *clientLedger) lock() (now time.Time) {
 	now = c.now()
 	if c.direct == nil {
 		c.direct = map[directWriter]time.Time{}
+		c.transactions = map[kafkaproto.ProducerID]forwardedTransaction{}
 	}
 	if age := now.Sub(c.rotatedAt); age > 2*directWindow {
 		c.forwarded = [2]map[clientKey]int{{}, c.forwarded[0]}
@@ -77,6 +93,9 @@ func (c *clientLedger) lock() (now time.Time) {
 		}
 		c.rotatedAt = now
 		maps.DeleteFunc(c.direct, func(_ directWriter, at time.Time) bool { return now.Sub(at) > directWindow })
+		maps.DeleteFunc(c.transactions, func(_ kafkaproto.ProducerID, t forwardedTransaction) bool {
+			return now.Sub(t.at) > c.maxTransaction+directWindow
+		})
 	}
 	return now
 }
@@ -102,28 +121,39 @@ func (c *clientLedger) NoteBatch(topic string, partition int32, producer kafkapr
 	c.note(batchKey(topicPartition{topic, partition}, producer))
 }
 
+// NoteTransaction implements gateway.Upstream.
+func (c *clientLedger) NoteTransaction(producer kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) {
+	c.note(batchKey(topicPartition{}, producer))
+	now := c.lock()
+	defer c.mu.Unlock()
+	if _, known := c.transactions[producer]; known || len(c.transactions) < maxLedgerEntries {
+		c.transactions[producer] = forwardedTransaction{epoch, now}
+	}
+}
+
 // noteCopied matches a mirror's new batches with forwarded ones. It uses the newer counts first, so that those of failed requests expire.
-func (c *clientLedger) noteCopied(at topicPartition, records []byte, from kafkaproto.Offset, staysAtSource func(topic string) bool) {
+func (c *clientLedger) noteCopied(m *mirror, records []byte, staysAtSource func(topic string) bool) {
 	now := c.lock()
 	defer c.mu.Unlock()
 	for b, rest, err := kafkaproto.NextBatch(records); err == nil; b, rest, err = kafkaproto.NextBatch(rest) {
-		switch key := batchKey(at, b.ProducerID()); {
-		case b.IsControl(), b.NextOffset() <= from: // the first fetch of a session overlaps the mirror
-		case at.Topic == kafkaproto.OffsetsTopic:
+		inherited := b.BaseOffset() < m.inheritedEnd
+		switch key := batchKey(m.topicPartition, b.ProducerID()); {
+		case b.IsControl(), b.NextOffset() <= m.from: // the first fetch of a session overlaps the mirror
+		case m.Topic == kafkaproto.OffsetsTopic:
 			for _, commit := range commitsIn(b) {
 				if !staysAtSource(commit.Topic) {
-					c.noteDirect(directWriter{"group " + commit.Group, commitKey(commit.Group, topicPartition{commit.Topic, commit.Partition})}, now)
+					c.noteDirect(directWriter{"group " + commit.Group, commitKey(commit.Group, topicPartition{commit.Topic, commit.Partition}), inherited}, now)
 				}
 			}
-		case kafkaproto.InternalTopic(at.Topic):
+		case kafkaproto.InternalTopic(m.Topic):
 		case b.ProducerID() >= 0:
-			c.noteDirect(directWriter{"topic " + at.Topic, key}, now)
+			c.noteDirect(directWriter{"topic " + m.Topic, key, inherited}, now)
 		case c.forwarded[0][key] > 0:
 			c.forwarded[0][key]--
 		case c.forwarded[1][key] > 0:
 			c.forwarded[1][key]--
 		default:
-			c.noteDirect(directWriter{Name: "topic " + at.Topic}, now)
+			c.noteDirect(directWriter{Name: "topic " + m.Topic, Inherited: inherited}, now)
 		}
 	}
 }
@@ -153,14 +183,18 @@ func commitsIn(b kafkaproto.Batch) (commits []kmsg.OffsetCommitKey) {
 
 // clientReport is the response to opClients.
 type clientReport struct {
-	Forwarded []clientKey    `json:"forwarded"`
-	Direct    []directWriter `json:"direct"`
+	Forwarded    []clientKey    `json:"forwarded"`
+	Direct       []directWriter `json:"direct"`
+	Transactions []clientKey    `json:"transactions,omitempty"` // by transactionKey; none from release 0.7.0
 }
 
 func (c *clientLedger) report() (out clientReport) {
 	now := c.lock()
 	defer c.mu.Unlock()
 	out.Forwarded = slices.AppendSeq(slices.Collect(maps.Keys(c.forwarded[0])), maps.Keys(c.forwarded[1]))
+	for producer, t := range c.transactions {
+		out.Transactions = append(out.Transactions, transactionKey(producer, t.epoch))
+	}
 	for writer, at := range c.direct {
 		if now.Sub(at) <= directWindow {
 			out.Direct = append(out.Direct, writer)
@@ -171,25 +205,4 @@ func (c *clientLedger) report() (out clientReport) {
 
 func (s *Service) reportClients(context.Context, *request) (any, error) {
 	return s.upstream.report(), nil
-}
-
-// gatherClients returns the clients that any node has forwarded, and the topics and groups with recent direct writes.
-func (s *source) gatherClients(ctx context.Context) (forwarded map[clientKey]bool, written []string, errs error) {
-	forwarded = map[clientKey]bool{}
-	var direct []directWriter
-	for _, id := range unfencedBrokers(s.Quorum.Image()) {
-		r, err := callNode[clientReport](ctx, s, id, opClients, request{})
-		errs = errors.Join(errs, err)
-		direct = append(direct, r.Direct...)
-		for _, key := range r.Forwarded {
-			forwarded[key] = true
-		}
-	}
-	for _, w := range direct {
-		if !forwarded[w.Key] {
-			written = append(written, w.Name)
-		}
-	}
-	slices.Sort(written)
-	return forwarded, slices.Compact(written), errs
 }

@@ -55,22 +55,7 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	}
 	all := run.gather(ctx)
 	lag := all.lag()
-	notes := []string{fmt.Sprintf("%d partitions of link %s are writable here", lag.Partitions, l.Name)}
-	unknown := 0
-	for _, p := range all.Partitions {
-		if p.SecondsBehind < 0 {
-			unknown++
-		}
-		if p.Missing != "" && len(notes) < maxLines {
-			notes = append(notes, fmt.Sprintf("%s is incomplete: %s", p.topicPartition(), p.Missing))
-		}
-	}
-	if unknown < lag.Partitions {
-		notes = append(notes, fmt.Sprintf("they lack %d records that the source had reported, and may lack its writes of the last %.1f s", lag.RecordsBehind, lag.SecondsBehind))
-	}
-	if unknown > 0 {
-		notes = append(notes, fmt.Sprintf("the lag of %d of them is unknown: their leaders have not reached the source", unknown))
-	}
+	notes := append([]string{fmt.Sprintf("%d partitions of link %s are writable here", lag.Partitions, l.Name)}, all.missingNotes()...)
 	if lag.Stopped > 0 {
 		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their last consistent state", lag.Stopped))
 	}
@@ -80,6 +65,30 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	resp := commandResponse(r, append(notes, groupNotes...)...)
 	resp.Groups = lags
 	return resp, run.promoteMirrors(ctx, r.DryRun, nil)
+}
+
+// missingNotes says what the mirrors are known to lack, and what they may lack.
+func (r *report) missingNotes() (notes []string) {
+	var unknown, ranges []string
+	for _, p := range r.Partitions {
+		if p.SecondsBehind < 0 {
+			unknown = append(unknown, p.topicPartition().String())
+		}
+		if p.Missing != "" {
+			ranges = append(ranges, fmt.Sprintf("%s is incomplete: %s", p.topicPartition(), p.Missing))
+		}
+		if p.Next >= 0 && p.SourceEnd > p.Next {
+			ranges = append(ranges, fmt.Sprintf("%s lacks at least offsets %d to %d", p.topicPartition(), p.Next, p.SourceEnd-1))
+		}
+	}
+	if lag := r.lag(); len(unknown) < lag.Partitions {
+		notes = append(notes, fmt.Sprintf("they lack at least %d records that the source had reported or acknowledged, and may lack its other writes of the last %.1f s",
+			lag.RecordsBehind, lag.SecondsBehind))
+	}
+	if len(unknown) > 0 {
+		notes = append(notes, fmt.Sprintf("the lag of %d of them is unknown, because their leaders have not reached the source: %s", len(unknown), listOf(unknown)))
+	}
+	return append(notes, firstLines(ranges)...)
 }
 
 // abortedNotes lists the transactions that a promotion aborts. Partitions are copied independently, so another

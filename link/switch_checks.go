@@ -21,7 +21,7 @@ func (s *source) checkSwitch(ctx context.Context, l *controller.Link) *findings 
 		f.object(s.checkMembers(ctx))
 	}
 	if s.Forwarding {
-		f.object(s.checkDirectWrites(ctx))
+		f.object(s.checkDirectProducers(ctx))
 		f.object(s.checkCoordinatorLimits(ctx, f))
 		f.object(s.checkSourceRelease(ctx))
 	}

@@ -43,7 +43,7 @@ func (s *source) switchLive(ctx context.Context, l *controller.Link, r *request,
 		return nil, errors.New("another switch is in progress")
 	}
 	deadline := began.Add(hold)
-	if err := s.takeOverLive(ctx, paused, deadline); err != nil {
+	if err := s.takeOverLive(ctx, paused, deadline, r.Force); err != nil {
 		if err := s.cancelLive(ctx, deadline, err); err != nil {
 			return nil, err
 		}
@@ -71,7 +71,7 @@ func (s *source) adoptTransactionVersion(ctx context.Context, dryRun bool) (note
 }
 
 // takeOverLive performs steps 1 to 4. The deadline also identifies the attempt.
-func (s *source) takeOverLive(ctx context.Context, l *controller.Link, deadline time.Time) error {
+func (s *source) takeOverLive(ctx context.Context, l *controller.Link, deadline time.Time, force bool) error {
 	left := func() time.Duration { return deadline.Sub(s.now()).Round(time.Millisecond) }
 	step := func(name string) { s.Logger.Info("live switch progressed", "link", s.opened.Name, "step", name) }
 	c := controller.AlterLink{Link: *l}
@@ -84,10 +84,6 @@ func (s *source) takeOverLive(ctx context.Context, l *controller.Link, deadline 
 		return err
 	}
 	if err := s.drainLive(ctx, l, left); err != nil {
-		return err
-	}
-	forwarded, _, err := s.gatherClients(ctx)
-	if err != nil {
 		return err
 	}
 	step("drained")
@@ -107,12 +103,17 @@ func (s *source) takeOverLive(ctx context.Context, l *controller.Link, deadline 
 	if err != nil {
 		return err
 	}
+	known, err := s.gatherClients(ctx)
+	if err == nil && !force { // a direct producer may have written since checkSwitch
+		err = errors.Join(known.checkWrites(), s.checkOpenTransactions(ctx, known, all))
+	}
+	if err != nil {
+		return err
+	}
 	step("verified")
 	c = stateChange(&c.Link, controller.LinkLeading, l.Epoch+1)
-	for i, p := range all.Partitions { // these transactions continue here, so they are no late writes if the source commits them too
-		all.Partitions[i].Open = slices.DeleteFunc(p.Open, func(open openTransaction) bool {
-			return forwarded[batchKey(p.topicPartition(), kafkaproto.ProducerID(open.Producer))]
-		})
+	for i := range all.Partitions { // forwarded transactions continue here, so they are no late writes if the source commits them too
+		all.Partitions[i].Open = known.directTransactions(&all.Partitions[i])
 	}
 	s.recordSwitch(&c.Link, all)
 	return s.alter(ctx, c)

@@ -169,7 +169,8 @@ func TestLiveSwitchFindsDirectProducers(t *testing.T) {
 	standby.produce(forwarded, "c=forwarded")
 	standby.awaitLog("a=forwarded b=direct c=forwarded")
 	source.commit("assigned", 1)
-	standby.awaitSwitchRejected("for group assigned, topic events")
+	standby.awaitSwitchRejected("for group assigned")
+	standby.awaitSwitchRejected("topic events")
 
 	hooks.after("verified", func() { direct.ProduceSync(t.Context(), kgo.KeyStringRecord("d", "late")) })
 	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true})
@@ -178,6 +179,56 @@ func TestLiveSwitchFindsDirectProducers(t *testing.T) {
 	standby.awaitLog("a=forwarded b=direct c=forwarded e=local")
 	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "delete"})
 	wantError(t, err, "events")
+}
+
+func TestLiveSwitchFindsWritesDuringThePause(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	standby, hooks := startForwarding(source, embedded.Options{})
+	direct := source.client()
+	hooks.after("paused", func() { direct.ProduceSync(t.Context(), kgo.KeyStringRecord("a", "direct")) })
+	standby.awaitSwitchRejected("writes that this cluster did not forward")
+}
+
+func TestLiveSwitchObjectsToADirectTransactionUntilItEnds(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	standby, _ := startForwarding(source, embedded.Options{})
+	writer := source.beginTransaction("a=direct")
+	standby.awaitLog("a=direct")
+	standby.whileDown(func() {}) // the node forgets the recent write
+	standby.awaitSwitchRejected("not known to have been forwarded (transactional id writer)")
+	described, err := standby.command(cli.LinkRequest{Op: "describe"})
+	must(t, err)
+	must(t, equal(strings.Contains(fmt.Sprint(described.Links[0].Switch), "transactional id writer"), true))
+	must(t, writer.EndTransaction(source.context(), kgo.TryCommit))
+	standby.switchover()
+	standby.awaitCommitted("a=direct")
+}
+
+func TestLiveSwitchBlamesNoProducerForWritesBeforeAFailover(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	standby, _ := startForwarding(source, embedded.Options{})
+	standby.whileDown(func() { source.produce(source.client(kgo.DisableIdempotentWrite()), "a=1") })
+	standby.awaitLog("a=1")
+	standby.awaitSwitchRejected("writes of unknown origin")
+}
+
+func TestPromotionReportsForwardedWritesThatWereNotCopied(t *testing.T) {
+	t.Parallel()
+	source, standby := startSource(t), startCluster(t, 1)
+	_, err := standby.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: cli.LinkSettings{Bandwidth: 10_000}})
+	must(t, err)
+	producer := standby.client()
+	standby.produce(producer, "a="+strings.Repeat("1", 900_000)) // the link then waits for its bandwidth
+	standby.awaitLog("a=" + strings.Repeat("1", 900_000))
+	standby.produce(producer, "b=2 c=3 d=4")
+	resp, err := standby.command(cli.LinkRequest{Op: "promote", Force: true})
+	must(t, err)
+	if notes := strings.Join(resp.Notes, "\n"); !strings.Contains(notes, "lack at least 3 records") || !strings.Contains(notes, "events-0 lacks at least offsets 1 to 3") {
+		t.Fatal(notes)
+	}
 }
 
 func TestLiveSwitchDiscardsResponsesAfterTheSeal(t *testing.T) {

@@ -32,10 +32,13 @@ type Upstream interface {
 
 	// AddPending counts the forwarded requests that a switch waits for.
 	AddPending(delta int64)
-	// NoteMember, NoteCommit and NoteBatch record the clients of this node, so that a switch can find those that bypass this cluster.
+	// NoteMember, NoteCommit, NoteBatch and NoteTransaction record the clients of this node, so that a switch can find those that bypass this cluster.
 	NoteMember(group, id string)
 	NoteCommit(group, topic string, partition int32)
 	NoteBatch(topic string, partition int32, producer kafkaproto.ProducerID)
+	NoteTransaction(kafkaproto.ProducerID, kafkaproto.ProducerEpoch)
+	// NoteAcknowledged records the end of a forwarded write, so that a promotion can report it as missing.
+	NoteAcknowledged(id kafkaproto.TopicPartition, end kafkaproto.Offset)
 }
 
 // Versions are the capabilities of an Upstream.
