@@ -1,0 +1,102 @@
+package controller
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// Every stop is clean. Brokers also stop again before the others have started, and the controller may start long before them.
+func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
+	failures := 0
+	for seed := range uint64(4000) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		defaults := Defaults{MinInSyncReplicas: 1 + r.IntN(2), ReturnWait: time.Hour}
+		factor, elr := 2+r.IntN(2), r.IntN(4) > 0
+		s := newSite(t, defaults, elr, shuffledIDs(r, factor)...)
+		acked, lost := s.ends[1], false
+		serve := func() {
+			p := *s.state()
+			if !s.running[p.Leader] {
+				return
+			}
+			lost = lost || s.ends[p.Leader] < acked
+			acked++
+			s.ends[p.Leader] = acked
+		}
+		replicate := func() {
+			if p := s.state(); s.running[p.Leader] {
+				for _, id := range s.replicas {
+					if s.running[id] {
+						s.ends[id] = s.ends[p.Leader]
+					}
+				}
+			}
+		}
+		rejoin := func() {
+			p := *s.state()
+			if !s.running[p.Leader] {
+				return
+			}
+			replicate()
+			isr := removeIf(p.Replicas, func(id int32) bool { return !s.running[id] && !slices.Contains(p.ISR, id) })
+			if len(isr) > len(p.ISR) {
+				p.ISR, p.ELR, p.LastKnownELR = updateELR(&p, isr, NoLeader, false, defaults.MinInSyncReplicas)
+				p.PartitionEpoch++
+				events := []Event{&PartitionChanged{Topic: outagePartition.Topic, Partition: p}}
+				s.replay(append(events, UnprovenReplicas{s.machine.Image()}.obsoleteMarks(events)...))
+				s.history = append(s.history, "rejoin: "+partition(&p))
+			}
+		}
+		for step := 0; step < 10 && !lost; step++ {
+			id := int32(1 + r.IntN(factor))
+			switch {
+			case r.IntN(5) == 0: // the controller stops first
+				s.history = append(s.history, "all stop")
+				clear(s.running)
+				s.newController()
+				for _, id := range shuffledIDs(r, factor)[:r.IntN(factor+1)] {
+					s.pass(time.Millisecond)
+					s.do(FenceBroker{ID: id, Epoch: s.epoch(id)})
+				}
+			case s.running[id]:
+				if s.state().Leader == id {
+					replicate() // the handover
+				}
+				s.do(BrokerHeartbeat{ID: id, Epoch: s.epoch(id), WantShutdown: true})
+				s.do(FenceBroker{ID: id, Epoch: s.epoch(id)})
+				s.running[id] = false
+			default:
+				s.restart(id)
+			}
+			serve()
+			s.run([]time.Duration{0, siteTick, 2 * time.Second, 12 * time.Second}[r.IntN(4)])
+			serve()
+			if !lost && r.IntN(2) == 0 {
+				rejoin()
+				serve()
+			}
+			s.history = append(s.history, fmt.Sprint("  ends ", s.ends))
+		}
+		if !lost {
+			for _, id := range s.replicas {
+				if !s.running[id] {
+					s.restart(id)
+				}
+			}
+			s.run(30 * time.Second)
+			serve()
+			lost = lost || s.state().Leader == NoLeader
+		}
+		if lost {
+			failures++
+			t.Errorf("seed %d: min ISR %d, ELR %v", seed, defaults.MinInSyncReplicas, elr)
+			for _, line := range s.history {
+				t.Log(line)
+			}
+		}
+	}
+	t.Log("failures", failures)
+}
