@@ -29,20 +29,31 @@ import (
 
 const (
 	adaptivePolicy = "adaptive"
-	// idleAfter is the time without a write that makes a partition idle, and busyAfter the number of writes without such a gap that ends that.
+	// idleAfter is the time without a write that makes a partition idle. busyAfter writes, less than busyGap apart, end that.
 	idleAfter = 5 * time.Second
 	busyAfter = 10
+	busyGap   = 2 * time.Second
+	// Each transition changes the metadata. So from the third time that a partition becomes busy, it waits four times as long as before,
+	// up to about 20 minutes. A pause of relapsePeriod resets that.
+	relapsePeriod = time.Hour
+	maxRelapses   = 6
 )
 
 // activity tells whether a partition that could have protectors is worth them.
 type activity struct {
 	lastWrite time.Duration // on the clock of Manager.elapsed
 	writes    int           // since it became idle, up to busyAfter
+	relapses  int           // how often it has become busy again
 	// partition is the state in the metadata, if its ISR could be the protectors, and otherwise nil.
 	partition *controller.Partition
 }
 
 func (a *activity) idle() bool { return a.writes < busyAfter }
+
+// idleAt returns when a busy partition becomes idle without another write.
+func (a *activity) idleAt() time.Duration {
+	return a.lastWrite + idleAfter<<(2*max(a.relapses-2, 0))
+}
 
 // mayRely reports whether the topic's replicas may rely on their ISRs. Some topics stay under "always", because other state depends on
 // their committed records: that of transactions and share groups, schema IDs, a link's switchover, and the deletion of WAL objects.
@@ -131,7 +142,7 @@ func (p *Partition) watchActivity(part *controller.Partition, protectable bool) 
 	}
 	a.partition = part
 	if !a.idle() {
-		p.watchDeadline(a.lastWrite + idleAfter)
+		p.watchDeadline(a.idleAt())
 	}
 }
 
@@ -154,17 +165,26 @@ func (p *Partition) noteWrite() {
 	}
 	a := &p.isrState.activity
 	now := p.manager.elapsed()
-	if a.idle() {
-		if now-a.lastWrite >= idleAfter {
-			a.writes = 0
-		}
-		a.writes++
-		if !a.idle() && a.partition != nil {
-			p.wantProtectors(a.partition)
-			p.watchDeadline(now + idleAfter)
-		}
-	}
+	gap := now - a.lastWrite
 	a.lastWrite = now
+	if !a.idle() {
+		return
+	}
+	if gap >= busyGap {
+		a.writes = 0
+	}
+	if gap >= relapsePeriod {
+		a.relapses = 0
+	}
+	a.writes++
+	if a.idle() {
+		return
+	}
+	a.relapses = min(a.relapses+1, maxRelapses)
+	if a.partition != nil {
+		p.wantProtectors(a.partition)
+		p.watchDeadline(a.idleAt())
+	}
 }
 
 // endRelianceIfIdle is called at the partition's deadlines. The log defers its syncs until the metadata has the change, which delays a
@@ -175,8 +195,8 @@ func (p *Partition) endRelianceIfIdle(now time.Duration) {
 	}
 	switch a := &p.isrState.activity; {
 	case a.partition == nil || a.idle():
-	case now < a.lastWrite+idleAfter:
-		p.watchDeadline(a.lastWrite + idleAfter)
+	case now < a.idleAt():
+		p.watchDeadline(a.idleAt())
 	default:
 		a.writes = 0
 		p.leader.RelyOn(nil, p.manager.now()) // stricter, so the high watermark stays

@@ -122,6 +122,28 @@ func TestAdaptiveFallsBackAndClearsItsProtectorsAfterTheSync(t *testing.T) {
 	}
 }
 
+func TestPartitionWithRegularBurstsKeepsItsProtectors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startAdaptive(t, "orders", log.WALBuffered)
+		burst := func() {
+			for range busyAfter {
+				m.mustProduce(m.id, "burst")
+			}
+			m.wantProtectors(1, 2, 3)
+		}
+		for range 3 {
+			time.Sleep(2 * idleAfter)
+			m.wantProtectors()
+			burst()
+		}
+		for range 3 {
+			time.Sleep(2 * idleAfter)
+			m.wantProtectors(1, 2, 3)
+			burst()
+		}
+	})
+}
+
 func TestIdlePartitionHasNoProtectorsUntilItIsBusyAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := startAdaptive(t, "orders", log.WALBuffered)

@@ -80,7 +80,7 @@ type writeStreak struct {
 
 // A streak with these limits is well beyond those at which a leader regards a partition as busy.
 const (
-	maxStreakGap = 3 * time.Second
+	maxStreakGap = time.Second
 	busyStreak   = 20
 )
 
