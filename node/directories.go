@@ -206,6 +206,9 @@ func (n *Node) joinCluster(id string) error {
 				continue
 			}
 			n.log.Warn("previously failed data directory is back online", "dir", d.path)
+			if err := d.epochNotes().DistrustCache(); err != nil { // the process may have been killed before closeEngines
+				return err
+			}
 			if err := o.dir.SetNote(noteFailedDirs, strings.Join(without(splitIDs(o.dir.Note(noteFailedDirs)), idOf(d.dir)), ",")); err != nil {
 				return err
 			}
