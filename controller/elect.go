@@ -81,6 +81,14 @@ func (d *decision) election() election {
 	}
 }
 
+// sharedElection is election for a command that needs one for each of many partitions, and changes no session in between.
+func (d *decision) sharedElection() election {
+	if d.shared.img != d.img {
+		d.shared = d.election()
+	}
+	return d.shared
+}
+
 // electForBroker emits the changes to all partitions that have a replica on the broker, like Kafka's
 // generateLeaderAndIsrUpdates. Where the broker leaves an ISR of silent brokers, it also records a departure, which may
 // become a witness (witnesses.go).

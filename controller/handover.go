@@ -10,7 +10,7 @@ package controller
 //  2. The leader holds new writes, waits for its followers, and chooses (partition/handover.go). If the change is optional and no
 //     successor has all records, it chooses none and accepts writes again.
 //  3. The driver passes the choice to the machine (HandoverResult), which elects that replica. If the choice has become invalid or too old
-//     to be committed while the leader holds its writes, the machine asks again.
+//     to be committed while the leader holds its writes, the machine asks again, with more time.
 //  4. The old leader applies the change, and redirects the producers that have been waiting.
 //
 // Nothing else waits for a handover, except the reply to the command that has caused it. Nothing is stored either: a new controller
@@ -29,6 +29,9 @@ import (
 // postponement is the time after which a refused change is tried again. Each attempt may hold the partition's writes.
 const postponement = 5 * time.Second
 
+// maxRepetitions limits how often a handover is repeated at once. An optional change is then postponed, and any other happens regardless.
+const maxRepetitions = 2
+
 // HandoverResult is the driver's input with results of a handover.Request. It must deliver one result for each partition, and only to
 // the machine that has sent the request. The result is nil.
 type HandoverResult struct{ Result handover.Result }
@@ -43,6 +46,7 @@ type pendingHandover struct {
 	successors  []int32
 	brokerEpoch int64  // the latest at the time of the request; a successor with a later one has restarted
 	request     uint64 // 0 while it is postponed
+	repetitions int
 	retryAt     time.Time
 	waiters     []handoverWaiter
 }
@@ -140,6 +144,7 @@ func (d *decision) sendHandovers() (sends []machine.Send) {
 		req.Partitions = append(req.Partitions, handover.Partition{
 			Topic: id.Topic[:], Partition: int32(id.Partition), LeaderEpoch: int32(h.leaderEpoch), Successors: h.successors, Optional: h.cause.optional(),
 		})
+		req.Repetitions = max(req.Repetitions, h.repetitions)
 		h.request = req.ID
 		if earlier := d.handovers[id]; earlier != nil {
 			h.waiters = earlier.waiters
@@ -197,14 +202,26 @@ func (d *decision) concludeHandover(e election, t *Topic, p *Partition, h *pendi
 		successor = successors[0] // the leader has failed, so this is a failover
 	}
 	b, registered := d.img.Broker(successor)
+	current := inTime && p.LeaderEpoch == h.leaderEpoch
+	possible := registered && b.Epoch <= h.brokerEpoch && slices.Contains(successors, successor)
+	stays := current && successor == NoLeader && slices.Equal(successors, h.successors)
+	id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
 	switch {
-	case successor == NoLeader && inTime && slices.Equal(successors, h.successors):
-		d.handovers[kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}] = &pendingHandover{cause: h.cause, leader: h.leader, retryAt: d.now.Add(postponement)}
+	case current && possible:
+	case h.cause.optional() && (stays || h.repetitions == maxRepetitions):
+		d.handovers[id] = &pendingHandover{cause: h.cause, leader: h.leader, retryAt: d.now.Add(postponement)}
 		d.scheduleOwedChanges(postponement)
 		return p
-	case !inTime, p.LeaderEpoch != h.leaderEpoch, !registered, b.Epoch > h.brokerEpoch, !slices.Contains(successors, successor):
+	case h.repetitions < maxRepetitions:
 		d.beginHandover(t.ID, p, h.cause, successors)
+		d.steps.begun[id].repetitions = h.repetitions + 1
 		return p
+	default:
+		choice.LosesRecords = true
+		if !possible {
+			successor = successors[0]
+			choice.End = int64(kafkaproto.NoOffset)
+		}
 	}
 	next := e.withSuccessor(p, rules, h.cause, successor)
 	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})

@@ -230,8 +230,9 @@ func (c ReportLogs) decide(d *decision) error {
 		waiting = append(waiting, l.ID)
 		d.reports.add(reportedLog{LogReport: l, broker: c.BrokerID, brokerEpoch: c.BrokerEpoch, since: d.runningTime})
 		t, _ := d.img.TopicByID(l.ID.Topic)
-		if logs := e.gatherReports(t.ID, p); logs.best.unproven() && !logs.mustWait(d, e, rulesOf(d.img, d.defaults, t)) {
-			logs.proveBest(d)
+		rules := rulesOf(d.img, d.defaults, t)
+		if logs := e.gatherReports(t.ID, p); logs.best.unproven() && !logs.mustWait(d, e, rules) {
+			logs.proveBest(d, rules)
 		}
 	}
 	if err := d.applyEmitted(); err != nil {
@@ -425,9 +426,9 @@ func (c *logComparison) reference() (reportedLog, bool) {
 
 // proveBest makes the best replicas electable. It removes the mark of a candidate, and adds any other replica to the
 // ELR.
-func (c *logComparison) proveBest(d *decision) {
+func (c *logComparison) proveBest(d *decision, rules topicRules) {
 	best := c.bestReplicas()
-	if cause := c.possibleLoss(); cause != "" {
+	if cause := c.possibleLoss(d.defaults, rules); cause != "" {
 		winner := c.usable[slices.IndexFunc(c.usable, func(l reportedLog) bool { return l.broker == best[0] })]
 		d.recordLoss(c.topic, c.partition, cause, winner.End)
 	}

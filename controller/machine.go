@@ -132,6 +132,7 @@ type decision struct {
 
 	uncleanChoices map[kafkaproto.TopicPartition]uncleanChoice
 	steps          handoverSteps
+	shared         election // see sharedElection
 
 	icebergNames map[icebergconfig.Name][]icebergconfig.Name // by their lower-case form; see claimIcebergName
 }

@@ -163,6 +163,8 @@ func TestLastEligibleReplicaKeepsItsClaimWhileItsDirectoryIsMissing(t *testing.T
 	o.do(ReportLogs{BrokerID: 1, BrokerEpoch: o.epoch(1), Logs: []LogReport{{ID: outagePartition, LeaderEpoch: o.state().LeaderEpoch}}})
 	o.wait(time.Hour)
 	o.report(2, longLog)
+	o.wantLeader(NoLeader) // the missing disk may have the records that broker 2 had not synced
+	o.do(ElectLeaders{Unclean: true})
 	o.wantLeader(2)
 }
 

@@ -132,15 +132,15 @@ func (e election) preferredCause(p *Partition) changeCause {
 
 // owedChange returns the most urgent cause that the metadata itself shows. Such a change is postponed until it succeeds, even by a later
 // controller.
-func (e election) owedChange(p *Partition) changeCause {
+func (img *Image) owedChange(p *Partition, resigning map[int32]bool) changeCause {
 	switch {
-	case p.Leader == NoLeader || !e.img.brokerServes(p.Leader):
+	case p.Leader == NoLeader || !img.brokerServes(p.Leader):
 		return noCause
-	case !e.active(p.Leader):
+	case !img.Active(p.Leader):
 		return causeShutdown
 	case slices.Contains(p.Removing, p.Leader) && len(minus(p.Adding, p.ISR)) == 0:
 		return causeReassignment
-	case e.resigning[p.Leader]:
+	case resigning[p.Leader]:
 		return causeDrain
 	}
 	return noCause
@@ -159,7 +159,7 @@ func (d *decision) beginOwedChanges() {
 	e := d.election()
 	for t := range d.img.Topics() {
 		for _, p := range t.Partitions {
-			cause := e.owedChange(p)
+			cause := d.img.owedChange(p, e.resigning)
 			if cause == noCause {
 				continue
 			}
@@ -173,16 +173,16 @@ func (d *decision) beginOwedChanges() {
 
 // watchOwedChanges sets the timer if an event of the decision leaves a change owed that is not under way.
 func (d *decision) watchOwedChanges() {
-	var e election
+	var resigning map[int32]bool
 	for _, event := range d.events {
 		c, ok := event.(*PartitionChanged)
 		if !ok || len(c.Partition.Replicas) == 1 || d.handingOver(kafkaproto.TopicPartition{Topic: c.Topic, Partition: c.Partition.ID}) {
 			continue
 		}
-		if e.img == nil {
-			e = d.election()
+		if resigning == nil {
+			resigning = parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey])
 		}
-		if e.owedChange(&c.Partition) != noCause {
+		if d.img.owedChange(&c.Partition, resigning) != noCause {
 			d.scheduleOwedChanges(owedChangesDelay)
 			return
 		}

@@ -23,7 +23,7 @@ const (
 	LossUnsynced LossCause = "unsynced"
 	// LossUnclean means that the election did without a replica that may have more committed records, or that its log is an older copy.
 	LossUnclean LossCause = "unclean"
-	// LossHandover means that a leader had to go before any follower had fetched all its acks=1 records.
+	// LossHandover means that a leader had to go before any follower had fetched all its acks=1 records, or has not returned in time.
 	LossHandover LossCause = "handover"
 )
 
@@ -92,17 +92,27 @@ func (d *decision) recordLoss(topic kafkaproto.TopicID, p *Partition, cause Loss
 	}
 }
 
-// possibleLoss returns why the winner of a comparison may lack committed records, or "".
-func (c *logComparison) possibleLoss() LossCause {
-	awaited := func(r int32) bool {
-		return slices.Contains(c.reliedOn, r) || c.best == standingRestored && c.standings[r].candidate()
+// lossIfIgnored returns what an election risks if it ends an outage without the awaited replicas. Only an operator's election counts the
+// chance of a snapshot: a topic that allows unclean elections would otherwise report a loss after every crash of all its replicas.
+func (o Outage) lossIfIgnored(forced bool) LossCause {
+	switch {
+	case o.Reason == AwaitsLastLeader:
+		return LossHandover
+	case o.Reason == Electing, o.Temporary, o.Reason == AwaitsSecondLog && !forced:
+		return ""
 	}
+	return LossUnclean
+}
+
+// possibleLoss returns why the winner of a comparison may lack acknowledged records, or "".
+func (c *logComparison) possibleLoss(d Defaults, rules topicRules) LossCause {
+	rules.unclean = false
 	// A witness has lost nothing. As a protector, it has every record that was committed without a sync.
 	protected := !c.lacksProtectors && slices.ContainsFunc(c.witnesses, c.partition.isProtector)
-	switch {
-	case c.best >= standingCrashed:
-		return ""
-	case c.best == standingStale, slices.ContainsFunc(c.missing, awaited), len(c.lostProtectors()) > 0, c.longestIsCorrupt():
+	switch cause := c.outage(d, rules).lossIfIgnored(false); {
+	case cause != "", c.best >= standingCrashed:
+		return cause
+	case c.best == standingStale, c.longestIsCorrupt():
 		return LossUnclean
 	case c.best == standingUnsynced && !protected:
 		return LossUnsynced
@@ -110,22 +120,29 @@ func (c *logComparison) possibleLoss() LossCause {
 	return ""
 }
 
-// uncleanChoice is a leader that may lack committed records.
+// uncleanChoice is a leader that may lack acknowledged records.
 type uncleanChoice struct {
 	leader int32
 	end    kafkaproto.Offset
+	cause  LossCause
 }
 
 // noteUncleanChoice is called with the result of an unclean election, which the decision may still discard.
-func (e election) noteUncleanChoice(topic kafkaproto.TopicID, p *Partition, leader int32) {
-	if leader == NoLeader || e.standing(topic, p, leader) >= standingCrashed {
+func (e election) noteUncleanChoice(rules topicRules, p *Partition, leader int32) {
+	if leader == NoLeader {
 		return
 	}
-	choice := uncleanChoice{leader, kafkaproto.NoOffset}
-	if l, ok := e.currentReport(topic, p, leader); ok {
+	choice := uncleanChoice{leader, kafkaproto.NoOffset, LossUnclean}
+	if e.standing(rules.topic, p, leader) >= standingCrashed {
+		rules.unclean = false
+		choice.cause = e.defaults.outageOf(e.img, rules, p, e.up).lossIfIgnored(e.forced)
+	}
+	if l, ok := e.currentReport(rules.topic, p, leader); ok {
 		choice.end = l.End
 	}
-	e.uncleanChoices[kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}] = choice
+	if choice.cause != "" {
+		e.uncleanChoices[kafkaproto.TopicPartition{Topic: rules.topic, Partition: p.ID}] = choice
+	}
 }
 
 // recordUncleanElections records the unclean choices that the decision has emitted.
@@ -138,7 +155,7 @@ func (d *decision) recordUncleanElections() {
 		id := kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID}
 		if choice, chosen := d.uncleanChoices[id]; chosen && choice.leader == e.Partition.Leader {
 			delete(d.uncleanChoices, id)
-			d.recordLoss(e.Topic, &e.Partition, LossUnclean, choice.end)
+			d.recordLoss(e.Topic, &e.Partition, choice.cause, choice.end)
 		}
 		d.endRewind(id, &e.Partition)
 	}

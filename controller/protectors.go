@@ -62,11 +62,11 @@ func (u UnprovenReplicas) ReliedOn(topic kafkaproto.TopicID, p *Partition) []int
 	if p.Leader != NoLeader || !slices.ContainsFunc(p.Replicas, func(r int32) bool { return img.standingOf(topic, p, r) == standingUnsynced }) {
 		return nil
 	}
-	lowest := standingStale
-	if img.lacksProtectors(topic, p) {
-		lowest = standingWitness
-	}
-	return removeIf(p.Replicas, func(r int32) bool { return !p.isProtector(r) && img.standingOf(topic, p, r) < lowest })
+	unprotected := img.lacksProtectors(topic, p)
+	return removeIf(p.Replicas, func(r int32) bool {
+		s := img.standingOf(topic, p, r)
+		return !p.isProtector(r) && !s.candidate() && !(unprotected && (s == standingWitness || img.ReplicaLost(topic, p, r)))
+	})
 }
 
 // lacksProtectors reports whether a candidate has crashed under a policy that does not say which replicas have its unsynced records.

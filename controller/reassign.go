@@ -112,7 +112,7 @@ func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 	}
 	n := p.withReplicas(minus(p.Replicas, p.Adding), d.img.Active)
 	if n.Leader != p.Leader || n.Leader == NoLeader {
-		e := d.election()
+		e := d.sharedElection()
 		rules := rulesOf(d.img, d.defaults, t)
 		if len(e.successors(p, rules, causeCancellation)) > 0 {
 			return d.requestChange(e, t, p, causeCancellation, func(after *Partition) error {
@@ -146,7 +146,7 @@ func (d *decision) maybeCompleteReassignment(t *Topic, p *Partition) *Partition 
 	}
 	done := p.reassigned(d.img.Active, rulesOf(d.img, d.defaults, t).minISR)
 	if done != nil && done.Leader != p.Leader {
-		done, _ = d.replaceLeader(d.election(), t, p, causeReassignment)
+		done, _ = d.replaceLeader(d.sharedElection(), t, p, causeReassignment)
 	}
 	if done == nil {
 		return p

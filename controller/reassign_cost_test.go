@@ -9,7 +9,7 @@ import (
 )
 
 // Run it with -benchtime=1x.
-func BenchmarkDecisionsWithAThousandBrokers(t *testing.B) {
+func BenchmarkDecisionsWithAThousandBrokers(b *testing.B) {
 	m := NewMachine(NewImage(), Defaults{MinInSyncReplicas: 2})
 	now := time.Unix(1e9, 0)
 	do := func(c Command) (any, time.Duration) {
@@ -17,13 +17,13 @@ func BenchmarkDecisionsWithAThousandBrokers(t *testing.B) {
 		r := m.Step(now, Input{Command: c})
 		d := time.Since(t0)
 		if err := m.Replay(r.Records); err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 		if len(r.Replies) == 0 {
 			return nil, d
 		}
 		if r.Replies[0].Err != nil {
-			t.Fatal(r.Replies[0].Err)
+			b.Fatal(r.Replies[0].Err)
 		}
 		return r.Replies[0].Value, d
 	}
@@ -50,7 +50,7 @@ func BenchmarkDecisionsWithAThousandBrokers(t *testing.B) {
 		_, d := do(AlterReassignments{Partitions: []Reassignment{{"t99", 0, to}}})
 		total += d
 	}
-	t.ReportMetric(float64(total.Microseconds())/200, "µs/change")
+	b.ReportMetric(float64(total.Microseconds())/200, "µs/change")
 	_, d := do(AlterReassignments{Partitions: rs})
-	t.ReportMetric(d.Seconds(), "s/10000-reassignments")
+	b.ReportMetric(d.Seconds(), "s/10000-reassignments")
 }

@@ -202,7 +202,7 @@ func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c R
 
 // mayBeOutrun reports whether another replica may have acks=1 records that a broker lacks after its clean shutdown.
 func (e election) mayBeOutrun(topic kafkaproto.TopicID, p *Partition, stopped *Broker) bool {
-	if stopped.ShuttingDown && p.ledLast(stopped.ID) {
+	if t, _ := e.img.TopicByID(topic); t.Internal || stopped.ShuttingDown && p.ledLast(stopped.ID) {
 		return false
 	}
 	return slices.ContainsFunc(p.Replicas, func(r int32) bool { return r != stopped.ID && e.img.mayHaveLed(topic, p, r) })

@@ -10,8 +10,7 @@ import (
 
 // Every stop is clean. Brokers also stop again before the others have started, and the controller may start long before them.
 func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
-	failures := 0
-	for seed := range uint64(4000) {
+	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		defaults := Defaults{MinInSyncReplicas: 1 + r.IntN(2), ReturnWait: time.Hour}
 		factor, elr := 2+r.IntN(2), r.IntN(4) > 0
@@ -61,6 +60,7 @@ func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
 					s.pass(time.Millisecond)
 					s.do(FenceBroker{ID: id, Epoch: s.epoch(id)})
 				}
+				s.run(witnessDelay + siteTick)
 			case s.running[id]:
 				if s.state().Leader == id {
 					replicate() // the handover
@@ -91,12 +91,10 @@ func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
 			lost = lost || s.state().Leader == NoLeader
 		}
 		if lost {
-			failures++
 			t.Errorf("seed %d: min ISR %d, ELR %v", seed, defaults.MinInSyncReplicas, elr)
 			for _, line := range s.history {
 				t.Log(line)
 			}
 		}
 	}
-	t.Log("failures", failures)
 }

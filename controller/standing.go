@@ -136,7 +136,7 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 		return NoLeader
 	}
 	leader, _ := e.uncleanLeader(p, rules.topic)
-	e.noteUncleanChoice(rules.topic, p, leader)
+	e.noteUncleanChoice(rules, p, leader)
 	return leader
 }
 
@@ -196,8 +196,12 @@ type Outage struct {
 
 // OutageOf applies the rules of elections to a partition without a leader. running reports whether a broker runs and can read its replica.
 func (d Defaults) OutageOf(img *Image, t *Topic, p *Partition, running func(broker int32) bool) Outage {
-	c := newLogComparison(img, t.ID, p, func(r int32) (reportedLog, bool) { return reportedLog{broker: r}, running(r) })
-	return c.outage(d, rulesOf(img, d, t))
+	return d.outageOf(img, rulesOf(img, d, t), p, running)
+}
+
+func (d Defaults) outageOf(img *Image, rules topicRules, p *Partition, running func(broker int32) bool) Outage {
+	c := newLogComparison(img, rules.topic, p, func(r int32) (reportedLog, bool) { return reportedLog{broker: r}, running(r) })
+	return c.outage(d, rules)
 }
 
 // outage returns what the comparison waits for, which depends on the best standing among the candidates that have reported.
@@ -207,11 +211,11 @@ func (c *logComparison) outage(d Defaults, rules topicRules) Outage {
 		return removeIf(c.missing, func(r int32) bool { return !keep(r) })
 	}
 	candidates := missing(func(r int32) bool { return c.standings[r].candidate() })
+	lost := removeIf(p.Replicas, func(r int32) bool { return !c.img.ReplicaLost(c.topic, p, r) })
 	var o Outage
 	switch {
 	case c.best == standingProven, rules.unclean && len(c.usable) > 0:
 	case !c.best.candidate():
-		lost := removeIf(p.Replicas, func(r int32) bool { return !c.img.ReplicaLost(c.topic, p, r) })
 		return Outage{Reason: NoCandidate, Awaited: removeIf(p.candidates(), c.reported), Lost: lost}
 	case c.best == standingRestarted:
 		o = Outage{Reason: AwaitsLastLeader, Awaited: missing(func(r int32) bool { return c.img.mayHaveLed(c.topic, p, r) }), Temporary: true}
@@ -227,8 +231,11 @@ func (c *logComparison) outage(d Defaults, rules topicRules) Outage {
 		}
 	case c.best == standingRestored:
 		o = Outage{Reason: AwaitsAllLogs, Awaited: candidates}
+		if len(lost) >= min(rules.minISR, len(p.Replicas)) { // otherwise one of the others has each committed record
+			o.Lost = lost
+		}
 	default:
-		o = Outage{Reason: AwaitsAllLogs, Awaited: c.missing, Lost: c.lostProtectors()}
+		o = Outage{Reason: AwaitsAllLogs, Awaited: c.missing, Lost: append(minus(c.lostProtectors(), lost), lost...)}
 	}
 	if len(o.Awaited)+len(o.Lost) == 0 {
 		return Outage{}
@@ -237,15 +244,15 @@ func (c *logComparison) outage(d Defaults, rules topicRules) Outage {
 }
 
 // mayHaveLed reports whether a replica may have acks=1 records that it has not handed over. Besides the last leader in the metadata,
-// that is any candidate or witness that has stopped without a controlled shutdown, because the controller may have replaced it by a
-// broker that had stopped too.
+// that is any candidate or witness that has stopped without a controlled shutdown since it was last in sync, because the controller may
+// have replaced it by a broker that had stopped too.
 func (img *Image) mayHaveLed(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
 	b, registered := img.Broker(broker)
 	if !registered {
 		return false
 	}
 	s := img.standingOf(topic, p, broker)
-	return s != standingLost && p.ledLast(broker) || s >= standingWitness && !b.ShuttingDown
+	return s != standingLost && p.ledLast(broker) || s >= standingWitness && (!b.ShuttingDown || s != standingProven)
 }
 
 func (p *Partition) ledLast(broker int32) bool {

@@ -40,8 +40,11 @@ func TestRestoreElectsNoOutOfSyncReplicaInPlaceOfALostOne(t *testing.T) {
 	s.restart(2)
 	s.startEmpty(3)
 	s.run(time.Minute)
-	t.Logf("recorded loss: %q", s.possibleLoss())
 	s.wantLeader(NoLeader)
+	s.do(ElectLeaders{Unclean: true})
+	if s.state().Leader == 3 || s.possibleLoss() != LossUnclean {
+		t.Errorf("the unclean election records %q: %s", s.possibleLoss(), partition(s.state()))
+	}
 }
 
 func TestUnsyncedReplicaWaitsForAMissingDirectory(t *testing.T) {
@@ -54,8 +57,11 @@ func TestUnsyncedReplicaWaitsForAMissingDirectory(t *testing.T) {
 		s.startAs(id, RegisterBroker{Clean: true, AllUnflushed: true, Previous: &PreviousRun{Epoch: s.epoch(id)}})
 	}
 	s.run(5 * time.Second)
-	t.Logf("recorded loss: %q", s.possibleLoss())
 	s.wantLeader(NoLeader)
+	s.do(ElectLeaders{Unclean: true})
+	if s.state().Leader == 3 || s.possibleLoss() != LossUnclean {
+		t.Errorf("the unclean election records %q: %s", s.possibleLoss(), partition(s.state()))
+	}
 }
 
 func TestElectionWithoutTheLastLeaderIsRecorded(t *testing.T) {
@@ -91,7 +97,7 @@ func TestUncleanElectionOfAPossibleSnapshotIsRecorded(t *testing.T) {
 	}
 }
 
-// The leader answers NoSuccessor when it sees a later leader epoch, which the cancellation causes.
+// The leader responds with NoSuccessor when it sees a later leader epoch, which the cancellation causes.
 func TestShutdownHandsOverAgainAfterANewLeaderEpoch(t *testing.T) {
 	s := handoverSite(t)
 	s.start(4)

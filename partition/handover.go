@@ -75,7 +75,7 @@ type successorEnd struct {
 func (h handoverProgress) choose() (_ handover.Choice, decided bool) {
 	stays := handover.Choice{Successor: handover.NoSuccessor}
 	if len(h.successors) == 0 {
-		return stays, true
+		return stays, h.optional || h.overdue || h.waited >= preferenceWait // this node's metadata may lag
 	}
 	best := h.successors[0]
 	for _, s := range h.successors[1:] {

@@ -134,7 +134,7 @@ func newPartitionLosses(a *app) *cobra.Command {
 		Long: `Lists the latest election of each partition that may have lost acknowledged records, and the offset from which it reused offsets.
 
 The cause is "unsynced" if all replicas had crashed with unsynced records, "unclean" if the election did without a replica that may
-have had more, and "handover" if a leader had to go before any follower had all its acks=1 records.
+have had more, and "handover" if a leader had to go before any follower had all its acks=1 records, or did not return in time.
 
 Health reports each for a day, as records_possibly_lost. --dismiss removes the listed entries, and so ends that finding.`,
 		Example: `  streambus partition losses

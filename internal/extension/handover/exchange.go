@@ -35,7 +35,7 @@ type Exchange struct {
 func Begin(req Request, now time.Time, sessionTimeout, roundTrip time.Duration) *Exchange {
 	wait := min(maxWait, 2*sessionTimeout)
 	network := networkMargin + networkRoundTrips*roundTrip
-	grace := commitTime + time.Duration(len(req.Partitions))*timePerPartition + 2*network
+	grace := commitTime<<req.Repetitions + time.Duration(len(req.Partitions))*timePerPartition + 2*network
 	req.WaitMillis = wait.Milliseconds()
 	req.PauseMillis = (wait + grace).Milliseconds()
 	return &Exchange{

@@ -18,6 +18,8 @@ const NoSuccessor int32 = -1
 type Request struct {
 	ID     uint64 `json:"-"`
 	Leader int32  `json:"-"`
+	// Repetitions counts the earlier requests for the same change. Each doubles the time for its commit.
+	Repetitions int `json:"-"`
 
 	// WaitMillis is how long the broker may wait for its followers.
 	WaitMillis int64 `json:"wait_ms"`
