@@ -25,7 +25,7 @@ const (
 	deadLetterTopicKey = "errors.deadletterqueue.topic.name"
 	// redriveSuffix turns a share group's id into the group id and the transactional id of its redrives.
 	redriveSuffix = ".redrive"
-	// defaultOffsetsRetention is the default of offsets.retention.minutes, after which the progress of a redrive expires.
+	// defaultOffsetsRetention is the default of offsets.retention.minutes, after which Kafka and release 0.7.0 expire the progress of a redrive.
 	defaultOffsetsRetention = 7 * 24 * time.Hour
 )
 
@@ -112,10 +112,11 @@ type redriver struct {
 	client *kgo.Client
 	o      RedriveOptions
 
-	sources map[topicPartition]kadm.ShareOffset // the partitions that the group reads
-	bounds  map[topicPartition]offsetBounds     // of the dead-letter topic
-	resumed bool                                // an earlier redrive has left its progress
-	result  Redrive
+	sources   map[topicPartition]kadm.ShareOffset // the partitions that the group reads
+	bounds    map[topicPartition]offsetBounds     // of the dead-letter topic
+	compacted map[topicPartition]*compactedSource
+	resumed   bool // an earlier redrive has left its progress
+	result    Redrive
 }
 
 // plan counts the dead letters. It returns the reasons not to send them.
@@ -129,6 +130,9 @@ func (r *redriver) plan(ctx context.Context) (obstacles []error, err error) {
 		return nil, err
 	}
 	r.result.Warnings = warnings
+	if err := r.findCompactedSources(ctx, unsent); err != nil {
+		return nil, err
+	}
 	rows := map[string]RedriveTopic{}
 	var unsendable int
 	var example *deadLetter

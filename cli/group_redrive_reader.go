@@ -57,12 +57,14 @@ type deadLetterID struct {
 
 // deadLetterReader reads one group's dead letters, and the records that they refer to. A copy has no headers, so it prefers the original.
 type deadLetterReader struct {
-	o       RedriveOptions
-	sources map[topicPartition]kadm.ShareOffset
-	scanner *recordScanner
-	seed    maphash.Seed
-	seen    map[deadLetterID]bool
-	warn    func(string)
+	o         RedriveOptions
+	sources   map[topicPartition]kadm.ShareOffset
+	compacted map[topicPartition]*compactedSource
+	admin     *kadm.Client
+	scanner   *recordScanner
+	seed      maphash.Seed
+	seen      map[deadLetterID]bool
+	warn      func(string)
 }
 
 func (r *redriver) newReader() *deadLetterReader {
@@ -73,7 +75,9 @@ func (r *redriver) newReader() *deadLetterReader {
 			warn(deletedUnread(p, offsets))
 		}
 	}
-	return &deadLetterReader{o: r.o, sources: r.sources, scanner: scanner, seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{}, warn: warn}
+	return &deadLetterReader{
+		o: r.o, sources: r.sources, compacted: r.compacted, admin: r.admin, scanner: scanner, seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{}, warn: warn,
+	}
 }
 
 // deletedUnread is the warning about dead letters that retention or DeleteRecords has removed.
@@ -88,6 +92,9 @@ func (r *deadLetterReader) read(ctx context.Context, ranges map[topicPartition]O
 			chunk, next, err := r.readChunk(ctx, p, rest)
 			if err == nil {
 				err = r.findOriginals(ctx, chunk)
+			}
+			if err == nil {
+				err = r.markSuperseded(ctx, chunk)
 			}
 			for i := 0; err == nil && i < len(chunk); i++ {
 				r.markDuplicate(chunk[i])

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/groups/classic"
@@ -13,6 +14,10 @@ import (
 
 // expireKey is the key of the timer that runs expireOffsets. All other timers belong to a group type.
 const expireKey = "expire"
+
+// redriveSuffix marks the groups that hold the progress of `streambus group redrive`. It runs rarely, and would send all dead letters again
+// if its offsets had expired. They are deleted with the dead-letter topic.
+const redriveSuffix = ".redrive"
 
 // timerFired routes an expired timer to the offset expiration, or to the group that set it.
 func (m *Machine) timerFired(key string) {
@@ -108,7 +113,7 @@ func (m *Machine) tombstoneLimitReached(g *group, topic string) bool {
 // or while an open transaction has a pending offset for its partition.
 func (m *Machine) isExpired(g *group, topic string, p kafkaproto.PartitionID, c committedOffset) bool {
 	since, ok := g.kind.UnusedSince(c.commitTime)
-	if !ok {
+	if !ok || strings.HasSuffix(g.id, redriveSuffix) {
 		return false
 	}
 	now := toTimestamp(m.step.Now)

@@ -194,6 +194,27 @@ func TestRedriveWithoutTheOriginalRecord(t *testing.T) {
 	c.expect("group redrive workers --execute", exitClean, "no unsent dead letters")
 }
 
+func TestRedriveReplacesNoNewerValueOfACompactedTopic(t *testing.T) {
+	t.Parallel()
+	c := startRedriveCluster(t)
+	c.expect("config set topic jobs cleanup.policy=compact", exitClean)
+	c.fail("old", "latest")
+	aborted := &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte("latest")}
+	aborted.Headers = []kgo.RecordHeader{{Key: "__dlq.redrive.source", Value: []byte("jobs:1:1")}}
+	c.produce(aborted, &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("other"), Value: []byte("ok")})
+	c.expect("group redrive workers --execute", exitFailed, "jobs jobs 1 0 0 1 -", "nothing was sent", "would replace a newer value")
+	c.expect("topic create retries", exitClean)
+	c.expect("group redrive workers --to=retries", exitClean, "jobs retries 2 0 0 0 -")
+	c.expect("group redrive workers --execute --skip-unsendable", exitClean, "records sent: 1")
+	c.expectResent("jobs", "%s", "latest|h=x,")
+
+	// Compaction has removed the original of this copy, and then the tombstone.
+	removed := deadLetter("workers", "jobs 1 3", []byte("deleted"))
+	removed.Key = []byte("gone")
+	c.produce(removed)
+	c.expect("group redrive workers --execute", exitFailed, "would replace a newer value")
+}
+
 func TestDeadLetterOfADeletedTopicDoesNotHideOneOfItsSuccessor(t *testing.T) {
 	t.Parallel()
 	c := startRedriveCluster(t)
