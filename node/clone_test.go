@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 func snapshotOf(disk *env.MemFS) *env.MemFS { return disk.Crash(100, rand.New(rand.NewPCG(1, 1))) }
@@ -119,6 +120,34 @@ func TestOriginalTakesOverFromCloneThatStartedFirst(t *testing.T) {
 			onCallAt(t, clone.node).finds("timeline_conflict another cluster")
 		})
 	}
+}
+
+func TestClusterInConflictKeepsItsObjects(t *testing.T) {
+	original := newBackupTest(t)
+	disk := env.NewMem()
+	original.startTiering(disk)
+	original.createTiered()
+	original.offload("a")
+	stopNode(t, original.node)
+	clone := *original
+	cloneDisk := snapshotOf(disk)
+	clone.startTiering(cloneDisk)
+	clone.upload("x")
+	stopNode(t, clone.node)
+	time.Sleep(20 * time.Millisecond) // the times of files are coarse
+	retire := backup.RetireOptions{Timeline: timeline.Initial, SilentSince: time.Now()}
+	time.Sleep(20 * time.Millisecond)
+
+	original.startTiering(disk)
+	onCallAt(t, original.node).finds("timeline_conflict another cluster")
+	if _, _, err := backup.Retire(t.Context(), original.node.stores.unguarded, retire); err == nil || !strings.Contains(err.Error(), "may be in use") {
+		t.Errorf("retiring the timeline: %v", err)
+	}
+	clone.startTiering(cloneDisk)
+	if err := clone.node.stores.store.Delete(t.Context(), "any"); err == nil || !strings.Contains(err.Error(), "deletions wait") {
+		t.Errorf("a deletion by the clone: %v", err)
+	}
+	original.expectServed("tiered", "a.")
 }
 
 func TestParentIsRetiredBeforeTheForkRestarts(t *testing.T) {

@@ -77,7 +77,8 @@ func (n *Node) openWarehouse(ctx context.Context) error {
 	guard := n.startGuard(ctx, store, true)
 	probe := &ownership.WarehouseProbe{Env: n.o.Env, Store: store}
 	w.tables, err = iceberg.NewWarehouse(iceberg.WarehouseOptions{
-		Env: n.o.Env, Config: c, Store: store, PermitWrite: guard.Permit, CheckStore: w.binding.Check, CheckStopped: probe.CheckStopped,
+		Env: n.o.Env, Config: c, Store: store.GuardedDeletions(guard.PermitDeletion), PermitWrite: guard.Permit,
+		CheckStore: w.binding.Check, CheckStopped: probe.CheckStopped,
 	})
 	return err
 }

@@ -92,7 +92,7 @@ func (n *Node) guardStore(ctx context.Context, store *objstore.Store) {
 	guard := n.startGuard(ctx, store, false)
 	n.stores.guard = guard
 	n.stores.unguarded = store
-	n.stores.store = store.Guarded(guard.Permit)
+	n.stores.store = store.Guarded(guard.Permit).GuardedDeletions(guard.PermitDeletion)
 	n.stores.writeForkDescriptor = func(takeOver bool) error {
 		d := n.describeTimeline(n.quorum.LatestImage())
 		d.TakingOver = takeOver

@@ -67,12 +67,13 @@ const (
 // Store is one prefix in a bucket, container or directory. All methods may be called from several goroutines. A call ends early when its
 // context does; the error is then the context's, with ErrUncertain if something may have been changed.
 type Store struct {
-	name   string // scheme://bucket/prefix
-	prefix string // before each object's name: empty, or with a slash at its end
-	b      backend
-	o      Options
-	gate   *gate
-	guard  *guard // nil: all writes are permitted
+	name          string // scheme://bucket/prefix
+	prefix        string // before each object's name: empty, or with a slash at its end
+	b             backend
+	o             Options
+	gate          *gate
+	guard         *guard // nil: all writes are permitted
+	deletionGuard *guard
 }
 
 // backend sends one request to a store, once. Its errors are of type *Error, without Store, Call and Object.
@@ -106,11 +107,34 @@ func newStore(name, prefix string, b backend, o Options) *Store {
 
 type guard struct{ permit func(context.Context) error }
 
+// check returns nil if the guard is nil, or permits the call.
+func (g *guard) check(ctx context.Context) *Error {
+	if g == nil {
+		return nil
+	}
+	err := g.permit(context.WithValue(ctx, bulkKey{}, false)) // other writers may wait for its requests
+	if err == nil {
+		return nil
+	}
+	denied := &Error{Text: short(err.Error()), cause: ctx.Err()}
+	if e, ok := errors.AsType[*Error](err); !ok || !e.Retriable() {
+		denied.cause = errors.Join(errPermanent, ctx.Err())
+	}
+	return denied
+}
+
 // Guarded returns a view of the store that calls permit before each attempt of a Put or Delete, and fails the call if permit does. The error
 // has only the text of permit's, so that it is never taken for a conflict on the caller's object, or for its absence.
 func (s *Store) Guarded(permit func(context.Context) error) *Store {
 	view := *s
 	view.guard = &guard{permit}
+	return &view
+}
+
+// GuardedDeletions returns a view of the store that calls permit before each Delete, like Guarded and in addition to it.
+func (s *Store) GuardedDeletions(permit func(context.Context) error) *Store {
+	view := *s
+	view.deletionGuard = &guard{permit}
 	return &view
 }
 
@@ -271,12 +295,13 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 		return failed(permanent(err))
 	}
 	for attempt := 1; ; attempt++ {
-		if s.guard != nil && kind == write {
-			if err := s.guard.permit(context.WithValue(ctx, bulkKey{}, false)); err != nil { // other writers may wait for its requests
-				denied := &Error{Text: short(err.Error()), cause: ctx.Err()}
-				if e, ok := errors.AsType[*Error](err); !ok || !e.Retriable() {
-					denied.cause = errors.Join(errPermanent, ctx.Err())
-				}
+		if kind == write {
+			if denied := s.guard.check(ctx); denied != nil {
+				return failed(denied)
+			}
+		}
+		if call == "delete" {
+			if denied := s.deletionGuard.check(ctx); denied != nil {
 				return failed(denied)
 			}
 		}

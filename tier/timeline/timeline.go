@@ -110,6 +110,12 @@ const Folder = "timelines/"
 // BackupsFolder holds a marker for each timeline with a backup, written before its first round.
 const BackupsFolder = "backups/"
 
+// WritersFolder holds the writer token of each timeline, named by its root.
+const WritersFolder = "writers/"
+
+// ConflictInfix follows the name of a writer token in the markers of the clusters that have lost it, and still need the timeline's objects.
+const ConflictInfix = "_conflict_"
+
 // WALFolder holds the WAL objects of diskless topics, below the root of a timeline. Their names sort by upload epoch.
 const WALFolder = "wal/"
 

@@ -20,15 +20,18 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// LastActive returns when a timeline last wrote to the store. Releases without heartbeats show only in their objects.
+// LastActive returns when a timeline last wrote to the store. Releases without heartbeats show only in their objects, and a cluster that is
+// in conflict only in its marker.
 func LastActive(ctx context.Context, s *objstore.Store, d timeline.Descriptor) (time.Time, error) {
 	last := d.Heartbeat
-	for o, err := range s.List(ctx, d.Root()+"/") {
-		if err != nil {
-			return last, err
-		}
-		if o.Modified.After(last) {
-			last = o.Modified
+	for _, prefix := range []string{d.Root() + "/", timeline.WritersFolder + d.Root() + timeline.ConflictInfix} {
+		for o, err := range s.List(ctx, prefix) {
+			if err != nil {
+				return last, err
+			}
+			if o.Modified.After(last) {
+				last = o.Modified
+			}
 		}
 	}
 	return last, nil

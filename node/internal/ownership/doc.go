@@ -69,8 +69,8 @@
 // # Limits
 //
 //   - If the original is down and has not advanced the token since the copy was made, a clone is indistinguishable from
-//     it, and the first to start wins. Deletions are delayed after startup for that case, and Guard.Fork lets the
-//     original continue with its objects.
+//     it, and the first to start wins. Deletions are delayed after startup for that case, and wait while the original
+//     runs (conflict.go). Guard.Fork lets it continue with its objects.
 //   - A clone that includes the memory of a running process makes no challenge. Both copies write until the token next
 //     advances, within a minute, and either may become the owner.
 //   - A quorum recovery or metadata restore may have lost the latest tokens. The recovered cluster may replace an

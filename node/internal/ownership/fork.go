@@ -28,6 +28,7 @@ func (g *Guard) Fork(revoke bool) (controller.Timeline, error) {
 	case errStale, errForked:
 		err = g.syncMetadata(ctx) // an older controller must fail the command before it has any effect
 	}
+	marker := g.markerName()
 	if err == nil && revoke {
 		err = g.revoke(ctx)
 	}
@@ -39,6 +40,7 @@ func (g *Guard) Fork(revoke bool) (controller.Timeline, error) {
 	}
 	forked := g.o.Image().Timeline()
 	if err == nil {
+		_ = g.o.Store.Delete(ctx, marker) // or it expires
 		g.o.Logger.Warn("timeline forked, restart all nodes", "timeline", forked.ID, "parent", g.timeline, "takeOver", revoke)
 	}
 	return forked, err

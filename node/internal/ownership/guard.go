@@ -36,7 +36,7 @@ const (
 )
 
 var (
-	errStale = errors.New("another cluster owns this timeline, so this one neither writes to the object store nor deletes from it; " +
+	errStale = errors.New("another cluster owns this timeline, so this one neither uploads to the object store nor deletes from it; " +
 		"see `streambus cluster timeline --help`")
 	errForked    = errors.New("the cluster has moved to a new timeline; restart this node to resume its uploads and backups")
 	errUndecided = errors.New("waiting to see whether another cluster owns this timeline")
@@ -66,6 +66,8 @@ type Guard struct {
 	refreshes coalesce.Group
 	last      atomic.Pointer[outcome]
 	stale     atomic.Bool // the result of the last comparison with an existing token
+
+	conflicts conflicts
 
 	// stepping serializes the steps of the protocol, and guards claim.
 	stepping fifolock.Mutex

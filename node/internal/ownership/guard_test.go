@@ -176,6 +176,35 @@ func TestForkAndTakeOver(t *testing.T) {
 	}
 }
 
+func TestOwnerDeletesNothingThatAStaleClusterMayNeed(t *testing.T) {
+	c := newCluster(t)
+	original := c.clone()
+	clone := c.start()
+	expectDeletions := func(want bool, when string) {
+		t.Helper()
+		if err := clone.PermitDeletion(t.Context()); (err == nil) != want {
+			t.Fatalf("%s: %v", when, err)
+		}
+	}
+	expectDeletions(true, "alone")
+	stale := original.start()
+	c.run(2*markerLifetime, clone, stale)
+	c.expect(nil, clone)
+	expectDeletions(false, "while the original runs")
+	c.run(markerLifetime/2, clone)
+	expectDeletions(false, "while it restarts")
+	c.run(markerLifetime, clone)
+	expectDeletions(true, "after it has gone")
+
+	stale = original.start()
+	c.run(deletionLease, clone, stale)
+	expectDeletions(false, "after its return")
+	_, err := stale.Fork(false)
+	c.check(err)
+	c.run(deletionLease, clone, stale)
+	expectDeletions(true, "after its fork")
+}
+
 // Requests fail, lose their response or arrive late, while nodes crash, shut down, and move one by one to a copy of the store.
 func TestOwnerNeverBecomesStale(t *testing.T) {
 	for seed := range uint64(100) {

@@ -44,6 +44,9 @@ func (g *Guard) refresh() {
 				g.claim.challenged.Challenge = "" // restarts the timeout: the owner may have been unable to respond
 			}
 			g.last.Store(&outcome{err: err})
+			if err == errStale {
+				g.markConflict(ctx)
+			}
 			return
 		}
 	}

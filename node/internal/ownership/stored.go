@@ -11,12 +11,13 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 const (
 	// tokenPrefix is the prefix of each timeline's token object. The token is not part of the timeline's descriptor,
 	// because release 0.3.0 drops unknown fields when it rewrites that.
-	tokenPrefix     = "writers/"
+	tokenPrefix     = timeline.WritersFolder
 	warehousePrefix = "iceberg-"
 	formatVersion   = 1
 	maxTokenBytes   = 4096
