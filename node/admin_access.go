@@ -2,11 +2,13 @@ package node
 
 import (
 	"crypto/tls"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -137,4 +139,22 @@ func (a *httpAccess) knownHost(name string) bool {
 		}
 	}
 	return false
+}
+
+// exposesMetrics reports whether a secured node names its topics and groups to anyone who requests /metrics.
+func (a *httpAccess) exposesMetrics() bool {
+	return a.config.String("admin.metrics.authentication") != "required" && a.requiresAuthentication()
+}
+
+// warnIfExposed logs the first scrape without a login of a secured node.
+func (a *httpAccess) warnIfExposed(logger *slog.Logger, metrics http.Handler) http.Handler {
+	var warning sync.Once
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if a.exposesMetrics() {
+			warning.Do(func() {
+				logger.Warn("/metrics names topics and groups without a login: set admin.metrics.authentication=required", "client", r.RemoteAddr)
+			})
+		}
+		metrics.ServeHTTP(w, r)
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin"
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
@@ -26,6 +27,7 @@ type httpListeners struct {
 	admin, restProxy net.Listener
 	registry         registryParts
 	server           *admin.Server                      // nil until the admin listener is served
+	api              *rpc.Server                        // nil until the admin listener is served
 	access           *httpAccess                        // nil until the admin listener is served
 	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
 	starting         *startup.Listener                  // the same as admin, if openAdminEarly succeeded
@@ -149,8 +151,9 @@ func (n *Node) serveHTTPListeners() error {
 		return err
 	}
 	auth := authenticators[config.AdminHTTP]
+	h.api = n.newAdminAPI(access)
 	o := admin.Options{
-		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.checkLiveness, Ready: n.checkReadiness, API: n.newAdminAPI(access),
+		Logger: n.log, Metrics: access.warnIfExposed(n.log, n.metrics.Handler()), Alive: n.checkLiveness, Ready: n.checkReadiness, API: h.api,
 		CaughtUp: n.monitor.CaughtUp, CheckRestart: n.monitor.MayRestart,
 		Login: auth.User, SingleSignOn: auth.SingleSignOn(), LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
 		AllowedOrigins: n.o.Config.List("admin.allowed.origins"),

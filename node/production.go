@@ -5,7 +5,9 @@ import (
 	"net"
 	"runtime"
 	"slices"
+	"time"
 
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/production"
@@ -21,6 +23,7 @@ type productionChecker struct {
 	policy   *clusterauth.Policy
 	tls      listenerTLS
 	access   *httpAccess // nil without HTTP listeners
+	api      *rpc.Server // nil without the admin listener
 }
 
 func (p productionChecker) run() *production.Node {
@@ -38,6 +41,15 @@ func (p productionChecker) run() *production.Node {
 		if p.config.Bool(key) {
 			result.Fail(production.UnsafeSettings, "%s=true", key)
 		}
+	}
+	if policy := p.config.String("log.flush.policy"); p.settings.broker && !production.Syncs(policy) {
+		result.Fail(production.FlushPolicy, "log.flush.policy=%s", policy)
+	}
+	if p.api != nil && p.access.exposesMetrics() {
+		result.Fail(production.MetricsAccess, "/metrics needs no login")
+	}
+	if p.api != nil && p.api.ConsumedWithoutDelivery(24*time.Hour) {
+		result.Fail(production.ConsumeMode, "a client has called Consume without a delivery mode")
 	}
 	p.settings.budget.checkProduction(result)
 	if runtime.GOOS == "darwin" {

@@ -24,3 +24,9 @@ func (s *Server) warnOfNoDelivery(ctx context.Context, user User, group string) 
 		s.o.Logger.Warn(noDeliveryWarning, "group", group, "principal", user.Principal, "client", user.Address)
 	}
 }
+
+// ConsumedWithoutDelivery reports whether a client has begun the deprecated form of Consume within a period, to within ten minutes.
+func (s *Server) ConsumedWithoutDelivery(within time.Duration) bool {
+	last := s.noDeliveryLogged.Load()
+	return last != nil && time.Since(*last) < within
+}

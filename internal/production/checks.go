@@ -14,7 +14,10 @@ const (
 	Racks          = "racks"
 	Voters         = "voters"
 	UnsafeSettings = "unsafe_settings"
+	FlushPolicy    = "flush_policy"
+	ConsumeMode    = "consume_mode"
 	Authentication = "authentication"
+	MetricsAccess  = "metrics_access"
 	Authorization  = "authorization"
 	TLS            = "tls"
 	ClusterSecret  = "cluster_secret"
@@ -82,11 +85,29 @@ var checks = []Check{
 		Fix:         "Remove the `unsafe.*` property, and restart the node. Remove `unclean.leader.election.enable` from the topic, the cluster's defaults and the nodes.",
 	},
 	{
+		Name: FlushPolicy, Title: "Flush policy", Manual: "durability.md",
+		Requirement: "Every node and topic has the flush policy `always` or `adaptive`.",
+		Why:         "Under `interval` and `never`, as in Kafka, a power failure of all replicas loses acknowledged records, and can tear transactions.",
+		Fix:         "Set `log.flush.policy=adaptive`, or remove it. Remove `flush.policy` and `flush.ms` from the topic.",
+	},
+	{
+		Name: ConsumeMode, Title: "Delivery mode", Manual: "delivery.md#clients-without-acknowledgements",
+		Requirement: "No client of the HTTP or gRPC API has called `Consume` without a delivery mode in the last day, since its node started.",
+		Why:         "The server then guesses what the client has processed, so a client that fails can lose records.",
+		Fix:         "Set `delivery` to `acknowledged` or `cursor`. The node's log names the group and the client.",
+	},
+	{
 		Name: Authentication, Title: "Authentication", Manual: "security.md#client-authentication",
 		Requirement: "Every Kafka and HTTP listener requires a credential, and none accepts unsigned OAUTHBEARER tokens.",
 		Why:         "Any program that reaches an open listener can read, write and delete data, unless ACLs deny it.",
 		Fix: "Give each Kafka listener the protocol `SASL_SSL`, or `SSL` with `ssl.client.auth=required`. The HTTP listeners then require a login too. " +
 			"Remove an unsecured validator from `sasl.server.callback.handler.class`.",
+	},
+	{
+		Name: MetricsAccess, Title: "Access to metrics", Manual: "monitoring.md",
+		Requirement: "`/metrics` needs a login on every node whose API needs one.",
+		Why:         "Metrics name all topics and groups, whatever the ACLs allow.",
+		Fix:         "Give the scraper a user with DESCRIBE on the cluster, and set `admin.metrics.authentication=required` on all nodes.",
 	},
 	{
 		Name: Authorization, Title: "Authorization", Manual: "security.md#set-up-tls-scram-and-acls",
@@ -157,3 +178,6 @@ func Names() (names []string) {
 	}
 	return names
 }
+
+// Syncs reports whether a flush policy passes the check FlushPolicy.
+func Syncs(policy string) bool { return policy != "interval" && policy != "never" }

@@ -8,7 +8,9 @@ import (
 )
 
 // NodeChecks are the checks that need a result from every node.
-var NodeChecks = []string{Replication, MinISR, Racks, UnsafeSettings, Authentication, Authorization, TLS, ClusterSecret, Memory, OpenFiles, Preview}
+var NodeChecks = []string{
+	Replication, MinISR, Racks, UnsafeSettings, FlushPolicy, ConsumeMode, Authentication, MetricsAccess, Authorization, TLS, ClusterSecret, Memory, OpenFiles, Preview,
+}
 
 // Node is what a node has found in its own configuration.
 type Node struct {

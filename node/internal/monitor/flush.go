@@ -3,7 +3,9 @@ package monitor
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -12,11 +14,21 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
+// ownFlushPolicy returns the policy that a topic's configs select (partition/flush.go), or "" for the broker's.
+func ownFlushPolicy(configs map[string]string) string {
+	policy, interval := config.Canonical(configs, "flush.policy"), config.Canonical(configs, "flush.ms")
+	switch {
+	case config.Canonical(configs, "flush.messages") == "1":
+		return "always"
+	case policy == "" && interval != "" && interval != strconv.FormatInt(math.MaxInt64, 10):
+		return "interval"
+	}
+	return policy
+}
+
 // addAdaptiveFlushing says why a topic under the flush policy adaptive always waits for syncs.
 func addAdaptiveFlushing(topic *health.Topic, t *controller.Topic, image *controller.Image, defaults *config.Config) {
-	own := image.Config(controller.TopicConfig, t.Name)
-	overridden := config.Canonical(own, "flush.policy") == "" && (own["flush.ms"] != "" || config.Canonical(own, "flush.messages") == "1")
-	if overridden || cmp.Or(config.Canonical(own, "flush.policy"), defaults.String("log.flush.policy")) != "adaptive" {
+	if cmp.Or(ownFlushPolicy(image.Config(controller.TopicConfig, t.Name)), defaults.String("log.flush.policy")) != "adaptive" {
 		return
 	}
 	unprotected := slices.IndexFunc(t.Partitions, func(p *controller.Partition) bool { return !replication.Protects(p.Replicas, image.Rack) })

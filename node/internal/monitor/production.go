@@ -198,6 +198,9 @@ func (in *productionInput) topicFindings(t health.Topic) map[string]string {
 	if config.Canonical(in.configs(controller.TopicConfig, t.Name), "unclean.leader.election.enable") == "true" {
 		findings[production.UnsafeSettings] = "unclean.leader.election.enable=true"
 	}
+	if policy := ownFlushPolicy(in.configs(controller.TopicConfig, t.Name)); !production.Syncs(policy) {
+		findings[production.FlushPolicy] = "the flush policy is " + policy
+	}
 	exposed := 0
 	for _, p := range t.Partitions {
 		replicas := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.Removing, id) })
