@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 )
@@ -70,6 +71,31 @@ func storeTypeWarnings(c *Config) (warnings []Warning) {
 		}
 	}
 	return warnings
+}
+
+// loopbackWarnings returns a warning for each loopback listener that advertises another host. Only a proxy on this machine makes that work.
+// A gateway is exempt, because it always advertises a proxy.
+func loopbackWarnings(c *Config) (warnings []Warning) {
+	listeners, err := c.allListeners()
+	if err != nil {
+		return nil // settle reports it
+	}
+	for _, l := range listeners {
+		if l.Loopback() && !l.Gateway && !reachesLoopback(l.AdvertisedHost, l.Host) {
+			warnings = append(warnings, Warning{Key: "listeners", Text: fmt.Sprintf(
+				"listener %[1]s is bound to the loopback address %[2]s, but advertises the host %[3]s, so clients need a proxy to reach it: "+
+					"to listen on all interfaces, use %[1]s://:%[4]d", l.Name, l.Addr(), l.AdvertisedHost, l.Port)})
+		}
+	}
+	return warnings
+}
+
+// reachesLoopback reports whether a connection to host arrives at a listener on the loopback host bound, as far as the names tell.
+func reachesLoopback(host, bound string) bool {
+	isLocalhost := func(h string) bool {
+		return strings.EqualFold(h, "localhost") || h == "127.0.0.1" || net.ParseIP(h).Equal(net.IPv6loopback)
+	}
+	return host == bound || isLocalhost(host) && isLocalhost(bound)
 }
 
 // whyUnread says why no listener reads a value that was set for one; nothing if one does.

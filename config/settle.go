@@ -87,7 +87,7 @@ func (c *Config) settleRoles() error {
 
 // shadowed returns warnings about values that another property overrides.
 func (c *Config) shadowed() []Warning {
-	warnings := slices.Concat(withoutListener(c), withoutAuthorizer(c), selectorWarnings(c), storeTypeWarnings(c))
+	warnings := slices.Concat(withoutListener(c), withoutAuthorizer(c), selectorWarnings(c), storeTypeWarnings(c), loopbackWarnings(c))
 	for _, name := range []string{"broker.drain", "broker.drain.leaders", "import.back.step"} {
 		if c.String(name) != "" {
 			warnings = append(warnings, Warning{Key: name, Text: "it has no effect here: it works only as a dynamic config of all brokers (" + c.get(name).source + ")"})
