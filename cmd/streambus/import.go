@@ -44,7 +44,12 @@ cluster would notice.`,
 
 // runImport returns the report of a dry run even if there are objections.
 func (a *app) runImport(c *cobra.Command, src sourceFlags, o disk.ImportOptions) (cli.Printable, error) {
-	cfg, warnings, configErr := loadWithDefaults(c, src)
+	sources, err := src.read(c)
+	if err != nil {
+		return nil, err
+	}
+	o.Sources = sources
+	cfg, warnings, configErr := loadWithDefaults(c, src, sources)
 	if cfg == nil || configErr != nil && !o.DryRun {
 		return nil, configErr
 	}

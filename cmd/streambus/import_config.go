@@ -16,16 +16,16 @@ import (
 
 // loadWithDefaults replaces rejected properties with their defaults, so that a dry run can continue. It returns their errors together
 // with the configuration, which is nil if that does not help.
-func loadWithDefaults(c *cobra.Command, src sourceFlags) (*config.Config, []config.Warning, error) {
+func loadWithDefaults(c *cobra.Command, src sourceFlags, sources config.Sources) (*config.Config, []config.Warning, error) {
 	var errs []error
 	reported := map[string]bool{}
 	for {
-		cfg, warnings, err := src.load(c)
+		cfg, warnings, err := src.interpret(c, sources)
 		usage, ok := errors.AsType[*cli.UsageError](err)
 		if !ok {
 			return cfg, warnings, errors.Join(append(errs, err)...)
 		}
-		replaced := len(src.set)
+		replaced := len(sources.Set)
 		for _, problem := range unjoin(usage.Err) {
 			setting := defaultSetting(problem)
 			id := cmp.Or(setting, problem.Error())
@@ -35,10 +35,10 @@ func loadWithDefaults(c *cobra.Command, src sourceFlags) (*config.Config, []conf
 			reported[id] = true
 			errs = append(errs, &cli.UsageError{Err: problem})
 			if setting != "" {
-				src.set = append(src.set, setting)
+				sources.Set = append(sources.Set, setting)
 			}
 		}
-		if len(src.set) == replaced {
+		if len(sources.Set) == replaced {
 			return nil, nil, errors.Join(errs...)
 		}
 	}

@@ -79,17 +79,17 @@ func (s *sourceFlags) useFile(c *cobra.Command, name string) error {
 	return nil
 }
 
-// load reads all sources. A value that is not allowed is a usage error.
-func (s *sourceFlags) load(c *cobra.Command) (*config.Config, []config.Warning, error) {
+// read collects the flags, the environment and the file.
+func (s *sourceFlags) read(c *cobra.Command) (config.Sources, error) {
 	users, err := s.firstUsers()
 	if err != nil {
-		return nil, nil, err
+		return config.Sources{}, err
 	}
 	sources := config.Sources{Flags: s.flags(c), Set: s.set, Environ: os.Environ(), FileName: s.file, ReadFile: os.ReadFile}
 	if s.file != "" {
 		text, err := os.ReadFile(s.file)
 		if err != nil {
-			return nil, nil, err
+			return sources, err
 		}
 		sources.File = string(text)
 	}
@@ -100,6 +100,21 @@ func (s *sourceFlags) load(c *cobra.Command) (*config.Config, []config.Warning, 
 		sources.Hostname = name
 		sources.CanonicalName = func() string { return canonicalName(name) }
 	}
+	return sources, nil
+}
+
+// load reads all sources. A value that is not allowed is a usage error.
+func (s *sourceFlags) load(c *cobra.Command) (*config.Config, []config.Warning, error) {
+	sources, err := s.read(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s.interpret(c, sources)
+}
+
+// interpret loads sources that read has returned.
+func (s *sourceFlags) interpret(c *cobra.Command, sources config.Sources) (*config.Config, []config.Warning, error) {
+	var err error
 	var translated []config.Warning
 	if s.translate != nil {
 		if sources, translated, err = s.translate(sources); err != nil {

@@ -35,7 +35,7 @@ func (im *importer) dryRun() {
 	if im.o.CheckConfig != nil {
 		im.object(im.o.CheckConfig(c))
 	}
-	im.summary.Differences = takeover.Differences(im.describeSource(image, c), c)
+	im.summary.Differences = append(im.kafkaConfig.differences(c), takeover.Differences(im.describeSource(image, c), c)...)
 }
 
 func (im *importer) isLocked(dir string) bool {

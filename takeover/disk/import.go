@@ -22,6 +22,8 @@ type ImportOptions struct {
 	// For a Kafka with ZooKeeper: files with the output of kafka-topics --describe, kafka-acls --list and kafka-configs --describe.
 	// The last two may be "none".
 	Topics, ACLs, Configs string
+	// Sources are those of the configuration. Their file and environment are taken for Kafka's, to compare what they mean to both programs.
+	Sources config.Sources
 	// For a dry run: the properties that the configuration has ignored, and an optional check whether a node would start.
 	UnknownProperties []string
 	CheckConfig       func(*config.Config) error
@@ -58,6 +60,9 @@ type importer struct {
 	summary Summary
 	steps   atomic.Int64
 	total   int64
+
+	kafkaConfig *kafkaConfig
+	registered  []controller.Listener // what this broker last advertised, according to KRaft's metadata
 
 	running    bool // a dry run has found the directories in use
 	objections []error
@@ -97,6 +102,10 @@ func (im *importer) check() {
 	if im.image != nil {
 		im.object(im.checkEarlierImport())
 	}
+	var err error
+	im.kafkaConfig, err = im.readKafkaConfig()
+	im.object(err)
+	im.checkAddresses()
 	im.findLogs()
 	im.choosePlaces()
 	im.loadLogs()
@@ -145,6 +154,11 @@ func (im *importer) stepDone() {
 
 // identifyDirs reports whether all directories are this node's. Otherwise further checks would only repeat that.
 func (im *importer) identifyDirs() bool {
+	if im.config.Origin("log.dirs") == config.OriginDefault && !exists(im.fs, filepath.Join(im.dirs[0], metaFile)) {
+		im.object(fmt.Errorf("log.dirs is not set, so Kafka uses /tmp/kafka-logs, and StreamBus would use %s: set log.dirs=/tmp/kafka-logs", im.config.String("log.dirs")))
+		return false
+	}
+	im.adoptGeneratedID()
 	for _, path := range im.all() {
 		im.object(im.identifyDir(path))
 	}
@@ -153,6 +167,25 @@ func (im *importer) identifyDirs() bool {
 	}
 	im.summary.Cluster, im.state.ZooKeeper = im.kafka[0].cluster, im.kafka[0].zooKeeper
 	return true
+}
+
+// adoptGeneratedID objects if the configuration leaves the id to Kafka, which keeps it in meta.properties. The other checks continue with that id.
+func (im *importer) adoptGeneratedID() {
+	if im.config.Origin("node.id") != config.OriginDefault {
+		return
+	}
+	_, err := identify(im.fs, im.dirs[0], im.node)
+	other, ok := errors.AsType[*otherNodeError](err)
+	if !ok {
+		return
+	}
+	// Kafka rejects a configured id above reserved.broker.max.id, so the property would prevent a rollback.
+	im.object(fmt.Errorf("the configuration has no broker id, so Kafka uses %[1]d from %[2]s, and StreamBus would use %[3]d: "+
+		"pass --node-id %[1]d to import and serve", other.owner, metaFile, im.node))
+	layout := *im.Layout
+	layout.node = other.owner
+	im.Layout = &layout
+	im.summary.Node = other.owner
 }
 
 func (im *importer) identifyDir(path string) error {
@@ -230,6 +263,7 @@ func (im *importer) readKRaft() (*takeover.Metadata, error) {
 		im.object(fmt.Errorf("any of Kafka's voters %v may have the newest metadata: list them all in controller.quorum.bootstrap.servers", m.Voters))
 	}
 	if b := m.Brokers()[im.node]; b != nil {
+		im.registered = b.Listeners
 		for _, id := range b.Directories {
 			if text := kafkaproto.TopicID(id).String(); !slices.ContainsFunc(im.kafka, func(d *kafkaDir) bool { return d.id == text }) {
 				im.object(fmt.Errorf("node %d had a directory with directory.id %s, which is missing: add it to log.dirs", im.node, text))

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/streambus/streambus/config"
@@ -39,6 +40,16 @@ type kafkaDir struct {
 	recoveryPoints, starts, highWatermarks, cleaned takeover.Offsets
 }
 
+// otherNodeError reports a directory of another node.
+type otherNodeError struct {
+	path        string
+	owner, node int32
+}
+
+func (e *otherNodeError) Error() string {
+	return fmt.Sprintf("%s belongs to node %d, and node.id is %d: correct log.dirs or node.id", e.path, e.owner, e.node)
+}
+
 // identify reads meta.properties, and refuses the directory of another node.
 func identify(f env.FS, path string, node int32) (*kafkaDir, error) {
 	data, err := f.ReadFile(filepath.Join(path, metaFile))
@@ -51,13 +62,14 @@ func identify(f env.FS, path string, node int32) (*kafkaDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch id := cmp.Or(meta["node.id"], meta["broker.id"]); {
+	id, idErr := strconv.ParseInt(strings.TrimSpace(cmp.Or(meta["node.id"], meta["broker.id"])), 10, 32)
+	switch {
 	case meta["checksum"] != "":
 		return nil, fmt.Errorf("%s is a data directory of StreamBus, not of Kafka: use streambus serve", path)
-	case id == "" || meta["cluster.id"] == "":
+	case idErr != nil || meta["cluster.id"] == "":
 		return nil, fmt.Errorf("%s lacks the node id or the cluster id: restore it", filepath.Join(path, metaFile))
-	case id != strconv.Itoa(int(node)):
-		return nil, fmt.Errorf("%s belongs to node %s, and node.id is %d: correct log.dirs or node.id", path, id, node)
+	case int32(id) != node:
+		return nil, &otherNodeError{path: path, owner: int32(id), node: node}
 	}
 	return &kafkaDir{path: path, cluster: meta["cluster.id"], id: meta["directory.id"], zooKeeper: meta["version"] == "0"}, nil
 }
