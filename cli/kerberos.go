@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/mskiam"
 	"github.com/streambus/streambus/security/kerberos"
 )
 
@@ -65,6 +66,10 @@ var errLinkTicketCache = usagef("a link needs a Kerberos keytab or password, bec
 
 // readLinkCredentials stores the secrets of a link.
 func readLinkCredentials(a *LinkAccess, s SASL) (err error) {
+	if mskiam.Is(s.Mechanism) {
+		a.AWS, err = s.AWS.forLink()
+		return err
+	}
 	if !s.UsesKerberos() {
 		a.Password, err = s.ReadPassword()
 		return err

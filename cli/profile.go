@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/streambus/streambus/internal/mskiam"
 )
 
 // Profile has the addresses and credentials of a cluster. The file of profiles stores it under a name.
@@ -189,6 +191,11 @@ func (p *Profiles) Put(name string, profile Profile, replace bool) error {
 	}
 	if m := profile.SASL.Mechanism; m != "" && !slices.Contains(Mechanisms, strings.ToUpper(m)) {
 		return unknownName("SASL mechanism", m, Mechanisms)
+	}
+	if mskiam.Is(profile.SASL.Mechanism) || profile.SASL.AWS != (AWS{}) {
+		if _, err := profile.Target().Login(); err != nil { // it loads no credentials yet
+			return err
+		}
 	}
 	p.Profiles[name] = profile
 	if p.Current == "" {

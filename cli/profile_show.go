@@ -37,6 +37,7 @@ type ShownSASL struct {
 	PasswordFile string `json:"passwordFile,omitempty"`
 
 	Kerberos Kerberos `json:"kerberos,omitzero"`
+	AWS      AWS      `json:"aws,omitzero"`
 	Issuer   string   `json:"issuer,omitempty"` // of streambus login
 }
 
@@ -57,9 +58,12 @@ func (p *Profiles) Show(name string) (*ShownProfile, error) {
 		s.TLS = &ShownTLS{CA: t.CA, Cert: t.Cert, Key: t.Key, ServerName: t.ServerName, Insecure: t.Insecure}
 	}
 	if l := profile.SASL; l != (SASL{}) {
-		s.SASL = &ShownSASL{Mechanism: l.Mechanism, User: l.User, Token: l.Token, PasswordFile: l.PasswordFile, Kerberos: l.Kerberos, Issuer: l.OIDC.Issuer}
+		s.SASL = &ShownSASL{Mechanism: l.Mechanism, User: l.User, Token: l.Token, PasswordFile: l.PasswordFile, Kerberos: l.Kerberos, AWS: l.AWS, Issuer: l.OIDC.Issuer}
 		if s.SASL.Mechanism == "" {
 			s.SASL.Mechanism = Mechanisms[0]
+		}
+		if l.AWS.ExternalID != "" {
+			s.SASL.AWS.ExternalID = hidden
 		}
 		if l.Password != "" {
 			s.SASL.Password = hidden
@@ -103,6 +107,11 @@ func (s *ShownProfile) WriteTable(w io.Writer) error {
 		row("kerberos service", s.SASL.Kerberos.Service)
 		row("kerberos config", s.SASL.Kerberos.Config)
 		row("kerberos ticket cache", s.SASL.Kerberos.TicketCache)
+		row("aws profile", s.SASL.AWS.Profile)
+		row("aws role", s.SASL.AWS.RoleARN)
+		row("aws session name", s.SASL.AWS.SessionName)
+		row("aws external id", s.SASL.AWS.ExternalID)
+		row("aws sts region", s.SASL.AWS.STSRegion)
 	}
 	return t.Flush()
 }
@@ -136,7 +145,10 @@ func (l ProfileList) WriteTable(w io.Writer) error {
 			tls = "on"
 		}
 		if s.SASL != nil {
-			sasl = s.SASL.Mechanism + " as " + s.SASL.User
+			sasl = s.SASL.Mechanism
+			if s.SASL.User != "" {
+				sasl += " as " + s.SASL.User
+			}
 		}
 		t.Row(star, s.Name, strings.Join(s.Bootstrap, ","), tls, sasl)
 	}

@@ -16,12 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/streambus/streambus/internal/clientconfig"
+	"github.com/streambus/streambus/internal/mskiam"
 	"github.com/streambus/streambus/internal/textfile"
 	"github.com/streambus/streambus/security/nodes"
 )
 
 // Mechanisms are the values of SASL.Mechanism.
-var Mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI"}
+var Mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI", mskiam.Mechanism}
 
 // TLS has the settings of encrypted connections. The zero value means connections without encryption.
 type TLS struct {
@@ -88,6 +89,7 @@ type SASL struct {
 	PasswordFile string `yaml:"password-file,omitempty"` // a file that contains only the password; a line end after it is ignored
 
 	Kerberos Kerberos `yaml:"kerberos,omitempty"` // with GSSAPI, where User is the principal
+	AWS      AWS      `yaml:"aws,omitempty"`      // with AWS_MSK_IAM
 	OIDC     OIDC     `yaml:"-"`                  // with OAUTHBEARER, in place of a fixed token; see storedLogins
 }
 
@@ -111,10 +113,17 @@ func (s SASL) ReadPassword() (string, error) {
 	return password, nil
 }
 
-// Login returns the mechanism, or nil, nil if the client does not authenticate.
-func (s SASL) Login() (sasl.Mechanism, error) {
-	if s == (SASL{}) {
+// Login returns the mechanism, or nil, nil if the client does not authenticate. AWS_MSK_IAM needs Target.Login.
+func (s SASL) Login() (sasl.Mechanism, error) { return s.login(false) }
+
+func (s SASL) login(encrypted bool) (sasl.Mechanism, error) {
+	switch {
+	case s == (SASL{}):
 		return nil, nil
+	case mskiam.Is(s.Mechanism):
+		return s.iamLogin(encrypted)
+	case s.AWS != (AWS{}):
+		return nil, usagef("AWS settings need --sasl-mechanism %s", mskiam.Mechanism)
 	}
 	if strings.EqualFold(s.Mechanism, nodes.MechanismName) {
 		secret, err := s.readClusterSecret()
@@ -155,7 +164,7 @@ func (t Target) securityOptions() ([]kgo.Opt, error) {
 	case config != nil:
 		opts = append(opts, kgo.DialTLSConfig(config))
 	}
-	login, err := t.SASL.Login()
+	login, err := t.Login()
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +184,7 @@ func (t Target) explainSecurity(err error) error {
 		return fmt.Errorf("%w (specify the CA certificate with --tls-ca)", err)
 	}
 	// kgo has an error of its own for a connection that is closed before the authentication.
-	if _, early := errors.AsType[*kgo.ErrFirstReadEOF](err); errors.Is(err, io.EOF) && !early && (t.SASL.User != "" || t.SASL.Mechanism != "") {
+	if _, early := errors.AsType[*kgo.ErrFirstReadEOF](err); errors.Is(err, io.EOF) && !early && (t.SASL.User != "" || t.SASL.Mechanism != "") && !mskiam.Is(t.SASL.Mechanism) {
 		return fmt.Errorf("%w (the broker closed the connection: its LDAP directory or token issuer may be unavailable, try again later)", err)
 	}
 	return err

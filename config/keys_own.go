@@ -64,6 +64,8 @@ var ownKeys = []Key{
 		Doc: "Maximum number of records of one share partition that wait for a redelivery. At the limit, only retries are delivered."},
 	{Name: "import.back.step", Type: String, NoDefault: true, Valid: oneOf{"hold", "stage", "place", "stop"}, Update: ClusterWide, Meaning: Own,
 		Doc: "Makes a cluster imported from Kafka reject writes. `streambus import back` sets it; in a file it has no effect."},
+	{Name: "link.iam.hosts", Type: List, Meaning: Own,
+		Doc: "Brokers at which links may log in with this node's AWS identity (AWS_MSK_IAM), as host names in which * matches any text. Empty: none."},
 	{Name: "log.deletion.deadline.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Meaning: Own,
 		Doc: "Time within which deleted records are removed from the disk, even if that requires rewriting files that are mostly live."},
 	{Name: "log.deletion.expiry.delay.ms", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,

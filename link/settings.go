@@ -20,6 +20,7 @@ type settings struct {
 	topics, groups filter
 	standby        bool   // controller.Link.Standby
 	user           string // the link's user at the source, for error messages
+	usesIAM        bool   // the source authorizes the link by an IAM policy, not by ACLs
 }
 
 // filter selects names. A nil include matches every name, and a nil exclude matches none.

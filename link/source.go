@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/mskiam"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/link/wire"
 )
@@ -55,6 +56,8 @@ func (s *source) open() (err error) {
 	if json.Unmarshal([]byte(s.opened.Secret.Reveal()), &access) != nil {
 		return errNoCredentials
 	}
+	access.IAMHosts = s.Config.List("link.iam.hosts")
+	s.usesIAM = mskiam.Is(access.Mechanism)
 	opts, err := access.Options()
 	if err != nil {
 		return err
@@ -158,6 +161,10 @@ type stoppedError struct{ error }
 
 // denied returns an error that names the ACL that the link's user lacks. resource is in the syntax of `kafka-acls`.
 func (s *settings) denied(operation, resource string) error {
+	if s.usesIAM {
+		return stoppedError{fmt.Errorf("a permission is missing at %s: the IAM policy of the link's identity must allow the equivalent of the ACL --operation %s %s",
+			strings.Join(s.From, ","), operation, resource)}
+	}
 	return stoppedError{fmt.Errorf("a permission is missing at %s: kafka-acls --add --allow-principal User:%s --operation %s %s",
 		strings.Join(s.From, ","), s.user, operation, resource)}
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
 
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/textfile"
 )
 
@@ -132,16 +131,7 @@ func (a awsChain) roleProvider(ctx context.Context, p map[string]string, referre
 	if err != nil {
 		return nil, err
 	}
-	return &credentials.STSAssumeRole{STSEndpoint: a.stsEndpoint(), Options: credentials.STSAssumeRoleOptions{
-		AccessKey:       base.AccessKeyID,
-		SecretKey:       base.SecretAccessKey,
-		SessionToken:    base.SessionToken,
-		Location:        cmp.Or(a.region, globalRegion),
-		DurationSeconds: seconds,
-		RoleARN:         p["role_arn"],
-		RoleSessionName: cmp.Or(p["role_session_name"], "streambus"),
-		ExternalID:      p["external_id"],
-	}}, nil
+	return a.assumeRole(base, AWSIdentity{RoleARN: p["role_arn"], SessionName: p["role_session_name"], ExternalID: p["external_id"]}, seconds), nil
 }
 
 // readProfile merges a profile's sections of the shared config and credentials files. Only the default profile may be absent.
@@ -174,17 +164,4 @@ func readProfile(name string) (map[string]string, error) {
 		return nil, errors.New("not found in the shared config and credentials files")
 	}
 	return profile, nil
-}
-
-// AWSCredentials returns a function that supplies current credentials from the sources of s3:// stores, for requests to other AWS
-// services. It loads nothing before its first call. region selects the STS endpoint.
-func AWSCredentials(clock env.Clock, region string) func(context.Context) (accessKeyID, secret, sessionToken string, err error) {
-	cache := newCredentialCache(clock, awsChain{client: &http.Client{Transport: newTransport()}, region: region}.load)
-	return func(ctx context.Context) (string, string, string, error) {
-		if err := cache.await(ctx); err != nil {
-			return "", "", "", err
-		}
-		v := cache.current()
-		return v.AccessKeyID, v.SecretAccessKey, v.SessionToken, nil
-	}
 }

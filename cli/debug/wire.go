@@ -102,7 +102,7 @@ func (c *conn) fetchVersions() error {
 
 // authenticate performs SASL authentication if the target has credentials.
 func (c *conn) authenticate(ctx context.Context, t cli.Target, address string) error {
-	mechanism, err := t.SASL.Login()
+	mechanism, err := t.Login()
 	if err != nil || mechanism == nil {
 		return err
 	}

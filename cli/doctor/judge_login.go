@@ -54,6 +54,9 @@ func authFailureAdvice(mechanism string) (why, do string) {
 	case "GSSAPI":
 		return "the ticket has expired or is not for the broker's principal and key, the clocks differ, or no rule maps the client's principal",
 			"run kinit again; the broker's log has the reason"
+	case "AWS_MSK_IAM":
+		return "the AWS identity may not connect, its credentials have expired, the region is wrong, or the clocks differ",
+			"check the identity with aws sts get-caller-identity, and that its policy allows kafka-cluster:Connect"
 	case "OAUTHBEARER":
 		return "the token has expired, or has the wrong issuer, audience or signing key",
 			"get a new token, and compare its claims with the broker's sasl.oauthbearer.* properties"

@@ -34,11 +34,13 @@ type prober struct {
 }
 
 // configure applies a client's TLS and SASL settings to the prober.
-func (p *prober) configure(t cli.TLS, s cli.SASL) (err error) {
+func (p *prober) configure(target cli.Target) (err error) {
+	t, s := target.TLS, target.SASL
 	if p.tls, err = t.Config(); err != nil {
 		return err
 	}
-	if p.login, err = s.Login(); err != nil {
+	p.login, err = target.Login()
+	if err != nil {
 		return err
 	}
 	p.client = Client{TLS: p.tls != nil, Insecure: t.Insecure, Certificate: t.Cert != "", User: s.User}

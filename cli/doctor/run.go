@@ -43,7 +43,7 @@ func (o Options) prober() (*prober, error) {
 	if p.now == nil {
 		p.now = time.Now
 	}
-	if err := p.configure(o.TLS, o.SASL); err != nil {
+	if err := p.configure(cli.Target{TLS: o.TLS, TLSForHost: o.TLSForHost, SASL: o.SASL}); err != nil {
 		return nil, err
 	}
 	if o.TLSForHost != nil {

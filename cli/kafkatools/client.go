@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/mskiam"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/security/kerberos"
@@ -33,10 +34,20 @@ var classProperties = []string{
 	"sasl.oauthbearer.jwt.retriever.class", "sasl.oauthbearer.jwt.validator.class",
 }
 
+// rejectClasses rejects the classProperties, except for a class that is built in.
+func (s *settings) rejectClasses() {
+	for _, name := range classProperties {
+		builtIn := name == "sasl.client.callback.handler.class" && s.text(name, "") == iamCallbackHandler && s.text("sasl.mechanism", "") == mskiam.Mechanism
+		if !builtIn {
+			s.reject(noClasses, name)
+		}
+	}
+}
+
 // target returns the cluster, the credentials and the common options of a client. finish returns its errors.
 func (s *settings) target() cli.Target {
 	t := cli.Target{ClientID: s.text("client.id", ""), Timeout: time.Minute, Options: s.commonOptions()}
-	s.reject(noClasses, classProperties...)
+	s.rejectClasses()
 	s.override("bootstrap.servers", "bootstrap-server")
 	for _, url := range s.list("bootstrap.servers") {
 		address := listenerPrefix.ReplaceAllString(url, "")
@@ -78,6 +89,9 @@ func (s *settings) secure(t *cli.Target) string {
 		t.SASL, err = s.c.login(s)
 		s.fail(err)
 	}
+	if protocol != "SASL_SSL" && s.values["sasl.mechanism"] == mskiam.Mechanism {
+		s.invalid("sasl.mechanism", "it needs security.protocol=SASL_SSL")
+	}
 	return protocol
 }
 
@@ -90,13 +104,13 @@ var tlsProperties = []string{
 
 func (s *settings) tls() (cli.TLSForHost, error) {
 	s.fixed("ssl.trustmanager.algorithm", "PKIX")
-	var set []string
+	var set []config.Variable
 	for _, name := range tlsProperties {
 		if s.has(name) {
-			set = append(set, name+"="+s.text(name, ""))
+			set = append(set, config.Variable{Name: "client properties", Key: name, Value: s.text(name, "")}) // errors begin with Name
 		}
 	}
-	cfg, _, err := config.Load(config.Sources{Set: set})
+	cfg, _, err := config.Load(config.Sources{Variables: set})
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +132,9 @@ func (c *call) login(p *settings) (cli.SASL, error) {
 	module, err := c.loginModule(p)
 	if err != nil {
 		return s, err
+	}
+	if s.Mechanism == mskiam.Mechanism {
+		return iamLogin(module)
 	}
 	for _, name := range slices.Sorted(maps.Keys(module.Options)) {
 		if !slices.Contains(jaasOptions, name) {

@@ -53,7 +53,7 @@ func ReadClientConfig(file string, getenv func(string) string, warnings io.Write
 		return cli.Target{}, nil, err
 	}
 	s.fail(checkNotLibrdkafka(s)) // first, because such a file also lacks the properties that its protocol requires
-	s.reject(noClasses, classProperties...)
+	s.rejectClasses()
 	t := cli.Target{Bootstrap: s.list("bootstrap.servers"), ClientID: s.text("client.id", "")}
 	protocol := s.secure(&t)
 	others := map[string]string{}

@@ -71,7 +71,7 @@ func (a *app) benchSecurity(c *cobra.Command, bootstrap ...*[]string) (s bench.S
 		}
 	}
 	if s.TLS, err = t.TLS.Config(); err == nil {
-		s.Login, err = t.SASL.Login()
+		s.Login, err = t.Login()
 	}
 	return s, err
 }

@@ -71,6 +71,9 @@ func (a *app) credentials(c *cobra.Command) {
 	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password or OAUTHBEARER token, or - for standard input (or set STREAMBUS_SASL_PASSWORD)")
 	f.StringVar(&n.sasl.Kerberos.Keytab, "sasl-keytab", "", "keytab of --sasl-user for GSSAPI; the ticket cache of kinit if empty")
 	f.StringVar(&n.sasl.Kerberos.Service, "sasl-service", "", "Kerberos service name of the brokers; kafka if empty")
+	f.StringVar(&n.sasl.AWS.Profile, "sasl-aws-profile", "", "AWS profile for AWS_MSK_IAM; the default AWS credentials if empty")
+	f.StringVar(&n.sasl.AWS.RoleARN, "sasl-aws-role-arn", "", "IAM role to assume for AWS_MSK_IAM")
+	f.StringVar(&n.sasl.AWS.ExternalID, "sasl-aws-external-id", "", "external id that the role's trust policy requires")
 }
 
 // target returns the cluster that the command works on. It is valid after resolve.
@@ -138,6 +141,9 @@ func (n *connection) override(c *cobra.Command, t *cli.Target) {
 		{"sasl-password-file", &t.SASL.PasswordFile, &n.sasl.PasswordFile},
 		{"sasl-keytab", &t.SASL.Kerberos.Keytab, &n.sasl.Kerberos.Keytab},
 		{"sasl-service", &t.SASL.Kerberos.Service, &n.sasl.Kerberos.Service},
+		{"sasl-aws-profile", &t.SASL.AWS.Profile, &n.sasl.AWS.Profile},
+		{"sasl-aws-role-arn", &t.SASL.AWS.RoleARN, &n.sasl.AWS.RoleARN},
+		{"sasl-aws-external-id", &t.SASL.AWS.ExternalID, &n.sasl.AWS.ExternalID},
 	} {
 		if c.Flags().Changed(f.flag) {
 			*f.to = *f.from

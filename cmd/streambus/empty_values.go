@@ -27,7 +27,7 @@ var readOnlyCommands = []string{
 // credentialFlags may be empty in every command. They select nothing, and an empty value overrides the profile's.
 var credentialFlags = []string{
 	"client-id", "tls-ca", "tls-cert", "tls-key", "tls-server-name",
-	"sasl-mechanism", "sasl-user", "sasl-password-file", "sasl-keytab", "sasl-service",
+	"sasl-mechanism", "sasl-user", "sasl-password-file", "sasl-keytab", "sasl-service", "sasl-aws-profile", "sasl-aws-role-arn", "sasl-aws-external-id",
 	"registry-user", "registry-password-file", "registry-token-file", "registry-tls-ca", "registry-tls-cert", "registry-tls-key",
 	"from-user", "from-password-file", "from-token-file", "from-tls-ca", "from-tls-cert", "from-tls-key",
 	"key-file",

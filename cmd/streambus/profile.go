@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/mskiam"
 )
 
 func newProfile(a *app) *cobra.Command {
@@ -151,7 +152,7 @@ func (a *app) keepPassword(c *cobra.Command, s *cli.SASL) error {
 			return usage(c, errors.New("no password on standard input"))
 		}
 	}
-	if s.User == "" && *s != (cli.SASL{}) && !s.UsesKerberos() && !strings.EqualFold(s.Mechanism, "OAUTHBEARER") {
+	if s.User == "" && *s != (cli.SASL{}) && !s.UsesKerberos() && !mskiam.Is(s.Mechanism) && !strings.EqualFold(s.Mechanism, "OAUTHBEARER") {
 		return usage(c, errors.New("SASL authentication requires --sasl-user"))
 	}
 	return nil

@@ -17,7 +17,7 @@ var modules = map[string]struct {
 	"github.com/twmb/franz-go/pkg/kgo":        {[]string{"cli", "bench", "cmd/streambus", "admin", "link", "registry/client", "internal/delivery"}, "a client: the admin API speaks to its own node through one, as its users, and links to other clusters"},
 	"github.com/twmb/franz-go/pkg/kadm":       {[]string{"cli", "bench", "cmd/streambus"}, "an admin client"},
 	"github.com/twmb/franz-go/pkg/kerr":       {[]string{"cli", "bench", "cmd/streambus", "internal/delivery", "internal/extension", "internal/rawconn"}, "the client's error names; servers have kafkaproto.Error"},
-	"github.com/twmb/franz-go/pkg/sasl":       {[]string{"cli", "bench", "security/kerberos", "security/nodes", "internal/testing/kerberostest", "internal/clientconfig", "internal/rawconn", "link/wire"}, "logging in, for clusters that ask for it"},
+	"github.com/twmb/franz-go/pkg/sasl":       {[]string{"cli", "bench", "security/kerberos", "security/nodes", "internal/testing/kerberostest", "internal/clientconfig", "internal/mskiam", "internal/rawconn", "link/wire"}, "logging in, for clusters that ask for it"},
 	"github.com/go-jose/go-jose":              {[]string{"security/jwks"}, "signatures of tokens"},
 	"github.com/hashicorp/raft":               {[]string{"controller/quorum"}, "consensus; everyone else knows only the quorum"},
 	"github.com/hashicorp/go-hclog":           {[]string{"controller/quorum"}, "raft's logger, turned into slog"},

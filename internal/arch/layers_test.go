@@ -79,6 +79,7 @@ var outside = map[string]string{
 	"internal/testing/testwait":     "it is for tests only",
 	"internal/testing/badbatch":     "it is for tests only",
 	"internal/testing/kerberostest": "it is for tests only",
+	"internal/testing/msktest":      "it is for tests only",
 	"internal/testing/bubble":       "it is for tests only",
 	"internal/testing/steppedclock": "it is for tests only",
 	"node/internal/uptimetest":      "it is tests only",

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/streambus/streambus/internal/clientconfig"
+	"github.com/streambus/streambus/internal/mskiam"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/kerberos"
 )
@@ -31,6 +32,10 @@ type LinkAccess struct {
 	Password   string   `json:"password,omitempty"`
 
 	Kerberos *LinkKerberos `json:"kerberos,omitempty"`
+	AWS      LinkAWS       `json:"aws,omitzero"`
+
+	// IAMHosts is the property link.iam.hosts of the node that connects. It is never sent or stored.
+	IAMHosts []string `json:"-"`
 }
 
 // LinkKerberos holds the GSSAPI settings, with the contents of their files.
@@ -40,7 +45,7 @@ type LinkKerberos struct {
 	Config  string `json:"config"`
 }
 
-// Options returns the options of a link's client. It reads no files.
+// Options returns the options of a link's client. It reads no files that a request names.
 func (a *LinkAccess) Options() ([]kgo.Opt, error) {
 	seeds, err := clientconfig.Addresses(a.Bootstrap, clientconfig.ProtocolOf(a.TLS, a.Mechanism != "" || a.User != ""))
 	if err != nil {
@@ -69,6 +74,9 @@ func (a *LinkAccess) Options() ([]kgo.Opt, error) {
 
 // SASL returns the link's SASL mechanism, or nil. It never falls back to the broker's own krb5.conf or ticket cache.
 func (a *LinkAccess) SASL() (sasl.Mechanism, error) {
+	if mskiam.Is(a.Mechanism) {
+		return a.iamLogin()
+	}
 	settings := clientconfig.SASL{Mechanism: a.Mechanism, User: a.User, Token: a.Token}
 	if settings == (clientconfig.SASL{}) && a.Password == "" {
 		return nil, nil
