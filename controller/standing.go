@@ -85,9 +85,6 @@ func (m replicaMark) standing(protector bool) standing {
 	case markRestored:
 		return standingRestored
 	case markUnsynced:
-		if planted.Is(planted.UnsyncedLogProven) {
-			return standingProven
-		}
 		return standingUnsynced
 	case markUnclean:
 		if protector && !planted.Is(planted.UnsyncedReplicaTrusted) {

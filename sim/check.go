@@ -138,9 +138,8 @@ func (c *checks) waive(h *partHistory, why string) {
 
 // crashed is called for every process that is killed. It waives the guarantees of partitions whose records need not
 // survive that. Under `interval` and `never`, a record may be only in the page caches of the ISR. With
-// min.insync.replicas=2 it survives one power failure, but only if no other process is killed, because a restarted
-// broker cannot distinguish kill -9 from a power failure. So neither of the two brokers is trusted, and the last known
-// leader is elected (KIP-966).
+// min.insync.replicas=2 it survives one power failure, unless a directory fails too. During an upgrade, no other process may be killed: the
+// older release cannot distinguish kill -9 from a power failure, and elects the last known leader (KIP-966).
 func (c *checks) crashed(power bool) {
 	c.crashes++
 	if power {
@@ -151,7 +150,7 @@ func (c *checks) crashed(power bool) {
 	}
 	for _, id := range c.all() {
 		h := c.part(id)
-		if (h.rules.policy == interval || h.rules.policy == never) && (c.crashes > 1 || h.rules.minISR < 2) {
+		if (h.rules.policy == interval || h.rules.policy == never) && (c.powered > 1 || h.rules.minISR < 2 || c.crashes > 1 && (c.s.plan.operated() || c.s.plan.faults.directories != nil)) {
 			c.waive(h, "power was lost without a flush")
 		}
 	}

@@ -175,7 +175,7 @@ func (c *checks) checkLeaderAcks(h *partHistory, at map[kafkaproto.Offset]record
 			return e >= a.epoch && (!there || e < r.epoch || r.epoch <= a.epoch)
 		}
 		if !slices.ContainsFunc(h.planned.failovers, excused) {
-			c.failLost(h, short(a.value)+" was acknowledged with acks=1, saw only planned changes of leader,", r, there)
+			c.failLost(h, short(a.value)+" was acknowledged with acks=1, saw only planned changes of leader", r, there)
 			return
 		}
 	}

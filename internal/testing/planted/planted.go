@@ -103,8 +103,6 @@ const (
 	HandoverSkipped
 	// SuccessorBehind: a leader hands over to a follower that has reached the high watermark, but not the end of the log.
 	SuccessorBehind
-	// UnsyncedLogProven: under `interval` and `never`, a replica that has lost power has the standing of one that has kept running.
-	UnsyncedLogProven
 	bugs
 )
 
@@ -129,7 +127,7 @@ var names = [bugs]string{
 	"offline leader kept", "suspended lease trusted",
 	"adaptive falls back too late", "adaptive transaction unsynced", "adaptive replica trusted after a crash",
 	"adaptive protector removed", "adaptive protectors replaced early",
-	"handover skipped", "handover to a successor that is behind", "unsynced log has the standing of a proven one",
+	"handover skipped", "handover to a successor that is behind",
 }
 
 func (b Bug) String() string { return names[b] }
