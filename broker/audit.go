@@ -56,6 +56,9 @@ func (r *request) noteDenied(need permission, resource string, err error) {
 	e.Operation = need.operation.String()
 	e.Resource = need.resource.String() + ":" + resource
 	e.Code = errorName(kafkaproto.Code(err))
+	if r.subject != nil && r.subject.allowsIfComplete(need, resource) {
+		e.Reason = reasonUnknownGroups
+	}
 	r.conn.s.audit.NoteRequest(&r.audit.budget, e)
 }
 

@@ -105,28 +105,37 @@ type authorizer interface {
 // aclAuthorizer applies the cluster's ACLs, like Kafka's StandardAuthorizer.
 type aclAuthorizer struct {
 	security.Authorizer
-	quorum Quorum
+	quorum          Quorum
+	onUnknownGroups func(who security.Principal, operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) // may be nil
 }
 
 // newAuthorizer returns the configured authorizer, or nil if authorizer.class.name is not set.
-func newAuthorizer(c *config.Config, q Quorum) authorizer {
+func newAuthorizer(o *Options) authorizer {
+	c := o.Config
 	if c.String("authorizer.class.name") == "" {
 		return nil
 	}
 	superUsers, _ := security.ParseSuperUsers(c.String("super.users")) // already validated by package config
-	return &aclAuthorizer{security.Authorizer{SuperUsers: superUsers, AllowIfNoACL: c.Bool("allow.everyone.if.no.acl.found")}, q}
+	return &aclAuthorizer{security.Authorizer{SuperUsers: superUsers, AllowIfNoACL: c.Bool("allow.everyone.if.no.acl.found")}, o.Quorum, o.DeniedForUnknownGroups}
 }
 
 func (a *aclAuthorizer) subject(p *peer) *subject {
 	rules := a.quorum.Image().Rules()
 	if p.subject == nil || p.subject.Rules() != rules || p.subject.of != p.principal {
 		p.subject = &subject{Subject: a.SubjectWithGroups(rules, *p.principal, p.groups), of: p.principal, groups: p.groups, address: p.address}
+		if p.groups.Incomplete() {
+			p.subject.ifComplete = a.SubjectWithGroups(rules, *p.principal, p.groups.WithIncomplete(false))
+		}
 	}
 	return p.subject
 }
 
 func (a *aclAuthorizer) allows(s *subject, need permission, resource string) bool {
-	return s.allows(need, resource)
+	allowed := s.allows(need, resource)
+	if !allowed && a.onUnknownGroups != nil && s.allowsIfComplete(need, resource) {
+		a.onUnknownGroups(*s.of, need.operation, need.resource, resource)
+	}
+	return allowed
 }
 
 func (a *aclAuthorizer) superUser(who security.Principal) bool { return a.SuperUsers[who] }
@@ -166,7 +175,7 @@ func (r *request) may(need permission, resource string) bool {
 // the client may perform an operation on the named resource or, if the name is empty, on at least one resource. Without
 // an authorizer it allows everything.
 func Rights(c *config.Config, q Quorum, who security.Client) func(operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) bool {
-	a, ok := newAuthorizer(c, q).(*aclAuthorizer)
+	a, ok := newAuthorizer(&Options{Config: c, Quorum: q}).(*aclAuthorizer)
 	if !ok {
 		return func(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return true }
 	}

@@ -13,6 +13,9 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
+// reasonUnknownGroups explains a denial that has no other reason.
+const reasonUnknownGroups = "the user's groups are unknown, so the DENY ACLs of all groups apply: see groups_unknown in streambus cluster health"
+
 // explain serves extension.ExplainACL. a is nil on a broker without an authorizer.
 func (a *aclAuthorizer) explain(caller *subject, body []byte) ([]byte, error) {
 	if a == nil {
@@ -34,6 +37,7 @@ func (a *aclAuthorizer) explain(caller *subject, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	s := a.SubjectWithGroups(caller.Rules(), who.Principal, who.Groups)
+	ifComplete := a.SubjectWithGroups(caller.Rules(), who.Principal, who.Groups.WithIncomplete(false))
 	result := aclexplain.Result{
 		Principal: access.Principal, Groups: slices.AppendSeq([]string{}, who.Groups.All()), Host: who.Address.String(),
 		Allowed: s.Allows(who.Address, access.Operation, access.Resource, access.Name),
@@ -49,6 +53,8 @@ func (a *aclAuthorizer) explain(caller *subject, body []byte) ([]byte, error) {
 		result.Reason = "super.users names the principal or one of its groups"
 	case acl != nil && result.Allowed:
 		result.Reason = "an ACL allows the operation, and none denies it"
+	case acl != nil && ifComplete.Allows(who.Address, access.Operation, access.Resource, access.Name):
+		result.Reason = reasonUnknownGroups
 	case acl != nil:
 		result.Reason = "an ACL denies the operation"
 	case result.Allowed:

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/broker/internal/taskpool"
@@ -126,6 +128,9 @@ type Options struct {
 	MemoryBytes int64
 	// Schemas validates the schema ids of produced records. Nil if the schema registry is off.
 	Schemas topicconfig.Validator
+	// DeniedForUnknownGroups is told of an operation that is denied only because the client's groups are incomplete. It must not block, and
+	// may be nil.
+	DeniedForUnknownGroups func(who security.Principal, operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string)
 	// authorizer replaces the configured authorizer in tests.
 	authorizer authorizer
 }
@@ -267,7 +272,7 @@ func NewServer(o Options) *Server {
 	}
 	s.sharing = shareServer{Server: s, state: o.ShareState, deliveries: o.Deliveries}
 	if s.authorizer == nil {
-		s.authorizer = newAuthorizer(o.Config, o.Quorum)
+		s.authorizer = newAuthorizer(&o)
 	}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)

@@ -16,7 +16,9 @@ type subject struct {
 	of      *security.Principal
 	groups  security.Groups
 	address netip.Addr
-	decided [32]atomic.Pointer[decision]
+	// ifComplete is set if groups is incomplete. It decides as if the user had no further groups.
+	ifComplete *security.Subject
+	decided    [32]atomic.Pointer[decision]
 }
 
 type decision struct {
@@ -38,6 +40,11 @@ func (s *subject) allows(need permission, resource string) bool {
 		slot.Store(&decision{need, strings.Clone(resource), allowed})
 	}
 	return allowed
+}
+
+// allowsIfComplete reports, after a denial, whether incomplete groups are its only reason.
+func (s *subject) allowsIfComplete(need permission, resource string) bool {
+	return s.ifComplete != nil && s.ifComplete.Allows(s.address, need.operation, need.resource, resource)
 }
 
 // slotOf is a cheap hash of the operation, the name's length and its last three bytes.

@@ -190,7 +190,7 @@ var ClusterChecks = []*Check{
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled,
 	notChecked,
 	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
-	singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
+	groupsUnknown, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

@@ -158,6 +158,7 @@ type NodeStatus struct {
 	Groups              []GroupLag         `json:"groups,omitempty"`
 	Links               []Link             `json:"links,omitempty"`
 	IdentityProviders   []IdentityProvider `json:"identityProviders,omitempty"`
+	UnknownGroupUsers   []string           `json:"unknownGroupUsers,omitempty"` // principals that were denied only for their unknown groups
 	Diskless            Diskless           `json:"diskless,omitzero"`
 	LimitUsage          map[string]float64 `json:"limitUsage,omitempty"` // fractions, by limit
 	// MarshalJSON adds the fields of SchemaRegistry and ObjectStores.

@@ -11,6 +11,10 @@ var (
 	// It is no warning, which would stop the rolling restart that changes a rule.
 	identityRulesDiffer = &Check{"identity_rules_differ", Info, "Nodes derive different principals or groups from one issuer's tokens, so an ACL may not apply on all of them",
 		"Finish the rolling restart, or give all nodes the same `sasl.oauthbearer.*` properties", ""}
+	// It is no warning either, because a rolling restart may be the remedy.
+	groupsUnknown = &Check{"groups_unknown", Info, "Users were denied access in the last 10 minutes only because their groups are unknown, so every group's DENY applies",
+		"Make the issuer send the groups claim, or let `sasl.ldap.bind.dn` read all groups. If the issuer omits the claim only for users without groups, " +
+			"set `sasl.oauthbearer.groups.claim.missing=empty`", ""}
 )
 
 // IdentityProvider is the state of an LDAP directory or a token issuer, as one node sees it.
@@ -27,6 +31,9 @@ type IdentityProvider struct {
 }
 
 func (fs *findings) checkIdentityProviders(n *NodeStatus) {
+	for _, user := range n.UnknownGroupUsers {
+		fs.add(groupsUnknown, n.object(), "%s", user)
+	}
 	for _, p := range n.IdentityProviders {
 		switch {
 		case p.Unavailable:

@@ -32,6 +32,7 @@ type httpAccess struct {
 	ownUsers   bool                               // an HTTP listener has its own SASL mechanisms or single sign-on
 	consoleURL *url.URL                           // the console's origin for single sign-on, or nil
 	audit      *audit.Log
+	rights     func(security.Client) rights
 }
 
 // requiresAuthentication reports whether HTTP requests need a credential. They do if an HTTP listener has its own
@@ -88,7 +89,7 @@ func (a *httpAccess) allows(client security.Client, operation kmsg.ACLOperation)
 		authorizer := security.Authorizer{SuperUsers: superUsers}
 		return authorizer.SubjectWithGroups(&security.Rules{}, client.Principal, client.Groups).SuperUser()
 	}
-	return broker.Rights(a.config, a.quorum, client)(operation, kmsg.ACLResourceTypeCluster, security.TheCluster)
+	return a.rights(client)(operation, kmsg.ACLResourceTypeCluster, security.TheCluster)
 }
 
 // healthRights implements rpc.Options.HealthRights. It denies everything to a client without DESCRIBE on the cluster.

@@ -10,7 +10,6 @@ import (
 	"github.com/streambus/streambus/admin/api"
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
@@ -31,7 +30,7 @@ func (n *Node) newAdminAPI(access *httpAccess) *rpc.Server {
 		},
 		InactiveNodes: func() []int32 { return inactiveBrokers(n.quorum.Image()) },
 		Diagnose:      n.diagnose(),
-		Rights:        func(client security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, client) },
+		Rights:        func(client security.Client) rpc.Rights { return n.rights(client) },
 		Health:        n.monitor,
 		HealthRights:  access.healthRights,
 		Topics:        n.visibleTopics,

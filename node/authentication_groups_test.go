@@ -23,9 +23,6 @@ import (
 // lost the groups would deny access.
 func startGroupFixture(t *testing.T, settings ...string) *authFixture {
 	f := startAuthFixture(t, "SASL_SSL", settings...)
-	everything := func() *kadm.ACLBuilder {
-		return kadm.NewACLs().Topics("*").Groups("*").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll)
-	}
 	_, deleteErr := f.admin.DeleteACLs(t.Context(), everything().Allow("User:*").AllowHosts())
 	_, createErr := f.admin.CreateACLs(t.Context(), everything().Allow("Group:staff").Deny("Group:interns"))
 	failOn(t, deleteErr, createErr)

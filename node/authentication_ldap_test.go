@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
-// testDirectory is an LDAP server for equality filters and their alternatives. The DN of a user or a group is its name. Binds hang if the user or the
+// testDirectory is an LDAP server for equality filters and their alternatives. The DN of a user is its name. Binds hang if the user or the
 // password begins with "slow". compat-tests uses the real slapd and Samba.
 type testDirectory struct {
 	listener net.Listener
@@ -28,7 +28,13 @@ type testDirectory struct {
 	hanging  atomic.Int32 // connections
 	badBinds atomic.Int32
 	down     atomic.Bool // connections are closed at once
+	hidden   sync.Map    // the names of the groups that searches omit
+	memberOf atomic.Bool // user entries list their groups
 }
+
+const groupBase = "ou=groups"
+
+func groupDN(name string) string { return "cn=" + name + "," + groupBase }
 
 type directoryUser struct {
 	password string
@@ -45,7 +51,7 @@ func startLDAPFixture(t *testing.T, extra ...string) (*authFixture, *testDirecto
 	}()
 	return startGroupFixture(t, append([]string{
 		"sasl.ldap.urls=ldaps://" + l.Addr().String(), "sasl.ldap.ca.file=ca.pem", "sasl.ldap.cache.ms=500", "sasl.ldap.timeout.ms=3600000",
-		"sasl.ldap.user.search.base=users", "sasl.ldap.group.search.base=groups",
+		"sasl.ldap.user.search.base=users", "sasl.ldap.group.search.base=" + groupBase,
 	}, extra...)...), d
 }
 
@@ -80,9 +86,36 @@ func ldapResult(tag ber.Tag, code int) *ber.Packet {
 	return berList(ber.ClassApplication, tag, ber.NewInteger(ber.ClassUniversal, ber.TypePrimitive, ber.TagEnumerated, code, ""), berString(""), berString(""))
 }
 
-func ldapEntry(attribute, name string) *ber.Packet {
-	return berList(ber.ClassApplication, ldap.ApplicationSearchResultEntry, berString(name),
-		berSequence(berSequence(berString(attribute), berList(ber.ClassUniversal, ber.TagSet, berString(name)))))
+func ldapEntry(dn string, attributes map[string][]string) *ber.Packet {
+	list := berSequence()
+	for name, values := range attributes {
+		set := berList(ber.ClassUniversal, ber.TagSet)
+		for _, value := range values {
+			set.AppendChild(berString(value))
+		}
+		list.AppendChild(berSequence(berString(name), set))
+	}
+	return berList(ber.ClassApplication, ldap.ApplicationSearchResultEntry, berString(dn), list)
+}
+
+func (d *testDirectory) userEntry(name string, user directoryUser) *ber.Packet {
+	attributes := map[string][]string{"uid": {name}}
+	if d.memberOf.Load() {
+		attributes["memberOf"] = []string{"cn=outside,ou=other"}
+		for _, group := range user.groups {
+			attributes["memberOf"] = append(attributes["memberOf"], strings.ToUpper(groupDN(group)))
+		}
+	}
+	return ldapEntry(name, attributes)
+}
+
+func (d *testDirectory) groupEntries(member directoryUser) (entries []*ber.Packet) {
+	for _, name := range member.groups {
+		if _, hidden := d.hidden.Load(name); !hidden {
+			entries = append(entries, ldapEntry(groupDN(name), map[string][]string{"cn": {name}}))
+		}
+	}
+	return entries
 }
 
 func (d *testDirectory) serve(c net.Conn) {
@@ -120,16 +153,20 @@ func (d *testDirectory) respond(op *ber.Packet) (responses []*ber.Packet) {
 	case ldap.FilterOr:
 		filters = filters[0].Children
 	case ldap.FilterPresent:
+		if op.Children[0].Data.String() == groupBase && filters[0].Data.String() == "member" {
+			for _, user := range d.users.Range {
+				responses = append(responses, d.groupEntries(user.(directoryUser))...)
+			}
+		}
 		filters = nil
 	}
 	for _, filter := range filters {
 		name := strings.ToLower(strings.TrimSpace(filter.Children[1].Data.String()))
+		name = strings.TrimSuffix(strings.TrimPrefix(name, "cn="), ","+groupBase)
 		if user, ok := d.find(name); ok && op.Children[0].Data.String() == "users" {
-			responses = append(responses, ldapEntry("uid", name))
+			responses = append(responses, d.userEntry(name, user))
 		} else {
-			for _, group := range user.groups {
-				responses = append(responses, ldapEntry("cn", group))
-			}
+			responses = append(responses, d.groupEntries(user)...)
 		}
 	}
 	return append(responses, ldapResult(ldap.ApplicationSearchResultDone, 0))

@@ -33,6 +33,7 @@ func (n *Node) serveTools() {
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.layout.Metadata.Directory.ClusterID, Quorum: n.quorum, Logger: n.log,
 		Listeners: t.listenerSecurity.options, Audit: cmp.Or(n.listenerSecurity.audit, t.listenerSecurity.audit),
 		CheckListeners: n.secret.password.CheckConfig, CheckScram: n.secret.password.CheckScram, CheckFeatures: n.checkFeatureUpdates,
+		DeniedForUnknownGroups: n.noteUnknownGroups,
 	}
 	if n.settings.broker {
 		o.CheckListeners = n.listenerSecurity.check

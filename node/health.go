@@ -64,6 +64,7 @@ func (n *Node) startMonitoring(links *link.Service, replicaCheck *replicacheck.S
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Jobs: n.jobSource(links, replicaCheck), Stalls: n.disks.Stalls,
 		Probation: n.disks.ProbationLeft, ReplicaCheck: replicaCheck, TimelineConflict: n.stores.guards.Conflict,
 		IdentityProviders: sasl.MonitorProviders(builders...), LimitUsage: n.limitUsage, CanGoBack: n.kafka.canGoBack,
+		UnknownGroupUsers: func() []string { return n.unknownGroups.users(n.o.Env.Clock.Now()) },
 	}
 	if !slices.Contains(n.layout.Logs, n.layout.Metadata) {
 		s.MetadataDir = n.layout.Metadata.Path

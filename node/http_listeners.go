@@ -139,7 +139,7 @@ func (n *Node) serveHTTPListeners() error {
 	}
 	access := &httpAccess{
 		config: n.o.Config, settings: &n.settings, quorum: n.quorum, listeners: n.listenerSecurity.options, audit: n.listenerSecurity.audit,
-		ownUsers: slices.ContainsFunc(config.HTTPListeners(n.o.Config), config.Listener.SASL),
+		ownUsers: slices.ContainsFunc(config.HTTPListeners(n.o.Config), config.Listener.SASL), rights: n.rights,
 	}
 	h.access = access
 	sessions := adminauth.NewSessions(adminauth.SessionOptions{

@@ -6,7 +6,6 @@ import (
 
 	"github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/node/internal/ownership"
@@ -49,7 +48,7 @@ func (n *Node) icebergCatalogOptions() *admin.IcebergOptions {
 	}
 	return &admin.IcebergOptions{
 		Catalog: n.stores.iceberg.Catalog(),
-		Rights:  func(client security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, client) },
+		Rights:  func(client security.Client) rpc.Rights { return n.rights(client) },
 		Audit:   n.listenerSecurity.audit.Note,
 		Failed:  func(err error) { n.metrics.Retrying("iceberg_catalog", err) },
 	}

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/registry"
@@ -54,7 +53,7 @@ func (n *Node) startRegistry() topicconfig.Validator {
 func (n *Node) registryHandlerOptions() *registry.HandlerOptions {
 	return n.http.registry.service.HandlerOptions(registry.HandlerOptions{
 		Audit: n.listenerSecurity.audit, ClusterID: n.quorum.Image().ClusterID(), Version: n.o.version(),
-		Rights: func(client security.Client) registry.Rights { return broker.Rights(n.o.Config, n.quorum, client) },
+		Rights: func(client security.Client) registry.Rights { return n.rights(client) },
 	})
 }
 

@@ -1,7 +1,6 @@
 package security
 
 import (
-	"math/big"
 	"net/netip"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,7 +18,7 @@ type Subject struct {
 	own          *principalRules
 	everybody    *principalRules // the ACLs for User:*
 	groups       Groups
-	membership   *[]big.Word // see groupRules; nil if empty. A slice would make Subject incomparable
+	membership   *membership // nil if no group's ACLs apply
 	superUser    bool
 	allowIfNoACL bool
 }
@@ -39,15 +38,14 @@ func (a *Authorizer) Subject(rules *Rules, who Principal) *Subject {
 }
 
 // SubjectWithGroups is Subject for a member of groups. Their ACLs and their entries in super.users apply like the principal's own.
+// So do the DENY ACLs of the parents of a group that is named by its path; see also Groups.WithDenyOnly and Groups.Incomplete.
 func (a *Authorizer) SubjectWithGroups(rules *Rules, who Principal, groups Groups) *Subject {
 	s := a.Subject(rules, who)
 	if !groups.Known() {
 		return s
 	}
 	s.groups = groups
-	if set := rules.groups.membership(groups); set != nil {
-		s.membership = &set
-	}
+	s.membership = rules.groups.membership(groups)
 	for super, listed := range a.SuperUsers {
 		if listed && super.Type == GroupType {
 			for name := range groups.All() {
@@ -58,14 +56,25 @@ func (a *Authorizer) SubjectWithGroups(rules *Rules, who Principal, groups Group
 	return s
 }
 
-// eachPrincipal visits the ACLs of the principal, of User:* and of each group.
-func (s *Subject) eachPrincipal(visit func(*principalRules)) {
-	visit(s.own)
-	visit(s.everybody)
+// eachPrincipal visits the ACLs of the principal, of User:* and of each group. denyOnly says that the group's ALLOW ACLs do not apply.
+func (s *Subject) eachPrincipal(visit func(p *principalRules, denyOnly bool)) {
+	visit(s.own, false)
+	visit(s.everybody, false)
 	for name := range s.groups.aclNames {
 		if p := s.rules.principals.get(groupPrefix + name); p != nil {
-			visit(p)
+			visit(p, false)
 		}
+	}
+	for name := range s.groups.denyOnlyNames {
+		if p := s.rules.principals.get(groupPrefix + name); p != nil {
+			visit(p, true)
+		}
+	}
+	if s.groups.Incomplete() {
+		subtree(&s.rules.principals, groupPrefix).all(func(p *principalRules) bool {
+			visit(p, true)
+			return true
+		})
 	}
 }
 
@@ -87,7 +96,7 @@ func (s *Subject) Allows(client netip.Addr, operation kmsg.ACLOperation, on kmsg
 	s.own.find(on, name, add)
 	s.everybody.find(on, name, add)
 	if s.membership != nil {
-		s.rules.groups.grants.find(on, name, func(g *[]groupGrant) { e.addGroups(*g, *s.membership, client) })
+		s.rules.groups.grants.find(on, name, func(g *[]groupGrant) { e.addGroups(*g, s.membership, client) })
 	}
 	bit := uint32(1) << operation
 	if (e.allowed|e.denied)&bit != 0 {
@@ -109,18 +118,20 @@ func (s *Subject) Deciding(client netip.Addr, operation kmsg.ACLOperation, on km
 		return nil
 	}
 	var allow, deny *ACL
-	look := func(g *grants) {
+	look := func(g *grants, denyOnly bool) {
 		for _, a := range g.acls {
 			e := newGrants([]*ACL{a}).at(client)
 			switch bit := uint32(1) << operation; {
 			case e.denied&bit != 0 && deny == nil:
 				deny = a
-			case e.allowed&bit != 0 && allow == nil:
+			case e.allowed&bit != 0 && allow == nil && !denyOnly:
 				allow = a
 			}
 		}
 	}
-	s.eachPrincipal(func(p *principalRules) { p.find(on, name, look) })
+	s.eachPrincipal(func(p *principalRules, denyOnly bool) {
+		p.find(on, name, func(g *grants) { look(g, denyOnly) })
+	})
 	if deny != nil {
 		return deny
 	}
@@ -136,18 +147,20 @@ func (s *Subject) AllowsAny(client netip.Addr, operation kmsg.ACLOperation, on k
 	}
 	var allowed []*ACL
 	denied := map[patternName]bool{}
-	collect := func(a *ACL) bool {
+	collect := func(a *ACL, denyOnly bool) bool {
 		if a.Resource != on || a.Operation != operation && a.Operation != kmsg.ACLOperationAll || newGrants([]*ACL{a}).at(client) == (effect{}) {
 			return true
 		}
-		if a.Permission == kmsg.ACLPermissionTypeAllow {
-			allowed = append(allowed, a)
-		} else {
+		if a.Permission != kmsg.ACLPermissionTypeAllow {
 			denied[patternName{a.Pattern, a.Name}] = true
+		} else if !denyOnly {
+			allowed = append(allowed, a)
 		}
 		return true
 	}
-	s.eachPrincipal(func(p *principalRules) { eachACL(p, collect) })
+	s.eachPrincipal(func(p *principalRules, denyOnly bool) {
+		eachACL(p, func(a *ACL) bool { return collect(a, denyOnly) })
+	})
 	if denied[patternName{kmsg.ACLResourcePatternTypeLiteral, allNames}] {
 		return false
 	}

@@ -20,7 +20,7 @@ const groupsHeader = "Groups:"
 func (c Client) String() string {
 	text := c.Principal.String() + " " + c.Address.String()
 	if c.Groups.Known() {
-		return groupsHeader + c.Groups.String() + "\n" + text
+		return groupsHeader + c.Groups.encode() + "\n" + text
 	}
 	return text
 }

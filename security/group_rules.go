@@ -1,6 +1,7 @@
 package security
 
 import (
+	"iter"
 	"math/big"
 	"math/bits"
 	"net/netip"
@@ -78,25 +79,45 @@ func toggleGrant(old *[]groupGrant, number int, a *ACL) *[]groupGrant {
 	return &list
 }
 
-// membership returns the set of a user's groups that have ACLs, or nil if it is empty.
-func (r *groupRules) membership(groups Groups) (set []big.Word) {
+// membership has the sets of groups whose ALLOW ACLs and whose DENY ACLs apply to a user. The latter includes the former.
+type membership struct{ allow, deny []big.Word }
+
+// membership returns nil if no group's ACLs apply.
+func (r *groupRules) membership(groups Groups) *membership {
 	if r == nil {
 		return nil
 	}
-	for name := range groups.aclNames {
+	m := &membership{allow: make([]big.Word, len(r.used.Bits()))}
+	r.insert(m.allow, groups.aclNames)
+	if groups.Incomplete() {
+		m.deny = r.used.Bits()
+	} else {
+		m.deny = slices.Clone(m.allow)
+		r.insert(m.deny, groups.denyOnlyNames)
+	}
+	if !slices.ContainsFunc(m.deny, func(word big.Word) bool { return word != 0 }) {
+		return nil
+	}
+	return m
+}
+
+// insert adds the named groups that have ACLs to a set.
+func (r *groupRules) insert(set []big.Word, names iter.Seq[string]) {
+	for name := range names {
 		if number := r.numbers.get(name); number != nil {
-			if set == nil {
-				set = make([]big.Word, len(r.used.Bits()))
-			}
 			set[*number/bits.UintSize] |= 1 << (*number % bits.UintSize)
 		}
 	}
-	return set
 }
 
-func (e *effect) addGroups(grants []groupGrant, membership []big.Word, client netip.Addr) {
+func (e *effect) addGroups(grants []groupGrant, m *membership, client netip.Addr) {
 	for i := range grants {
-		if g := &grants[i]; g.groups&membership[g.word] != 0 && (g.host == everyHost || g.hosts.contains(client)) {
+		g := &grants[i]
+		set := m.allow
+		if g.effect.denied != 0 {
+			set = m.deny
+		}
+		if g.groups&set[g.word] != 0 && (g.host == everyHost || g.hosts.contains(client)) {
 			e.add(g.effect)
 		}
 	}

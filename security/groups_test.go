@@ -11,7 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A member must be treated as if the ACLs of its groups were its own, while groups come and go and their numbers are reused.
+// A member must be treated as if the ACLs of its groups were its own, and the DENY ACLs of the groups that it may be in,
+// while groups come and go and their numbers are reused.
 func TestGroupACLsMatchTheModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	alice := User("alice")
@@ -38,14 +39,22 @@ func TestGroupACLsMatchTheModel(t *testing.T) {
 		for i := range names {
 			names[i] = fmt.Sprint("g,", r.IntN(200))
 		}
+		denyOnly := make([]string, r.IntN(2)*30)
+		for i := range denyOnly {
+			denyOnly[i] = fmt.Sprint("g,", r.IntN(200))
+		}
+		incomplete := r.IntN(5) == 0
 		model := map[ACL]bool{}
 		for _, a := range acls {
-			if name, ok := strings.CutPrefix(a.Principal, "Group:"); ok && (slices.Contains(names, name) || name == "*" && len(names) > 0) {
+			name, ok := strings.CutPrefix(a.Principal, "Group:")
+			denies := a.Permission == kmsg.ACLPermissionTypeDeny && (incomplete || slices.Contains(denyOnly, name))
+			if ok && (denies || slices.Contains(names, name) || name == "*" && len(names) > 0) {
 				a.Principal = alice.String()
 			}
 			model[a] = true
 		}
 		groups, _ := NewGroups(names...)
+		groups = groups.WithDenyOnly(denyOnly...).WithIncomplete(incomplete)
 		z := &Authorizer{AllowIfNoACL: step%2 == 0}
 		s := z.SubjectWithGroups(rules, alice, groups)
 		q := randomACL(r)
@@ -85,5 +94,45 @@ func TestForwardedClientKeepsItsGroups(t *testing.T) {
 	}
 	if _, err := NewGroups(strings.Repeat("x", maxGroupsBytes+1)); err == nil {
 		t.Error("groups beyond the limit are accepted")
+	}
+}
+
+func TestForwardedClientKeepsItsDenials(t *testing.T) {
+	none, _ := NewGroups()
+	some, _ := NewGroups("%!a", "b")
+	parents := some.WithDenyOnly("%!c", "d,e")
+	for groups, older := range map[Groups][]string{ // the names that release 0.7.0 reads
+		none.WithIncomplete(true):    nil,
+		some.WithIncomplete(true):    {"%!a", "b"},
+		parents:                      {"%!a", "b", "%!%!c", "%!d,e"},
+		parents.WithIncomplete(true): {"%!a", "b", "%!%!c", "%!d,e"},
+	} {
+		sent := Client{Principal: User("a"), Address: netip.IPv6Loopback(), Groups: groups}
+		got, err := ParseClient(sent.String())
+		if err != nil || got != sent {
+			t.Errorf("%q became %q, %v", sent, got, err)
+		}
+		text, _ := groups.MarshalText()
+		names := strings.FieldsFunc(string(text), func(r rune) bool { return r == ',' })
+		for i := range names {
+			names[i] = unescapeGroup.Replace(names[i])
+		}
+		if !slices.Equal(names, older) {
+			t.Errorf("release 0.7.0 would read %q as %q, want %q", text, names, older)
+		}
+	}
+	if !some.WithDenyOnly(strings.Repeat("x", maxGroupsBytes)).Incomplete() {
+		t.Error("groups beyond the limit are dropped")
+	}
+}
+
+func TestAncestorsOfGroupPaths(t *testing.T) {
+	for name, want := range map[string][]string{
+		"/a/b/c": {"/a", "/a/b"}, "partner//a/b": {"partner//a"}, "/a": nil, "/": nil, "a": nil, "partner/a/b": nil, "https://example.com/a/b": nil,
+	} {
+		groups, _ := NewGroups(name)
+		if got := slices.Collect(groups.denyOnlyNames); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
 	}
 }

@@ -68,6 +68,19 @@ func (n *node[V]) get(key string) *V {
 	return n.literal
 }
 
+// subtree returns the node that has all keys with a prefix, or nil.
+func subtree[V any](n *node[V], prefix string) *node[V] {
+	for n != nil && prefix != "" {
+		if n.labels.has(prefix[0]) {
+			if child := &n.children[n.labels.below(prefix[0])]; strings.HasPrefix(child.text, prefix) {
+				return child
+			}
+		}
+		n, prefix = n.next(prefix)
+	}
+	return n
+}
+
 // withNode returns a tree in which change was applied to the node of a key. The root stays, even if nothing is left.
 func withNode[V any](n *node[V], key string, change func(*node[V])) *node[V] {
 	next := node[V]{}

@@ -9,13 +9,13 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// groups reads a list of names or a single name. Providers omit the claim for a user without groups.
+// groups reads a list of names or a single name. A token without the claim says nothing about the groups: providers omit it for
+// a user without groups, but also for a client without the mapper, and for a request without the scope.
 func (c *Claims) groups(claims jwt.Claims) (security.Groups, error) {
 	if c.Groups == "" {
 		return security.Groups{}, nil
 	}
-	// A distributed claim (OpenID Connect Core 5.6.2) is how Entra ID marks a list that is too long for a token.
-	if claims.Get("_claim_names."+c.Groups) != nil || c.Groups == "groups" && claims["hasgroups"] != nil {
+	if isOmitted(claims, c.Groups) {
 		return security.Groups{}, fmt.Errorf("the issuer left the claim %s out of the token: limit it to the groups of this application", c.Groups)
 	}
 	claim := claims.Get(c.Groups)
@@ -31,7 +31,17 @@ func (c *Claims) groups(claims jwt.Claims) (security.Groups, error) {
 		}
 		names[i] = c.Prefix + name
 	}
-	return security.NewGroups(names...)
+	groups, err := security.NewGroups(names...)
+	// With emit_as_roles, Entra ID has the groups in the claim roles, but may still mark their omission under the name groups.
+	if claim == nil && (!c.MissingGroupsAreEmpty || isOmitted(claims, "groups")) {
+		groups = groups.WithIncomplete(true)
+	}
+	return groups, err
+}
+
+// isOmitted reports whether a claim is distributed (OpenID Connect Core 5.6.2), which is how Entra ID marks a list that is too long for a token.
+func isOmitted(claims jwt.Claims, name string) bool {
+	return claims.Get("_claim_names."+name) != nil || name == "groups" && claims["hasgroups"] != nil
 }
 
 // checkRequired applies RequiredClaim to the token of a user. The client learns the names of the claims, but not the values.

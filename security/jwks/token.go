@@ -28,6 +28,8 @@ type Claims struct {
 	RequiredScope []string
 	// RequiredClaim has entries CLAIM=VALUE, of which the token must match one, unless there are none. A list matches if it has the value.
 	RequiredClaim []string
+	// MissingGroupsAreEmpty says that a token without the claim Groups has no groups. Otherwise they are incomplete.
+	MissingGroupsAreEmpty bool
 }
 
 // algorithms are those with a public key. A token that is signed with a shared secret, or not at all, is refused.

@@ -48,6 +48,8 @@ type Sources struct {
 	TimelineConflict func() string
 	// IdentityProviders returns the state of the LDAP directories and token issuers. It may be nil.
 	IdentityProviders func() []health.IdentityProvider
+	// UnknownGroupUsers returns the principals that were recently denied only because their groups are unknown. It may be nil.
+	UnknownGroupUsers func() []string
 	// Production runs the production checks of this node's configuration. It never blocks, and may be nil.
 	Production func() *production.Node
 	// LimitUsage returns the used fractions of the limits on clients. It may be nil.
@@ -252,6 +254,9 @@ func (l *Local) collect() {
 	}
 	if s.IdentityProviders != nil {
 		status.IdentityProviders = s.IdentityProviders()
+	}
+	if s.UnknownGroupUsers != nil {
+		status.UnknownGroupUsers = s.UnknownGroupUsers()
 	}
 	if s.TimelineConflict != nil {
 		status.ObjectStores.TimelineConflict = s.TimelineConflict()

@@ -1,7 +1,7 @@
 // Package ldap authenticates users and finds their groups in LDAP or Active Directory. It never writes to the directory, follows a
 // referral or connects without TLS. Package sasl passes it the PLAIN passwords of users that are not local. Read directory.go for the
-// cache, admission.go for the limits that keep users apart, availability.go for failover and health, and servers.go, users.go and groups.go
-// for the queries.
+// cache, admission.go for the limits that keep users apart, availability.go for failover and health, and servers.go, users.go, groups.go
+// and completeness.go for the queries.
 package ldap
 
 import (

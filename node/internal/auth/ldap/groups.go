@@ -26,47 +26,60 @@ const maxAlternatives = 100
 
 // findGroups returns a user's groups. It searches as the service account, because a user may be unable to see a group
 // that a DENY ACL names.
-func (s *Servers) findGroups(c *goldap.Conn, user, dn string) (security.Groups, error) {
+func (s *Servers) findGroups(c *goldap.Conn, user string, entry *goldap.Entry) (security.Groups, error) {
 	if s.Groups.Base == "" {
 		return security.NewGroups()
 	}
 	if err := s.bindForSearch(c); err != nil {
 		return security.Groups{}, err
 	}
-	entries, err := s.groupEntries(c, user, dn)
+	members, err := s.groupEntries(c, user, entry.DN)
 	if err != nil {
 		return security.Groups{}, err
 	}
-	var names []string
-	for _, entry := range entries {
-		values := entry.GetEqualFoldAttributeValues(s.Groups.NameAttribute)
-		if len(values) == 0 {
-			return security.Groups{}, rejected(user, "group "+entry.DN+" has no readable "+s.Groups.NameAttribute)
-		}
-		names = append(names, values...)
+	names, err := s.groupNames(user, members)
+	if err != nil {
+		return security.Groups{}, err
 	}
 	groups, err := security.NewGroups(names...)
 	if err != nil {
 		return security.Groups{}, rejected(user, err.Error())
 	}
-	return groups, nil
+	return s.completeForDeny(c, user, entry, members, groups)
+}
+
+func (s *Servers) groupNames(user string, groups []*goldap.Entry) (names []string, err error) {
+	for _, entry := range groups {
+		values := entry.GetEqualFoldAttributeValues(s.Groups.NameAttribute)
+		if len(values) == 0 {
+			return nil, rejected(user, "group "+entry.DN+" has no readable "+s.Groups.NameAttribute)
+		}
+		names = append(names, values...)
+	}
+	return names, nil
 }
 
 func (s *Servers) groupEntries(c *goldap.Conn, user, dn string) ([]*goldap.Entry, error) {
-	switch s.GroupLookup {
-	case TokenGroups:
+	if s.GroupLookup == TokenGroups {
 		return s.tokenGroups(c, dn)
-	case NestedGroups:
-		return s.nestedGroups(c, user, dn)
 	}
-	return s.Groups.run(c, s.Groups.filter(user, dn), security.MaxGroups+1)
+	direct, err := s.Groups.run(c, s.Groups.filter(user, dn), security.MaxGroups+1)
+	if err != nil || s.GroupLookup != NestedGroups {
+		return direct, err
+	}
+	ancestors, err := s.ancestors(c, user, direct)
+	return append(direct, ancestors...), err
 }
 
-// nestedGroups applies the group filter to the user, and then to the groups of each level, until it finds no new group. So cycles end.
-func (s *Servers) nestedGroups(c *goldap.Conn, user, dn string) ([]*goldap.Entry, error) {
-	var groups []*goldap.Entry
+// ancestors applies the group filter to groups, and then to the new groups of each level, until it finds none. So cycles end.
+func (s *Servers) ancestors(c *goldap.Conn, user string, groups []*goldap.Entry) (all []*goldap.Entry, err error) {
 	seen := map[string]bool{}
-	for filters := []string{s.Groups.filter(user, dn)}; len(filters) > 0; {
+	var filters []string
+	for _, entry := range groups {
+		seen[entry.DN] = true
+		filters = append(filters, s.Groups.filter(user, entry.DN))
+	}
+	for len(filters) > 0 {
 		entries, err := s.groupsMatchingAny(c, filters)
 		if err != nil {
 			return nil, err
@@ -75,15 +88,15 @@ func (s *Servers) nestedGroups(c *goldap.Conn, user, dn string) ([]*goldap.Entry
 		for _, entry := range entries {
 			if !seen[entry.DN] {
 				seen[entry.DN] = true
-				groups = append(groups, entry)
+				all = append(all, entry)
 				filters = append(filters, s.Groups.filter(user, entry.DN))
 			}
 		}
-		if len(groups) > security.MaxGroups {
+		if len(seen) > security.MaxGroups {
 			return nil, rejected(user, fmt.Sprintf("the user has more than %d groups", security.MaxGroups))
 		}
 	}
-	return groups, nil
+	return all, nil
 }
 
 // errNoTokenGroups is not an empty set: every user of Active Directory has a primary group, so the attribute is hidden or unsupported.

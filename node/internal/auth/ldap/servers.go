@@ -69,9 +69,9 @@ func (s Search) filter(user, dn string) string {
 
 // run returns the entries that match a filter. It never returns a partial result: if more entries match than limit or the server's limit
 // allows, it rejects the user.
-func (s Search) run(c *goldap.Conn, filter string, limit int) ([]*goldap.Entry, error) {
+func (s Search) run(c *goldap.Conn, filter string, limit int, attributes ...string) ([]*goldap.Entry, error) {
 	result, err := c.Search(&goldap.SearchRequest{
-		BaseDN: s.Base, Scope: goldap.ScopeWholeSubtree, Filter: filter, Attributes: []string{s.NameAttribute},
+		BaseDN: s.Base, Scope: goldap.ScopeWholeSubtree, Filter: filter, Attributes: append([]string{s.NameAttribute}, attributes...),
 		SizeLimit: limit, EnforceSizeLimit: true,
 	})
 	if errors.Is(err, goldap.ErrSizeLimitExceeded) || goldap.IsErrorWithCode(err, goldap.LDAPResultSizeLimitExceeded) {
@@ -143,18 +143,18 @@ func (s *Servers) exchange(socket net.Conn, server *url.URL, work func(*goldap.C
 
 // authenticate verifies a password at one server. ErrRejected is final. After any other error, another server may be tried.
 func (s *Servers) authenticate(c *goldap.Conn, user string, password config.Secret) (identity, error) {
-	dn, name, err := s.findUser(c, user)
+	entry, name, err := s.findUser(c, user)
 	if err != nil {
 		return identity{}, err
 	}
-	switch err := c.Bind(dn, password.Reveal()); {
+	switch err := c.Bind(entry.DN, password.Reveal()); {
 	case goldap.IsErrorAnyOf(err, goldap.LDAPResultInvalidCredentials, goldap.LDAPResultInappropriateAuthentication,
 		goldap.LDAPResultUnwillingToPerform, goldap.LDAPResultConstraintViolation, goldap.LDAPResultInsufficientAccessRights):
 		return identity{}, rejected(name, "wrong password, or the account is locked")
 	case err != nil:
 		return identity{}, fmt.Errorf("bind as the user: %w", err)
 	}
-	groups, err := s.findGroups(c, name, dn)
+	groups, err := s.findGroups(c, name, entry)
 	return identity{name, groups}, err
 }
 

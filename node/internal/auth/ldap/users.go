@@ -11,22 +11,22 @@ import (
 func FoldName(user string) string { return strings.ToLower(strings.Join(strings.Fields(user), " ")) }
 
 // findUser returns a user's entry, and the name that the entry has. So every form of a name yields the same principal.
-func (s *Servers) findUser(c *goldap.Conn, user string) (dn, name string, err error) {
-	entries, err := s.Users.run(c, s.Users.filter(user, ""), 2)
+func (s *Servers) findUser(c *goldap.Conn, user string) (entry *goldap.Entry, name string, err error) {
+	entries, err := s.Users.run(c, s.Users.filter(user, ""), 2, memberOf)
 	if err == nil && len(entries) == 0 {
 		entries, err = s.findInDomain(c, user)
 	}
 	if err != nil {
-		return "", "", err
+		return nil, "", err
 	}
 	if len(entries) != 1 || entries[0].DN == "" {
-		return "", "", rejected("", fmt.Sprintf("%d entries match the user", len(entries)))
+		return nil, "", rejected("", fmt.Sprintf("%d entries match the user", len(entries)))
 	}
 	names := entries[0].GetEqualFoldAttributeValues(s.Users.NameAttribute)
 	if len(names) != 1 || names[0] == "" {
-		return "", "", rejected(user, "the user's entry must have exactly one "+s.Users.NameAttribute)
+		return nil, "", rejected(user, "the user's entry must have exactly one "+s.Users.NameAttribute)
 	}
-	return entries[0].DN, names[0], nil
+	return entries[0], names[0], nil
 }
 
 // findInDomain searches for DOMAIN\user or user@domain in Active Directory. The domain must be that of the entry: otherwise the password
@@ -43,7 +43,7 @@ func (s *Servers) findInDomain(c *goldap.Conn, qualified string) ([]*goldap.Entr
 	if err != nil || root == nil {
 		return nil, err
 	}
-	entries, err := s.Users.run(c, s.Users.filter(user, ""), 2)
+	entries, err := s.Users.run(c, s.Users.filter(user, ""), 2, memberOf)
 	if len(entries) == 1 && !inDomain(entries[0].DN, root) {
 		return nil, nil
 	}

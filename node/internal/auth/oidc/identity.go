@@ -120,7 +120,7 @@ func (c *Client) compare(now time.Time, login *security.Login, accessToken strin
 	case access.Principal != login.Principal:
 		return PublicError(user, "claim %s is %.200q in the ID token, but %.200q in the access token, so this user would have two principals: "+
 			"set sasl.oauthbearer.sub.claim.name to a claim with the same value in both", rule.Subject, user, access.Principal.Name)
-	case access.Groups != login.Groups:
+	case access.Groups.String() != login.Groups.String(): // a token without the claim escapes no DENY
 		return PublicError(user, "claim %s differs between the ID token and the access token, in %.300s: "+
 			"make the provider list the same groups in both (sasl.oauthbearer.groups.claim.name)", rule.Groups, difference(login.Groups, access.Groups))
 	}

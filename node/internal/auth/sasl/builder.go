@@ -290,6 +290,7 @@ func (b *Builder) unsignedChecker(v config.View, listener string) (security.Toke
 		Claims: jwks.Claims{
 			Subject: option("PrincipalClaimName", "sub"), Skew: time.Duration(skew) * time.Millisecond,
 			Groups: required.Groups, Scope: required.Scope, RequiredScope: required.RequiredScope, RequiredClaim: required.RequiredClaim,
+			MissingGroupsAreEmpty: required.MissingGroupsAreEmpty,
 		},
 		Scope: option("ScopeClaimName", "scope"), RequiredScope: strings.Fields(option("RequiredScope", "")),
 	}, nil

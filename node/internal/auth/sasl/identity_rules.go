@@ -122,6 +122,7 @@ func (r identityRule) differenceFrom(other identityRule) (key, difference string
 	}{
 		{subjectClaim, "takes the user from claim %q", func(r identityRule) string { return r.view.String(subjectClaim) }},
 		{groupsClaim, "takes the groups from claim %q", func(r identityRule) string { return r.view.String(groupsClaim) }},
+		{groupsMissing, "treats a missing groups claim as %s", func(r identityRule) string { return missingGroups(r.view) }},
 		{issuerURLs, "gives the names from its claims the prefix %q", func(r identityRule) string { return r.label }},
 		{requiredClaim, "requires the claim values %q", func(r identityRule) string { return strings.Join(claimValues(r.view), ",") }},
 	} {
@@ -165,8 +166,12 @@ func claimValues(v config.View) []string {
 func (rules identityRules) describe(address string) string {
 	for _, r := range rules {
 		if r.issuer == address || r.jwks == address {
-			return fmt.Sprintf("user claim %q, groups claim %q, prefix %q, required claim %q",
+			rule := fmt.Sprintf("user claim %q, groups claim %q, prefix %q, required claim %q",
 				r.view.String(subjectClaim), r.view.String(groupsClaim), r.label, strings.Join(claimValues(r.view), ","))
+			if missingGroups(r.view) == "unknown" { // the other value is the rule of release 0.7.0, and keeps its text
+				rule += ", unknown groups without the claim"
+			}
+			return rule
 		}
 	}
 	return ""

@@ -27,6 +27,7 @@ func TestListenersMustAgreeOnPrincipals(t *testing.T) {
 		discovered + b + "sasl.enabled.mechanisms=PLAIN " + b + subjectClaim + "=email":                                     "",
 		discovered + b + subjectClaim + "=email":                                                                            `listener B takes the user from claim "email" (` + b + subjectClaim,
 		discovered + b + "oauthbearer." + groupsClaim + "=roles":                                                            `groups from claim "roles"`,
+		discovered + groupsClaim + "=groups " + b + groupsMissing + "=empty":                                                "missing groups claim as empty",
 		discovered + "listener.name.controller." + subjectClaim + "=email":                                                  "listener CONTROLLER takes the user",
 		discovered + b + issuerURLs + "=partner=" + issuer:                                                                  `the prefix "partner/"`,
 		discovered + b + requiredClaim + "=hd=example.com":                                                                  `requires the claim values "hd=example.com"`,

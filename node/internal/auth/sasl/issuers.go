@@ -28,6 +28,7 @@ const (
 	subjectClaim     = "sasl.oauthbearer.sub.claim.name"
 	requiredClaim    = "sasl.oauthbearer.required.claim"
 	groupsClaim      = "sasl.oauthbearer.groups.claim.name"
+	groupsMissing    = "sasl.oauthbearer.groups.claim.missing"
 	oidcIssuer       = "admin.oidc.issuer.url"
 	oidcClientID     = "admin.oidc.client.id"
 	oidcRedirectURL  = "admin.oidc.redirect.url"
@@ -156,7 +157,17 @@ func requiredClaims(v config.View) jwks.Claims {
 		Scope:         v.String("sasl.oauthbearer.scope.claim.name"),
 		RequiredScope: strings.Fields(strings.Join(v.List("sasl.oauthbearer.required.scope"), " ")),
 		Skew:          time.Duration(v.Int("sasl.oauthbearer.clock.skew.seconds")) * time.Second,
+
+		MissingGroupsAreEmpty: missingGroups(v) == "empty",
 	}
+}
+
+// missingGroups returns the value of groupsMissing, or "" if the listener reads no groups.
+func missingGroups(v config.View) string {
+	if v.String(groupsClaim) == "" {
+		return ""
+	}
+	return v.String(groupsMissing)
 }
 
 func (b *Builder) issuerOptions(v config.View, listener, address string) (jwks.Options, error) {

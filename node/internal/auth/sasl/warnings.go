@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security"
 )
 
@@ -22,9 +23,6 @@ func (b *Builder) LogWarnings() {
 	}
 }
 
-// inChainRule is Active Directory's matching rule for nested membership. The server evaluates it for every group below the search base.
-const inChainRule = ":1.2.840.113556.1.4.1941:"
-
 func (b *Builder) warnOfLDAPSettings() {
 	const mechanisms = "sasl.enabled.mechanisms"
 	isScram := func(name string) bool { return strings.HasPrefix(name, "SCRAM-") }
@@ -33,7 +31,7 @@ func (b *Builder) warnOfLDAPSettings() {
 		slices.Contains(own, security.PlainMechanism) && !slices.ContainsFunc(own, isScram) && slices.ContainsFunc(b.o.Config.List(mechanisms), isScram) {
 		b.o.Logger.Warn("SCRAM users cannot use the admin listener, even while the LDAP directory is unavailable: add their mechanism to " + admin.Name(mechanisms))
 	}
-	if strings.Contains(b.o.Config.String(ldapGroupFilter), inChainRule) {
+	if strings.Contains(b.o.Config.String(ldapGroupFilter), ldap.InChainRule) {
 		b.o.Logger.Warn("the in-chain filter times out in large directories: replace " + ldapGroupFilter + " with " + ldapGroupLookup + "=tokenGroups")
 	}
 }
