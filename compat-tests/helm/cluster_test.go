@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -167,6 +168,35 @@ func TestNodePortsWithMutualTLS(t *testing.T) {
 	k.cli(objects, "topic create orders -p 4 -r 2 --if-not-exists", "orders")
 	produceAndConsume(t, k.listeners[1][9095], "--tls-ca", k.dir+"/ca.pem", "--tls-cert", k.dir+"/node.pem", "--tls-key", k.dir+"/node.pem")
 	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "", http.StatusUnauthorized)
+}
+
+// Hooks, cli.sh and replication must not depend on the rights of the clients of port 9092.
+func TestClientsWithoutSASLNeedNoSuperUser(t *testing.T) {
+	for authentication, principal := range map[string]string{"none": "ANONYMOUS", "mtls": "CN=node"} {
+		t.Run(authentication, func(t *testing.T) {
+			k, objects := install(t, fmt.Sprintf(`
+replicas: 1
+brokers: {replicas: 1}
+tls: {secretName: certs}
+sasl: {secretName: users}
+listeners: {clients: {tls: %t, authentication: %s}}
+topics: [{name: orders, replicationFactor: 2, config: {min.insync.replicas: 2}}]
+acls: [{principal: "User:%s", resource: topic, name: orders, operations: [read, write]}]
+`, authentication == "mtls", authentication, principal))
+			for _, hook := range []string{"provision", "preflight"} {
+				eventually(t, func() (string, error) { return k.runHook(objects, hook) })
+			}
+			k.cli(objects, "topic create payroll --if-not-exists", "payroll")
+			var flags []string
+			if authentication == "mtls" {
+				flags = []string{"--tls-ca", k.dir + "/ca.pem", "--tls-cert", k.dir + "/node.pem", "--tls-key", k.dir + "/node.pem"}
+			}
+			produceAndConsume(t, k.listeners[0][9092], flags...)
+			if out := run(t, "", append([]string{"topic", "list", "-b", k.listeners[0][9092]}, flags...)...); strings.Contains(out, "payroll") {
+				t.Errorf("a client without an ACL sees %s", out)
+			}
+		})
+	}
 }
 
 func TestDedicatedControllerAndSeveralListeners(t *testing.T) {

@@ -175,6 +175,9 @@ func TestNotes(t *testing.T) {
 		{"config: {ssl.key.password: made-up}", exposed, true},
 		{`config: {listener.name.apps.plain.sasl.jaas.config: 'PlainLoginModule required user_a="made-up";'}`, exposed, true},
 		{"config: {ssl.key.password: '${directory:/mnt/keys:password}', admin.password.login.enable: true}", exposed, false},
+		{"{sasl: {secretName: u, superUsers: [admin, ANONYMOUS]}, listeners: {clients: {authentication: none}}}", "ANONYMOUS is a super user", true},
+		{"config: {super.users: 'User:admin;User:ANONYMOUS'}", "ANONYMOUS is a super user", true},
+		{"{sasl: {secretName: u}, listeners: {clients: {authentication: none}}}", "ANONYMOUS is a super user", false},
 		{"operator: {enabled: true}", "streambus-operator wait", true},
 		{"", "streambus-operator wait", false},
 	} {

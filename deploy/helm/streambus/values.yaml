@@ -96,7 +96,8 @@ listeners: {}
 sasl:
   # A Secret whose key "users" lists the initial users, one per line: SCRAM-SHA-512=[name=admin,password=...]
   # They are created at installation only: later edits of the list have no effect.
-  # cli.sh authenticates as the first super user, with the key "password" if it exists. If that fails, it uses the cluster secret, as hooks do.
+  # cli.sh authenticates as the first super user, with the key "password" if it exists. If that fails, or port 9092 has no SASL, it uses
+  # the cluster secret, as hooks do.
   secretName: ""
   superUsers: [admin]
   # Groups from oidc or ldap whose members bypass ACLs.

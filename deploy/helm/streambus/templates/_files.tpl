@@ -108,6 +108,8 @@ exec "$@"
 if [ -z "$STREAMBUS_SASL_PASSWORD" ] || cli topic list --timeout 5s 2>&1 >/dev/null </dev/null | grep -q SASL_AUTHENTICATION_FAILED; then
   use_cluster_secret && echo "warning: the Secret has no valid password for the first super user, so the cluster secret is used" >&2
 fi
+{{- else if .Values.sasl.secretName }}
+use_cluster_secret || true
 {{- end }}
 cli "$@"
 {{- end }}

@@ -113,9 +113,6 @@ listener.name.registry.sasl.enabled.mechanisms={{ include "streambus.mechanisms"
 {{- else if and (eq .authentication "none") $secured (ne $v.service.type "ClusterIP") (not $v.external.allowUnauthenticated) }}
 {{- fail (printf "service.type=%s would expose listeners.%s without authentication: use external.gateway or external.brokers, or accept the risk with external.allowUnauthenticated=true" $v.service.type .name) }}
 {{- end }}
-{{- if and (eq .authentication "none") (eq .name "clients") $v.sasl.secretName (not (has "ANONYMOUS" $v.sasl.superUsers)) }}
-{{- fail "hooks and cli.sh use listeners.clients: keep its authentication and add another listener, or list ANONYMOUS in sasl.superUsers" }}
-{{- end }}
 {{- end }}
 {{- if and $open (not $v.external.allowUnauthenticated) }}
 {{- fail "external access needs authentication: set sasl.secretName, or accept the risk with external.allowUnauthenticated=true" }}

@@ -46,13 +46,18 @@ users: {{ quote . }}
 '{{ replace "'" `'\''` . }}'
 {{- end }}
 
-{{/* Defines the shell function cli, which runs a streambus command as the first super user. */}}
+{{/* Defines the shell function cli, which runs a streambus command as the first super user, or without a login if port 9092 has no SASL. */}}
 {{- define "streambus.cli" -}}
 set -eu
 {{- if include "streambus.clientSASL" . }}
 user={{ first .Values.sasl.superUsers | default "" | include "streambus.shellQuote" }}
 {{ .Files.Get "files/password.sh" | trim }}
 mechanism=SCRAM-SHA-512
+{{- else if .Values.sasl.secretName }}
+export STREAMBUS_SASL_PASSWORD=
+mechanism=
+{{- end }}
+{{- if .Values.sasl.secretName }}
 # Images up to 0.5.0 lack this mechanism.
 use_cluster_secret() {
   [ -s /etc/streambus/cluster/secret ] && streambus topic list --help | grep -q STREAMBUS-NODE || return
@@ -66,14 +71,14 @@ cli() {
   {{- if include "streambus.clientTLS" . }} --tls-ca /etc/streambus/tls/{{ .Values.tls.truststore }}
   {{- if include "streambus.mutualTLS" . }} --tls-cert /etc/streambus/tls/{{ .Values.tls.keystore }} --tls-key /etc/streambus/tls/{{ .Values.tls.keystore }}{{ end }}
   {{- end }}
-  {{- if include "streambus.clientSASL" . }} --sasl-mechanism "$mechanism" --sasl-user "$user"{{ end }}
+  {{- if .Values.sasl.secretName }} ${mechanism:+--sasl-mechanism "$mechanism" --sasl-user "$user"}{{ end }}
 }
 {{- end }}
 
 {{/* Hooks use the cluster secret, so that no change of users or super users can block an upgrade. */}}
 {{- define "streambus.hookCLI" -}}
 {{ include "streambus.cli" . }}
-{{- if include "streambus.clientSASL" . }}
+{{- if .Values.sasl.secretName }}
 use_cluster_secret || true
 {{- end }}
 {{- end }}
