@@ -35,6 +35,7 @@ const (
 	reasonReservedUser           = "ReservedUser"
 	reasonSecretConflict         = "SecretConflict"
 	reasonPasswordMissing        = "PasswordMissing"
+	reasonPasswordNotAllowed     = "PasswordNotAllowed"
 	reasonAuthenticationDisabled = "AuthenticationDisabled"
 	reasonAuthorizationDisabled  = "AuthorizationDisabled"
 	reasonDeletionPaused         = "DeletionPaused"

@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -131,10 +132,10 @@ func (h *users) applyCredential(ctx context.Context, s *session, r *resource, u 
 	switch u.Authentication.Type {
 	case typeSCRAM:
 		password, err := h.applyPassword(ctx, r, u)
-		if err != nil {
+		if password == "" {
 			return err
 		}
-		return h.setPassword(ctx, s, u.name, password)
+		return cmp.Or(h.setPassword(ctx, s, u.name, password), err)
 	case typeTLS:
 		return h.applyCertificate(ctx, s, r, u)
 	case typeTLSExternal:

@@ -27,6 +27,9 @@ const (
 	strimziKindLabel = "strimzi.io/kind"
 	// ownerAnnotation has the UID of the resource. With an owner reference, Kubernetes would delete the only copy of a credential that stays valid.
 	ownerAnnotation = "streambus.io/owner"
+	// passwordForAnnotation lists the users that may take their password from a Secret, or is *. Without it, the right to write a resource
+	// would be the right to read every Secret of the namespace, because the operator copies the password.
+	passwordForAnnotation = "streambus.io/password-for"
 	// These annotations list the labels and annotations that came from the resource. Those of other tools stay.
 	appliedLabels      = "streambus.io/applied-labels"
 	appliedAnnotations = "streambus.io/applied-annotations"
@@ -97,16 +100,21 @@ func (h *users) writeSecret(ctx context.Context, current, next *corev1.Secret) e
 	return h.api.Update(ctx, next)
 }
 
-// applyPassword returns the user's password, after storing it in the Secret that has the name of the resource.
+// applyPassword returns the user's password, after storing it in the Secret that has the name of the resource. If the Secret of valueFrom
+// does not allow the user, it returns that error with the password that the user already has, so that an upgrade or a migration locks out
+// no client. After any other error, the password is empty.
 func (h *users) applyPassword(ctx context.Context, r *resource, u *user) (string, error) {
 	r.status.Secret = ""
-	password, err := h.requestedPassword(ctx, u)
-	if err != nil {
-		return "", err
+	password, refusal := h.requestedPassword(ctx, r, u)
+	if refusal != nil && !hasReason(refusal, reasonPasswordNotAllowed) {
+		return "", refusal
 	}
 	current, err := h.readSecret(ctx, r.GetName())
 	if err != nil {
 		return "", err
+	}
+	if refusal != nil && (current == nil || !h.ownsSecret(r, current) || len(current.Data[passwordKey]) == 0) {
+		return "", refusal
 	}
 	next := h.editSecret(current, r.GetName())
 	switch {
@@ -123,11 +131,14 @@ func (h *users) applyPassword(ctx context.Context, r *resource, u *user) (string
 	next.Data[passwordKey] = []byte(password)
 	next.Data[jaasKey] = fmt.Appendf(nil, `org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`,
 		u.name, jaasEscaper.Replace(password))
-	return password, h.storeCredential(ctx, r, u, current, next)
+	if err := h.storeCredential(ctx, r, u, current, next); err != nil {
+		return "", err
+	}
+	return password, refusal
 }
 
 // requestedPassword returns the password of valueFrom, or "" if the spec has none. As in Strimzi, it is required even if marked optional.
-func (h *users) requestedPassword(ctx context.Context, u *user) (string, error) {
+func (h *users) requestedPassword(ctx context.Context, r *resource, u *user) (string, error) {
 	if u.Authentication.Password == nil {
 		return "", nil
 	}
@@ -136,10 +147,26 @@ func (h *users) requestedPassword(ctx context.Context, u *user) (string, error) 
 	if err != nil {
 		return "", err
 	}
+	if source != nil && !h.mayReadPassword(r, source) {
+		return "", notReady(reasonPasswordNotAllowed, "The Secret %s does not allow this user to read it. Add %s to its annotation %s.",
+			ref.Name, r.GetName(), passwordForAnnotation)
+	}
 	if source == nil || len(source.Data[ref.Key]) == 0 {
-		return "", notReady(reasonPasswordMissing, "Create the Secret %s with a password in the key %s.", ref.Name, ref.Key)
+		return "", notReady(reasonPasswordMissing, "Create the Secret %s with a password in the key %s, and the annotation %s=%s.",
+			ref.Name, ref.Key, passwordForAnnotation, r.GetName())
 	}
 	return string(source.Data[ref.Key]), nil
+}
+
+// mayReadPassword reports whether a Secret allows r, or was written for it. ownsSecret alone would accept the Secrets of other users. One
+// that Strimzi has named with a prefix is recognized by its owner reference.
+func (h *users) mayReadPassword(r *resource, source *corev1.Secret) bool {
+	for name := range strings.SplitSeq(source.Annotations[passwordForAnnotation], ",") {
+		if name = strings.TrimSpace(name); name == "*" || name == r.GetName() {
+			return true
+		}
+	}
+	return h.ownsSecret(r, source) && (source.Name == r.GetName() || len(source.OwnerReferences) > 0)
 }
 
 // storeCredential writes the user's Secret. It removes the revoked credential of another type, so that changing the type back cannot revive it.

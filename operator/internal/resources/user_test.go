@@ -93,6 +93,7 @@ func TestUsers(t *testing.T) {
 	b := startBroker(t, true)
 	for name, test := range map[string]func(*fixture){
 		"life cycle": userLifeCycle, "drift": userDrift, "restart": userRestart, "password from a Secret": userPasswordFrom,
+		"password from a Secret of others": userPasswordNotAllowed, "password of a Strimzi user": userPasswordAfterStrimzi,
 		"foreign Secret": userForeignSecret, "template": userTemplate, "left by Strimzi": userLeftByStrimzi, "types": userTypes,
 		"super user": userSuperUser, "reserved": userReserved, "invalid": userInvalid, "handover": userHandover, "killed": userKilled, "retained": userRetained,
 	} {
@@ -182,7 +183,7 @@ func userPasswordFrom(f *fixture) {
 	req := f.apply(ownUser, "app", spec, reasonPasswordMissing)
 	equal(f, "state without a password", f.state("app"), readerState)
 	const password = `a"b\c`
-	f.createSecret(metav1.ObjectMeta{Name: "vault"}, "app", password)
+	f.createSecret(metav1.ObjectMeta{Name: "vault", Annotations: map[string]string{"streambus.io/password-for": "other, app"}}, "app", password)
 	equal(f, "requests for the Secret", fmt.Sprint(f.reconcilers[userKind].requests(f.Context(), secretIndex, "vault")), fmt.Sprint([]request{req}))
 	f.expect(req, "Ready")
 	equal(f, "login", f.logsIn("app", password), true)
@@ -195,6 +196,49 @@ func userPasswordFrom(f *fixture) {
 	f.expect(req, "Ready")
 	equal(f, "old password", f.logsIn("app", password), false)
 	equal(f, "new password", f.logsIn("app", f.password("app")) && f.password("app") == "rotated", true)
+}
+
+func passwordFrom(secret string) string {
+	return userWith("type: scram-sha-512, password: {valueFrom: {secretKeyRef: {key: password, name: "+secret+"}}}", readOrders)
+}
+
+func userPasswordNotAllowed(f *fixture) {
+	f.createSecret(metav1.ObjectMeta{Name: "postgres"}, "password", "theirs")
+	f.createSecret(metav1.ObjectMeta{Name: "reports-password", Annotations: map[string]string{"streambus.io/password-for": "reporter-2"}}, "password", "theirs")
+	f.apply(ownUser, "neighbor", scramOnly, "Ready")
+	for _, source := range []string{"postgres", "reports-password", "neighbor"} {
+		f.apply(ownUser, "reporter", passwordFrom(source), "PasswordNotAllowed")
+		equal(f, "copy of "+source, f.secret("reporter"), nil)
+		equal(f, "login with "+source, f.logsIn("reporter", f.password(source)), false)
+	}
+	equal(f, "state", f.state("reporter"), readerState)
+	req := f.apply(ownUser, "postgres", passwordFrom("postgres"), "PasswordNotAllowed")
+	equal(f, "login with a Secret of the same name", f.logsIn("postgres", "theirs"), false)
+
+	source := f.secret("postgres")
+	source.Annotations = map[string]string{"streambus.io/password-for": "postgres"}
+	check(f.api.Update(f.Context(), source))
+	f.expect(req, "Ready")
+	equal(f, "login after the annotation", f.logsIn("postgres", "theirs"), true)
+}
+
+func userPasswordAfterStrimzi(f *fixture) {
+	byStrimzi := func(name, user string) metav1.ObjectMeta {
+		return metav1.ObjectMeta{
+			Name: name, Labels: map[string]string{strimziKindLabel: userKind, strimziClusterLabel: "my-cluster"},
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: "kafka.strimzi.io/v1beta2", Kind: userKind, Name: user, UID: "x"}},
+		}
+	}
+	f.createSecret(byStrimzi("kafka-shop", "shop"), "password", "prefixed")
+	f.apply(strimziUser, "shop", passwordFrom("kafka-shop"), "Ready")
+	equal(f, "login with a prefixed Secret", f.logsIn("shop", "prefixed"), true)
+	f.apply(strimziUser, "other-shop", passwordFrom("kafka-shop"), "PasswordNotAllowed")
+
+	f.createSecret(metav1.ObjectMeta{Name: "ledger-source"}, "password", "rotated")
+	f.createSecret(byStrimzi("ledger", "ledger"), "password", "copied")
+	f.apply(strimziUser, "ledger", passwordFrom("ledger-source"), "PasswordNotAllowed")
+	equal(f, "logins without the annotation", fmt.Sprint(f.logsIn("ledger", "copied"), f.logsIn("ledger", "rotated")), "true false")
+	equal(f, "password in the user's Secret", f.password("ledger"), "copied")
 }
 
 func userForeignSecret(f *fixture) {
@@ -212,11 +256,12 @@ func userForeignSecret(f *fixture) {
 		},
 	} {
 		meta.Name = name
+		meta.Annotations = map[string]string{"streambus.io/password-for": "*"}
 		f.createSecret(meta, "password", "theirs")
 		version := f.secret(name).ResourceVersion
 		f.apply(ownUser, name, scramOnly, reasonSecretConflict)
 		equal(f, "login", f.logsIn(name, "theirs"), false)
-		req := f.apply(ownUser, name, userWith("type: scram-sha-512, password: {valueFrom: {secretKeyRef: {key: password, name: "+name+"}}}", readOrders), "Ready")
+		req := f.apply(ownUser, name, passwordFrom(name), "Ready")
 		equal(f, "second condition", f.get(req).status.Conditions[1].Type, "Warning")
 		equal(f, "login", f.logsIn(name, "theirs"), true)
 		f.delete(f.apply(ownUser, name, `{}`, "Ready"))

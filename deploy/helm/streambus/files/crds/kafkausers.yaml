@@ -40,7 +40,7 @@ spec:
                     validityDays: {type: integer, minimum: 2, description: The validity of a certificate for the type tls. The default is 365.}
                     renewalDays: {type: integer, minimum: 1, description: How long before its expiry the certificate is renewed. The default is 30.}
                     password:
-                      description: The default is a generated password.
+                      description: The default is a generated password. The Secret must list this user in its annotation streambus.io/password-for.
                       type: object
                       required: [valueFrom]
                       properties:
