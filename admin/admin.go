@@ -188,12 +188,12 @@ func New(o Options) *Server {
 		if o.RESTLogin == nil {
 			o.RESTLogin = o.Login
 		}
-		s.proxyHTTP = newHTTP(o, newGuard(&o, o.RESTLogin, s.proxy))
+		s.proxyHTTP = newHTTP(o, newConfluentGuard(&o, o.RESTLogin, s.proxy))
 		protect(s.proxyHTTP)
 	}
 	if registry != nil {
-		mux.Handle(registryPrefix+"/", newGuard(&o, o.Login, http.StripPrefix(registryPrefix, registry)))
-		s.registryHTTP = newHTTP(o, newGuard(&o, o.RegistryLogin, registry))
+		mux.Handle(registryPrefix+"/", newConfluentGuard(&o, o.Login, http.StripPrefix(registryPrefix, registry)))
+		s.registryHTTP = newHTTP(o, newConfluentGuard(&o, o.RegistryLogin, registry))
 		protect(s.registryHTTP)
 	}
 	return s

@@ -24,10 +24,19 @@ type guard struct {
 	challenge  func(*http.Request) string
 	origins    http.CrossOriginProtection
 	next       http.Handler
+	// hostOptional admits a request without a Host header. Browsers always send one.
+	hostOptional bool
 }
 
 func newGuard(o *Options, login func(*http.Request) (rpc.User, error), next http.Handler) *guard {
 	return &guard{login: login, knownHost: o.KnownHost, onRejected: o.Refused, challenge: o.challenge, next: next}
+}
+
+// newConfluentGuard is newGuard for the schema registry and the REST proxy, whose load balancers check them with HTTP/1.0 and no Host.
+func newConfluentGuard(o *Options, login func(*http.Request) (rpc.User, error), next http.Handler) *guard {
+	g := newGuard(o, login, next)
+	g.hostOptional = true
+	return g
 }
 
 // challenge returns the WWW-Authenticate header for an unauthenticated request. A Basic challenge makes a browser open its password
@@ -74,7 +83,9 @@ func (g *guard) admit(r *http.Request) (rpc.User, error) {
 // checkOrigin rejects requests that a page of another site may have sent. Such a page can make a browser call any address (CSRF), even
 // under a host name that the site resolves to that address (DNS rebinding).
 func (g *guard) checkOrigin(r *http.Request) error {
-	if name := hostName(r.Host); !isAddress(name) && name != "localhost" && !strings.HasSuffix(name, ".localhost") && !g.knownHost(name) {
+	name := hostName(r.Host)
+	isLocal := name == "localhost" || strings.HasSuffix(name, ".localhost")
+	if (r.Host != "" || !g.hostOptional) && !isAddress(name) && !isLocal && !g.knownHost(name) {
 		g.onRejected("host")
 		return ErrRefused("the Host header " + name + " is not allowed: add it to admin.hosts, or use an IP address")
 	}

@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/streambus/streambus/admin/internal/budget"
@@ -40,6 +41,7 @@ func New(api *rpc.Server) *Server {
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.consumers.init()
 	s.route("GET /{$}", withoutBody(root))
+	s.route("OPTIONS /{$}", withoutBody(root)) // HAProxy's default health check
 	s.route("GET /brokers", withoutBody(s.listBrokers))
 	s.route("GET /topics", withoutBody(s.listTopics))
 	s.route("GET /topics/{topic}", withoutBody(s.describeTopic))
@@ -116,7 +118,16 @@ func (s *Server) serveUnknown(w http.ResponseWriter, r *http.Request) {
 }
 
 // ServeHTTP implements http.Handler. The context must have its user, see rpc.WithUser.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// Clients join a base URL and a path in many ways, and few follow the redirect of a POST.
+	escaped := r.URL.EscapedPath()
+	if trimmed := "/" + strings.Trim(escaped, "/"); trimmed != escaped {
+		r = r.Clone(r.Context())
+		r.URL.RawPath = trimmed
+		r.URL.Path, _ = url.PathUnescape(trimmed) // EscapedPath is valid
+	}
+	s.mux.ServeHTTP(w, r)
+}
 
 // Close ends all consumers and the requests that use them. They commit only what their clients have confirmed.
 func (s *Server) Close() {

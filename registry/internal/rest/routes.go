@@ -11,8 +11,9 @@ import (
 type endpoint func(*call) (any, error)
 
 var routes = compile(map[string]endpoint{
-	"GET /":  root,
-	"POST /": root,
+	"GET /":     root,
+	"POST /":    root,
+	"OPTIONS /": root, // HAProxy's default health check
 
 	"GET /subjects":                                             current(listSubjects),
 	"POST /subjects/{subject}":                                  lookUp,
@@ -124,10 +125,13 @@ func (c *call) route() (*route, error) {
 }
 
 // checkGlobalChange rejects a change of the global config or mode whose path has an empty subject or context, as /config/$SUBJECT has if
-// the variable is unset.
+// the variable is unset. PUT /config/ passes, because python-schema-registry-client has no other way to set the global level.
 func (c *call) checkGlobalChange(r *route) error {
 	path := "/" + strings.TrimLeft(c.request.URL.EscapedPath(), "/")
-	global := r.method != http.MethodGet && len(r.segments) == 1
+	global := r.method != http.MethodGet && len(r.segments) == 1 && r.segments[0] != ""
+	if r.method == http.MethodPut && path == "/config/" {
+		return nil
+	}
 	if global && (strings.HasSuffix(path, "/") || strings.Contains(path, "//")) {
 		return state.InvalidSubject.With("the subject or context in the path is empty: to change the global setting, use /%s", r.segments[0])
 	}

@@ -2,7 +2,8 @@
 // passes passwords, tokens and certificates to the mechanisms of the Kafka listeners, so each yields the same security.Login at every port.
 // It never authorizes. Package node creates one Authenticator for each HTTP listener. Start with authenticator.go; sources.go selects the
 // listeners whose users are accepted, passwords.go and throttle.go limit guessing, and sessions.go has the console's cookies.
-// tokens.go verifies bearer tokens, and single_sign_on.go begins a session with OpenID Connect.
+// tokens.go verifies bearer tokens, and single_sign_on.go begins a session with OpenID Connect. admission.go has the credentials that the
+// schema registry and the REST proxy ignore.
 package admin
 
 import (
@@ -69,6 +70,7 @@ func New(o Options) *Authenticator {
 
 // User returns the caller of a request: ANONYMOUS if it has no credential and none is required.
 func (a *Authenticator) User(r *http.Request) (rpc.User, error) {
+	r = a.withoutVoidCredentials(r)
 	user, err := a.Authenticate(r)
 	if err != nil && r.Header.Get("Authorization") == "" && !hasCertificate(r) && !a.o.Required() {
 		return rpc.User{Client: security.Client{Principal: security.Anonymous, Address: remoteAddress(r)}}, nil

@@ -91,6 +91,14 @@ func (s *Sources) offers(mechanism string) bool {
 	return hasMechanism(s.mechanisms(), mechanism)
 }
 
+// hasScramUser reports whether a name is that of an accepted SCRAM user or delegation token.
+func (s *Sources) hasScramUser(name string) bool {
+	return !s.NoPasswords && slices.ContainsFunc(s.mechanisms(), func(m broker.LoginMechanism) bool {
+		scram, ok := m.Begin().(*security.Scram)
+		return ok && scram.Knows(name)
+	})
+}
+
 // anyDirectory returns the LDAP directory of an accepted mechanism, or nil.
 func (s *Sources) anyDirectory() *ldap.Directory {
 	for _, m := range s.mechanisms() {
