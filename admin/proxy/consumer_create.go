@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -28,9 +29,7 @@ type settings struct {
 	readCommitted bool
 	timeout       time.Duration // of a poll
 	minBytes      int
-	// strimzi marks a client of Strimzi's bridge, which commits the offset of the next record, and expects timestamps and headers.
-	// Nothing else in its requests differs from those for Confluent's proxy, except for its name of the auto-commit setting.
-	strimzi bool
+	dialect       dialect
 }
 
 type createBody struct {
@@ -58,7 +57,7 @@ func (f *flag) UnmarshalJSON(b []byte) error {
 
 func (b *createBody) settings() (s settings, err error) {
 	s.format = cmp.Or(format(strings.ToLower(b.Format)), binaryFormat)
-	s.strimzi = b.EnableAutoCommit != nil
+	s.dialect = b.dialect(s.format)
 	s.fromStart = b.Reset == "earliest"
 	if !s.fromStart && b.Reset != "" && b.Reset != "latest" {
 		return s, fmt.Errorf("auto.offset.reset %.40q is neither earliest nor latest", b.Reset)
@@ -133,6 +132,9 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 		return nil, err
 	}
 	base := url.URL{Scheme: "http", Host: r.Host, Path: "/consumers/" + group + "/instances/" + name}
+	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && r.Host == "" {
+		base.Host = local.String()
+	}
 	if r.TLS != nil {
 		base.Scheme = "https"
 	}

@@ -25,17 +25,18 @@ func (b *commitBody) check() error {
 	return cmp.Or(checkPartitions("offsets", b.Offsets), checkPartitions("partitions", b.Partitions))
 }
 
-// positions returns the offsets to store. A client of Confluent's proxy sends that of the last processed record. Those of Redpanda and of
-// Strimzi's bridge send that of the next record.
-func (b *commitBody) positions(strimzi bool) ([]delivery.Position, error) {
-	list, added := b.Partitions, int64(0)
+// positions returns the offsets to store. Redpanda's list always has those of the next records.
+func (c *consumer) positions(b *commitBody) ([]delivery.Position, error) {
+	list := b.Partitions
 	if b.Offsets != nil {
-		if list = b.Offsets; !strimzi {
-			added = 1
-		}
+		list = b.Offsets
 	}
 	positions := make([]delivery.Position, len(list))
 	for i, o := range list {
+		added := int64(0)
+		if b.Offsets != nil && c.isProcessed(o.key(), o.Offset.value) {
+			added = 1
+		}
 		if o.Offset.value < -added || o.Offset.value == math.MaxInt64 {
 			return nil, unprocessable("offset %d of %s-%d is out of range", o.Offset.value, o.Topic, o.Partition.value)
 		}
@@ -57,16 +58,16 @@ func (c *consumer) commit(r *http.Request) (any, error) {
 	if err := readBody(r, &body, true); err != nil {
 		return nil, err
 	}
-	positions, err := body.positions(c.settings.strimzi)
-	if err != nil {
-		return nil, err
-	}
 	s := c.reading
 	if s == nil {
 		return nil, errNotReading
 	}
 	budget.Of(r.Context()).Yield()
 	s.settle(r.Context())
+	positions, err := c.positions(&body)
+	if err != nil {
+		return nil, err
+	}
 	if body.Offsets == nil && body.Partitions == nil {
 		return []any{}, s.commitAll(r.Context())
 	}

@@ -206,6 +206,7 @@ func (p *poll) addRecords(ctx context.Context, records []*kgo.Record) error {
 		if _, ok := p.session.last.first[partition]; !ok {
 			p.session.last.first[partition] = record.Offset
 		}
+		p.session.newest[partition] = newestRecord{offset: record.Offset}
 		if err != nil {
 			p.gap = newGap(err, "undecodable", partition, record.Offset, record.Offset+1)
 			p.full = true
@@ -236,7 +237,7 @@ func (p *poll) render(ctx context.Context, r *kgo.Record) (_ row, size int, err 
 		return row{}, 0, undecodable("value", err)
 	}
 	size = len(r.Key) + len(r.Value)
-	if p.settings.strimzi {
+	if p.settings.dialect == strimziDialect {
 		rendered.Timestamp = new(r.Timestamp.UnixMilli())
 		for _, h := range r.Headers {
 			value, _ := binaryFormat.encode(h.Value) // cannot fail
