@@ -175,3 +175,25 @@ func (f *fixture) awaitFinding(text string) {
 		return err == nil && strings.Contains(fmt.Sprint(report.Findings), text)
 	})
 }
+
+func TestOnlyCommittedTransactionsAreApplied(t *testing.T) {
+	f := start(t, embedded.Options{Topics: map[string]int{schemasTopic: 1}}, kgo.TransactionalID("mirror"))
+	begin := func(subject string, id int) {
+		check(t, f.kafka.BeginTransaction())
+		check(t, f.write(fmt.Sprintf(`{"keytype":"SCHEMA","subject":%q,"version":1,"magic":1} {"subject":%[1]q,"version":1,"id":%d,$int}`, subject, id)))
+		f.run("GET /subjects => 200 !" + subject)
+	}
+	begin("aborted", 1)
+	check(t, f.kafka.EndTransaction(t.Context(), kgo.TryAbort))
+	begin("committed", 2)
+	check(t, f.kafka.EndTransaction(t.Context(), kgo.TryCommit))
+	testwait.Until(t, "the commit is applied", func() bool {
+		_, subjects := f.call("GET /subjects")
+		return strings.Contains(subjects, "committed")
+	})
+	f.run(`
+		GET /subjects => 200 !aborted
+		GET /schemas/ids/1 => 40403
+		PUT /v1/owner => 200
+		POST /subjects/new/versions {$long} => 200 "id":3,`)
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/internal/state"
 	"github.com/streambus/streambus/replication"
@@ -40,7 +41,7 @@ type request struct {
 	Op      operation
 	Node    int32
 	At      position
-	Since   kafkaproto.Timestamp // when At was the high watermark; 0 in the middle of a catch-up
+	Since   kafkaproto.Timestamp // when At was the last stable offset; 0 in the middle of a catch-up
 	Records []state.Record
 }
 
@@ -51,7 +52,7 @@ type response struct {
 	Batches  []byte
 	Next     position
 	Start    kafkaproto.Offset
-	High     kafkaproto.Offset
+	High     kafkaproto.Offset // the last stable offset
 	Time     kafkaproto.Timestamp
 }
 
@@ -123,10 +124,10 @@ func positionAt(p *partition.Partition, offset kafkaproto.Offset) position {
 	return position{Topic: p.ID().Topic, Offset: offset, Epoch: p.EpochBelow(offset)}
 }
 
-// read reports a high watermark that covers every acknowledged write: ListOffset fails until a new leader has caught up, and a deposed one
-// loses its authority.
+// read reports a last stable offset that covers every acknowledged write: ListOffset fails until a new leader has caught up, and a deposed
+// one loses its authority. Only the producers of a topic that the registry does not own can have transactions.
 func (l *Leader) read(p *partition.Partition, req *request, resp *response) error {
-	latest, err := p.ListOffset(partition.ListRequest{Timestamp: partition.LatestTimestamp, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch})
+	latest, err := p.ListOffset(partition.ListRequest{Timestamp: partition.LatestTimestamp, ReadCommitted: true, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch})
 	if err != nil {
 		return err
 	}
@@ -149,7 +150,8 @@ func (l *Leader) read(p *partition.Partition, req *request, resp *response) erro
 		return nil
 	}
 	result := p.Read(partition.ReadRequest{
-		Offset: from, MaxBytes: readBytes, MinOneBatch: true, ReplicaID: -1, CurrentLeaderEpoch: latest.LeaderEpoch, LastFetchedEpoch: kafkaproto.NoLeaderEpoch,
+		Offset: from, MaxBytes: readBytes, MinOneBatch: true, ReadCommitted: true, ReplicaID: -1,
+		CurrentLeaderEpoch: latest.LeaderEpoch, LastFetchedEpoch: kafkaproto.NoLeaderEpoch,
 	})
 	if result.Err != nil {
 		return result.Err
@@ -158,9 +160,28 @@ func (l *Leader) read(p *partition.Partition, req *request, resp *response) erro
 	if resp.Batches, err = result.Read.AppendVerified(nil); err != nil {
 		return err
 	}
+	if resp.Batches, err = withoutAborted(resp.Batches, result.Aborted); err != nil {
+		return err
+	}
 	resp.Next = positionAt(p, result.Read.Next)
 	_, err = p.Committed(latest.LeaderEpoch) // the log was not truncated meanwhile
 	return err
+}
+
+func withoutAborted(batches []byte, aborted []log.AbortedTxn) (kept []byte, err error) {
+	if len(aborted) == 0 {
+		return batches, nil
+	}
+	for len(batches) > 0 {
+		var batch kafkaproto.Batch
+		if batch, batches, err = kafkaproto.NextBatch(batches); err != nil {
+			return nil, err
+		}
+		if !log.IsAborted(batch, aborted) {
+			kept = append(kept, batch...)
+		}
+	}
+	return kept, nil
 }
 
 // append writes the records as one batch, which makes a change atomic, and waits until it is committed.

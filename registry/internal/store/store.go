@@ -173,7 +173,7 @@ func (s *Store) catchUp(ctx context.Context) (*snapshot, error) {
 	return current, current.err
 }
 
-// fetch advances a snapshot to the leader's high watermark.
+// fetch advances a snapshot to the leader's last stable offset.
 func (s *Store) fetch(next snapshot) (snapshot, error) {
 	topic, err := s.findTopic()
 	if topic == nil {
