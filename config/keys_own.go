@@ -128,6 +128,8 @@ var ownKeys = []Key{
 		Doc: "The krb5.conf with default_realm and clockskew. Unset: KRB5_CONFIG, else /etc/krb5.conf if it exists. java.security.krb5.conf in KAFKA_OPTS sets it, too."},
 	{Name: "schema.registry.basic.auth.user.info", Type: Password, NoDefault: true, Meaning: Own,
 		Doc: "User and password for the schema registry, as user:password. Unset: no authentication."},
+	{Name: "schema.registry.legacy.responses.enable", Type: Boolean, Default: "true", Meaning: Own,
+		Doc: "Omit newer fields, such as guid, from responses to requests that may be from Confluent's Java client up to 6.1.1, which rejects them."},
 	{Name: "schema.registry.listener", Type: String, NoDefault: true, Meaning: Own,
 		Doc: "Listen address of the built-in schema registry, such as 0.0.0.0:8081. Only brokers serve it. Unset: disabled."},
 	{Name: "schema.registry.max.depth", Type: Int, Default: "100", Valid: between{1, 500}, Meaning: Own,

@@ -53,7 +53,8 @@ func (n *Node) startRegistry() topicconfig.Validator {
 func (n *Node) registryHandlerOptions() *registry.HandlerOptions {
 	return n.http.registry.service.HandlerOptions(registry.HandlerOptions{
 		Audit: n.listenerSecurity.audit, ClusterID: n.quorum.Image().ClusterID(), Version: n.o.version(),
-		Rights: func(client security.Client) registry.Rights { return n.rights(client) },
+		LegacyResponses: n.o.Config.Bool("schema.registry.legacy.responses.enable"),
+		Rights:          func(client security.Client) registry.Rights { return n.rights(client) },
 	})
 }
 

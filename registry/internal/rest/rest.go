@@ -32,6 +32,8 @@ type Options struct {
 	Audit     *audit.Log // may be nil
 	ClusterID string
 	Version   string
+	// LegacyResponses omits the fields that Confluent's Java client up to 6.1.1 rejects, if a request may be from it.
+	LegacyResponses bool
 }
 
 // Server is the HTTP server's part of a Handler. Its errors have Kafka's codes.
@@ -62,7 +64,8 @@ type (
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := h.serve(r)
+	c := &call{Handler: h, request: r}
+	body, err := c.serve()
 	w.Header().Set("Content-Type", mediaType)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if err != nil {
@@ -83,22 +86,24 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			if i > 0 {
 				_, _ = io.WriteString(w, ",")
 			}
-			if r.Context().Err() != nil || encoder.Encode(entityOf(v)) != nil {
+			if r.Context().Err() != nil || encoder.Encode(c.render(entityOf(v))) != nil {
 				return
 			}
 		}
 		_, _ = io.WriteString(w, "]")
+	case *entity:
+		_ = encoder.Encode(c.render(body))
 	default:
 		_ = encoder.Encode(body)
 	}
 }
 
-func (h *Handler) serve(r *http.Request) (any, error) {
-	who, err := h.server.Caller(r.Context())
+func (c *call) serve() (any, error) {
+	who, err := c.server.Caller(c.request.Context())
 	if err != nil {
 		return nil, err
 	}
-	c := &call{Handler: h, request: r, access: access{who: who, rights: h.o.Rights(who), log: h.o.Audit}}
+	c.access = access{who: who, rights: c.o.Rights(who), log: c.o.Audit}
 	route, err := c.route()
 	if err != nil {
 		return nil, err
