@@ -65,7 +65,7 @@ func (s *Server) serialize(ctx context.Context, typ client.Type, part client.Par
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		if *data, err = encoder.Encode(*data); err != nil {
+		if err := encoder.EncodeRecord(r, part); err != nil {
 			return nil, &failure{http.StatusUnprocessableEntity, codeConversion, fmt.Sprintf("Conversion of JSON failed: records[%d].%s: %v", i, part, err)}
 		}
 		if total += len(*data); total > maxBytes { // defaults can make the encoding larger than the request

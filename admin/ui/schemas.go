@@ -60,11 +60,11 @@ func hasValueSchema(r *v1.Record) bool {
 // maxSchemaHeader is enough for a GUID and Protobuf message indexes.
 const maxSchemaHeader = 256
 
-// schemaHeaders returns the headers that decoding needs: the last schema id of the key and of the value.
+// schemaHeaders returns the headers that decoding needs: the last of each kind for the key and for the value.
 func schemaHeaders(headers []*v1.Header) (needed []*v1.Header) {
-	for _, part := range []client.Part{client.Key, client.Value} {
+	for _, key := range []string{client.Key.IDHeader(), client.Key.RawHeader(), client.Value.IDHeader(), client.Value.RawHeader()} {
 		for _, h := range slices.Backward(headers) {
-			if part.IsIDHeader(kgo.RecordHeader{Key: string(h.Key)}) && len(h.Value) <= maxSchemaHeader {
+			if string(h.Key) == key && len(h.Value) <= maxSchemaHeader {
 				needed = append(needed, h)
 				break
 			}
@@ -86,7 +86,7 @@ func treeView(name string, tree *treeNode) *bytesView {
 	return &bytesView{Name: name, Tree: tree}
 }
 
-// bySchema decodes a key or value that has a schema id. JSON needs no decoding.
+// bySchema decodes a key or value that has a schema id. Of JSON, it decodes only scalars, which treeOf does not detect.
 func (d recordDecoder) bySchema(ctx context.Context, r *kgo.Record, part client.Part) (*bytesView, error) {
 	id, rest, ok := part.Split(r)
 	if !ok {
@@ -94,7 +94,7 @@ func (d recordDecoder) bySchema(ctx context.Context, r *kgo.Record, part client.
 	}
 	schema, err := d.registry.Lookup(ctx, id)
 	if err == nil && schema.Format == "" {
-		return nil, nil
+		return treeView(fmt.Sprintf("JSON, schema %s", id), treeOfJSONScalar(rest)), nil
 	}
 	var value any
 	if err == nil {

@@ -54,6 +54,17 @@ func treeOfJSON(b []byte) *treeNode {
 	return jsonNode(in, "", 0, &nodeBudget{})
 }
 
+// treeOfJSONScalar returns nil unless b is JSON other than an object or array.
+func treeOfJSONScalar(b []byte) *treeNode {
+	in := json.NewDecoder(bytes.NewReader(b))
+	in.UseNumber()
+	token, err := in.Token()
+	if _, nested := token.(json.Delim); err != nil || nested || !json.Valid(b) {
+		return nil
+	}
+	return scalar("", token)
+}
+
 // jsonNode decodes the next value. It skips nodes that exceed the budget.
 func jsonNode(in *json.Decoder, name string, depth int, g *nodeBudget) *treeNode {
 	if !g.take(depth) {

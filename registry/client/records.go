@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/registry/internal/formats"
+	"github.com/streambus/streambus/registry/internal/formats/avro"
 )
 
 // The first byte of a schema id on the wire says which kind follows.
@@ -19,6 +21,9 @@ const (
 	magicNumber = 0 // 4 bytes, big endian
 	magicGUID   = 1 // 16 bytes; only in a header
 )
+
+// idBytes is the size of a numeric schema id with its magic byte.
+const idBytes = 5
 
 // ErrNoID is the error for data that no registry serializer wrote.
 var ErrNoID = errors.New("no schema id in the data or its header")
@@ -58,20 +63,30 @@ func (p Part) IDHeader() string { return "__" + string(p) + "_schema_id" }
 // IsIDHeader reports whether a header holds the part's schema id.
 func (p Part) IsIDHeader(h kgo.RecordHeader) bool { return h.Key == p.IDHeader() }
 
-// Split returns the part's schema id, from its header or its first bytes, and the payload with any Protobuf message indexes.
+// RawHeader is the key of the header which says that the part, a top-level Avro "bytes", only seems to start with its length. Its value is
+// the part's first five bytes, so it has no effect if an application copies it to a record of another schema.
+func (p Part) RawHeader() string { return "__" + string(p) + "_raw_bytes" }
+
+// Split returns the part's schema id, from its header or its first bytes, and the payload with any Protobuf message indexes. A payload with
+// a RawHeader gets its length, so that decoding removes none of its own bytes.
 func (p Part) Split(r *kgo.Record) (id ID, payload []byte, ok bool) {
 	data := *p.Of(r)
 	if data == nil {
 		return ID{}, nil, false
 	}
 	var header []byte
+	raw := false
 	for _, h := range r.Headers {
 		if p.IsIDHeader(h) {
 			header = h.Value
 		}
+		raw = raw || h.Key == p.RawHeader() && len(h.Value) == idBytes && bytes.HasPrefix(data, h.Value)
 	}
 	if id, payload, ok = SplitID(header, data); payload != nil && id.GUID == "" {
 		id.Subject = p.Subject(r.Topic)
+	}
+	if ok && raw {
+		payload = avro.AddLength(payload)
 	}
 	return id, payload, ok
 }
@@ -84,11 +99,11 @@ func SplitID(header, data []byte) (id ID, payload []byte, ok bool) {
 	if g := header; len(g) >= 17 && g[0] == magicGUID {
 		return ID{GUID: fmt.Sprintf("%x-%x-%x-%x-%x", g[1:5], g[5:7], g[7:9], g[9:11], g[11:17])}, data[17:], true
 	}
-	if len(data) < 5 || data[0] != magicNumber {
+	if len(data) < idBytes || data[0] != magicNumber {
 		return ID{}, nil, false
 	}
 	id = ID{Number: binary.BigEndian.Uint32(data[1:])}
-	return id, data[5:], int32(id.Number) > 0
+	return id, data[idBytes:], int32(id.Number) > 0
 }
 
 // Encoder converts JSON to the wire format of one schema.
@@ -132,13 +147,32 @@ func (s *Schema) checkNoWriteRules() error {
 	return nil
 }
 
-// Encode returns the schema id followed by the encoded value.
+// Encode returns the schema id followed by the encoded value. Prefer EncodeRecord, which also sets the headers that decoding depends on.
 func (e *Encoder) Encode(text []byte) ([]byte, error) {
 	payload, err := e.schema.Encode(text, e.message)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode with schema %d: %w", e.ID, err)
 	}
 	return append(binary.BigEndian.AppendUint32([]byte{magicNumber}, e.ID), payload...), nil
+}
+
+// EncodeRecord replaces the JSON in a part with its encoding. Null stays null. It removes the headers that describe an earlier encoding,
+// because an id there would take precedence over the new one. Records may share their slice of headers.
+func (e *Encoder) EncodeRecord(r *kgo.Record, p Part) error {
+	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool { return p.IsIDHeader(h) || h.Key == p.RawHeader() })
+	if *p.Of(r) == nil {
+		return nil
+	}
+	data, err := e.Encode(*p.Of(r))
+	if err != nil {
+		return err
+	}
+	*p.Of(r) = data
+	_, seemsPrefixed := avro.CutLength(data[idBytes:])
+	if schema, ok := e.schema.Parsed.(*AvroSchema); ok && schema.IsBytes() && seemsPrefixed {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: p.RawHeader(), Value: data[:idBytes:idBytes]})
+	}
+	return nil
 }
 
 // Decoder converts records to JSON and remembers their schemas. It serves one caller and is not safe for concurrent use.

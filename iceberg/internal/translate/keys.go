@@ -27,7 +27,7 @@ func (ps *plans) findKey(r *kafkaproto.Record) (*plan, []byte, error) {
 	if !ok || ps.unknownKeyIDs >= maxUnknownKeyIDs && ps.sources[sourceKey{client.Key, id}] == nil {
 		return nil, nil, nil
 	}
-	p, payload, err := ps.planFor(client.Key, id, payload)
+	p, payload, err := ps.planForRecord(r, client.Key, id, payload)
 	if err != nil || p.rejection != nil {
 		return nil, nil, err
 	}

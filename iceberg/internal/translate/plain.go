@@ -110,10 +110,14 @@ func (ps *plans) findLatest(value []byte) (*plan, []byte, error) {
 			return &plan{rejection: fmt.Errorf("schema %s: the JSON does not match: %.500q", s.id, err)}, nil, nil
 		}
 	}
-	return ps.planFor(client.Value, s.id, payload)
+	p, payload, err := ps.planFor(client.Value, s.id, payload)
+	if err != nil {
+		return nil, nil, err
+	}
+	return p, p.fromRaw(payload), nil
 }
 
-// latestSource fails while the subject does not exist. That is a mistake in the configuration, not in the records.
+// latestSource fails while the subject does not exist or is denied. That is a mistake in the configuration, not in the records.
 func (ps *plans) latestSource() (*source, error) {
 	subject := ps.options.Layout.JSONSubject
 	if ps.latest.id.Number == 0 {

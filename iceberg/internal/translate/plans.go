@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -51,6 +52,14 @@ func (p *plan) decode(row *datafile.Row, payload []byte) error {
 	}
 	writeNulls(row, p.absent)
 	return nil
+}
+
+// fromRaw returns the bytes to decode for a payload that is known to have no length prefix.
+func (p *plan) fromRaw(payload []byte) []byte {
+	if p.decoder == nil || !p.decoder.CutsLength {
+		return payload
+	}
+	return append(binary.AppendVarint(nil, int64(len(payload))), payload...)
 }
 
 // validate decodes a payload that needs a change. Garbage that happens to start with a schema id must not change the table.
@@ -117,7 +126,19 @@ func (ps *plans) find(r *kafkaproto.Record) (*plan, []byte, error) {
 	if !ok {
 		return &plan{rejection: client.ErrNoID}, nil, nil
 	}
-	return ps.planFor(client.Value, id, payload)
+	return ps.planForRecord(r, client.Value, id, payload)
+}
+
+// planForRecord is planFor with the part's RawHeader.
+func (ps *plans) planForRecord(r *kafkaproto.Record, part client.Part, id client.ID, payload []byte) (*plan, []byte, error) {
+	p, payload, err := ps.planFor(part, id, payload)
+	if err != nil || p.decoder == nil || !p.decoder.CutsLength {
+		return p, payload, err
+	}
+	if marked, _, ok := client.SplitID(nil, idHeader(r, part.RawHeader())); ok && marked == id {
+		payload = p.fromRaw(payload)
+	}
+	return p, payload, nil
 }
 
 // planFor is find for the bytes after a schema id.

@@ -181,3 +181,17 @@ func FuzzRecord(fuzz *testing.F) {
 		expect(t, len(f.read(f.Layout.Schema, f.rows))+len(f.read(DeadLetterSchema(), f.deadLetters)), 3)
 	})
 }
+
+func TestTopLevelAvroBytes(t *testing.T) {
+	f := newFixture(t, true)
+	id := f.register(client.Avro, `"bytes"`)
+	f.add(framed(id, "abc"), framed(id, "\x02a"), f.encode(id, `"abc"`))
+	expect(t, f.values(), "\"616263\"\n\"0261\"\n\"616263\"")
+
+	f = newFixture(t, true)
+	id = f.register(client.Avro, `{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}`)
+	marked := framed(id, "\x02\x01")
+	marked.Headers = []kafkaproto.Header{{Key: client.Value.RawHeader(), Value: marked.Value[:5]}}
+	f.add(framed(id, "\x01\x00"), framed(id, "\x04\x01\x00"), marked)
+	expect(t, f.values(), "256\n256\n513")
+}

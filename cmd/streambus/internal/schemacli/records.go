@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -29,15 +28,11 @@ func Serializer(ctx context.Context, c *client.Client, encodings []Encoding) (fu
 			return nil, fmt.Errorf("subject %s: %w", e.Subject, err)
 		}
 	}
-	return func(r *kgo.Record) (err error) {
+	return func(r *kgo.Record) error {
 		for i, e := range encodings {
-			if data := e.Part.Of(r); *data != nil {
-				if *data, err = encoders[i].Encode(*data); err != nil {
-					return fmt.Errorf("%s: %w", e.Part, err)
-				}
+			if err := encoders[i].EncodeRecord(r, e.Part); err != nil {
+				return fmt.Errorf("%s: %w", e.Part, err)
 			}
-			// An id in a header of the input would take precedence over the new one. Records may share the slice.
-			r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), e.Part.IsIDHeader)
 		}
 		return nil
 	}, nil

@@ -29,12 +29,18 @@ func compileAvro(schema *client.AvroSchema, e expansion) (*Decoder, error) {
 	shape := &Shape{}
 	root := schema.Root()
 	decode := c.compile(root, shape)
-	if root.Kind == "bytes" && root.Logical == "" && shape.Kind == spec.Binary { // Confluent's wire format omits the length of such a value
+	// A row outlives its record, so a binary column gets every byte, even those that may be a length prefix.
+	verbatim := schema.IsBytes() && root.Logical == "" && shape.Kind == spec.Binary
+	if verbatim {
 		decode = func(r *avroReader, row *datafile.Row, level datafile.Level) {
 			row.Bytes(shape.Column, level, r.take(int64(len(r.data))))
 		}
 	}
-	return &Decoder{shape, func(row *datafile.Row, data []byte) error {
+	cutsLength := schema.IsBytes() && !verbatim
+	return &Decoder{Shape: shape, CutsLength: cutsLength, Decode: func(row *datafile.Row, data []byte) error {
+		if cutsLength {
+			data = schema.Standard(data)
+		}
 		r = avroReader{data: data}
 		if decode(&r, row, 0); len(r.data) > 0 {
 			r.fail(fmt.Errorf("%d trailing bytes after the value", len(r.data)))

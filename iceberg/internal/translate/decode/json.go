@@ -27,7 +27,7 @@ func compileJSON(schema *client.JSONSchema, e expansion) (*Decoder, error) {
 	c := jsonCompiler{e}
 	shape := &Shape{}
 	decode := c.compile(outline, shape)
-	return &Decoder{shape, func(row *datafile.Row, data []byte) error {
+	return &Decoder{Shape: shape, Decode: func(row *datafile.Row, data []byte) error {
 		data, err := jsonToUTF8(data)
 		if err != nil {
 			return err

@@ -28,7 +28,7 @@ func compileProtobuf(schema *client.ProtobufSchema, indexes []byte, e expansion)
 	c := protoCompiler{e, schema}
 	shape := &Shape{}
 	write := c.message(descriptor, shape)
-	return &Decoder{shape, func(row *datafile.Row, data []byte) error { return write(row, 0, wireValue{bytes: data}) }}, c.err
+	return &Decoder{Shape: shape, Decode: func(row *datafile.Row, data []byte) error { return write(row, 0, wireValue{bytes: data}) }}, c.err
 }
 
 func (c *protoCompiler) message(d protoreflect.MessageDescriptor, s *Shape) protoFunc {

@@ -94,7 +94,7 @@ func (s *Schema) Prepare() error {
 // Codec returns the library's form of the schema.
 func (s *Schema) Codec() (*avro.Schema, error) { return s.codec() }
 
-// Encode converts JSON to Avro's binary encoding. Union values may be tagged or bare.
+// Encode converts JSON to Avro's binary encoding, without the length of a top-level "bytes". Union values may be tagged or bare.
 func (s *Schema) Encode(text []byte) ([]byte, error) {
 	codec, err := s.codec()
 	if err != nil {
@@ -123,6 +123,9 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 			err = cmp.Or(cause, err)
 		}
 	}
+	if s.IsBytes() {
+		data, _ = CutLength(data)
+	}
 	return data, err
 }
 
@@ -136,6 +139,7 @@ func (s *Schema) Unmarshal(data []byte) (any, error) {
 }
 
 func (s *Schema) unmarshal(codec *avro.Schema, data []byte, options ...avro.Opt) (value any, err error) {
+	data = s.Standard(data)
 	meter := binaryMeter{Budget: limit.NewValueBudget(), data: data}
 	if meter.walk(s.root, 0); meter.Err() != nil {
 		return nil, limit.ErrValue
