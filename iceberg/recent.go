@@ -130,6 +130,7 @@ func (r *recentLetters) report(rows, letters int64, commitInterval time.Duration
 var remedies = []struct{ text, remedy string }{
 	{client.ErrNoID.Error(), "produce with a registry serializer or, if the values are plain JSON, set iceberg.json.subject and replay the dead letters"},
 	{unparsableBatch, "fix the producer that writes malformed record batches; these dead letters cannot be replayed"},
+	{"no DESCRIBE permission", "if the table may show the schema, allow the principal Iceberg:TOPIC to DESCRIBE its subject, then replay the dead letters"},
 	{"not found", "import the schema into the registry, or set schema.registry.url to the producers' registry, then replay the dead letters"},
 	{"has more than", limitRemedy},
 	{"would take more than", limitRemedy},

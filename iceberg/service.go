@@ -40,6 +40,8 @@ type Options struct {
 	Warehouse *Warehouse
 	// Registry supplies the schemas of records. It is nil without a schema registry.
 	Registry *client.Client
+	// MayUseSchema reports whether a topic's table may have a schema. A producer chooses the schema, and the table reveals it. nil allows all.
+	MayUseSchema func(topic, guid, recordName string) bool
 	// MemoryBytes is the memory budget for translating records and merging files.
 	MemoryBytes int64
 

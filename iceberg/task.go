@@ -121,7 +121,7 @@ func (s *Service) newTranslator(ctx context.Context, t *topic, work *task, onRej
 			id.DeadLetters = deadLetters
 			return s.o.Warehouse.tables.PutData(ctx, id, content)
 		},
-		OnReject: onReject,
+		OnReject: onReject, MayUseSchema: s.o.MayUseSchema,
 	})
 }
 

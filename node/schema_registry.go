@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/registry"
@@ -67,4 +70,13 @@ func (r *registryParts) client(c *config.Config) *registryclient.Client {
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	return &registryclient.Client{URLs: external.URLs, User: external.User, Password: external.Password, HTTP: &http.Client{Transport: transport, Timeout: schemaTimeout}}
+}
+
+// tableMayUseSchema implements iceberg.Options.MayUseSchema. Beyond its topic's own subjects, a table has the permissions of the principal
+// Iceberg:TOPIC, as which no client can authenticate.
+func (n *Node) tableMayUseSchema(topic, guid, recordName string) bool {
+	rights := broker.Rights(n.o.Config, n.quorum, security.Client{Principal: security.Principal{Type: "Iceberg", Name: topic}})
+	return n.http.registry.service.HasSubject(guid, func(subject, resource string) bool {
+		return resource == topic || subject == topic+"-"+recordName || rights(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, resource)
+	})
 }

@@ -122,6 +122,20 @@ func (s *Service) InvalidSchemas() (list []health.Object, complete bool) {
 	return list, complete
 }
 
+// HasSubject reports whether the broker's replica has a schema in a subject that accepts selects. topic is the one whose ACLs apply to it.
+func (s *Service) HasSubject(guid string, accepts func(subject, topic string) bool) bool {
+	parsed, ok := state.ParseGUID(guid)
+	if !ok || s.store == nil {
+		return false
+	}
+	for v := range s.store.Cached().VersionsOf(parsed) {
+		if accepts(string(v.Subject), v.Subject.Topic()) {
+			return true
+		}
+	}
+	return false
+}
+
 // HandlerOptions are the node's parts of the REST API.
 type HandlerOptions = rest.Options
 

@@ -2,6 +2,7 @@ package translate
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"github.com/streambus/streambus/config"
@@ -135,6 +136,9 @@ func (ps *plans) latestSource() (*source, error) {
 		s, err := ps.load(key)
 		if err != nil {
 			return nil, fmt.Errorf("load schema %s: %w", key.id, err)
+		}
+		if errors.Is(s.rejection, ErrSchemaDenied) {
+			return nil, fmt.Errorf("waiting for subject %s: %w", subject, s.rejection)
 		}
 		ps.sources[key] = s
 	}

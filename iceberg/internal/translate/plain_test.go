@@ -3,6 +3,7 @@ package translate
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
 	"math/rand/v2"
@@ -331,4 +332,17 @@ func FuzzPlainJSON(fuzz *testing.F) {
 		f.addPlain(first, second, first)
 		expect(t, len(f.read(f.Layout.Schema, f.rows))+len(f.read(DeadLetterSchema(), f.deadLetters)), 3)
 	})
+}
+
+func TestDeniedJSONSubjectStopsTranslation(t *testing.T) {
+	f := newSubjectFixture(t)
+	f.register(client.JSON, `{"properties":{"id":{"type":"integer"}}}`)
+	allowed := false
+	f.MayUseSchema = func(_, _, _ string) bool { return allowed }
+	r := &kafkaproto.Record{Value: []byte(`{"id":1}`)}
+	expect(t, errors.Is(f.open().Add(0, r), ErrSchemaDenied), true)
+	allowed = true
+	f.add(r)
+	f.expectReasons()
+	expect(t, len(f.rows), 1)
 }

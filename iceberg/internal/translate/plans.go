@@ -31,6 +31,9 @@ var (
 	valueIDHeader = client.Value.IDHeader()
 )
 
+// ErrSchemaDenied rejects the records of a schema that Options.MayUseSchema denies.
+var ErrSchemaDenied = errors.New("no DESCRIBE permission on the schema's subject")
+
 // plan says what happens to the records of one schema: they are rejected, need a change, or are decoded into the table's columns.
 type plan struct {
 	id        client.ID
@@ -169,6 +172,11 @@ func (ps *plans) load(key sourceKey) (*source, error) {
 	if err == nil {
 		s.number = registered.ID
 		s.schema, err = ps.options.Registry.Parse(ps.ctx, registered)
+		definite := err == nil || isNotFound(err) || errors.Is(err, client.ErrInvalidSchema)
+		if definite && !ps.mayUse(registered, s.schema) { // instead of the error, which could quote the schema
+			s.rejection = fmt.Errorf("%w for the principal Iceberg:%s", ErrSchemaDenied, ps.options.Topic)
+			return s, nil
+		}
 	}
 	if isNotFound(err) {
 		if err := ps.noteUnknown(key.part); err != nil {
@@ -180,6 +188,15 @@ func (ps *plans) load(key sourceKey) (*source, error) {
 		return s, nil
 	}
 	return s, err
+}
+
+// mayUse reports whether the table may show a schema. parsed is nil if parsing has failed.
+func (ps *plans) mayUse(registered *client.Schema, parsed *client.ParsedSchema) bool {
+	name := ""
+	if parsed != nil {
+		name = parsed.Name()
+	}
+	return ps.options.MayUseSchema == nil || ps.options.MayUseSchema(ps.options.Topic, registered.GUID, name)
 }
 
 // noteUnknown returns an error if translation should wait for a schema that the registry lacks.

@@ -45,6 +45,8 @@ type Options struct {
 	Registry    *client.Client // only if Layout.Typed
 	MemoryBytes int64          // for all buffers, apart from one record; at least 8 MiB
 	Put         func(deadLetters bool, content objstore.Content) (uri string, err error)
+	// MayUseSchema is that of iceberg.Options.
+	MayUseSchema func(topic, guid, recordName string) bool
 	// AwaitSchemas makes a schema that the registry lacks an ErrUnknownSchema instead of a dead letter.
 	AwaitSchemas bool
 	// OnReject receives the reason of each dead letter. It may be nil.

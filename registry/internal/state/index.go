@@ -201,3 +201,6 @@ func (x *index) cost(v *Version) int64 {
 	}
 	return int64(n)
 }
+
+// VersionsOf iterates over the versions of all subjects that have a schema, including soft-deleted ones.
+func (m *Image) VersionsOf(g GUID) iter.Seq[*Version] { return m.index.withGUID(g) }
