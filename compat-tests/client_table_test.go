@@ -62,21 +62,21 @@ func (r *clientRun) sumUp(step string, all *clientRun) {
 }
 
 // compare fails the test if the version or the outcome of a step differs from the published one.
-func (r *clientRun) compare(t *testing.T, name string, published *clientRun) {
+func (r *clientRun) compare(t *testing.T, file, name, pinned string, published *clientRun) {
 	t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.Version == "" || againstKafka {
 		return // did not run against StreamBus
 	}
-	if published == nil || !strings.HasPrefix(r.Version, clientNamed(t, name).Version) {
-		t.Errorf("%s %s is not in %s; run with -update", name, r.Version, resultsFile)
+	if published == nil || !strings.HasPrefix(r.Version, pinned) {
+		t.Errorf("%s %s is not in %s; run with -update", name, r.Version, file)
 		return
 	}
 	for step, outcome := range r.Steps {
 		// A step that fails has already failed its own test.
 		if outcome != fails && outcome != published.Steps[step] {
-			t.Errorf("%s, %s: this run has %q, %s has %q; run with -update", name, step, outcome, resultsFile, published.Steps[step])
+			t.Errorf("%s, %s: this run has %q, %s has %q; run with -update", name, step, outcome, file, published.Steps[step])
 		}
 	}
 }
@@ -85,9 +85,17 @@ func (r *clientRun) compare(t *testing.T, name string, published *clientRun) {
 type runs struct {
 	mu  sync.Mutex
 	all map[string]*clientRun
+
+	file       string // of the published results
+	begin, end string // the marks of the table in docs/clients.md
+	render     func(*testing.T, map[string]*clientRun) string
+	pinned     func(t *testing.T, client string) (version string)
 }
 
-var results = &runs{all: map[string]*clientRun{}}
+var results = &runs{
+	all: map[string]*clientRun{}, file: resultsFile, begin: tableBegin, end: tableEnd, render: clientTable,
+	pinned: func(t *testing.T, name string) string { return clientNamed(t, name).Version },
+}
 
 func (r *runs) of(c client) *clientRun {
 	r.mu.Lock()
@@ -103,10 +111,10 @@ func (r *runs) keep(t *testing.T) {
 	t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	kept := readRuns(t)
+	kept := readRuns(t, r.file)
 	if !*update {
 		for name, run := range r.all {
-			run.compare(t, name, kept[name])
+			run.compare(t, r.file, name, r.pinned(t, name), kept[name])
 		}
 		return
 	}
@@ -127,10 +135,10 @@ func (r *runs) keep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(resultsFile, append(text, '\n'), 0o644); err != nil {
+	if err := os.WriteFile(r.file, append(text, '\n'), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	replaceOnPage(t, clientsPage, tableBegin, tableEnd, clientTable(t, kept))
+	replaceOnPage(t, clientsPage, r.begin, r.end, r.render(t, kept))
 }
 
 func replaceOnPage(t *testing.T, path, begin, end, table string) {
@@ -141,10 +149,10 @@ func replaceOnPage(t *testing.T, path, begin, end, table string) {
 	}
 }
 
-func readRuns(t *testing.T) map[string]*clientRun {
+func readRuns(t *testing.T, file string) map[string]*clientRun {
 	t.Helper()
 	kept := map[string]*clientRun{}
-	text, err := os.ReadFile(resultsFile)
+	text, err := os.ReadFile(file)
 	if os.IsNotExist(err) {
 		return kept
 	}
@@ -200,7 +208,7 @@ func TestClientTableMatchesItsResultsFile(t *testing.T) {
 	if *update {
 		t.Skip("the tests that run the clients write it")
 	}
-	kept := readRuns(t)
+	kept := readRuns(t, resultsFile)
 	table := clientTable(t, kept)
 	_, old, _ := cutPage(t, clientsPage, tableBegin, tableEnd)
 	if old != table {

@@ -89,6 +89,9 @@ var gateTests = []string{
 
 	// Schema registry and Iceberg topics
 	"TestSchemaRegistryClients/franz-go",
+	"TestRegistrySerializers/confluent-kafka-python",
+	"TestRegistrySerializers/python-schema-registry-client",
+	"TestRegistryClientTableMatchesItsResultsFile",
 	"TestIcebergReaders/transactions",
 
 	// TLS, PLAIN, SCRAM, OAUTHBEARER, delegation tokens, ACLs, quotas, audit log, Kerberos, LDAP

@@ -4,7 +4,7 @@
 #   setup.sh smoke   for `make test`: kcat, a JDK, Maven, and apt's package lists (the tests' real input)
 #   setup.sh gate    for `make test-gate`: also strace, systemd, Chromium, Kerberos, slapd, Python and Node.js, the newest Java client,
 #                    confluent-kafka and the Iceberg readers
-#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba, PostgreSQL, Keycloak and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
+#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba, PostgreSQL, Keycloak, HAProxy, nginx and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
 #
 # Libraries go into the user's cache directory.
 # System packages are installed only as root on a Debian. What is missing afterwards is named, and the tests that need it
@@ -49,6 +49,9 @@ missing_tools() {
   [ -d /usr/share/samba/setup/ad-schema ] || echo samba-ad-provision
   command -v ldbadd >/dev/null || echo ldb-tools
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || command -v initdb >/dev/null || echo postgresql
+  [ -x /usr/sbin/haproxy ] || echo haproxy
+  [ -x /usr/sbin/nginx ] || echo nginx-light
+  command -v cc >/dev/null || echo gcc libc6-dev
   command -v promtool >/dev/null || echo prometheus
   command -v dockerd >/dev/null || echo docker.io
   command -v docker-compose >/dev/null || echo docker-compose
@@ -179,6 +182,9 @@ registry_install() {
     python) python3 -m venv "$folder" &&
       "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps --no-compile -r drivers/registry/requirements.txt ;;
     node) cp drivers/registry/package*.json "$folder" && npm ci --prefix "$folder" --ignore-scripts --no-audit --no-fund --loglevel=error ;;
+    go) CGO_ENABLED=1 go -C drivers/registry/go build -o "$folder/driver" . ;; # the serializers import librdkafka's binding
+    java) mvn -q -B -f drivers/registry/pom.xml dependency:copy-dependencies "-DoutputDirectory=$folder/jars" &&
+      javac -nowarn -proc:none -d "$folder/classes" -cp "$folder/jars/*" drivers/registry/Driver.java ;;
   esac && touch "$folder/complete"
 }
 
@@ -252,7 +258,9 @@ if [ "$tier" = all ]; then
   done
   have "Polars and chdb" iceberg_works engines -- into "$(iceberg_folder engines)" iceberg_install engines
   have "Keycloak" keycloak_works -- into "$(keycloak_folder)" keycloak_install
-  have "the schema registry client for node" registry_works node -- into "$(registry_folder node)" registry_install node
+  for language in node go java; do
+    have "the schema registry client for $language" registry_works "$language" -- into "$(registry_folder "$language")" registry_install "$language"
+  done
   for language in python node java; do
     have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"
   done
