@@ -25,7 +25,7 @@ import (
 
 func handleOffsetCommit(s *Server, r *request) {
 	req := r.req.(*kmsg.OffsetCommitRequest)
-	if err := s.memory.groups.admit(r, req.Group, false); err != nil {
+	if err := s.admitCommit(r, req.Group); err != nil {
 		r.fail(err)
 		return
 	}
@@ -50,6 +50,18 @@ func handleOffsetCommit(s *Server, r *request) {
 		}
 		r.reply(c.resp)
 	})
+}
+
+// errCommitsBlocked is retriable, so consumers continue if the command is cancelled.
+var errCommitsBlocked = kafkaproto.ErrCoordinatorLoadInProgress.With("the cluster rejects offset commits because of streambus link back")
+
+// admitCommit authorizes an offset commit, and checks that the cluster accepts it. It may block.
+func (s *Server) admitCommit(r *request, group string) error {
+	err := s.memory.groups.admit(r, group, false)
+	if err == nil && s.quorum.Image().GoingBack() {
+		return errCommitsBlocked
+	}
+	return err
 }
 
 // offsetCommit is one OffsetCommit request in progress. offsets are the valid offsets, which go to the coordinator.

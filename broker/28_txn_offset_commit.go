@@ -29,7 +29,7 @@ func handleTxnOffsetCommit(s *Server, r *request) {
 	req := r.req.(*kmsg.TxnOffsetCommitRequest)
 	err := r.authorize(writeTransactionalID, req.TransactionalID)
 	if err == nil {
-		err = s.memory.groups.admit(r, req.Group, false)
+		err = s.admitCommit(r, req.Group)
 	}
 	if err != nil {
 		r.fail(err)

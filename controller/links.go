@@ -35,7 +35,7 @@ type Link struct {
 	Peer     string // the ID of the other cluster
 	Standby  bool   // while following, this cluster redirects its clients to the other one
 	Paired   bool   // the other cluster has the same link, and internal topics are mirrored too
-	Deadline int64  // Unix ms: the end of LinkHolding or, in LinkFollowing, of relaying (paired) or of a pause in forwarding
+	Deadline int64  // Unix ms: the end of LinkHolding or, in LinkFollowing, of relaying (paired) or of a pause in forwarding; see also GoingBackDeadline
 	Settings string // the source and what to mirror; opaque to the controller
 	Secret   config.Secret
 	Seen     []int64 // sorted hashes of the ACLs and quotas last seen at the source, to detect their removal

@@ -120,6 +120,8 @@ var (
 		"Run `streambus link describe` for the cause, and check the source cluster", "LinkBehind"}
 	linkLateWrites = &Check{"link_late_writes", Warning, "The source of a link has received records after the switch",
 		"Move the producers of the topics in `streambus link describe` to this cluster, then run `streambus link save`", "LinkBehind"}
+	linkGoingBack = &Check{"link_going_back", Warning, "The cluster rejects writes because it is returning, or has returned, to the source of its link",
+		"Repeat `streambus link back` until it succeeds, and move the clients. To accept writes here again, run it with `--cancel`", "LinkBehind"}
 	restorePointLate = &Check{"restore_point_late", Warning, "The backup gets no new restore points",
 		"Set `backup.enable` on every node, with the same store, interval and key. A full copy delays restore points until it ends", "BackupLate"}
 	certificateExpiring = &Check{"certificate_expiring", Warning, "Certificates expire soon", renewCertificate, "CertificateExpires"}
@@ -185,7 +187,7 @@ var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
 	indexCorrupt, tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
-	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, certificateExpiring,
+	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkGoingBack, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled,
 	notChecked,

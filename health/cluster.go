@@ -291,6 +291,8 @@ type Link struct {
 	Problems int           `json:"problems"`
 	// LateWrites is set if the source has received records after a switch. It is one of the Problems.
 	LateWrites bool `json:"late_writes,omitempty"`
+	// GoingBack is set while the cluster rejects writes because of `link back`.
+	GoingBack bool `json:"going_back,omitempty"`
 }
 
 func (c *Cluster) nodesByID() map[int32]*NodeStatus {

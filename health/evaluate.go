@@ -240,7 +240,9 @@ func (fs *findings) checkLag(n *NodeStatus) {
 		}
 	}
 	for _, l := range n.Links {
-		if l.LateWrites {
+		if l.GoingBack {
+			fs.add(linkGoingBack, Object{Kind: KindLink, Name: l.Name}, "records and offset commits are rejected")
+		} else if l.LateWrites {
 			fs.add(linkLateWrites, n.part(KindLink, l.Name), "this cluster lacks these records")
 		} else if l.Lag > MaxLinkLag || l.Stalled > 0 || l.Problems > 0 {
 			fs.add(linkLagging, n.part(KindLink, l.Name), "lag %s, stalled partitions %d, other problems %d", l.Lag.Round(time.Second), l.Stalled, l.Problems)

@@ -3,7 +3,7 @@
 //
 // As in Cluster Linking, and unlike in MirrorMaker, brokers copy batches byte for byte. Offsets and leader epochs are
 // preserved, so committed offsets need no translation. A link reads the source as a consumer does, and writes there
-// only the client requests that it forwards (forward.go) or relays (relay.go). It has no state of its own: links are
+// only the client requests that it forwards (forward.go) or relays (relay.go), and the records of `link back`. It has no state of its own: links are
 // stored in the metadata (controller.Link), and a mirror resumes at its log end offset.
 //
 // # Terms
@@ -29,7 +29,7 @@
 // (sync.go). Two brokers may briefly do so at once, and the controller rejects the stale changes. switch.go, promote.go
 // and peer.go implement switchover, failover and the return of the old primary. An unpaired source cannot be fenced, so
 // its switchover looks for clients and other differences first (switch_checks.go), and for late writes afterwards
-// (late.go).
+// (late.go). `link back` copies the records since such a switchover to the source (back.go).
 //
 // Package node runs the Service, and package broker passes requests to it. Read service.go first, then requests.go.
 //

@@ -8,8 +8,8 @@ package link
 //   - Earlier records of a transaction that was open at the switchover, which aborted it here, and that the source has
 //     committed since.
 //
-// A log that has only grown by markers has none, so the logs must be read. `link save` copies late writes to TOPIC.lost
-// and then advances the recorded ends.
+// The records that `link back` has copied are none. A log that has only grown by markers has none either, so the logs must
+// be read. `link save` copies late writes to TOPIC.lost and then advances the recorded ends.
 
 import (
 	"context"
@@ -30,9 +30,13 @@ import (
 type switchRecord struct {
 	Topics map[string][]boundary `json:"topics"` // by the source's topic ID, then by partition
 	Names  map[string]string     `json:"names"`  // of the switched topics at the source, by ID
+	// Switched is like Topics, but never advances, and has all open transactions. `link back` starts there. Release 0.7.0 omits it.
+	Switched map[string][]boundary `json:"switched,omitzero"`
 	// Unsaved lists the topics in which late writes were found. Only `link save` clears it, because the source may become
 	// unreachable, or delete them.
 	Unsaved []string `json:"unsaved,omitempty"`
+	// Producer is the source's producer ID with which `link back` copies. Its records are no late writes.
+	Producer *int64 `json:"producer,omitempty"`
 }
 
 // boundary separates the records of a source partition that this cluster has from late writes.
@@ -83,16 +87,21 @@ func (r *switchRecord) advance(read *sourceTail) {
 
 // recordSwitch adds the ends of the mirrors to the link that is about to be stored. all must have a report of each
 // partition. A record that is still copied after that report counts as a late write too, which is the safe error.
+// A second call, with fewer open transactions, keeps Switched.
 func (s *source) recordSwitch(l *controller.Link, all *report) {
 	record := &switchRecord{Topics: map[string][]boundary{}, Names: map[string]string{}}
 	image := s.Quorum.Image()
 	for _, p := range all.Partitions {
 		if t, ok := image.Topic(p.Topic); ok && t.MirroredBy() == l.Name {
-			*record.at(t.Origin.SourceID, p.Partition) = boundary{max(p.End, 0), p.Open}
+			*record.at(t.Origin.SourceID, p.Partition) = boundary{max(p.End, 0), slices.Clone(p.Open)}
 			record.Names[t.Origin.SourceID.String()] = s.sourceName(t.Name)
 		}
 	}
 	next := storedOf(l)
+	record.Switched = record.Topics
+	if first := next.Progress.Switch; first != nil {
+		record.Switched = first.Switched
+	}
 	next.Progress.Switch = record
 	l.Settings = next.encode()
 }
@@ -165,7 +174,7 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*
 			}
 			at := topicPartition{s.Rename + name, p.Partition}
 			partitions = append(partitions, at)
-			tails[at] = &sourceTail{topicPartition: at, topic: t, leader: p.Leader, boundary: *record.at(t.TopicID, p.Partition)}
+			tails[at] = &sourceTail{topicPartition: at, topic: t, leader: p.Leader, boundary: *record.at(t.TopicID, p.Partition), copier: record.Producer}
 		}
 	}
 	ends, err := s.listOffsetsOf(ctx, partitions, partition.LatestTimestamp)
@@ -226,6 +235,10 @@ func (r *runningLink) watchSource(ctx context.Context, l *controller.Link) error
 	if record == nil {
 		return nil
 	}
+	if isGoingBack(l) { // that command looks for late writes itself
+		r.lateWrites.Store(false)
+		return goingBackError(l)
+	}
 	topics, err := r.findLateWrites(ctx, record)
 	next := storedOf(l)
 	next.Progress.Switch = record
@@ -254,6 +267,13 @@ func (s *source) checkLateWrites(ctx context.Context, l *controller.Link) *findi
 	if record == nil {
 		return f
 	}
+	if hasGoneBack(l) {
+		f.note("warning: this cluster accepts writes again, which the source would not receive: stop it")
+		return f
+	}
+	if isGoingBack(l) {
+		f.object(goingBackError(l))
+	}
 	ctx, cancel := context.WithTimeout(ctx, lateWritesTimeout)
 	defer cancel()
 	topics, err := s.findLateWrites(ctx, record)
@@ -280,6 +300,9 @@ func (s *Service) save(ctx context.Context, r *request) (any, error) {
 	record := switchOf(l)
 	if record == nil {
 		return nil, fmt.Errorf("link %s has no late writes to save: only an unpaired link watches for them, after `link switch`", l.Name)
+	}
+	if hasGoneBack(l) {
+		return nil, goingBackError(l)
 	}
 	deadline := s.now().Add(lateWritesTimeout)
 	grown, err := run.grownLogs(ctx, record)

@@ -18,13 +18,18 @@ type sourceTail struct {
 	topic    *kmsg.MetadataResponseTopic
 	leader   int32
 	boundary boundary
-	start    int64 // the source's log start offset
-	end      int64 // the source's high watermark
+	copier   *int64 // see switchRecord.Producer
+	start    int64  // the source's log start offset
+	end      int64  // the source's high watermark
 
 	// readTail sets these.
 	next    int64 // all late writes below it were visited
 	expired int64 // the number of offsets that the source had already deleted
 	blocked bool  // an open transaction at next hides records that may be late writes
+}
+
+func (t *sourceTail) isLate(b kafkaproto.Batch) bool {
+	return t.boundary.precedes(b) && (t.copier == nil || *t.copier != int64(b.ProducerID()))
 }
 
 // maxConcurrentTails limits the partitions that are read at once. Each may hold lostBytes.
@@ -44,7 +49,7 @@ func (s *source) readTail(ctx context.Context, t *sourceTail, visit func(batches
 			t.blocked, err = s.hasMoreThanAborts(ctx, t, max(t.next, t.boundary.End))
 			return err
 		}
-		late, next := lateBatches(p, t.boundary)
+		late, next := committedBatches(p, t.isLate)
 		if next <= t.next {
 			return fmt.Errorf("offset %d of the source is corrupt, or has a message format older than Kafka 0.11", t.next)
 		}
@@ -76,8 +81,17 @@ func (s *source) hasMoreThanAborts(ctx context.Context, t *sourceTail, from int6
 
 // fetchTail sends a Fetch request, and repeats it while the source throttles it or loads tiered records.
 func (s *source) fetchTail(ctx context.Context, t *sourceTail, from int64, committed bool) (got *kmsg.FetchResponseTopicPartition, err error) {
+	got, err = s.fetchPartition(ctx, s.client.Broker(int(t.leader)), t.topic.TopicID, t.Partition, from, committed)
+	if err != nil {
+		return nil, err
+	}
+	return got, s.sourceError(got.ErrorCode, "Read", "--topic "+s.sourceName(t.Topic))
+}
+
+// fetchPartition is fetchTail for any broker. The caller checks the partition's error code.
+func (s *Service) fetchPartition(ctx context.Context, leader kmsg.Requestor, topic kafkaproto.TopicID, partition int32, from int64, committed bool) (got *kmsg.FetchResponseTopicPartition, err error) {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition = t.Partition
+	p.Partition = partition
 	p.FetchOffset = from
 	p.PartitionMaxBytes = lostBytes
 	req := kmsg.NewPtrFetchRequest()
@@ -86,14 +100,14 @@ func (s *source) fetchTail(ctx context.Context, t *sourceTail, from int64, commi
 	}
 	req.SessionEpoch = -1
 	req.UnknownTags = undelayed()
-	req.Topics = []kmsg.FetchRequestTopic{{TopicID: t.topic.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	err = s.retry(ctx, settleTimeout, func() error {
-		resp, err := req.RequestWith(ctx, s.client.Broker(int(t.leader)))
+		resp, err := req.RequestWith(ctx, leader)
 		if err != nil {
 			return err
 		}
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return errors.New("the source's fetch response lacks the partition")
+			return errors.New("the fetch response lacks the partition")
 		}
 		got = &resp.Topics[0].Partitions[0]
 		if got.ErrorCode == 0 && len(got.RecordBatches) == 0 && from < got.LastStableOffset {
@@ -101,14 +115,12 @@ func (s *source) fetchTail(ctx context.Context, t *sourceTail, from int64, commi
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return got, s.sourceError(got.ErrorCode, "Read", "--topic "+s.sourceName(t.Topic))
+	return got, err
 }
 
-// lateBatches returns the late writes in a read_committed response, and the offset after its last complete batch.
-func lateBatches(p *kmsg.FetchResponseTopicPartition, after boundary) (late []byte, next int64) {
+// committedBatches returns the wanted batches with committed records in a read_committed response, and the offset after
+// its last complete batch.
+func committedBatches(p *kmsg.FetchResponseTopicPartition, wanted func(kafkaproto.Batch) bool) (batches []byte, next int64) {
 	pending := slices.SortedFunc(slices.Values(p.AbortedTransactions), func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
@@ -123,9 +135,9 @@ func lateBatches(p *kmsg.FetchResponseTopicPartition, after boundary) (late []by
 		case b.IsControl():
 			delete(aborted, b.ProducerID())
 		case b.IsTransactional() && aborted[b.ProducerID()]:
-		case b.NumRecords() > 0 && after.precedes(b):
-			late = append(late, b...)
+		case b.NumRecords() > 0 && wanted(b):
+			batches = append(batches, b...)
 		}
 	}
-	return late, next
+	return batches, next
 }

@@ -78,6 +78,10 @@ const (
 	opClients  = "clients"
 	opSettle   = "settle"
 	opPrune    = "prune"
+
+	opBackReport = "back-report"
+	opBackRead   = "back-read"
+	opBackAbort  = "back-abort"
 )
 
 // operation is a request type: the ACL operation on the cluster that it requires, and its handler.
@@ -110,6 +114,11 @@ func operations() map[string]operation {
 		opSaveLost: {node, (*Service).saveLost},
 		opClients:  {node, (*Service).reportClients},
 		opSettle:   {node, (*Service).settle},
+
+		"back":       {alter, (*Service).back},
+		opBackReport: {node, (*Service).reportForBack},
+		opBackRead:   {node, (*Service).readForBack},
+		opBackAbort:  {node, (*Service).abortForBack},
 	}
 }
 

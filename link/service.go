@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,8 @@ type Options struct {
 	CreateOffsetsTopic func()
 	// CreateShareStateTopic creates the topic of the share coordinators if it is missing. It may be nil.
 	CreateShareStateTopic func()
+	// DialLocal connects to this node's own broker, with a node's rights. If it is nil, `link back` fails.
+	DialLocal func() (net.Conn, error)
 	// Retrying is called when a background operation failed and will be retried. It may be nil.
 	Retrying func(operation string, err error, attrs ...any)
 }

@@ -20,6 +20,7 @@ type stored struct {
 type progress struct {
 	Users  importedUsers `json:"users,omitzero"`
 	Switch *switchRecord `json:"switch,omitempty"`
+	Back   *backRecord   `json:"back,omitempty"`
 }
 
 func storedOf(l *controller.Link) (s stored) {

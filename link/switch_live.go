@@ -112,6 +112,7 @@ func (s *source) takeOverLive(ctx context.Context, l *controller.Link, deadline 
 	}
 	step("verified")
 	c = stateChange(&c.Link, controller.LinkLeading, l.Epoch+1)
+	s.recordSwitch(&c.Link, all)    // for switchRecord.Switched, which needs all open transactions
 	for i := range all.Partitions { // forwarded transactions continue here, so they are no late writes if the source commits them too
 		all.Partitions[i].Open = known.directTransactions(&all.Partitions[i])
 	}

@@ -31,7 +31,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 func (m *Manager) apply(next *controller.Image, c controller.Changes) {
 	m.reportRetry("diskless_gc", m.referencing.load(m))
 	s := newApplyStep(m, next, c)
-	if c.ConfigsOf(controller.BrokerConfig) || c.Features {
+	if c.ConfigsOf(controller.BrokerConfig) || c.Features || m.applied && next.GoingBack() != m.image.Load().GoingBack() {
 		m.setThrottles()
 		inherited := inheritedSettings(m.config, next)
 		s.defaultsChanged = !slices.Equal(inherited, m.inherited)
@@ -68,7 +68,9 @@ func (m *Manager) apply(next *controller.Image, c controller.Changes) {
 // inheritedSettings returns the dynamic broker configs and the feature on which all topics depend. Only a change of one
 // reconfigures all partitions, which delays elections on a large node. A drain or a throttle does not.
 func inheritedSettings(c *config.Config, image *controller.Image) []string {
-	values := []string{image.BackStep(), strconv.FormatBool(image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel)}
+	values := []string{
+		image.BackStep(), strconv.FormatBool(image.GoingBack()), strconv.FormatBool(image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel),
+	}
 	for _, k := range config.Keys() {
 		if k.Scope == config.TopicScope {
 			value, _ := c.TopicDefault(k.Name)
@@ -226,6 +228,8 @@ func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettin
 	}
 	settings = s.m.referencing.adjust(t.ID, settings)
 	settings.writesBlocked = s.next.BackStep() != ""
+	settings.goingBack = s.next.GoingBack() && !kafkaproto.InternalTopic(t.Name) && !t.KeepsLost()
+	settings.log.SuspendRetention = settings.goingBack && !settings.log.Tiered // local retention loses no record
 	if old != nil {
 		settings.traffic = old.settings.traffic
 	}

@@ -11,12 +11,14 @@ import (
 // which followers have too, because any of them may be the leader when a lagging replica returns.
 type replicaChecker struct{ m *Manager }
 
-// FullyReplicated implements log.ReplicaChecker. A copy in another log directory counts as a lagging replica.
+// FullyReplicated implements log.ReplicaChecker. A copy in another log directory counts as a lagging replica. So does the former
+// source of a switched link: after `link back`, it would otherwise keep the keys whose tombstones have expired here.
 func (c replicaChecker) FullyReplicated(id kafkaproto.TopicPartition) bool {
-	if p, err := c.m.Partition(id); err != nil || p.moving() != nil {
+	image := c.m.image.Load()
+	if p, err := c.m.Partition(id); err != nil || p.moving() != nil || image.SwitchedLink() != nil && !p.topic.Load().log.Internal {
 		return false
 	}
-	p, ok := c.m.image.Load().Partition(id)
+	p, ok := image.Partition(id)
 	return ok && len(p.ISR) == len(p.Replicas)
 }
 

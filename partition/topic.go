@@ -26,6 +26,7 @@ type topicSettings struct {
 	sampled       bool // message.validation; see validate_sample.go
 	adaptive      bool // the flush policy; see adaptive.go
 	writesBlocked bool // during a rollback to Apache Kafka; see errImportRollback
+	goingBack     bool // see errLinkBack
 
 	delay    time.Duration // delivery.delay.ms; see delay.go
 	iceberg  bool          // the topic has a table; see hold.go

@@ -25,7 +25,7 @@ quotas. The copies are mirrors: they are read-only until a switch or a promotion
   streambus link describe old
   streambus link switch old`,
 	}
-	c.AddCommand(newLinkCreate(a), newLinkAlter(a), newLinkDescribe(a), newLinkSwitch(a), newLinkPromote(a), newLinkSave(a), newLinkDelete(a), newLinkUsers(a))
+	c.AddCommand(newLinkCreate(a), newLinkAlter(a), newLinkDescribe(a), newLinkSwitch(a), newLinkPromote(a), newLinkSave(a), newLinkBack(a), newLinkDelete(a), newLinkUsers(a))
 	group(c)
 	return c
 }

@@ -151,6 +151,9 @@ var LinkRules = []Rule[string]{
 	{[]string{"release", "hand-over"}, "Needs the link's version of the hold."},
 	{[]string{"hold"}, "Needs a leading link. A copy pauses writes until its hold expires."},
 	{[]string{"pair"}, "Needs the same peer cluster, and checks that cluster's current state."},
+	{[]string{"back"}, "Comes from a client. A copy stores nothing without the link's version, and the source rejects its batches by their sequence numbers."},
+	{[]string{"back-abort"}, "Applies only while the cluster rejects writes for `link back`."},
+	{[]string{"back-report", "back-read"}, readOnly},
 	{[]string{"describe", "peer", "report", "clients", "settle"}, readOnly},
 	{[]string{"create", "alter", "switch", "promote", "save", "delete", "users"}, fromClient},
 }

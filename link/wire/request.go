@@ -9,7 +9,8 @@ type LinkRequest struct {
 	Name   string `json:"name,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 	// Force overrides a safety check. create and users replace existing entries, promote proceeds although the source
-	// is reachable, switch proceeds although the source has clients or other users, and delete removes the mirrors.
+	// is reachable, switch proceeds although the source has clients or other users, delete removes the mirrors,
+	// and back skips deleted records.
 	Force bool `json:"force,omitempty"`
 
 	// Mode is standby, forwarding, readable or paired. If it is empty, an existing link keeps its mode, and a new one is a standby
@@ -19,6 +20,8 @@ type LinkRequest struct {
 	Changed          []string `json:"changed,omitempty"`
 	DeleteMirrors    bool     `json:"delete_mirrors,omitempty"`     // for alter: delete the mirrors of excluded topics
 	IgnoreLateWrites bool     `json:"ignore_late_writes,omitempty"` // for delete
+	Cancel           bool     `json:"cancel,omitempty"`             // for back: accept writes again
+	Continue         bool     `json:"continue,omitempty"`           // for back: not the command's first request, so it fails after a cancellation
 
 	Settings LinkSettings `json:"settings,omitzero"`
 	Source   *LinkAccess  `json:"source,omitempty"`

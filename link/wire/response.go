@@ -6,6 +6,14 @@ type LinkResponse struct {
 	Notes  []string     `json:"notes,omitempty"`  // what was done, or would be in a dry run
 	Groups []LinkGroup  `json:"groups,omitempty"` // set by promote
 	Mode   string       `json:"mode,omitempty"`   // set by the dry runs of create and alter
+	// Unfinished is set by back if the request must be repeated, with Continue.
+	Unfinished *LinkUnfinished `json:"unfinished,omitempty"`
+}
+
+// LinkUnfinished is the progress of `link back`.
+type LinkUnfinished struct {
+	Offsets int64  `json:"offsets"`           // that remain to be copied; -1 if unknown
+	Waiting string `json:"waiting,omitempty"` // a transient error
 }
 
 // LinkGroup describes the lag of the offsets that a link has copied for a consumer group.

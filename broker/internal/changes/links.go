@@ -10,7 +10,7 @@ import (
 func DescribeLink(resource string, body []byte, code int16) *List {
 	var req struct {
 		DryRun           bool `json:"dry_run"`
-		Force            bool
+		Force, Cancel    bool
 		Mode             string
 		Changed          []string
 		DeleteMirrors    bool `json:"delete_mirrors"`
@@ -32,6 +32,9 @@ func DescribeLink(resource string, body []byte, code int16) *List {
 	l := newList()
 	l.DryRun = req.DryRun
 	l.add(resource, code, "force=%t", req.Force || req.DeleteMirrors || req.IgnoreLateWrites)
+	if req.Cancel {
+		l.add(resource, code, "cancel")
+	}
 	for _, address := range req.Source.Bootstrap {
 		l.add(resource, code, "source %q", names(address))
 	}

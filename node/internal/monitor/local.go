@@ -242,7 +242,9 @@ func (l *Local) collect() {
 		status.SchemaRegistry.ConfigIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {
 			behind := time.Duration(lag.SecondsBehind * float64(time.Second))
-			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems, LateWrites: lag.LateWrites})
+			status.Links = append(status.Links, health.Link{
+				Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems, LateWrites: lag.LateWrites, GoingBack: s.Image().GoingBack(),
+			})
 		})
 		s.addGroups(l.ctx, &status)
 	}

@@ -1,0 +1,21 @@
+package controller
+
+import "math"
+
+// GoingBackDeadline is the Link.Deadline of a leading link during and after `streambus link back`. The pause has no end:
+// the cluster rejects records and offset commits until the command is cancelled, or the link is deleted.
+const GoingBackDeadline = math.MaxInt64
+
+// SwitchedLink returns the link over which the cluster may return to its former source, or nil.
+func (img *Image) SwitchedLink() *Link {
+	if len(img.links) == 0 || !img.links[0].Standby || img.links[0].Paired || img.links[0].State != LinkLeading {
+		return nil
+	}
+	return img.links[0]
+}
+
+// GoingBack reports whether the cluster rejects writes because of `streambus link back`.
+func (img *Image) GoingBack() bool {
+	l := img.SwitchedLink()
+	return l != nil && l.Deadline == GoingBackDeadline
+}

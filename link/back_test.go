@@ -1,0 +1,343 @@
+package link_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/testing/testwait"
+)
+
+// startSwitched returns a cluster that has taken over from source, with the record a=0.
+func startSwitched(source *cluster, o embedded.Options) (*cluster, *stepHooks) {
+	c, hooks := startForwarding(source, o)
+	c.produce(c.client(), "a=0")
+	c.switchover()
+	return c, hooks
+}
+
+func (c *cluster) backWithin(ctx context.Context, r cli.LinkRequest) (string, error) {
+	r.Name = "link"
+	result, err := cli.LinkBack(ctx, cli.Target{Bootstrap: c.Addrs(), Timeout: timeout}, r, nil)
+	return strings.Join(result.Notes, "\n"), err
+}
+
+// back expects success, and these texts in the output.
+func (c *cluster) back(r cli.LinkRequest, texts ...string) string {
+	c.t.Helper()
+	out, err := c.backWithin(c.context(), r)
+	must(c.t, err)
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			c.t.Fatalf("no %q in %s", text, out)
+		}
+	}
+	return out
+}
+
+func (c *cluster) objectsToBack(text string) {
+	c.t.Helper()
+	_, err := c.backWithin(c.context(), cli.LinkRequest{})
+	wantError(c.t, err, text)
+}
+
+// consume returns the first n committed records of a partition.
+func (c *cluster) consume(name string, partition int32, n int) (records []*kgo.Record) {
+	c.t.Helper()
+	client := c.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{name: {partition: kgo.NewOffset().AtStart()}}), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	for ctx := c.context(); len(records) < n; {
+		fetches := client.PollFetches(ctx)
+		must(c.t, fetches.Err())
+		records = append(records, fetches.Records()...)
+	}
+	return records
+}
+
+func sameRecords(t *testing.T, got, want []*kgo.Record) {
+	t.Helper()
+	must(t, equal(len(got), len(want)))
+	for i, r := range got {
+		if w := want[i]; !reflect.DeepEqual([]any{r.Key, r.Value, r.Headers, r.Timestamp}, []any{w.Key, w.Value, w.Headers, w.Timestamp}) {
+			t.Fatalf("record %d is %.200s", i, fmt.Sprintf("%q at %v, want %q at %v", r.Key, r.Timestamp, w.Key, w.Timestamp))
+		}
+	}
+}
+
+func (c *cluster) shareStart(group string) int64 {
+	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	resp, err := req.RequestWith(c.context(), c.local)
+	must(c.t, err)
+	return resp.Groups[0].Topics[0].Partitions[0].StartOffset
+}
+
+func TestBackCopiesCommittedRecordsAndTranslatesOffsets(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	c, _ := startForwarding(source, embedded.Options{})
+	c.produce(c.client(), "a=0")
+	writer := c.beginTransaction("b=1") // offset 1
+	c.switchover()
+	c.produce(writer, "b=2")
+	must(t, writer.EndTransaction(c.context(), kgo.TryCommit))
+	must(t, writer.BeginTransaction())
+	c.produce(writer, "aborted=1")
+	must(t, writer.EndTransaction(c.context(), kgo.TryAbort))
+	c.awaitLog("a=0 b=1 b=2 MARKER aborted=1 MARKER")
+	c.produce(c.local, "c=3 a")
+	must(t, writer.BeginTransaction())
+	c.produce(writer, "open=1")
+	for group, at := range map[string]int64{"before": 1, "marker": 3, "behind": 7, "end": 8} {
+		c.commit(group, at)
+	}
+	testwait.NoError(t, func() error {
+		resp, err := (&kmsg.AlterShareGroupOffsetsRequest{GroupID: "queue", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+			{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 7}}},
+		}}).RequestWith(c.context(), c.local)
+		if err != nil {
+			return err
+		}
+		return cmp.Or(kerr.ErrorForCode(resp.ErrorCode), kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	})
+
+	c.back(cli.LinkRequest{DryRun: true}, "nothing was changed", "clients must stop", "may differ")
+	must(t, source.has(topic, false, "a=0 b=1"))
+	c.back(cli.LinkRequest{}, "received 4 records", "aborts their open transactions: writer")
+	must(t, source.has(topic, false, "a=0 b=1 MARKER b=1 b=2 c=3 a"))
+	must(t, source.has(topic, true, "a=0 b=1 b=2 c=3 a"))
+	for group, at := range map[string]int64{"before": 1, "marker": 5, "behind": 6, "end": 7} {
+		source.awaitOffset(group, at)
+	}
+	must(t, equal(source.shareStart("queue"), 6))
+
+	source.commit("behind", 7)
+	source.produce(source.local, "d=4")
+	c.back(cli.LinkRequest{}, "received 4 records")
+	source.awaitOffset("behind", 7)
+	_, err := c.command(cli.LinkRequest{Op: "delete"})
+	must(t, err)
+}
+
+func TestBackKeepsContentsAndCreatesTopics(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, "message.timestamp.type=LogAppendTime", "message.timestamp.before.max.ms=1")
+	_, err := source.admin.CreateTopic(t.Context(), 1, 1, nil, "retired")
+	must(t, err)
+	c, _ := startSwitched(source, embedded.Options{})
+	c.setConfig("max.message.bytes", "5000000")
+	_, err = c.admin.DeleteTopic(t.Context(), "retired")
+	must(t, err)
+	_, err = c.admin.UpdatePartitions(t.Context(), 2, topic)
+	must(t, err)
+	_, err = c.admin.CreateTopic(t.Context(), 2, 1, map[string]*string{"retention.ms": new("-1")}, "new")
+	must(t, err)
+	producer := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(4<<20))
+	for _, name := range []string{topic, "new"} {
+		must(t, producer.ProduceSync(c.context(),
+			&kgo.Record{Topic: name, Partition: 1, Value: []byte{}, Timestamp: time.UnixMilli(1000), Headers: []kgo.RecordHeader{{Key: "h"}, {Key: "h", Value: []byte("1")}}},
+			&kgo.Record{Topic: name, Partition: 1, Key: []byte("tombstone")}).FirstErr())
+	}
+	must(t, producer.ProduceSync(c.context(), &kgo.Record{Topic: topic, Value: make([]byte, 3<<20)}).FirstErr())
+
+	out := c.back(cli.LinkRequest{}, "deleted here: retired", "--entity-name events --add-config max.message.bytes=5000000")
+	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 1)) // so the source has its own configs again
+	sameRecords(t, source.consume(topic, 0, 2), c.consume(topic, 0, 2))
+	sameRecords(t, source.consume(topic, 1, 2), c.consume(topic, 1, 2))
+	sameRecords(t, source.consume("new", 1, 2), c.consume("new", 1, 2))
+	must(t, source.has("retired", true, ""))
+}
+
+// smallBatches makes the source accept two records of numbered in a batch.
+const smallBatches = "max.message.bytes=150"
+
+func numbered(from, to int) string {
+	var words []string
+	for i := from; i < to; i++ {
+		words = append(words, fmt.Sprintf("k%d=%d", i, i))
+	}
+	return strings.Join(words, " ")
+}
+
+// interrupt starts the command, and returns when a broker has paused it after a step. resume continues the broker's request.
+func (c *cluster) interrupt(hooks *stepHooks, step string) (resume func()) {
+	c.t.Helper()
+	ctx, kill := context.WithCancel(c.context())
+	resumed := make(chan struct{})
+	resume = sync.OnceFunc(func() { close(resumed) })
+	c.t.Cleanup(resume)
+	hooks.after(step, func() {
+		kill()
+		<-resumed
+	})
+	if out, err := c.backWithin(ctx, cli.LinkRequest{}); !errors.Is(ctx.Err(), context.Canceled) {
+		c.t.Fatalf("the command has ended before %q: %s %v", step, out, err)
+	}
+	return resume
+}
+
+func TestBackResumesWithoutDuplicates(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, smallBatches)
+	c, hooks := startSwitched(source, embedded.Options{Nodes: 3})
+	c.produce(c.local, numbered(0, 60))
+	c.commit("readers", 41)
+	var delayed []func()
+	for i := range 12 { // each request stays paused while the next one runs
+		delayed = append(delayed, c.interrupt(hooks, []string{"stored", "produced", "produced"}[i%3]))
+	}
+	for _, resume := range delayed[1:11] { // the last one could finish the copy
+		resume()
+	}
+	must(t, c.Node(3).Stop(c.context()))
+	delayed = append(delayed, c.interrupt(hooks, "produced"))
+	source.whileDown(func() {})
+	delayed = append(delayed, c.interrupt(hooks, "committed"))
+	c.back(cli.LinkRequest{}, "received 60 records")
+	for _, resume := range delayed {
+		resume()
+	}
+	c.back(cli.LinkRequest{Cancel: true})
+	must(t, source.has(topic, false, "a=0 "+numbered(0, 60)))
+	source.awaitOffset("readers", 41)
+}
+
+func TestBackRejectsWritesUntilCancelled(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, smallBatches, "message.timestamp.type=LogAppendTime")
+	c, hooks := startSwitched(source, embedded.Options{})
+	c.produce(c.local, numbered(0, 6))
+	c.commit("readers", 2)
+	resume := c.interrupt(hooks, "produced")
+	c.back(cli.LinkRequest{Cancel: true}, "accepts writes")
+	resume()
+	if out := c.back(cli.LinkRequest{DryRun: true}); strings.Contains(out, "$BOOTSTRAP") {
+		t.Fatalf("the source's configs are not restored: %s", out)
+	}
+	c.produce(c.local, numbered(6, 8))
+	c.commit("readers", 6)
+	c.interrupt(hooks, "stored")()
+
+	c.whileDown(func() {})
+	c.awaitDescribed("rejects writes until")
+	_, err := c.command(cli.LinkRequest{Op: "delete"})
+	wantError(t, err, "rejects writes until")
+	testwait.NoError(t, func() error {
+		err := c.client(kgo.RecordRetries(1), kgo.DisableIdempotentWrite()).ProduceSync(c.context(), kgo.StringRecord("rejected")).FirstErr()
+		if err == nil {
+			t.Fatal("a record was accepted")
+		}
+		return equal(errors.Is(err, kerr.NotEnoughReplicas), true)
+	})
+	commit := &kmsg.OffsetCommitRequest{Version: 2, Group: "readers", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
+		{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7}}},
+	}}
+	c.awaitOffset("readers", 6)
+	must(t, equal(send[*kmsg.OffsetCommitResponse](c, commit).Topics[0].Partitions[0].ErrorCode, kerr.CoordinatorLoadInProgress.Code))
+
+	c.back(cli.LinkRequest{}, "received 8 records")
+	must(t, source.has(topic, false, "a=0 "+numbered(0, 8)))
+	source.awaitOffset("readers", 6)
+	c.back(cli.LinkRequest{Cancel: true})
+	_, err = c.command(cli.LinkRequest{Op: "delete"}) // rejected after late writes
+	must(t, err)
+}
+
+func TestBackOfCompactedTopic(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "delete.retention.ms=0")
+	c, hooks := startForwarding(source, embedded.Options{})
+	plain := c.client()
+	c.produce(plain, "deleted=0")
+	writer := c.beginTransaction("replaced=old kept=1")
+	c.produce(plain, "replaced=new")
+	c.switchover()
+	must(t, writer.EndTransaction(c.context(), kgo.TryCommit))
+	c.setConfig("min.compaction.lag.ms", "3600000")
+	c.produce(c.local, "deleted k=1")
+	c.interrupt(hooks, "produced")()
+	c.back(cli.LinkRequest{Cancel: true})
+	c.produce(c.local, "k=2 gone=1 gone")
+	c.setConfig("min.compaction.lag.ms", "0")
+	c.compactTo("kept=1 replaced=new MARKER deleted k=2 gone")
+	c.produce(c.local, "k=3")
+	c.compactTo("kept=1 replaced=new MARKER deleted gone k=3") // the tombstones outlive delete.retention.ms
+
+	c.back(cli.LinkRequest{})
+	testwait.NoError(t, func() error {
+		source.produce(source.local, filler)
+		return source.has(topic, true, "replaced=new kept=1 k=3")
+	})
+}
+
+func TestBackObjectsToAnIncompleteResult(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	c, _ := startForwarding(source, embedded.Options{})
+	c.objectsToBack("has no way back")
+	c.switchover()
+	c.produce(c.local, "a=1 b=2 c=3")
+	c.commit("readers", 2)
+
+	_, err := c.admin.DeleteRecords(c.context(), offsetAt(1))
+	must(t, err)
+	c.setConfig("retention.ms", "-1")
+	source.produce(source.local, "late=1")
+	for _, side := range []*cluster{source, c} {
+		_, err = side.admin.CreateTopic(t.Context(), 1, 1, nil, "both")
+		must(t, err)
+		must(t, side.local.ProduceSync(c.context(), &kgo.Record{Topic: "both"}).FirstErr())
+	}
+	heartbeat := source.joinAlone()
+	for _, text := range []string{"events-0 (offsets 0 to 0)", "--add-config 'retention.ms=-1'", "late writes in", "another topic both", "members at the source: readers"} {
+		c.objectsToBack(text)
+	}
+	c.produce(c.local, "d=4") // an objection rejects no write
+
+	source.setConfig("retention.ms", "-1")
+	_, err = source.admin.DeleteTopic(t.Context(), "both")
+	must(t, err)
+	send[kmsg.Response](source, &kmsg.LeaveGroupRequest{Group: "readers", MemberID: heartbeat.MemberID})
+	_, err = c.command(cli.LinkRequest{Op: "save"})
+	must(t, err)
+	c.objectsToBack("--skip-deleted")
+	c.back(cli.LinkRequest{Force: true}, "warning: retention or a request has deleted records")
+	must(t, source.has(topic, true, "late=1 b=2 c=3 d=4"))
+	source.awaitOffset("readers", 2)
+}
+
+func TestBackNoticesADeletionDuringTheCopy(t *testing.T) {
+	t.Parallel()
+	c, hooks := startSwitched(startSource(t), embedded.Options{})
+	c.produce(c.local, "b=1")
+	c.interrupt(hooks, "stored")
+	_, err := c.admin.DeleteTopic(t.Context(), topic)
+	must(t, err)
+	c.objectsToBack("events (the whole topic)")
+}
+
+func TestBackOfDisklessAndTieredRecords(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	c, _ := startWithStore(t, map[string]string{"log.diskless.enable": "true"})
+	_, err := c.command(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access()})
+	must(t, err)
+	c.switchover()
+	c.awaitConfig("diskless.enable", "true")
+	c.produce(c.local, "a=1 b=2")
+	c.emptyLocalLog(2)
+	c.produce(c.local, "c=3")
+	out := c.back(cli.LinkRequest{}, "received 3 records")
+	must(t, source.has(topic, false, "a=1 b=2 c=3"))
+	must(t, equal(strings.Contains(out, "diskless"), false))
+}
