@@ -43,12 +43,22 @@ func TestLiveSwitch(t *testing.T) {
 }
 
 func startLiveMigration(t *testing.T, zooKeeper bool) *liveMigration {
+	m := startLiveClusters(t, zooKeeper)
+	if zooKeeper {
+		m.addApplications("classic")
+	} else {
+		m.addApplications("streams")
+	}
+	return m
+}
+
+func startLiveClusters(t *testing.T, zooKeeper bool, kafkaProperties ...string) *liveMigration {
 	needJava(t)
 	bus := startSecuredNodes(t, clusterNodes, "sasl.enabled.mechanisms=SCRAM-SHA-512", "auto.leader.rebalance.enable=false")
 	m := &liveMigration{t: t, bus: bus, kafka: &securedNodes{dir: bus.dir, encrypted: freePorts(t, clusterNodes)}, pauses: map[string]*time.Duration{}}
-	prepare, version, protocol := newSites, kafka4, "streams"
+	prepare, version := newSites, kafka4
 	if zooKeeper {
-		prepare, version, protocol = newZooKeeperSites, kafka3, "classic"
+		prepare, version = newZooKeeperSites, kafka3
 	}
 	sites := prepare(t, version, clusterNodes)
 	for i, s := range sites {
@@ -61,6 +71,7 @@ func startLiveMigration(t *testing.T, zooKeeper bool) *liveMigration {
 			listeners += ",CONTROLLER://" + s.bus.cluster
 			s.addProperties("controller.quorum.fetch.timeout.ms=20000", "broker.session.timeout.ms=30000") // for a busy machine
 		}
+		s.addProperties(kafkaProperties...)
 		s.addProperties(listeners, s.authorizer(), "super.users=User:ANONYMOUS", "default.replication.factor=3", "min.insync.replicas=2",
 			"num.io.threads=2", "num.network.threads=1", "log.cleaner.backoff.ms=15000",
 			"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,LINK:SASL_SSL", "sasl.enabled.mechanisms=SCRAM-SHA-512",
@@ -83,7 +94,6 @@ func startLiveMigration(t *testing.T, zooKeeper bool) *liveMigration {
 		}
 	}
 	m.kafka.allow("topic:* User:denied * all allow", "topic:lines User:denied * write deny", "topic:lines User:denied * read deny")
-	m.addApplications(protocol)
 	return m
 }
 
