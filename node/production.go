@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/production"
 	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
+	"github.com/streambus/streambus/security"
 )
 
 // productionChecker runs production.NodeChecks on this node's configuration. It does no I/O, because a status response waits for it.
@@ -36,6 +37,9 @@ func (p productionChecker) run() *production.Node {
 	}
 	if p.config.String("authorizer.class.name") == "" {
 		result.Fail(production.Authorization, "authorizer.class.name is not set")
+	}
+	if superUsers, _ := security.ParseSuperUsers(p.config.String("super.users")); superUsers[security.Anonymous] { // package config has validated it
+		result.Fail(production.Authorization, "super.users includes %s", security.Anonymous)
 	}
 	for _, key := range []string{"unsafe.accept.corruption", "unsafe.allow.empty.metadata", "unclean.leader.election.enable"} {
 		if p.config.Bool(key) {

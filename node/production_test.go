@@ -84,7 +84,8 @@ func TestProductionChecksWhatOlderProgramsRelyOn(t *testing.T) {
 
 		for authentication, findings := range map[string]int{"none": 1, "required": 0} {
 			secured := startNode(t, env.NewMem(), "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-				"admin.listener=127.0.0.1:0", "log.flush.policy=adaptive", "admin.metrics.authentication="+authentication)
+				"admin.listener=127.0.0.1:0", "log.flush.policy=adaptive", "admin.metrics.authentication="+authentication, "super.users=User:ANONYMOUS")
+			expect(secured, production.Authorization, 1)
 			expect(secured, production.MetricsAccess, findings)
 			expect(secured, production.FlushPolicy, 0)
 		}

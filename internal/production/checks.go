@@ -111,10 +111,10 @@ var checks = []Check{
 	},
 	{
 		Name: Authorization, Title: "Authorization", Manual: "security.md#set-up-tls-scram-and-acls",
-		Requirement: "Every node has an authorizer.",
+		Requirement: "Every node has an authorizer, and `User:ANONYMOUS` is not a super user.",
 		Why:         "A node without one ignores ACLs, so each user that connects to it can read, write and delete all data.",
 		Fix: "Add ACLs for your applications, and set `super.users` and " +
-			"`authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer` on all nodes.",
+			"`authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer` on all nodes. Give anonymous clients ACLs instead of listing them in `super.users`.",
 	},
 	{
 		Name: TLS, Title: "TLS", Manual: "security.md#set-up-tls-scram-and-acls",
