@@ -22,6 +22,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -77,6 +78,9 @@ func handleMetadata(s *Server, r *request) {
 		}
 	} else {
 		resp.Topics = m.requestedTopics(req, failed)
+	}
+	if r.source != nil {
+		forwarding.CorrectMetadata(r.source, m.image, req, resp)
 	}
 	m.topology = m.withoutUnusedBrokers(&r.conn.diskless, resp.Topics)
 	resp.Brokers = m.brokers(s.liveness)

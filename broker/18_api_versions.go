@@ -57,9 +57,8 @@ func handleAPIVersions(s *Server, r *request) {
 	if req.Version >= 3 {
 		s.addFeatures(resp, req.Version)
 	}
-	if err := limitToSource(r, resp); err != nil {
-		r.closeInsteadOfReply(err)
-		return
+	if r.source != nil && !isFromNode(r) { // a node has named itself only now
+		r.conn.forwarding.LimitVersions(r.source, resp)
 	}
 	r.reply(resp)
 }

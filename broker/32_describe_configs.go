@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -65,6 +66,9 @@ func (s *Server) describeResource(r *request, image *controller.Image, req *kmsg
 	out.ErrorMessage = kmsg.StringPtr("")
 	out.Configs = []kmsg.DescribeConfigsResponseResourceConfig{}
 	err := r.authorizeConfigs(kmsg.ACLOperationDescribeConfigs, requested.ResourceType, requested.ResourceName)
+	if err == nil && r.source != nil && requested.ResourceType == kmsg.ConfigResourceTypeTopic && forwarding.IsDeleted(r.source, image, requested.ResourceName) {
+		err = kafkaproto.ErrUnknownTopicOrPartition
+	}
 	var configs []config.Described
 	if err == nil {
 		requested.ResourceName = r.conn.ownName(requested.ResourceType, requested.ResourceName)

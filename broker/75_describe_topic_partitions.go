@@ -16,12 +16,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func handleDescribeTopicPartitions(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeTopicPartitionsRequest)
+	if r.source != nil {
+		r.source.Sync()
+	}
 	image := s.quorum.Image()
 	names, err := pageOfTopics(image, req)
 	if err != nil {
@@ -44,6 +48,9 @@ func handleDescribeTopicPartitions(s *Server, r *request) {
 		if !page.add(name, from) {
 			break
 		}
+	}
+	if r.source != nil {
+		forwarding.CorrectPartitions(r.source, image, req, page.resp)
 	}
 	r.reply(page.resp)
 }

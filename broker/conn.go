@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
+	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/internal/env"
@@ -55,10 +56,10 @@ type conn struct {
 	writeTask      taskpool.Task // writeReady, bound once
 	socket         socketState
 
-	gateway  *gateway.Client // nil until a request is forwarded; reader only
-	caughtUp atomic.Bool     // the last forwarded fetch returned few records
-	diskless disklessConn
-	source   *sourceConn // nil unless a forwarding standby has served the client; reader only
+	gateway    *gateway.Client // nil until a request is forwarded; reader only
+	caughtUp   atomic.Bool     // the last forwarded fetch returned few records
+	diskless   disklessConn
+	forwarding *forwarding.Conn // nil unless a forwarding standby has served the client; reader only
 
 	mu           sync.Mutex
 	changed      sync.Cond // on mu: a response became ready or was written, or the connection ended
@@ -376,7 +377,7 @@ func (c *conn) finish() {
 	if c.gateway != nil {
 		c.gateway.Close()
 	}
-	c.source.close()
+	c.forwarding.Close()
 	c.s.clientMetrics.Remove(c.metricsClient)
 	c.s.sharing.disconnected(c)
 	c.s.removeConn(c)

@@ -104,7 +104,7 @@ func (c *conn) dispatch(f *frame) bool {
 		return false
 	}
 	image := c.s.quorum.Image()
-	if (image.Standby() != nil || c.source != nil) && handledByStandby(r) {
+	if (image.Standby() != nil || c.forwarding != nil) && handledByStandby(r) {
 		return true
 	}
 	c.enqueue(r)

@@ -55,6 +55,7 @@
 //   - internal/changes describes a request's changes for the audit log.
 //   - internal/clientmetrics keeps the subscriptions to client metrics (KIP-714).
 //   - internal/fairshare divides the memory for requests, sessions and coordinator state among principals.
+//   - internal/forwarding passes the requests of a standby's clients to the other cluster.
 //   - internal/gather reads neighbouring spans of a fetch response with one system call.
 //   - internal/standby decides whether a standby cluster serves, delays, proxies or rejects a request.
 //   - internal/taskpool runs small tasks inline or on workers.

@@ -24,6 +24,10 @@ func errorResponse(req kmsg.Request, err error) kmsg.Response {
 		fillElements(reflect.ValueOf(&r.TransactionStates).Elem(), reflect.ValueOf(req.(*kmsg.DescribeTransactionsRequest).TransactionalIDs), err)
 	case *kmsg.ShareGroupDescribeResponse:
 		fillElements(reflect.ValueOf(&r.Groups).Elem(), reflect.ValueOf(req.(*kmsg.ShareGroupDescribeRequest).GroupIDs), err)
+	case *kmsg.DeleteTopicsResponse:
+		for _, name := range req.(*kmsg.DeleteTopicsRequest).TopicNames {
+			r.Topics = append(r.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: kafkaproto.Code(err), ErrorMessage: kafkaproto.Message(err)})
+		}
 	case *kmsg.CreateACLsResponse:
 		fillElements(reflect.ValueOf(&r.Results).Elem(), reflect.ValueOf(req.(*kmsg.CreateACLsRequest).Creations), err)
 	case *kmsg.DeleteACLsResponse:

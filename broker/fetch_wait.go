@@ -241,6 +241,13 @@ func isUnknown(err error) bool {
 	return errors.Is(err, kafkaproto.ErrUnknownTopicOrPartition) || errors.Is(err, kafkaproto.ErrUnknownTopicID)
 }
 
+func unknownTopic(key partitionKey) error {
+	if key.byID {
+		return kafkaproto.ErrUnknownTopicID
+	}
+	return kafkaproto.ErrUnknownTopicOrPartition
+}
+
 // read reads one partition into p.result.
 func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	if err := f.authorize(p.key); err != nil {
@@ -254,6 +261,10 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 			return
 		}
 		p.resolvedIn = f.image.LastIndex()
+	}
+	if f.replica < 0 && f.r.source != nil && f.r.source.Lacks(p.part.ID().Topic) {
+		p.result = failedRead(unknownTopic(p.key))
+		return
 	}
 	if f.waiter != nil && p.waitedIn != f.session.waits && !p.hasOwnWaiter() {
 		p.waitedIn = f.session.waits
@@ -270,7 +281,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	if f.replica < 0 && redirectLink(f.r, f.image) != nil && standbyClient(f.r).PollsMetadata {
 		currentEpoch, lastEpoch = kafkaproto.NoLeaderEpoch, kafkaproto.NoLeaderEpoch
 	}
-	if f.replica < 0 && lastEpoch >= 0 && upstreamFor(f.r, f.image) != nil { // a lagging mirror would report a truncation
+	if f.replica < 0 && lastEpoch >= 0 && f.r.source != nil { // a lagging mirror would report a truncation
 		lastEpoch = kafkaproto.NoLeaderEpoch
 	}
 	if budget.scarce {

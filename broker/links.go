@@ -22,8 +22,8 @@ type Links interface {
 	// authorized the creation of topics, if the request allows it.
 	AskSource(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
 	// Relay sends Produce, OffsetCommit, Heartbeat or LeaveGroup to the leaders or the coordinator in the active
-	// cluster, with a timeout. Topics need both a name and an id. A Produce response has one entry per batch, in
-	// request order. If Relay returns an error, no batch was written.
+	// cluster, with a timeout. Topics need both a name and an id. A Produce response has the request's topics and
+	// partitions, in order. If Relay returns an error, no batch was written.
 	Relay(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
 }
 

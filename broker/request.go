@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -31,6 +32,7 @@ type request struct {
 	trace        *Trace        // nil unless the request is traced
 	throttleTime time.Duration // quota delay to report in the response; see quota.go
 	audit        requestAudit
+	source       forwarding.Source // nil unless a forwarding standby serves a client; see decide
 
 	// The remaining fields are guarded by conn.mu until done is set, and belong to the writer after that.
 	next          *request

@@ -9,10 +9,10 @@ package broker
 //     one connection per broker id, and the Java and Python clients check the address only when they connect.
 //   - Clients must never learn a leader epoch of the standby. Its epochs are higher than those of the active cluster,
 //     so the client would ignore that cluster's metadata from then on.
-//   - During a switchover, when the clusters exchange roles, requests wait. Afterwards some are proxied; see
-//     standby_relay.go.
+//   - During a switchover, when the clusters exchange roles, requests wait. Afterwards some are relayed.
 //
-// A forwarding standby keeps its clients instead; see standby_forward.go.
+// A forwarding standby keeps its clients instead: it presents its own brokers, serves fetches from its mirrors, and forwards writes and
+// coordinator requests to the source. standby_forward.go does both the forwarding and the relaying.
 
 import (
 	"errors"
@@ -21,16 +21,22 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// isStandbyLocal reports whether a standby serves the request's client itself.
+func isFromNode(r *request) bool {
+	return r.principal.Type == nodes.PrincipalType || standby.IsNode(r.conn.software, r.conn.softwareVersion)
+}
+
+// isStandbyLocal reports whether a standby that redirects its clients serves the request's sender itself.
 func isStandbyLocal(r *request) bool {
-	return standby.IsLocal(textOf(r.header.ClientID), r.conn.preauthenticated || r.principal.Type == nodes.PrincipalType)
+	return r.conn.preauthenticated || isFromNode(r) || standby.IsTool(textOf(r.header.ClientID))
 }
 
 func standbyClient(r *request) standby.Client {
@@ -40,10 +46,15 @@ func standbyClient(r *request) standby.Client {
 // redirectLink returns the link to the active cluster if the request's client must be redirected there, and nil
 // otherwise.
 func redirectLink(r *request, image *controller.Image) *controller.Link {
-	if l := image.Standby(); l != nil && !isStandbyLocal(r) && r.conn.s.upstream(image) == nil {
+	if l := image.Standby(); l != nil && !isStandbyLocal(r) && r.conn.s.forwardingSource(image) == nil {
 		return l
 	}
 	return nil
+}
+
+// readsFromMirrors reports whether a standby that redirects a consumer serves its fetch.
+func readsFromMirrors(r *request, l *controller.Link) bool {
+	return standbyClient(r).PollsMetadata && standby.Relaying(r.conn.s.env.Clock.Now(), l)
 }
 
 // isLinkedWith reports whether clients can be redirected between this cluster and the given one. Such a client may have
@@ -55,43 +66,93 @@ func isLinkedWith(image *controller.Image, cluster string) bool {
 // standbyPause is the interval at which a waiting request checks whether a switchover has finished.
 const standbyPause = 5 * time.Millisecond
 
-// awaitSwitch blocks the connection's reader during a switchover. It returns the standby link, or nil if this cluster
-// is now active.
-func awaitSwitch(r *request) (l *controller.Link, waited bool) {
+// decide returns the standby link, or nil, and what to do with a request now. It sets r.source.
+func decide(r *request, waited bool) (*controller.Link, standby.Action) {
+	c := r.conn
+	image := c.s.quorum.Image()
+	situation := standby.Situation{Now: c.s.env.Clock.Now(), Link: image.Standby(), Conn: c.standby, Waited: waited}
+	r.source = nil
+	if !isFromNode(r) {
+		r.source = c.s.forwardingSource(image)
+	}
+	if r.source == nil {
+		situation.Client = standbyClient(r)
+		situation.Local = isStandbyLocal(r)
+		return situation.Link, standby.Decide(situation, r.req)
+	}
+	if c.forwarding == nil {
+		c.forwarding = newForwardingConn(c)
+	}
+	situation.Forwarding = true
+	situation.Local = forwarding.IsLocal(r.source, image, r.req)
+	return situation.Link, standby.Decide(situation, r.req)
+}
+
+// awaitDecision is decide, but blocks the connection's reader during a switch. It returns Wait only if the connection is ending.
+func awaitDecision(r *request) (*controller.Link, standby.Action) {
 	c, s := r.conn, r.conn.s
-	c.mu.Lock()
-	c.startWriterLocked()
-	c.mu.Unlock()
-	if s.node.catchUp != nil {
+	startWriter := func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.startWriterLocked()
+	}
+	if s.node.catchUp != nil && redirectLink(r, s.quorum.Image()) != nil && !standby.AlwaysServed(r.req) {
+		startWriter()
 		s.node.catchUp(r.ctx) // the other cluster may learn before this node that this cluster has become active
 	}
-	for l = s.quorum.Image().Standby(); standby.Switching(l) && r.beginWait(nil); l, waited = s.quorum.Image().Standby(), true {
+	for waited := false; ; waited = true {
+		l, action := decide(r, waited)
+		if action != standby.Wait || !r.beginWait(nil) {
+			return l, action
+		}
+		// A client that has given up retries on another connection, and a late EndTxn could then end its next transaction.
+		if r.source != nil && kmsg.Key(r.req.Key()) != kmsg.Produce && c.isDisconnected() {
+			return l, action
+		}
+		startWriter()
 		<-s.env.Clock.NewTimer(standbyPause).C()
 	}
-	return l, waited
 }
 
 // handledByStandby applies the standby rules to a request that has not been enqueued yet. It returns true if it has
-// enqueued and completed the request, and false if the normal handler must run.
+// enqueued the request, and false if the normal handler must run.
 func handledByStandby(r *request) bool {
+	c := r.conn
+	l, action := awaitDecision(r)
+	var closeErr error
+	switch {
+	case l == nil && c.forwarding != nil && !forwarding.IsReadLocally(r.req):
+		closeErr = endForwarding(r)
+	case action == standby.Serve:
+	case r.source == nil:
+		return redirect(r, l, action)
+	case action == standby.Wait:
+		closeErr = forwarding.ErrSwitched
+	case c.software != "" && !c.forwarding.HasLimitedVersions(): // it connected before this cluster began to forward
+		closeErr = forwarding.ErrOldVersions
+	case c.options.Gateway != nil && forwards(r.req): // the next node forwards it
+	default:
+		c.enqueue(r)
+		forwardToSource(r)
+		return true
+	}
+	if closeErr != nil {
+		c.enqueue(r)
+		r.closeInsteadOfReply(closeErr)
+	}
+	return closeErr != nil
+}
+
+// redirect is handledByStandby for a request that is relayed or rejected.
+func redirect(r *request, l *controller.Link, action standby.Action) bool {
 	c, s := r.conn, r.conn.s
-	if c.source != nil || upstreamFor(r, s.quorum.Image()) != nil {
-		if handled := handledByForwarding(r); handled || redirectLink(r, s.quorum.Image()) == nil {
-			return handled
-		}
-	}
-	if standby.AlwaysServed(r.req) || isStandbyLocal(r) {
-		return rejectedForTool(r)
-	}
-	l, waited := awaitSwitch(r)
 	var resp kmsg.Response
 	var all bool
-	switch standby.Decide(s.env.Clock.Now(), l, standbyClient(r), r.req, c.standby, waited) {
-	case standby.Serve:
-		return false
-	case standby.Relay:
-		resp, all = relay(r, l)
-	case standby.Reject, standby.Wait: // Wait: the connection is closing
+	if action == standby.Relay {
+		resp, all = relay(r, l, r.req)
+	}
+	if _, produced := resp.(*kmsg.ProduceResponse); produced {
+		r.throttleTime = r.recordUsage(security.ProducerByteRate, float64(r.bytesIn))
 	}
 	if resp == nil && s.quorum.Image().Standby() == nil { // this cluster has become active in the meantime
 		return false
@@ -240,24 +301,34 @@ func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.I
 // createAtSource is createMissing on a standby. The active cluster's auto.create.topics.enable decides. A forwarding standby also mirrors
 // the topics that exist there. After a failure the topics stay unknown, and the client retries.
 func createAtSource(r *request, req *kmsg.MetadataRequest, image *controller.Image) {
-	s, up := r.conn.s, upstreamFor(r, image)
-	if up == nil && isStandbyLocal(r) {
+	s := r.conn.s
+	if r.source == nil && isStandbyLocal(r) {
 		return
+	}
+	var missing []string
+	if r.source != nil && (requestsAllTopics(req) || len(req.Topics) > 0) {
+		r.source.Sync()
+		for _, t := range req.Topics {
+			if name := textOf(t.Topic); forwarding.IsDeleted(r.source, image, name) && r.may(describeTopic, name) {
+				missing = append(missing, name)
+			}
+		}
+	}
+	for _, t := range s.missingTopics(r, req) {
+		missing = append(missing, t.Name)
 	}
 	create := kmsg.NewPtrMetadataRequest()
 	create.AllowAutoTopicCreation = req.Version < 4 || req.AllowAutoTopicCreation
-	var missing []string
-	for _, t := range s.missingTopics(r, req) {
-		missing = append(missing, t.Name)
-		if create.AllowAutoTopicCreation && (r.may(createOnCluster, clusterResource) || r.may(createTopic, t.Name)) {
-			create.Topics = append(create.Topics, kmsg.MetadataRequestTopic{Topic: &t.Name})
+	for _, name := range missing {
+		if create.AllowAutoTopicCreation && (r.may(createOnCluster, clusterResource) || r.may(createTopic, name)) {
+			create.Topics = append(create.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 		}
 	}
-	if len(create.Topics) > 0 && !isPaused(s.env.Clock.Now(), image.Standby()) {
+	if len(create.Topics) > 0 && !standby.Paused(s.env.Clock.Now(), image.Standby()) {
 		_, _ = s.links.AskSource(r.ctx, image.Standby().Name, create)
 	}
-	if up != nil && len(missing) > 0 {
-		up.Mirror(missing...)
+	if r.source != nil && len(missing) > 0 {
+		r.source.Mirror(missing...)
 	}
 }
 

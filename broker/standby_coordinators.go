@@ -23,16 +23,16 @@ func coordinatorOfStandby(r *request, kind int8, topic, key string) (c coordinat
 	c = coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}, err: kafkaproto.ErrCoordinatorNotAvailable}
 	sourceReq := kmsg.NewPtrFindCoordinatorRequest()
 	sourceReq.CoordinatorType, sourceReq.CoordinatorKeys = kind, []string{key}
-	switch up := upstreamFor(r, image); {
-	case l == nil, up != nil && isMirror(image, topic):
+	switch {
+	case l == nil, r.source != nil && isMirror(image, topic):
 		return c, false
-	case up != nil: // the source creates the topic on demand. If it fails, the client retries
+	case r.source != nil: // the source creates the topic on demand. If it fails, the client retries
 		_, _ = s.links.AskSource(r.ctx, l.Name, sourceReq)
-		up.Mirror(topic)
+		r.source.Mirror(topic)
 		return c, !isMirror(s.quorum.Image(), topic)
 	case isStandbyLocal(r):
 		c.err, c.withMessage = errNoCoordinators, true
-		return c, l.Paired || s.upstream(image) != nil
+		return c, l.Paired || s.forwardingSource(image) != nil
 	}
 	for range switchTries {
 		result, err := s.links.AskSource(r.ctx, l.Name, sourceReq)

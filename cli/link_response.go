@@ -73,6 +73,9 @@ func writeLinkStatus(l *LinkStatus, w io.Writer) error {
 	if err := writeLines(w, "problem: ", l.Problems); err != nil {
 		return err
 	}
+	if err := writeLines(w, "note: ", l.Notes); err != nil {
+		return err
+	}
 	if err := writeLines(w, "event: ", l.Events); err != nil || l.Switch == nil {
 		return err
 	}

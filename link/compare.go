@@ -163,5 +163,5 @@ func (c topicConfigs) millis(name string) int64 {
 
 // copyAgain returns the remedy for a mirror that cannot converge to its source, for use in error messages.
 func copyAgain(topic string) string {
-	return fmt.Sprintf("delete %s in this cluster to copy it again, which discards the records of all its partitions here", topic)
+	return fmt.Sprintf("run `streambus link recopy %s` to copy it again, which discards the records of all its partitions here", topic)
 }

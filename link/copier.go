@@ -28,6 +28,8 @@ type copier struct {
 	wake  chan struct{}
 	bytes atomic.Int64 // total bytes fetched
 
+	throttledAt atomic.Pointer[time.Time] // when the source last throttled a fetch
+
 	verifications chan struct{} // semaphore that limits concurrent verifications
 
 	// Owned by the goroutine in run.
@@ -50,8 +52,8 @@ type mirror struct {
 
 	// copier.mu guards these.
 	fetcher         *fetcher // if nil and not verifying, the copier owns the mirror
-	verifying       bool
-	err             error // why the mirror is not being copied
+	verifying       bool     // also while its records are saved
+	err             error    // why the mirror is not being copied
 	retryAt         time.Time
 	failures        int
 	assignedAt      int64             // fetcher.responses at that time
@@ -63,6 +65,7 @@ type mirror struct {
 	completeAt      time.Time                       // the mirror has everything that the source had committed by then
 	caughtUp        bool                            // if set, a fetch response that omits the mirror advances completeAt
 	missing         string                          // see describeMissing
+	orphanedAt      time.Time                       // when the source began to lack the topic; see saveOrphan
 	ahead           map[kafkaproto.Offset]time.Time // see upstream.EndsBefore
 
 	// Only the goroutine that owns the mirror accesses these.
@@ -236,9 +239,18 @@ func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 // for the topic. The mirror waits until its own leader epoch is above the source's: copied batches keep their epochs,
 // and followers reject batches from an epoch later than their own.
 func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataResponseTopic) error {
+	if c.isOrphan(m, t) {
+		return c.saveOrphan(ctx, m)
+	}
+	c.mu.Lock()
+	m.orphanedAt = time.Time{}
+	if errors.Is(m.err, errOrphanSaved) { // it must not be deleted after further appends
+		m.err = errNoResponseYet
+	}
+	c.mu.Unlock()
 	switch {
 	case t == nil || t.ErrorCode == kafkaproto.ErrUnknownTopicOrPartition.Num:
-		return stoppedError{fmt.Errorf("the source does not have the topic: %s keeps its records until it is deleted here", m.Topic)}
+		return stoppedError{fmt.Errorf("the source does not have the topic: %s keeps its records until `streambus link recopy %[1]s --force` deletes it", m.Topic)}
 	case t.ErrorCode != 0:
 		return c.sourceError(t.ErrorCode, "Read", "--topic "+c.sourceName(m.Topic))
 	case t.TopicID != m.sourceID:
@@ -307,7 +319,7 @@ func (c *copier) retryLater(m *mirror, err error) {
 		c.Logger.Warn("mirror stopped", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
 	if c.Retrying != nil && err != nil && !errors.Is(err, errTruncated) && !errors.Is(err, errVerifying) && !errors.Is(err, errComparing) &&
-		!errors.Is(err, context.Canceled) {
+		!errors.Is(err, errOrphanSaving) && !errors.Is(err, errOrphanSaved) && !errors.Is(err, context.Canceled) {
 		c.Retrying("link_fetch", err, "link", c.opened.Name, "partition", m.String())
 	}
 	m.completeAt = m.completeTime()

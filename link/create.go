@@ -62,6 +62,7 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 		p = src.checkSource(ctx, old == nil || src.Forwarding && modeOf(old) != mode, r.DryRun, f)
 		src.checkExclusions(ctx, r, f)
 		src.noteScope(f)
+		src.noteQuotas(ctx, f)
 		if src.Forwarding {
 			src.noteForwarding(f)
 		}

@@ -21,8 +21,11 @@ type report struct {
 	Events      []string          `json:"events,omitempty"`
 	Groups      *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
 	LateWrites  bool              `json:"late_writes,omitempty"`
+	Throttled   bool              `json:"throttled,omitempty"` // the source has throttled a fetch within throttlePeriod
 	unreachable error             // errors of the brokers that did not respond
 }
+
+const throttlePeriod = time.Minute
 
 type partitionReport struct {
 	wire.LinkPartition
@@ -38,6 +41,8 @@ type partitionReport struct {
 	// so it may be longer.
 	Idle time.Duration `json:"idle,omitempty"`
 	Grew bool          `json:"grew,omitempty"`
+	// Saved is set for an orphan whose records are all in TOPIC.lost.
+	Saved bool `json:"saved,omitempty"`
 }
 
 type openTransaction struct {
@@ -122,6 +127,9 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 func (r *runningLink) localReport(l *controller.Link) report {
 	out, endsOf := report{Problems: r.problems.all()}, partition.Mirror.Ends
 	out.LateWrites = len(out.Problems) > 0 && r.lateWrites.Load() // a broker that no longer watches has no problems
+	if at := r.copier.throttledAt.Load(); at != nil {
+		out.Throttled = r.now().Sub(*at) < throttlePeriod
+	}
 	if l.State == controller.LinkHolding {
 		endsOf = partition.Mirror.FinalEnds
 	}
@@ -166,6 +174,7 @@ func (c *copier) addProgress(led partition.Mirror, p *partitionReport) {
 		p.Idle = c.now().Sub(m.idleSince)
 	}
 	p.Grew = m.grew
+	p.Saved = errors.Is(m.err, errOrphanSaved)
 	p.Missing = m.missing
 	p.Unconfirmed = m.fetcher == nil || m.fetcher.confirmedSeq != c.confirmSeq
 	if m.err == nil {
@@ -197,6 +206,7 @@ func (s *source) gather(ctx context.Context) *report {
 		all.Partitions, all.unreachable = append(all.Partitions, r.Partitions...), errors.Join(all.unreachable, err)
 		all.Problems, all.Events = append(all.Problems, r.Problems...), append(all.Events, r.Events...)
 		all.LateWrites = all.LateWrites || r.LateWrites
+		all.Throttled = all.Throttled || r.Throttled
 	})
 	reports := all.byPartition()
 	all.Partitions = nil
@@ -244,6 +254,9 @@ func (s *source) status(ctx context.Context, l *controller.Link, everyPartition 
 		Name: l.Name, State: string(l.State), Mode: modeOf(l), Epoch: l.Epoch, Peer: l.Peer, Settings: s.LinkSettings, LinkLag: all.lag(),
 		Details: []wire.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.unreachable)...)), Events: sorted(all.Events),
 	}
+	if l.State == controller.LinkFollowing {
+		out.Notes = s.statusNotes(ctx, all)
+	}
 	if l.Standby && l.State == controller.LinkFollowing {
 		out.Switch = s.remaining(ctx, l, all)
 	}
@@ -253,6 +266,21 @@ func (s *source) status(ctx context.Context, l *controller.Link, everyPartition 
 		}
 	}
 	return out
+}
+
+// statusNotes returns what an operator should know about a following link, although nothing is wrong with it.
+func (s *source) statusNotes(ctx context.Context, all *report) []string {
+	f := &findings{}
+	if all.Throttled {
+		f.note("the source has throttled the link's fetches within the last minute")
+	}
+	if lag := all.lag(); lag.Stalled < lag.Partitions || lag.Partitions == 0 { // otherwise the source may be down
+		s.noteQuotas(ctx, f)
+	}
+	if s.Forwarding {
+		s.noteLostTopics(f)
+	}
+	return f.notes
 }
 
 // Figures reports the metrics of each link, by calling emit with the lag of the partitions that this node leads, the

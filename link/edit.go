@@ -116,7 +116,7 @@ func (s *source) checkExclusions(ctx context.Context, r *request, f *findings) {
 	}
 	for _, t := range mirrors {
 		if !exists[t.Origin.SourceID] {
-			f.object(fmt.Errorf("the source no longer has the topic of mirror %s: if you do not need its records, run `streambus topic delete %[1]s`", t.Name))
+			f.object(fmt.Errorf("the source no longer has the topic of mirror %s: if you do not need its records, run `streambus link recopy %[1]s --force`", t.Name))
 		}
 	}
 }

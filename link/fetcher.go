@@ -205,6 +205,8 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		f.received += int64(bytes)
 		f.confirmedSeq = f.seenSeq
 		f.mu.Unlock()
+	} else {
+		f.throttledAt.Store(new(sentAt))
 	}
 	if pause := f.throttle(bytes, sentAt); pause > 0 {
 		env.Sleep(ctx, f.Env.Clock, pause)

@@ -3,39 +3,38 @@ package link
 // The connection of a forwarding standby to its source. README.md has the invariants.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
-	"github.com/streambus/streambus/internal/rawconn"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/link/wire"
+	"github.com/streambus/streambus/security"
 )
 
-// upstream implements gateway.Upstream. A node has one, which outlives changes of the link's settings.
+// upstream implements gateway.Upstream and forwarding.Source. A node has one, which outlives changes of the link's settings.
 type upstream struct {
-	s        *Service
-	mode     atomic.Pointer[linkMode]
-	routes   reloaded[controller.Image]
-	versions reloaded[gateway.Versions]
-	topics   reloaded[struct{}] // a load creates the missing mirrors
-	pending  atomic.Int64
-	deniedAt monotime.Atomic // see NoteDenied
+	s          *Service
+	mode       atomic.Pointer[linkMode]
+	view       reloaded[sourceView]
+	health     atomic.Pointer[brokerHealth] // nil unless the link forwards
+	fenced     atomic.Pointer[fencedRoutes]
+	versions   reloaded[gateway.Versions]
+	topics     reloaded[struct{}] // a load deletes the saved orphans, and creates the missing mirrors and partitions
+	pending    atomic.Int64
+	deniedAt   monotime.Atomic // see NoteDenied
+	lookups    chan struct{}   // semaphore for Mirror
+	idleRelays chan *gateway.Client
 	clientLedger
 }
 
@@ -47,7 +46,9 @@ type linkMode struct {
 
 func newUpstream(s *Service) *upstream {
 	u := &upstream{s: s, clientLedger: clientLedger{now: s.now, maxTransaction: time.Duration(s.Config.Int64("transaction.max.timeout.ms")) * time.Millisecond}}
-	u.routes.init(u, (*source).readRoutes)
+	u.lookups = make(chan struct{}, maxConcurrentPartitions)
+	u.idleRelays = make(chan *gateway.Client, maxIdleRelays)
+	u.view.init(u, (*source).readView)
 	u.versions.init(u, func(s *source, ctx context.Context) (*gateway.Versions, error) {
 		versions, err := s.readVersions(ctx)
 		if run := s.runningFor(&s.opened); run != nil && s.Forwarding {
@@ -56,7 +57,7 @@ func newUpstream(s *Service) *upstream {
 		return versions, err
 	})
 	u.topics.init(u, func(s *source, ctx context.Context) (*struct{}, error) {
-		p, err := s.planTopics(ctx)
+		p, err := s.planWithoutOrphans(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -99,104 +100,57 @@ func (u *upstream) with(do func(context.Context, *source) error) error {
 	return err
 }
 
-var noRoutes = controller.NewImage()
-
 // watchUpstream repeats the checks of a forwarding node while it has no clients, so that its problems are current.
 func (r *runningLink) watchUpstream(ctx context.Context) {
-	for r.Forwarding && env.Sleep(ctx, r.Env.Clock, metadataInterval) {
+	defer r.upstream.closeIdleRelays() // they have this link's credentials
+	if !r.Forwarding || r.err != nil {
+		<-ctx.Done()
+		return
+	}
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	probing.Go(func() { r.probeBrokers(ctx) })
+	for env.Sleep(ctx, r.Env.Clock, metadataInterval) {
 		if monotime.Of(r.now()).Sub(r.upstream.deniedAt.Load()) > denialPeriod || r.Quorum.Image().Standby() == nil {
 			r.problems.set("denied", nil)
 		}
 		if r.Quorum.Image().Standby() == nil {
 			r.problems.set("forwarding", nil)
-		} else if r.upstream.versions.get() == nil {
-			r.upstream.versions.reload()
-		}
-	}
-}
-
-// Routes implements gateway.Upstream.
-func (u *upstream) Routes() *controller.Image {
-	return cmp.Or(u.routes.get(), noRoutes)
-}
-
-// Refresh implements gateway.Upstream.
-func (u *upstream) Refresh(wait bool) {
-	if done := u.routes.reload(); wait {
-		<-done
-	}
-}
-
-// readRoutes omits the partitions without a mirror, because a switch would lose what is written to them.
-func (s *source) readRoutes(ctx context.Context) (*controller.Image, error) {
-	m, err := s.metadata(ctx, nil)
-	if err != nil {
-		return nil, err
-	}
-	var events []controller.Event
-	for _, b := range m.Brokers {
-		events = append(events, &controller.BrokerRegistered{Broker: controller.Broker{ID: b.NodeID, Listeners: []controller.Listener{{Host: b.Host, Port: b.Port}}}})
-	}
-	image := s.Quorum.Image()
-	for _, t := range m.Topics {
-		mirror, ok := image.TopicByID(t.TopicID)
-		if !ok || mirror.MirroredBy() != s.opened.Name {
 			continue
 		}
-		leaders := slices.Repeat([]int32{controller.NoLeader}, len(mirror.Partitions))
-		for _, p := range t.Partitions {
-			if p.Partition >= 0 && int(p.Partition) < len(leaders) {
-				leaders[p.Partition] = max(p.Leader, controller.NoLeader)
-			}
+		if r.upstream.versions.get() == nil {
+			r.upstream.versions.reload()
 		}
-		events = append(events, &controller.TopicCreated{ID: mirror.ID, Name: mirror.Name})
-		for n, leader := range leaders {
-			events = append(events, &controller.PartitionChanged{Topic: mirror.ID, Partition: controller.Partition{ID: kafkaproto.PartitionID(n), Leader: leader}})
+		if r.upstream.view.get() == nil {
+			r.upstream.view.reload()
 		}
-	}
-	routes, _, err := controller.NewImage().Replay(events)
-	return routes, err
-}
-
-// Dial implements gateway.Upstream.
-func (u *upstream) Dial(broker int32) (nc net.Conn, err error) {
-	b, ok := u.Routes().Broker(broker)
-	if !ok {
-		return nil, kafkaproto.ErrLeaderNotAvailable
-	}
-	address := net.JoinHostPort(b.Listeners[0].Host, strconv.Itoa(int(b.Listeners[0].Port)))
-	err = u.with(func(ctx context.Context, s *source) (err error) {
-		nc, err = s.dial(ctx, address)
-		return err
-	})
-	return nc, err
-}
-
-// dialer returns a function that connects and authenticates as client does.
-func dialer(client *kgo.Client, access *wire.LinkAccess) func(context.Context, string) (net.Conn, error) {
-	connect := client.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
-	loadMechanism := sync.OnceValues(access.SASL)
-	return func(ctx context.Context, address string) (net.Conn, error) {
-		mechanism, err := loadMechanism()
-		if err != nil {
-			return nil, err
-		}
-		nc, err := connect(ctx, "tcp", address)
-		if err != nil || mechanism == nil {
-			return nc, err
-		}
-		defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
-		raw := rawconn.New(nc, nc, rawconn.Options{ClientID: kafkaproto.LinkClient, MaxResponseBytes: 1 << 20})
-		if err := raw.Authenticate(ctx, mechanism, address); err != nil {
-			return nil, errors.Join(err, nc.Close())
-		}
-		return nc, nil
 	}
 }
 
 // Versions implements gateway.Upstream.
 func (u *upstream) Versions() (*gateway.Versions, error) {
 	return u.awaitVersions(context.Background())
+}
+
+// KnownVersions implements forwarding.Source.
+func (u *upstream) KnownVersions() *gateway.Versions {
+	if u.versions.get() == nil {
+		u.awaitBriefly(u.versions.reload())
+	}
+	return u.versions.get()
+}
+
+// OwnsConfig implements forwarding.Source.
+func (u *upstream) OwnsConfig(name string) bool { return !isClusterLocalConfig(name) }
+
+// OwnsACL implements forwarding.Source.
+func (u *upstream) OwnsACL(a *security.ACL) bool {
+	l := u.s.Quorum.Image().Standby()
+	if l == nil {
+		return false
+	}
+	_, copied := slices.BinarySearch(l.Seen, hashOfACL(a))
+	return copied
 }
 
 // awaitVersions succeeds only if this node may change the source for its clients; see readVersions.
@@ -225,6 +179,9 @@ func (s *source) readVersions(ctx context.Context) (*gateway.Versions, error) {
 	}
 	var common *gateway.Versions
 	var mu sync.Mutex
+	if health := s.upstream.health.Load(); health != nil {
+		m.Brokers = slices.DeleteFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return slices.Contains(health.silent, b.NodeID) })
+	}
 	inParallel(m.Brokers, maxConcurrentPartitions, func(b kmsg.MetadataResponseBroker) {
 		req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "streambus", ClientSoftwareVersion: "link", NodeID: -1}
 		resp, err := req.RequestWith(ctx, s.client.Broker(int(b.NodeID)))
@@ -265,20 +222,35 @@ func intersectVersions(others *gateway.Versions, resp *kmsg.ApiVersionsResponse)
 	return v
 }
 
-// Mirror implements gateway.Upstream.
+// Mirror implements gateway.Upstream. It waits only briefly, and the client then asks again.
 func (u *upstream) Mirror(topics ...string) {
-	_ = u.with(func(ctx context.Context, s *source) error { // the periodic sync catches up after an error
-		m, err := s.metadata(ctx, topics)
-		if err == nil && slices.ContainsFunc(m.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == 0 && s.lacksMirror(textOf(t.Topic)) }) {
-			<-u.topics.reload()
-		}
-		return err
-	})
+	select {
+	case u.lookups <- struct{}{}:
+	default: // the source is slow, and the periodic sync catches up
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer func() { <-u.lookups }()
+		defer close(done)
+		_ = u.with(func(ctx context.Context, s *source) error { // with reports the error
+			m, err := s.metadata(ctx, topics)
+			isNew := func(t kmsg.MetadataResponseTopic) bool {
+				return t.ErrorCode == 0 && s.lacksMirror(textOf(t.Topic), t.TopicID)
+			}
+			if err == nil && slices.ContainsFunc(m.Topics, isNew) {
+				<-u.topics.reload()
+			}
+			return err
+		})
+	}()
+	u.awaitBriefly(done)
 }
 
-func (s *source) lacksMirror(topic string) bool {
+// lacksMirror is also true if the name still belongs to an orphan.
+func (s *source) lacksMirror(topic string, id kafkaproto.TopicID) bool {
 	t, ok := s.Quorum.Image().Topic(topic)
-	return (!ok || t.MirroredBy() == "") && s.topics.selects(topic)
+	return (!ok || t.MirroredBy() == "" || t.ID != id) && s.topics.selects(topic)
 }
 
 // CreateTopics implements gateway.Upstream. It reports a topic as created only once it has a mirror, which a switch then keeps.
@@ -290,7 +262,7 @@ func (u *upstream) CreateTopics(req *kmsg.CreateTopicsRequest) (resp *kmsg.Creat
 		}
 		return s.retry(ctx, settleTimeout, func() error {
 			for _, t := range resp.Topics {
-				if t.ErrorCode == 0 && s.lacksMirror(t.Topic) {
+				if t.ErrorCode == 0 && s.lacksMirror(t.Topic, t.TopicID) {
 					<-u.topics.reload()
 					return errors.New("the new topic " + t.Topic + " has no mirror")
 				}
@@ -321,7 +293,7 @@ func (u *upstream) withMirror(id kafkaproto.TopicPartition, do func(*mirror)) {
 	}
 }
 
-// NoteAcknowledged implements gateway.Upstream.
+// NoteAcknowledged implements forwarding.Source.
 func (u *upstream) NoteAcknowledged(id kafkaproto.TopicPartition, end kafkaproto.Offset) {
 	u.withMirror(id, func(m *mirror) { m.acknowledgedEnd = max(m.acknowledgedEnd, end) })
 }

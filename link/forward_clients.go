@@ -121,7 +121,7 @@ func (c *clientLedger) NoteBatch(topic string, partition int32, producer kafkapr
 	c.note(batchKey(topicPartition{topic, partition}, producer))
 }
 
-// NoteTransaction implements gateway.Upstream.
+// NoteTransaction implements forwarding.Source.
 func (c *clientLedger) NoteTransaction(producer kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) {
 	c.note(batchKey(topicPartition{}, producer))
 	now := c.lock()

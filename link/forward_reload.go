@@ -3,11 +3,12 @@ package link
 import (
 	"context"
 	"errors"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/coalesce"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/monotime"
 )
 
 // minReloadInterval limits the load that clients' errors put on the source.
@@ -18,10 +19,13 @@ type reloaded[T any] struct {
 	u     *upstream
 	loads coalesce.Group
 
-	mu      sync.Mutex
+	last atomic.Pointer[loaded[T]]
+	at   monotime.Atomic // when the last load was requested
+}
+
+type loaded[T any] struct {
 	value   *T
-	cluster string    // the source of value
-	at      time.Time // when the last load was requested
+	cluster string // its source
 }
 
 func (r *reloaded[T]) init(u *upstream, load func(*source, context.Context) (*T, error)) {
@@ -36,23 +40,19 @@ func (r *reloaded[T]) init(u *upstream, load func(*source, context.Context) (*T,
 // get returns the value, or nil. It reloads an old one in the background.
 func (r *reloaded[T]) get() *T {
 	l := r.u.s.Quorum.Image().Standby()
-	r.mu.Lock()
-	value, cluster, at := r.value, r.cluster, r.at
-	r.mu.Unlock()
-	if l == nil || l.Peer != cluster {
+	last := r.last.Load()
+	if l == nil || last == nil || l.Peer != last.cluster {
 		return nil
 	}
-	if r.u.s.now().Sub(at) > metadataInterval {
+	if monotime.Of(r.u.s.now()).Sub(r.at.Load()) > metadataInterval {
 		r.reload()
 	}
-	return value
+	return last.value
 }
 
 // reload returns a channel that is closed at the end of a load that begins after the call.
 func (r *reloaded[T]) reload() <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.at = r.u.s.now()
+	r.at.Store(monotime.Of(r.u.s.now()))
 	return r.loads.Start()
 }
 
@@ -60,10 +60,7 @@ func (r *reloaded[T]) run(load func(*source, context.Context) (*T, error)) {
 	_ = r.u.with(func(ctx context.Context, s *source) error { // with reports the error
 		value, err := load(s, ctx)
 		if err == nil || errors.As(err, &stoppedError{}) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.value = value
-			r.cluster = s.opened.Peer
+			r.last.Store(&loaded[T]{value, s.opened.Peer})
 		}
 		return err
 	})

@@ -63,8 +63,9 @@ func TestForwardedRequestsHaveOnlyTheClientsRights(t *testing.T) {
 	offsets := offsetAt(0)
 	offsets.AddOffset("secret", 0, 4711, -1)
 	testwait.NoError(t, func() error { return source.admin.CommitAllOffsets(t.Context(), "open", offsets) })
-	standby, _ := startForwarding(source, allowByDefault)
+	standby := startWith(t, allowByDefault)
 	standby.denySecrets()
+	standby.forwardTo(source.access())
 
 	const partition, number = `"Topics":[{"Topic":"secret","Partitions":[{}]}]`, `"Topics":[{"Topic":"secret","Partitions":[0]}]`
 	const group, id, open = `"Group":"secret"`, `"TransactionalID":"secret"`, `"Group":"open",`
@@ -111,6 +112,8 @@ func TestForwardedRequestsHaveOnlyTheClientsRights(t *testing.T) {
 		{kmsg.TxnOffsetCommit, 3, id + "," + partition, idDenied},
 		{kmsg.TxnOffsetCommit, 3, group + "," + partition, groupDenied},
 		{kmsg.TxnOffsetCommit, 3, open + partition, topicDenied},
+		{kmsg.DescribeTransactions, 0, `"TransactionalIDs":["secret"]`, idDenied},
+		{kmsg.DeleteTopics, 3, `"TopicNames":["events"]`, kerr.PolicyViolation},
 		{kmsg.DeleteTopics, 6, `"Topics":[{"Topic":"events"}]`, kerr.PolicyViolation},
 		{kmsg.CreateACLs, 3, `"Creations":[{}]`, kerr.PolicyViolation},
 		{kmsg.DeleteACLs, 3, `"Filters":[{}]`, kerr.PolicyViolation},
@@ -120,8 +123,8 @@ func TestForwardedRequestsHaveOnlyTheClientsRights(t *testing.T) {
 			t.Errorf("%s %s: got %s, want %s", c.key.Name(), c.fields, got, c.want.Message)
 		}
 	}
-	deletion := &kmsg.DeleteTopicsRequest{TopicNames: []string{topic}}
-	must(t, equal(standby.connect().RoundTrip(deletion, deletion.ResponseKind()), rawconn.ErrClosed))
+	empty := &kmsg.CreateACLsRequest{} // its response cannot carry an error
+	must(t, equal(standby.connect().RoundTrip(empty, empty.ResponseKind()), rawconn.ErrClosed))
 	for got, want := range map[string]string{
 		standby.sendJSON(kmsg.OffsetFetch, 7, `"Group":"open"`):              topic,
 		standby.sendJSON(kmsg.OffsetFetch, 8, `"Groups":[{"Group":"open"}]`): topic,
@@ -140,9 +143,9 @@ func TestStandbyCreatesTopicsForAuthorizedClients(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"standby", "forwarding"} {
 		source, standby := startSource(t), startWith(t, allowByDefault)
+		standby.denySecrets()
 		_, err := standby.command(cli.LinkRequest{Op: "create", Mode: mode, Source: source.access()})
 		must(t, err)
-		standby.denySecrets()
 		standby.sendJSON(kmsg.Metadata, 9, `"Topics":[{"Topic":"unwanted"}]`)
 		testwait.Until(t, "the topic has a leader", func() bool {
 			return strings.Contains(standby.sendJSON(kmsg.Metadata, 9, `"AllowAutoTopicCreation":true,"Topics":[{"Topic":"forbidden"},{"Topic":"new"}]`), `"Leader":1`)
@@ -339,15 +342,6 @@ func TestNodeForwardsNothingBeforeTheACLsAreCopied(t *testing.T) {
 	standby.awaitDescribed("not forwarded until the source's ACLs are copied")
 	allow(kadm.OpAll)
 	testwait.NoError(t, func() error { return standby.connect().RoundTrip(&kmsg.EndTxnRequest{}, &kmsg.EndTxnResponse{}) })
-}
-
-func TestForwardingStandbyRefersItsToolsToTheSource(t *testing.T) {
-	t.Parallel()
-	standby, _ := startForwarding(startSource(t), embedded.Options{})
-	_, err := standby.admin.CreateTopic(t.Context(), 1, 1, nil, "local")
-	wantError(t, err, "POLICY_VIOLATION")
-	_, err = cli.ListGroups(t.Context(), cli.Target{Bootstrap: standby.Addrs(), Timeout: timeout}, cli.ListGroupsOptions{})
-	wantError(t, err, "POLICY_VIOLATION")
 }
 
 func TestForwardingReportsRightsThatTheLinksUserLacks(t *testing.T) {

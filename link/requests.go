@@ -95,6 +95,7 @@ func operations() map[string]operation {
 	return map[string]operation{
 		"create":   {alter, (*Service).create},
 		"alter":    {alter, (*Service).edit},
+		"recopy":   {alter, (*Service).recopy},
 		"save":     {alter, (*Service).save},
 		"describe": {describe, (*Service).describe},
 		"switch":   {alter, (*Service).switchover},

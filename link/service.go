@@ -143,7 +143,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	}
 	startTask("state", stateInterval, r.syncState)
 	startTask("metadata", metadataInterval, r.syncMetadata)
-	startTask("authorization", metadataInterval, r.checkAuthorizer)
+	startTask("authorization", metadataInterval, r.syncAuthorization)
 	startTask("late_writes", metadataInterval, r.watchSource)
 	startTask("groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
 	return r

@@ -71,7 +71,7 @@ func (s *source) open() (err error) {
 	s.client, err = kgo.NewClient(append(opts, kgo.RequestRetries(3), kgo.DisableClientMetrics(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
 	if err == nil {
-		s.dial = dialer(s.client, &access)
+		s.dial = dialer(s.client, &access, s.Env.Clock)
 	}
 	return err
 }
@@ -125,7 +125,7 @@ func (s *source) metadata(ctx context.Context, names []string) (*kmsg.MetadataRe
 	for i := range names {
 		req.Topics[i].Topic = &names[i]
 	}
-	resp, err := req.RequestWith(ctx, s)
+	resp, err := req.RequestWith(ctx, s.anyBroker())
 	if err != nil {
 		return nil, err
 	}

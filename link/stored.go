@@ -21,6 +21,8 @@ type progress struct {
 	Users  importedUsers `json:"users,omitzero"`
 	Switch *switchRecord `json:"switch,omitempty"`
 	Back   *backRecord   `json:"back,omitempty"`
+	// SharedUsers has the sorted hashes of the credentials whose users the source has had too; see revokeDeletedUsers.
+	SharedUsers []int64 `json:"shared_users,omitempty"`
 }
 
 func storedOf(l *controller.Link) (s stored) {

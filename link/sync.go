@@ -60,7 +60,7 @@ func (s *source) syncMetadata(ctx context.Context, l *controller.Link) error {
 	if l.State != controller.LinkFollowing {
 		return nil
 	}
-	p, err := s.planTopics(ctx)
+	p, err := s.planWithoutOrphans(ctx)
 	if errors.Is(err, errBothStandby) {
 		return nil // syncState resolves this
 	}

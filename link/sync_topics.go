@@ -20,6 +20,7 @@ type plan struct {
 	topics   []controller.MirrorTopic // topics to create, or that need more partitions or higher leader epochs
 	configs  []controller.ChangeConfig
 	obsolete []controller.DeleteTopic
+	orphans  []*controller.Topic
 	rejected []error
 
 	// These only describe the source.
@@ -40,11 +41,12 @@ func (s *source) planTopics(ctx context.Context) (*plan, error) {
 	if other.State == controller.LinkFollowing && s.opened.Paired {
 		return nil, errBothStandby
 	}
+	before := s.Quorum.Image()
 	m, err := s.metadata(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	image, p := s.Quorum.Image(), &plan{fromKafka: other.Cluster == ""}
+	image, p := s.Quorum.Image(), &plan{fromKafka: other.Cluster == "", orphans: s.orphans(before, m.Topics)}
 	wanted := s.selectTopics(image, m.Topics, other, p)
 	for chunk := range slices.Chunk(wanted, maxTopicsPerRequest) {
 		configs, err := s.readConfigs(ctx, chunk, p)
@@ -152,6 +154,8 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 		return s.denied("Read", "--topic "+name)
 	case copied != nil || exists && local.Internal:
 		return nil
+	case exists && local.MirroredBy() == s.opened.Name && s.Forwarding:
+		return fmt.Errorf("topic %s was re-created at the source, and is unavailable here until the old mirror's records are saved in %s", name, m.Name+lostSuffix)
 	case exists && local.MirroredBy() == s.opened.Name:
 		return errRecreated(m.Name)
 	case exists:
@@ -161,7 +165,7 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 }
 
 func errRecreated(mirror string) error {
-	return stoppedError{fmt.Errorf("the topic was deleted and re-created at the source: delete %s in this cluster to copy the new one, which loses the old topic's records", mirror)}
+	return stoppedError{fmt.Errorf("the topic was deleted and re-created at the source: run `streambus link recopy %s --force` to copy the new one, which loses the old topic's records", mirror)}
 }
 
 // add plans the creation of a mirror, or the partitions, leader epochs and configs that it lacks.

@@ -64,7 +64,7 @@ type Request struct {
 	// has. Leaders trust all references in such a request.
 	Uploaded <-chan struct{}
 	// Reject may be nil. It is called for each partition, group or transactional id by which the request is routed, except in a Serial
-	// request. If it returns an error, that is the item's result, and the item is not sent.
+	// request, and for each partition of an offset commit. If it returns an error, that is the item's result, and the item is not sent.
 	Reject func(id, topic string, partition int32) error
 	// Done is called once, from any goroutine. It must not block.
 	Done func(Response)

@@ -175,6 +175,10 @@ func (l *link) write() {
 		l.fail(err)
 		return
 	}
+	login, expires := nc.(expiringConn)
+	if expires {
+		nc = login.NetConn()
+	}
 	defer func() {
 		l.mu.Lock()
 		l.resetIfAbandoned()
@@ -185,7 +189,7 @@ func (l *link) write() {
 	l.nc = nc
 	l.mu.Unlock()
 	l.c.o.Go(func() { l.fail(l.read(nc)) })
-	for calls := l.takeUnsent(); len(calls) > 0; calls = l.takeUnsent() {
+	for calls := l.takeUnsent(login); len(calls) > 0; calls = l.takeUnsent(login) {
 		frames := make(net.Buffers, len(calls))
 		for i, next := range calls {
 			frames[i] = next.frame
@@ -210,12 +214,21 @@ func (l *link) resetIfAbandoned() {
 	}
 }
 
-// takeUnsent waits for calls to write. It returns none when the link is closing or has failed.
-func (l *link) takeUnsent() (calls []*call) {
+// takeUnsent waits for calls to write. It returns none when the link is closing or has failed. login may be nil.
+func (l *link) takeUnsent(login expiringConn) (calls []*call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.writing = false
-	for calls = l.nextCalls(); len(calls) == 0 && l.err == nil && !l.closing; calls = l.nextCalls() {
+	for {
+		if login != nil && len(l.unsent) > 0 && login.IsExpiring() {
+			l.mu.Unlock()
+			l.reauthenticate(login)
+			l.mu.Lock()
+		}
+		calls = l.nextCalls()
+		if len(calls) > 0 || l.err != nil || l.closing {
+			break
+		}
 		l.changed.Wait()
 	}
 	l.writing = true

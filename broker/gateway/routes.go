@@ -39,12 +39,13 @@ func toTransactions(requestList, responseList string) *route {
 }
 
 var (
-	byPartition    = toLeaders(partitionLists...)
-	byGroup        = &route{owner: ofGroup, lostErr: kafkaproto.ErrNotCoordinator}
-	byGroups       = toGroups("Groups", "Groups")
-	byTransaction  = &route{owner: ofTransaction, lostErr: kafkaproto.ErrNotCoordinator}
-	byTransactions = toTransactions("Transactions", "Transactions")
-	byShareState   = &route{ofShareState, partitionLists, partitionLists, kafkaproto.ErrNotCoordinator}
+	byPartition          = toLeaders(partitionLists...)
+	byGroup              = &route{owner: ofGroup, lostErr: kafkaproto.ErrNotCoordinator}
+	byCommittedPartition = &route{ofGroup, partitionLists, partitionLists, kafkaproto.ErrNotCoordinator}
+	byGroups             = toGroups("Groups", "Groups")
+	byTransaction        = &route{owner: ofTransaction, lostErr: kafkaproto.ErrNotCoordinator}
+	byTransactions       = toTransactions("Transactions", "Transactions")
+	byShareState         = &route{ofShareState, partitionLists, partitionLists, kafkaproto.ErrNotCoordinator}
 )
 
 // routes lists the requests that only particular nodes can serve, except for the Serial ones.
@@ -225,6 +226,9 @@ func sendAll(r Request, parts []*part, done func()) {
 
 // forwardBy forwards a request for which the gateway keeps no state.
 func (c *Client) forwardBy(by *route, r Request) {
+	if key := kmsg.Key(r.Body.Key()); r.Reject != nil && (key == kmsg.OffsetCommit || key == kmsg.TxnOffsetCommit) {
+		by = byCommittedPartition
+	}
 	var d splitRequest
 	if by.owner == nil {
 		d.parts = c.toAll(nil, r.Body)

@@ -12,9 +12,10 @@ import (
 // Upstream is the source of a cluster link, to which a standby forwards its clients' requests. Only package link implements it, and methods
 // may be added. Its connections have the rights of the link's user, so the caller must authorize each request. All waits are bounded.
 type Upstream interface {
-	// Routes returns the source's brokers, and its leaders of the mirrored partitions. It is empty after a switch, and does not block.
+	// Routes returns the source's brokers, and its leaders of the mirrored partitions. Brokers that do not respond are fenced. It is
+	// empty after a switch, and does not block.
 	Routes() *controller.Image
-	// Refresh reloads the routes, and waits for that if wait is set.
+	// Refresh reloads the routes, and waits briefly for that if wait is set.
 	Refresh(wait bool)
 	// Dial opens an authenticated connection to a broker of the source.
 	Dial(broker int32) (net.Conn, error)
@@ -32,13 +33,10 @@ type Upstream interface {
 
 	// AddPending counts the forwarded requests that a switch waits for.
 	AddPending(delta int64)
-	// NoteMember, NoteCommit, NoteBatch and NoteTransaction record the clients of this node, so that a switch can find those that bypass this cluster.
+	// NoteMember, NoteCommit and NoteBatch record the clients of this node, so that a switch can find those that bypass this cluster.
 	NoteMember(group, id string)
 	NoteCommit(group, topic string, partition int32)
 	NoteBatch(topic string, partition int32, producer kafkaproto.ProducerID)
-	NoteTransaction(kafkaproto.ProducerID, kafkaproto.ProducerEpoch)
-	// NoteAcknowledged records the end of a forwarded write, so that a promotion can report it as missing.
-	NoteAcknowledged(id kafkaproto.TopicPartition, end kafkaproto.Offset)
 }
 
 // Versions are the capabilities of an Upstream.

@@ -129,7 +129,7 @@ var otherChanges = map[string]string{
 	"import": "file", "import back": "", "import finish": "file", "kubernetes ensure-secret": "name",
 	"kubernetes check-config": "name", "kubernetes check-upgrade": "",
 	"link create": "name", "link delete": "name", "link promote": "name", "link switch": "name", "link users": "file",
-	"link alter": "name", "link save": "name", "link back": "name",
+	"link alter": "name", "link save": "name", "link back": "name", "link recopy": "orders",
 	"profile add": "name", "profile remove": "name", "profile use": "name", "login": "", "logout": "",
 	"schema adopt": "", "schema config": "subject", "schema copy": "", "schema delete": "subject", "schema mode": "subject",
 	"schema register": "subject file", "schema release": "",

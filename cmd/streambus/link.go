@@ -25,7 +25,8 @@ quotas. The copies are mirrors: they are read-only until a switch or a promotion
   streambus link describe old
   streambus link switch old`,
 	}
-	c.AddCommand(newLinkCreate(a), newLinkAlter(a), newLinkDescribe(a), newLinkSwitch(a), newLinkPromote(a), newLinkSave(a), newLinkBack(a), newLinkDelete(a), newLinkUsers(a))
+	c.AddCommand(newLinkCreate(a), newLinkAlter(a), newLinkDescribe(a), newLinkSwitch(a), newLinkPromote(a), newLinkSave(a), newLinkBack(a))
+	c.AddCommand(newLinkRecopy(a), newLinkDelete(a), newLinkUsers(a))
 	group(c)
 	return c
 }
@@ -242,6 +243,19 @@ The command lists how far each group's offsets trail; --dry-run shows that befor
 	}
 	r := &cli.LinkRequest{}
 	c.Flags().BoolVar(&r.Force, "force", false, "promote even if the source is reachable")
+	return a.changeLink(c, r, nil)
+}
+
+func newLinkRecopy(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "recopy TOPIC",
+		Short: "Discard a mirror's records, and copy its topic again",
+		Long: `Deletes a mirror with the records of all its partitions in this cluster. Its link then copies the source's topic from the start.
+The source is not changed.`,
+		Example: `  streambus link recopy orders`,
+	}
+	r := &cli.LinkRequest{}
+	c.Flags().BoolVar(&r.Force, "force", false, "delete the mirror although the source no longer has its topic")
 	return a.changeLink(c, r, nil)
 }
 

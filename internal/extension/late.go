@@ -155,5 +155,5 @@ var LinkRules = []Rule[string]{
 	{[]string{"back-abort"}, "Applies only while the cluster rejects writes for `link back`."},
 	{[]string{"back-report", "back-read"}, readOnly},
 	{[]string{"describe", "peer", "report", "clients", "settle"}, readOnly},
-	{[]string{"create", "alter", "switch", "promote", "save", "delete", "users"}, fromClient},
+	{[]string{"create", "alter", "switch", "promote", "recopy", "save", "delete", "users"}, fromClient},
 }

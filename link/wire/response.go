@@ -42,6 +42,8 @@ type LinkStatus struct {
 	Details  []LinkPartition `json:"details"`
 	Problems []string        `json:"problems"` // errors in copying anything other than records
 	Events   []string        `json:"events"`   // recent truncations, since their leaders' nodes started
+	// Notes name the source's quotas that throttle the link, and the topics of lost records of a forwarding link.
+	Notes []string `json:"notes,omitempty"`
 	// Switch is set while a standby is following.
 	Switch *LinkSwitchStatus `json:"switch,omitempty"`
 }

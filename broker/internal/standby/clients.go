@@ -1,7 +1,6 @@
 package standby
 
 import (
-	"strconv"
 	"strings"
 	"time"
 
@@ -69,14 +68,14 @@ func Classify(software, version string, req kmsg.Request) Client {
 	return workarounds[software]
 }
 
-// IsLocal reports whether a standby serves a client itself: its own nodes and admin API (internal), links and the command line. This grants
-// nothing: their requests are authorized as usual, and mirrors reject their writes.
-func IsLocal(clientID string, internal bool) bool {
-	if node, ok := strings.CutPrefix(clientID, "broker-"); ok {
-		_, err := strconv.Atoi(node)
-		return err == nil
-	}
-	return internal || clientID == kafkaproto.CommandLineClient || clientID == kafkaproto.LinkClient
+// IsNode reports whether a connection has named itself as that of another node (package peer). It does so before it authenticates, and
+// also without a cluster secret. This grants nothing: its requests are authorized as usual, and mirrors reject its writes.
+func IsNode(software, version string) bool { return software == "streambus" && version == "peer" }
+
+// IsTool reports whether a standby that redirects its clients makes an exception for one: the command line, or a link. This grants nothing
+// either. A forwarding standby makes no exception.
+func IsTool(clientID string) bool {
+	return clientID == kafkaproto.CommandLineClient || clientID == kafkaproto.LinkClient
 }
 
 // unknownBrokerOffset turns a broker id into one that the client does not know.

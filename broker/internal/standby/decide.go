@@ -14,10 +14,11 @@ type Action string
 
 // The actions.
 const (
-	Serve  Action = "serve"  // run the request's handler
-	Wait   Action = "wait"   // hold the request, and decide again
-	Relay  Action = "relay"  // proxy it to the active cluster; reject it if that fails
-	Reject Action = "reject" // respond with an error, and call Conn.Rejected
+	Serve   Action = "serve"   // run the request's handler
+	Wait    Action = "wait"    // hold the request, and decide again
+	Forward Action = "forward" // pass it to the source of a forwarding link
+	Relay   Action = "relay"   // proxy it to the active cluster; reject it if that fails
+	Reject  Action = "reject"  // respond with an error, and call Conn.Rejected
 )
 
 // Conn is the state of a client connection. The zero value is a new connection.
@@ -47,23 +48,43 @@ func Relaying(now time.Time, l *controller.Link) bool {
 	return l != nil && l.State == controller.LinkFollowing && now.UnixMilli() < l.Deadline
 }
 
-// Decide returns the action for a request from a client that is not local (see IsLocal). waited is true if the request
-// was held during a switch.
-func Decide(now time.Time, l *controller.Link, client Client, req kmsg.Request, conn Conn, waited bool) Action {
+// Paused reports whether a switch keeps a standby from changing its source. l may be nil.
+func Paused(now time.Time, l *controller.Link) bool {
+	return Switching(l) || l != nil && !l.Paired && now.UnixMilli() < l.Deadline
+}
+
+// Situation is what Decide needs to know about a request.
+type Situation struct {
+	Now        time.Time
+	Link       *controller.Link // controller.Image.Standby
+	Forwarding bool             // the link forwards its clients' requests
+	Local      bool             // the standby serves the request or its sender itself
+	Client     Client
+	Conn       Conn
+	Waited     bool // the request was held during a switch
+}
+
+// Decide returns the action for a request.
+func Decide(s Situation, req kmsg.Request) Action {
+	l, client := s.Link, s.Client
 	switch key := kmsg.Key(req.Key()); {
-	case l == nil, AlwaysServed(req):
+	case l == nil, s.Local, AlwaysServed(req):
 		return Serve
+	case s.Forwarding && Paused(s.Now, l):
+		return Wait
+	case s.Forwarding:
+		return Forward
 	case Switching(l):
 		return Wait
 	case key == kmsg.Metadata, key == kmsg.FindCoordinator: // their handlers query the active cluster
 		return Serve
-	case !Relaying(now, l):
+	case !Relaying(s.Now, l):
 		return Reject
 	case key == kmsg.Fetch && client.PollsMetadata:
 		return Serve
-	case key == kmsg.Produce && conn.wasRejected(l): // these records could overtake the rejected ones
+	case key == kmsg.Produce && s.Conn.wasRejected(l): // these records could overtake the rejected ones
 		return Reject
-	case key == kmsg.Produce && (client.relayWrites || waited), // a retry backoff would add to the wait
+	case key == kmsg.Produce && (client.relayWrites || s.Waited), // a retry backoff would add to the wait
 		key == kmsg.OffsetCommit && client.relayWrites, // other clients retry, and librdkafka moves soonest after this rejection
 		key == kmsg.Heartbeat && client.PollsMetadata,
 		key == kmsg.LeaveGroup: // or a restarted application would wait for its old member's session to expire

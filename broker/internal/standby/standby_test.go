@@ -48,13 +48,13 @@ func TestDecide(t *testing.T) {
 				if c.flexible {
 					req.SetVersion(req.MaxVersion())
 				}
-				if got := Decide(now, l, Classify(c.software, "", req), req, Conn{}, false); got != actions[want[i]] {
+				if got := Decide(Situation{Now: now, Link: l, Client: Classify(c.software, "", req)}, req); got != actions[want[i]] {
 					t.Errorf("%s from %+v, link %+v: %s, want %s", key.Name(), c, l, got, actions[want[i]])
 				}
 			}
 		}
 	}
-	if got := Decide(now, handedOver, Client{}, &kmsg.InitProducerIDRequest{TransactionalID: new("id")}, Conn{}, true); got != Reject {
+	if got := Decide(Situation{Now: now, Link: handedOver, Waited: true}, &kmsg.InitProducerIDRequest{TransactionalID: new("id")}); got != Reject {
 		t.Errorf("transactional InitProducerID: %s", got)
 	}
 }
@@ -64,7 +64,7 @@ func TestHeldProduceIsRelayedUnlessItCouldOvertake(t *testing.T) {
 	for rejectedIn, want := range map[*controller.Link]Action{following: Relay, handedOver: Reject} {
 		var conn Conn
 		conn.Rejected(now, rejectedIn, Client{})
-		if got := Decide(now, handedOver, Client{}, &kmsg.ProduceRequest{}, conn, true); got != want {
+		if got := Decide(Situation{Now: now, Link: handedOver, Conn: conn, Waited: true}, &kmsg.ProduceRequest{}); got != want {
 			t.Errorf("after a rejection in epoch %d: %s, want %s", rejectedIn.Epoch, got, want)
 		}
 	}
@@ -122,14 +122,15 @@ func TestCoordinatorWorkarounds(t *testing.T) {
 	}
 }
 
-func TestIsLocal(t *testing.T) {
+func TestForwardingWaitsOnlyDuringASwitch(t *testing.T) {
 	t.Parallel()
-	for id, want := range map[string]bool{"streambus": true, "broker-2": true, "broker-app": false, "app": false, "": false} {
-		if IsLocal(id, false) != want {
-			t.Errorf("client id %q: want %v", id, want)
+	paused := &controller.Link{State: controller.LinkFollowing, Deadline: now.UnixMilli() + 1}
+	for l, want := range map[*controller.Link]Action{nil: Serve, following: Forward, paused: Wait, holding: Wait, promoting: Wait} {
+		if got := Decide(Situation{Now: now, Link: l, Forwarding: true}, &kmsg.ProduceRequest{}); got != want {
+			t.Errorf("link %+v: %s, want %s", l, got, want)
 		}
-	}
-	if !IsLocal("app", true) {
-		t.Error("an internal connection is redirected")
+		if got := Decide(Situation{Now: now, Link: l, Forwarding: true, Local: true}, &kmsg.FetchRequest{}); got != Serve {
+			t.Errorf("link %+v, local request: %s", l, got)
+		}
 	}
 }

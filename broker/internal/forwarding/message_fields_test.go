@@ -1,4 +1,4 @@
-package broker
+package forwarding
 
 import (
 	"reflect"
@@ -6,12 +6,18 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestTagsAndErrorCodesAreFoundAtAnyDepth(t *testing.T) {
-	for _, req := range []kmsg.Request{produceRequest("t", 0, nil), listRequest(7, "t", 0, 0)} {
+	const code = 6
+	for req, resp := range map[kmsg.Request]kmsg.Response{
+		&kmsg.ProduceRequest{Version: 9, Topics: []kmsg.ProduceRequestTopic{{Partitions: []kmsg.ProduceRequestTopicPartition{{}}}}}: &kmsg.ProduceResponse{
+			Topics: []kmsg.ProduceResponseTopic{{Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: code}}}},
+		},
+		&kmsg.ListOffsetsRequest{Version: 7, Topics: []kmsg.ListOffsetsRequestTopic{{Partitions: []kmsg.ListOffsetsRequestTopicPartition{{}}}}}: &kmsg.ListOffsetsResponse{
+			Topics: []kmsg.ListOffsetsResponseTopic{{Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: code}}}},
+		},
+	} {
 		plain := req.AppendTo(nil)
 		eachField(reflect.ValueOf(req), "UnknownTags", func(tags reflect.Value) { tags.Addr().Interface().(*kmsg.Tags).Set(99, nil) })
 		tagged := req.AppendTo(nil)
@@ -20,7 +26,6 @@ func TestTagsAndErrorCodesAreFoundAtAnyDepth(t *testing.T) {
 			t.Errorf("%T: %x with tags, %x without, want %x", req, tagged, cleared, plain)
 		}
 
-		resp := errorResponse(req, kafkaproto.ErrNotLeaderOrFollower)
 		var got, want []int16
 		eachField(reflect.ValueOf(resp), "ErrorCode", func(code reflect.Value) { want = append(want, int16(code.Int())) })
 		eachErrorCode(resp, func(code int16) { got = append(got, code) })

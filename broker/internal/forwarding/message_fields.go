@@ -1,4 +1,4 @@
-package broker
+package forwarding
 
 // Access to the fields that all Kafka messages share, for a standby that forwards any API. Produce is the only message that is frequent
 // enough to need code without reflection.
