@@ -78,6 +78,7 @@ var gateTests = []string{
 	"TestKafkaImportAndRollback",
 	"TestMigrationFromApacheKafka",
 	"TestClientsSurviveSwitches",
+	"TestShortLiveSwitchAndReturn",
 
 	// Tiered storage, backup, disaster recovery
 	"TestConsumersReadTieredRecords",
