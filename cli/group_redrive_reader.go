@@ -60,7 +60,7 @@ type deadLetterReader struct {
 	o         RedriveOptions
 	sources   map[topicPartition]kadm.ShareOffset
 	compacted map[topicPartition]*compactedSource
-	admin     *kadm.Client
+	executing bool
 	scanner   *recordScanner
 	seed      maphash.Seed
 	seen      map[deadLetterID]bool
@@ -76,7 +76,7 @@ func (r *redriver) newReader() *deadLetterReader {
 		}
 	}
 	return &deadLetterReader{
-		o: r.o, sources: r.sources, compacted: r.compacted, admin: r.admin, scanner: scanner, seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{}, warn: warn,
+		o: r.o, sources: r.sources, compacted: r.compacted, executing: r.result.Executed, scanner: scanner, seed: maphash.MakeSeed(), seen: map[deadLetterID]bool{}, warn: warn,
 	}
 }
 
@@ -94,10 +94,12 @@ func (r *deadLetterReader) read(ctx context.Context, ranges map[topicPartition]O
 				err = r.findOriginals(ctx, chunk)
 			}
 			if err == nil {
+				for _, l := range chunk {
+					r.markDuplicate(l)
+				}
 				err = r.markSuperseded(ctx, chunk)
 			}
 			for i := 0; err == nil && i < len(chunk); i++ {
-				r.markDuplicate(chunk[i])
 				err = visit(chunk[i])
 			}
 			if err != nil {

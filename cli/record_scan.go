@@ -38,7 +38,8 @@ type recordScanner struct {
 	client  *kgo.Client
 	timeout time.Duration // of one fetch, with its retries
 	topics  kadm.TopicDetails
-	deleted func(topicPartition, OffsetRange) // optional; receives the requested offsets that are below the log start offset
+	deleted func(topicPartition, OffsetRange)                   // optional; receives the requested offsets that are below the log start offset
+	ended   func(kafkaproto.ProducerID, kafkaproto.ControlType) // optional; receives the transaction markers that a scan passes
 }
 
 // recordVisitor must copy the bytes that it keeps.
@@ -75,6 +76,11 @@ func (s *recordScanner) scan(ctx context.Context, p topicPartition, ranges []Off
 			}
 			if err == nil && !b.IsControl() && int64(b.LastOffset()) >= ranges[0].Start {
 				err = visitBatch(b, next, ranges, visit)
+			}
+			if err == nil && b.IsControl() && s.ended != nil {
+				var outcome kafkaproto.ControlType
+				outcome, _, err = b.ControlType()
+				s.ended(b.ProducerID(), outcome)
 			}
 			if err != nil {
 				return err

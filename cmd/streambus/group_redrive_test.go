@@ -199,9 +199,19 @@ func TestRedriveReplacesNoNewerValueOfACompactedTopic(t *testing.T) {
 	c := startRedriveCluster(t)
 	c.expect("config set topic jobs cleanup.policy=compact", exitClean)
 	c.fail("old", "latest")
-	aborted := &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte("latest")}
-	aborted.Headers = []kgo.RecordHeader{{Key: "__dlq.redrive.source", Value: []byte("jobs:1:1")}}
-	c.produce(aborted, &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("other"), Value: []byte("ok")})
+	writer := c.client(kgo.TransactionalID("writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	err := writer.BeginTransaction()
+	if err == nil {
+		err = writer.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte("aborted")}).FirstErr()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.expect("group redrive workers --execute --skip-unsendable", exitFailed, "an open transaction has a newer value")
+	if err := writer.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+	c.produce(&kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("other"), Value: []byte("ok")})
 	c.expect("group redrive workers --execute", exitFailed, "jobs jobs 1 0 0 1 -", "nothing was sent", "would replace a newer value")
 	c.expect("topic create retries", exitClean)
 	c.expect("group redrive workers --to=retries", exitClean, "jobs retries 2 0 0 0 -")
@@ -209,9 +219,20 @@ func TestRedriveReplacesNoNewerValueOfACompactedTopic(t *testing.T) {
 	c.expectResent("jobs", "%s", "latest|h=x,")
 
 	// Compaction has removed the original of this copy, and then the tombstone.
-	removed := deadLetter("workers", "jobs 1 3", []byte("deleted"))
+	removed := deadLetter("workers", "jobs 1 2", []byte("deleted"))
 	removed.Key = []byte("gone")
 	c.produce(removed)
+	c.expect("group redrive workers --execute", exitFailed, "would replace a newer value")
+}
+
+func TestRedriveSeesANewerValueThatIsNotDue(t *testing.T) {
+	t.Parallel()
+	c := startRedriveCluster(t)
+	c.expect("config set topic jobs cleanup.policy=compact", exitClean)
+	c.fail("old")
+	c.expect("config set topic jobs delivery.delay.ms=600000", exitClean)
+	copied := []kgo.RecordHeader{{Key: "__dlq.redrive.source", Value: []byte("jobs:1:0")}}
+	c.produce(&kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte("corrected"), Headers: copied})
 	c.expect("group redrive workers --execute", exitFailed, "would replace a newer value")
 }
 
