@@ -44,6 +44,15 @@ func TestTypedKeys(t *testing.T) {
 			`{"_key__string":"v","_key__string_2":"k"} {"_key__string":"v"} {"_key__string":"v"}`)
 }
 
+func TestDeniedKeyOfATableWithTypedKeysIsADeadLetter(t *testing.T) {
+	f := newFlatFixture(t)
+	key := f.encode(f.registerAs("com.acme.Key", client.Avro, record("Key", "id", avroInt)), `{"id":1}`).Value
+	denied := f.encode(f.registerAs("com.acme.Other", client.Avro, record("Other", "id", avroInt)), `{"id":2}`).Value
+	f.MayUseSchema = func(_, _, recordName string) bool { return recordName == "Key" }
+	f.add(&kafkaproto.Record{Key: denied}, &kafkaproto.Record{Key: key}, &kafkaproto.Record{Key: denied})
+	f.expectReasons("key: schema 2: no DESCRIBE permission")
+}
+
 func TestSchemaModeKeepsBinaryKeys(t *testing.T) {
 	f := newFixture(t, true)
 	r := f.encode(f.register(client.Avro, avroInt), "1")

@@ -145,6 +145,8 @@ func (t *Translator) addTyped(partition int32, r *kafkaproto.Record) error {
 	switch {
 	case err != nil:
 		return err
+	case key != nil && key.rejection != nil:
+		return t.Reject(partition, r, "key: "+key.rejection.Error())
 	case key != nil && key.change != nil:
 		return &EvolveError{key.change}
 	}
