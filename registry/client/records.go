@@ -147,8 +147,23 @@ func (s *Schema) checkNoWriteRules() error {
 	return nil
 }
 
-// Encode returns the schema id followed by the encoded value. Prefer EncodeRecord, which also sets the headers that decoding depends on.
+// Encode returns the schema id followed by the encoded value. A top-level Avro "bytes" that seems to start with its length gets one, so
+// that it is decoded whole. Prefer EncodeRecord, which uses a header for that, and so writes what Confluent's deserializers expect.
 func (e *Encoder) Encode(text []byte) ([]byte, error) {
+	data, err := e.encode(text)
+	if err != nil || !e.seemsPrefixed(data) {
+		return data, err
+	}
+	return append(data[:idBytes:idBytes], avro.AddLength(data[idBytes:])...), nil
+}
+
+func (e *Encoder) seemsPrefixed(data []byte) bool {
+	_, prefixed := avro.CutLength(data[idBytes:])
+	schema, isAvro := e.schema.Parsed.(*AvroSchema)
+	return isAvro && schema.IsBytes() && prefixed
+}
+
+func (e *Encoder) encode(text []byte) ([]byte, error) {
 	payload, err := e.schema.Encode(text, e.message)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode with schema %d: %w", e.ID, err)
@@ -163,13 +178,12 @@ func (e *Encoder) EncodeRecord(r *kgo.Record, p Part) error {
 	if *p.Of(r) == nil {
 		return nil
 	}
-	data, err := e.Encode(*p.Of(r))
+	data, err := e.encode(*p.Of(r))
 	if err != nil {
 		return err
 	}
 	*p.Of(r) = data
-	_, seemsPrefixed := avro.CutLength(data[idBytes:])
-	if schema, ok := e.schema.Parsed.(*AvroSchema); ok && schema.IsBytes() && seemsPrefixed {
+	if e.seemsPrefixed(data) {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: p.RawHeader(), Value: data[:idBytes:idBytes]})
 	}
 	return nil

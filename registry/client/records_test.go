@@ -36,6 +36,11 @@ func TestTopLevelAvroBytes(t *testing.T) {
 			t.Errorf("%s is encoded as %q with the headers %v, %v", test.text, r.Value, r.Headers, err)
 		}
 		expectDecoded(r, test.text)
+		withoutHeaders, err := encoder.Encode([]byte(test.text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		expectDecoded(&kgo.Record{Value: withoutHeaders}, test.text)
 		r.Value = []byte("\x00\x00\x00\x00\x02\x02a") // an application has kept the headers
 		expectDecoded(r, `"a"`)
 	}

@@ -125,11 +125,11 @@ func (c *call) route() (*route, error) {
 }
 
 // checkGlobalChange rejects a change of the global config or mode whose path has an empty subject or context, as /config/$SUBJECT has if
-// the variable is unset. PUT /config/ passes, because python-schema-registry-client has no other way to set the global level.
+// the variable is unset. PUT /config/ passes for python-schema-registry-client, which has no other way to set the global level.
 func (c *call) checkGlobalChange(r *route) error {
 	path := "/" + strings.TrimLeft(c.request.URL.EscapedPath(), "/")
 	global := r.method != http.MethodGet && len(r.segments) == 1 && r.segments[0] != ""
-	if r.method == http.MethodPut && path == "/config/" {
+	if r.method == http.MethodPut && path == "/config/" && strings.HasPrefix(c.request.UserAgent(), "python-") {
 		return nil
 	}
 	if global && (strings.HasSuffix(path, "/") || strings.Contains(path, "//")) {
