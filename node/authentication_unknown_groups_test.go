@@ -115,6 +115,8 @@ func TestGroupDenyAppliesToSubgroupPaths(t *testing.T) {
 		f.allow("Group:/staff")
 		in := func(groups ...string) testCredential { return p.bearer(claims{"realm": claims{"groups": groups}}) }
 		f.expect("in a subgroup of a denied group", in("/staff", "/interns/summer"), accessDenied)
+		f.allow("Group:/staff,/interns")
+		f.expect("with joined names", p.bearer(claims{"realm": claims{"groups": "/staff,/interns"}}), accessDenied)
 		f.expect("in a group with a longer name", in("/staff", "/internships"), accessGranted)
 		f.expect("in a subgroup of an allowed group", in("/staff/paris"), accessDenied)
 	})

@@ -32,6 +32,13 @@ func (c *Claims) groups(claims jwt.Claims) (security.Groups, error) {
 		names[i] = c.Prefix + name
 	}
 	groups, err := security.NewGroups(names...)
+	if text, isText := claim.(string); isText { // some providers join the names
+		var parts []string
+		for _, part := range slices.Concat(strings.Split(text, ","), strings.Fields(text)) {
+			parts = append(parts, c.Prefix+strings.TrimSpace(part))
+		}
+		groups = groups.WithDenyOnly(slices.DeleteFunc(parts, func(part string) bool { return part == names[0] })...)
+	}
 	// With emit_as_roles, Entra ID has the groups in the claim roles, but may still mark their omission under the name groups.
 	if claim == nil && (!c.MissingGroupsAreEmpty || isOmitted(claims, "groups")) {
 		groups = groups.WithIncomplete(true)
