@@ -75,8 +75,10 @@ var (
 		"Check the store's mount and `remote.log.storage.url`. `streambus verify URL --deep` lists the missing and corrupt objects. " +
 			"Put them back, or give up all records up to their end with `streambus topic delete-records`", "TieredDataUnavailable"}
 	timelineConflict = &Check{"timeline_conflict", Critical, "Uploads and backups have stopped, because another cluster owns the timeline in the object store",
-		"If this cluster is a clone, run `streambus cluster timeline fork`. If it is the one to keep, run `streambus cluster timeline take-over` " +
-			"before the other one deletes its tiered records. Then restart the nodes one at a time", "TimelineConflict"}
+		"If this cluster is a clone, run `streambus cluster timeline fork`. If it is the one to keep, run `streambus cluster timeline take-over`. " +
+			"Then restart the nodes one at a time", "TimelineConflict"}
+	deletionsWait = &Check{"deletions_wait", Info, "Deletions from the object store wait, and count as failures, because a copy of this cluster reports `timeline_conflict`",
+		"Resolve the conflict on that copy. If you have discarded the copy, wait an hour, or delete its marker from the store", ""}
 	certificateExpired = &Check{"certificate_expired", Critical, "Certificates have expired", renewCertificate, "CertificateExpires"}
 
 	nodeUnreachable = &Check{"node_unreachable", Warning, "Nodes are unreachable",
@@ -192,7 +194,7 @@ var ClusterChecks = []*Check{
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled,
 	notChecked,
 	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
-	groupsUnknown, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
+	groupsUnknown, deletionsWait, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

@@ -172,6 +172,8 @@ type NodeStatus struct {
 type ObjectStores struct {
 	// Faults lists partitions whose leader cannot use the store.
 	Faults []PartitionIssue `json:"faults,omitempty"`
+	// DeletionsWait is the marker of a cluster in conflict, for which the node keeps the store's objects.
+	DeletionsWait string `json:"deletionsWait,omitempty"`
 	// TimelineConflict says why the node may not write to the object store.
 	TimelineConflict string         `json:"timelineConflict,omitempty"`
 	IcebergTables    []IcebergTable `json:"icebergTables,omitempty"`

@@ -204,6 +204,9 @@ func (fs *findings) checkDisks(n *NodeStatus) {
 }
 
 func (fs *findings) checkTiering(n *NodeStatus) {
+	if marker := n.ObjectStores.DeletionsWait; marker != "" {
+		fs.add(deletionsWait, n.object(), "the marker is %s", marker)
+	}
 	if n.ObjectStores.TimelineConflict != "" {
 		fs.add(timelineConflict, n.object(), "%s", n.ObjectStores.TimelineConflict)
 	}

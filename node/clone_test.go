@@ -147,6 +147,7 @@ func TestClusterInConflictKeepsItsObjects(t *testing.T) {
 	if err := clone.node.stores.store.Delete(t.Context(), "any"); err == nil || !strings.Contains(err.Error(), "deletions wait") {
 		t.Errorf("a deletion by the clone: %v", err)
 	}
+	onCallAt(t, clone.node).finds("deletions_wait the marker is writers/")
 	original.expectServed("tiered", "a.")
 }
 

@@ -62,7 +62,7 @@ func (n *Node) startMonitoring(links *link.Service, replicaCheck *replicacheck.S
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.listenerSecurity.tls.expiryTimes, Partitions: n.manager, Jobs: n.jobSource(links, replicaCheck), Stalls: n.disks.Stalls,
-		Probation: n.disks.ProbationLeft, ReplicaCheck: replicaCheck, TimelineConflict: n.stores.guards.Conflict,
+		Probation: n.disks.ProbationLeft, ReplicaCheck: replicaCheck, TimelineConflict: n.stores.guards.Conflict, DeletionsWait: n.stores.guards.DeletionsWait,
 		IdentityProviders: sasl.MonitorProviders(builders...), LimitUsage: n.limitUsage, CanGoBack: n.kafka.canGoBack,
 		UnknownGroupUsers: func() []string { return n.unknownGroups.users(n.o.Env.Clock.Now()) },
 	}

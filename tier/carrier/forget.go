@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
@@ -123,15 +124,29 @@ func (c *Carrier) deleteLog(ctx context.Context, id kafkaproto.TopicPartition, s
 	return nil
 }
 
-// afterDeleteDelay makes one attempt at a deletion. If it fails, or the node stops first, Sweep deletes the objects.
+// maxDeleteAttempts outlasts a weekend with the default delay, during which the deletions may wait for a clone's conflict.
+const maxDeleteAttempts = 72
+
+// afterDeleteDelay attempts a deletion after each further delay. If that keeps failing, or the node stops first, Sweep deletes the objects.
 func (c *Carrier) afterDeleteDelay(id kafkaproto.TopicPartition, remove func() error) {
-	c.o.Env.Clock.AfterFunc(c.o.DeleteDelay, func() {
+	attempts := 0
+	var attempt func()
+	attempt = func() {
 		c.metadataWorkers.run(func() {
-			if err := remove(); err != nil && c.ctx.Err() == nil && c.o.Events.Failed != nil {
+			err := remove()
+			if err == nil || c.ctx.Err() != nil {
+				return
+			}
+			if c.o.Events.Failed != nil {
 				c.o.Events.Failed(id, "delete the log", err)
 			}
+			attempts++
+			if attempts < maxDeleteAttempts {
+				c.o.Env.Clock.AfterFunc(max(c.o.DeleteDelay, time.Minute), attempt)
+			}
 		})
-	})
+	}
+	c.o.Env.Clock.AfterFunc(c.o.DeleteDelay, attempt)
 }
 
 // purge deletes a log's manifest, and its objects up to the leader epoch since. The manifest goes first, so that it

@@ -46,6 +46,8 @@ type Sources struct {
 	Probation func() time.Duration
 	// TimelineConflict returns why the node may not write to the object store, or "". It may be nil.
 	TimelineConflict func() string
+	// DeletionsWait returns the conflict marker that keeps the node from deleting objects, or "". It may be nil.
+	DeletionsWait func() string
 	// IdentityProviders returns the state of the LDAP directories and token issuers. It may be nil.
 	IdentityProviders func() []health.IdentityProvider
 	// UnknownGroupUsers returns the principals that were recently denied only because their groups are unknown. It may be nil.
@@ -259,6 +261,9 @@ func (l *Local) collect() {
 	}
 	if s.UnknownGroupUsers != nil {
 		status.UnknownGroupUsers = s.UnknownGroupUsers()
+	}
+	if s.DeletionsWait != nil {
+		status.ObjectStores.DeletionsWait = s.DeletionsWait()
 	}
 	if s.TimelineConflict != nil {
 		status.ObjectStores.TimelineConflict = s.TimelineConflict()

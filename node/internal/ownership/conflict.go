@@ -20,6 +20,8 @@ const (
 	markerLifetime = time.Hour
 	// deletionLease is how long one listing of the markers decides.
 	deletionLease = 15 * time.Second
+	// deniedPeriod is how long health shows a denied deletion.
+	deniedPeriod = 10 * time.Minute
 )
 
 // conflicts is a Guard's knowledge of the markers.
@@ -85,4 +87,18 @@ func (g *Guard) recentMarker(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	return newest.Name, nil
+}
+
+// DeletionsWait returns the marker for which a deletion has recently been denied, or "".
+func (gs Guards) DeletionsWait() string {
+	for _, g := range gs {
+		c := &g.conflicts
+		c.mu.Lock()
+		recent, age := c.recent, g.o.Env.Clock.Now().Sub(c.listedAt)
+		c.mu.Unlock()
+		if recent != "" && age < deniedPeriod {
+			return recent
+		}
+	}
+	return ""
 }
