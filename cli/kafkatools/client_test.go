@@ -75,7 +75,7 @@ func TestSettingsOfJavaClientsAreUnderstood(t *testing.T) {
 	for want, lines := range map[string][]string{
 		"Could not find a 'KafkaClient' entry":           common,
 		"certificate signed by unknown authority":        {"security.protocol=SSL"},
-		"sasl.mechanism: supported mechanisms are PLAIN": {"security.protocol=SASL_PLAINTEXT", "sasl.mechanism=AWS_MSK_IAM"},
+		"sasl.mechanism: supported mechanisms are PLAIN": {"security.protocol=SASL_PLAINTEXT", "sasl.mechanism=DIGEST-MD5"},
 		"needs the JAAS login module":                    {"security.protocol=SASL_PLAINTEXT", "sasl.jaas.config=" + jaas},
 		"security.protocol: it must be":                  {"security.protocol=TLS"},
 		"Java classes can't be loaded":                   {"sasl.login.class=a.B"},

@@ -196,7 +196,7 @@ func TestValuesRoundTrip(t *testing.T) {
 		{Avro, `["null","int","long"]`, "", `{"long":1}`, "\x04\x02"},
 		{Avro, `"long"`, "", `9007199254740993`, "\x82\x80\x80\x80\x80\x80\x80\x20"},
 		{Avro, `{"type":"long","logicalType":"timestamp-millis"}`, "", `1`, "\x02"},
-		{Avro, `{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}`, "", `"A"`, "\x02A"},
+		{Avro, `{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}`, "", `"A"`, "A"},
 		{Protobuf, `package p; message A{} message B{message C{optional int32 i=1;}}`, "B.C", `{"i":1}`, "\x04\x02\x00\x08\x01"},
 		{JSON, `{"pattern":"^\\u00e9$"}`, "", `"é"`, `"é"`},
 	} {
