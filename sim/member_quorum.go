@@ -253,7 +253,9 @@ func (l *process) publishLease() {
 	l.leaseStatus.Store(&status)
 }
 
-func (l *process) leaseEnd() time.Time { return l.leaseStatus.Load().AfterSuspend(pause.LastSuspend(l.watchedClock)).Until() }
+func (l *process) leaseEnd() time.Time {
+	return l.leaseStatus.Load().AfterSuspend(pause.LastSuspend(l.watchedClock)).Until()
+}
 
 // Submit implements partition.Quorum.
 func (l *process) Submit(ctx context.Context, cmd controller.Command) (any, error) {

@@ -228,9 +228,11 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.courier = l.newMarkerSender()
 	l.manager = partition.NewManager(partition.Options{
 		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Lost: l.n.lostDirectory, Stopped: (&stoppedBrokers{l: l}).stopped,
-		LeaseSuspended: func() bool { return l.clock.Now().Before(l.leaseStatus.Load().AfterSuspend(pause.LastSuspend(l.watchedClock)).SuspendedUntil()) },
-		CPUBusy:        func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
-		Env:            e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: l.n.config(), Quorum: l, Peers: peers{l}, Lease: l.leaseEnd,
+		LeaseSuspended: func() bool {
+			return l.clock.Now().Before(l.leaseStatus.Load().AfterSuspend(pause.LastSuspend(l.watchedClock)).SuspendedUntil())
+		},
+		CPUBusy: func() bool { return l.n.id%2 == 0 }, // so that both early and deferred fetches are frequent
+		Env:     e, NodeID: l.n.id, Dirs: l.partitionDirs(), Config: l.n.config(), Quorum: l, Peers: peers{l}, Lease: l.leaseEnd,
 		Events: partition.Events{
 			Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) },
 			Retrying: func(operation string, _ error, _ ...any) {
