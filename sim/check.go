@@ -190,7 +190,7 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		if before, known := old.Partition(id); known {
 			c.changed(id, cmp.Or(latest[id], before), &change.Partition)
 			if was := cmp.Or(latest[id], before); was.LeaderEpoch != change.Partition.LeaderEpoch {
-				c.epochEnded(id, was, old, brokers)
+				c.epochEnded(id, was, &change.Partition, old, brokers)
 			}
 			c.part(id).complete.update(c.s, brokers, &change.Partition)
 			if c.live != nil {

@@ -147,7 +147,7 @@ func (c *checks) handoverExpired(l *process) {
 }
 
 // epochEnded is called for each new leader epoch. brokers has the registrations and fencings up to that event.
-func (c *checks) epochEnded(id kafkaproto.TopicPartition, old *controller.Partition, before *controller.Image, brokers map[int32]*controller.Broker) {
+func (c *checks) epochEnded(id kafkaproto.TopicPartition, old, next *controller.Partition, before *controller.Image, brokers map[int32]*controller.Broker) {
 	was, registered := before.Broker(old.Leader)
 	if !registered {
 		return
@@ -158,7 +158,7 @@ func (c *checks) epochEnded(id kafkaproto.TopicPartition, old *controller.Partit
 		p, err := l.manager.Partition(id)
 		running = err != nil || p.Dir().Failed() == nil
 	}
-	if !running {
+	if !running || next.Leader == controller.NoLeader { // a suspension takes a leader whose heartbeats are overdue for failed
 		c.failsOver(id, old.LeaderEpoch)
 	}
 }
