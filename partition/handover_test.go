@@ -94,7 +94,8 @@ func TestChoiceOfASuccessor(t *testing.T) {
 		"acknowledged ones would be lost":   {handoverProgress{successors: ends(7, 8), acknowledged: 9, stalled: true}, undecided},
 		"the time is over":                  {handoverProgress{successors: ends(7, 8), acknowledged: 9, overdue: true}, 3},
 		"an optional change":                {handoverProgress{successors: ends(7, 8), optional: true, stalled: true}, handover.NoSuccessor},
-		"all are fenced":                    {handoverProgress{}, handover.NoSuccessor},
+		"all seem fenced":                   {handoverProgress{}, undecided},
+		"all are fenced":                    {handoverProgress{waited: preferenceWait}, handover.NoSuccessor},
 	} {
 		c.progress.end = 10
 		choice, decided := c.progress.choose()
