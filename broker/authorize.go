@@ -17,6 +17,7 @@ package broker
 
 import (
 	"math"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -135,7 +136,22 @@ func (a *aclAuthorizer) allows(s *subject, need permission, resource string) boo
 	if !allowed && a.onUnknownGroups != nil && s.allowsIfComplete(need, resource) {
 		a.onUnknownGroups(*s.of, need.operation, need.resource, resource)
 	}
+	if allowed && need == readTopic {
+		if original, isCopy := a.originalOf(resource); isCopy {
+			return a.allows(s, need, original)
+		}
+	}
 	return allowed
+}
+
+// originalOf returns the topic whose records a link has saved in TOPIC.lost. Its ACLs apply to those too.
+func (a *aclAuthorizer) originalOf(topic string) (original string, isCopy bool) {
+	original, isCopy = strings.CutSuffix(topic, ".lost")
+	if !isCopy {
+		return "", false
+	}
+	t, exists := a.quorum.Image().Topic(topic)
+	return original, exists && t.KeepsLost()
 }
 
 func (a *aclAuthorizer) superUser(who security.Principal) bool { return a.SuperUsers[who] }

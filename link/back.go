@@ -13,6 +13,7 @@ package link
 // A stoppedError ends the command. The command retries after any other error.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -235,6 +236,9 @@ func (b *backRun) result(ctx context.Context, r *request) (any, error) {
 			records += m.Records
 		}
 	}
+	if err := b.checkUnchanged(ctx); err != nil {
+		return nil, err
+	}
 	commands, err := b.changeCommands(ctx)
 	if err != nil {
 		return nil, wrapError("the source has all records and offsets, but the configs, ACLs and users could not be compared", err)
@@ -242,6 +246,36 @@ func (b *backRun) result(ctx context.Context, r *request) (any, error) {
 	return commandResponse(r, slices.Concat([]string{
 		fmt.Sprintf("the source has received %d records and the groups' offsets, and both are verified. This cluster rejects writes", records), offsetsDiffer,
 	}, commands)...), nil
+}
+
+// checkUnchanged returns an error if a log has grown since its copy. A node of release 0.7.0 accepts writes.
+func (b *backRun) checkUnchanged(ctx context.Context) error {
+	var local *localCluster
+	err := b.retry(ctx, settleTimeout, func() (err error) {
+		local, err = b.readLocal(ctx, false)
+		return err
+	})
+	if err != nil {
+		return wrapError("the copy was complete, but this cluster cannot be checked for later writes, which needs release 0.8.0 on all brokers", err)
+	}
+	var grown []string
+	for t := range local.image.Topics() {
+		shared, copied := b.switched.Switched[t.ID.String()], cmp.Or(b.record.Topics[t.ID.String()], &topicCopy{})
+		for i := range int32(len(t.Partitions)) {
+			log := local.logs[topicPartition{t.Name, i}]
+			next := max(log.Start, cmp.Or(copied.Marks[i], &copyMark{}).Next)
+			if int(i) < len(shared) {
+				next = max(next, shared[i].End)
+			}
+			if returns(t) && log.End > next {
+				grown = append(grown, log.topicPartition.String())
+			}
+		}
+	}
+	if len(grown) > 0 {
+		return fmt.Errorf("records were written here after the copy, to %s: run the command with --cancel, and then again", listOf(grown))
+	}
+	return nil
 }
 
 // cancel needs the source only to restore its configs.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -140,19 +141,22 @@ func (b *backRun) sourceRules(ctx context.Context, now *controller.Image) (event
 	return events, err
 }
 
-// sourceUsers assumes that the source has another password, unless the credential here is the imported one.
+// sourceUsers omits the users that this cluster has never had. A credential that both clusters had before the switch counts as
+// unchanged, even if its passwords differ: each may have its own administrator.
 func (b *backRun) sourceUsers(ctx context.Context, now *controller.Image) (events []controller.Event, _ error) {
 	users, err := b.readUsers(ctx)
-	imported := storedOf(&b.link).Progress.Users
 	for u := range users {
+		here := now.ScramCredential(u.Name, u.Mechanism)
 		there := &controller.ScramSet{User: u, Credential: security.ScramCredential{Salt: []byte("unknown")}}
-		switch here := now.ScramCredential(u.Name, u.Mechanism); {
-		case here == nil && u.Name == b.user:
+		switch then, existed := b.switched.Users[userKey(u)]; {
+		case here == nil && (!existed || u.Name == b.user):
 			continue
-		case here != nil && imported.has(u, here):
+		case here != nil && existed && then == hashOfCredential(u, here):
 			there.Credential = *here
 		}
 		events = append(events, there)
 	}
 	return events, err
 }
+
+func userKey(u controller.ScramUser) string { return fmt.Sprint(int(u.Mechanism), " ", u.Name) }

@@ -60,11 +60,17 @@ func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 	if err != nil {
 		return err
 	}
-	var active []string
+	var active, onlyThere []string
 	for _, g := range list.Groups {
+		if len(p.local.consumers[g.Group])+len(p.local.shares[g.Group]) == 0 && b.groups.selects(g.Group) {
+			onlyThere = append(onlyThere, g.Group)
+		}
 		if len(p.local.consumers[g.Group])+len(p.local.shares[g.Group]) > 0 && g.GroupState != "Empty" && g.GroupState != "Dead" {
 			active = append(active, g.Group)
 		}
+	}
+	if len(onlyThere) > 0 {
+		p.note("warning: these groups have no offsets here, and keep any at the source: %s: if they should start anew, delete them there", listOf(onlyThere))
 	}
 	if len(active) > 0 {
 		p.object(fmt.Errorf("these groups have members at the source: %s: stop them, or wait until their sessions have expired", listOf(active)))

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -236,6 +238,7 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 	if err != nil {
 		return err
 	}
+	var onlyHere, wider []string
 	for i, at := range list {
 		t := p.byName[at.Topic]
 		copied := b.record.Topics[t.ID.String()]
@@ -244,16 +247,42 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 			p.object(fmt.Errorf("the source has another topic %s, with other records: delete the one that you no longer need", t.Name))
 		}
 		if int(at.Partition) >= len(t.partitions) {
+			wider = append(wider, t.Name)
 			continue
 		}
 		part := t.partitions[at.Partition]
 		part.start = starts[i].Offset
 		part.end = ends[i].Offset
+		if part.here.Start < min(part.start, part.shared.End) {
+			onlyHere = append(onlyHere, t.Name)
+		}
 		if part.end < part.shared.End || part.mark != nil && part.end < part.mark.At {
 			p.object(fmt.Errorf("the source has lost records of %s: %s", at, copyWholeTopic))
 		}
 	}
+	b.checkOlderRecords(p, onlyHere)
+	if len(wider) > 0 {
+		p.note("warning: these topics have more partitions at the source, so their keys will go to other partitions: %s", listOf(wider))
+	}
 	return nil
+}
+
+// checkOlderRecords is given the topics with records from before the switch that the source has since deleted. Two clusters never apply
+// retention at the same moment, so that is a loss only if this one would keep the records indefinitely.
+func (b *backRun) checkOlderRecords(p *backPlan, topics []string) {
+	var kept []string
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(topics))) {
+		configured := func(key string) string { return b.localConfig(p.local.image, name, key) }
+		if !strings.Contains(configured("cleanup.policy"), "delete") || min(limit(configured("retention.ms")), limit(configured("retention.bytes"))) == math.MaxInt64 {
+			kept = append(kept, name)
+		}
+	}
+	const loss = "the source has deleted records from before the switch, which only this cluster still has, in "
+	if len(kept) > 0 {
+		b.objectToLoss(p, loss+listOf(kept)+" ("+copyWholeTopic+")")
+	} else if len(topics) > 0 {
+		p.note("warning: %s%s", loss, listOf(topics))
+	}
 }
 
 const copyWholeTopic = "if you delete the topic there, this command copies all that this cluster has of it"

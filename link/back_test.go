@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -340,4 +341,44 @@ func TestBackOfDisklessAndTieredRecords(t *testing.T) {
 	out := c.back(cli.LinkRequest{}, "received 3 records")
 	must(t, source.has(topic, false, "a=1 b=2 c=3"))
 	must(t, equal(strings.Contains(out, "diskless"), false))
+}
+
+func TestBackObjectsIfOnlyThisClusterRetainsOlderRecords(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, "retention.ms=-1")
+	source.commit("retired", 0)
+	c, _ := startForwarding(source, embedded.Options{})
+	source.produce(source.client(), "a=0")
+	c.awaitLog("a=0")
+	c.switchover()
+	_, err := c.admin.DeleteGroup(c.context(), "retired")
+	must(t, err)
+	_, err = source.admin.DeleteRecords(c.context(), offsetAt(1))
+	must(t, err)
+	c.objectsToBack("which only this cluster still has, in events")
+
+	c.setConfig("retention.ms", "3600000")
+	c.back(cli.LinkRequest{}, "warning: the source has deleted records from before the switch", "keep any at the source: retired")
+}
+
+func TestBackRepeatsOnlyTheChangesOfUsersSinceTheSwitch(t *testing.T) {
+	t.Parallel()
+	alter := func(c *cluster, deletions []kadm.DeleteSCRAM, names ...string) {
+		var users []kadm.UpsertSCRAM
+		for _, name := range names {
+			users = append(users, kadm.UpsertSCRAM{User: name, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "password"})
+		}
+		altered, err := c.admin.AlterUserSCRAMs(c.context(), deletions, users)
+		must(t, cmp.Or(err, altered.Error()))
+	}
+	source, c := startSource(t), startCluster(t, 1)
+	alter(source, nil, "kept", "changed", "removed")
+	alter(c, nil, "kept", "changed", "removed")
+	_, err := c.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()})
+	must(t, err)
+	c.switchover()
+	alter(source, nil, "elsewhere")
+	alter(c, []kadm.DeleteSCRAM{{User: "removed", Mechanism: kadm.ScramSha256}}, "changed", "added")
+	out := c.back(cli.LinkRequest{}, "changed", "removed", "added")
+	must(t, equal(strings.Count(out, "--entity-type users"), 3))
 }

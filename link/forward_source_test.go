@@ -88,12 +88,30 @@ func TestForwardingReplacesARecreatedTopicAndSavesTheOldRecords(t *testing.T) {
 	standby.awaitLost("old=1 old=2")
 	must(t, equal(standby.listedTopics(), topic))
 	must(t, standby.describes("are kept in events.lost"))
+	standby.awaitSwitchRejected("save what you need from events.lost")
 	_, err = standby.admin.DeleteTopic(t.Context(), topic+".lost")
 	must(t, err)
 
 	_, err = source.admin.UpdatePartitions(t.Context(), 3, topic)
 	must(t, err)
 	testwait.NoError(t, func() error { return equal(len(standby.metadataOf(topic).Partitions), 3) })
+}
+
+func TestSavedRecordsNeedTheRightsOfTheirTopic(t *testing.T) {
+	t.Parallel()
+	source := startWith(t, embedded.Options{Config: allowByDefault.Config, Topics: map[string]int{topic: 1}})
+	standby, _ := startForwarding(source, allowByDefault)
+	source.produce(source.client(), "old=1")
+	standby.awaitLog("old=1")
+	_, err := source.admin.DeleteTopic(t.Context(), topic)
+	must(t, err)
+	standby.awaitLost("old=1")
+	_, err = source.admin.CreateACLs(t.Context(), kadm.NewACLs().Deny("User:*").Topics(topic).Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral))
+	must(t, err)
+	testwait.NoError(t, func() error {
+		got := standby.sendJSON(kmsg.Fetch, 11, `"Topics":[{"Topic":"events.lost","Partitions":[{"CurrentLeaderEpoch":-1}]}]`)
+		return equal(strings.Contains(got, fmt.Sprintf(`"ErrorCode":%d,`, kerr.TopicAuthorizationFailed.Code)), true)
+	})
 }
 
 // The name is too long for the suffix .lost, so the mirror stays until an operator gives up its records.

@@ -35,6 +35,8 @@ type switchRecord struct {
 	// Unsaved lists the topics in which late writes were found. Only `link save` clears it, because the source may become
 	// unreachable, or delete them.
 	Unsaved []string `json:"unsaved,omitempty"`
+	// Users has the hashOfCredential of each SCRAM user at the switch, by userKey. Release 0.7.0 omits it.
+	Users map[string]int64 `json:"users,omitempty"`
 	// Producer is the source's producer ID with which `link back` copies. Its records are no late writes.
 	Producer *int64 `json:"producer,omitempty"`
 }
@@ -98,6 +100,10 @@ func (s *source) recordSwitch(l *controller.Link, all *report) {
 		}
 	}
 	next := storedOf(l)
+	record.Users = map[string]int64{}
+	for u, credential := range image.ScramCredentials() {
+		record.Users[userKey(u)] = hashOfCredential(u, credential)
+	}
 	record.Switched = record.Topics
 	if first := next.Progress.Switch; first != nil {
 		record.Switched = first.Switched

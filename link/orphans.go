@@ -87,7 +87,7 @@ func (c *copier) saveAllRecords(ctx context.Context, m *mirror) error {
 	}
 	records, err := remote{copier: c, mirror: m}.saveLostFrom(ctx, 0)
 	if err != nil {
-		return fmt.Errorf("the source has deleted the topic: %w; if you do not need the records, %s", err, copyAgain(m.Topic))
+		return fmt.Errorf("the source has deleted the topic: %w; if you do not need the records, run `streambus link recopy %s --force`", err, m.Topic)
 	}
 	c.recordTruncation(m, fmt.Sprintf("the source has deleted the topic; %d records are saved in %s", records, m.Topic+lostSuffix))
 	return errOrphanSaved
@@ -143,17 +143,30 @@ func (s *source) planWithoutOrphans(ctx context.Context) (*plan, error) {
 	return p, err
 }
 
-// noteLostTopics names the topics of lost records, which a forwarding standby does not list.
-func (s *source) noteLostTopics(f *findings) {
+// lostTopics names the topics of lost records, which a forwarding standby does not list.
+func (s *source) lostTopics() []string {
 	var names []string
 	for t := range s.Quorum.Image().Topics() {
 		if t.KeepsLost() {
 			names = append(names, t.Name)
 		}
 	}
-	if len(names) > 0 {
+	return names
+}
+
+func (s *source) noteLostTopics(f *findings) {
+	if names := s.lostTopics(); len(names) > 0 {
 		f.note("records that the source has deleted or lost are kept in %s: delete these topics when you no longer need them", listOf(names))
 	}
+}
+
+// checkLostTopics objects because a switch makes them visible to running consumers.
+func (s *source) checkLostTopics() error {
+	if names := s.lostTopics(); len(names) > 0 {
+		return fmt.Errorf("after the switch, consumers that subscribe by pattern could read the records that the source has deleted or lost: "+
+			"save what you need from %s, and delete these topics", listOf(names))
+	}
+	return nil
 }
 
 // recopy serves `link recopy`, whose r.Name is that of a mirror.

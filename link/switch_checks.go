@@ -24,6 +24,7 @@ func (s *source) checkSwitch(ctx context.Context, l *controller.Link) *findings 
 		f.object(s.checkDirectProducers(ctx))
 		f.object(s.checkCoordinatorLimits(ctx, f))
 		f.object(s.checkSourceRelease(ctx))
+		f.object(s.checkLostTopics())
 	}
 	if l.Standby || len(storedOf(l).Progress.Users.Hashes) > 0 {
 		s.compareUsers(ctx, l, f)
