@@ -56,7 +56,13 @@ func TestFirstStartEndsAfterAnyFailedSync(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			if nth == 1 {
+				t.Fatal("the first start made no sync that could fail")
+			}
 			return
+		}
+		if !errors.Is(err, syscall.EIO) && !errors.Is(err, errStoreFailed) {
+			t.Errorf("sync %d failed, and the start returned %v", nth, err)
 		}
 		q = ready(t, newTestNode(t, disk.Crash(0, nil)).open())
 		register(t, q, 1)
