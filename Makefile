@@ -112,8 +112,8 @@ API_RELEASE := 89521f48
 CHECK_TEST := go test -timeout=60m
 
 .PHONY: api-check
-api-check: ## Fail if the exported Go API is incompatible with the last release
-	cd tools/apicheck && $(CHECK_TEST) . && go run . $(API_RELEASE).txtar.gz ../..
+api-check: ## Fail if the exported Go API is incompatible with the last release, or has additions that are not listed
+	cd tools/apicheck && $(CHECK_TEST) . && go run . $(API_RELEASE).txtar.gz additions.txt ../..
 
 .PHONY: api-baseline
 api-baseline: ## Record the Go API of API_RELEASE for api-check (needs that commit)

@@ -29,7 +29,7 @@ func TestCheck(t *testing.T) {
 	if err := writeBaseline(baseline, module(t, "p", "func F() {}", "func G() {}")); err != nil {
 		t.Fatal(err)
 	}
-	if err := check(baseline, module(t, "p", "func F() {}\nfunc Added() {}", "")); err != nil {
+	if err := check(baseline, listing(t, "p.Added"), module(t, "p", "func F() {}\nfunc Added() {}", "")); err != nil {
 		t.Errorf("compatible change: %v", err)
 	}
 	for _, c := range []struct{ baseline, folder, source, want string }{
@@ -40,7 +40,7 @@ func TestCheck(t *testing.T) {
 		{"missing", "p", "func F() {}", "reading the baseline"},
 		{os.DevNull, "p", "func F() {}", "reading the baseline"},
 	} {
-		if err := check(c.baseline, module(t, c.folder, c.source, "")); err == nil || !strings.Contains(err.Error(), c.want) {
+		if err := check(c.baseline, os.DevNull, module(t, c.folder, c.source, "")); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
 	}
