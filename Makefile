@@ -143,11 +143,14 @@ modules: ## Download the Go modules of the tests, which otherwise happens on fir
 	  go -C $$module list -deps -test ./... >/dev/null; \
 	done
 
-# $(call gotest,NAME) is `go test` with a summary of skipped and failed tests. It records durations in bin/results/NAME.json.
-# vet is left to `make check`. The tests themselves run with the default GOGC.
+# $(call gotest_cached,NAME) is `go test` with a summary of skipped and failed tests. It records durations in bin/results/NAME.json.
+# Unless CI=true, Go reuses the results of unchanged packages. vet is left to `make check`.
 GOTESTSUM := $(CURDIR)/bin/gotestsum
-gotest = GOGC=$(TOOL_GOGC) STREAMBUS_BIN='$(BIN)' '$(GOTESTSUM)' --format-hide-empty-pkg --jsonfile='$(CURDIR)/bin/results/$(1).json' -- \
-  -exec='env -u GOGC' -vet=off -count=1 -timeout=60m
+gotest_cached = '$(GOTESTSUM)' --format-hide-empty-pkg --jsonfile='$(CURDIR)/bin/results/$(1).json' -- \
+  -toolexec='env GOGC=$(TOOL_GOGC)' -vet=off -timeout=60m $(if $(filter true,$(CI)),-count=1)
+
+# $(call gotest,NAME) never reuses a result. It is for tests that run the binary or other programs, whose changes Go cannot see.
+gotest = STREAMBUS_BIN='$(BIN)' $(call gotest_cached,$(1)) -count=1
 
 bin/gotestsum:
 	GOBIN='$(CURDIR)/bin' go install gotest.tools/gotestsum@v1.13.0
@@ -162,9 +165,16 @@ CONCURRENT_ICEBERG = ./iceberg ./iceberg/internal/table/...
 # $(call using,NAME,PACKAGES) prints the arguments of `go test` that select the tests which use NAME.
 using = go run ./internal/testing/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")
 
-# WITH_RACE=1 leaves the concurrent packages to `make race`, so that continuous integration runs each test once. Their tests that measure
-# costs skip under the race detector, so those stay here.
-SHORT_PACKAGES = $(if $(WITH_RACE),$(filter-out $(shell go list $(CONCURRENT)),$(shell go list ./...)),./...)
+# `make test-slow` runs the short tests of these packages, and `make test` those of all others. They take long to compile or to run,
+SLOW = ./admin/internal/amplification ./cmd/streambus ./controller/quorum ./iceberg/... ./internal/pebbledb ./link ./log ./node \
+  ./node/internal/ownership ./node/internal/replicacheck/compare ./node/internal/uptimetest ./sim/... ./takeover/disk ./tier/carrier
+# or have wall-clock timeouts that a busy machine can exceed.
+SLOW += ./admin/internal/budget ./bench/... ./cli/...
+
+# $(call packages,PATTERNS,EXCEPT) lists the packages that match PATTERNS but not EXCEPT. WITH_RACE=1 also leaves the concurrent packages
+# to `make race`, so that continuous integration runs each test once.
+packages = $(filter-out $(call golist,$(2) $(if $(WITH_RACE),$(CONCURRENT))),$(call golist,$(1)))
+golist = $(if $(strip $(1)),$(shell go list -e $(1)))
 
 # A package's short tests take a few minutes at most. After this timeout, a hung one ends with the stacks of its goroutines.
 SHORT := -short -timeout=15m
@@ -172,16 +182,20 @@ SHORT := -short -timeout=15m
 .PHONY: quick
 quick: bin/gotestsum ## Run the short tests of the packages changed since BASE=HEAD, and check the layers and the manual
 	@packages="$$(go run ./internal/testing/selecttests packages '$(or $(BASE),HEAD)')" && \
-	  $(call gotest,quick) $(SHORT) ./internal/arch ./docs $$packages
+	  $(call gotest_cached,quick) $(SHORT) ./internal/arch ./docs $$packages
 
 .PHONY: test
-test: build bin/gotestsum ## Run the short Go tests, and smoke tests of the binary with stock clients
-	@compat-tests/setup.sh smoke
-	@$(call gotest,short) -p=4 $(SHORT) $(SHORT_PACKAGES)
-ifdef WITH_RACE
-	@tests="$$($(call using,invariants.Instrumented,$(CONCURRENT)))" && $(call gotest,costs) $(SHORT) $$tests
-endif
+test: build bin/gotestsum ## Run the fast Go tests, and smoke tests of the binary with franz-go and Sarama (needs only Go)
+	@$(call gotest_cached,short) -p=4 $(SHORT) $(call packages,./...,$(SLOW))
 	@cd compat-tests && $(call gotest,smoke) . -args -tier=smoke
+
+# Tests that measure costs skip under the race detector, so WITH_RACE=1 runs them here.
+.PHONY: test-slow
+test-slow: bin/gotestsum ## Run the short tests of the packages that test leaves out, such as log, node and sim (needs only Go)
+	@$(call gotest_cached,slow) -p=4 $(SHORT) $(call packages,$(SLOW))
+ifdef WITH_RACE
+	@tests="$$($(call using,invariants.Instrumented,$(CONCURRENT)))" && $(call gotest_cached,costs) $(SHORT) $$tests
+endif
 
 RACE      ?= $(CONCURRENT)
 RACEFLAGS ?= -short
@@ -206,7 +220,7 @@ test-operator: build bin/gotestsum ## Run the operator's tests that need no Kube
 	@cd operator && $(call gotest,operator) ./...
 
 .PHONY: test-gate
-test-gate: build setup-gate bin/gotestsum ## Run the listed system tests, which cover each feature once
+test-gate: build setup-gate bin/gotestsum ## Run the listed system tests, which cover each feature once, and those of the wire protocol
 	@cd compat-tests && $(call gotest,gate) . -args -tier=gate
 	@cd compat-tests/helm && $(call gotest,helm) ./...
 	@$(MAKE) --no-print-directory test-operator
@@ -218,14 +232,14 @@ gate-compile:
 	GOGC=$(TOOL_GOGC) go -C operator list -test -export ./... >/dev/null
 
 .PHONY: test-rest
-test-rest: build setup bin/gotestsum ## Run the part of test-all that test does not cover
+test-rest: build setup bin/gotestsum ## Run the part of test-all that test and test-slow do not cover
 	@long="$$($(call using,testing.Short,./...))" && $(call gotest,long) $$long
 	@cd compat-tests && $(call gotest,compat) -timeout=120m . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
 	@$(MAKE) --no-print-directory test-operator
 
 .PHONY: test-all
-test-all: test test-rest kubernetes-test ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console, Kubernetes
+test-all: test test-slow test-rest kubernetes-test ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console, Kubernetes
 
 # The tests mostly wait, so more of them run at once than there are processors.
 .PHONY: kubernetes-test
@@ -239,12 +253,12 @@ kubernetes-test: build operator-build ## Test the Helm chart and the operator on
 stress: build bin/gotestsum ## Run the tests changed since BASE=HEAD under the race detector, TIMES=50 times each with 1, 2 and 16 processors
 	@changed="$$(go run ./internal/testing/selecttests changed '$(or $(BASE),HEAD)')"; status=0; \
 	while read -r dir tests; do \
-	  (cd "$$dir" && CGO_ENABLED=1 $(call gotest,stress) -exec='env -u GOGC CGO_ENABLED=0' -race $(RACEFLAGS) \
+	  (cd "$$dir" && CGO_ENABLED=1 $(call gotest,stress) -exec='env CGO_ENABLED=0' -race $(RACEFLAGS) \
 	    -count=$(or $(TIMES),50) -cpu=1,2,16 -timeout=0 -failfast -run="$$tests" . </dev/null) || status=1; \
 	done <<<"$$changed"; exit $$status
 
 .PHONY: ci
-ci: ## Run what continuous integration runs: check, test, test-gate and race; a test that lacks a tool fails
+ci: ## Run what continuous integration runs: check, test, test-slow, test-gate and race; a test that lacks a tool fails
 	@.ci/run
 
 .PHONY: nightly

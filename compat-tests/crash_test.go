@@ -24,6 +24,12 @@ func TestKillNineLosesNothingAcknowledged(t *testing.T) {
 	crashUnderLoad(t, 20)
 }
 
+// TestThreeKillsUnderLoad is the version that fits the gate tier.
+func TestThreeKillsUnderLoad(t *testing.T) {
+	t.Parallel()
+	crashUnderLoad(t, 3)
+}
+
 func crashUnderLoad(t *testing.T, kills int) {
 	c := realInput(t)
 	b := startBroker(t)

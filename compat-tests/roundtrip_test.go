@@ -69,3 +69,11 @@ func readersFor(t *testing.T, w writer, partitions int) []reader {
 	}
 	return readers
 }
+
+func TestRoundTripWithKcatAndConsoleTools(t *testing.T) {
+	t.Parallel()
+	roundTrips(t, []roundTripClient{
+		{kcatWriter("kcat", "-z", "lz4"), kcatReader, 3},
+		{javaWriter, javaReader, 1}, // Kafka's console consumer needs a JVM for each partition
+	})
+}

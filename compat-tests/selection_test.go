@@ -15,11 +15,15 @@ import (
 
 var testTier = flag.String("tier", "", `"smoke" runs the tests of make test, "gate" those of make test-gate, "rest" all but the smoke tier`)
 
-// smokeFiles hold the smoke tier. Their tests need nothing but what `setup.sh smoke` installs: no root, no git history.
+// smokeFiles hold the smoke tier. Their tests need nothing but Go, and pass on a busy machine.
 // Tests in any other file belong to `make test-all`.
 var smokeFiles = []string{
 	"selection_test.go",
 	"smoke_test.go",
+}
+
+// gateFiles hold the tests of the wire protocol, all of which are in the gate tier.
+var gateFiles = []string{
 	"handshake_test.go",
 	"metadata_test.go",
 	"produce_test.go",
@@ -33,13 +37,14 @@ var smokeFiles = []string{
 	"link_relay_test.go",
 }
 
-// gateTests are the gate tier, which CI runs after the smoke tier. An entry is a test, or a path to one of its subtests.
+// gateTests are the rest of the gate tier, which CI runs after the smoke tier. An entry is a test, or a path to one of its subtests.
 //
-// The gate covers each feature once, in about seven minutes on two cores. To add a test, remove another or show that there is
+// The gate covers each feature once, in about eight minutes on two cores. To add a test, remove another or show that there is
 // time left. A listed test uses only what `setup.sh gate` installs, and builds no second variant of the product. Client matrices
 // shrink to gateClients, and upgrade tests to the last release.
 var gateTests = []string{
 	// Produce, consume, groups, transactions, compaction
+	"TestRoundTripWithKcatAndConsoleTools",
 	"TestEveryClientWorksOnThreeNodes",
 	"TestRealInputGoesThroughThreeNodes",
 	"TestNewGroupProtocolResponsesMatchKafka",
@@ -52,7 +57,8 @@ var gateTests = []string{
 	"TestStreamsGroupCountsEachWordOnce",
 	"TestConnectWritesEachLineOnce",
 
-	// Storage: syncs, direct writes, a full disk, a failed disk
+	// Storage: kill -9, syncs, direct writes, a full disk, a failed disk
+	"TestThreeKillsUnderLoad",
 	"TestEveryAcknowledgedWriteIsSynced",
 	"TestPowerCutKeepsAcknowledgedRecords/ext4/direct",
 	"TestFullDisk",
@@ -145,11 +151,11 @@ func selectTier() error {
 	if err != nil {
 		return err
 	}
-	paths := gateTests
+	var paths []string
 	if inGate() {
-		err = checkGate(files, paths)
+		paths, err = gatePaths(files, gateTests)
 	} else {
-		paths, err = smokeTests(files)
+		paths, err = testsIn(files, smokeFiles)
 	}
 	if err != nil {
 		return fmt.Errorf("-tier=%s: %w", *testTier, err)
@@ -191,9 +197,10 @@ func findTests() (map[string]testFile, error) {
 	return files, nil
 }
 
-func smokeTests(files map[string]testFile) ([]string, error) {
+// testsIn returns the tests that the named files declare.
+func testsIn(files map[string]testFile, names []string) ([]string, error) {
 	var tests []string
-	for _, name := range smokeFiles {
+	for _, name := range names {
 		before := len(tests)
 		for test, file := range files {
 			if file.name == name {
@@ -207,10 +214,11 @@ func smokeTests(files map[string]testFile) ([]string, error) {
 	return tests, nil
 }
 
-// checkGate rejects entries that repeat the smoke tier or match nothing, which -run would accept silently. Subtests exist only
-// at run time, so the name of a listed one must be a string literal in the file of its test.
-func checkGate(files map[string]testFile, paths []string) error {
-	var errs []error
+// gatePaths returns the tests of gateFiles and the listed paths. It rejects a path that is already selected or matches nothing, which
+// -run would accept silently. Subtests exist only at run time, so the name of a listed one must be a string literal in the file of its test.
+func gatePaths(files map[string]testFile, paths []string) ([]string, error) {
+	wireTests, err := testsIn(files, gateFiles)
+	errs := []error{err}
 	for _, path := range paths {
 		names := strings.Split(path, "/")
 		file, ok := files[names[0]]
@@ -218,8 +226,8 @@ func checkGate(files map[string]testFile, paths []string) error {
 			errs = append(errs, fmt.Errorf("%s: no such test", path))
 			continue
 		}
-		if slices.Contains(smokeFiles, file.name) {
-			errs = append(errs, fmt.Errorf("%s: already in the smoke tier", path))
+		if slices.Contains(smokeFiles, file.name) || slices.Contains(gateFiles, file.name) {
+			errs = append(errs, fmt.Errorf("%s: all tests of %s are already selected", path, file.name))
 		}
 		for _, subtest := range names[1:] {
 			if !strings.Contains(file.source, strconv.Quote(subtest)) {
@@ -227,18 +235,19 @@ func checkGate(files map[string]testFile, paths []string) error {
 			}
 		}
 	}
-	return errors.Join(errs...)
+	return append(wireTests, paths...), errors.Join(errs...)
 }
 
 func TestGateListsExistingTests(t *testing.T) {
 	files, err := findTests()
 	noError(t, err)
-	noError(t, checkGate(files, gateTests))
+	_, err = gatePaths(files, gateTests)
+	noError(t, err)
 	for _, name := range gateClients {
 		clientNamed(t, name)
 	}
-	for _, path := range []string{"TestRenamed", "TestMain", "TestKerberos/renamed", "TestSmokeFailover"} {
-		if checkGate(files, []string{path}) == nil {
+	for _, path := range []string{"TestRenamed", "TestMain", "TestKerberos/renamed", "TestSmokeFailover", "TestFeatures"} {
+		if _, err := gatePaths(files, []string{path}); err == nil {
 			t.Errorf("%s is accepted", path)
 		}
 	}

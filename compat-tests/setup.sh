@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 # Installs what the tests need beside Go.
 #
-#   setup.sh smoke   for `make test`: kcat, a JDK, Maven, and apt's package lists (the tests' real input)
-#   setup.sh gate    for `make test-gate`: also strace, systemd, Chromium, Kerberos, slapd, Python and Node.js, the newest Java client,
-#                    confluent-kafka and the Iceberg readers
+#   setup.sh gate    for `make test-gate`: kcat, a JDK, Maven, apt's package lists (the tests' real input), strace, systemd, Chromium,
+#                    Kerberos, slapd, Python and Node.js, the newest Java client, confluent-kafka and the Iceberg readers
 #   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba, PostgreSQL, Keycloak, HAProxy, nginx and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
 #
 # Libraries go into the user's cache directory.
@@ -12,8 +11,8 @@
 set -euo pipefail
 tier="${1:-all}"
 case "$tier" in
-  smoke | gate | all) ;;
-  *) echo "usage: $0 [smoke|gate|all]" >&2 && exit 2 ;;
+  gate | all) ;;
+  *) echo "usage: $0 [gate|all]" >&2 && exit 2 ;;
 esac
 cd "$(dirname "${BASH_SOURCE[0]}")"
 source drivers/containers/folders.sh
@@ -25,7 +24,6 @@ missing_tools() {
   command -v kcat >/dev/null || echo kcat
   javac -version >/dev/null 2>&1 || echo default-jdk-headless # macOS has a javac that only says to install one
   command -v mvn >/dev/null || echo maven
-  if [ "$tier" = smoke ]; then return; fi
   command -v curl >/dev/null || echo curl
   command -v jq >/dev/null || echo jq
   command -v ip >/dev/null || echo iproute2
@@ -239,19 +237,17 @@ fi
 left_out=($(missing_tools))
 
 if [ "$tier" = gate ]; then java_versions="${java_versions%% *}"; fi
-if [ "$tier" != smoke ]; then
-  have "the Python clients" python_works -- into "$(python_folder)" python_install
-  have "axe-core and oidc-provider" browser_works -- into "$(browser_folder)" browser_install
-  have "Node.js and the JavaScript clients" node_works -- into "$(node_folder)" node_install
-  for version in $java_versions; do
-    have "kafka-clients $version" java_works "$version" -- into "$(java_folder "$version")" java_install "$version"
-    java_archive "$version"
-  done
-  have "the schema registry client for python" registry_works python -- into "$(registry_folder python)" registry_install python
-  for reader in python java ${COMPAT_FULL:+spark}; do
-    have "the Iceberg reader for $reader" iceberg_works "$reader" -- into "$(iceberg_folder "$reader")" iceberg_install "$reader"
-  done
-fi
+have "the Python clients" python_works -- into "$(python_folder)" python_install
+have "axe-core and oidc-provider" browser_works -- into "$(browser_folder)" browser_install
+have "Node.js and the JavaScript clients" node_works -- into "$(node_folder)" node_install
+for version in $java_versions; do
+  have "kafka-clients $version" java_works "$version" -- into "$(java_folder "$version")" java_install "$version"
+  java_archive "$version"
+done
+have "the schema registry client for python" registry_works python -- into "$(registry_folder python)" registry_install python
+for reader in python java ${COMPAT_FULL:+spark}; do
+  have "the Iceberg reader for $reader" iceberg_works "$reader" -- into "$(iceberg_folder "$reader")" iceberg_install "$reader"
+done
 if [ "$tier" = all ]; then
   for language in java python node; do
     have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"

@@ -10,21 +10,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Each client writes the real input and reads it back. A client that is not installed skips only its own subtest.
 func TestSmokeRoundTrip(t *testing.T) {
 	t.Parallel()
-	input := realInput(t)
-	b := startBroker(t)
-	for _, client := range []struct {
-		writer     writer
-		reader     reader
-		partitions int
-	}{
+	roundTrips(t, []roundTripClient{
 		{goWriter, goReader, 3},
 		{writer{name: "sarama", write: saramaWrite}, reader{"sarama", saramaRead}, 3},
-		{kcatWriter("kcat", "-z", "lz4"), kcatReader, 3},
-		{javaWriter, javaReader, 1}, // Kafka's console consumer needs a JVM for each partition
-	} {
+	})
+}
+
+type roundTripClient struct {
+	writer     writer
+	reader     reader
+	partitions int
+}
+
+// roundTrips has each client write the real input and read it back. A client that is not installed skips only its own subtest.
+func roundTrips(t *testing.T, clients []roundTripClient) {
+	input := realInput(t)
+	b := startBroker(t)
+	for _, client := range clients {
 		t.Run(client.writer.name, func(t *testing.T) {
 			for _, tool := range client.writer.needs {
 				needTool(t, tool)
@@ -38,11 +42,6 @@ func TestSmokeRoundTrip(t *testing.T) {
 		})
 	}
 	b.verify()
-}
-
-func TestSmokeKillNine(t *testing.T) {
-	t.Parallel()
-	crashUnderLoad(t, 3)
 }
 
 // The session timeout is far beyond every deadline of this test, so leaderships can move only because the controller has

@@ -290,7 +290,7 @@ func batchesOf(t testing.TB, r *Read) []kafkaproto.Batch {
 }
 
 // needsPlainBuild skips a test that counts bytes over a large workload, which takes ten times as long under the race detector.
-// Continuous integration runs it in `make test` instead.
+// Continuous integration runs it in `make test-slow` instead.
 func needsPlainBuild(t *testing.T) {
 	t.Helper()
 	if invariants.Instrumented {

@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [check, test WITH_RACE=1, test-gate, race] # what .ci/run runs on one machine
+        stage: [check, test WITH_RACE=1, test-slow WITH_RACE=1, test-gate, race] # what .ci/run runs on one machine
     steps:
       - &checkout
         uses: actions/checkout@v5
