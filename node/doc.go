@@ -10,8 +10,7 @@
 // Subpackages:
 //
 //   - internal/auth builds authentication from the configuration: sasl for listeners, admin for HTTP, cluster between
-//     nodes, and the ldap and oidc clients. keyrefresh makes all nodes fetch their signing keys, and slots limits
-//     the concurrent logins of a user.
+//     nodes, and the ldap and oidc clients. keyrefresh makes all nodes fetch their signing keys.
 //   - internal/balancer executes the reassignment plans of package balance on the active controller.
 //   - internal/datadirs identifies the log directories and the metadata directory by their contents.
 //   - internal/eventlog logs broker, leader and ISR changes.

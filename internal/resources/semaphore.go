@@ -1,8 +1,10 @@
 package resources
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math"
 	"sync"
 )
 
@@ -11,7 +13,7 @@ var ErrQueueFull = errors.New("too many pending requests")
 
 // SemaphoreLimits are the limits of a [Semaphore].
 type SemaphoreLimits struct {
-	Slots            int // of all keys together; at least 1
+	Slots            int // of all keys together; 0: unlimited
 	SlotsPerKey      int // at least 1
 	MaxPendingPerKey int // callers that hold a slot or wait for one; 0: unlimited
 }
@@ -35,7 +37,7 @@ type keyShare struct {
 
 // NewSemaphore returns a semaphore whose slots are all free.
 func NewSemaphore[K comparable](limits SemaphoreLimits) *Semaphore[K] {
-	return &Semaphore[K]{limits: limits, slots: make(chan struct{}, limits.Slots), shares: map[K]*keyShare{}}
+	return &Semaphore[K]{limits: limits, slots: make(chan struct{}, cmp.Or(limits.Slots, math.MaxInt)), shares: map[K]*keyShare{}}
 }
 
 // Acquire waits for a slot. It fails with ErrQueueFull, or with the error of ctx. The caller must call release exactly once, and must not hold

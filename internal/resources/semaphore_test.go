@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // callers collects the results of concurrent calls of Acquire.
@@ -95,5 +96,21 @@ func TestSemaphoreRejectsOnlyTheKeyWithAFullQueue(t *testing.T) {
 		c.start(t.Context(), 0, 2)
 		c.expect(2, 1, ErrQueueFull)
 		c.drain(4)
+	})
+}
+
+func TestSemaphoreWithoutATotalLimitsOnlyEachKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewSemaphore[int](SemaphoreLimits{SlotsPerKey: 1})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for key := range 1000 {
+			if _, err := s.Acquire(ctx, key); err != nil {
+				t.Fatalf("key %d got no slot: %v", key, err)
+			}
+		}
+		if _, err := s.Acquire(ctx, 0); err == nil {
+			t.Error("a key got a second slot")
+		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	adminhttp "github.com/streambus/streambus/admin"
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
-	"github.com/streambus/streambus/node/internal/auth/slots"
 	"github.com/streambus/streambus/security"
 )
 
@@ -42,7 +42,7 @@ type passwords struct {
 	throttle *throttle
 	hashing  chan struct{} // semaphore that leaves half of the CPUs to the broker
 	// attempts serialize the attempts of a user at an address, so that concurrent guesses can't outrun the counter.
-	attempts *slots.PerKey[digest]
+	attempts *resources.Semaphore[digest]
 
 	mu       sync.Mutex
 	verified map[digest]verifiedLogin // by user and password
@@ -65,7 +65,8 @@ func (f failures) countAt(now time.Time) int {
 func newPasswords(sources *Sources, now func() time.Time) *passwords {
 	return &passwords{
 		sources: sources, key: []byte(rand.Text()), now: now, throttle: newThrottle(), hashing: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
-		attempts: slots.New[digest](1), verified: map[digest]verifiedLogin{}, failures: map[digest]failures{}, known: map[digest]bool{},
+		attempts: resources.NewSemaphore[digest](resources.SemaphoreLimits{SlotsPerKey: 1}),
+		verified: map[digest]verifiedLogin{}, failures: map[digest]failures{}, known: map[digest]bool{},
 	}
 }
 
@@ -96,10 +97,11 @@ func (p *passwords) verifyUncached(now time.Time, user, password string) (verifi
 func (p *passwords) verify(ctx context.Context, from netip.Addr, user, password string) (verifiedLogin, error) {
 	client := p.clientKey(user, from)
 	now := p.now() // before the waits, so that the attempts which queue up behind a slow query share its result
-	if !p.attempts.Acquire(client, ctx.Done()) {
+	endAttempt, err := p.attempts.Acquire(ctx, client)
+	if err != nil {
 		return verifiedLogin{}, tooManyAttempts(from)
 	}
-	defer p.attempts.Release(client)
+	defer endAttempt()
 	p.mu.Lock()
 	known := p.known[client]
 	p.mu.Unlock()

@@ -1,9 +1,10 @@
 package ldap
 
 import (
+	"context"
 	"sync"
 
-	"github.com/streambus/streambus/node/internal/auth/slots"
+	"github.com/streambus/streambus/internal/resources"
 )
 
 // Limits on concurrent queries. Each pool is in addition to the others.
@@ -18,7 +19,7 @@ const (
 // however many connections and passwords it tries. Once a query of a user has failed, the next ones use a separate pool until one succeeds.
 // Rechecks of open connections share no limit with logins, with which a revoked user could otherwise postpone them.
 type admission struct {
-	userQueries, userRechecks *slots.PerKey[string]
+	userQueries, userRechecks *resources.Semaphore[string]
 	queries, failingQueries   chan struct{} // semaphores
 	rechecks, failingRechecks chan struct{} // semaphores
 
@@ -28,46 +29,43 @@ type admission struct {
 
 func newAdmission() *admission {
 	return &admission{
-		userQueries: slots.New[string](maxQueriesPerUser), userRechecks: slots.New[string](1), failing: map[string]bool{},
-		queries: make(chan struct{}, maxQueries), failingQueries: make(chan struct{}, maxFailingQueries),
+		userQueries:  resources.NewSemaphore[string](resources.SemaphoreLimits{SlotsPerKey: maxQueriesPerUser}),
+		userRechecks: resources.NewSemaphore[string](resources.SemaphoreLimits{SlotsPerKey: 1}),
+		failing:      map[string]bool{},
+		queries:      make(chan struct{}, maxQueries), failingQueries: make(chan struct{}, maxFailingQueries),
 		rechecks: make(chan struct{}, maxRechecks), failingRechecks: make(chan struct{}, maxRechecks),
 	}
 }
 
-// admitQuery waits until the query for a login may begin, or cancel is closed.
-func (a *admission) admitQuery(user string, cancel <-chan struct{}) (release func(), ok bool) {
-	user = FoldName(user)
-	if !a.userQueries.Acquire(user, cancel) {
-		return nil, false
+// admitQuery waits until the query for a login may begin, or ctx ends.
+func (a *admission) admitQuery(ctx context.Context, user string) (release func(), err error) {
+	return a.admit(ctx, FoldName(user), a.userQueries, a.queries, a.failingQueries)
+}
+
+// admitRecheck waits until a connection of a user may be rechecked. Its other connections wait without a slot, and then find the result.
+func (a *admission) admitRecheck(user string) (release func()) {
+	release, _ = a.admit(context.Background(), FoldName(user), a.userRechecks, a.rechecks, a.failingRechecks) // fails only if ctx ends
+	return release
+}
+
+// admit takes one of the user's own slots, and then one of a pool.
+func (a *admission) admit(ctx context.Context, folded string, own *resources.Semaphore[string], pool, failingPool chan struct{}) (func(), error) {
+	releaseOwn, err := own.Acquire(ctx, folded)
+	if err != nil {
+		return nil, err
 	}
-	pool := a.queries
-	if a.isFailing(user) {
-		pool = a.failingQueries
+	if a.isFailing(folded) {
+		pool = failingPool
 	}
 	select {
 	case pool <- struct{}{}:
 		return func() {
 			<-pool
-			a.userQueries.Release(user)
-		}, true
-	case <-cancel:
-		a.userQueries.Release(user)
-		return nil, false
-	}
-}
-
-// admitRecheck waits until a connection of a user may be rechecked. Its other connections wait without a slot, and then find the result.
-func (a *admission) admitRecheck(user string) (release func()) {
-	user = FoldName(user)
-	a.userRechecks.Acquire(user, nil)
-	pool := a.rechecks
-	if a.isFailing(user) {
-		pool = a.failingRechecks
-	}
-	pool <- struct{}{}
-	return func() {
-		<-pool
-		a.userRechecks.Release(user)
+			releaseOwn()
+		}, nil
+	case <-ctx.Done():
+		releaseOwn()
+		return nil, ctx.Err()
 	}
 }
 

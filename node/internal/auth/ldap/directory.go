@@ -205,11 +205,11 @@ func (d *Directory) reserve(now time.Time, key cacheKey, why purpose) (r *result
 
 // queryInTurn is query within the limits on logins.
 func (d *Directory) queryInTurn(r *result, user string, password config.Secret) (identity, error) {
-	overdue := make(chan struct{})
-	timer := d.o.Env.Clock.AfterFunc(d.o.Servers.Timeout, func() { close(overdue) })
-	defer timer.Stop()
-	release, ok := d.admission.admitQuery(user, overdue)
-	if !ok {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer d.o.Env.Clock.AfterFunc(d.o.Servers.Timeout, cancel).Stop()
+	release, err := d.admission.admitQuery(ctx, user)
+	if err != nil {
 		return identity{}, unavailable(fmt.Errorf("the query waited %v for others to end", d.o.Servers.Timeout))
 	}
 	defer release()
