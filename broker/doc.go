@@ -57,6 +57,7 @@
 //   - internal/fairshare divides the memory for requests, sessions and coordinator state among principals.
 //   - internal/forwarding passes the requests of a standby's clients to the other cluster.
 //   - internal/gather reads neighbouring spans of a fetch response with one system call.
+//   - internal/librdkafka recognizes the clients that are built on librdkafka.
 //   - internal/standby decides whether a standby cluster serves, delays, proxies or rejects a request.
 //   - internal/taskpool runs small tasks inline or on workers.
 //   - internal/vectored sends a fetch response from memory with writev.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/librdkafka"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
 )
@@ -53,6 +54,5 @@ func (c *conn) awaitCoordinatorQueryInterval() {
 }
 
 func (c *conn) cachesStaleCoordinators() bool {
-	version, isLibrdkafka := librdkafkaVersion(c.software, c.softwareVersion)
-	return isLibrdkafka && identifiesBrokersByID(version)
+	return librdkafka.IdentifiesBrokersByID(c.software, c.softwareVersion)
 }

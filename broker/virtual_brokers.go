@@ -5,11 +5,10 @@ package broker
 
 import (
 	"encoding/binary"
-	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/librdkafka"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -37,27 +36,7 @@ func virtualBrokersFor(c *conn) virtualBrokers {
 // supportsVirtualBrokers reports whether a client is known to tell apart brokers that have the same address. librdkafka before 2.10 takes
 // them for one broker whose id changes, and silently consumes only that broker's partitions.
 func supportsVirtualBrokers(software, version string) bool {
-	version, isLibrdkafka := librdkafkaVersion(software, version)
-	if !isLibrdkafka {
-		return software == "apache-kafka-java" || software == "kgo"
-	}
-	return identifiesBrokersByID(version)
-}
-
-// identifiesBrokersByID reports whether a version of librdkafka is at least 2.10.
-func identifiesBrokersByID(version string) bool {
-	parts := strings.SplitN(strings.TrimPrefix(version, "v")+".", ".", 3)
-	major, _ := strconv.Atoi(parts[0]) // 0 for an unknown format
-	minor, _ := strconv.Atoi(parts[1])
-	return major > 2 || major == 2 && minor >= 10
-}
-
-// librdkafkaVersion returns false for a client that is not built on librdkafka.
-func librdkafkaVersion(software, version string) (string, bool) {
-	if _, library, wraps := strings.Cut(version, "rdkafka-"); wraps {
-		return library, true
-	}
-	return version, software == "librdkafka" || software == "confluent-kafka-go" || software == "confluent-kafka-dotnet"
+	return software == "apache-kafka-java" || software == "kgo" || librdkafka.IdentifiesBrokersByID(software, version)
 }
 
 // maySeeDisklessBrokers limits the default virtual brokers to librdkafka's producers, which alone allow topic creation by default.
@@ -65,7 +44,7 @@ func librdkafkaVersion(software, version string) (string, bool) {
 // librdkafka begins each connection with a Metadata request for its open topics, and fails the requests to any broker that the response
 // omits. An offset query or an admin request opens no topic, so its new connection to a virtual broker would make that broker disappear.
 func maySeeDisklessBrokers(c *conn, req *kmsg.MetadataRequest) bool {
-	if _, isLibrdkafka := librdkafkaVersion(c.software, c.softwareVersion); !isLibrdkafka {
+	if !librdkafka.Is(c.software, c.softwareVersion) {
 		return true
 	}
 	if len(req.Topics) == 0 { // such a request never allows creation

@@ -1,11 +1,11 @@
 package standby
 
 import (
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/librdkafka"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -33,7 +33,7 @@ const defaultGrace = 250 * time.Millisecond
 
 const (
 	platformatic = "platformatic-kafka"
-	librdkafka   = "librdkafka"
+	rdkafka      = "librdkafka"
 	kafkajs      = "kafkajs"
 	unnamed      = ""
 )
@@ -45,7 +45,7 @@ var workarounds = map[string]Client{
 	// Never closes a connection, and has refreshed metadata by its second rejection.
 	"kafka-python": {grace: 60 * time.Millisecond},
 	"kgo":          {ignoresCoordinatorAddress: true},
-	librdkafka:     {keepsCoordinator: true},
+	rdkafka:        {keepsCoordinator: true},
 	// Refreshes metadata every five seconds. It retries a rejected fetch at one broker, even if the partitions are now on several.
 	platformatic: {relayWrites: true, PollsMetadata: true},
 	// Sends all parts of a send again, as new records, if one broker rejects its part.
@@ -57,8 +57,8 @@ var workarounds = map[string]Client{
 // Classify returns the workarounds for the sender of a request. software and version are empty if its connection has not named them.
 func Classify(software, version string, req kmsg.Request) Client {
 	switch {
-	case strings.Contains(software, "rdkafka"), strings.Contains(version, "rdkafka"), strings.HasPrefix(software, "confluent-kafka"):
-		software = librdkafka
+	case librdkafka.Is(software, version):
+		software = rdkafka
 	case software != unnamed:
 	case req.IsFlexible(): // platformatic names itself only on its first connection; other clients with flexible versions do so on all
 		software = platformatic
