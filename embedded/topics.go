@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 
 const (
 	maxReplicas     = 3
-	metadataPoll    = 2 * time.Millisecond
 	metadataTimeout = time.Minute
 )
 
@@ -98,19 +98,14 @@ func (c *Cluster) checkLeaders(image *controller.Image) error {
 
 // awaitMetadata waits until check accepts the metadata of every running node.
 func (c *Cluster) awaitMetadata(ctx context.Context, check func(*controller.Image) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.ended, cancel)()
 	for _, p := range c.running() {
-		for {
-			err := check(p.server.Quorum().Image())
-			if err == nil {
-				break
-			}
-			select {
-			case <-time.After(metadataPoll):
-			case <-ctx.Done():
-				return errors.Join(err, ctx.Err())
-			case <-c.ended.Done():
-				return context.Cause(c.ended)
-			}
+		quorum := p.server.Quorum()
+		if quorum.Await(ctx, func(image *controller.Image) bool { return check(image) == nil }) != nil {
+			<-ctx.Done() // a quorum closes before its node reports the cause
+			return cmp.Or(context.Cause(c.ended), errors.Join(check(quorum.Image()), ctx.Err()))
 		}
 	}
 	return nil

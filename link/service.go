@@ -27,6 +27,11 @@ type Quorum interface {
 	Watch(func(*controller.Image, controller.Changes))
 }
 
+// awaitingQuorum is implemented by a node's quorum. Other implementations of Quorum are polled.
+type awaitingQuorum interface {
+	Await(ctx context.Context, condition func(*controller.Image) bool) error
+}
+
 // Options are the dependencies of a Service. All are required, unless noted otherwise.
 type Options struct {
 	Env        env.Env
@@ -58,8 +63,9 @@ type Service struct {
 	commits  commitOrders
 	upstream *upstream
 
-	mu    sync.Mutex
-	links map[string]*runningLink
+	mu      sync.Mutex
+	links   map[string]*runningLink
+	applied chan struct{} // closed and replaced after each apply, and when Run ends
 }
 
 // runningLink holds the goroutines of a link for one set of settings and credentials.
@@ -75,7 +81,7 @@ type runningLink struct {
 
 // New returns a Service, which is inactive until Run is called.
 func New(o Options) *Service {
-	s := &Service{Options: o, changed: make(chan struct{}, 1), links: map[string]*runningLink{}}
+	s := &Service{Options: o, changed: make(chan struct{}, 1), links: map[string]*runningLink{}, applied: make(chan struct{})}
 	s.upstream = newUpstream(s)
 	return s
 }
@@ -87,6 +93,7 @@ func (s *Service) Run(ctx context.Context) {
 		signal(s.changed)
 	})
 	defer s.apply(ctx, controller.NewImage())
+	defer s.wakeFinders()
 	defer s.ended.Store(true)
 	for {
 		select {
@@ -120,6 +127,14 @@ func (s *Service) apply(ctx context.Context, image *controller.Image) {
 		}
 		signal(r.copier.wake)
 	}
+	s.wakeFinders()
+}
+
+func (s *Service) wakeFinders() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.applied)
+	s.applied = make(chan struct{})
 }
 
 func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
@@ -152,6 +167,9 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 // find returns a link's metadata and its running instance. It waits until apply has started the link.
 func (s *Service) find(ctx context.Context, name string) (*controller.Link, *runningLink, error) {
 	for {
+		s.mu.Lock()
+		applied := s.applied // taken before the image is read, so an apply of that image or a later one closes it
+		s.mu.Unlock()
 		l := s.Quorum.Image().Link(name)
 		if l == nil {
 			return nil, nil, kafkaproto.ErrResourceNotFound.With("there is no link %q", name)
@@ -162,7 +180,9 @@ func (s *Service) find(ctx context.Context, name string) (*controller.Link, *run
 		if s.ended.Load() {
 			return nil, nil, errors.New("the broker is shutting down")
 		}
-		if !env.Sleep(ctx, s.Env.Clock, time.Millisecond) {
+		select {
+		case <-applied:
+		case <-ctx.Done():
 			return nil, nil, ctx.Err()
 		}
 	}
@@ -180,7 +200,11 @@ func (s *Service) runningFor(l *controller.Link) *runningLink {
 
 // awaitIndex waits until this node has applied the metadata up to an index.
 func (s *Service) awaitIndex(ctx context.Context, index uint64) error {
-	for s.Quorum.Image().LastIndex() < index {
+	reached := func(image *controller.Image) bool { return image.LastIndex() >= index }
+	if q, ok := s.Quorum.(awaitingQuorum); ok {
+		return q.Await(ctx, reached)
+	}
+	for !reached(s.Quorum.Image()) {
 		if !env.Sleep(ctx, s.Env.Clock, time.Millisecond) {
 			return ctx.Err()
 		}

@@ -28,7 +28,7 @@ func (n *Node) openPeers() {
 	})
 	n.liveness = liveness.New(n.ctx, liveness.Options{
 		Clock: n.o.Env.Clock, Image: n.quorum.Image, Peers: n.peers, SessionTimeout: n.settings.defaults.SessionTimeout, Go: n.running.Go,
-		FastFencing: n.settings.fastFencing,
+		FastFencing: n.settings.fastFencing, Await: n.quorum.Await,
 	})
 }
 

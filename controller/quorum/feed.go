@@ -147,12 +147,16 @@ func (f *feed) image() *controller.Image { return f.current.Load() }
 
 // wait returns when all watchers have seen the batch with the given index.
 func (f *feed) wait(ctx context.Context, index uint64) error {
+	return f.await(ctx, func(img *controller.Image, seenByAll bool) bool { return seenByAll && img.LastIndex() >= index })
+}
+
+// await returns when condition accepts the current image. seenByAll is false while a new watcher has not received an image.
+func (f *feed) await(ctx context.Context, condition func(img *controller.Image, seenByAll bool) bool) error {
 	for {
 		f.mu.Lock()
-		seen, delivered := f.image().LastIndex() >= index && len(f.newWatchers) == 0, f.delivered
-		closed := f.closed
+		img, seenByAll, delivered, closed := f.image(), len(f.newWatchers) == 0, f.delivered, f.closed
 		f.mu.Unlock()
-		if seen {
+		if condition(img, seenByAll) {
 			return nil
 		}
 		if closed {

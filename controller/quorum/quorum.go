@@ -253,6 +253,12 @@ func (q *Quorum) submitToDriver(ctx context.Context, c *call) outcome {
 // Image returns the newest image that all watchers of this node have seen.
 func (q *Quorum) Image() *controller.Image { return q.feed.image() }
 
+// Await returns nil as soon as condition accepts Image. It fails if ctx ends or the quorum closes first. condition is called again only
+// when the image has changed, so it must depend on nothing else. It may miss images in between. A watcher must not call Await.
+func (q *Quorum) Await(ctx context.Context, condition func(*controller.Image) bool) error {
+	return q.feed.await(ctx, func(img *controller.Image, _ bool) bool { return condition(img) })
+}
+
 // LatestImage returns the newest committed image on this node. It is ahead of Image while watchers are still applying a change.
 func (q *Quorum) LatestImage() *controller.Image { return q.fsm.image.Load() }
 

@@ -232,6 +232,43 @@ func TestWatchersSeeEveryChangeInOrderBeforeSubmitReturns(t *testing.T) {
 	})
 }
 
+func TestAwaitEndsWithItsConditionItsContextOrTheQuorum(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		q := newTestNode(t, env.NewMem()).open()
+		ready(t, q)
+		register(t, q, 1)
+		awaitTopic := func(ctx context.Context, name string) <-chan error {
+			result := make(chan error, 1)
+			go func() {
+				result <- q.Await(ctx, func(img *controller.Image) bool {
+					_, ok := img.Topic(name)
+					return ok
+				})
+			}()
+			return result
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		created, canceled, closed := awaitTopic(t.Context(), "b"), awaitTopic(ctx, "c"), awaitTopic(t.Context(), "c")
+		mustCreate(t, q, "a")
+		time.Sleep(time.Second)
+		if len(created)+len(canceled)+len(closed) > 0 {
+			t.Error("another topic ended a wait")
+		}
+		mustCreate(t, q, "b")
+		if err := errors.Join(<-created, <-awaitTopic(t.Context(), "a")); err != nil {
+			t.Errorf("waiting for topics that exist: %v", err)
+		}
+		cancel()
+		if err := <-canceled; !errors.Is(err, context.Canceled) {
+			t.Errorf("a canceled wait returned %v", err)
+		}
+		_ = q.Close()
+		if err := <-closed; !errors.Is(err, errClosed) {
+			t.Errorf("after Close, a wait returned %v", err)
+		}
+	})
+}
+
 func TestQueuedCommandsShareOneBatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newTestNode(t, env.NewMem())

@@ -31,6 +31,7 @@ type Peers interface {
 type Options struct {
 	Clock          env.Clock
 	Image          func() *controller.Image
+	Await          func(context.Context, func(*controller.Image) bool) error // quorum.Quorum.Await
 	Peers          Peers
 	SessionTimeout time.Duration
 	FastFencing    bool         // the controller fences a dead broker at once, so AwaitFencing has something to wait for
@@ -59,14 +60,15 @@ func New(ctx context.Context, o Options) *Monitor {
 // suspect is one registration of a broker whose connection broke.
 type suspect struct {
 	epoch int64
-	until time.Time // the controller should have fenced it by then
+	// suspicion ends when the broker is fenced or responds. waiting ends with it, or after fenceTimeout: if the controller has not
+	// fenced the broker by then, later responses do not wait again.
+	suspicion, waiting context.Context
 }
 
 const (
 	pingTimeout  = 100 * time.Millisecond
 	fenceTimeout = 1500 * time.Millisecond
-	probeTimeout = 300 * time.Millisecond // how long probe retries a broker whose connection failed
-	fencePoll    = time.Millisecond
+	probeTimeout = 300 * time.Millisecond // how long isDead retries a broker whose connection failed
 	probePause   = 10 * time.Millisecond
 )
 
@@ -76,25 +78,37 @@ func (m *Monitor) AwaitFencing(ctx context.Context) {
 	if !m.o.FastFencing {
 		return
 	}
-	clock := m.o.Clock
-	end := clock.Now().Add(fenceTimeout)
+	end := m.o.Clock.Now().Add(fenceTimeout)
 	if len(m.o.Peers.Connected()) > 0 {
 		m.pings.Wait(ctx)
 	}
-	for m.anySuspect() && clock.Now().Before(end) && m.pause(ctx, fencePoll) {
+	settled := m.nextUnsettled()
+	if settled == nil {
+		return
+	}
+	timeout := m.o.Clock.NewTimer(max(end.Sub(m.o.Clock.Now()), 0))
+	defer timeout.Stop()
+	for ; settled != nil; settled = m.nextUnsettled() {
+		select {
+		case <-settled:
+		case <-timeout.C():
+			return
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
-func (m *Monitor) pause(ctx context.Context, wait time.Duration) bool {
-	t := m.o.Clock.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return true
-	case <-ctx.Done():
-	case <-m.ctx.Done():
+// nextUnsettled returns a channel that is closed when the wait for one of the suspects ends, or nil if there is none to wait for.
+func (m *Monitor) nextUnsettled() <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.suspects {
+		if s.waiting.Err() == nil {
+			return s.waiting.Done()
+		}
 	}
-	return false
+	return nil
 }
 
 // pingAll pings all brokers that this node is connected to.
@@ -127,50 +141,39 @@ func (m *Monitor) ConnectionFailed(id int32, err error) {
 	if !ok || !b.Active() || errors.Is(err, peer.ErrClosed) || m.ctx.Err() != nil {
 		return
 	}
-	suspected := suspect{b.Epoch, m.o.Clock.Now().Add(fenceTimeout)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if was, known := m.suspects[id]; known && was.epoch == suspected.epoch {
+	if was, known := m.suspects[id]; known && was.epoch == b.Epoch && was.suspicion.Err() == nil {
 		return
 	}
-	m.suspects[id] = suspected
-	m.o.Go(func() { m.probe(id, suspected.epoch) })
+	suspicion, clearSuspicion := context.WithCancel(m.ctx)
+	waiting, endWaiting := context.WithTimeout(suspicion, fenceTimeout)
+	m.suspects[id] = suspect{b.Epoch, suspicion, waiting}
+	m.o.Go(func() {
+		if !m.isDead(id) {
+			clearSuspicion()
+		}
+	})
+	m.o.Go(func() {
+		defer endWaiting()
+		defer clearSuspicion()
+		_ = m.o.Await(suspicion, func(image *controller.Image) bool { // an error ends the suspicion too
+			now, ok := image.Broker(id)
+			return !ok || !now.Active() || now.Epoch != b.Epoch
+		})
+	})
 }
 
-// probe clears the suspicion of a broker that responds, or whose state is still unknown after probeTimeout. Only a
+// isDead probes a broker. It returns false if the broker responds, or if its state is still unknown after probeTimeout. Only a
 // refused connection proves that a process is dead. An accepted connection does not prove that it is alive, because a
 // process that is being killed accepts connections for a few more milliseconds.
-func (m *Monitor) probe(id int32, epoch int64) {
+func (m *Monitor) isDead(id int32) bool {
 	clock := m.o.Clock
 	for end := clock.Now().Add(probeTimeout); clock.Now().Before(end); {
 		err := m.requestVersions(id, pingTimeout)
-		if errors.Is(err, peer.ErrRefused) {
-			return
-		}
-		if err == nil || !m.pause(m.ctx, probePause) {
-			break
+		if err == nil || errors.Is(err, peer.ErrRefused) || !env.Sleep(m.ctx, clock, probePause) {
+			return errors.Is(err, peer.ErrRefused)
 		}
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.suspects[id].epoch == epoch {
-		delete(m.suspects, id)
-	}
-}
-
-// anySuspect reports whether the current metadata still lists a suspect as active.
-func (m *Monitor) anySuspect() (waiting bool) {
-	image, now := m.o.Image(), m.o.Clock.Now()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for id, s := range m.suspects {
-		b, ok := image.Broker(id)
-		switch {
-		case !ok || !b.Active() || b.Epoch != s.epoch:
-			delete(m.suspects, id)
-		case !now.After(s.until):
-			waiting = true
-		} // otherwise the controller has not fenced it in time, and later responses do not wait again
-	}
-	return waiting
+	return false
 }

@@ -2,6 +2,7 @@ package liveness
 
 import (
 	"context"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +31,7 @@ func (p failingPeer) Do(context.Context, int32, int, kmsg.Request) (kmsg.Respons
 func newMonitor(t *testing.T, peerErr error) (*Monitor, *quorumtest.Quorum) {
 	q := quorumtest.New(t)
 	return New(t.Context(), Options{FastFencing: true,
-		Clock: env.System().Clock, Image: q.Image, Peers: failingPeer{peerErr}, SessionTimeout: sessionTimeout, Go: func(f func()) { go f() },
+		Clock: env.System().Clock, Image: q.Image, Await: q.Await, Peers: failingPeer{peerErr}, SessionTimeout: sessionTimeout, Go: func(f func()) { go f() },
 	}), q
 }
 
@@ -39,16 +40,21 @@ func TestAwaitFencing(t *testing.T) {
 		peerErr           error
 		fencedAfter, want time.Duration
 	}{
-		"alive":                 {nil, time.Hour, 0},
-		"slow":                  {context.DeadlineExceeded, time.Hour, 0},
-		"dead":                  {peer.ErrRefused, time.Second - 1, time.Second},
-		"dead and never fenced": {peer.ErrRefused, time.Hour, fenceTimeout},
+		"alive":                  {nil, time.Hour, 0},
+		"slow":                   {context.DeadlineExceeded, time.Hour, 0},
+		"dead":                   {peer.ErrRefused, time.Second - 1, time.Second - 1},
+		"neither dead nor alive": {io.EOF, time.Hour, probeTimeout},
+		"dead and never fenced":  {peer.ErrRefused, time.Hour, fenceTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m, q := newMonitor(t, c.peerErr)
 				defer time.AfterFunc(c.fencedAfter, func() { q.Fence(otherBroker) }).Stop()
-				for i, want := range []time.Duration{c.want, 0} { // only the first response waits
+				waits := []time.Duration{c.want, 0} // only the first response waits
+				if c.peerErr == io.EOF {
+					waits[1] = c.want // each failed ping raises a new suspicion
+				}
+				for i, want := range waits {
 					start := time.Now()
 					m.AwaitFencing(t.Context())
 					if waited := time.Since(start); waited != want {

@@ -34,7 +34,6 @@ import (
 const (
 	statusTimeout   = 3 * time.Second // for one node's status
 	metadataTimeout = time.Second     // for applying the metadata that another node already has
-	metadataPoll    = 5 * time.Millisecond
 	// minInterval is the minimum time between two collections, which bounds the load that callers can cause.
 	minInterval = 100 * time.Millisecond
 	// A scrape reuses a snapshot up to scrapeReuse old. It waits scrapeWait for a new one, then settles for one up to scrapeMaxAge old.
@@ -247,11 +246,8 @@ func (m *Monitor) addStatuses(statuses map[int32]*response, members map[int32]bo
 func (m *Monitor) awaitMetadata(index uint64) *controller.Image {
 	ctx, cancel := context.WithTimeout(m.ctx, metadataTimeout+m.o.Quorum.RoundTrip())
 	defer cancel()
-	for {
-		if image := m.o.Quorum.Image(); image.LastIndex() >= index || !env.Sleep(ctx, m.o.Clock, metadataPoll) {
-			return image
-		}
-	}
+	_ = m.o.Quorum.Await(ctx, func(image *controller.Image) bool { return image.LastIndex() >= index }) // an older image has to do
+	return m.o.Quorum.Image()
 }
 
 // voterLagging reports whether a voter has not fetched, or not caught up, for health.MaxVoterLag. It compares only

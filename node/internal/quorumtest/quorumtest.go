@@ -18,12 +18,13 @@ type Quorum struct {
 	t       testing.TB
 	mu      sync.Mutex
 	machine *controller.Machine
+	changed chan struct{} // closed and replaced by Submit
 }
 
 // New returns a cluster with the active brokers 1 to 3.
 func New(t testing.TB) *Quorum {
 	defaults := controller.Defaults{NumPartitions: 1, ReplicationFactor: 1, MinInSyncReplicas: 1, SessionTimeout: time.Hour}
-	q := &Quorum{t: t, machine: controller.NewMachine(controller.NewImage(), defaults)}
+	q := &Quorum{t: t, changed: make(chan struct{}), machine: controller.NewMachine(controller.NewImage(), defaults)}
 	q.MustSubmit(controller.CreateCluster{ID: [16]byte{1}})
 	for id := int32(1); id <= 3; id++ {
 		registered := q.MustSubmit(controller.RegisterBroker{
@@ -44,10 +45,29 @@ func (q *Quorum) Image() *controller.Image {
 	return q.machine.Image()
 }
 
+// Await waits until condition accepts the metadata.
+func (q *Quorum) Await(ctx context.Context, condition func(*controller.Image) bool) error {
+	for ctx.Err() == nil {
+		q.mu.Lock()
+		image, changed := q.machine.Image(), q.changed
+		q.mu.Unlock()
+		if condition(image) {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
 // Submit applies a command and returns its response.
 func (q *Quorum) Submit(_ context.Context, c controller.Command) (any, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	close(q.changed)
+	q.changed = make(chan struct{})
 	result := q.machine.Step(time.Now(), controller.Input{Ticket: 1, Command: c})
 	if err := q.machine.Replay(result.Records); err != nil {
 		return nil, err
