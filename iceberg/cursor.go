@@ -17,8 +17,6 @@ import (
 
 const (
 	readBytes = 1 << 20
-	// tieredPollInterval is the pause while records are on their way from tiered storage.
-	tieredPollInterval = 5 * time.Millisecond
 	// unparsableBatch is part of the reason of a dead letter that is not a record. Tables store it, so it must not change.
 	unparsableBatch = "cannot be parsed, so the value is their whole record batch"
 )
@@ -149,9 +147,26 @@ func (c *cursor) fork() *cursor {
 
 // copyTo passes records to the sink until the position has reached c.End, or its turn is over.
 func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, turn time.Duration) error {
-	timer := c.clock.AfterFunc(turn, func() { c.turnOver.Store(true) })
+	if c.Position.Offset >= c.End {
+		return ctx.Err()
+	}
+	woken := make(chan struct{}, 1)
+	wake := func() {
+		select {
+		case woken <- struct{}{}:
+		default:
+		}
+	}
+	waiter := partition.NewWaiter(wake)
+	c.p.Wait(waiter)
+	defer c.p.Unwait(waiter)
+	timer := c.clock.AfterFunc(turn, func() {
+		c.turnOver.Store(true)
+		wake()
+	})
 	defer timer.Stop()
 	for c.Position.Offset < c.End && ctx.Err() == nil && !c.turnOver.Load() {
+		waiter.Arm()
 		from := c.Position.Offset
 		res := c.p.Read(partition.ReadRequest{
 			Offset: from, MaxBytes: readBytes, MinOneBatch: true, ReadCommitted: true, ReplicaID: -1,
@@ -178,8 +193,11 @@ func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, tur
 		}
 		if res.AtEnd { // the delivery delay was raised
 			c.End = c.Position.Offset
-		} else if c.Position.Offset == from {
-			env.Sleep(ctx, c.clock, tieredPollInterval)
+		} else if c.Position.Offset == from { // the records are being downloaded
+			select {
+			case <-woken:
+			case <-ctx.Done():
+			}
 		}
 	}
 	return ctx.Err()

@@ -31,11 +31,8 @@ const (
 	maxBackoff     = 30 * time.Second
 )
 
-// A record that is only in tiered storage is polled until its download completes, for up to downloadTimeout.
-const (
-	downloadTimeout  = 30 * time.Second
-	downloadInterval = 50 * time.Millisecond
-)
+// downloadTimeout limits the wait for a record that is only in tiered storage.
+const downloadTimeout = 30 * time.Second
 
 // Sender writes dead-letter records. All fields except Written must be set before the first call.
 type Sender struct {
@@ -146,6 +143,8 @@ type sourceReader struct {
 	s    *Sender
 	from interface {
 		Read(partition.ReadRequest) partition.ReadResult
+		Wait(*partition.Waiter)
+		Unwait(*partition.Waiter)
 	}
 	last    kafkaproto.Offset // last offset that will be requested
 	next    kafkaproto.Offset // first offset that has not been read
@@ -185,7 +184,13 @@ func (o *sourceReader) read(offset kafkaproto.Offset) error {
 
 // awaitBatch returns the batch at an offset. A read is empty while tiered storage downloads it.
 func (o *sourceReader) awaitBatch(offset kafkaproto.Offset) ([]byte, error) {
-	for deadline := o.s.Clock.Now().Add(downloadTimeout); ; {
+	arrived := make(chan struct{}, 1)
+	waiter := partition.NewWaiter(func() { arrived <- struct{}{} }) // fires once per Arm
+	o.from.Wait(waiter)
+	defer o.from.Unwait(waiter)
+	timeout := o.s.Clock.NewTimer(downloadTimeout)
+	defer timeout.Stop()
+	for overdue := false; ; {
 		res := o.from.Read(partition.ReadRequest{
 			Offset: offset, MaxBytes: 1, MinOneBatch: true, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1,
 			Undelayed: true, // the delivery delay may have been raised since the record was delivered
@@ -199,8 +204,16 @@ func (o *sourceReader) awaitBatch(offset kafkaproto.Offset) ([]byte, error) {
 		if !downloading {
 			return batches, err
 		}
-		if !o.s.Clock.Now().Before(deadline) || !env.Sleep(o.s.Ending, o.s.Clock, downloadInterval) {
+		if overdue {
 			return nil, kafkaproto.ErrRequestTimedOut
+		}
+		select {
+		case <-arrived:
+			waiter.Arm()
+		case <-timeout.C():
+			overdue = true
+		case <-o.s.Ending.Done():
+			overdue = true
 		}
 	}
 }

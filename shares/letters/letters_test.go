@@ -26,6 +26,9 @@ func (p tieredBatch) Read(r partition.ReadRequest) partition.ReadResult {
 	return partition.ReadResult{Read: log.ReadOf([]env.Span{env.InMemory(p.batch, 0, len(p.batch))}, 1, func() {})}
 }
 
+func (p tieredBatch) Wait(w *partition.Waiter) { time.AfterFunc(time.Until(p.arrival), w.Fire) }
+func (tieredBatch) Unwait(*partition.Waiter)   {}
+
 func TestCopyWaitsForTieredStorage(t *testing.T) {
 	builder := kafkaproto.NewBuilder()
 	builder.Append(kafkaproto.Record{Value: []byte("job")})
@@ -40,8 +43,12 @@ func TestCopyWaitsForTieredStorage(t *testing.T) {
 	}{{time.Second, "job", nil}, {time.Hour, "", kafkaproto.ErrRequestTimedOut}} {
 		bubble.Test(t, func(t *testing.T) {
 			source := sourceReader{s: &Sender{Clock: bubble.Env(t).Clock, Ending: t.Context()}, from: tieredBatch{batch, time.Now().Add(row.download)}}
+			began := time.Now()
 			if got := source.at(0); string(got.Value) != row.want || !errors.Is(source.err, row.err) {
 				t.Errorf("with a download of %v: copied %q, %v", row.download, got.Value, source.err)
+			}
+			if waited := time.Since(began); waited != min(row.download, downloadTimeout) {
+				t.Errorf("with a download of %v: waited %v", row.download, waited)
 			}
 		})
 	}
@@ -55,6 +62,9 @@ func (p storedBatches) Read(r partition.ReadRequest) partition.ReadResult {
 	b.SetBaseOffset(r.Offset / badbatch.Offsets * badbatch.Offsets)
 	return partition.ReadResult{Read: log.ReadOf([]env.Span{env.InMemory(b, 0, len(b))}, b.NextOffset(), func() {})}
 }
+
+func (storedBatches) Wait(*partition.Waiter)   {}
+func (storedBatches) Unwait(*partition.Waiter) {}
 
 func TestCopyContinuesAfterAnUnreadableBatch(t *testing.T) {
 	for name, bad := range badbatch.Unreadable(5) {
