@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 const (
@@ -137,9 +138,9 @@ func decodeErasureList(b []byte, salt uint64) (l erasureList, err error) {
 		return l, ErrNewerFormat
 	}
 	l.sequence = binary.BigEndian.Uint64(b[10:])
-	for r, end := (reader{b: b[erasedHeaderLen:n]}), uint64(0); len(r.b) > 0; {
-		gap, length := r.uint(), r.uint()
-		if r.bad || gap == 0 || length < frameHeaderLen || (gap|length)%frameAlign != 0 || max(gap, length, end+gap+length) > math.MaxUint32 {
+	for r, end := (varint.Reader{Rest: b[erasedHeaderLen:n]}), uint64(0); len(r.Rest) > 0; {
+		gap, length := r.Uint(), r.Uint()
+		if r.Bad || gap == 0 || length < frameHeaderLen || (gap|length)%frameAlign != 0 || max(gap, length, end+gap+length) > math.MaxUint32 {
 			return erasureList{}, errErasureList
 		}
 		end += gap + length

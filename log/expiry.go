@@ -10,6 +10,7 @@ import (
 	"unique"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // Expiry and deletion: when the bytes of a removed record must leave the disk.
@@ -86,10 +87,10 @@ func (s storedRetention) encode(incarnation uint64) []byte {
 }
 
 func decodeRetention(v []byte) (s storedRetention, incarnation uint64, err error) {
-	r := reader{b: v}
-	incarnation = r.uint()
-	s = storedRetention{time: int64(r.uint()), bytes: int64(r.uint()), loweredAt: offset(r.uint())}
-	if r.bad {
+	r := varint.Reader{Rest: v}
+	incarnation = r.Uint()
+	s = storedRetention{time: int64(r.Uint()), bytes: int64(r.Uint()), loweredAt: offset(r.Uint())}
+	if r.Bad {
 		return s, 0, errIndex
 	}
 	return s, incarnation, nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // hole is a range of offsets whose records were lost to corruption, either accepted at startup
@@ -103,11 +104,11 @@ func (h *hole) encode() []byte {
 }
 
 func (h *hole) decode(last offset, v []byte) error {
-	r := reader{b: v}
+	r := varint.Reader{Rest: v}
 	h.last = last
-	h.first = last - offset(r.uint())
-	h.file, h.pos = uint32(r.uint()), int64(r.uint())
-	if r.bad || h.first < 0 || h.first > h.last {
+	h.first = last - offset(r.Uint())
+	h.file, h.pos = uint32(r.Uint()), int64(r.Uint())
+	if r.Bad || h.first < 0 || h.first > h.last {
 		return fmt.Errorf("%w: hole", errIndex)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // An index key consists of a kind, a log and an offset. See docs/format/index.md.
@@ -124,28 +125,18 @@ func (e *entry) encode(b []byte) []byte {
 }
 
 func (e *entry) decode(last offset, v []byte) error {
-	r := reader{b: v}
-	if fileKind(r.byte()) != fileWAL {
+	r := varint.Reader{Rest: v}
+	if fileKind(r.Byte()) != fileWAL {
 		return errIndex
 	}
-	e.file, e.pos, e.length = uint32(r.uint()), uint32(r.uint()), uint32(r.uint())
+	e.file, e.pos, e.length = uint32(r.Uint()), uint32(r.Uint()), uint32(r.Uint())
 	e.last = last
-	e.base = last - offset(r.uint())
-	e.maxTime, e.epoch = r.int(), int32(r.int())
-	if r.bad || len(r.b) > 0 || e.base < 0 || e.base > e.last {
+	e.base = last - offset(r.Uint())
+	e.maxTime, e.epoch = r.Int(), int32(r.Int())
+	if r.Bad || len(r.Rest) > 0 || e.base < 0 || e.base > e.last {
 		return errIndex
 	}
 	return nil
-}
-
-func (r *reader) uint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		r.bad = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
 }
 
 // run summarizes consecutive entries of a log in one file. Retention, compaction, live byte counts and timestamp
@@ -193,16 +184,16 @@ func (r *run) encode(b []byte) []byte {
 }
 
 func (r *run) decode(last offset, v []byte) error {
-	d := reader{b: v}
-	kind := d.byte()
-	r.file, r.last = uint32(d.uint()), last
-	r.base = last - offset(d.uint())
-	r.bytes, r.maxTime = int64(d.uint()), d.int()
+	d := varint.Reader{Rest: v}
+	kind := d.Byte()
+	r.file, r.last = uint32(d.Uint()), last
+	r.base = last - offset(d.Uint())
+	r.bytes, r.maxTime = int64(d.Uint()), d.Int()
 	r.runOrigin = runOrigin{r.file, kind == runCleaned}
 	if kind != runWAL {
-		r.sourceWAL = uint32(d.uint())
+		r.sourceWAL = uint32(d.Uint())
 	}
-	if kind > runCleaned || d.bad || len(d.b) > 0 || r.base < 0 || r.base > r.last {
+	if kind > runCleaned || d.Bad || len(d.Rest) > 0 || r.base < 0 || r.base > r.last {
 		return errIndex
 	}
 	return nil
@@ -225,9 +216,9 @@ func encodeAborted(b []byte, a *AbortedTxn) []byte {
 }
 
 func decodeAborted(last offset, v []byte) (AbortedTxn, error) {
-	r := reader{b: v}
-	a := AbortedTxn{Producer: kafkaproto.ProducerID(r.int()), First: offset(r.int()), Last: last, LastStable: offset(r.int())}
-	if r.bad || len(r.b) > 0 {
+	r := varint.Reader{Rest: v}
+	a := AbortedTxn{Producer: kafkaproto.ProducerID(r.Int()), First: offset(r.Int()), Last: last, LastStable: offset(r.Int())}
+	if r.Bad || len(r.Rest) > 0 {
 		return a, errIndex
 	}
 	return a, nil
@@ -274,12 +265,12 @@ func (f *fileInfo) decode(key, v []byte) error {
 		return errIndex
 	}
 	f.id = binary.BigEndian.Uint32(key[1:])
-	r := reader{b: v}
-	f.kind = fileKind(r.byte())
-	f.end, f.sequence, f.live, f.runs = int64(r.uint()), r.uint(), int64(r.uint()), int(r.uint())
-	f.deletions, f.sourceWAL = r.byte() == 1, uint32(r.uint())
-	f.total = int64(r.uint())
-	if f.kind > fileLinked || r.bad || len(r.b) > 0 {
+	r := varint.Reader{Rest: v}
+	f.kind = fileKind(r.Byte())
+	f.end, f.sequence, f.live, f.runs = int64(r.Uint()), r.Uint(), int64(r.Uint()), int(r.Uint())
+	f.deletions, f.sourceWAL = r.Byte() == 1, uint32(r.Uint())
+	f.total = int64(r.Uint())
+	if f.kind > fileLinked || r.Bad || len(r.Rest) > 0 {
 		return errIndex
 	}
 	return nil
@@ -313,16 +304,16 @@ func (s *engineState) encode() []byte {
 }
 
 func (s *engineState) decode(v []byte) error {
-	r := reader{b: v}
-	s.version = r.uint()
-	if len(r.b) < 16 {
+	r := varint.Reader{Rest: v}
+	s.version = r.Uint()
+	if len(r.Rest) < 16 {
 		return errIndex
 	}
-	copy(s.directory[:], r.b)
-	r.b = r.b[16:]
-	s.sealed, s.end, s.sequence, s.newest = uint32(r.uint()), int64(r.uint()), r.uint(), uint32(r.uint())
-	s.hasDeltas = len(r.b) > 0 && r.byte() == 1
-	if r.bad || len(r.b) > 0 {
+	copy(s.directory[:], r.Rest)
+	r.Rest = r.Rest[16:]
+	s.sealed, s.end, s.sequence, s.newest = uint32(r.Uint()), int64(r.Uint()), r.Uint(), uint32(r.Uint())
+	s.hasDeltas = len(r.Rest) > 0 && r.Byte() == 1
+	if r.Bad || len(r.Rest) > 0 {
 		return errIndex
 	}
 	return nil

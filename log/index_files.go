@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // The index keys that serve background jobs: the statistics and the contents of each file. Releases up to 0.2.0 neither write nor
@@ -64,22 +65,22 @@ func flagByte(set bool) byte {
 }
 
 func (s *fileStats) decode(v []byte) error {
-	r := reader{b: v}
-	*s = fileStats{frames: int64(r.uint()), payload: int64(r.uint()), deletedAt: uint32(r.uint())}
-	if len(r.b) > 0 {
-		s.expiredTopics = topicSet(r.uint())
+	r := varint.Reader{Rest: v}
+	*s = fileStats{frames: int64(r.Uint()), payload: int64(r.Uint()), deletedAt: uint32(r.Uint())}
+	if len(r.Rest) > 0 {
+		s.expiredTopics = topicSet(r.Uint())
 	}
-	if len(r.b) > 0 {
-		s.untieredAt = uint32(r.uint())
+	if len(r.Rest) > 0 {
+		s.untieredAt = uint32(r.Uint())
 	}
-	if len(r.b) > 0 {
-		s.unerasedAt = uint32(r.uint())
-		s.erasure = erasureStats{live: int64(r.uint()), listed: int64(r.uint()), freed: int64(r.uint()), hasRemnants: r.byte() == 1}
+	if len(r.Rest) > 0 {
+		s.unerasedAt = uint32(r.Uint())
+		s.erasure = erasureStats{live: int64(r.Uint()), listed: int64(r.Uint()), freed: int64(r.Uint()), hasRemnants: r.Byte() == 1}
 	}
-	if len(r.b) > 0 {
-		s.sort = sortState{settled: r.byte() == 1, level: r.byte(), class: retentionClass(r.byte()), logs: int(r.uint())}
+	if len(r.Rest) > 0 {
+		s.sort = sortState{settled: r.Byte() == 1, level: r.Byte(), class: retentionClass(r.Byte()), logs: int(r.Uint())}
 	}
-	if r.bad {
+	if r.Bad {
 		return errIndex
 	}
 	return nil
@@ -103,14 +104,14 @@ func decodeExtents(v []byte, each func(extent)) error {
 		if err != nil {
 			return err
 		}
-		r := reader{b: v[logKeyLen:]}
-		x := extent{log: id, first: offset(r.uint())}
-		x.last = x.first + offset(r.uint())
-		if r.bad {
+		r := varint.Reader{Rest: v[logKeyLen:]}
+		x := extent{log: id, first: offset(r.Uint())}
+		x.last = x.first + offset(r.Uint())
+		if r.Bad {
 			return errIndex
 		}
 		each(x)
-		v = r.b
+		v = r.Rest
 	}
 	return nil
 }

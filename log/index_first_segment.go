@@ -13,6 +13,8 @@ package log
 import (
 	"encoding/binary"
 	"errors"
+
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // firstSegment describes the batches from a log's start offset up to next, which all belong to one segment.
@@ -98,9 +100,9 @@ func (f *firstSegment) encode() (b []byte) {
 }
 
 func (f *firstSegment) decode(v []byte) error {
-	r := reader{b: v}
-	*f = firstSegment{r.uint(), r.uint(), offset(r.uint()), offset(r.uint()), int64(r.uint()), r.int()}
-	if r.bad || len(r.b) > 0 {
+	r := varint.Reader{Rest: v}
+	*f = firstSegment{r.Uint(), r.Uint(), offset(r.Uint()), offset(r.Uint()), int64(r.Uint()), r.Int()}
+	if r.Bad || len(r.Rest) > 0 {
 		return errIndex
 	}
 	return nil

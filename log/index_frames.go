@@ -8,6 +8,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // mappedFrame locates the payload of a data frame.
@@ -55,26 +57,26 @@ func (m frameMap) encode() []byte {
 }
 
 func decodeFrameMap(v []byte) (m frameMap, err error) {
-	r := reader{b: v}
+	r := varint.Reader{Rest: v}
 	var logs []tp
 	end := int64(0)
-	for count := r.uint(); count > 0; count-- {
-		f := mappedFrame{pos: uint32(uint64(end) + r.uint() + frameHeaderLen), length: uint32(r.uint())}
-		n := r.uint()
-		if r.bad || n > uint64(len(logs)) || f.begin() < end {
+	for count := r.Uint(); count > 0; count-- {
+		f := mappedFrame{pos: uint32(uint64(end) + r.Uint() + frameHeaderLen), length: uint32(r.Uint())}
+		n := r.Uint()
+		if r.Bad || n > uint64(len(logs)) || f.begin() < end {
 			return nil, errIndex
 		}
 		if n == uint64(len(logs)) {
-			id, err := decodeLogKey(r.b)
+			id, err := decodeLogKey(r.Rest)
 			if err != nil {
 				return nil, err
 			}
-			logs, r.b = append(logs, id), r.b[logKeyLen:]
+			logs, r.Rest = append(logs, id), r.Rest[logKeyLen:]
 		}
 		f.log = logs[n]
 		m, end = append(m, f), f.end()
 	}
-	if r.bad || len(r.b) > 0 {
+	if r.Bad || len(r.Rest) > 0 {
 		return nil, errIndex
 	}
 	return m, nil

@@ -26,6 +26,8 @@ import (
 	"slices"
 	"sort"
 	"sync"
+
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // indexLimits are the numbers of runs that structure the sealer's work. Tests lower them.
@@ -351,15 +353,15 @@ func (s *section) encode() []byte {
 }
 
 func (s *section) decode(from offset, v []byte) error {
-	r := reader{b: v}
-	flags := r.byte()
-	*s = section{from: from, first: from + offset(r.int()), loose: flags&1 != 0, irregular: flags&2 != 0}
-	s.base = s.first - offset(r.uint())
-	s.last = s.first + offset(r.uint())
-	s.bytes = int64(r.uint())
-	s.runs = int32(r.uint())
-	s.maxTime = r.int()
-	if r.bad || len(r.b) > 0 || s.base < 0 || s.runs <= 0 {
+	r := varint.Reader{Rest: v}
+	flags := r.Byte()
+	*s = section{from: from, first: from + offset(r.Int()), loose: flags&1 != 0, irregular: flags&2 != 0}
+	s.base = s.first - offset(r.Uint())
+	s.last = s.first + offset(r.Uint())
+	s.bytes = int64(r.Uint())
+	s.runs = int32(r.Uint())
+	s.maxTime = r.Int()
+	if r.Bad || len(r.Rest) > 0 || s.base < 0 || s.runs <= 0 {
 		return errIndex
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 const tableMagic = "SBUSLNK1"
@@ -49,16 +50,6 @@ func appendFlag(dst []byte, set bool) []byte {
 	return append(dst, 0)
 }
 
-// take returns the next n bytes.
-func (r *reader) take(n int) (b []byte) {
-	if n > len(r.b) {
-		r.bad = true
-		return nil
-	}
-	b, r.b = r.b[:n], r.b[n:]
-	return b
-}
-
 func (t *linkTable) encode(directory [16]byte) []byte {
 	b := append([]byte(tableMagic), directory[:]...)
 	files := t.files
@@ -85,25 +76,25 @@ func decodeLinkTable(b []byte, directory [16]byte) (*linkTable, error) {
 	if !ok || len(body) < 4 || crc32.Checksum(b[:len(b)-4], crcTable) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return nil, errLinkTable
 	}
-	t, r := &linkTable{}, reader{b: body[:len(body)-4]}
-	for len(r.b) > 0 && !r.bad {
+	t, r := &linkTable{}, varint.Reader{Rest: body[:len(body)-4]}
+	for len(r.Rest) > 0 && !r.Bad {
 		var l tableLog
-		copy(l.id.Topic[:], r.take(len(l.id.Topic)))
-		l.id.Partition = kafkaproto.PartitionID(r.uint())
-		if err := l.checkpoint.decode(r.take(r.count())); err != nil {
+		copy(l.id.Topic[:], r.Take(len(l.id.Topic)))
+		l.id.Partition = kafkaproto.PartitionID(r.Uint())
+		if err := l.checkpoint.decode(r.Take(r.Count())); err != nil {
 			return nil, errLinkTable
 		}
-		l.files = r.count()
-		for i := 0; i < l.files && !r.bad; i++ {
-			f := linkedFile{log: l.id, entry: entry{file: uint32(len(t.files) + 1), epoch: -1, base: offset(r.int())}}
-			f.last, f.length, f.maxTime = f.base+offset(r.int()), uint32(r.int()), r.int()
-			f.cleaned, f.index = r.byte() == 1, string(r.take(r.count()))
-			r.bad = r.bad || f.base < 0 || f.last < f.base
+		l.files = r.Count()
+		for i := 0; i < l.files && !r.Bad; i++ {
+			f := linkedFile{log: l.id, entry: entry{file: uint32(len(t.files) + 1), epoch: -1, base: offset(r.Int())}}
+			f.last, f.length, f.maxTime = f.base+offset(r.Int()), uint32(r.Int()), r.Int()
+			f.cleaned, f.index = r.Byte() == 1, string(r.Take(r.Count()))
+			r.Bad = r.Bad || f.base < 0 || f.last < f.base
 			t.files = append(t.files, f)
 		}
 		t.logs = append(t.logs, l)
 	}
-	if r.bad {
+	if r.Bad {
 		return nil, errLinkTable
 	}
 	return t, nil

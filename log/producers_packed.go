@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // A log remembers a producer for a day after its last write, so with short-lived clients nearly all of them are idle. A large table
@@ -47,8 +48,8 @@ func (p *packedProducers) find(id kafkaproto.ProducerID) *packedSlot {
 func (p *packedProducers) bytes(s *packedSlot) []byte { return p.data[s.at:][:s.size] }
 
 func (p *packedProducers) decode(s *packedSlot) producerData {
-	r := reader{b: p.bytes(s)}
-	_, d := r.producer()
+	r := varint.Reader{Rest: p.bytes(s)}
+	_, d := readProducer(&r)
 	return d
 }
 

@@ -3,7 +3,11 @@ package log
 // The trailer of a sorted file lists its frames, so that recovery need not read them. It lies after the file's recorded end, where earlier
 // releases do not look. It is only a shortcut: a file without an intact one is read in full. See docs/format/sorted.md.
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/streambus/streambus/log/internal/varint"
+)
 
 // encodeTrailer returns the payload of the trailer's frame.
 func (f *sortedFile) encodeTrailer() []byte {
@@ -51,23 +55,23 @@ func (s *scanner) readTrailer(end int64) ([][]entry, error) {
 
 // decodeTrailer returns nil unless the frames agree with the table, and fill the file up to end.
 func (s *scanner) decodeTrailer(body []byte, end int64) [][]entry {
-	r := reader{b: body}
+	r := varint.Reader{Rest: body}
 	runs := make([][]entry, len(s.table))
 	off := s.firstEnd
 	maxTime := int64(0)
 	for i := range s.table {
-		count := r.uint()
-		if count > uint64(len(r.b)) {
+		count := r.Uint()
+		if count > uint64(len(r.Rest)) {
 			return nil
 		}
 		runs[i] = make([]entry, 0, count)
 		next := s.table[i].first
 		for range count {
-			e := entry{file: s.id, pos: uint32(off + frameHeaderLen), length: uint32(r.uint())}
-			e.base = next + offset(r.uint())
-			e.last = e.base + offset(r.uint())
-			e.maxTime = maxTime + r.int()
-			e.epoch = int32(r.int())
+			e := entry{file: s.id, pos: uint32(off + frameHeaderLen), length: uint32(r.Uint())}
+			e.base = next + offset(r.Uint())
+			e.last = e.base + offset(r.Uint())
+			e.maxTime = maxTime + r.Int()
+			e.epoch = int32(r.Int())
 			if e.base < next || e.last < e.base || e.last > s.table[i].last {
 				return nil
 			}
@@ -79,7 +83,7 @@ func (s *scanner) decodeTrailer(body []byte, end int64) [][]entry {
 			maxTime = e.maxTime
 		}
 	}
-	if r.bad || off != end {
+	if r.Bad || off != end {
 		return nil
 	}
 	return runs

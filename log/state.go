@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // logState is the part of a log's state that is loaded only when it is needed: leader epochs and producers.
@@ -124,64 +125,27 @@ func appendTxns(b []byte, txns []AbortedTxn) []byte {
 	return b
 }
 
-// reader decodes varints from a slice. bad is set if one was missing or malformed.
-type reader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *reader) int() int64 {
-	v, n := binary.Varint(r.b)
-	if n <= 0 {
-		r.bad = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-// count reads a number of items. Each of them takes at least one byte, which limits the number.
-func (r *reader) count() int {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || v > uint64(len(r.b)) {
-		r.bad = true
-		return 0
-	}
-	r.b = r.b[n:]
-	return int(v)
-}
-
-func (r *reader) byte() byte {
-	if len(r.b) == 0 {
-		r.bad = true
-		return 0
-	}
-	v := r.b[0]
-	r.b = r.b[1:]
-	return v
-}
-
-func (r *reader) txns(n int) []AbortedTxn {
+func readTxns(r *varint.Reader, n int) []AbortedTxn {
 	var out []AbortedTxn
 	for range n {
-		if r.bad {
+		if r.Bad {
 			return nil
 		}
 		out = append(out, AbortedTxn{
-			Producer: kafkaproto.ProducerID(r.int()), First: offset(r.int()), Last: offset(r.int()), LastStable: offset(r.int()),
+			Producer: kafkaproto.ProducerID(r.Int()), First: offset(r.Int()), Last: offset(r.Int()), LastStable: offset(r.Int()),
 		})
 	}
 	return out
 }
 
 func (s *logState) decode(b []byte) error {
-	r := reader{b: b}
-	for n := r.count(); n > 0 && !r.bad; n-- {
-		s.epochs = append(s.epochs, epochEntry{kafkaproto.LeaderEpoch(r.int()), offset(r.int())})
+	r := varint.Reader{Rest: b}
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		s.epochs = append(s.epochs, epochEntry{kafkaproto.LeaderEpoch(r.Int()), offset(r.Int())})
 	}
-	for n := r.count(); n > 0 && !r.bad; n-- {
-		id, d := r.producer()
-		if r.bad {
+	for n := r.Count(); n > 0 && !r.Bad; n-- {
+		id, d := readProducer(&r)
+		if r.Bad {
 			break
 		}
 		t := s.mutableProducers()
@@ -194,7 +158,7 @@ func (s *logState) decode(b []byte) error {
 	if s.table != nil {
 		slices.SortFunc(s.table.open, func(a, b openTxn) int { return int(a.first - b.first) })
 	}
-	if r.bad || len(r.b) > 0 {
+	if r.Bad || len(r.Rest) > 0 {
 		return errState
 	}
 	if s.producers().size() >= minProducersToPack {
@@ -203,17 +167,17 @@ func (s *logState) decode(b []byte) error {
 	return nil
 }
 
-func (r *reader) producer() (kafkaproto.ProducerID, producerData) {
-	id := kafkaproto.ProducerID(r.int())
+func readProducer(r *varint.Reader) (kafkaproto.ProducerID, producerData) {
+	id := kafkaproto.ProducerID(r.Int())
 	d := producerData{
-		epoch: int16(r.int()), coordinatorEpoch: int32(r.int()), lastTime: r.int(), txnStart: offset(r.int()), n: r.byte(),
+		epoch: int16(r.Int()), coordinatorEpoch: int32(r.Int()), lastTime: r.Int(), txnStart: offset(r.Int()), n: r.Byte(),
 	}
 	if d.n > retainedBatches {
-		r.bad = true
+		r.Bad = true
 		return id, d
 	}
 	for i := range d.n {
-		d.batches[i] = batchMeta{lastSeq: int32(r.int()), delta: int32(r.int()), last: offset(r.int()), time: r.int()}
+		d.batches[i] = batchMeta{lastSeq: int32(r.Int()), delta: int32(r.Int()), last: offset(r.Int()), time: r.Int()}
 	}
 	return id, d
 }
@@ -246,14 +210,14 @@ func (c *checkpoint) decode(b []byte) error {
 	if err := c.meta.decode(b[:metaLen]); err != nil {
 		return err
 	}
-	r := reader{b: b[metaLen:]}
-	n := r.count()
-	if r.bad {
+	r := varint.Reader{Rest: b[metaLen:]}
+	n := r.Count()
+	if r.Bad {
 		return errState
 	}
-	c.state, r.b = r.b[:n], r.b[n:]
-	c.aborted = r.txns(r.count())
-	if r.bad || len(r.b) > 0 {
+	c.state, r.Rest = r.Rest[:n], r.Rest[n:]
+	c.aborted = readTxns(&r, r.Count())
+	if r.Bad || len(r.Rest) > 0 {
 		return errState
 	}
 	return nil
