@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // CreateLog creates a log, or opens it if it exists. See CreateLogs.
@@ -33,13 +34,13 @@ func (e *Engine) CreateLogs(ids []kafkaproto.TopicPartition, cfg LogConfig) ([]*
 		if l == nil {
 			l = e.addLog(id)
 			fresh = append(fresh, l)
-			body = appendControl(body, ctlCreate, id, nil)
+			body = format.AppendControl(body, format.CtlCreate, id, nil)
 		}
 		logs[i] = l
 		l.mu.Lock()
 		l.setConfig(shared)
 		if l.rare().quarantined != 0 {
-			body = appendControlInt(body, ctlQuarantine, id, -1)
+			body = format.AppendControlInt(body, format.CtlQuarantine, id, -1)
 		}
 		l.mu.Unlock()
 	}
@@ -111,7 +112,7 @@ func (e *Engine) DeleteLogs(ids ...kafkaproto.TopicPartition) error {
 			l.deleting = true
 			dying = append(dying, l)
 			offsets = append(offsets, [2]offset{l.start, l.next})
-			body = appendControl(body, ctlDelete, id, nil)
+			body = format.AppendControl(body, format.CtlDelete, id, nil)
 		}
 		l.mu.Unlock()
 	}
@@ -152,7 +153,7 @@ func (e *Engine) Quarantine(id kafkaproto.TopicPartition) error {
 		return nil
 	}
 	now := e.env.Clock.Now().UnixMilli()
-	if err := e.writeControl(appendControlInt(nil, ctlQuarantine, id, now)); err != nil {
+	if err := e.writeControl(format.AppendControlInt(nil, format.CtlQuarantine, id, now)); err != nil {
 		return err
 	}
 	if e.opts.Events.Quarantined != nil {
@@ -175,7 +176,7 @@ func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset)
 	l.pendingEpoch = epochEntry{epoch, start}
 	body := binary.BigEndian.AppendUint32(nil, uint32(epoch))
 	body = binary.BigEndian.AppendUint64(body, uint64(start))
-	_ = l.e.queue.push(item{data: appendControl(nil, ctlEpoch, l.id, body), noSync: true})
+	_ = l.e.queue.push(item{data: format.AppendControl(nil, format.CtlEpoch, l.id, body), noSync: true})
 }
 
 // epochs returns the log's leader epochs, including one whose record is not written yet. The lock is held and the state

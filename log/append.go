@@ -8,6 +8,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
+// mergeBytes is the payload size up to which consecutive appends to a log are merged into one frame. A larger
+// append is split into several frames at batch boundaries.
+const mergeBytes = 256 << 10
+
 // Append appends whole batches. It validates them against the producer state, assigns offsets (unless they come from a
 // leader), stamps the bytes in place and pushes them to the write queue; wal_writer.go describes the following steps.
 // That advances Ends.Next, but none of the Positions yet. Offsets are assigned in call order. Append may block on

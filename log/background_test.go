@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -95,8 +96,8 @@ func TestSealYieldsUntilItIsUrgent(t *testing.T) {
 					time.Sleep(5 * time.Millisecond)
 					return nil
 				}})
-				full := position(e.write.publishedEnd.Load()).file()
-				for position(e.write.publishedEnd.Load()).file() == full {
+				full := position(e.write.publishedEnd.Load()).File()
+				for position(e.write.publishedEnd.Load()).File() == full {
 					mustAppend(t, l, spec{size: 1000})
 				}
 				mustAppend(t, l, spec{size: c.nextFileBytes})
@@ -249,7 +250,7 @@ func removalFixture(t *testing.T) (table *fileTable, f *file, size func() int64)
 	table = newFileTable(env.NewOSFS(), t.TempDir(), [16]byte{})
 	var appended atomic.Int64
 	table.background = &background{removal: iosched.New(env.System().Clock, func() int64 { return appended.Add(1) }).NewTask(func() float64 { return 0 })}
-	f = table.add(1, fileSorted)
+	f = table.add(1, format.FileSorted)
 	observer, err := os.Create(f.path)
 	must(t, err)
 	t.Cleanup(func() { _ = observer.Close() })

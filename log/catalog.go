@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // catalog is the in-memory view of the files in the index. It keeps totals and the candidates of each background job up to date with
@@ -84,12 +85,12 @@ func expiredRank(live, dead int64) uint32 { return uint32(expiredRanks * dead / 
 // deadBytes estimates the space that rewriting the file would free. The header of a live frame and the sync mark after
 // it do not count, because removing those is left to sorting.
 func (f *fileInfo) deadBytes() int64 {
-	if f.kind != fileWAL {
+	if f.kind != format.FileWAL {
 		return max(f.total-f.live-f.erasure.freed, 0)
 	}
 	headers := int64(0)
 	if f.payload > 0 {
-		headers = f.frames * f.live / f.payload * 2 * frameHeaderLen
+		headers = f.frames * f.live / f.payload * 2 * format.FrameHeaderLen
 	}
 	dead := max(f.allocated()-f.live-headers, 0)
 	if f.live == f.payload && f.deletedAt == 0 && dead < f.live {
@@ -111,7 +112,7 @@ func (f *fileInfo) unerasedBytes() int64 {
 
 // hasLargeWrites reports whether the ranges that erasure finds in a file are likely to be so large that their remnants are cheap to clear.
 func (f *fileInfo) hasLargeWrites() bool {
-	if f.kind == fileSorted {
+	if f.kind == format.FileSorted {
 		return f.live >= largeWriteBytes*int64(f.runs)
 	}
 	return f.frames > 0 && f.payload >= largeWriteBytes*f.frames
@@ -234,7 +235,7 @@ func (c *catalog) account(id uint32, sign int64) {
 	dead := f.deadBytes()
 	c.live += sign * f.live
 	c.dead += sign * dead
-	if _, postponed := c.retryAt[id]; postponed || f.live == 0 || f.kind == fileLinked {
+	if _, postponed := c.retryAt[id]; postponed || f.live == 0 || f.kind == format.FileLinked {
 		c.waitingDead += sign * dead
 	}
 	c.present.change(sign, 0, id)
@@ -242,7 +243,7 @@ func (c *catalog) account(id uint32, sign int64) {
 		c.empty.change(sign, 0, id)
 		return
 	}
-	if f.kind == fileLinked {
+	if f.kind == format.FileLinked {
 		return // it stays until all of it is dead, as in Kafka
 	}
 	if f.deletedAt > 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // CheckAt reads about maxBytes of the log from an offset on, and verifies the framing and the CRCs of the batches. It
@@ -93,7 +94,7 @@ func (x logEntry) verify() (lost hole, err error) {
 	for end := int64(x.pos) + int64(x.length); lost.pos < end; lost.pos += int64(len(b)) {
 		b = b[:kafkaproto.BatchHeaderLen]
 		if err = readFull(f.handle, b, lost.pos); err == nil && !x.isPlausibleHeader(b, lost.pos) {
-			err = errFrameShape
+			err = format.ErrFrameShape
 		}
 		if err == nil {
 			size := int(batchSize(b))

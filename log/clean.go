@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Compaction by key (Kafka's log cleaner) keeps only the last record of each key in a log with LogConfig.Compact.
@@ -120,7 +121,7 @@ func (j *job) keys(d *dirtyPart) (m *cleanMap, end offset, err error) {
 			all.sources = append(all.sources, &source{run: d.runs[i]})
 		}
 		full := false
-		err := j.read([]copyTask{all}, func(_ *copyTask, b kafkaproto.Batch, _ *frameHeader) (err error) {
+		err := j.read([]copyTask{all}, func(_ *copyTask, b kafkaproto.Batch, _ *format.FrameHeader) (err error) {
 			if err := aborted.loadFor(b, &m.txns); err != nil {
 				return err
 			}

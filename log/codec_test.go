@@ -5,21 +5,8 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
-
-func FuzzFrameNeverPanicsAndNeverPassesByChance(f *testing.F) {
-	h := frameHeader{kind: frameData, at: at(1, 64), sequence: 3, log: topic(1, 2), last: 4, batches: 1, length: 61}
-	raw := make([]byte, frameHeaderLen+61)
-	h.encode(raw)
-	f.Add(raw)
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var h frameHeader
-		if h.decode(data) != nil || int64(len(data)) < frameHeaderLen+int64(h.length) {
-			return
-		}
-		_ = checkFrame(&h, data[:frameHeaderLen], data[frameHeaderLen:][:h.length], 99)
-	})
-}
 
 func FuzzDecodersOfStoredStateNeverPanic(f *testing.F) {
 	f.Add([]byte{1, 2, 3, 4})
@@ -29,15 +16,15 @@ func FuzzDecodersOfStoredStateNeverPanic(f *testing.F) {
 		_ = new(entry).decode(7, data)
 		_ = new(run).decode(7, data)
 		_ = new(hole).decode(7, data)
-		_ = new(walEnd).decode(data)
+		_ = new(format.WALEnd).Decode(data)
 		_ = new(engineState).decode(data)
-		_ = new(fileHeader).decode(fileWAL, data)
+		_ = new(format.FileHeader).Decode(format.FileWAL, data)
 		_ = new(metaProperties).decode(string(data))
 		_, _ = decodeAborted(7, data)
-		_, _ = decodeRoster(data)
+		_, _ = format.DecodeRoster(data)
 		for rest := data; len(rest) > 0; {
 			var err error
-			if _, rest, err = nextControl(rest); err != nil {
+			if _, rest, err = format.NextControl(rest); err != nil {
 				break
 			}
 		}
@@ -61,22 +48,13 @@ func TestEncodingsRoundTrip(t *testing.T) {
 	if err := m2.decode(m.encode()); err != nil || m != m2 {
 		t.Errorf("meta %+v %v", m2, err)
 	}
-	w, w2 := walEnd{prev: at(3, 9), sequence: 4, reason: endFull, files: []fileEnd{{1, 2}, {3, 9}}}, walEnd{}
+	w, w2 := format.WALEnd{Prev: format.At(3, 9), Sequence: 4, Reason: format.EndFull, Files: []format.FileEnd{{ID: 1, End: 2}, {ID: 3, End: 9}}}, format.WALEnd{}
 	var list fileLists
-	for _, f := range w.files {
-		list.replace(&file{id: f.id}, appendSorted(nil, f)[controlHeaderLen:])
+	for _, f := range w.Files {
+		list.replace(&file{id: f.ID}, format.AppendSorted(nil, f)[format.ControlHeaderLen:])
 	}
-	if err := w2.decode(w.append(nil, list.encoded[fileWAL])); err != nil || !reflect.DeepEqual(w, w2) {
+	if err := w2.Decode(w.Append(nil, list.encoded[format.FileWAL])); err != nil || !reflect.DeepEqual(w, w2) {
 		t.Errorf("end %+v %v", w2, err)
-	}
-	fh, fh2 := frameHeader{
-		kind: frameData, flags: 3, gap: 9, at: at(1, 64), sequence: 3, synced: at(1, 2), log: topic(1, 2), epoch: -1, first: 1,
-		last: 4, maxTime: -1, batches: 1, length: 61, crc: 5,
-	}, frameHeader{}
-	raw := make([]byte, frameHeaderLen)
-	fh.encode(raw)
-	if err := fh2.decode(raw); err != nil || fh != fh2 {
-		t.Errorf("frame %+v %v", fh2, err)
 	}
 	k := offsetKey(nil, keyEntry, topic(3, 4), 1<<40)
 	if id, o, err := decodeOffsetKey(k); err != nil || id != topic(3, 4) || o != 1<<40 {

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -223,7 +224,7 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 }
 
 func (j *job) fill(w *sortedWriter, tasks []copyTask) error {
-	err := j.read(tasks, func(m *copyTask, b kafkaproto.Batch, from *frameHeader) (err error) {
+	err := j.read(tasks, func(m *copyTask, b kafkaproto.Batch, from *format.FrameHeader) (err error) {
 		for m != &tasks[w.run] {
 			if err := w.endRun(); err != nil {
 				return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // planStep plans the step that is due, as the rewriter would.
@@ -73,7 +74,7 @@ func TestIncompleteCopyIsDiscarded(t *testing.T) {
 		"a source is not read": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
 			id := tasks[0].sources[0].file
 			j.e.files.forget(id) // reading now reports it as unlinked, which the job takes for dead records
-			defer j.e.files.add(id, fileWAL)
+			defer j.e.files.add(id, format.FileWAL)
 			return writeCopy(t, j, tasks)
 		},
 		"live batches are skipped as deleted": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
@@ -142,7 +143,7 @@ func TestCrashAfterAPartlyWrittenInstallation(t *testing.T) {
 		must(t, e.sealActive())
 		id := files[0].id
 		w.fault.Set(env.FaultHooks{WriteVAt: func(_ string, _ int64, n int) (int, error) {
-			if n == frameHeaderLen { // only marks a sync
+			if n == format.FrameHeaderLen { // only marks a sync
 				return n, nil
 			}
 			return n, syscall.ENOSPC

@@ -61,7 +61,7 @@ func (j *job) load() error {
 	gapLimit := j.loader.chooseGapLimit(w)
 	for rest := w.order; len(rest) > 0; {
 		n := 1
-		for n < len(rest) && rest[n].at.file() == rest[0].at.file() {
+		for n < len(rest) && rest[n].at.File() == rest[0].at.File() {
 			n++
 		}
 		if err := j.loadFile(rest[:n], gapLimit); err != nil {
@@ -77,7 +77,7 @@ func (l *frameLoader) chooseGapLimit(w *readWindow) position {
 	var byLength [64]int64 // total size of the gaps, by the bit length of their size
 	for i := 1; i < len(w.order); i++ {
 		previous, p := w.order[i-1], w.order[i]
-		if end := w.end(previous); p.at.file() == end.file() && p.at > end {
+		if end := w.end(previous); p.at.File() == end.File() && p.at > end {
 			byLength[bits.Len64(uint64(p.at-end))] += int64(p.at - end)
 		}
 	}
@@ -95,7 +95,7 @@ func (l *frameLoader) chooseGapLimit(w *readWindow) position {
 
 // loadFile loads the frames of one file. Those that cannot be read stay unloaded, and job.verified finds the frame at fault.
 func (j *job) loadFile(locations []frameLocation, gapLimit position) error {
-	source, err := j.e.files.acquire(locations[0].at.file())
+	source, err := j.e.files.acquire(locations[0].at.File())
 	if err != nil {
 		return nil // job.verified reports it
 	}
@@ -118,7 +118,7 @@ func (j *job) loadFile(locations []frameLocation, gapLimit position) error {
 // isScattered reports whether the job needs so many small reads of a file that reading all of it is cheaper for the
 // disk. It extrapolates from the frames of one window.
 func (j *job) isScattered(locations []frameLocation, gapLimit position) bool {
-	id := locations[0].at.file()
+	id := locations[0].at.File()
 	var reads, bytes int64
 	for len(locations) > 0 {
 		r := j.window.nextRead(locations, gapLimit)
@@ -173,7 +173,7 @@ func (l *frameLoader) prefetch(file env.File, r *frameRead, w *iosched.Worker) {
 			l.prefetched[end] = true
 		}
 		for from := block; from < end; from += piece {
-			w.Do(func() { env.Prefetch(file, from.off(), int64(min(piece, end-from))) })
+			w.Do(func() { env.Prefetch(file, from.Offset(), int64(min(piece, end-from))) })
 		}
 	}
 }
@@ -181,11 +181,11 @@ func (l *frameLoader) prefetch(file env.File, r *frameRead, w *iosched.Worker) {
 func (l *frameLoader) read(file env.File, r *frameRead, w *readWindow) {
 	if len(r.locations) == 1 {
 		f := &w.frames[r.locations[0].index]
-		f.loaded = readFull(file, w.data[f.at:][:f.size()], r.begin.off()) == nil
+		f.loaded = readFull(file, w.data[f.at:][:f.size()], r.begin.Offset()) == nil
 		return
 	}
 	l.scratch = slices.Grow(l.scratch[:0], int(r.end-r.begin))[:r.end-r.begin]
-	if readFull(file, l.scratch, r.begin.off()) != nil {
+	if readFull(file, l.scratch, r.begin.Offset()) != nil {
 		return
 	}
 	for _, p := range r.locations {

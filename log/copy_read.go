@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How a job reads its sources. It needs the frames ordered by log, but a WAL file has them in order of arrival. So it collects the entries
@@ -15,7 +16,7 @@ import (
 const windowFrameBytes = 80
 
 // batchFunc receives a batch of a task and the header of its frame. Both are valid only during the call.
-type batchFunc func(m *copyTask, b kafkaproto.Batch, from *frameHeader) error
+type batchFunc func(m *copyTask, b kafkaproto.Batch, from *format.FrameHeader) error
 
 type readWindow struct {
 	limit  int64
@@ -37,7 +38,7 @@ type frameLocation struct {
 	index int
 }
 
-func (f *windowFrame) size() int { return frameHeaderLen + int(f.length) }
+func (f *windowFrame) size() int { return format.FrameHeaderLen + int(f.length) }
 
 // read calls each with the batches of the tasks, in order.
 func (j *job) read(tasks []copyTask, each batchFunc) error {
@@ -101,7 +102,7 @@ func (j *job) addEntry(m *copyTask, e *entry, each batchFunc) error {
 		return j.linkedEntry(m, e, each)
 	}
 	f := windowFrame{entry: *e, task: m, at: w.bytes}
-	w.order = append(w.order, frameLocation{at(e.file, int64(e.pos)-frameHeaderLen), len(w.frames)})
+	w.order = append(w.order, frameLocation{format.At(e.file, int64(e.pos)-format.FrameHeaderLen), len(w.frames)})
 	w.frames = append(w.frames, f)
 	w.bytes += f.size()
 	return nil
@@ -117,7 +118,7 @@ func (j *job) flush(each batchFunc) error {
 	if err := j.load(); err != nil {
 		return err
 	}
-	var h frameHeader
+	var h format.FrameHeader
 	for i := range w.frames {
 		f := &w.frames[i]
 		payload, err := j.verified(f, &h)
@@ -127,8 +128,8 @@ func (j *job) flush(each batchFunc) error {
 		if err != nil {
 			return j.e.rewrite.faults.noteUnreadable(f.task.log, f.file, err)
 		}
-		if h.maxTime, err = j.e.files.resolveTime(f.file, h.maxTime); err != nil {
-			h.maxTime = writtenAt(j.e.env.Clock.Now().UnixMilli()) // later than the true time, so nothing expires too early
+		if h.MaxTime, err = j.e.files.resolveTime(f.file, h.MaxTime); err != nil {
+			h.MaxTime = writtenAt(j.e.env.Clock.Now().UnixMilli()) // later than the true time, so nothing expires too early
 		}
 		if err := f.task.eachBatch(&f.entry, payload, &h, each); err != nil {
 			return err
@@ -142,11 +143,11 @@ func (j *job) flush(each batchFunc) error {
 
 // verified returns the payload of a frame after verifying its checksums, and sets h. Otherwise corrupt bytes would get a valid checksum in
 // the sorted file. A frame that is truncated, corrupt or not loaded is read again by itself.
-func (j *job) verified(f *windowFrame, h *frameHeader) (payload []byte, err error) {
+func (j *job) verified(f *windowFrame, h *format.FrameHeader) (payload []byte, err error) {
 	raw := j.window.data[f.at:][:f.size()]
-	if f.loaded && h.decode(raw) == nil && h.length == f.length && h.at == at(f.file, int64(f.pos)-frameHeaderLen) &&
-		checkFrame(h, raw[:frameHeaderLen], raw[frameHeaderLen:], saltOf(j.e.files.directory, f.file)) == nil {
-		return raw[frameHeaderLen:], nil
+	if f.loaded && h.Decode(raw) == nil && h.Length == f.length && h.At == format.At(f.file, int64(f.pos)-format.FrameHeaderLen) &&
+		format.CheckFrame(h, raw[:format.FrameHeaderLen], raw[format.FrameHeaderLen:], format.SaltOf(j.e.files.directory, f.file)) == nil {
+		return raw[format.FrameHeaderLen:], nil
 	}
 	source, err := j.e.files.acquireFor(&f.entry)
 	if err != nil {
@@ -162,7 +163,7 @@ func (m *copyTask) sourceOf(e *entry) *source { return findSource(m.sources, e.f
 
 // eachBatch calls each with those batches of a verified payload that belong to the entry and to the task, and counts
 // them for checkCopies.
-func (m *copyTask) eachBatch(ent *entry, payload []byte, h *frameHeader, each batchFunc) error {
+func (m *copyTask) eachBatch(ent *entry, payload []byte, h *format.FrameHeader, each batchFunc) error {
 	s := m.sourceOf(ent)
 	for rest := payload; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
@@ -184,26 +185,26 @@ func (m *copyTask) eachBatch(ent *entry, payload []byte, h *frameHeader, each ba
 }
 
 // frame reads the whole frame that an entry points into. A truncated entry is shorter than its frame.
-func (f *file) frame(ent *entry) (h frameHeader, payload []byte, err error) {
-	pos := int64(ent.pos) - frameHeaderLen
-	raw := make([]byte, frameHeaderLen+int(ent.length))
+func (f *file) frame(ent *entry) (h format.FrameHeader, payload []byte, err error) {
+	pos := int64(ent.pos) - format.FrameHeaderLen
+	raw := make([]byte, format.FrameHeaderLen+int(ent.length))
 	if err := readFull(f.handle, raw, pos); err != nil {
 		return h, nil, failedEntry(f, ent, pos, err)
 	}
-	if err := h.decode(raw); err != nil {
+	if err := h.Decode(raw); err != nil {
 		return h, nil, failedEntry(f, ent, pos, err)
 	}
-	if h.at != at(f.id, pos) || h.length < ent.length {
-		return h, nil, failedEntry(f, ent, pos, errFramePosition)
+	if h.At != format.At(f.id, pos) || h.Length < ent.length {
+		return h, nil, failedEntry(f, ent, pos, format.ErrFramePosition)
 	}
-	if h.length > ent.length {
-		raw = append(raw, make([]byte, h.length-ent.length)...)
-		if err := readFull(f.handle, raw[frameHeaderLen+ent.length:], int64(ent.pos)+int64(ent.length)); err != nil {
+	if h.Length > ent.length {
+		raw = append(raw, make([]byte, h.Length-ent.length)...)
+		if err := readFull(f.handle, raw[format.FrameHeaderLen+ent.length:], int64(ent.pos)+int64(ent.length)); err != nil {
 			return h, nil, failedEntry(f, ent, pos, err)
 		}
 	}
-	payload = raw[frameHeaderLen:]
-	if err := checkFrame(&h, raw[:frameHeaderLen], payload, saltOf(f.table.directory, f.id)); err != nil {
+	payload = raw[format.FrameHeaderLen:]
+	if err := format.CheckFrame(&h, raw[:format.FrameHeaderLen], payload, format.SaltOf(f.table.directory, f.id)); err != nil {
 		return h, nil, failedEntry(f, ent, pos, err)
 	}
 	return h, payload, nil

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // corruptThirdEntry returns the world after a crash, with flipped bits in the log's third entry, and that entry.
@@ -42,7 +44,7 @@ func TestCorruptSyncedFrameFailsOpenUnlessAccepted(t *testing.T) {
 		_, _, err := w2.tryOpen(nil)
 		var c *CorruptionError
 		if !errors.As(err, &c) || !errors.Is(err, ErrCorrupt) || !c.Known || c.Log != l.ID() || c.First != 4 || c.Last != 5 ||
-			c.Position != int64(third.pos)-frameHeaderLen {
+			c.Position != int64(third.pos)-format.FrameHeaderLen {
 			t.Fatalf("start: %v", err)
 		}
 		for range 2 {
@@ -137,9 +139,9 @@ func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
 		flush(t, e)
 		end := position(e.write.publishedEnd.Load())
 		w = w.crashed(true)
-		f, err := w.mem.OpenReadWrite(e.filePath(fileWAL, end.file()))
+		f, err := w.mem.OpenReadWrite(e.filePath(format.FileWAL, end.File()))
 		must(t, err)
-		_, err = f.WriteVAt([][]byte{[]byte("torn tail")}, end.off()+1000)
+		_, err = f.WriteVAt([][]byte{[]byte("torn tail")}, end.Offset()+1000)
 		must(t, errors.Join(err, f.SyncData(), f.Close()))
 
 		var crashed *world
@@ -154,12 +156,12 @@ func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
 func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		for _, kind := range []fileKind{fileWAL, fileSorted} {
+		for _, kind := range []format.FileKind{format.FileWAL, format.FileSorted} {
 			w := newWorld(t)
 			e := w.open(manual)
 			fillForSorting(t, e, "", 1)
 			cut := topic(2, 0) // its frames are last in both kinds of file
-			if kind == fileSorted {
+			if kind == format.FileSorted {
 				mustRewrite(t, e)
 			}
 			want := contents(t, e)
@@ -172,7 +174,7 @@ func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 
 			_, _, err = w.tryOpen(manual)
 			if logs, all := CorruptLogs(err); !errors.Is(err, ErrCorrupt) || all || len(logs) != 1 || logs[0] != cut {
-				t.Fatalf("start with a truncated %s file: %v", kind.suffix(), err)
+				t.Fatalf("start with a truncated %s file: %v", kind.Suffix(), err)
 			}
 			closeEngine(t, w.open(func(o *Options) { o.AcceptCorruption = true }))
 			e = w.open(manual)

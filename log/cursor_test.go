@@ -39,7 +39,7 @@ func manyBatches(t *testing.T, l *Log, frames, batches int) offset {
 // awaitSeals returns when all full files are in the index. Each change of the index invalidates cursors.
 func awaitSeals(t *testing.T, e *Engine) {
 	flush(t, e)
-	if err := e.seal.wait(position(e.write.publishedEnd.Load()).file() - 1); err != nil {
+	if err := e.seal.wait(position(e.write.publishedEnd.Load()).File() - 1); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -3,12 +3,14 @@ package log
 import (
 	"fmt"
 	"path/filepath"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // describeWAL lists the contents of the WAL files, for failure messages.
 func describeWAL(w *world) (out []string) {
 	dir := filepath.Join(testDir, walDir)
-	ids, _ := listFiles(w.mem, dir, fileWAL)
+	ids, _ := listFiles(w.mem, dir, format.FileWAL)
 	for _, id := range ids {
 		s, err := openScanner(w.mem.Open, filepath.Join(dir, fileName(id)), debugDirectory(w))
 		if err != nil {
@@ -16,15 +18,15 @@ func describeWAL(w *world) (out []string) {
 			continue
 		}
 		line := fmt.Sprintf("file %d size %d first %+v %v:", id, s.size, s.first, s.firstErr)
-		for off := int64(fileHeaderLen); off < s.size; {
+		for off := int64(format.FileHeaderLen); off < s.size; {
 			h, _, err := s.frame(off)
 			if err != nil {
 				line += fmt.Sprintf(" [%d: %v]", off, err)
 				off, _ = s.resync(off, s.size)
 				continue
 			}
-			line += fmt.Sprintf(" %d(seq %d synced %s)", off, h.sequence, h.synced)
-			off += h.span()
+			line += fmt.Sprintf(" %d(seq %d synced %s)", off, h.Sequence, h.Synced)
+			off += h.Span()
 		}
 		out = append(out, line)
 	}
@@ -34,26 +36,26 @@ func describeWAL(w *world) (out []string) {
 // describeControls lists the control records of the WAL files.
 func describeControls(w *world) (out []string) {
 	dir := filepath.Join(testDir, walDir)
-	ids, _ := listFiles(w.mem, dir, fileWAL)
+	ids, _ := listFiles(w.mem, dir, format.FileWAL)
 	for _, id := range ids {
 		s, err := openScanner(w.mem.Open, filepath.Join(dir, fileName(id)), debugDirectory(w))
 		if err != nil {
 			continue
 		}
-		for off := int64(fileHeaderLen); off < s.size; {
+		for off := int64(format.FileHeaderLen); off < s.size; {
 			h, payload, err := s.frame(off)
 			if err != nil {
 				break
 			}
-			if h.kind == frameData {
-				out = append(out, fmt.Sprintf("%d:%d data %s %d-%d", id, off, h.log, h.first, h.last))
+			if h.Kind == format.FrameData {
+				out = append(out, fmt.Sprintf("%d:%d data %s %d-%d", id, off, h.Log, h.First, h.Last))
 			}
-			for h.kind == frameControl && len(payload) > 0 {
-				c, rest, _ := nextControl(payload)
-				out = append(out, fmt.Sprintf("%d:%d control %d %s %x", id, off, c.kind, c.log, c.body))
+			for h.Kind == format.FrameControl && len(payload) > 0 {
+				c, rest, _ := format.NextControl(payload)
+				out = append(out, fmt.Sprintf("%d:%d control %d %s %x", id, off, c.Kind, c.Log, c.Body))
 				payload = rest
 			}
-			off += h.span()
+			off += h.Span()
 		}
 	}
 	return out

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // exhaustedFS cannot open files for reading while failures is positive.
@@ -51,7 +52,7 @@ func TestIdleFilesAreLimitedWhateverTheOpenFileLimit(t *testing.T) {
 	t.Parallel()
 	table := newKeyedEngine(t, env.NewMem(), Options{MaxReadFiles: 130_000}).e.files
 	for id := uint32(1000); id < 1000+2*maxOpenFiles; id++ {
-		must(t, table.fs.WriteFileAtomic(table.add(id, fileSorted).path, nil))
+		must(t, table.fs.WriteFileAtomic(table.add(id, format.FileSorted).path, nil))
 		f, err := table.acquire(id)
 		must(t, err)
 		table.release(f)

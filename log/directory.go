@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Directory is a data directory that this process has locked, and that belongs to this node.
@@ -278,7 +279,7 @@ func (m *metaProperties) encode() string {
 	for _, line := range m.extra {
 		b.WriteString(line + "\n")
 	}
-	fmt.Fprintf(&b, "checksum=%08x\n", crc32.Checksum([]byte(b.String()), crcTable))
+	fmt.Fprintf(&b, "checksum=%08x\n", crc32.Checksum([]byte(b.String()), format.CRCTable))
 	return b.String()
 }
 
@@ -360,7 +361,7 @@ func (m *metaProperties) decode(text string) error {
 // file by hand, remove that line.
 func checkMeta(text, value string) error {
 	before, _, _ := strings.Cut(text, "checksum=")
-	if fmt.Sprintf("%08x", crc32.Checksum([]byte(before), crcTable)) != value {
+	if fmt.Sprintf("%08x", crc32.Checksum([]byte(before), format.CRCTable)) != value {
 		return fmt.Errorf("%w: checksum (remove that line if the file was edited by hand)", ErrCorrupt)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 func repairing(onlyReplicas ...tp) func(*Options) {
@@ -174,7 +175,7 @@ func TestRandomCorruptionNeverShortensAnOnlyReplicaSilently(t *testing.T) {
 			for range 1 + rng.IntN(2) {
 				hit := m.unsealed[rng.IntN(len(m.unsealed))]
 				garbage := bytes.Repeat([]byte{byte(rng.IntN(2) * 0xff)}, 1<<rng.IntN(13))
-				overwriteWAL(t, w, hit.file, int64(hit.pos)-frameHeaderLen+int64(rng.IntN(300)), garbage)
+				overwriteWAL(t, w, hit.file, int64(hit.pos)-format.FrameHeaderLen+int64(rng.IntN(300)), garbage)
 			}
 			only := m.logs[1+seed%3:]
 			e, _, err := w.tryOpen(repairing(only...))

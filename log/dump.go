@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // WALDump is the readable content of a WAL file, for debugging. Positions are in bytes from the start of the file.
@@ -87,11 +88,11 @@ func DumpWAL(fs env.FS, path string, from int64, limit int) (*WALDump, error) {
 		return nil, err
 	}
 	defer s.close()
-	d := &WALDump{File: path, Size: s.size, Created: s.header.created, Directory: hex.EncodeToString(directory[:]), Frames: []WALFrame{}}
+	d := &WALDump{File: path, Size: s.size, Created: s.header.Created, Directory: hex.EncodeToString(directory[:]), Frames: []WALFrame{}}
 	if s.firstErr != nil {
 		d.Header = s.firstErr.Error()
 	}
-	return d, d.read(s, max(alignUp(from), fileHeaderLen), limit)
+	return d, d.read(s, max(format.AlignUp(from), format.FileHeaderLen), limit)
 }
 
 // directoryOf finds the directory id that the frames' checksums depend on. It looks in the directory's meta.properties, then in the
@@ -108,7 +109,7 @@ func directoryOf(fs env.FS, path string) (directory [16]byte, err error) {
 		return directory, err
 	}
 	defer s.close()
-	return s.header.directory, nil
+	return s.header.Directory, nil
 }
 
 func (d *WALDump) read(s *scanner, off int64, limit int) error {
@@ -124,11 +125,11 @@ func (d *WALDump) read(s *scanner, off int64, limit int) error {
 		if err == nil {
 			frame, err := dumpFrame(&h, payload, off)
 			if err != nil {
-				d.Damage = append(d.Damage, WALDamage{off, h.span(), err.Error()})
+				d.Damage = append(d.Damage, WALDamage{off, h.Span(), err.Error()})
 			} else {
 				d.Frames = append(d.Frames, frame)
 			}
-			off += h.span()
+			off += h.Span()
 			d.End = off
 			continue
 		}
@@ -155,14 +156,14 @@ func (s *scanner) empty(off int64) (bool, error) {
 	return err == nil && bytes.Equal(b, zeros[:len(b)]), err
 }
 
-func dumpFrame(h *frameHeader, payload []byte, off int64) (WALFrame, error) {
-	f := WALFrame{Position: off, Length: h.span(), Sequence: h.sequence, Synced: h.synced.String()}
-	if h.kind == frameErased {
-		return WALFrame{Position: off, Length: h.span(), Erased: true}, nil
+func dumpFrame(h *format.FrameHeader, payload []byte, off int64) (WALFrame, error) {
+	f := WALFrame{Position: off, Length: h.Span(), Sequence: h.Sequence, Synced: h.Synced.String()}
+	if h.Kind == format.FrameErased {
+		return WALFrame{Position: off, Length: h.Span(), Erased: true}, nil
 	}
-	if h.kind == frameControl {
+	if h.Kind == format.FrameControl {
 		for len(payload) > 0 {
-			c, rest, err := nextControl(payload)
+			c, rest, err := format.NextControl(payload)
 			if err != nil {
 				return f, err
 			}
@@ -171,8 +172,8 @@ func dumpFrame(h *frameHeader, payload []byte, off int64) (WALFrame, error) {
 		}
 		return f, nil
 	}
-	f.Partition, f.Epoch, f.Gap = h.log.String(), h.epoch, h.gap
-	for at := off + frameHeaderLen; len(payload) > 0; {
+	f.Partition, f.Epoch, f.Gap = h.Log.String(), h.Epoch, h.Gap
+	for at := off + format.FrameHeaderLen; len(payload) > 0; {
 		b, rest, err := kafkaproto.NextBatch(payload)
 		if err != nil {
 			return f, err
@@ -188,62 +189,62 @@ func dumpFrame(h *frameHeader, payload []byte, off int64) (WALFrame, error) {
 	return f, nil
 }
 
-var controlNames = map[controlType]string{
-	ctlCreate: "create", ctlDelete: "delete", ctlTruncate: "truncate", ctlStart: "start", ctlEpoch: "epoch", ctlCheckpoint: "checkpoint",
-	ctlEnd: "end", ctlHigh: "high watermark", ctlQuarantine: "quarantine", ctlRoster: "roster", ctlUnlink: "unlink",
-	ctlRun: "run", ctlSorted: "sorted file", ctlLogStart: "log start", ctlTieredEnd: "tiered end", ctlState: "state",
-	ctlFrames: "frames",
+var controlNames = map[format.ControlType]string{
+	format.CtlCreate: "create", format.CtlDelete: "delete", format.CtlTruncate: "truncate", format.CtlStart: "start", format.CtlEpoch: "epoch", format.CtlCheckpoint: "checkpoint",
+	format.CtlEnd: "end", format.CtlHigh: "high watermark", format.CtlQuarantine: "quarantine", format.CtlRoster: "roster", format.CtlUnlink: "unlink",
+	format.CtlRun: "run", format.CtlSorted: "sorted file", format.CtlLogStart: "log start", format.CtlTieredEnd: "tiered end", format.CtlState: "state",
+	format.CtlFrames: "frames",
 }
 
-func dumpControl(c *control) WALControl {
-	out := WALControl{Kind: controlNames[c.kind], Partition: c.log.String()}
+func dumpControl(c *format.Control) WALControl {
+	out := WALControl{Kind: controlNames[c.Kind], Partition: c.Log.String()}
 	if out.Kind == "" {
-		out.Kind = "kind " + strconv.Itoa(int(c.kind))
+		out.Kind = "kind " + strconv.Itoa(int(c.Kind))
 	}
-	switch c.kind {
-	case ctlEnd, ctlRoster, ctlUnlink, ctlSorted, ctlFrames:
+	switch c.Kind {
+	case format.CtlEnd, format.CtlRoster, format.CtlUnlink, format.CtlSorted, format.CtlFrames:
 		out.Partition = ""
 	}
-	switch c.kind {
-	case ctlTruncate, ctlStart, ctlHigh, ctlQuarantine, ctlLogStart, ctlTieredEnd:
-		out.Value = strconv.FormatInt(c.int(), 10)
-	case ctlEpoch:
-		out.Value = fmt.Sprintf("%d from %d", int32(binary.BigEndian.Uint32(c.body)), int64(binary.BigEndian.Uint64(c.body[4:])))
-	case ctlUnlink:
-		out.Value = fmt.Sprintf("file %d", binary.BigEndian.Uint32(c.body))
-	case ctlSorted:
-		out.Value = fmt.Sprintf("%s ends at %d", fileSorted.name(c.sorted().id), c.sorted().end)
-	case ctlRun:
-		table, err := decodeTable(appendControl(nil, ctlRun, c.log, c.body))
+	switch c.Kind {
+	case format.CtlTruncate, format.CtlStart, format.CtlHigh, format.CtlQuarantine, format.CtlLogStart, format.CtlTieredEnd:
+		out.Value = strconv.FormatInt(c.Int(), 10)
+	case format.CtlEpoch:
+		out.Value = fmt.Sprintf("%d from %d", int32(binary.BigEndian.Uint32(c.Body)), int64(binary.BigEndian.Uint64(c.Body[4:])))
+	case format.CtlUnlink:
+		out.Value = fmt.Sprintf("file %d", binary.BigEndian.Uint32(c.Body))
+	case format.CtlSorted:
+		out.Value = fmt.Sprintf("%s ends at %d", format.FileSorted.Name(c.Sorted().ID), c.Sorted().End)
+	case format.CtlRun:
+		table, err := decodeTable(format.AppendControl(nil, format.CtlRun, c.Log, c.Body))
 		out.Value = orError("", err)
 		if err == nil {
 			out.Value = table[0].String()
 		}
-	case ctlEnd:
-		out.Value = dumpEnd(c.body)
-	case ctlRoster:
-		ids, err := decodeRoster(c.body)
+	case format.CtlEnd:
+		out.Value = dumpEnd(c.Body)
+	case format.CtlRoster:
+		ids, err := format.DecodeRoster(c.Body)
 		out.Value = orError(fmt.Sprintf("%d logs", len(ids)), err)
-	case ctlCheckpoint:
-		out.Value = dumpCheckpoint(c.body)
+	case format.CtlCheckpoint:
+		out.Value = dumpCheckpoint(c.Body)
 	}
 	return out
 }
 
-var endReasons = map[endReason]string{
-	endFull: "full", endRecovered: "found by a recovery", endWrite: "a write failed because the disk was full", endFirst: "the first file",
+var endReasons = map[format.EndReason]string{
+	format.EndFull: "full", format.EndRecovered: "found by a recovery", format.EndWrite: "a write failed because the disk was full", format.EndFirst: "the first file",
 }
 
 func dumpEnd(body []byte) string {
-	var w walEnd
-	if err := w.decode(body); err != nil {
+	var w format.WALEnd
+	if err := w.Decode(body); err != nil {
 		return err.Error()
 	}
-	names := make([]string, len(w.files))
-	for i, f := range w.files {
-		names[i] = at(f.id, int64(f.end)).String()
+	names := make([]string, len(w.Files))
+	for i, f := range w.Files {
+		names[i] = format.At(f.ID, int64(f.End)).String()
 	}
-	return fmt.Sprintf("the WAL ended at %s (%s), sequence %d, files %s", w.prev, endReasons[w.reason], w.sequence, strings.Join(names, " "))
+	return fmt.Sprintf("the WAL ended at %s (%s), sequence %d, files %s", w.Prev, endReasons[w.Reason], w.Sequence, strings.Join(names, " "))
 }
 
 func dumpCheckpoint(body []byte) string {
@@ -339,7 +340,7 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case keyEntry:
 		var e entry
 		err := e.decode(last, val)
-		return fmt.Sprintf("from %d, %d bytes at %s, epoch %d, %s", e.base, e.length, at(e.file, int64(e.pos)), e.epoch, dumpTime(e.maxTime)), err
+		return fmt.Sprintf("from %d, %d bytes at %s, epoch %d, %s", e.base, e.length, format.At(e.file, int64(e.pos)), e.epoch, dumpTime(e.maxTime)), err
 	case keyRun:
 		var r run
 		err := r.decode(last, val)
@@ -403,7 +404,7 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case keyHole:
 		var h hole
 		err := h.decode(last, val)
-		return fmt.Sprintf("from %d, lost at %s", h.first, at(h.file, h.pos)), err
+		return fmt.Sprintf("from %d, lost at %s", h.first, format.At(h.file, h.pos)), err
 	case keyFile:
 		var f fileInfo
 		err := f.decode(k, val)

@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Engine is the storage engine of one data directory. It has nine goroutines, whatever the number of logs: the writer
@@ -390,7 +391,7 @@ func (e *Engine) HasData() bool {
 func (e *Engine) Stats() Stats {
 	s := Stats{Full: e.Full(), Linked: e.linked.stats()}
 	s.OpenFiles, s.WALFiles = e.files.counts()
-	s.WALFiles -= e.files.count(fileLinked)
+	s.WALFiles -= e.files.count(format.FileLinked)
 	e.mu.RLock()
 	logs := slices.Collect(maps.Values(e.logs)) // unsorted, because sorting would dominate the cost
 	e.mu.RUnlock()
@@ -424,7 +425,7 @@ func (e *Engine) Stats() Stats {
 	s.Recycled, s.Spares = c.recycled.Load(), e.files.spareCount()
 	s.Cleaned, s.CleanedAway = c.cleaned.Load(), c.cleanedAway.Load()
 	s.BackgroundPaused = e.background.scheduler.Paused()
-	s.SortedFiles = e.files.count(fileSorted)
+	s.SortedFiles = e.files.count(format.FileSorted)
 	s.Syncs, s.Seals, s.Unlinks = c.syncs.Load(), c.seals.Load(), c.unlinks.Load()
 	return s
 }

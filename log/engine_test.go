@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 func TestAppendsAreReadableAfterRestart(t *testing.T) {
@@ -118,7 +119,7 @@ func TestSlowlyUnlinkedFilesAreNotReportedMissing(t *testing.T) {
 		gone := e.seal.dead()
 		sorted := false
 		for _, f := range e.seal.sealedFiles(true) {
-			sorted = sorted || f.kind == fileSorted && f.live == 0
+			sorted = sorted || f.kind == format.FileSorted && f.live == 0
 		}
 		if len(gone) < 2 || !sorted {
 			t.Fatalf("files that may go: %v, a sorted one among them: %v", gone, sorted)

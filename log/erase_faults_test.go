@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // copyOut copies the live records out of a file, and unlinks it.
@@ -50,7 +51,7 @@ func TestErasedRunDoesNotHideTheLossOfItsCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _, moved, _, second := movedRun(t)
 		w := f.w.crashed(true)
-		must(t, w.mem.Remove(f.e.filePath(fileSorted, second)))
+		must(t, w.mem.Remove(f.e.filePath(format.FileSorted, second)))
 		e := w.open(acceptingRealBlocks)
 		l := e.lookup(moved.id)
 		if _, ok := l.FirstHole(); !ok {
@@ -62,7 +63,7 @@ func TestErasedRunDoesNotHideTheLossOfItsCopy(t *testing.T) {
 func TestCorruptionBesideAnErasedRunSparesItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, stays, moved, first, _ := movedRun(t)
-		f.overwrite(f.e.filePath(fileSorted, first), int64(f.entry(stays, sharedFrames-1).pos)+1000, []byte("x"))
+		f.overwrite(f.e.filePath(format.FileSorted, first), int64(f.entry(stays, sharedFrames-1).pos)+1000, []byte("x"))
 		if holes := f.w.crashed(true).open(acceptingRealBlocks).lookup(moved.id).Holes(); len(holes) > 0 {
 			t.Errorf("the intact log has holes: %+v", holes)
 		}

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -112,7 +113,7 @@ type erasureList struct {
 }
 
 func erasureChecksum(salt uint64, b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(binary.BigEndian.AppendUint64(nil, salt), crcTable), crcTable, b)
+	return crc32.Update(crc32.Checksum(binary.BigEndian.AppendUint64(nil, salt), format.CRCTable), format.CRCTable, b)
 }
 
 func (l *erasureList) encode(salt uint64) []byte {
@@ -140,7 +141,7 @@ func decodeErasureList(b []byte, salt uint64) (l erasureList, err error) {
 	l.sequence = binary.BigEndian.Uint64(b[10:])
 	for r, end := (varint.Reader{Rest: b[erasedHeaderLen:n]}), uint64(0); len(r.Rest) > 0; {
 		gap, length := r.Uint(), r.Uint()
-		if r.Bad || gap == 0 || length < frameHeaderLen || (gap|length)%frameAlign != 0 || max(gap, length, end+gap+length) > math.MaxUint32 {
+		if r.Bad || gap == 0 || length < format.FrameHeaderLen || (gap|length)%format.FrameAlign != 0 || max(gap, length, end+gap+length) > math.MaxUint32 {
 			return erasureList{}, errErasureList
 		}
 		end += gap + length
@@ -177,7 +178,7 @@ const maxErasureListBytes = maxSorted / 32
 
 func (t *fileTable) writeErasureList(f *file, l erasureList) error {
 	f.hasErasures.Store(true)
-	return t.fs.WriteFileAtomic(f.path+erasedSuffix, l.encode(saltOf(t.directory, f.id)))
+	return t.fs.WriteFileAtomic(f.path+erasedSuffix, l.encode(format.SaltOf(t.directory, f.id)))
 }
 
 // removeErasureList removes the list of a file if that file is gone.
@@ -221,7 +222,7 @@ func (f *file) checkNotErased(e *entry) error {
 	}
 	ranges := f.erased.Load()
 	if ranges == nil {
-		l, err := readErasureList(f.table.fs.Open, f.path, saltOf(f.table.directory, f.id))
+		l, err := readErasureList(f.table.fs.Open, f.path, format.SaltOf(f.table.directory, f.id))
 		if err != nil && !isDataLoss(err) { // the loss of a list must not make the file's live records unreadable
 			return err
 		}

@@ -9,13 +9,14 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 var errLiveErased = errors.New("the erasure list overlaps a live frame")
 
 // findDeadFrames sets old, found, logs and partlyLive.
 func (x *erasure) findDeadFrames(f *file) error {
-	list, err := readErasureList(x.e.fs.Open, f.path, saltOf(x.e.files.directory, f.id))
+	list, err := readErasureList(x.e.fs.Open, f.path, format.SaltOf(x.e.files.directory, f.id))
 	if err != nil {
 		return err
 	}
@@ -56,8 +57,8 @@ func (x *erasure) findDeadFrames(f *file) error {
 // addSyncMark adds the sync mark after the first of the frames, if there is one, so that it does not divide a range. No other frame is as
 // short.
 func (x *erasure) addSyncMark(frames frameMap) {
-	if end := frames[0].end(); len(frames) > 1 && frames[1].begin() == end+frameHeaderLen && !x.old.contains(end) {
-		x.found.add(end, end+frameHeaderLen)
+	if end := frames[0].end(); len(frames) > 1 && frames[1].begin() == end+format.FrameHeaderLen && !x.old.contains(end) {
+		x.found.add(end, end+format.FrameHeaderLen)
 	}
 }
 
@@ -116,7 +117,7 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 		return nil, err
 	}
 	defer s.close()
-	for off := int64(fileHeaderLen); off < x.info.end; {
+	for off := int64(format.FileHeaderLen); off < x.info.end; {
 		h, _, err := s.frame(off)
 		if err != nil && !isIO(err) {
 			err = s.corruptionAt(off, err)
@@ -124,10 +125,10 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 		if err = cmp.Or(err, x.e.usable()); err != nil {
 			return nil, err
 		}
-		if h.kind == frameData {
-			frames.add(h.log, entryOf(&h))
+		if h.Kind == format.FrameData {
+			frames.add(h.Log, entryOf(&h))
 		}
-		off += h.span()
+		off += h.Span()
 	}
 	return frames, x.e.seal.runJob(func() error {
 		b := x.e.seal.newChange()

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 func erasureLists(w *world) []string {
@@ -59,7 +60,7 @@ func newSharedFile(t *testing.T, batchBytes int) *sharedFile {
 	must(t, f.e.sealActive())
 	mustAppend(t, f.kept, spec{size: 1 << 20}) // so that the remnants stay below maxDeadPercent
 	must(t, f.e.sealActive())
-	f.path = f.e.filePath(fileWAL, 1)
+	f.path = f.e.filePath(format.FileWAL, 1)
 	f.want = contents(t, f.e)
 	delete(f.want, f.removed.id)
 	return f
@@ -274,12 +275,12 @@ func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 		"missing list": func(f *sharedFile) { must(f.t, f.w.mem.Remove(f.path+erasedSuffix)) },
 		"corrupt list": func(f *sharedFile) { f.overwrite(f.path+erasedSuffix, erasedHeaderLen+1, []byte{0x7f}) },
 		"list of another file": func(f *sharedFile) {
-			l, err := readErasureList(f.w.mem.Open, f.path, saltOf(f.e.files.directory, 1))
-			must(f.t, errors.Join(err, f.w.mem.WriteFileAtomic(f.path+erasedSuffix, l.encode(saltOf(f.e.files.directory, 2)))))
+			l, err := readErasureList(f.w.mem.Open, f.path, format.SaltOf(f.e.files.directory, 1))
+			must(f.t, errors.Join(err, f.w.mem.WriteFileAtomic(f.path+erasedSuffix, l.encode(format.SaltOf(f.e.files.directory, 2)))))
 		},
 		"zeros between two erased ranges": func(f *sharedFile) {
 			e := f.entry(f.kept, 3)
-			f.overwrite(f.path, int64(e.pos)-frameHeaderLen, make([]byte, frameHeaderLen+e.length))
+			f.overwrite(f.path, int64(e.pos)-format.FrameHeaderLen, make([]byte, format.FrameHeaderLen+e.length))
 		},
 	} {
 		testwait.Run(t, name, func(t *testing.T) {
@@ -376,7 +377,7 @@ func TestErasureDoesNotMapCorruption(t *testing.T) {
 		testwait.Run(t, name, func(t *testing.T) {
 			f := newSharedFile(t, 20_000)
 			setIndexKey(t, f.e, fileKey(keyFrames, 1), nil)
-			f.overwrite(f.path, int64(f.entry(f.removed, 3).pos)-frameHeaderLen+at, []byte{2})
+			f.overwrite(f.path, int64(f.entry(f.removed, 3).pos)-format.FrameHeaderLen+at, []byte{2})
 			f.delete()
 			var reported error
 			f.e.opts.Events.Trouble = func(_ string, err error) { reported = err }

@@ -5,13 +5,14 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Sentinel errors, to be tested with errors.Is. One that can reach a client is wrapped together with a Kafka error,
 // which kafkaproto.Code finds.
 var (
 	// ErrCorrupt means that the bytes on the disk are not the ones that were written.
-	ErrCorrupt = errors.New("corrupt")
+	ErrCorrupt = format.ErrCorrupt
 	// ErrFailed means that a write or a sync has failed. No reads or writes are possible until a restart.
 	ErrFailed = errors.New("the data directory has failed")
 	// ErrFull means that the free disk space is below the reserve. Appends fail until space is freed.
@@ -25,7 +26,7 @@ var (
 	ErrNoMeta       = errors.New("the data directory has no " + metaFile)
 	ErrOtherNode    = errors.New("the data directory belongs to another node")
 	ErrOtherCluster = errors.New("the data directory belongs to another cluster")
-	ErrNewerFormat  = errors.New("the data directory has a newer format")
+	ErrNewerFormat  = format.ErrNewerFormat
 	// ErrImportUnfinished means that an Import into the directory was interrupted.
 	ErrImportUnfinished = errors.New("the import into the data directory was interrupted")
 	// ErrOffsetOrder means that a follower's batch starts below its log end offset.

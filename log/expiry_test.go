@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // expiryCase is a secret record in a file that stays mostly live, so that only the deletion deadline removes it from the disk.
@@ -212,7 +213,7 @@ func TestPickerLimitsExpiredBytes(t *testing.T) {
 	} {
 		c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
 		for id, live := range test.live {
-			c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1, fileStats: fileStats{deletedAt: 50, expiredTopics: 1}})
+			c.put(&fileInfo{id: uint32(id), kind: format.FileSorted, total: 1000, live: live, runs: 1, fileStats: fileStats{deletedAt: 50, expiredTopics: 1}})
 		}
 		c.setErasure(test.erasure)
 		p := picker{catalog: &c, reclaimBytes: 5000, reclaimSpace: 5000}

@@ -255,7 +255,7 @@ func TestCorruptLastRecordIsDetectedAfterWriteDuringSync(t *testing.T) {
 		flush(t, e)
 		crashed := w.crashed(false)
 		paths := slices.DeleteFunc(filesToCorrupt(t, crashed.mem), func(path string) bool { return filepath.Ext(path) != ".wal" })
-		flipBit(crashed, slices.Max(paths), 8*(position(end).off()-500))
+		flipBit(crashed, slices.Max(paths), 8*(position(end).Offset()-500))
 		if how := noticed(t, crashed, want); how == "" || how == "harmless" {
 			t.Errorf("the corruption was %q", how)
 		}

@@ -4,26 +4,26 @@ import (
 	"encoding/binary"
 	"slices"
 	"sort"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // fileLists holds the lists of files for the first frame of the next WAL file. Appends wait while that frame is built,
 // so the lists are kept in encoded form. fileTable.mu guards them.
 type fileLists struct {
-	encoded [fileSorted + 1][]byte // by kind: records of equal size that end with a fileEnd, ordered by file number
-	removed []uint32               // files that the active WAL file may list, and that were removed since
-	counts  [fileLinked + 1]int    // of all files in the table
+	encoded [format.FileSorted + 1][]byte // by kind: records of equal size that end with a format.FileEnd, ordered by file number
+	removed []uint32                      // files that the active WAL file may list, and that were removed since
+	counts  [format.FileLinked + 1]int    // of all files in the table
 }
-
-const fileEndLen = 4 + 4
 
 // replace sets the record of a file. An empty record removes it.
 func (l *fileLists) replace(f *file, record []byte) {
-	size := fileEndLen
-	if f.kind == fileSorted {
-		size += controlHeaderLen
+	size := format.FileEndLen
+	if f.kind == format.FileSorted {
+		size += format.ControlHeaderLen
 	}
 	list := l.encoded[f.kind]
-	idAt := func(pos int) uint32 { return binary.BigEndian.Uint32(list[pos+size-fileEndLen:]) }
+	idAt := func(pos int) uint32 { return binary.BigEndian.Uint32(list[pos+size-format.FileEndLen:]) }
 	from := size * sort.Search(len(list)/size, func(i int) bool { return idAt(i*size) >= f.id })
 	to := from
 	if from < len(list) && idAt(from) == f.id {
@@ -42,9 +42,9 @@ func (t *fileTable) list(id, end uint32) {
 	}
 	f.listed = true
 	f.end = int64(end)
-	record := appendSorted(nil, fileEnd{id, end})
-	if f.kind == fileWAL {
-		record = record[controlHeaderLen:]
+	record := format.AppendSorted(nil, format.FileEnd{ID: id, End: end})
+	if f.kind == format.FileWAL {
+		record = record[format.ControlHeaderLen:]
 	}
 	t.lists.replace(f, record)
 }
@@ -54,7 +54,7 @@ func (t *fileTable) unlist(ids []uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range ids {
-		if f := t.byID[id]; f != nil && f.kind == fileSorted {
+		if f := t.byID[id]; f != nil && f.kind == format.FileSorted {
 			t.lists.replace(f, nil)
 		}
 	}
@@ -73,13 +73,13 @@ func (t *fileTable) remove(f *file) {
 }
 
 // appendFirstFrame appends the payload of a new WAL file's first frame. Once that file exists, the caller passes removed to dropRemoved.
-func (t *fileTable) appendFirstFrame(dst []byte, end *walEnd) (payload []byte, removed int) {
+func (t *fileTable) appendFirstFrame(dst []byte, end *format.WALEnd) (payload []byte, removed int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	wal := t.lists.encoded[fileWAL]
-	dst = appendControlHeader(dst, ctlEnd, tp{}, walEndLen+len(wal))
-	dst = end.append(dst, wal)
-	return append(dst, t.lists.encoded[fileSorted]...), len(t.lists.removed)
+	wal := t.lists.encoded[format.FileWAL]
+	dst = format.AppendControlHeader(dst, format.CtlEnd, tp{}, format.WALEndLen+len(wal))
+	dst = end.Append(dst, wal)
+	return append(dst, t.lists.encoded[format.FileSorted]...), len(t.lists.removed)
 }
 
 func (t *fileTable) dropRemoved(n int) {
@@ -95,7 +95,7 @@ func (t *fileTable) withRemoved(ids []uint32) []uint32 {
 	return slices.Concat(ids, t.lists.removed)
 }
 
-func (t *fileTable) count(kind fileKind) int {
+func (t *fileTable) count(kind format.FileKind) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.lists.counts[kind]

@@ -2,6 +2,7 @@ package log
 
 import (
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -62,5 +63,5 @@ func (t *fileTable) trim(path string, end int64, r iosched.Runner) error {
 	if err != nil {
 		return err
 	}
-	return iosched.Shrink(r, size, min(size, alignUp(end)), func(size int64) error { return env.Truncate(t.fs, path, size) })
+	return iosched.Shrink(r, size, min(size, format.AlignUp(end)), func(size int64) error { return env.Truncate(t.fs, path, size) })
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/ring"
 )
 
@@ -31,7 +32,7 @@ const (
 // file is a WAL file, a sorted file or a linked file. Its descriptor is open while there are references, and is closed some time later.
 type file struct {
 	id    uint32
-	kind  fileKind
+	kind  format.FileKind
 	path  string
 	salt  uint64
 	table *fileTable
@@ -101,37 +102,31 @@ var errUnlinked = errors.New("the file was removed")
 // maxRetries is how often a lookup is repeated after errUnlinked.
 const maxRetries = 10
 
-func fileName(id uint32) string { return fileWAL.name(id) }
+func fileName(id uint32) string { return format.FileWAL.Name(id) }
 
-func (k fileKind) suffix() string {
-	return [...]string{fileWAL: ".wal", fileSorted: ".sorted", fileLinked: ".linked"}[k]
-}
-
-func (k fileKind) name(id uint32) string { return fmt.Sprintf("%010d%s", id, k.suffix()) }
-
-func parseFileName(name string) (id uint32, kind fileKind, ok bool) {
-	for _, kind = range []fileKind{fileWAL, fileSorted} {
-		if base, is := strings.CutSuffix(name, kind.suffix()); is && len(base) == 10 {
+func parseFileName(name string) (id uint32, kind format.FileKind, ok bool) {
+	for _, kind = range []format.FileKind{format.FileWAL, format.FileSorted} {
+		if base, is := strings.CutSuffix(name, kind.Suffix()); is && len(base) == 10 {
 			n, err := strconv.ParseUint(base, 10, 32)
 			return uint32(n), kind, err == nil
 		}
 	}
-	return 0, fileWAL, false
+	return 0, format.FileWAL, false
 }
 
 func newFileTable(f env.FS, dir string, directory [16]byte) *fileTable {
 	return &fileTable{fs: f, dir: dir, directory: directory, byID: map[uint32]*file{}, maxOpen: minOpenFiles}
 }
 
-func (t *fileTable) path(kind fileKind, id uint32) string {
-	if kind == fileLinked {
-		return filepath.Join(filepath.Dir(t.dir), linkedDir, kind.name(id))
+func (t *fileTable) path(kind format.FileKind, id uint32) string {
+	if kind == format.FileLinked {
+		return filepath.Join(filepath.Dir(t.dir), linkedDir, kind.Name(id))
 	}
-	return filepath.Join(t.dir, kind.name(id))
+	return filepath.Join(t.dir, kind.Name(id))
 }
 
 // add adds a file to the table.
-func (t *fileTable) add(id uint32, kind fileKind) *file {
+func (t *fileTable) add(id uint32, kind format.FileKind) *file {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := &file{table: t, id: id, kind: kind, path: t.path(kind, id)}
@@ -391,12 +386,12 @@ func (t *fileTable) counts() (open, files int) {
 }
 
 // filePath returns the path of a file.
-func (e *Engine) filePath(kind fileKind, id uint32) string {
+func (e *Engine) filePath(kind format.FileKind, id uint32) string {
 	return e.files.path(kind, id)
 }
 
 // listFiles returns the numbers of the files of a kind in dir, in ascending order.
-func listFiles(f env.FS, dir string, kind fileKind) ([]uint32, error) {
+func listFiles(f env.FS, dir string, kind format.FileKind) ([]uint32, error) {
 	names, err := f.List(dir)
 	if err != nil {
 		return nil, err

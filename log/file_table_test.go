@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // interruptedOpen runs a function in the middle of the first Open.
@@ -42,7 +43,7 @@ func TestFileTableChangesDuringOpen(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fs := &interruptedOpen{FS: env.NewOSFS()}
 			table := newFileTable(fs, t.TempDir(), [16]byte{})
-			if err := os.WriteFile(table.add(1, fileWAL).path, []byte("x"), 0o600); err != nil {
+			if err := os.WriteFile(table.add(1, format.FileWAL).path, []byte("x"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			fs.during = func() {
@@ -74,7 +75,7 @@ func TestFileTableChangesDuringOpen(t *testing.T) {
 func memoryTable(t *testing.T, files uint32) *fileTable {
 	table := newFileTable(env.NewMem(), "/", [16]byte{})
 	for id := range files {
-		h, err := table.fs.Create(table.add(id, fileSorted).path)
+		h, err := table.fs.Create(table.add(id, format.FileSorted).path)
 		must(t, err)
 		must(t, h.Close())
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -17,14 +18,14 @@ type hole struct {
 	first, last offset
 	file        uint32
 	pos         int64
-	kind        fileKind // for the file name in errors; not stored
-	entry       entry    // the entry that failed verification, or zero; not stored
-	accepted    bool     // stored in noteAcceptedHoles
+	kind        format.FileKind // for the file name in errors; not stored
+	entry       entry           // the entry that failed verification, or zero; not stored
+	accepted    bool            // stored in noteAcceptedHoles
 }
 
 func (h *hole) err(id tp) error {
 	return &CorruptionError{
-		File: h.kind.name(h.file), Position: h.pos, Known: true, Log: id, First: h.first, Last: h.last,
+		File: h.kind.Name(h.file), Position: h.pos, Known: true, Log: id, First: h.first, Last: h.last,
 		Detail: "these offsets were lost to corruption",
 	}
 }

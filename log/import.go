@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // ImportedLog describes a partition in an Apache Kafka log directory.
@@ -160,7 +161,7 @@ func (l *ImportedLog) checkpoint() checkpoint {
 func linkSegments(f env.FS, dir string, files []linkedFile, sources []string, o ImportOptions) (err error) {
 	bytes := int64(0)
 	for i, from := range sources {
-		to, length := filepath.Join(dir, fileLinked.name(files[i].file)), int64(files[i].length)
+		to, length := filepath.Join(dir, format.FileLinked.Name(files[i].file)), int64(files[i].length)
 		if o.Copy {
 			err = copySegment(f, from, to, length)
 		} else {

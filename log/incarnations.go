@@ -3,6 +3,8 @@ package log
 import (
 	"fmt"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // A log that is deleted and created again with the same ID gets a new incarnation: the sequence number of the frame
@@ -26,7 +28,7 @@ func (r *replay) findIncarnations() error {
 // readAhead calls each with exactly the control records that the replay is going to apply. So it stops where the replay
 // will stop: at the valid end of each file, and at the first invalid data or missing file that is not accepted. Records
 // beyond those points have been or will be discarded.
-func (r *replay) readAhead(each func(*frameHeader, *control) error) error {
+func (r *replay) readAhead(each func(*format.FrameHeader, *format.Control) error) error {
 	invalid, stopped, passed := slices.Clone(r.invalid), r.stopped, r.missingChecked
 	defer func() { r.invalid, r.stopped, r.missingChecked = invalid, stopped, passed }()
 	for _, s := range r.chain {
@@ -43,29 +45,29 @@ func (r *replay) readAhead(each func(*frameHeader, *control) error) error {
 	return nil
 }
 
-func (r *replay) noteIncarnation(h *frameHeader, c *control) error {
-	switch c.kind {
-	case ctlCreate:
-		r.incarnations[c.log] = max(r.incarnations[c.log], h.sequence)
-	case ctlCheckpoint:
+func (r *replay) noteIncarnation(h *format.FrameHeader, c *format.Control) error {
+	switch c.Kind {
+	case format.CtlCreate:
+		r.incarnations[c.Log] = max(r.incarnations[c.Log], h.Sequence)
+	case format.CtlCheckpoint:
 		var cp checkpoint
-		if err := cp.decode(c.body); err != nil {
+		if err := cp.decode(c.Body); err != nil {
 			return err
 		}
-		r.incarnations[c.log] = max(r.incarnations[c.log], cp.meta.incarnation)
+		r.incarnations[c.Log] = max(r.incarnations[c.Log], cp.meta.incarnation)
 	}
 	return nil
 }
 
 // ofEarlierIncarnation reports whether a frame was written for an earlier incarnation of the log.
-func (r *replay) ofEarlierIncarnation(h *frameHeader, id tp) bool {
-	return h.sequence < r.incarnations[id]
+func (r *replay) ofEarlierIncarnation(h *format.FrameHeader, id tp) bool {
+	return h.Sequence < r.incarnations[id]
 }
 
 // controls calls each with the control records in the valid part of a file, at least those that needsReadAhead names,
 // and skips accepted corruption as replayFrames does. A record is valid only during the call. more is false if the
 // replay will stop in this file.
-func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (more bool, err error) {
+func (r *replay) controls(s *scanner, each func(*format.FrameHeader, *format.Control) error) (more bool, err error) {
 	s, err = s.reopen()
 	if err != nil {
 		return false, err
@@ -88,13 +90,13 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 		return true, nil
 	}
 	limit := min(r.validEnd(s), s.size)
-	for off := int64(fileHeaderLen); off < limit; {
+	for off := int64(format.FileHeaderLen); off < limit; {
 		h, payload, err := s.frame(off)
 		if err != nil {
 			if isIO(err) {
 				return false, err
 			}
-			if skip, err := r.shouldSkip(at(s.id, off)); err != nil || !skip {
+			if skip, err := r.shouldSkip(format.At(s.id, off)); err != nil || !skip {
 				return false, err
 			}
 			if off, err = s.resync(off, limit); err != nil {
@@ -105,17 +107,17 @@ func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (
 		if err := visitControls(&h, payload, each); err != nil {
 			return false, err
 		}
-		off += h.span()
+		off += h.Span()
 	}
 	if s.size >= r.validEnd(s) {
 		return true, nil
 	}
-	return r.shouldSkip(at(s.id, s.size))
+	return r.shouldSkip(format.At(s.id, s.size))
 }
 
-func visitControls(h *frameHeader, payload []byte, each func(*frameHeader, *control) error) error {
-	for h.kind == frameControl && len(payload) > 0 {
-		c, rest, err := nextControl(payload)
+func visitControls(h *format.FrameHeader, payload []byte, each func(*format.FrameHeader, *format.Control) error) error {
+	for h.Kind == format.FrameControl && len(payload) > 0 {
+		c, rest, err := format.NextControl(payload)
 		if err != nil {
 			return err
 		}

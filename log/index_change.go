@@ -142,7 +142,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	}
 	b.setFiles()
 	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}
-	if newest := max(s.e.sync.syncedPosition().file(), s.storedNewest); newest > f.id {
+	if newest := max(s.e.sync.syncedPosition().File(), s.storedNewest); newest > f.id {
 		state.newest = newest
 	}
 	kv := s.engineKey(state)

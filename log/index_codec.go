@@ -6,7 +6,14 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/varint"
+)
+
+const (
+	indexVersion = 3
+	// importedIndexVersion adds linked files. Only directories that were imported have it.
+	importedIndexVersion = 4
 )
 
 // An index key consists of a kind, a log and an offset. See docs/format/index.md.
@@ -90,15 +97,6 @@ func decodeOffsetKey(k []byte) (id tp, o offset, err error) {
 	return id, offset(binary.BigEndian.Uint64(k[logKeyLen:])), err
 }
 
-// fileKind is the kind of a data file.
-type fileKind uint8
-
-const (
-	fileWAL    fileKind = 0
-	fileSorted fileKind = 1 // written by a rewrite; see sorted.go
-	fileLinked fileKind = 2 // a segment of Apache Kafka; see linked.go
-)
-
 // entry locates the batches with the offsets from base to last: the payload of one frame, or a prefix of it if the log
 // was truncated inside the frame. Readers use slices of entries without a lock, so an entry in such a slice must never
 // change.
@@ -115,7 +113,7 @@ type entry struct {
 const maxEntryLen = 1 + 5*6 + 2*10
 
 func (e *entry) encode(b []byte) []byte {
-	b = append(b, byte(fileWAL))
+	b = append(b, byte(format.FileWAL))
 	b = binary.AppendUvarint(b, uint64(e.file))
 	b = binary.AppendUvarint(b, uint64(e.pos))
 	b = binary.AppendUvarint(b, uint64(e.length))
@@ -126,7 +124,7 @@ func (e *entry) encode(b []byte) []byte {
 
 func (e *entry) decode(last offset, v []byte) error {
 	r := varint.Reader{Rest: v}
-	if fileKind(r.Byte()) != fileWAL {
+	if format.FileKind(r.Byte()) != format.FileWAL {
 		return errIndex
 	}
 	e.file, e.pos, e.length = uint32(r.Uint()), uint32(r.Uint()), uint32(r.Uint())
@@ -227,7 +225,7 @@ func decodeAborted(last offset, v []byte) (AbortedTxn, error) {
 // fileInfo is the index's record of a sealed WAL file, a sorted file or a linked file.
 type fileInfo struct {
 	id        uint32
-	kind      fileKind
+	kind      format.FileKind
 	end       int64  // where the last frame ends
 	sequence  uint64 // of its last frame, 0 in a sorted file
 	live      int64  // bytes of batches that are still part of a log: the sum of the file's runs
@@ -251,14 +249,14 @@ func (f *fileInfo) encode(b []byte) []byte {
 // existsIn reports whether the file is in the list of its kind.
 func (f *fileInfo) existsIn(wal, sorted []uint32) bool {
 	ids := wal
-	if f.kind == fileSorted {
+	if f.kind == format.FileSorted {
 		ids = sorted
 	}
 	_, found := slices.BinarySearch(ids, f.id)
 	return found
 }
 
-func (f *fileInfo) name() string { return f.kind.name(f.id) }
+func (f *fileInfo) name() string { return f.kind.Name(f.id) }
 
 func (f *fileInfo) decode(key, v []byte) error {
 	if len(key) != 5 {
@@ -266,11 +264,11 @@ func (f *fileInfo) decode(key, v []byte) error {
 	}
 	f.id = binary.BigEndian.Uint32(key[1:])
 	r := varint.Reader{Rest: v}
-	f.kind = fileKind(r.Byte())
+	f.kind = format.FileKind(r.Byte())
 	f.end, f.sequence, f.live, f.runs = int64(r.Uint()), r.Uint(), int64(r.Uint()), int(r.Uint())
 	f.deletions, f.sourceWAL = r.Byte() == 1, uint32(r.Uint())
 	f.total = int64(r.Uint())
-	if f.kind > fileLinked || r.Bad || len(r.Rest) > 0 {
+	if f.kind > format.FileLinked || r.Bad || len(r.Rest) > 0 {
 		return errIndex
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -18,8 +19,8 @@ type mappedFrame struct {
 	pos, length uint32
 }
 
-func (f *mappedFrame) begin() int64 { return int64(f.pos) - frameHeaderLen }
-func (f *mappedFrame) end() int64   { return alignUp(int64(f.pos) + int64(f.length)) }
+func (f *mappedFrame) begin() int64 { return int64(f.pos) - format.FrameHeaderLen }
+func (f *mappedFrame) end() int64   { return format.AlignUp(int64(f.pos) + int64(f.length)) }
 
 // frameMap is ordered by position once it is complete.
 type frameMap []mappedFrame
@@ -61,7 +62,7 @@ func decodeFrameMap(v []byte) (m frameMap, err error) {
 	var logs []tp
 	end := int64(0)
 	for count := r.Uint(); count > 0; count-- {
-		f := mappedFrame{pos: uint32(uint64(end) + r.Uint() + frameHeaderLen), length: uint32(r.Uint())}
+		f := mappedFrame{pos: uint32(uint64(end) + r.Uint() + format.FrameHeaderLen), length: uint32(r.Uint())}
 		n := r.Uint()
 		if r.Bad || n > uint64(len(logs)) || f.begin() < end {
 			return nil, errIndex
@@ -114,11 +115,11 @@ func (b *indexChange) setFrameMap(captures []*capture) {
 		}
 	}
 	frames = frames.sorted()
-	size := fileHeaderLen + others.bytes
+	size := format.FileHeaderLen + others.bytes
 	for i := range frames {
 		size += frames[i].end() - frames[i].begin()
 	}
-	if size == alignUp(b.f.end) && len(frames) > 0 {
+	if size == format.AlignUp(b.f.end) && len(frames) > 0 {
 		b.set(fileKey(keyFrames, b.f.id), frames.encode())
 	}
 }

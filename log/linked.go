@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Linked files are segments of Apache Kafka that a directory has adopted through hard links (import.go). They are
@@ -115,7 +116,7 @@ func (k *linkedFiles) has(id uint32) bool { return id-1 < uint32(len(k.files)) }
 
 func (k *linkedFiles) file(id uint32) *linkedFile { return &k.files[id-1] }
 
-func (k *linkedFiles) path(id uint32) string { return filepath.Join(k.dir, fileLinked.name(id)) }
+func (k *linkedFiles) path(id uint32) string { return filepath.Join(k.dir, format.FileLinked.Name(id)) }
 
 func (k *linkedFiles) state(id uint32) linkState {
 	k.mu.Lock()
@@ -237,7 +238,7 @@ func (f *linkedFile) slotLen() int {
 	return slotHeaderLen + (int(f.length/f.chunkBytes())+spareChunks)*slotChunkLen
 }
 
-func (f *linkedFile) slotChecksum(b []byte) uint32 { return crc32.Update(f.file, crcTable, b) }
+func (f *linkedFile) slotChecksum(b []byte) uint32 { return crc32.Update(f.file, format.CRCTable, b) }
 
 // storeChunks writes the result of the first check to the file's slot. If the chunks do not fit, it empties the slot.
 func (k *linkedFiles) storeChunks(f *linkedFile, chunks []linkedChunk) error {

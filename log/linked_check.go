@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -160,7 +161,7 @@ func (p *linkedChunk) matches(batches []byte) bool {
 		if err != nil || b.CheckCRC() != nil {
 			return false
 		}
-		crc, batches = crc32.Update(crc, crcTable, b[:kafkaproto.PrefixLen]), rest
+		crc, batches = crc32.Update(crc, format.CRCTable, b[:kafkaproto.PrefixLen]), rest
 	}
 	return crc == p.crc
 }
@@ -207,7 +208,7 @@ func (c linkCheck) makeHole(p *linkedChunk) (bool, error) {
 		return false, err
 	}
 	if !slices.ContainsFunc(l.rare().holes, func(h hole) bool { return h.first <= p.base && h.last >= p.last }) {
-		l.addHole(hole{first: p.base, last: p.last, file: p.file, pos: int64(p.pos), kind: fileLinked})
+		l.addHole(hole{first: p.base, last: p.last, file: p.file, pos: int64(p.pos), kind: format.FileLinked})
 	}
 	return true, nil
 }
@@ -245,7 +246,7 @@ func (s *scrubber) watchCorruptLinks() {
 				continue
 			}
 			if err != nil {
-				s.e.reportRetriable("check "+fileLinked.name(id), err)
+				s.e.reportRetriable("check "+format.FileLinked.Name(id), err)
 			} else if len(corrupt) > 0 {
 				s.o.Damaged(corrupt[0].Log, corrupt[0].First)
 			}
@@ -264,7 +265,7 @@ func (s *scrubber) firstChecks() (read map[uint32]bool, more bool) {
 			return nil, false
 		}
 		if err != nil {
-			s.e.reportRetriable("check "+fileLinked.name(id), err)
+			s.e.reportRetriable("check "+format.FileLinked.Name(id), err)
 		}
 	}
 	if err := s.e.linked.syncChecks(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How reads, searches, truncation, retention and compaction handle the entry of a linked file.
@@ -144,7 +145,7 @@ func (j *job) linkedEntry(m *copyTask, ent *entry, each batchFunc) error {
 				if err := j.pace(int64(len(batches))); err != nil {
 					return err
 				}
-				return m.eachBatch(ent, batches, &frameHeader{maxTime: ent.maxTime}, each)
+				return m.eachBatch(ent, batches, &format.FrameHeader{MaxTime: ent.maxTime}, each)
 			}
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // corruptionKind is the reason why a chunk of a linked file is corrupt. The values are stored on disk.
@@ -144,7 +145,7 @@ func (s *linkScan) read(pos int64) (b scannedBatch, _ corruptionKind, _ error) {
 		if raw, err = s.in.bytes(pos, int(min(b.end-pos, walkBuffer))); err != nil {
 			return b, corruptionNone, err
 		}
-		crc = crc32.Update(crc, crcTable, raw)
+		crc = crc32.Update(crc, format.CRCTable, raw)
 	}
 	if crc != h.CRC() {
 		return b, corruptionCRC, nil
@@ -213,7 +214,7 @@ func (s *linkScan) acceptHeld() {
 		s.begin(b.BaseOffset(), pos, corruptionNone)
 	}
 	p := &s.chunks[len(s.chunks)-1]
-	p.maxTime, p.crc = max(p.maxTime, int64(b.MaxTimestamp())), crc32.Update(p.crc, crcTable, b[:kafkaproto.PrefixLen])
+	p.maxTime, p.crc = max(p.maxTime, int64(b.MaxTimestamp())), crc32.Update(p.crc, format.CRCTable, b[:kafkaproto.PrefixLen])
 	s.next, s.oddEpoch = b.NextOffset(), s.hasUnexpectedEpoch(b)
 	s.held = scannedBatch{}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -66,14 +67,14 @@ func (t *linkTable) encode(directory [16]byte) []byte {
 		}
 		files = files[l.files:]
 	}
-	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crcTable))
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, format.CRCTable))
 }
 
 var errLinkTable = errors.New("the table of linked files is corrupt or belongs to another directory")
 
 func decodeLinkTable(b []byte, directory [16]byte) (*linkTable, error) {
 	body, ok := bytes.CutPrefix(b, append([]byte(tableMagic), directory[:]...))
-	if !ok || len(body) < 4 || crc32.Checksum(b[:len(b)-4], crcTable) != binary.BigEndian.Uint32(b[len(b)-4:]) {
+	if !ok || len(body) < 4 || crc32.Checksum(b[:len(b)-4], format.CRCTable) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return nil, errLinkTable
 	}
 	t, r := &linkTable{}, varint.Reader{Rest: body[:len(body)-4]}

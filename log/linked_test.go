@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 func countSegmentReads(w *world) *atomic.Int64 {
@@ -398,7 +399,7 @@ func TestMissingLinkedFileIsCorruption(t *testing.T) {
 			k := plainKafkaLog(newWorld(t), 3, 5, 10)
 			mustImport(k.w, k)
 			w := k.w.crashed(lost)
-			must(t, w.mem.Remove(linkedPath(fileLinked.name(2))))
+			must(t, w.mem.Remove(linkedPath(format.FileLinked.Name(2))))
 			_, _, err := w.tryOpen(nil)
 			if logs, all := CorruptLogs(err); all || !slices.Equal(logs, []tp{k.ID}) {
 				t.Fatalf("index lost %v: %v", lost, err)

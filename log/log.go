@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Log is the log of one partition, comparable to Kafka's UnifiedLog. It has no goroutine and no file descriptor of its
@@ -273,7 +274,7 @@ func (h *highWatermarkQueue) take(dst []byte) []byte {
 		l.highQueued = false
 		l.mu.Unlock()
 		if known {
-			dst = appendControlInt(dst, ctlHigh, l.id, int64(hw))
+			dst = format.AppendControlInt(dst, format.CtlHigh, l.id, int64(hw))
 		}
 	}
 	return dst

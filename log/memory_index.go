@@ -1,6 +1,10 @@
 package log
 
-import "sort"
+import (
+	"sort"
+
+	"github.com/streambus/streambus/log/internal/format"
+)
 
 // unsealed holds the entries of a log that are not in the index yet, in offset order. Readers keep the slice and use it
 // without the lock, so its elements never change.
@@ -24,7 +28,7 @@ type unsealed struct {
 // randomness.
 func (u *unsealed) add(x entry) {
 	if n := len(u.entries); n == cap(u.entries) && n >= minLenForRandomGrowth {
-		u.entries = append(make([]entry, 0, n+n/2+int(x.pos/frameAlign)%(n/2)), u.entries...)
+		u.entries = append(make([]entry, 0, n+n/2+int(x.pos/format.FrameAlign)%(n/2)), u.entries...)
 	}
 	u.entries = append(u.entries, x)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 var (
@@ -726,8 +727,8 @@ func (s *simulation) loseIndex() {
 // of records and the state of logs exactly, but not their history, such as how much of a run was dead before it was truncated.
 func (s *simulation) wholeWAL() bool {
 	dir := filepath.Join(testDir, walDir)
-	ids, err := listFiles(s.w.mem, dir, fileWAL)
-	sorted, err2 := listFiles(s.w.mem, dir, fileSorted)
+	ids, err := listFiles(s.w.mem, dir, format.FileWAL)
+	sorted, err2 := listFiles(s.w.mem, dir, format.FileSorted)
 	linked := len(s.e.linked.files)
 	return err == nil && err2 == nil && len(erasureLists(s.w)) == 0 && len(ids) > 0 && int(ids[0]) == linked+1 && int(ids[len(ids)-1]) == linked+len(ids)+len(sorted)
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // No other file names the newest one: the index does.
@@ -51,7 +52,7 @@ func TestRecoveryDetectsMissingNewestFile(t *testing.T) {
 func (w *world) missesNewest(t *testing.T, when string) {
 	t.Helper()
 	lost := w.crashed(false)
-	ids, err := listFiles(lost.mem, filepath.Join(testDir, walDir), fileWAL)
+	ids, err := listFiles(lost.mem, filepath.Join(testDir, walDir), format.FileWAL)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 var settled = fileStats{sort: sortState{settled: true}}
@@ -12,9 +14,9 @@ func TestPicker(t *testing.T) {
 	t.Parallel()
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
 	for id, live := range []int64{1000, 1000, 1000, 1000, 800, 400, 100} {
-		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1, fileStats: settled})
+		c.put(&fileInfo{id: uint32(id), kind: format.FileSorted, total: 1000, live: live, runs: 1, fileStats: settled})
 	}
-	c.put(&fileInfo{id: 7, kind: fileSorted, total: 1000, live: 999, runs: 1, fileStats: fileStats{deletedAt: 50, sort: settled.sort}})
+	c.put(&fileInfo{id: 7, kind: format.FileSorted, total: 1000, live: 999, runs: 1, fileStats: fileStats{deletedAt: 50, sort: settled.sort}})
 	c.put(&fileInfo{id: 8, end: 500, live: 500, runs: 5, fileStats: fileStats{sealedAt: 1}})
 	c.put(&fileInfo{id: 9, end: 500, live: 500, runs: 5, fileStats: fileStats{sealedAt: 1}})
 	p := picker{catalog: &c, purgeBefore: time.Unix(50, 0), reclaimBytes: 1000, sortInputs: sortInputs{sortBytes: 2000, ampleBytes: 2000}, reclaimSpace: 5000, sortSpace: 5000}
@@ -50,7 +52,7 @@ func TestPicker(t *testing.T) {
 	expect("little dead space overall", jobNone)
 	var small []uint32
 	for id := range uint32(maxStepFiles) {
-		c.put(&fileInfo{id: 10 + id, kind: fileSorted, total: 5, live: 5, runs: 1, fileStats: settled})
+		c.put(&fileInfo{id: 10 + id, kind: format.FileSorted, total: 5, live: 5, runs: 1, fileStats: settled})
 		small = append(small, 10+id)
 	}
 	p.sortSpace = 500
@@ -78,7 +80,7 @@ func TestFilesAreJoinedInsteadOfErasedWithoutInodes(t *testing.T) {
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
 	c.setErasure(true)
 	for id := range uint32(3) {
-		c.put(&fileInfo{id: id, kind: fileSorted, total: 1000, live: 500, runs: 1, fileStats: settled})
+		c.put(&fileInfo{id: id, kind: format.FileSorted, total: 1000, live: 500, runs: 1, fileStats: settled})
 	}
 	for _, want := range []struct {
 		noInodes bool
@@ -96,7 +98,7 @@ func TestPickerBesideRunningSteps(t *testing.T) {
 	t.Parallel()
 	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
 	for id, live := range []int64{1000, 600, 700, 700, 800, 900} { // two reclaimed files meet maxDeadPercent
-		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1, fileStats: settled})
+		c.put(&fileInfo{id: uint32(id), kind: format.FileSorted, total: 1000, live: live, runs: 1, fileStats: settled})
 	}
 	for _, want := range []struct {
 		space int64

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // changes describes what one WAL file has changed in a log, apart from new records. Sealing the file applies the same
@@ -43,26 +44,26 @@ func (l *Log) touch(id uint32) {
 // publish adds a data frame to the log after it was written, or read by a recovery. It indexes the frame in memory,
 // advances the written offset, and updates the leader epochs and the producers. payloads is the frame's payload, split
 // at batch boundaries. The lock is held.
-func (l *Log) publish(h *frameHeader, payloads [][]byte) error {
+func (l *Log) publish(h *format.FrameHeader, payloads [][]byte) error {
 	if l.dead != nil {
 		return nil // deleted or closed; a closed log recovers the frame at the next startup
 	}
 	if err := l.load(); err != nil {
 		return err
 	}
-	l.touch(h.at.file())
-	if h.first < l.start && l.start == l.written {
-		if err := l.rewindEmpty(h.first); err != nil {
+	l.touch(h.At.File())
+	if h.First < l.start && l.start == l.written {
+		if err := l.rewindEmpty(h.First); err != nil {
 			return err
 		}
 	}
-	if h.first < l.written {
-		invariants.Check(false, "log %s: frame %d-%d written at end %d", l.id, h.first, h.last, l.written)
-		return fmt.Errorf("%w: log %s: frame with offsets %d-%d starts below the log end offset %d", ErrCorrupt, l.id, h.first, h.last, l.written)
+	if h.First < l.written {
+		invariants.Check(false, "log %s: frame %d-%d written at end %d", l.id, h.First, h.Last, l.written)
+		return fmt.Errorf("%w: log %s: frame with offsets %d-%d starts below the log end offset %d", ErrCorrupt, l.id, h.First, h.Last, l.written)
 	}
 	l.unsealed.add(entryOf(h))
 	end := l.written
-	l.written = h.last + 1
+	l.written = h.Last + 1
 	for _, payload := range payloads {
 		for len(payload) > 0 {
 			b, rest, err := kafkaproto.NextBatch(payload)
@@ -119,16 +120,16 @@ func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 }
 
 // applyControls applies the records of a control frame. replay is nil unless this is a recovery.
-func (e *Engine) applyControls(h *frameHeader, payloads [][]byte, replay *replay) error {
-	e.seal.noteOtherFrames(h.at.file(), h.span(), nil)
+func (e *Engine) applyControls(h *format.FrameHeader, payloads [][]byte, replay *replay) error {
+	e.seal.noteOtherFrames(h.At.File(), h.Span(), nil)
 	for _, payload := range payloads {
 		for len(payload) > 0 {
-			c, rest, err := nextControl(payload)
+			c, rest, err := format.NextControl(payload)
 			if err != nil {
 				return err
 			}
 			if err := e.applyControl(h, &c, replay); err != nil {
-				return fmt.Errorf("control record %d of log %s: %w", c.kind, c.log, err)
+				return fmt.Errorf("control record %d of log %s: %w", c.Kind, c.Log, err)
 			}
 			payload = rest
 		}
@@ -136,61 +137,61 @@ func (e *Engine) applyControls(h *frameHeader, payloads [][]byte, replay *replay
 	return nil
 }
 
-func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error {
-	if replay != nil && replay.ofEarlierIncarnation(h, c.log) {
+func (e *Engine) applyControl(h *format.FrameHeader, c *format.Control, replay *replay) error {
+	if replay != nil && replay.ofEarlierIncarnation(h, c.Log) {
 		return nil
 	}
-	switch c.kind {
-	case ctlEnd, ctlUnlink, ctlRoster:
-		if c.kind == ctlRoster { // a roster replaces the deletion records in unlinked files
-			e.seal.noteDeletion(h.at.file())
+	switch c.Kind {
+	case format.CtlEnd, format.CtlUnlink, format.CtlRoster:
+		if c.Kind == format.CtlRoster { // a roster replaces the deletion records in unlinked files
+			e.seal.noteDeletion(h.At.File())
 		}
 		if replay != nil {
 			return replay.applyDirectoryControl(c)
 		}
 		return nil
-	case ctlSorted:
+	case format.CtlSorted:
 		if replay != nil {
-			return replay.applySorted(c.sorted())
+			return replay.applySorted(c.Sorted())
 		}
-		e.files.list(c.sorted().id, c.sorted().end)
+		e.files.list(c.Sorted().ID, c.Sorted().End)
 		return nil
-	case ctlCreate:
-		e.applyCreate(h, c.log)
+	case format.CtlCreate:
+		e.applyCreate(h, c.Log)
 		return nil
 	}
-	l := e.lookup(c.log)
+	l := e.lookup(c.Log)
 	if l == nil {
-		if c.kind != ctlCheckpoint {
+		if c.Kind != format.CtlCheckpoint {
 			return nil // the log was deleted, or the file with its creation record is unlinked
 		}
-		l = e.addLog(c.log)
+		l = e.addLog(c.Log)
 	}
-	if replay != nil && c.kind == ctlCheckpoint {
+	if replay != nil && c.Kind == format.CtlCheckpoint {
 		if err := replay.compareCheckpoint(l, h, c); err != nil {
 			return err
 		}
 	}
-	if c.kind == ctlHigh && replay == nil && !l.exists() {
+	if c.Kind == format.CtlHigh && replay == nil && !l.exists() {
 		// High watermarks are queued without the log's lock. This one belongs to a deleted log, whose successor is not
 		// created yet. Applying it would make applyCreate mistake the successor for the deleted log.
 		return nil
 	}
 	err := l.applyControl(h, c, replay != nil)
-	if c.kind == ctlCheckpoint && replay != nil && replay.hasRebuildMarker {
+	if c.Kind == format.CtlCheckpoint && replay != nil && replay.hasRebuildMarker {
 		// The replay may have missed a commit marker that was copied to a sorted file, and have taken a later abort marker for the end
 		// of that transaction. Such a rebuild seals each file before the next, so the capture has all aborted transactions.
 		l.mu.Lock()
 		l.changes.restored = true
 		l.mu.Unlock()
 	}
-	if c.kind == ctlDelete {
+	if c.Kind == format.CtlDelete {
 		e.removeLog(l)
 	}
 	if replay == nil {
 		e.write.publishControl(l)
-	} else if c.kind == ctlTruncate {
-		replay.truncateClaims(c.log, offset(c.int()))
+	} else if c.Kind == format.CtlTruncate {
+		replay.truncateClaims(c.Log, offset(c.Int()))
 	}
 	return err
 }
@@ -198,17 +199,17 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 var errUnknownControl = errors.New("unknown control record")
 
 // applyControl applies a control record to its log. It is idempotent, because a recovery may apply records whose effect is in the index already.
-func (l *Log) applyControl(h *frameHeader, c *control, replaying bool) error {
+func (l *Log) applyControl(h *format.FrameHeader, c *format.Control, replaying bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.kind != ctlDelete { // a deletion would discard the loaded state anyway
+	if c.Kind != format.CtlDelete { // a deletion would discard the loaded state anyway
 		if err := l.load(); err != nil {
 			return err
 		}
 	}
-	l.touch(h.at.file())
+	l.touch(h.At.File())
 	err := l.applyControlLocked(h, c, replaying)
-	if c.kind == ctlTruncate { // the records that replace these are not committed yet
+	if c.Kind == format.CtlTruncate { // the records that replace these are not committed yet
 		l.highLogged = min(l.highLogged, l.written)
 	}
 	if replaying {
@@ -220,42 +221,42 @@ func (l *Log) applyControl(h *frameHeader, c *control, replaying bool) error {
 }
 
 // applyControlLocked dispatches on the record's type. The lock is held.
-func (l *Log) applyControlLocked(h *frameHeader, c *control, replaying bool) error {
-	switch c.kind {
-	case ctlDelete:
+func (l *Log) applyControlLocked(h *format.FrameHeader, c *format.Control, replaying bool) error {
+	switch c.Kind {
+	case format.CtlDelete:
 		l.applyDelete()
-		l.e.seal.noteDeletion(h.at.file())
-	case ctlTruncate:
-		return l.applyTruncate(offset(c.int()), decodeReopened(c.body[8:])...)
-	case ctlStart:
-		l.applyStart(offset(c.int()), decodeSegment(c.body[8:]))
-	case ctlLogStart:
-		l.applyTieredStart(offset(c.int()))
-	case ctlTieredEnd:
-		l.applyTieredEnd(offset(c.int()))
-	case ctlState:
-		return l.applyState(c.body)
-	case ctlEpoch:
+		l.e.seal.noteDeletion(h.At.File())
+	case format.CtlTruncate:
+		return l.applyTruncate(offset(c.Int()), decodeReopened(c.Body[8:])...)
+	case format.CtlStart:
+		l.applyStart(offset(c.Int()), decodeSegment(c.Body[8:]))
+	case format.CtlLogStart:
+		l.applyTieredStart(offset(c.Int()))
+	case format.CtlTieredEnd:
+		l.applyTieredEnd(offset(c.Int()))
+	case format.CtlState:
+		return l.applyState(c.Body)
+	case format.CtlEpoch:
 		l.applyEpoch(c)
-	case ctlCheckpoint:
+	case format.CtlCheckpoint:
 		return l.applyCheckpoint(h, c, replaying)
-	case ctlHigh:
-		l.applyHigh(offset(c.int()))
-	case ctlQuarantine:
-		l.setQuarantined(max(c.int(), 0))
+	case format.CtlHigh:
+		l.applyHigh(offset(c.Int()))
+	case format.CtlQuarantine:
+		l.setQuarantined(max(c.Int(), 0))
 	default:
 		return errUnknownControl
 	}
 	return nil
 }
 
-func (e *Engine) applyCreate(h *frameHeader, id tp) {
+func (e *Engine) applyCreate(h *format.FrameHeader, id tp) {
 	l := e.lookup(id)
 	if l != nil && l.exists() {
 		// In a recovery, the file with the deletion record may have been unlinked. The existing log is then an earlier
 		// incarnation.
 		l.mu.Lock()
-		l.touch(h.at.file())
+		l.touch(h.At.File())
 		l.applyDelete()
 		l.mu.Unlock()
 		e.removeLog(l)
@@ -266,11 +267,11 @@ func (e *Engine) applyCreate(h *frameHeader, id tp) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.touch(h.at.file())
+	l.touch(h.At.File())
 	if l.state == nil {
 		l.state = &logState{}
 	}
-	l.created, l.incarnation, l.checkpoint = true, h.sequence, h.at.file()
+	l.created, l.incarnation, l.checkpoint = true, h.Sequence, h.At.File()
 	l.changes.state = true
 }
 
@@ -310,9 +311,9 @@ func (l *Log) applyDelete() {
 	l.changes.deleted = true
 }
 
-func (l *Log) applyEpoch(c *control) {
-	epoch := kafkaproto.LeaderEpoch(int32(uint32(c.int() >> 32)))
-	start := offset(binary.BigEndian.Uint64(c.body[4:]))
+func (l *Log) applyEpoch(c *format.Control) {
+	epoch := kafkaproto.LeaderEpoch(int32(uint32(c.Int() >> 32)))
+	start := offset(binary.BigEndian.Uint64(c.Body[4:]))
 	if latest, _ := l.state.epochs.latest(); epoch > latest {
 		l.state.epochs = l.state.epochs.assign(epoch, start)
 		l.changes.state = true
@@ -361,13 +362,13 @@ func (l *Log) setDeletedPrefix(prefix *segment) {
 
 // applyCheckpoint records the position of a checkpoint. In a recovery it also replaces the log's state with the
 // checkpoint's, because the files that would otherwise produce that state may have been unlinked.
-func (l *Log) applyCheckpoint(h *frameHeader, c *control, replaying bool) error {
+func (l *Log) applyCheckpoint(h *format.FrameHeader, c *format.Control, replaying bool) error {
 	var cp checkpoint
-	if err := cp.decode(c.body); err != nil {
+	if err := cp.decode(c.Body); err != nil {
 		return err
 	}
-	l.checkpoint = h.at.file()
-	l.since.bytes = uint32(controlHeaderLen + len(c.body))
+	l.checkpoint = h.At.File()
+	l.since.bytes = uint32(format.ControlHeaderLen + len(c.Body))
 	if !replaying {
 		return nil
 	}

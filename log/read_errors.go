@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How failed reads lead to the detection of corruption. Most reads happen outside the engine, through spans, and one
@@ -112,7 +113,7 @@ type failedRange struct {
 }
 
 func (r *failedRange) overlaps(e *entry) bool {
-	return int64(e.pos)-frameHeaderLen < r.end && int64(e.pos)+int64(e.length) > r.begin
+	return int64(e.pos)-format.FrameHeaderLen < r.end && int64(e.pos)+int64(e.length) > r.begin
 }
 
 // readChecker is the goroutine that verifies entries after failed reads. It has no timer while no entry is failing.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // diskEngine is an engine in a real directory, whose background jobs the test runs.
@@ -138,7 +139,7 @@ func TestFilledHolesAreFreedAgain(t *testing.T) {
 	e.fill(1, 8, 400_000)
 	e.delete(1)
 	mustRewrite(t, e.Engine)
-	want, path := contents(t, e.Engine), e.filePath(fileWAL, 1)
+	want, path := contents(t, e.Engine), e.filePath(format.FileWAL, 1)
 	e.stop()
 	data, err := os.ReadFile(path)
 	must(t, errors.Join(err, os.WriteFile(path, data, 0o600)))
@@ -202,7 +203,7 @@ func TestATailIsTrimmedOnceItsHardLinkIsGone(t *testing.T) {
 	mustRewrite(t, e.Engine) // leaves a spare
 	must(t, e.sealActive())
 	e.fill(3, 1, 10)
-	path, link := e.filePath(fileWAL, position(e.write.publishedEnd.Load()).file()), filepath.Join(t.TempDir(), "link")
+	path, link := e.filePath(format.FileWAL, position(e.write.publishedEnd.Load()).File()), filepath.Join(t.TempDir(), "link")
 	must(t, errors.Join(e.sealActive(), os.Link(path, link)))
 	e.clock.Advance(maxSweepInterval)
 	for _, linked := range []bool{true, false} {
@@ -219,7 +220,7 @@ func TestAFileIsSortedOnceItsReflinkCopyIsGone(t *testing.T) {
 	t.Parallel()
 	e := openOnDisk(t, t.TempDir())
 	e.fill(1, 100, 16_000)
-	path, backup := e.filePath(fileWAL, position(e.write.publishedEnd.Load()).file()), filepath.Join(t.TempDir(), "backup")
+	path, backup := e.filePath(format.FileWAL, position(e.write.publishedEnd.Load()).File()), filepath.Join(t.TempDir(), "backup")
 	must(t, e.sealActive())
 	from, err := os.Open(path)
 	must(t, err)

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // recover opens the index, replays the unsealed files (replay.go), and starts a new WAL file that records where the WAL
@@ -33,11 +34,11 @@ func (e *Engine) recover(ctx context.Context) error {
 	if err := e.fs.SyncDir(e.dir); err != nil {
 		return err
 	}
-	ids, err := listFiles(e.fs, wal, fileWAL)
+	ids, err := listFiles(e.fs, wal, format.FileWAL)
 	if err != nil {
 		return err
 	}
-	sorted, err := listFiles(e.fs, wal, fileSorted)
+	sorted, err := listFiles(e.fs, wal, format.FileSorted)
 	if err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ func (u *unlinker) createdByStart(f fileInfo) bool {
 		return false
 	}
 	defer s.close()
-	return s.first != nil && s.first.reason == endRecovered
+	return s.first != nil && s.first.Reason == format.EndRecovered
 }
 
 // openIndex opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
@@ -282,7 +283,7 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 		delete(stats, f.id)
 		f.clampTimes(e.env.Clock.Now())
 		e.seal.catalog.put(&f)
-		if f.kind != fileLinked && !f.existsIn(ids, sorted) {
+		if f.kind != format.FileLinked && !f.existsIn(ids, sorted) {
 			e.seal.catalog.markUnlinked(f.id)
 		}
 		return true, nil
@@ -318,11 +319,11 @@ func (r *replay) startNewFile(ids []uint32) error {
 	}
 	w.lastFile.Store(uint64(last))
 	w.sequence = max(r.maxSequence, r.lastSequence)
-	reason := endRecovered
+	reason := format.EndRecovered
 	if len(ids) == 0 && r.state.sealed == 0 {
-		reason = endFirst
+		reason = format.EndFirst
 	}
-	f, pos, err := w.create(&walEnd{prev: r.end, sequence: r.lastSequence, reason: reason})
+	f, pos, err := w.create(&format.WALEnd{Prev: r.end, Sequence: r.lastSequence, Reason: reason})
 	if err != nil {
 		return err
 	}
@@ -355,12 +356,12 @@ func (r *replay) storeNewestFile(id uint32) error {
 // that were about to be unlinked.
 func (r *replay) removeObsoleteFiles(ids []uint32) error {
 	known := r.e.files.ids()
-	for kind, existing := range [...][]uint32{fileWAL: ids, fileSorted: r.sortedIDs} {
+	for kind, existing := range [...][]uint32{format.FileWAL: ids, format.FileSorted: r.sortedIDs} {
 		for _, id := range existing {
 			if _, ok := slices.BinarySearch(known, id); ok {
 				continue
 			}
-			if err := r.e.fs.Remove(r.e.filePath(fileKind(kind), id)); err != nil {
+			if err := r.e.fs.Remove(r.e.filePath(format.FileKind(kind), id)); err != nil {
 				return err
 			}
 		}
@@ -374,7 +375,7 @@ func (r *replay) deleteUncreated() error {
 	var body []byte
 	for id, l := range r.e.logs {
 		if !l.created {
-			body = appendControl(body, ctlDelete, id, nil)
+			body = format.AppendControl(body, format.CtlDelete, id, nil)
 		}
 	}
 	if body == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Recycling WAL files
@@ -69,7 +70,7 @@ func (t *fileTable) retire(id uint32, now time.Time) error {
 	switch {
 	case f == nil:
 		return nil
-	case f.kind == fileLinked:
+	case f.kind == format.FileLinked:
 		return t.removePaths(f.path)
 	case !unused:
 		return errors.Join(t.removeAroundReads(f), t.removeErasureList(f.path))
@@ -87,7 +88,7 @@ func (t *fileTable) retire(id uint32, now time.Time) error {
 }
 
 func (t *fileTable) wantsSpare(f *file) bool {
-	if f.kind != fileWAL || !f.createdByProcess || f.hasErasures.Load() || f.end > t.spares.maxSize {
+	if f.kind != format.FileWAL || !f.createdByProcess || f.hasErasures.Load() || f.end > t.spares.maxSize {
 		return false
 	}
 	size, _ := t.fs.Size(f.path) // 0 after an error

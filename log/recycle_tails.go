@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 const (
@@ -77,7 +78,7 @@ func (u *unlinker) findTails() error {
 	}
 	t := u.e.files
 	for _, f := range u.e.seal.sealedFiles(false) {
-		if f.kind != fileWAL || f.sealedByProcess() {
+		if f.kind != format.FileWAL || f.sealedByProcess() {
 			continue
 		}
 		size, err := t.fs.Size(t.path(f.kind, f.id))
@@ -103,7 +104,7 @@ func (u *unlinker) trimTails(staleBefore time.Time) (err error) {
 		if !noSpace && tails[id].since.After(staleBefore) && !u.e.seal.stays(id) {
 			continue
 		}
-		failed := ignoreMissing(t.trim(t.path(fileWAL, id), tails[id].end, t.background.removal))
+		failed := ignoreMissing(t.trim(t.path(format.FileWAL, id), tails[id].end, t.background.removal))
 		if failed == nil {
 			t.takeTail(id, staleBefore)
 		} else if !errors.Is(failed, env.ErrHardLinked) {

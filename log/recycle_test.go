@@ -22,9 +22,9 @@ func fill(t *testing.T, e *Engine, l *Log, n int64) {
 	t.Helper()
 	for upTo := e.Stats().Seals + n; e.Stats().Seals < upTo; {
 		mustAppend(t, l, spec{size: 900, text: strings.Repeat("x", 880)})
-		if position(e.write.publishedEnd.Load()).off() < 2000 { // a file has just begun
+		if position(e.write.publishedEnd.Load()).Offset() < 2000 { // a file has just begun
 			flush(t, e)
-			if err := e.seal.wait(position(e.write.publishedEnd.Load()).file() - 1); err != nil {
+			if err := e.seal.wait(position(e.write.publishedEnd.Load()).File() - 1); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -128,7 +128,7 @@ func TestWritesToRecycledFileEndAtBlockBoundary(t *testing.T) {
 		fill(t, e, old, 3)
 		die(t, e, old)
 		fill(t, e, other, 2) // the first one was begun by old, but not filled
-		f, pos := e.write.active, position(e.write.publishedEnd.Load()).off()
+		f, pos := e.write.active, position(e.write.publishedEnd.Load()).Offset()
 		if f.staleEnd == 0 || pos >= f.staleEnd-2*env.BlockSize {
 			t.Fatalf("the active file is no used one: %d of %d bytes", pos, f.staleEnd)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Replay: recovering the logs from unsealed WAL files at startup
@@ -36,7 +37,7 @@ import (
 //
 // Unsynced writes can reach the disk in any order, so a crash may leave intact frames after an invalid one. Their
 // presence alone does not prove corruption. Instead, each frame header carries the position up to which the WAL was
-// durable when the frame was written (frameHeader.synced). Let D be the largest such position in any intact frame.
+// durable when the frame was written (format.FrameHeader.Synced). Let D be the largest such position in any intact frame.
 //
 //   - Invalid data at or above D is a torn tail: nothing shows that it was ever synced. The WAL ends there. Intact
 //     frames after it are discarded too, because they may depend on the missing ones.
@@ -74,17 +75,17 @@ type replay struct {
 	lastSequence     uint64   // of the last frame that was applied
 	maxSequence      uint64   // largest sequence number of any intact frame
 	invalid          []*CorruptionError
-	stopped          bool            // invalid data was found: later frames are read, but not applied
-	listed           []fileEnd       // the files that the newest intact file lists
-	highestListed    uint32          // the largest number in listed
-	missingChecked   uint32          // checkMissingBefore has checked the files below this number
-	unlinking        map[uint32]bool // files that were about to be unlinked; see isUnlinking
-	searched         int             // number of files at the end of chain that isUnlinking has searched
-	incarnations     map[tp]uint64   // see incarnations.go
-	hasRebuildMarker bool            // see markIncomplete
-	hasRebuildKeys   bool            // see replay_resume.go
-	digest           []byte          // see computeDigest
-	sealEach         bool            // seal each file as soon as it was applied
+	stopped          bool             // invalid data was found: later frames are read, but not applied
+	listed           []format.FileEnd // the files that the newest intact file lists
+	highestListed    uint32           // the largest number in listed
+	missingChecked   uint32           // checkMissingBefore has checked the files below this number
+	unlinking        map[uint32]bool  // files that were about to be unlinked; see isUnlinking
+	searched         int              // number of files at the end of chain that isUnlinking has searched
+	incarnations     map[tp]uint64    // see incarnations.go
+	hasRebuildMarker bool             // see markIncomplete
+	hasRebuildKeys   bool             // see replay_resume.go
+	digest           []byte           // see computeDigest
+	sealEach         bool             // seal each file as soon as it was applied
 
 	progress replayProgress
 
@@ -136,7 +137,7 @@ func (r *replay) run(ids []uint32) error {
 	if err := r.markResumable(); err != nil {
 		return err
 	}
-	r.end = at(r.state.sealed, r.state.end)
+	r.end = format.At(r.state.sealed, r.state.end)
 	unsealed := r.skipSealed()
 	r.loading = prefetch(r.e, r.toLoad, func(f pendingFile) readSortedFile { return readSorted(r.e, f.listed()) })
 	defer r.loading.close()
@@ -161,7 +162,7 @@ func (r *replay) run(ids []uint32) error {
 	}
 	rec := &r.e.recovery
 	rec.Clean = len(r.chain)+len(r.torn) == 0
-	rec.CutFile, rec.CutPosition = r.end.file(), r.end.off()
+	rec.CutFile, rec.CutPosition = r.end.File(), r.end.Offset()
 	return errors.Join(r.reportCorruption(), r.checkMissingLinks())
 }
 
@@ -215,11 +216,11 @@ func (r *replay) open(ids []uint32) error {
 		}
 		s.suspend()
 		if s.first != nil {
-			r.listed = s.first.files // only the newest list is needed, and all of them would take quadratic memory
-			s.first.files = nil
+			r.listed = s.first.Files // only the newest list is needed, and all of them would take quadratic memory
+			s.first.Files = nil
 		}
 		all = append(all, s)
-		if dirID := s.header.directory; dirID != [16]byte{} && dirID != r.e.opts.Directory.ID() {
+		if dirID := s.header.Directory; dirID != [16]byte{} && dirID != r.e.opts.Directory.ID() {
 			return fmt.Errorf("%s belongs to the data directory with directory.id %s, but this is %s: copy directories as a whole, including %s",
 				path, kafkaproto.TopicID(dirID), kafkaproto.TopicID(r.e.opts.Directory.ID()), metaFile)
 		}
@@ -236,7 +237,7 @@ func (r *replay) open(ids []uint32) error {
 
 func (r *replay) addSealed(id uint32) {
 	if info := r.e.seal.catalog.infos[id]; info != nil {
-		r.e.files.add(id, fileWAL)
+		r.e.files.add(id, format.FileWAL)
 		r.e.files.list(id, uint32(info.end))
 	}
 }
@@ -273,8 +274,8 @@ func (r *replay) chooseFiles(all []*scanner) {
 	}
 	if newest != nil {
 		for _, f := range r.listed {
-			r.ends[f.id] = int64(f.end)
-			r.highestListed = max(r.highestListed, f.id)
+			r.ends[f.ID] = int64(f.End)
+			r.highestListed = max(r.highestListed, f.ID)
 		}
 	}
 	for _, s := range all {
@@ -293,12 +294,12 @@ func (r *replay) chooseFiles(all []*scanner) {
 		}
 	}
 	for _, f := range r.listed {
-		r.rebuild = r.rebuild || f.id > r.state.sealed && !r.inChain(f.id)
+		r.rebuild = r.rebuild || f.ID > r.state.sealed && !r.inChain(f.ID)
 	}
 	for _, s := range r.chain {
 		r.rebuild = r.rebuild || s.hasErasures
-		if s.first != nil && s.first.prev != 0 {
-			prev := s.first.prev.file()
+		if s.first != nil && s.first.Prev != 0 {
+			prev := s.first.Prev.File()
 			r.rebuild = r.rebuild || prev > r.state.sealed && !r.inChain(prev)
 		}
 	}
@@ -326,7 +327,7 @@ func (r *replay) excludeUnlinking() error {
 		return err
 	}
 	unlinking := map[uint32]bool{}
-	if err := r.readAhead(func(_ *frameHeader, c *control) error { noteUnlink(c, unlinking); return nil }); err != nil {
+	if err := r.readAhead(func(_ *format.FrameHeader, c *format.Control) error { noteUnlink(c, unlinking); return nil }); err != nil {
 		return err
 	}
 	r.chain = slices.DeleteFunc(r.chain, func(s *scanner) bool {
@@ -340,9 +341,9 @@ func (r *replay) excludeUnlinking() error {
 }
 
 // noteUnlink adds the file of an unlink record to a set, and ignores other records.
-func noteUnlink(c *control, into map[uint32]bool) {
-	if c.kind == ctlUnlink {
-		into[binary.BigEndian.Uint32(c.body)] = true
+func noteUnlink(c *format.Control, into map[uint32]bool) {
+	if c.Kind == format.CtlUnlink {
+		into[binary.BigEndian.Uint32(c.Body)] = true
 	}
 }
 
@@ -352,7 +353,7 @@ func (r *replay) isUnlinking(id uint32) (bool, error) {
 	for !r.unlinking[id] && r.searched < len(r.chain) {
 		r.searched++
 		s := r.chain[len(r.chain)-r.searched]
-		if _, err := r.controls(s, func(_ *frameHeader, c *control) error { noteUnlink(c, r.unlinking); return nil }); err != nil {
+		if _, err := r.controls(s, func(_ *format.FrameHeader, c *format.Control) error { noteUnlink(c, r.unlinking); return nil }); err != nil {
 			return false, err
 		}
 	}
@@ -363,21 +364,21 @@ func (r *replay) isUnlinking(id uint32) (bool, error) {
 // That need not be corruption, because a crash may have occurred before the file's directory entry was durable.
 // reportCorruption decides once D is known.
 func (r *replay) checkMissingBefore(before uint32) error {
-	from, _ := slices.BinarySearchFunc(r.listed, max(r.state.sealed, r.missingChecked)+1, func(f fileEnd, id uint32) int { return cmp.Compare(f.id, id) })
+	from, _ := slices.BinarySearchFunc(r.listed, max(r.state.sealed, r.missingChecked)+1, func(f format.FileEnd, id uint32) int { return cmp.Compare(f.ID, id) })
 	for _, f := range r.listed[from:] {
-		if f.id >= before {
+		if f.ID >= before {
 			break
 		}
-		if r.inChain(f.id) {
+		if r.inChain(f.ID) {
 			continue
 		}
-		if unlinking, err := r.isUnlinking(f.id); unlinking || err != nil {
+		if unlinking, err := r.isUnlinking(f.ID); unlinking || err != nil {
 			if err != nil {
 				return err
 			}
 			continue
 		}
-		if err := r.noteMissingFrames(at(f.id, 0), errFileGone); err != nil {
+		if err := r.noteMissingFrames(format.At(f.ID, 0), errFileGone); err != nil {
 			return err
 		}
 	}
@@ -401,7 +402,7 @@ func (r *replay) replayFile(s *scanner, verified []verifiedFrame) (err error) {
 	}
 	r.e.recovery.Files++
 	r.e.recovery.Bytes += limit
-	r.e.files.add(s.id, fileWAL) // applying a truncation may have to read this file
+	r.e.files.add(s.id, format.FileWAL) // applying a truncation may have to read this file
 	end, err := r.replayFrames(s, verified, limit)
 	if err != nil {
 		return err
@@ -412,7 +413,7 @@ func (r *replay) replayFile(s *scanner, verified []verifiedFrame) (err error) {
 		r.e.files.forget(s.id)
 	}
 	if short && err == nil {
-		err = r.noteMissingFrames(at(s.id, s.size), errFileShort)
+		err = r.noteMissingFrames(format.At(s.id, s.size), errFileShort)
 	}
 	return err
 }
@@ -430,39 +431,39 @@ var (
 // the predecessor is not the file that was applied last. A mismatch is expected if the end of the predecessor was
 // skipped as accepted corruption: by this startup, or by an earlier one that sealed the predecessor and then exited.
 func (r *replay) checkSequence(s *scanner) error {
-	if s.first == nil || r.stopped || s.first.prev == 0 || s.first.prev.file() != r.end.file() || s.first.sequence == r.lastSequence {
+	if s.first == nil || r.stopped || s.first.Prev == 0 || s.first.Prev.File() != r.end.File() || s.first.Sequence == r.lastSequence {
 		return nil
 	}
-	skipping := r.loss.recorded || r.end.file() == r.state.sealed && r.e.opts.Directory.LostRecords()
-	if skipping && r.end < s.first.prev {
+	skipping := r.loss.recorded || r.end.File() == r.state.sealed && r.e.opts.Directory.LostRecords()
+	if skipping && r.end < s.first.Prev {
 		return nil
 	}
-	return r.noteMissingFrames(at(s.id, fileHeaderLen), errSequence)
+	return r.noteMissingFrames(format.At(s.id, format.FileHeaderLen), errSequence)
 }
 
 // endsIn reports whether the last applied frame is in the file. Right after replayFrames, this means that at least a
 // part of the file belongs to the WAL.
-func (r *replay) endsIn(id uint32) bool { return r.end.file() == id }
+func (r *replay) endsIn(id uint32) bool { return r.end.File() == id }
 
 // replayFrames applies the frames of a file below limit, and returns the end of the last one that it applied. After
 // invalid data it resynchronizes to the next intact frame. If that data stopped the replay, the remaining frames only
 // contribute to D and maxSequence. verified holds the first frames, which it need not read again.
 func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64) (end int64, err error) {
-	end = fileHeaderLen
+	end = format.FileHeaderLen
 	var prevSequence uint64
-	for off := int64(fileHeaderLen); off < limit; {
-		var h frameHeader
+	for off := int64(format.FileHeaderLen); off < limit; {
+		var h format.FrameHeader
 		var payload []byte
 		var err error
-		if len(verified) > 0 && verified[0].header.at.off() == off {
+		if len(verified) > 0 && verified[0].header.At.Offset() == off {
 			h, payload, verified = verified[0].header, verified[0].payload, verified[1:]
 		} else {
 			h, payload, err = s.frame(off)
 		}
 		// Sequence numbers are consecutive within a file. There is no predecessor to compare with at the start of the
 		// file, after erased frames and after a resynchronization, and the check ends once any invalid data has been found.
-		erased := h.kind == frameErased
-		if err == nil && !erased && prevSequence != 0 && h.sequence != prevSequence+1 && !r.stopped && len(r.invalid) == 0 {
+		erased := h.Kind == format.FrameErased
+		if err == nil && !erased && prevSequence != 0 && h.Sequence != prevSequence+1 && !r.stopped && len(r.invalid) == 0 {
 			err = errSequence
 		}
 		if err != nil {
@@ -481,21 +482,21 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 			prevSequence = 0
 			continue
 		}
-		if prevSequence = h.sequence; erased {
+		if prevSequence = h.Sequence; erased {
 			prevSequence = 0
 		}
-		r.durable = max(r.durable, h.synced)
-		r.maxSequence = max(r.maxSequence, h.sequence)
+		r.durable = max(r.durable, h.Synced)
+		r.maxSequence = max(r.maxSequence, h.Sequence)
 		if !r.stopped {
 			if err := r.apply(s, &h, payload); err != nil {
 				return end, err
 			}
 		}
-		off += h.span()
+		off += h.Span()
 		if !r.stopped {
 			end = min(off, s.size)
-			r.end = at(s.id, off)
-			r.lastSequence = h.sequence
+			r.end = format.At(s.id, off)
+			r.lastSequence = h.Sequence
 		}
 	}
 	return end, nil
@@ -514,27 +515,27 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 //
 // For example, file 1 has offsets 0-9, file 2 truncates the log to 5, and file 3 has new offsets 5-7. File 2 has no
 // live records and is unlinked. A rebuild applies 0-9 and then meets the claim 5-7, which truncates the log to 5 again.
-func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
+func (r *replay) apply(s *scanner, h *format.FrameHeader, payload []byte) error {
 	r.e.recovery.Frames++
-	if h.kind == frameControl {
+	if h.Kind == format.FrameControl {
 		return r.e.applyControls(h, [][]byte{payload}, r)
 	}
-	if h.kind == frameErased {
-		r.e.seal.noteOtherFrames(s.id, h.span(), nil)
+	if h.Kind == format.FrameErased {
+		r.e.seal.noteOtherFrames(s.id, h.Span(), nil)
 	}
-	if h.kind == frameErased || r.ofEarlierIncarnation(h, h.log) {
+	if h.Kind == format.FrameErased || r.ofEarlierIncarnation(h, h.Log) {
 		r.e.seal.noteSkipped(s.id)
 		return nil
 	}
-	l := r.e.lookup(h.log)
+	l := r.e.lookup(h.Log)
 	switch {
-	case l == nil && r.loss.lastUnknown != 0 && r.incarnations[h.log] == 0:
+	case l == nil && r.loss.lastUnknown != 0 && r.incarnations[h.Log] == 0:
 		// The log's creation record may be among the skipped frames, and no later record creates it. Create it now, or
 		// deleteUncreated would delete its intact records.
-		r.e.applyCreate(h, h.log)
-		l = r.e.lookup(h.log)
+		r.e.applyCreate(h, h.Log)
+		l = r.e.lookup(h.Log)
 	case l == nil:
-		l = r.e.addLog(h.log)
+		l = r.e.addLog(h.Log)
 	}
 	firstAfterLoss := r.loss.noteFrame(h)
 	l.mu.Lock()
@@ -542,8 +543,8 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	if err := l.load(); err != nil {
 		return err
 	}
-	l.touch(h.at.file())
-	claim := h.first - offset(h.gap)
+	l.touch(h.At.File())
+	claim := h.First - offset(h.Gap)
 	switch {
 	case claim < l.start: // the log start offset was inside the first batch, or belonged to an earlier incarnation
 		if err := l.rewindEmpty(claim); err != nil {
@@ -555,11 +556,11 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 			return err
 		}
 	}
-	r.noteClaim(extent{l.id, claim, h.first - 1})
+	r.noteClaim(extent{l.id, claim, h.First - 1})
 	// Offsets count as missing if the claim starts above the log end offset. A frame whose gap exceeded the header field
 	// is exempt, because its claim is unknown. So is a log whose end offset is still 0, unless frames have been skipped
 	// as corrupt.
-	missing := claim > l.written && h.gap != math.MaxUint32 && (l.written > 0 || r.loss.recorded)
+	missing := claim > l.written && h.Gap != math.MaxUint32 && (l.written > 0 || r.loss.recorded)
 	var err error
 	switch {
 	case missing && (r.hasRebuildMarker || r.rebuild && !r.loss.recorded):
@@ -568,7 +569,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 	case missing:
 		err = r.noteHole(l, h, l.written, claim-1, errGap)
 	case firstAfterLoss && r.loss.mayBeReplaced(l, payload):
-		err = r.noteHole(l, h, l.written, h.last, errMayBeReplaced)
+		err = r.noteHole(l, h, l.written, h.Last, errMayBeReplaced)
 	}
 	if err != nil {
 		return err
@@ -582,10 +583,10 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 
 // noteHole reports offsets that the frame h shows to be lost, and turns them into a hole if corruption is accepted. The
 // lock is held.
-func (r *replay) noteHole(l *Log, h *frameHeader, first, last offset, cause error) error {
-	lost := hole{first: first, last: last, file: h.at.file(), pos: h.at.off()}
+func (r *replay) noteHole(l *Log, h *format.FrameHeader, first, last offset, cause error) error {
+	lost := hole{first: first, last: last, file: h.At.File(), pos: h.At.Offset()}
 	r.noteInvalid(&CorruptionError{
-		File: r.e.filePath(fileWAL, lost.file), Position: lost.pos, Known: true, Log: l.id, First: first, Last: last, Detail: cause.Error(),
+		File: r.e.filePath(format.FileWAL, lost.file), Position: lost.pos, Known: true, Log: l.id, First: first, Last: last, Detail: cause.Error(),
 	})
 	if !r.e.opts.AcceptCorruption {
 		return nil
@@ -623,19 +624,19 @@ func (s *sealer) noteHole(file uint32, id tp, h hole) {
 }
 
 // applyDirectoryControl applies the control records that belong to no single log.
-func (r *replay) applyDirectoryControl(c *control) error {
-	switch c.kind {
-	case ctlUnlink:
+func (r *replay) applyDirectoryControl(c *format.Control) error {
+	switch c.Kind {
+	case format.CtlUnlink:
 		noteUnlink(c, r.unlinking)
-	case ctlRoster:
-		ids, err := decodeRoster(c.body)
+	case format.CtlRoster:
+		ids, err := format.DecodeRoster(c.Body)
 		if err != nil {
 			return err
 		}
 		for _, l := range r.e.all() {
 			if !ids[l.id] {
 				l.mu.Lock()
-				l.touch(r.end.file())
+				l.touch(r.end.File())
 				l.applyDelete()
 				l.mu.Unlock()
 				r.e.removeLog(l)
@@ -655,7 +656,7 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 	}
 	f.salt, f.dirSynced, f.end, f.sequence = s.salt, true, end, r.lastSequence
 	e.files.list(f.id, uint32(end))
-	e.flow.addUnsealed(alignUp(end))
+	e.flow.addUnsealed(format.AlignUp(end))
 	r.loss.storeHoles(f.id)
 	e.seal.add(f)
 	if r.sealEach && !r.stopped {
@@ -670,7 +671,7 @@ func (r *replay) reportCorruption() error {
 	var corruption []*CorruptionError
 	var errs []error
 	for _, d := range r.invalid {
-		if _, kind, _ := parseFileName(filepath.Base(d.File)); kind == fileWAL && r.positionOf(d) >= r.durable {
+		if _, kind, _ := parseFileName(filepath.Base(d.File)); kind == format.FileWAL && r.positionOf(d) >= r.durable {
 			continue // a torn tail; sorted files have none, because they are durable before the WAL names them
 		}
 		if r.e.opts.Events.Corruption != nil {
@@ -688,7 +689,7 @@ func (r *replay) reportCorruption() error {
 
 func (r *replay) positionOf(d *CorruptionError) position {
 	id, _, _ := parseFileName(filepath.Base(d.File))
-	return at(id, d.Position)
+	return format.At(id, d.Position)
 }
 
 var errFileGone = errors.New("the file is missing")
@@ -706,7 +707,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 	}
 	sizes := map[uint32]int64{} // of the files that are too short
 	for _, info := range r.e.seal.catalog.infos {
-		if info.live == 0 || info.kind == fileLinked {
+		if info.live == 0 || info.kind == format.FileLinked {
 			continue
 		}
 		path := r.e.filePath(info.kind, info.id)
@@ -721,7 +722,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 	}
 	var newestMissing *CorruptionError
 	if newest := r.state.newest; newest > 0 && !slices.Contains(ids, newest) {
-		newestMissing = &CorruptionError{File: r.e.filePath(fileWAL, newest), Detail: errFileGone.Error()}
+		newestMissing = &CorruptionError{File: r.e.filePath(format.FileWAL, newest), Detail: errFileGone.Error()}
 		report(newestMissing)
 	}
 	incomplete, err := r.findIncompleteRuns(sizes)
@@ -742,7 +743,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		}
 	}
 	if newestMissing != nil {
-		r.loss.skipUnknown(at(r.state.newest, 0))
+		r.loss.skipUnknown(format.At(r.state.newest, 0))
 		if err := r.loss.accept(newestMissing); err != nil {
 			return err
 		}

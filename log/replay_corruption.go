@@ -3,6 +3,8 @@ package log
 import (
 	"errors"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How the replay handles invalid data: it stops at a torn tail, and skips or rejects corruption.
@@ -54,12 +56,12 @@ func (a *acceptedLoss) init(e *Engine) {
 func (a *acceptedLoss) skipUnknown(p position) { a.lastUnknown = max(a.lastUnknown, p) }
 
 // noteFrame reports whether a data frame is the first of its log after a skipped range of unknown logs.
-func (a *acceptedLoss) noteFrame(h *frameHeader) (first bool) {
+func (a *acceptedLoss) noteFrame(h *format.FrameHeader) (first bool) {
 	if a.lastUnknown == 0 {
 		return false
 	}
-	first = a.lastFrames[h.log] < a.lastUnknown && a.lastUnknown < h.at
-	a.lastFrames[h.log] = h.at
+	first = a.lastFrames[h.Log] < a.lastUnknown && a.lastUnknown < h.At
+	a.lastFrames[h.Log] = h.At
 	return first
 }
 
@@ -81,24 +83,24 @@ func (r *replay) noteInvalid(c *CorruptionError) {
 
 // noteBadFrame handles the invalid bytes from off up to next, where the next intact frame starts.
 //
-// If only a batch's CRC is wrong (badBatchError), the frame's own checksum has verified the header, so that frame is
+// If only a batch's CRC is wrong (format.BadBatchError), the frame's own checksum has verified the header, so that frame is
 // attributed to its log. All other bytes of the range may have held frames of any log.
 func (r *replay) noteBadFrame(s *scanner, off, next int64, cause error) error {
 	c := s.corruptionAt(off, cause)
 	r.noteInvalid(c)
 	// A verified header also gives the frame's length, and so the position of the frame after it.
 	unknownFrom := off
-	if bad, ok := errors.AsType[*badBatchError](cause); ok && c.Known {
-		unknownFrom += bad.frameSpan
+	if bad, ok := errors.AsType[*format.BadBatchError](cause); ok && c.Known {
+		unknownFrom += bad.FrameSpan
 	}
 	if c.Known && unknownFrom < next {
 		r.noteInvalid(&CorruptionError{File: s.path, Position: unknownFrom, Detail: errUnknownFrames.Error()})
 	}
-	if skip, err := r.skipOrStop(at(s.id, off)); err != nil || !skip {
+	if skip, err := r.skipOrStop(format.At(s.id, off)); err != nil || !skip {
 		return err
 	}
 	if unknownFrom < next {
-		r.loss.skipUnknown(at(s.id, unknownFrom))
+		r.loss.skipUnknown(format.At(s.id, unknownFrom))
 	}
 	if unknownFrom > off {
 		return r.loss.accept(c)
@@ -108,7 +110,7 @@ func (r *replay) noteBadFrame(s *scanner, off, next int64, cause error) error {
 
 // noteMissingFrames handles a WAL file that is missing, or whose frames from p on are missing.
 func (r *replay) noteMissingFrames(p position, cause error) error {
-	c := &CorruptionError{File: r.e.filePath(fileWAL, p.file()), Position: p.off(), Detail: cause.Error()}
+	c := &CorruptionError{File: r.e.filePath(format.FileWAL, p.File()), Position: p.Offset(), Detail: cause.Error()}
 	r.noteInvalid(c)
 	if skip, err := r.skipOrStop(p); err != nil || !skip {
 		return err
@@ -133,12 +135,12 @@ func (r *replay) shouldSkip(p position) (bool, error) {
 		return false, nil
 	}
 	for _, s := range slices.Concat(r.chain, r.torn) {
-		if s.id < p.file() || r.durable > p {
+		if s.id < p.File() || r.durable > p {
 			continue
 		}
 		from := int64(0)
-		if s.id == p.file() {
-			from = p.off()
+		if s.id == p.File() {
+			from = p.Offset()
 		}
 		if err := r.scanFrames(s, from, func() bool { return r.durable <= p }); err != nil {
 			return false, err
@@ -162,8 +164,8 @@ func (r *replay) scanFrames(s *scanner, from int64, more func() bool) (err error
 		if err != nil {
 			return err
 		}
-		r.durable = max(r.durable, h.synced)
-		r.maxSequence = max(r.maxSequence, h.sequence)
+		r.durable = max(r.durable, h.Synced)
+		r.maxSequence = max(r.maxSequence, h.Sequence)
 	}
 	return nil
 }
@@ -176,16 +178,16 @@ func (r *replay) scanTornFile(s *scanner) error {
 	r.stopped = true
 	cause := s.firstErr
 	if cause == nil {
-		cause = errFileHeader
+		cause = format.ErrFileHeader
 	}
 	c := &CorruptionError{File: s.path, Detail: cause.Error()}
 	r.noteInvalid(c)
 	if err := r.scanFrames(s, 0, func() bool { return true }); err != nil {
 		return err
 	}
-	if !r.e.opts.AcceptCorruption || r.durable <= at(s.id, 0) {
+	if !r.e.opts.AcceptCorruption || r.durable <= format.At(s.id, 0) {
 		return nil
 	}
-	r.loss.skipUnknown(at(s.id, 0))
+	r.loss.skipUnknown(format.At(s.id, 0))
 	return r.loss.accept(c)
 }

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 func largeWALFiles(o *Options) {
@@ -76,7 +77,7 @@ func TestCorruptFrameHeaderDoesNotBlameAnotherLog(t *testing.T) {
 		appendDurably(t, other, 100)
 		w = w.crashed(false)
 		const lowByteOfPartition = 51
-		overwriteWAL(t, w, hit.file, int64(hit.pos)-frameHeaderLen+lowByteOfPartition, []byte{1})
+		overwriteWAL(t, w, hit.file, int64(hit.pos)-format.FrameHeaderLen+lowByteOfPartition, []byte{1})
 		_, _, err := w.tryOpen(largeWALFiles)
 		mustBeNamed(t, err, l.id)
 	})
@@ -150,7 +151,7 @@ func TestAcceptedLossOfTheFirstRecordsIsAHole(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				e := w.open(largeWALFiles)
-				from := position(e.write.publishedEnd.Load()).off()
+				from := position(e.write.publishedEnd.Load()).Offset()
 				l := mustLog(t, e, topic(1, 0))
 				hit := appendDurably(t, l, 100)
 				appendDurably(t, l, 100)
@@ -248,7 +249,7 @@ func TestAcceptedCorruptionOfTheNewestFileHeaderKeepsItsRecords(t *testing.T) {
 		hit := appendDurably(t, l, 100)
 		appendDurably(t, l, 100)
 		w = w.crashed(false)
-		overwriteWAL(t, w, hit.file, 0, make([]byte, fileHeaderLen+frameHeaderLen))
+		overwriteWAL(t, w, hit.file, 0, make([]byte, format.FileHeaderLen+format.FrameHeaderLen))
 		_, _, err := w.tryOpen(largeWALFiles)
 		mustBeNamed(t, err, l.id)
 		for _, options := range []func(*Options){acceptingCorruption, largeWALFiles} {

@@ -127,7 +127,7 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 		l.mu.Lock()
 		lost, err := r.lostOffsets(l)
 		for _, x := range lost {
-			h := hole{first: x.first, last: x.last, file: at.file(), pos: at.off()}
+			h := hole{first: x.first, last: x.last, file: at.File(), pos: at.Offset()}
 			l.addHole(h)
 			change.set(offsetKey(nil, keyHole, l.id, h.last), h.encode())
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 func TestRebuildMarksOnlyLostOffsets(t *testing.T) {
@@ -67,7 +69,7 @@ func TestMissingSealedFileBecomesAHole(t *testing.T) {
 				must(t, e.sealActive())
 			}
 			w = w.crashed(loseIndex)
-			must(t, w.mem.Remove(e.filePath(fileWAL, 2)))
+			must(t, w.mem.Remove(e.filePath(format.FileWAL, 2)))
 			l, _ = w.open(func(o *Options) { o.AcceptCorruption = true }).Log(l.id)
 			if at, _ := l.FirstHole(); at != 2 || len(readAll(t, l, 4, 1<<20)) != 1 {
 				t.Fatalf("index lost %v: hole at %d, or later records are missing", loseIndex, at)

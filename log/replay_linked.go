@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Recovery of linked files. Their table acts as the oldest WAL file and is never unlinked. An index rebuild starts from
@@ -20,7 +22,7 @@ func (r *replay) openLinked() error {
 		return err
 	}
 	exists := func(id uint32) bool {
-		_, ok := slices.BinarySearch(names, fileLinked.name(id))
+		_, ok := slices.BinarySearch(names, format.FileLinked.Name(id))
 		return ok
 	}
 	if e.emptyIndex && e.resumed == nil {
@@ -36,7 +38,7 @@ func (r *replay) openLinked() error {
 			e.seal.catalog.put(info)
 		}
 		if info != nil {
-			e.files.add(f.file, fileLinked)
+			e.files.add(f.file, format.FileLinked)
 		}
 		if info != nil && info.live > 0 && !present {
 			lost := linkedChunk{entry: f.entry, corruption: corruptionMissing}
@@ -48,7 +50,7 @@ func (r *replay) openLinked() error {
 }
 
 func (f *linkedFile) info() *fileInfo {
-	return &fileInfo{id: f.file, kind: fileLinked, end: int64(f.length), total: int64(f.length)}
+	return &fileInfo{id: f.file, kind: format.FileLinked, end: int64(f.length), total: int64(f.length)}
 }
 
 // insertTable inserts the logs into the empty index as they were imported, except for dead files.

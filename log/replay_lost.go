@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Lost frames normally appear as an offset gap before the next data frame of their log. Two cases hide that gap:
@@ -24,13 +25,13 @@ var (
 
 // compareCheckpoint adds holes where the log lacks records that a checkpoint accounts for, or has them from another
 // leader epoch. It must be called before the checkpoint is applied.
-func (r *replay) compareCheckpoint(l *Log, h *frameHeader, c *control) error {
+func (r *replay) compareCheckpoint(l *Log, h *format.FrameHeader, c *format.Control) error {
 	if !r.loss.recorded || r.hasRebuildMarker {
 		return nil // for a rebuild see markLostOffsets
 	}
 	var cp checkpoint
 	var state logState
-	if err := cp.decode(c.body); err != nil {
+	if err := cp.decode(c.Body); err != nil {
 		return err
 	}
 	if err := state.decode(cp.state); err != nil {

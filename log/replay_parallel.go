@@ -18,6 +18,7 @@ import (
 	"unsafe"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // maxVerifiedBytes limits the memory for the verified frames of one file. That is 40,000 frames of one batch. If a file has more, applying
@@ -66,18 +67,18 @@ func (p *prefetcher[T, R]) close() {
 }
 
 // visitIntact calls each for the frames of a file of the chain, until it returns false. It reports whether it has visited all of them.
-func (r *replay) visitIntact(s *scanner, each func(h *frameHeader, payload []byte) bool) bool {
+func (r *replay) visitIntact(s *scanner, each func(h *format.FrameHeader, payload []byte) bool) bool {
 	s, err := s.reopen()
 	if err != nil {
 		return false
 	}
 	defer s.close()
-	for off := int64(fileHeaderLen); off < r.validEnd(s); {
+	for off := int64(format.FileHeaderLen); off < r.validEnd(s); {
 		h, payload, err := s.frame(off)
 		if err != nil || !each(&h, payload) {
 			return false
 		}
-		off += h.span()
+		off += h.Span()
 	}
 	return true
 }
@@ -90,9 +91,9 @@ func (r *replay) survey() error {
 		return err
 	}
 	files := prefetch(r.e, rest, func(s *scanner) (offsets []uint32) {
-		intact := r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
+		intact := r.visitIntact(s, func(h *format.FrameHeader, payload []byte) bool {
 			if needsReadAhead(h, payload) {
-				offsets = append(offsets, uint32(h.at.off()))
+				offsets = append(offsets, uint32(h.At.Offset()))
 			}
 			return true
 		})
@@ -127,9 +128,9 @@ func (r *replay) survey() error {
 }
 
 // needsReadAhead reports whether a frame has a control record that the callers of replay.controls use, or an invalid one.
-func needsReadAhead(h *frameHeader, payload []byte) (needed bool) {
-	err := visitControls(h, payload, func(_ *frameHeader, c *control) error {
-		needed = needed || c.kind == ctlEnd || c.kind == ctlSorted || c.kind == ctlUnlink || c.kind == ctlCreate || c.kind == ctlCheckpoint
+func needsReadAhead(h *format.FrameHeader, payload []byte) (needed bool) {
+	err := visitControls(h, payload, func(_ *format.FrameHeader, c *format.Control) error {
+		needed = needed || c.Kind == format.CtlEnd || c.Kind == format.CtlSorted || c.Kind == format.CtlUnlink || c.Kind == format.CtlCreate || c.Kind == format.CtlCheckpoint
 		return nil
 	})
 	return needed || err != nil
@@ -137,16 +138,16 @@ func needsReadAhead(h *frameHeader, payload []byte) (needed bool) {
 
 // verifiedFrame is an intact frame. The batches in the payload of a data frame have only their headers, except for control batches.
 type verifiedFrame struct {
-	header  frameHeader
+	header  format.FrameHeader
 	payload []byte
 }
 
 // verifyFrames returns the first frames of a file of the chain.
 func (r *replay) verifyFrames(s *scanner) (frames []verifiedFrame) {
 	size := 0
-	r.visitIntact(s, func(h *frameHeader, payload []byte) bool {
+	r.visitIntact(s, func(h *format.FrameHeader, payload []byte) bool {
 		f := verifiedFrame{header: *h}
-		if h.kind == frameControl {
+		if h.Kind == format.FrameControl {
 			f.payload = append(f.payload, payload...)
 		} else {
 			f.payload = withoutRecords(payload)

@@ -28,6 +28,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 var errFilesChanged = errors.New("the data files have changed since the last rebuild was interrupted")
@@ -121,7 +123,7 @@ func (r *replay) checkResumed() error {
 	}
 	var sealed, prefix []uint32
 	for _, f := range r.e.seal.sealedFiles(false) {
-		if f.kind == fileWAL {
+		if f.kind == format.FileWAL {
 			sealed = append(sealed, f.id)
 		}
 	}

@@ -19,13 +19,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // removeTrailers leaves the sorted files of an engine as release 0.7.0 writes them.
 func removeTrailers(t *testing.T, w *world, e *Engine) {
 	for _, f := range e.seal.sealedFiles(false) {
 		path := e.filePath(f.kind, f.id)
-		if data, err := w.mem.ReadFile(path); err == nil && f.kind == fileSorted {
+		if data, err := w.mem.ReadFile(path); err == nil && f.kind == format.FileSorted {
 			must(t, w.mem.WriteFileAtomic(path, data[:f.end]))
 		}
 	}
@@ -47,11 +48,11 @@ func TestTrailerEqualsFrames(t *testing.T) {
 		e := w.open(manual)
 		files := 0
 		for _, info := range e.seal.sealedFiles(false) {
-			if info.kind != fileSorted || e.seal.catalog.unlinked[info.id] {
+			if info.kind != format.FileSorted || e.seal.catalog.unlinked[info.id] {
 				continue
 			}
 			files++
-			listed, path := fileEnd{info.id, uint32(info.end)}, e.filePath(info.kind, info.id)
+			listed, path := format.FileEnd{ID: info.id, End: uint32(info.end)}, e.filePath(info.kind, info.id)
 			want, err := loadSorted(e, listed, func(c *CorruptionError) { t.Error(c) })
 			must(t, err)
 			for _, hasTrailer := range []bool{true, false} {
@@ -60,7 +61,7 @@ func TestTrailerEqualsFrames(t *testing.T) {
 				if got.hasTrailer != hasTrailer || fmt.Sprint(got.entries, got.erased) != fmt.Sprint(want.entries, want.erased) {
 					t.Errorf("%s:\n got %+v\nwant %+v", path, got, want)
 				}
-				flipBit(w, path, 8*(info.end+frameHeaderLen+controlHeaderLen))
+				flipBit(w, path, 8*(info.end+format.FrameHeaderLen+format.ControlHeaderLen))
 			}
 		}
 		if files == 0 {
@@ -282,7 +283,7 @@ func TestRebuildStartsOverAfterWALFileIsRestored(t *testing.T) {
 		want, err := describeLogs(e)
 		must(t, err)
 		closeEngine(t, e)
-		wantLogs(t, "restored", rebuildWithout(t, w, e.filePath(fileWAL, 2)), want)
+		wantLogs(t, "restored", rebuildWithout(t, w, e.filePath(format.FileWAL, 2)), want)
 	})
 }
 

@@ -3,6 +3,8 @@ package log
 import (
 	"errors"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How recovery finds the records that a rewrite has copied to sorted files. A sorted file is valid if a durable record
@@ -33,7 +35,7 @@ type pendingFile struct {
 	file *sortedFile // nil unless it is loaded; the entries of all files together would not fit into memory
 }
 
-func (p pendingFile) listed() fileEnd               { return fileEnd{p.next.file, p.end} }
+func (p pendingFile) listed() format.FileEnd        { return format.FileEnd{ID: p.next.file, End: p.end} }
 func (p pendingFile) compare(other pendingFile) int { return p.next.compare(other.next) }
 
 // nextGroup returns the first group of a file that follows the last inserted one, and false if there is none.
@@ -56,7 +58,7 @@ func (r *replay) openSorted() error {
 	if !r.e.emptyIndex {
 		for _, id := range r.sortedIDs {
 			if info := r.e.seal.catalog.infos[id]; info != nil {
-				r.e.files.add(id, fileSorted)
+				r.e.files.add(id, format.FileSorted)
 				r.e.files.list(id, uint32(info.end))
 			}
 		}
@@ -73,25 +75,25 @@ func (r *replay) openSorted() error {
 			return err
 		}
 		table := tables.next()
-		if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
-			if unlinking, err := r.isUnlinking(c.id); unlinking || err != nil {
+		if _, exists := slices.BinarySearch(r.sortedIDs, c.ID); !exists {
+			if unlinking, err := r.isUnlinking(c.ID); unlinking || err != nil {
 				if err != nil {
 					return err
 				}
 				continue
 			}
 		}
-		r.e.files.add(c.id, fileSorted)
-		r.e.files.list(c.id, c.end)
+		r.e.files.add(c.ID, format.FileSorted)
+		r.e.files.list(c.ID, c.End)
 		r.rebuild = true
 		r.sealEach = true
 		r.noteCleaned(table)
-		next, found := r.nextGroup(c.id, table)
+		next, found := r.nextGroup(c.ID, table)
 		switch {
 		case found:
-			r.toLoad = append(r.toLoad, pendingFile{next: next, end: c.end})
+			r.toLoad = append(r.toLoad, pendingFile{next: next, end: c.End})
 		case table == nil: // it is loaded first, which reports the error
-			r.toLoad = append(r.toLoad, pendingFile{next: groupID{file: c.id}, end: c.end})
+			r.toLoad = append(r.toLoad, pendingFile{next: groupID{file: c.ID}, end: c.End})
 		default:
 			r.progress.done++
 		}
@@ -101,8 +103,8 @@ func (r *replay) openSorted() error {
 }
 
 // readTable returns the table of a sorted file, or nil if it is unreadable. Any goroutine may call it.
-func (r *replay) readTable(c fileEnd) []sortedRun {
-	s, err := openScanner(r.e.fs.Open, r.e.filePath(fileSorted, c.id), r.e.opts.Directory.ID())
+func (r *replay) readTable(c format.FileEnd) []sortedRun {
+	s, err := openScanner(r.e.fs.Open, r.e.filePath(format.FileSorted, c.ID), r.e.opts.Directory.ID())
 	if err != nil {
 		return nil
 	}
@@ -144,18 +146,18 @@ func (r *replay) loadNext(before uint32) error {
 
 // listedSorted returns the sorted files that are valid according to the newest WAL file, except those that were about
 // to be unlinked.
-func (r *replay) listedSorted() (files []fileEnd, err error) {
+func (r *replay) listedSorted() (files []format.FileEnd, err error) {
 	if r.neverSorted() {
 		return nil, nil
 	}
 	for _, s := range r.chain[max(0, len(r.chain)-2):] {
-		_, err := r.controls(s, func(h *frameHeader, c *control) error {
+		_, err := r.controls(s, func(h *format.FrameHeader, c *format.Control) error {
 			noteUnlink(c, r.unlinking)
-			switch c.kind {
-			case ctlEnd:
+			switch c.Kind {
+			case format.CtlEnd:
 				files = nil // the following records list all valid sorted files
-			case ctlSorted:
-				files = append(files, c.sorted())
+			case format.CtlSorted:
+				files = append(files, c.Sorted())
 			}
 			return nil
 		})
@@ -163,7 +165,7 @@ func (r *replay) listedSorted() (files []fileEnd, err error) {
 			return nil, err
 		}
 	}
-	return slices.DeleteFunc(files, func(f fileEnd) bool { return r.unlinking[f.id] }), nil
+	return slices.DeleteFunc(files, func(f format.FileEnd) bool { return r.unlinking[f.ID] }), nil
 }
 
 // neverSorted reports whether this directory has never had a sorted file. WAL files and sorted files share one sequence
@@ -186,7 +188,7 @@ type readSortedFile struct {
 }
 
 // readSorted reads a valid sorted file. Any goroutine may call it.
-func readSorted(e *Engine, c fileEnd) (read readSortedFile) {
+func readSorted(e *Engine, c format.FileEnd) (read readSortedFile) {
 	var accept func(*CorruptionError)
 	if e.opts.AcceptCorruption {
 		accept = func(c *CorruptionError) { read.skipped = append(read.skipped, c) }
@@ -213,8 +215,8 @@ func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
 	}
 	for _, lost := range f.holes { // the file's table identifies their logs
 		c := &CorruptionError{
-			File: r.e.filePath(fileSorted, f.id), Position: lost.hole.pos, Known: true, Log: lost.log, First: lost.hole.first, Last: lost.hole.last,
-			Detail: errFrameChecksum.Error(),
+			File: r.e.filePath(format.FileSorted, f.id), Position: lost.hole.pos, Known: true, Log: lost.log, First: lost.hole.first, Last: lost.hole.last,
+			Detail: format.ErrFrameChecksum.Error(),
 		}
 		if err := r.loss.accept(c); err != nil {
 			return nil, err
@@ -223,7 +225,7 @@ func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
 	if f.erased > 0 {
 		r.e.seal.noteSkipped(f.id)
 	}
-	r.e.files.add(f.id, fileSorted)
+	r.e.files.add(f.id, format.FileSorted)
 	r.e.files.list(f.id, uint32(f.end))
 	return f, nil
 }
@@ -266,18 +268,18 @@ func (f *sortedFile) countEntries() int {
 }
 
 // applySorted applies the record that makes a sorted file valid.
-func (r *replay) applySorted(c fileEnd) error {
-	if r.e.emptyIndex || r.e.seal.catalog.infos[c.id] != nil {
+func (r *replay) applySorted(c format.FileEnd) error {
+	if r.e.emptyIndex || r.e.seal.catalog.infos[c.ID] != nil {
 		return nil
 	}
 	// The file may be absent from the index because it has been unlinked since, while the WAL file with this record was
 	// still unsealed. The chain then has an unlink record for it.
-	if unlinking, err := r.isUnlinking(c.id); unlinking || err != nil {
+	if unlinking, err := r.isUnlinking(c.ID); unlinking || err != nil {
 		return err
 	}
 	// A write that fails on a full disk can leave this record intact, while the job removes the file. The index never
 	// had this copy, so it still points to the originals.
-	if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
+	if _, exists := slices.BinarySearch(r.sortedIDs, c.ID); !exists {
 		return nil
 	}
 	f, err := r.addSorted(readSorted(r.e, c))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 func writeCheckpoint(t *testing.T, l *Log) {
@@ -29,7 +30,7 @@ func openWithInstallHook(t *testing.T, w *world, hook func()) (e *Engine, clean 
 	})
 	return e, func() {
 		must(t, e.sealActive())
-		active.Store(position(e.write.publishedEnd.Load()).file())
+		active.Store(position(e.write.publishedEnd.Load()).File())
 		mustClean(t, e)
 	}
 }
@@ -41,7 +42,7 @@ func crashWithTornTail(t *testing.T, w *world, e *Engine) *world {
 		must(t, e.waitWritten(item{}))
 		flush(t, e)
 	}
-	path := e.filePath(fileWAL, e.sync.syncedPosition().file())
+	path := e.filePath(format.FileWAL, e.sync.syncedPosition().File())
 	w = w.crashed(true)
 	data, err := w.mem.ReadFile(path)
 	must(t, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 const testCopyJobs = 3
@@ -152,7 +153,7 @@ func TestCloseWaitsForAllSteps(t *testing.T) {
 		}
 		close(resume)
 		must(t, errors.Join(<-closed, e.opts.Directory.Close()))
-		if left, err := listFiles(w.mem, e.files.dir, fileSorted); err != nil || len(left) > 0 {
+		if left, err := listFiles(w.mem, e.files.dir, format.FileSorted); err != nil || len(left) > 0 {
 			t.Errorf("sorted files %v are left: %v", left, err)
 		}
 		mustEqual(t, "reopened", contents(t, w.open(manual)), want)
@@ -201,7 +202,7 @@ func TestSealActiveRepeatsARequestThatAnotherWriteHasLost(t *testing.T) {
 		e := w.open(manual)
 		release := make(chan struct{})
 		other := inBackground(func() error {
-			return e.waitWritten(item{build: func() []byte { <-release; return appendControl(nil, ctlRoster, tp{}, nil) }})
+			return e.waitWritten(item{build: func() []byte { <-release; return format.AppendControl(nil, format.CtlRoster, tp{}, nil) }})
 		})
 		sealed := inBackground(e.sealActive)
 		var failed atomic.Bool

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // rewriting sets thresholds at which little data triggers a rewrite.
@@ -333,7 +334,7 @@ func TestSortedFileWriteErrors(t *testing.T) {
 		"full": {env.FaultHooks{WriteVAt: onSorted(func(n int) (int, error) { return 0, syscall.ENOSPC })}, false},
 		"EIO":  {env.FaultHooks{WriteVAt: onSorted(func(n int) (int, error) { return n / 2, syscall.EIO })}, true},
 		"sync": {env.FaultHooks{SyncData: func(name string) error {
-			if filepath.Ext(name) == fileSorted.suffix() {
+			if filepath.Ext(name) == format.FileSorted.Suffix() {
 				return syscall.EIO
 			}
 			return nil
@@ -360,7 +361,7 @@ func TestSortedFileWriteErrors(t *testing.T) {
 
 func onSorted(f func(n int) (int, error)) func(string, int64, int) (int, error) {
 	return func(name string, _ int64, n int) (int, error) {
-		if filepath.Ext(name) == fileSorted.suffix() {
+		if filepath.Ext(name) == format.FileSorted.Suffix() {
 			return f(n)
 		}
 		return n, nil
@@ -377,14 +378,14 @@ func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
 		for _, text := range []string{"12 of 1", "12 of 6"} { // the first run of a file, and the last
 			id := topic(int(text[len(text)-1]-'0'), 0)
 			c := w.crashed(true)
-			flipIn(t, c.mem, fileSorted.suffix(), text, 3)
+			flipIn(t, c.mem, format.FileSorted.Suffix(), text, 3)
 			l, _ := c.open(rewriting).Log(id)
 			if err := l.CheckAt(0, 1<<20); !errors.Is(err, ErrCorrupt) {
 				t.Errorf("%s, with a trailer: %v", text, err)
 			}
 			c = w.crashed(true)
 			removeTrailers(t, c, e)
-			flipIn(t, c.mem, fileSorted.suffix(), text, 3)
+			flipIn(t, c.mem, format.FileSorted.Suffix(), text, 3)
 			if _, _, err := c.tryOpen(rewriting); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), ".sorted") {
 				t.Fatalf("%s: %v", text, err)
 			}
@@ -458,13 +459,13 @@ func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 			t.Fatal(err)
 		}
 		gone := e.seal.dead()
-		if !slices.ContainsFunc(gone, func(id uint32) bool { return e.seal.catalog.infos[id].kind == fileSorted }) {
+		if !slices.ContainsFunc(gone, func(id uint32) bool { return e.seal.catalog.infos[id].kind == format.FileSorted }) {
 			t.Fatalf("no sorted file is dead among %v", gone)
 		}
 		if err := checkpointDead(e, gone); err != nil {
 			t.Fatal(err)
 		}
-		record := position(e.write.publishedEnd.Load()).file()
+		record := position(e.write.publishedEnd.Load()).File()
 		held, release := make(chan struct{}), make(chan struct{})
 		go func() {
 			_ = e.seal.runJob(func() error { close(held); <-release; return nil })

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // scanWindow is how much of a file is read at a time.
@@ -20,21 +21,21 @@ const headWindow = 64 << 10
 // scanner reads the frames of a WAL file or a sorted file sequentially.
 type scanner struct {
 	id     uint32
-	kind   fileKind
+	kind   format.FileKind
 	path   string
 	open   func(string) (env.File, error)
 	handle env.File
 	size   int64
-	header fileHeader
+	header format.FileHeader
 	salt   uint64
 	// first is the first record of a WAL file. It is nil if the header or the first frame is invalid, and firstErr then
 	// holds the cause.
-	first    *walEnd
+	first    *format.WALEnd
 	firstErr error
-	sorted   []fileEnd   // the valid sorted files, which the first frame of a WAL file lists
-	table    []sortedRun // the table in the first frame of a sorted file
-	firstEnd int64       // where the first frame ends
-	surveyed []uint32    // offsets of the frames that replay.controls needs; nil: it must read the whole file
+	sorted   []format.FileEnd // the valid sorted files, which the first frame of a WAL file lists
+	table    []sortedRun      // the table in the first frame of a sorted file
+	firstEnd int64            // where the first frame ends
+	surveyed []uint32         // offsets of the frames that replay.controls needs; nil: it must read the whole file
 	// erased is the file's erasure list. It is empty if the list is invalid, and erasedErr then holds the cause.
 	erased      erasureList
 	erasedErr   error
@@ -52,7 +53,7 @@ func openScanner(open func(string) (env.File, error), path string, directory [16
 	if !ok {
 		return nil, fmt.Errorf("%s is not a WAL file or a sorted file", path)
 	}
-	s := &scanner{id: id, kind: kind, salt: saltOf(directory, id), path: path, open: open}
+	s := &scanner{id: id, kind: kind, salt: format.SaltOf(directory, id), path: path, open: open}
 	h, err := open(s.path)
 	if err != nil {
 		return nil, err
@@ -89,43 +90,43 @@ func (s *scanner) checkErasures(stats erasureStats) *CorruptionError {
 }
 
 func (s *scanner) readFirst() error {
-	b, err := s.bytes(0, fileHeaderLen)
+	b, err := s.bytes(0, format.FileHeaderLen)
 	if err != nil {
 		return err
 	}
-	if err := s.header.decode(s.kind, b); err != nil {
+	if err := s.header.Decode(s.kind, b); err != nil {
 		return err
 	}
-	if s.header.id != s.id {
-		return errFramePosition
+	if s.header.ID != s.id {
+		return format.ErrFramePosition
 	}
-	h, payload, err := s.frame(fileHeaderLen)
+	h, payload, err := s.frame(format.FileHeaderLen)
 	if err != nil {
 		return err
 	}
-	if h.kind != frameControl {
-		return errControl
+	if h.Kind != format.FrameControl {
+		return format.ErrControl
 	}
-	s.firstEnd = fileHeaderLen + h.span()
-	if s.kind == fileSorted {
+	s.firstEnd = format.FileHeaderLen + h.Span()
+	if s.kind == format.FileSorted {
 		s.table, err = decodeTable(payload)
 		return err
 	}
-	c, rest, err := nextControl(payload)
-	if err != nil || c.kind != ctlEnd {
-		return errControl
+	c, rest, err := format.NextControl(payload)
+	if err != nil || c.Kind != format.CtlEnd {
+		return format.ErrControl
 	}
-	first := &walEnd{}
-	if err := first.decode(c.body); err != nil {
+	first := &format.WALEnd{}
+	if err := first.Decode(c.Body); err != nil {
 		return err
 	}
 	s.first = first
 	for len(rest) > 0 {
-		if c, rest, err = nextControl(rest); err != nil {
+		if c, rest, err = format.NextControl(rest); err != nil {
 			return err
 		}
-		if c.kind == ctlSorted {
-			s.sorted = append(s.sorted, c.sorted())
+		if c.Kind == format.CtlSorted {
+			s.sorted = append(s.sorted, c.Sorted())
 		}
 	}
 	return nil
@@ -182,14 +183,14 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	return s.buf[off-s.at:][:n], nil
 }
 
-// frameHeader reads the header at off. It does not verify the frame's checksum.
-func (s *scanner) frameHeader(off int64) (h frameHeader, err error) {
-	raw, err := s.bytes(off, frameHeaderLen)
+// format.FrameHeader reads the header at off. It does not verify the frame's checksum.
+func (s *scanner) frameHeader(off int64) (h format.FrameHeader, err error) {
+	raw, err := s.bytes(off, format.FrameHeaderLen)
 	if err == nil {
-		err = h.decode(raw)
+		err = h.Decode(raw)
 	}
-	if err == nil && h.at != at(s.id, off) {
-		err = errFramePosition
+	if err == nil && h.At != format.At(s.id, off) {
+		err = format.ErrFramePosition
 	}
 	return h, err
 }
@@ -198,57 +199,57 @@ func (s *scanner) frameHeader(off int64) (h frameHeader, err error) {
 //
 // It returns an erased range as one frame without a payload. That has the sequence of the file's last frame. It counts as synced,
 // because only sealed files are erased.
-func (s *scanner) frame(off int64) (frameHeader, []byte, error) {
+func (s *scanner) frame(off int64) (format.FrameHeader, []byte, error) {
 	if r, erased := s.erased.ranges.find(off); erased {
-		h := frameHeader{kind: frameErased, at: at(s.id, off), sequence: s.erased.sequence, synced: at(s.id, r.end)}
+		h := format.FrameHeader{Kind: format.FrameErased, At: format.At(s.id, off), Sequence: s.erased.sequence, Synced: format.At(s.id, r.end)}
 		if off != r.begin {
-			return h, nil, errFramePosition
+			return h, nil, format.ErrFramePosition
 		}
-		h.length = uint32(r.end - off - frameHeaderLen)
+		h.Length = uint32(r.end - off - format.FrameHeaderLen)
 		return h, nil, nil
 	}
 	h, err := s.frameHeader(off)
 	if err != nil {
 		return h, nil, err
 	}
-	whole, err := s.bytes(off, frameHeaderLen+int(h.length))
+	whole, err := s.bytes(off, format.FrameHeaderLen+int(h.Length))
 	if err != nil {
 		return h, nil, err
 	}
-	payload := whole[frameHeaderLen:]
-	return h, payload, checkFrame(&h, whole[:frameHeaderLen], payload, s.salt)
+	payload := whole[format.FrameHeaderLen:]
+	return h, payload, format.CheckFrame(&h, whole[:format.FrameHeaderLen], payload, s.salt)
 }
 
 // resync returns the position of the next intact frame or erased range after off, or limit if there is none.
 //
 // The length in an invalid header cannot be trusted, so resync searches for the frame magic. A match counts only if it
 // is aligned, if the header names this very file and position, and if the salted checksum matches. So neither a stale
-// frame in a recycled file nor a record value that imitates a frame is accepted (see saltOf).
+// frame in a recycled file nor a record value that imitates a frame is accepted (see format.SaltOf).
 func (s *scanner) resync(off, limit int64) (int64, error) {
 	limit = min(limit, s.erased.ranges.nextBegin(off))
-	magic := binary.BigEndian.AppendUint32(nil, frameMagic)
-	for off = alignUp(off + 1); off+frameHeaderLen <= limit; {
+	magic := binary.BigEndian.AppendUint32(nil, format.FrameMagic)
+	for off = format.AlignUp(off + 1); off+format.FrameHeaderLen <= limit; {
 		b, err := s.bytes(off, int(min(scanWindow/2, limit-off)))
 		if err != nil {
 			return limit, err
 		}
 		i := bytes.Index(b, magic)
 		if i < 0 {
-			off = alignUp(off + int64(len(b)) - int64(len(magic)))
-			if int64(len(b)) <= frameHeaderLen {
+			off = format.AlignUp(off + int64(len(b)) - int64(len(magic)))
+			if int64(len(b)) <= format.FrameHeaderLen {
 				return limit, nil
 			}
 			continue
 		}
 		candidate := off + int64(i)
-		if candidate%frameAlign == 0 {
+		if candidate%format.FrameAlign == 0 {
 			if _, _, err := s.frame(candidate); err == nil {
 				return candidate, nil
 			} else if isIO(err) {
 				return limit, err
 			}
 		}
-		off = candidate&^(frameAlign-1) + frameAlign
+		off = candidate&^(format.FrameAlign-1) + format.FrameAlign
 	}
 	return limit, nil
 }
@@ -260,8 +261,8 @@ func (s *scanner) corruptionAt(off int64, cause error) *CorruptionError {
 	if s.erasedErr != nil {
 		c.Detail += "; " + errErasureList.Error()
 	}
-	if h, err := s.frameHeader(off); err == nil && h.kind == frameData {
-		c.Known, c.Log, c.First, c.Last = true, h.log, h.first, h.last
+	if h, err := s.frameHeader(off); err == nil && h.Kind == format.FrameData {
+		c.Known, c.Log, c.First, c.Last = true, h.Log, h.First, h.Last
 	}
 	return c
 }

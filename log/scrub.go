@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -138,7 +139,7 @@ func (s *scrubber) pass() bool {
 
 // file reads one file. more is false if the engine is closed or fails meanwhile.
 func (s *scrubber) file(info fileInfo) (more bool, err error) {
-	if info.kind == fileLinked {
+	if info.kind == format.FileLinked {
 		return s.linkedFile(info.id)
 	}
 	f, err := s.e.files.acquire(info.id) // a reference, so that the file is not reused during the read
@@ -170,10 +171,10 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 			return true, err
 		}
 	}
-	for off := int64(fileHeaderLen); off < info.end; {
+	for off := int64(format.FileHeaderLen); off < info.end; {
 		h, _, err := r.frame(off)
-		next := off + h.span()
-		if err == nil && h.kind == frameErased {
+		next := off + h.Span()
+		if err == nil && h.Kind == format.FrameErased {
 			off = next
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // found is a report of the scrubber.
@@ -126,7 +127,7 @@ func TestScrubReportsCorruptFrameHeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		if _, err := f.WriteVAt([][]byte{{0xff}}, at+crcOffset); err != nil {
+		if _, err := f.WriteVAt([][]byte{{0xff}}, at+format.CRCOffset); err != nil {
 			t.Fatal(err)
 		}
 		corrupt, _ := scrubbed(t, w, e)
@@ -157,7 +158,7 @@ func TestScrubIgnoresDeadRecords(t *testing.T) {
 
 // One bad range of the disk covers frames of several logs, but the first frame's header names at most one.
 func TestScrubFindsEveryLogInACorruptRange(t *testing.T) {
-	for _, skipped := range []int64{0, frameHeaderLen + 100} { // with and without the first header
+	for _, skipped := range []int64{0, format.FrameHeaderLen + 100} { // with and without the first header
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.FileBytes = 32 << 10 })
@@ -171,7 +172,7 @@ func TestScrubFindsEveryLogInACorruptRange(t *testing.T) {
 				appendDurably(t, intact, 5000)
 			}
 			testwait.Idle(t, "seals", func() bool { return e.Stats().Seals >= 1 })
-			from := int64(entries[0].pos) - frameHeaderLen + skipped
+			from := int64(entries[0].pos) - format.FrameHeaderLen + skipped
 			overwriteWAL(t, w, entries[0].file, from, bytes.Repeat([]byte{0xff}, int(int64(entries[2].pos)+500-from)))
 			scrubbed(t, w, e)
 			for range 5 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -198,7 +199,7 @@ func (s *sealer) sealedFiles(linked bool) []fileInfo {
 	defer s.mu.Unlock()
 	var files []fileInfo
 	for _, f := range s.catalog.infos {
-		if linked || f.kind != fileLinked {
+		if linked || f.kind != format.FileLinked {
 			files = append(files, *f)
 		}
 	}
@@ -264,9 +265,9 @@ func (s *sealer) run() {
 // stores its number (buildChange). From then on recovery expects that file, so its directory entry must be durable.
 func durableBeforeSeal(f *file) position {
 	if f.last {
-		return at(f.id, f.end)
+		return format.At(f.id, f.end)
 	}
-	return at(f.id+1, 0)
+	return format.At(f.id+1, 0)
 }
 
 // reportFailure reports a failed seal, which is normally retried when retry is called. But with a corrupt index no file
@@ -358,7 +359,7 @@ func (s *sealer) seal(f *file) error {
 	s.e.counts.seals.Add(1)
 	s.finish(f, b) // callers of wait rely on everything above
 	s.checkLive(captures)
-	s.e.flow.sealed(alignUp(f.end))
+	s.e.flow.sealed(format.AlignUp(f.end))
 	if s.e.opts.Events.Sealed != nil {
 		s.e.opts.Events.Sealed(f.id, f.end, entries)
 	}

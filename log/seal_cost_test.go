@@ -120,7 +120,7 @@ func TestNoPreallocationBeyondFileEnd(t *testing.T) {
 		for range 60 {
 			mustAppend(t, l, spec{size: 512 << 10})
 		}
-		files := int64(position(e.write.publishedEnd.Load()).file())
+		files := int64(position(e.write.publishedEnd.Load()).File())
 		var sum int64
 		for _, n := range steps {
 			sum += n

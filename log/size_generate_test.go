@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // sizedGenerator writes the keys of an index in order, to tables that are ingested together.
@@ -55,7 +56,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g.eachFile(keyFrames, nil, func(f *sizedFile) []byte {
 		var frames frameMap
 		for _, frame := range y.frames(f, 0, f.end) {
-			frames = append(frames, mappedFrame{sizedLog(frame.log), uint32(frame.pos + frameHeaderLen), uint32(frame.end() - frame.pos - frameHeaderLen)})
+			frames = append(frames, mappedFrame{sizedLog(frame.log), uint32(frame.pos + format.FrameHeaderLen), uint32(frame.end() - frame.pos - format.FrameHeaderLen)})
 		}
 		return frames.encode()
 	})
@@ -73,10 +74,10 @@ func (y *sizedLayout) writeLastWAL(t testing.TB, dir string) *sizedFile {
 	var checkpoints []byte
 	for i := range y.rates {
 		cp := checkpoint{meta: y.meta(i), state: sizedState}
-		checkpoints = appendControl(checkpoints, ctlCheckpoint, sizedLog(i), cp.encode())
+		checkpoints = format.AppendControl(checkpoints, format.CtlCheckpoint, sizedLog(i), cp.encode())
 	}
-	header := fileHeader{id: y.lastWAL, directory: y.directory, created: testTime.UnixMilli()}
-	b := y.appendControlFrame(header.encode(), y.lastWAL, sequence+1, y.appendFileList(nil, y.files))
+	header := format.FileHeader{ID: y.lastWAL, Directory: y.directory, Created: testTime.UnixMilli()}
+	b := y.appendControlFrame(header.Encode(), y.lastWAL, sequence+1, y.appendFileList(nil, y.files))
 	b = y.appendControlFrame(b, y.lastWAL, sequence+2, checkpoints)
 	must(t, os.MkdirAll(filepath.Join(dir, walDir), 0o700))
 	must(t, os.WriteFile(filepath.Join(dir, walDir, fileName(y.lastWAL)), b, 0o600))

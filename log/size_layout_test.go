@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 const (
@@ -56,7 +57,7 @@ type sizedFrame struct {
 	pos      int64
 }
 
-func (f sizedFrame) end() int64 { return f.pos + frameHeaderLen + (f.to-f.from)*sizedBatchBytes }
+func (f sizedFrame) end() int64 { return f.pos + format.FrameHeaderLen + (f.to-f.from)*sizedBatchBytes }
 
 func sizedLog(i int) tp { return topic(1+i/100, int32(i%100)) }
 
@@ -119,7 +120,7 @@ func (y *sizedLayout) batchesIn(f *sizedFile, log int) int64 {
 
 // sortedRunBytes returns the size of a run's frames in a sorted file.
 func sortedRunBytes(batches int64) int64 {
-	return batches*sizedBatchBytes + (batches+sizedFrameBatches-1)/sizedFrameBatches*frameHeaderLen
+	return batches*sizedBatchBytes + (batches+sizedFrameBatches-1)/sizedFrameBatches*format.FrameHeaderLen
 }
 
 func (y *sizedLayout) timeOf(log int, batch int64) int64 {
@@ -161,13 +162,13 @@ func (y *sizedLayout) addSorted(output sizedFile, source uint32, fileBytes int64
 		}
 		y.lastWAL++
 		f.id = y.lastWAL
-		f.kind = fileSorted
+		f.kind = format.FileSorted
 		f.toLog = i + 1
 		f.sourceWAL = source
 		f.total = f.live
 		f.sort.settled = true
 		f.firstSequence = 1
-		y.add(f, f.runs*(controlHeaderLen+sortedRunLen))
+		y.add(f, f.runs*(format.ControlHeaderLen+format.SortedRunLen))
 		f = output
 		f.fromLog = i + 1
 	}
@@ -189,13 +190,13 @@ func (y *sizedLayout) planWAL() {
 		f.sequence = sequence
 		f.live = f.frames * sizedBatchBytes
 		f.payload = f.live
-		f.end = f.live + f.frames*frameHeaderLen
-		y.add(f, controlHeaderLen+walEndLen+step*fileEndLen)
+		f.end = f.live + f.frames*format.FrameHeaderLen
+		y.add(f, format.ControlHeaderLen+format.WALEndLen+step*format.FileEndLen)
 	}
 }
 
 func (y *sizedLayout) add(f sizedFile, firstPayload int) {
-	f.dataStart = fileHeaderLen + alignUp(frameHeaderLen+int64(firstPayload))
+	f.dataStart = format.FileHeaderLen + format.AlignUp(format.FrameHeaderLen+int64(firstPayload))
 	f.end += f.dataStart
 	y.runs += int64(f.runs)
 	y.files = append(y.files, &f)
@@ -220,7 +221,7 @@ func (y *sizedLayout) placer(f *sizedFile) *framePlacer {
 			if k == len(rounds) {
 				rounds = append(rounds, 0)
 			}
-			rounds[k] += frameHeaderLen + sizedBatchBytes
+			rounds[k] += format.FrameHeaderLen + sizedBatchBytes
 		}
 	}
 	for k, bytes := range rounds {
@@ -270,7 +271,7 @@ func (y *sizedLayout) frames(f *sizedFile, begin, end int64) (frames []sizedFram
 func (y *sizedLayout) entry(f *sizedFile, frame sizedFrame) entry {
 	return entry{
 		base: offset(frame.from * sizedBatchRecords), last: offset(frame.to*sizedBatchRecords - 1), maxTime: y.timeOf(frame.log, frame.to-1),
-		file: f.id, pos: uint32(frame.pos + frameHeaderLen), length: uint32((frame.to - frame.from) * sizedBatchBytes),
+		file: f.id, pos: uint32(frame.pos + format.FrameHeaderLen), length: uint32((frame.to - frame.from) * sizedBatchBytes),
 	}
 }
 
@@ -302,8 +303,8 @@ func (y *sizedLayout) head(f *sizedFile) []byte {
 	} else {
 		body = y.appendFileList(nil, y.files[:f.fromStep])
 	}
-	header := fileHeader{kind: f.kind, id: f.id, directory: y.directory, created: testTime.UnixMilli()}
-	return y.appendControlFrame(header.encode(), f.id, f.firstSequence, body)
+	header := format.FileHeader{Kind: f.kind, ID: f.id, Directory: y.directory, Created: testTime.UnixMilli()}
+	return y.appendControlFrame(header.Encode(), f.id, f.firstSequence, body)
 }
 
 // trailer returns the frame after the end of a sorted file.
@@ -318,36 +319,36 @@ func (y *sizedLayout) trailer(f *sizedFile) []byte {
 		run := &sorted.entries[len(sorted.entries)-1]
 		*run = append(*run, y.entry(f, frame))
 	}
-	return y.controlFrame(at(f.id, f.end), 0, sorted.encodeTrailer())
+	return y.controlFrame(format.At(f.id, f.end), 0, sorted.encodeTrailer())
 }
 
 // appendFileList appends the first records of the WAL file that follows some files.
 func (y *sizedLayout) appendFileList(dst []byte, before []*sizedFile) []byte {
-	end := walEnd{reason: endFirst}
+	end := format.WALEnd{Reason: format.EndFirst}
 	var wal, sorted []byte
 	for _, f := range before {
-		record := appendSorted(nil, fileEnd{f.id, uint32(f.end)})
+		record := format.AppendSorted(nil, format.FileEnd{ID: f.id, End: uint32(f.end)})
 		if y.sorted {
 			sorted = append(sorted, record...)
-			end = walEnd{prev: at(f.sourceWAL, fileHeaderLen), sequence: 1, reason: endFull}
+			end = format.WALEnd{Prev: format.At(f.sourceWAL, format.FileHeaderLen), Sequence: 1, Reason: format.EndFull}
 		} else {
-			wal = append(wal, record[controlHeaderLen:]...)
-			end = walEnd{prev: at(f.id, f.end), sequence: f.sequence, reason: endFull}
+			wal = append(wal, record[format.ControlHeaderLen:]...)
+			end = format.WALEnd{Prev: format.At(f.id, f.end), Sequence: f.sequence, Reason: format.EndFull}
 		}
 	}
-	return append(appendControl(dst, ctlEnd, tp{}, end.append(nil, wal)), sorted...)
+	return append(format.AppendControl(dst, format.CtlEnd, tp{}, end.Append(nil, wal)), sorted...)
 }
 
 func (y *sizedLayout) appendControlFrame(file []byte, id uint32, sequence uint64, body []byte) []byte {
-	return append(file, y.controlFrame(at(id, int64(len(file))), sequence, body)...)
+	return append(file, y.controlFrame(format.At(id, int64(len(file))), sequence, body)...)
 }
 
 func (y *sizedLayout) controlFrame(p position, sequence uint64, body []byte) []byte {
-	h := frameHeader{kind: frameControl, at: p, sequence: sequence, epoch: -1, maxTime: -1, length: uint32(len(body))}
-	raw := make([]byte, h.span())
-	h.encode(raw)
-	copy(raw[frameHeaderLen:], body)
-	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(saltOf(y.directory, p.file()), raw), crcTable, body))
+	h := format.FrameHeader{Kind: format.FrameControl, At: p, Sequence: sequence, Epoch: -1, MaxTime: -1, Length: uint32(len(body))}
+	raw := make([]byte, h.Span())
+	h.Encode(raw)
+	copy(raw[format.FrameHeaderLen:], body)
+	binary.BigEndian.PutUint32(raw[format.CRCOffset:], crc32.Update(format.FrameChecksum(format.SaltOf(y.directory, p.File()), raw), format.CRCTable, body))
 	return raw
 }
 
@@ -359,28 +360,28 @@ func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, frame sizedFr
 		}
 	}
 	e := y.entry(f, frame)
-	h := frameHeader{
-		kind: frameData, at: at(f.id, frame.pos), sequence: f.firstSequence, log: sizedLog(frame.log), first: e.base, last: e.last,
-		maxTime: e.maxTime, batches: uint32(frame.to - frame.from), length: e.length,
+	h := format.FrameHeader{
+		Kind: format.FrameData, At: format.At(f.id, frame.pos), Sequence: f.firstSequence, Log: sizedLog(frame.log), First: e.base, Last: e.last,
+		MaxTime: e.maxTime, Batches: uint32(frame.to - frame.from), Length: e.length,
 	}
 	if !y.sorted {
-		h.sequence += 1 + uint64(frame.pos-f.dataStart)/(frameHeaderLen+sizedBatchBytes)
-		h.synced = h.at
+		h.Sequence += 1 + uint64(frame.pos-f.dataStart)/(format.FrameHeaderLen+sizedBatchBytes)
+		h.Synced = h.At
 	}
-	var raw [frameHeaderLen]byte
-	h.encode(raw[:])
-	crc := frameChecksum(saltOf(y.directory, f.id), raw[:])
+	var raw [format.FrameHeaderLen]byte
+	h.Encode(raw[:])
+	crc := format.FrameChecksum(format.SaltOf(y.directory, f.id), raw[:])
 	records := y.template.RecordBytes()
 	for k := frame.from; k < frame.to; k++ {
 		at := int64(e.pos) + (k-frame.from)*sizedBatchBytes
 		if pos < int64(e.pos) || pos < at+kafkaproto.BatchHeaderLen && at < pos+int64(len(p)) {
 			header := y.batchHeader(frame.log, k)
-			crc = crc32.Update(crc, crcTable, header[:kafkaproto.PrefixLen])
+			crc = crc32.Update(crc, format.CRCTable, header[:kafkaproto.PrefixLen])
 			put(header, at)
 		}
 		put(records, at+kafkaproto.BatchHeaderLen)
 	}
-	binary.BigEndian.PutUint32(raw[crcOffset:], crc)
+	binary.BigEndian.PutUint32(raw[format.CRCOffset:], crc)
 	put(raw[:], frame.pos)
 }
 
@@ -390,7 +391,7 @@ func (y *sizedLayout) batchHeader(log int, batch int64) kafkaproto.Batch {
 	b.SetBaseOffset(offset(batch * sizedBatchRecords))
 	binary.BigEndian.PutUint64(b[baseTimeAt:], uint64(y.timeOf(log, batch)))
 	binary.BigEndian.PutUint64(b[maxTimeAt:], uint64(y.timeOf(log, batch)))
-	binary.BigEndian.PutUint32(b[crcAt:], crc32.Update(crc32.Checksum(b[kafkaproto.PrefixLen:], crcTable), crcTable, y.template.RecordBytes()))
+	binary.BigEndian.PutUint32(b[crcAt:], crc32.Update(crc32.Checksum(b[kafkaproto.PrefixLen:], format.CRCTable), format.CRCTable, y.template.RecordBytes()))
 	return b
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 var (
@@ -268,7 +269,7 @@ func (n *sizedNode) loseIndex() {
 	n.install()
 	must(n.t, os.RemoveAll(filepath.Join(n.dir, indexDir)))
 	for _, f := range n.y.files { // only a rebuild reads the trailers, and they take real blocks
-		if f.kind == fileSorted {
+		if f.kind == format.FileSorted {
 			h, err := os.OpenFile(filepath.Join(n.dir, walDir, f.name()), os.O_WRONLY, 0)
 			must(n.t, err)
 			_, err = h.WriteAt(n.y.trailer(f), f.end)

@@ -20,7 +20,11 @@ package log
 //
 // The state of a file is only a hint. If it is lost, the file is examined again by its index entries, and copied only if it has short runs.
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/streambus/streambus/log/internal/format"
+)
 
 const (
 	// A run's frames are adjacent if the bytes between them are at most a header and a sync mark, or this fraction of the frame.
@@ -52,7 +56,7 @@ type runShape struct{ bytes, parts, end int64 }
 
 func (s *runShape) add(e *entry) {
 	gap := int64(e.pos) - s.end
-	if s.parts == 0 || gap > max(2*frameHeaderLen+frameAlign, int64(e.length)/frameBytesPerGap) {
+	if s.parts == 0 || gap > max(2*format.FrameHeaderLen+format.FrameAlign, int64(e.length)/frameBytesPerGap) {
 		s.parts++
 	}
 	s.bytes += int64(e.length)
@@ -90,7 +94,7 @@ func (b *indexChange) setSortState() {
 	}
 	remainder := *f // as it would be without the short runs, whose headers are then dead too
 	remainder.frames = longFrames
-	if limits.keepsLongRuns(&remainder, long-(f.frames-longFrames)*frameHeaderLen) {
+	if limits.keepsLongRuns(&remainder, long-(f.frames-longFrames)*format.FrameHeaderLen) {
 		f.frames = longFrames
 		f.staying = long
 		f.sort.settled = long == f.live

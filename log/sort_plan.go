@@ -5,6 +5,8 @@ package log
 import (
 	"slices"
 	"time"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // A record expires soon if that happens by the next retention check, or within this fraction of its age.
@@ -71,7 +73,7 @@ func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned
 
 func (c *rewriter) isLong(r *sourceRun, f *fileInfo) (bool, error) {
 	limits := c.e.opts.fileLimits()
-	if f.kind != fileWAL || r.bytes < limits.longBytes() {
+	if f.kind != format.FileWAL || r.bytes < limits.longBytes() {
 		return r.bytes >= limits.longBytes(), nil
 	}
 	var shape runShape

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // The sizes of these tests are 1/64 of the real ones, except that files hold fewer batches.
@@ -52,7 +53,7 @@ func (r *sortRun) append(l *Log, size int) {
 
 // fillFile appends to random logs until the active file is sealed.
 func (r *sortRun) fillFile(size int) {
-	active := func() uint32 { return position(r.e.write.publishedEnd.Load()).file() }
+	active := func() uint32 { return position(r.e.write.publishedEnd.Load()).File() }
 	for file := active(); active() == file; {
 		r.append(r.logs[r.rng.IntN(len(r.logs))], size)
 	}
@@ -80,7 +81,7 @@ func (r *sortRun) produce(files, size int) {
 func (r *sortRun) parts(l *Log) (n int) {
 	var last entry
 	must(r.t, r.e.index.entries(l.id, 0, 1<<60, func(e *entry) (bool, error) {
-		if e.file != last.file || e.pos-last.pos-last.length >= frameHeaderLen+frameAlign {
+		if e.file != last.file || e.pos-last.pos-last.length >= format.FrameHeaderLen+format.FrameAlign {
 			n++
 		}
 		last = *e

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -39,17 +40,14 @@ type sortedRun struct {
 	runOrigin
 }
 
-// sortedRunLen is the length of a run's record in the table.
-const sortedRunLen = 8 + 8 + 8 + 4 + 1
-
 func (r *sortedRun) append(dst []byte) []byte {
 	be := binary.BigEndian
-	b := make([]byte, 0, sortedRunLen)
+	b := make([]byte, 0, format.SortedRunLen)
 	b = be.AppendUint64(b, r.incarnation)
 	b = be.AppendUint64(b, uint64(r.first))
 	b = be.AppendUint64(b, uint64(r.last))
 	b = be.AppendUint32(b, r.sourceWAL)
-	return appendControl(dst, ctlRun, r.log, append(b, flagByte(r.cleaned)))
+	return format.AppendControl(dst, format.CtlRun, r.log, append(b, flagByte(r.cleaned)))
 }
 
 func (r *sortedRun) String() string {
@@ -58,20 +56,20 @@ func (r *sortedRun) String() string {
 
 func decodeTable(payload []byte) (table []sortedRun, err error) {
 	for len(payload) > 0 {
-		var c control
-		if c, payload, err = nextControl(payload); err != nil {
+		var c format.Control
+		if c, payload, err = format.NextControl(payload); err != nil {
 			return nil, err
 		}
-		if c.kind != ctlRun {
-			return nil, errControl
+		if c.Kind != format.CtlRun {
+			return nil, format.ErrControl
 		}
 		be := binary.BigEndian
 		r := sortedRun{
-			log: c.log, incarnation: be.Uint64(c.body), first: offset(be.Uint64(c.body[8:])), last: offset(be.Uint64(c.body[16:])),
-			runOrigin: runOrigin{be.Uint32(c.body[24:]), c.body[28]&1 != 0},
+			log: c.Log, incarnation: be.Uint64(c.Body), first: offset(be.Uint64(c.Body[8:])), last: offset(be.Uint64(c.Body[16:])),
+			runOrigin: runOrigin{be.Uint32(c.Body[24:]), c.Body[28]&1 != 0},
 		}
 		if r.first < 0 || r.last < r.first {
-			return nil, errControl
+			return nil, format.ErrControl
 		}
 		table = append(table, r)
 	}
@@ -113,11 +111,11 @@ type sortedWriter struct {
 	salt     uint64
 	floor    int64 // free space that must be left
 	run      int
-	head     frameHeader // of the open frame, to which add adds; length 0 if there is none
-	raw      []byte      // bytes of the open frame: header and batches
-	buf      []byte      // closed frames that are not written yet
-	pos      int64       // where buf belongs in the file
-	unsynced int64       // written since the last sync
+	head     format.FrameHeader // of the open frame, to which add adds; length 0 if there is none
+	raw      []byte             // bytes of the open frame: header and batches
+	buf      []byte             // closed frames that are not written yet
+	pos      int64              // where buf belongs in the file
+	unsynced int64              // written since the last sync
 }
 
 // createSorted creates the file and writes its table.
@@ -133,16 +131,16 @@ func createSorted(j *job, table []sortedRun, class diskspace.Class) (*sortedWrit
 		worker: j.worker,
 		cause:  jobCauses[j.kind],
 		floor:  e.Disk().floor(class),
-		out:    sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, fileSorted)},
-		salt:   saltOf(directory, id),
+		out:    sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, format.FileSorted)},
+		salt:   format.SaltOf(directory, id),
 	}
 	w.handle, err = e.opts.Space.FS(class).Create(w.out.file.path)
 	if err != nil {
 		e.files.forget(id)
 		return nil, err
 	}
-	header := fileHeader{kind: fileSorted, id: id, directory: directory, created: e.env.Clock.Now().UnixMilli()}
-	w.buf = append(w.buf, header.encode()...)
+	header := format.FileHeader{Kind: format.FileSorted, ID: id, Directory: directory, Created: e.env.Clock.Now().UnixMilli()}
+	w.buf = append(w.buf, header.Encode()...)
 	var body []byte
 	for i := range table {
 		body = table[i].append(body)
@@ -152,8 +150,8 @@ func createSorted(j *job, table []sortedRun, class diskspace.Class) (*sortedWrit
 
 // addControlFrame requires that no frame is open.
 func (w *sortedWriter) addControlFrame(payload []byte) error {
-	w.head = frameHeader{kind: frameControl, epoch: -1, maxTime: -1, length: uint32(len(payload))}
-	w.raw = append(make([]byte, frameHeaderLen), payload...)
+	w.head = format.FrameHeader{Kind: format.FrameControl, Epoch: -1, MaxTime: -1, Length: uint32(len(payload))}
+	w.raw = append(make([]byte, format.FrameHeaderLen), payload...)
 	return w.closeFrame()
 }
 
@@ -163,27 +161,27 @@ func (w *sortedWriter) remove() error {
 }
 
 // add adds a batch to the run. from is the header of the frame that it was read from. The bytes are copied.
-func (w *sortedWriter) add(b kafkaproto.Batch, from *frameHeader) error {
-	if w.head.length > 0 && int(w.head.length)+len(b) > sortedFrameBytes {
+func (w *sortedWriter) add(b kafkaproto.Batch, from *format.FrameHeader) error {
+	if w.head.Length > 0 && int(w.head.Length)+len(b) > sortedFrameBytes {
 		if err := w.closeFrame(); err != nil {
 			return err
 		}
 	}
 	h := &w.head
-	if h.length == 0 {
-		*h = frameHeader{kind: frameData, log: w.out.table[w.run].log, first: b.BaseOffset(), maxTime: writtenAt(0)}
-		w.raw = append(w.raw[:0], make([]byte, frameHeaderLen)...)
+	if h.Length == 0 {
+		*h = format.FrameHeader{Kind: format.FrameData, Log: w.out.table[w.run].log, First: b.BaseOffset(), MaxTime: writtenAt(0)}
+		w.raw = append(w.raw[:0], make([]byte, format.FrameHeaderLen)...)
 	}
 	w.raw = append(w.raw, b...)
-	h.length += uint32(len(b))
-	h.batches++
-	h.last, h.epoch = b.LastOffset(), int32(b.PartitionLeaderEpoch())
+	h.Length += uint32(len(b))
+	h.Batches++
+	h.Last, h.Epoch = b.LastOffset(), int32(b.PartitionLeaderEpoch())
 	t := int64(b.MaxTimestamp())
 	if t < 0 {
-		t = writtenAt(millis(from.maxTime))
+		t = writtenAt(millis(from.MaxTime))
 	}
-	h.maxTime = max(h.maxTime, t)
-	h.sequence = max(h.sequence, from.sequence)
+	h.MaxTime = max(h.MaxTime, t)
+	h.Sequence = max(h.Sequence, from.Sequence)
 	return nil
 }
 
@@ -200,30 +198,30 @@ func (w *sortedWriter) size() int64 { return w.pos + int64(len(w.buf)) + int64(l
 // closeFrame completes the open frame, and writes the closed frames if there are enough of them.
 func (w *sortedWriter) closeFrame() error {
 	h := &w.head
-	if h.length == 0 && h.kind == frameData || len(w.raw) == 0 {
+	if h.Length == 0 && h.Kind == format.FrameData || len(w.raw) == 0 {
 		return nil
 	}
 	off := w.pos + int64(len(w.buf))
-	h.at = at(w.out.id, off)
-	h.encode(w.raw)
-	crc := frameChecksum(w.salt, w.raw)
-	if h.kind == frameControl {
-		crc = crc32.Update(crc, crcTable, w.raw[frameHeaderLen:])
+	h.At = format.At(w.out.id, off)
+	h.Encode(w.raw)
+	crc := format.FrameChecksum(w.salt, w.raw)
+	if h.Kind == format.FrameControl {
+		crc = crc32.Update(crc, format.CRCTable, w.raw[format.FrameHeaderLen:])
 	} else {
-		for rest := w.raw[frameHeaderLen:]; len(rest) > 0; {
+		for rest := w.raw[format.FrameHeaderLen:]; len(rest) > 0; {
 			b, tail, err := kafkaproto.NextBatch(rest)
 			if err != nil {
 				return err
 			}
-			crc = crc32.Update(crc, crcTable, b[:kafkaproto.PrefixLen])
+			crc = crc32.Update(crc, format.CRCTable, b[:kafkaproto.PrefixLen])
 			rest = tail
 		}
 		w.out.entries[w.run] = append(w.out.entries[w.run], entryOf(h))
 	}
-	binary.BigEndian.PutUint32(w.raw[crcOffset:], crc)
+	binary.BigEndian.PutUint32(w.raw[format.CRCOffset:], crc)
 	w.buf = append(w.buf, w.raw...)
-	w.buf = append(w.buf, zeros[:alignUp(int64(len(w.buf)))-int64(len(w.buf))]...)
-	*h, w.raw = frameHeader{}, w.raw[:0]
+	w.buf = append(w.buf, zeros[:format.AlignUp(int64(len(w.buf)))-int64(len(w.buf))]...)
+	*h, w.raw = format.FrameHeader{}, w.raw[:0]
 	return w.writePieces()
 }
 
@@ -247,10 +245,10 @@ func (w *sortedWriter) writePieces() error {
 }
 
 // entryOf returns the index entry of a data frame.
-func entryOf(h *frameHeader) entry {
+func entryOf(h *format.FrameHeader) entry {
 	return entry{
-		base: h.first, last: h.last, maxTime: h.maxTime, file: h.at.file(),
-		pos: uint32(h.at.off() + frameHeaderLen), length: h.length, epoch: h.epoch,
+		base: h.First, last: h.Last, maxTime: h.MaxTime, file: h.At.File(),
+		pos: uint32(h.At.Offset() + format.FrameHeaderLen), length: h.Length, epoch: h.Epoch,
 	}
 }
 
@@ -324,8 +322,8 @@ func (w *sortedWriter) finish() (*sortedFile, error) {
 // are added to the file's holes.
 //
 // Otherwise it reads no frames if the file has a trailer. Their corruption is then left to reads and the scrubber, as with an intact index.
-func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sortedFile, error) {
-	path := e.filePath(fileSorted, listed.id)
+func loadSorted(e *Engine, listed format.FileEnd, accept func(*CorruptionError)) (*sortedFile, error) {
+	path := e.filePath(format.FileSorted, listed.ID)
 	s, err := openScanner(e.fs.Open, path, e.opts.Directory.ID())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &CorruptionError{File: path, Detail: errFileGone.Error()}
@@ -337,10 +335,10 @@ func loadSorted(e *Engine, listed fileEnd, accept func(*CorruptionError)) (*sort
 	if s.firstErr != nil {
 		return nil, s.corruptionAt(0, s.firstErr)
 	}
-	if s.size < int64(listed.end) {
+	if s.size < int64(listed.End) {
 		return nil, s.corruptionAt(s.size, errFileShort)
 	}
-	f := &sortedFile{id: listed.id, end: int64(listed.end), table: s.table}
+	f := &sortedFile{id: listed.ID, end: int64(listed.End), table: s.table}
 	if accept == nil {
 		f.entries, err = s.readTrailer(f.end)
 	}
@@ -373,20 +371,20 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 	}
 	for off := s.firstEnd; off < f.end; {
 		h, _, err := s.frame(off)
-		if err == nil && h.kind == frameErased {
-			f.erased += h.span()
-			off, erased = off+h.span(), true
+		if err == nil && h.Kind == format.FrameErased {
+			f.erased += h.Span()
+			off, erased = off+h.Span(), true
 			continue
 		}
 		// Beside an erased range, the table cannot tell which offsets were lost. The frame's header can, if it is intact.
-		_, headerIntact := errors.AsType[*badBatchError](err)
+		_, headerIntact := errors.AsType[*format.BadBatchError](err)
 		headerIntact = headerIntact && s.hasErasures
 		i := at
 		if err == nil || headerIntact {
-			for i < len(f.table) && (f.table[i].log != h.log || f.table[i].last < h.first) {
+			for i < len(f.table) && (f.table[i].log != h.Log || f.table[i].last < h.First) {
 				i++
 			}
-			if i == len(f.table) || h.first < f.table[i].first || h.last > f.table[i].last {
+			if i == len(f.table) || h.First < f.table[i].first || h.Last > f.table[i].last {
 				err, headerIntact = errTable, false
 			}
 		}
@@ -397,8 +395,8 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 			return s.corruptionAt(off, err)
 		case headerIntact:
 			accept(s.corruptionAt(off, err))
-			skipTo(i, h.first)
-			f.holes = append(f.holes, logHole{h.log, hole{first: h.first, last: h.last, file: f.id, pos: off}})
+			skipTo(i, h.First)
+			f.holes = append(f.holes, logHole{h.Log, hole{first: h.First, last: h.Last, file: f.id, pos: off}})
 		case err != nil:
 			accept(s.corruptionAt(off, err))
 			if corruptFrom < 0 {
@@ -409,10 +407,10 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 			}
 			continue
 		default:
-			skipTo(i, h.first)
+			skipTo(i, h.First)
 			f.entries[i] = append(f.entries[i], entryOf(&h))
 		}
-		off += h.span()
+		off += h.Span()
 	}
 	skipTo(len(f.table), 0)
 	return nil

@@ -3,6 +3,8 @@ package log
 import (
 	"iter"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How a rewrite atomically replaces records with their copies
@@ -48,7 +50,7 @@ func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
 	}
 	var body []byte
 	for _, f := range files {
-		body = appendSorted(body, fileEnd{f.id, uint32(f.end)})
+		body = format.AppendSorted(body, format.FileEnd{ID: f.id, End: uint32(f.end)})
 	}
 	if err := s.e.waitWritten(item{data: body}); err != nil {
 		return false, err
@@ -119,7 +121,7 @@ func (b *indexChange) addSortedFile(f *sortedFile) {
 	if len(f.holes) == 0 {
 		b.set(fileKey(keyFrames, f.id), f.frameMap().encode())
 	}
-	b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
+	b.infos[f.id] = &fileInfo{id: f.id, kind: format.FileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
 	b.infos[f.id].sort = f.sort
 }
 

@@ -6,6 +6,7 @@ package log
 import (
 	"encoding/binary"
 
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -26,7 +27,7 @@ func (f *sortedFile) encodeTrailer() []byte {
 			maxTime = e.maxTime
 		}
 	}
-	return appendControl(nil, ctlFrames, tp{}, b)
+	return format.AppendControl(nil, format.CtlFrames, tp{}, b)
 }
 
 // readTrailer returns the entries of a sorted file's runs, except for erased frames. It returns nil if the file has no usable trailer.
@@ -43,14 +44,14 @@ func (s *scanner) readTrailer(end int64) ([][]entry, error) {
 	if isIO(err) {
 		return nil, err
 	}
-	if err != nil || h.kind != frameControl {
+	if err != nil || h.Kind != format.FrameControl {
 		return nil, nil
 	}
-	c, _, err := nextControl(payload)
-	if err != nil || c.kind != ctlFrames {
+	c, _, err := format.NextControl(payload)
+	if err != nil || c.Kind != format.CtlFrames {
 		return nil, nil
 	}
-	return s.decodeTrailer(c.body, end), nil
+	return s.decodeTrailer(c.Body, end), nil
 }
 
 // decodeTrailer returns nil unless the frames agree with the table, and fill the file up to end.
@@ -67,7 +68,7 @@ func (s *scanner) decodeTrailer(body []byte, end int64) [][]entry {
 		runs[i] = make([]entry, 0, count)
 		next := s.table[i].first
 		for range count {
-			e := entry{file: s.id, pos: uint32(off + frameHeaderLen), length: uint32(r.Uint())}
+			e := entry{file: s.id, pos: uint32(off + format.FrameHeaderLen), length: uint32(r.Uint())}
 			e.base = next + offset(r.Uint())
 			e.last = e.base + offset(r.Uint())
 			e.maxTime = maxTime + r.Int()
@@ -78,7 +79,7 @@ func (s *scanner) decodeTrailer(body []byte, end int64) [][]entry {
 			if !s.erased.ranges.contains(off) {
 				runs[i] = append(runs[i], e)
 			}
-			off = alignUp(off + frameHeaderLen + int64(e.length))
+			off = format.AlignUp(off + format.FrameHeaderLen + int64(e.length))
 			next = e.last + 1
 			maxTime = e.maxTime
 		}

@@ -188,7 +188,7 @@ type checkpoint struct {
 	meta    meta
 	state   []byte
 	aborted []AbortedTxn
-	// prefix is rareState.deletedPrefix. It is written as a separate record (ctlStart), because older releases could
+	// prefix is rareState.deletedPrefix. It is written as a separate record (format.CtlStart), because older releases could
 	// not decode it as a part of the checkpoint.
 	prefix *segment
 	// tiered is Log.Tiered, in records of its own for the same reason.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // These benchmarks report the storage engine's costs as counts, bytes and CPU time. Run them with -benchtime 1x.
@@ -238,7 +239,7 @@ func BenchmarkStorageManyFiles(b *testing.B) {
 	for range 80_000 {
 		id, err := e.write.nextFileNumber()
 		s.must(err)
-		e.files.add(id, fileWAL)
+		e.files.add(id, format.FileWAL)
 		e.files.list(id, DefaultFileBytes)
 		e.seal.mu.Lock()
 		e.seal.catalog.put(&fileInfo{id: id, sourceWAL: id, end: DefaultFileBytes, live: DefaultFileBytes, runs: 100})

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 const (
@@ -86,7 +87,7 @@ func (s *survey) examine(f *fileInfo) (filled, scattered bool, err error) {
 	holes := max(f.end-layout.Allocated, 0)
 	scattered = layout.Extents > freeExtents+f.end/minMeanExtentBytes || s.previous > 0 && layout.Extents > freeExtents+f.end/targetExtentBytes
 	if holes > 0 || f.erasure.freed > 0 {
-		list, err := readErasureList(s.e.fs.Open, path, saltOf(s.e.files.directory, f.id))
+		list, err := readErasureList(s.e.fs.Open, path, format.SaltOf(s.e.files.directory, f.id))
 		if err != nil || list.ranges.bytes() < f.erasure.listed {
 			return false, false, err // the scrubber has such a file rewritten
 		}

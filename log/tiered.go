@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Tiered describes the part of a log that is in an object store. Such a log has a log start offset and a local log
@@ -37,11 +38,11 @@ func (c Carried) SetEnd(end kafkaproto.Offset) error {
 	return l.writeControl(never, func() ([]byte, error) {
 		var body []byte
 		if t := l.rare().tiered; t == nil {
-			body = appendControlInt(body, ctlLogStart, l.id, int64(l.start))
+			body = format.AppendControlInt(body, format.CtlLogStart, l.id, int64(l.start))
 		} else if t.End == end {
 			return nil, nil
 		}
-		return appendControlInt(body, ctlTieredEnd, l.id, int64(end)), nil
+		return format.AppendControlInt(body, format.CtlTieredEnd, l.id, int64(end)), nil
 	})
 }
 
@@ -53,7 +54,7 @@ func (c Carried) Forget() error {
 		if l.rare().tiered == nil {
 			return nil, nil
 		}
-		return appendControlInt(nil, ctlTieredEnd, l.id, int64(kafkaproto.NoOffset)), nil
+		return format.AppendControlInt(nil, format.CtlTieredEnd, l.id, int64(kafkaproto.NoOffset)), nil
 	})
 }
 
@@ -79,7 +80,7 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 		l.next = t.End
 		body := appendTiered(nil, l.id, &t)
 		body = appendStart(body, l.id, t.End, nil)
-		return appendControl(body, ctlState, l.id, state.encode()), nil
+		return format.AppendControl(body, format.CtlState, l.id, state.encode()), nil
 	})
 }
 
@@ -91,7 +92,7 @@ func (c Carried) Take(t Tiered, epochs []EpochStart) error {
 		for _, e := range epochs {
 			state.epochs = append(state.epochs, epochEntry{e.Epoch, e.Start})
 		}
-		return appendControl(appendTiered(nil, l.id, &t), ctlState, l.id, state.encode()), nil
+		return format.AppendControl(appendTiered(nil, l.id, &t), format.CtlState, l.id, state.encode()), nil
 	})
 }
 
@@ -112,7 +113,7 @@ func (c Carried) CopyProducers(original *Log) error {
 	}
 	return c.l.writeControl(never, func() ([]byte, error) {
 		state.epochs = c.l.state.epochs
-		return appendControl(nil, ctlState, c.l.id, state.encode()), nil
+		return format.AppendControl(nil, format.CtlState, c.l.id, state.encode()), nil
 	})
 }
 
@@ -209,8 +210,8 @@ func (l *Log) truncateTiered(to offset) {
 
 // appendTiered appends the records that restate the tiered range, for example after a checkpoint.
 func appendTiered(dst []byte, id tp, t *Tiered) []byte {
-	dst = appendControlInt(dst, ctlLogStart, id, int64(t.Start))
-	return appendControlInt(dst, ctlTieredEnd, id, int64(t.End))
+	dst = format.AppendControlInt(dst, format.CtlLogStart, id, int64(t.Start))
+	return format.AppendControlInt(dst, format.CtlTieredEnd, id, int64(t.End))
 }
 
 const tieredLen = 8 + 8

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Truncate removes all records at or above the offset to. The log then ends at to. If to is inside a batch, or follows
@@ -43,7 +44,7 @@ func (t *Truncation) write() error {
 			if epoch, start := l.epochs().latest(); epoch < 0 || start < to {
 				return nil, nil
 			}
-			return appendControlInt(nil, ctlTruncate, l.id, int64(to)), nil
+			return format.AppendControlInt(nil, format.CtlTruncate, l.id, int64(to)), nil
 		}
 		if to < l.start {
 			return nil, kafkaproto.ErrOffsetOutOfRange.With("cannot truncate log %s to %d: its start offset is %d", l.id, to, l.start)
@@ -110,7 +111,7 @@ func (l *Log) writeStart(to offset, expired bool) error {
 	return l.writeControl(beyond, func() ([]byte, error) {
 		var body []byte
 		if l.rare().tiered != nil && to > l.rare().logStart(l.start) {
-			body = appendControlInt(nil, ctlLogStart, l.id, int64(to))
+			body = format.AppendControlInt(nil, format.CtlLogStart, l.id, int64(to))
 		}
 		if to <= l.start {
 			return body, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // replicate appends a batch as a follower does. It leaves the high watermark alone.
@@ -221,7 +222,7 @@ func TestTruncationOutlastsReadErrors(t *testing.T) {
 			bad, _, err := findLogEntry(0, l)
 			must(t, err)
 			w.fault.Set(env.FaultHooks{ReadAt: func(name string, pos int64) error {
-				if strings.HasSuffix(name, fileWAL.name(bad.file)) && pos == int64(bad.pos) {
+				if strings.HasSuffix(name, format.FileWAL.Name(bad.file)) && pos == int64(bad.pos) {
 					return syscall.EIO
 				}
 				return nil
@@ -338,7 +339,7 @@ func TestBatchesEndAtWrongBaseOffset(t *testing.T) {
 	l := transactionWithFiller(t, w)
 	bad, _, err := findLogEntry(2, l)
 	must(t, err)
-	flipBit(w, l.e.filePath(fileWAL, bad.file), 8*int64(bad.pos)+32)
+	flipBit(w, l.e.filePath(format.FileWAL, bad.file), 8*int64(bad.pos)+32)
 	var offsets []offset
 	var failure error
 	for b, err := range l.Batches(0, 6) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How deletions reach the index, and how files without live records leave the disk.
@@ -132,7 +133,7 @@ func (u *unlinker) sweepInterval() time.Duration {
 func (u *unlinker) dropStale(now time.Time) error {
 	e, staleBefore := u.e, now.Add(-u.sweepInterval())
 	err := errors.Join(u.findTails(), e.files.removeSpares(staleBefore))
-	active := e.files.lookup(position(e.write.publishedEnd.Load()).file())
+	active := e.files.lookup(position(e.write.publishedEnd.Load()).File())
 	if active != nil && active.staleEnd > 0 && !active.staleSince.After(staleBefore) {
 		if e.maintenance.idleTime() > 0 { // or else the next file would be a spare too, which takes another seal, and so on for ever
 			err = errors.Join(err, e.files.removeSpares(now))
@@ -156,7 +157,7 @@ func (u *unlinker) close() {
 
 // sweep periodically seals the active file if it has a deletion, and at once if it has those of many logs.
 func (u *unlinker) sweep(now time.Time) (err error) {
-	if u.e.seal.deletionsIn(position(u.e.write.publishedEnd.Load()).file()) >= maxUnsealedDeletions {
+	if u.e.seal.deletionsIn(position(u.e.write.publishedEnd.Load()).File()) >= maxUnsealedDeletions {
 		return u.e.sealActive()
 	}
 	if now.Sub(u.swept) < u.sweepInterval() {
@@ -207,7 +208,7 @@ func (u *unlinker) sealDeletions(delay time.Duration) error {
 	if u.newest == 0 || now.Sub(u.oldest).Abs() < delay || !u.uncounted && !u.e.Full() && !u.worthSealing() {
 		return nil
 	}
-	if u.newest < position(u.e.write.publishedEnd.Load()).file() {
+	if u.newest < position(u.e.write.publishedEnd.Load()).File() {
 		return u.e.seal.wait(u.newest)
 	}
 	return u.e.sealActive()
@@ -244,9 +245,9 @@ func (u *unlinker) worthSealing() bool {
 
 // sealActive begins a new WAL file, even if the active one is not full, and waits until everything before it is sealed.
 func (e *Engine) sealActive() error {
-	before := position(e.write.publishedEnd.Load()).file()
+	before := position(e.write.publishedEnd.Load()).File()
 	// Another write group may take the request and fail to rotate, for example that of a concurrent call on a full disk.
-	for newest := e.write.lastFile.Load(); uint64(position(e.write.publishedEnd.Load()).file()) <= newest; {
+	for newest := e.write.lastFile.Load(); uint64(position(e.write.publishedEnd.Load()).File()) <= newest; {
 		e.write.rotateNow.Store(true)
 		if err := e.waitWritten(item{noSync: true}); err != nil {
 			return err
@@ -329,15 +330,15 @@ func (u *unlinker) checkpoint(files deadFiles, roster bool) error {
 	u.nextCheckpoint = e.env.Clock.Now().Add(min(time.Duration(size/checkpointBytesPerSecond)*time.Second, u.sweepInterval()))
 	rosterFrom := u.rosterFrom
 	if roster {
-		rosterFrom = position(e.write.publishedEnd.Load()).file()
+		rosterFrom = position(e.write.publishedEnd.Load()).File()
 	}
 	err = e.waitWritten(item{build: func() []byte {
 		var body []byte
 		if roster {
-			body = appendControl(body, ctlRoster, tp{}, e.roster())
+			body = format.AppendControl(body, format.CtlRoster, tp{}, e.roster())
 		}
 		for _, id := range e.files.withRemoved(dead) {
-			body = appendControl(body, ctlUnlink, tp{}, binary.BigEndian.AppendUint32(nil, id))
+			body = format.AppendControl(body, format.CtlUnlink, tp{}, binary.BigEndian.AppendUint32(nil, id))
 		}
 		// From this record on, no new WAL file may list these files. The record may be in an older file than the one
 		// that is newest when they are unlinked, and recovery would then report them as missing.
@@ -377,7 +378,7 @@ func (e *Engine) roster() []byte {
 	for _, l := range e.all() {
 		l.mu.Lock()
 		if l.dead == nil && l.created {
-			body = appendRoster(body, l.id)
+			body = format.AppendRoster(body, l.id)
 		}
 		l.mu.Unlock()
 	}
@@ -391,7 +392,7 @@ func appendCheckpoint(body []byte, l *Log) []byte {
 	if !ok {
 		return body
 	}
-	body = appendControl(body, ctlCheckpoint, l.id, cp.encode())
+	body = format.AppendControl(body, format.CtlCheckpoint, l.id, cp.encode())
 	if cp.tiered != nil {
 		body = appendTiered(body, l.id, cp.tiered)
 	}
@@ -457,7 +458,7 @@ func (s *sealer) removable(dead []uint32) []uint32 {
 	}
 	return slices.DeleteFunc(dead, func(id uint32) bool {
 		info := s.catalog.infos[id]
-		return info.kind == fileSorted && info.total == 0 && id > oldest
+		return info.kind == format.FileSorted && info.total == 0 && id > oldest
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Which dead files are worth unlinking.
@@ -134,7 +136,7 @@ func (u *unlinker) describe(ids []uint32) deadFiles {
 		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them
 		files[i] = deadFile{
 			id: id, sourceWAL: f.sourceWAL, gain: max(f.allocated(), minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
-			due: overdue || unknown || low && (hadRecords || e.Full()) || f.kind == fileLinked,
+			due: overdue || unknown || low && (hadRecords || e.Full()) || f.kind == format.FileLinked,
 		}
 	}
 	slices.SortFunc(files, func(a, b deadFile) int { return cmp.Or(cmp.Compare(a.sourceWAL, b.sourceWAL), cmp.Compare(a.id, b.id)) })
@@ -179,7 +181,7 @@ func (u *unlinker) dependencies(files deadFiles) (all []dependency) {
 // Releases up to 0.4.0 did not record which file has it, so an imported directory writes one before it unlinks its
 // first file.
 func (u *unlinker) rosterDependency(files deadFiles) (d dependency, needed bool) {
-	d = dependency{first: u.rosterFrom, bytes: int64(len(u.e.all())) * rosterEntryLen}
+	d = dependency{first: u.rosterFrom, bytes: int64(len(u.e.all())) * format.RosterEntryLen}
 	unknown := u.rosterFrom == 0 && u.e.opts.Directory.Imported()
 	for _, f := range files {
 		if unknown || f.deletions && f.sourceWAL >= u.rosterFrom {

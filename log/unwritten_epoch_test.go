@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // logWithUnwrittenEpoch has offsets 0 to 3 in epoch 1. Epoch 5 begins at offset 4, but the disk was full when its record was due.
@@ -19,12 +20,12 @@ func logWithUnwrittenEpoch(t *testing.T) *Log {
 	}
 	w.fault.Set(env.FaultHooks{WriteVAt: func(string, int64, int) (int, error) { return 0, syscall.ENOSPC }})
 	l.AssignEpoch(5, 4)
-	if err := e.waitWritten(item{data: appendControlInt(nil, ctlHigh, l.id, 0)}); !errors.Is(err, ErrFull) {
+	if err := e.waitWritten(item{data: format.AppendControlInt(nil, format.CtlHigh, l.id, 0)}); !errors.Is(err, ErrFull) {
 		t.Fatalf("write to a full disk: %v", err)
 	}
 	w.fault.Set(env.FaultHooks{})
 	synctest.Wait()
-	must(t, e.waitWritten(item{data: appendControlInt(nil, ctlHigh, l.id, 0)}))
+	must(t, e.waitWritten(item{data: format.AppendControlInt(nil, format.CtlHigh, l.id, 0)}))
 	e.disk.check()
 	return l
 }

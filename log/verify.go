@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Report is the result of Verify.
@@ -85,7 +86,7 @@ type verified struct {
 	length      uint32
 	first, last offset
 	claim       offset // see claimOf
-	kind        fileKind
+	kind        format.FileKind
 }
 
 func (v *verifier) problem(err error) { v.report.Problems = append(v.report.Problems, err) }
@@ -108,7 +109,7 @@ func (v *verifier) run() error {
 			}
 		}
 	}
-	ids, err := listFiles(v.fs, filepath.Join(v.dir, walDir), fileWAL)
+	ids, err := listFiles(v.fs, filepath.Join(v.dir, walDir), format.FileWAL)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -212,7 +213,7 @@ func (v *verifier) files(ids []uint32) error {
 		}
 	}
 	for id, info := range v.infos {
-		if info.kind == fileWAL && info.live > 0 && !info.existsIn(ids, nil) {
+		if info.kind == format.FileWAL && info.live > 0 && !info.existsIn(ids, nil) {
 			v.problem(&CorruptionError{File: v.path(id), Detail: errFileGone.Error()})
 		}
 	}
@@ -234,7 +235,7 @@ func (v *verifier) files(ids []uint32) error {
 // not finish; these are ignored.
 func (v *verifier) sorted() error {
 	for id, info := range v.infos {
-		if info.kind != fileSorted {
+		if info.kind != format.FileSorted {
 			continue
 		}
 		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
@@ -262,7 +263,7 @@ func (v *verifier) sorted() error {
 
 func (v *verifier) path(id uint32) string {
 	info := v.infos[id] // an unknown file is treated as a WAL file
-	return filepath.Join(v.dir, walDir, info.kind.name(id))
+	return filepath.Join(v.dir, walDir, info.kind.Name(id))
 }
 
 // listed returns the newest WAL file with an intact first frame, and the ends of the files that this frame lists. After
@@ -281,9 +282,9 @@ func (v *verifier) listed(ids []uint32) (newest uint32, ends map[uint32]int64) {
 		if first == nil {
 			continue
 		}
-		ends = make(map[uint32]int64, len(first.files))
-		for _, f := range first.files {
-			ends[f.id] = int64(f.end)
+		ends = make(map[uint32]int64, len(first.Files))
+		for _, f := range first.Files {
+			ends[f.ID] = int64(f.End)
 		}
 		return id, ends
 	}
@@ -302,7 +303,7 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 	line := 0 // of a sorted file's table
 	ends := map[extent]bool{}
 	defer v.noteTable(s, ends)
-	for off := int64(fileHeaderLen); off < limit; {
+	for off := int64(format.FileHeaderLen); off < limit; {
 		h, _, err := s.frame(off)
 		if err != nil {
 			next, failed := limit, err
@@ -323,22 +324,22 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 			off = next
 			continue
 		}
-		*durable = max(*durable, h.synced)
-		if h.kind == frameErased {
-			v.report.Erased += h.span()
-			v.report.Bytes -= h.span()
-			off += h.span()
+		*durable = max(*durable, h.Synced)
+		if h.Kind == format.FrameErased {
+			v.report.Erased += h.Span()
+			v.report.Bytes -= h.Span()
+			off += h.Span()
 			continue
 		}
 		v.report.Frames++
-		v.report.Batches += int(h.batches)
-		if h.kind == frameData {
-			v.frames[at(s.id, off+frameHeaderLen)] = verified{h.log, h.length, h.first, h.last, claimOf(s, &h, &line), s.kind}
-			if s.kind == fileSorted {
-				ends[extent{h.log, h.last, h.last}] = true
+		v.report.Batches += int(h.Batches)
+		if h.Kind == format.FrameData {
+			v.frames[format.At(s.id, off+format.FrameHeaderLen)] = verified{h.Log, h.Length, h.First, h.Last, claimOf(s, &h, &line), s.kind}
+			if s.kind == format.FileSorted {
+				ends[extent{h.Log, h.Last, h.Last}] = true
 			}
 		}
-		off += h.span()
+		off += h.Span()
 	}
 	return bad
 }
@@ -395,7 +396,7 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 		}
 		return nil
 	}
-	f, ok := v.frames[at(e.file, int64(e.pos))]
+	f, ok := v.frames[format.At(e.file, int64(e.pos))]
 	if !ok || f.log != id || e.base < f.first || e.last > f.last || e.length > f.length {
 		v.problem(&CorruptionError{
 			File: v.path(e.file), Position: int64(e.pos), Known: true, Log: id, First: e.base, Last: e.last,
@@ -470,7 +471,7 @@ func (v *verifier) addToDigest(id tp, first, last offset, batches []byte) {
 		n++
 	}
 	d := &v.report.Digests[n-1]
-	d.Last, d.Sum = last, crc32.Update(d.Sum, crcTable, batches)
+	d.Last, d.Sum = last, crc32.Update(d.Sum, format.CRCTable, batches)
 }
 
 func (v *verifier) closeFile() {

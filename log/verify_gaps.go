@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // How Verify classifies offsets that belong to no batch.
@@ -65,15 +66,15 @@ func (v *verifier) noteTable(s *scanner, ends map[extent]bool) {
 
 // claimOf returns the lowest offset that a data frame, or its run in a sorted file, accounts for. line is the table line of the previous
 // frame.
-func claimOf(s *scanner, h *frameHeader, line *int) offset {
-	if s.kind == fileWAL {
-		if h.gap == math.MaxUint32 {
+func claimOf(s *scanner, h *format.FrameHeader, line *int) offset {
+	if s.kind == format.FileWAL {
+		if h.Gap == math.MaxUint32 {
 			return 0 // the field was too small
 		}
-		return h.first - offset(h.gap)
+		return h.First - offset(h.Gap)
 	}
 	for ; *line < len(s.table); *line++ {
-		if r := &s.table[*line]; r.log == h.log && r.last >= h.first {
+		if r := &s.table[*line]; r.log == h.Log && r.last >= h.First {
 			return r.first
 		}
 	}
@@ -171,7 +172,7 @@ func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
 		return
 	}
 	claimed := f != nil && f.claim <= first
-	appended := claimed && f.kind == fileWAL
+	appended := claimed && f.kind == format.FileWAL
 	uncopied := func(r sortedRun) bool {
 		return r.incarnation == g.meta.incarnation && r.last >= first && r.last <= last
 	}

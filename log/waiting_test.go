@@ -174,8 +174,8 @@ func TestTruncationSurvivesLaterSealOfOlderFiles(t *testing.T) {
 		}
 		hold := make(chan struct{})
 		w.fault.Change(func(h *env.FaultHooks) { h.SyncData = func(string) error { <-hold; return nil } })
-		full := position(e.write.publishedEnd.Load()).file()
-		for position(e.write.publishedEnd.Load()).file() == full {
+		full := position(e.write.publishedEnd.Load()).File()
+		for position(e.write.publishedEnd.Load()).File() == full {
 			mustAppend(t, l, spec{size: 1 << 10, text: "old"})
 		}
 		if err := l.Truncate(5); err != nil {

@@ -94,7 +94,7 @@ func TestSyncMarkLeavesTheRing(t *testing.T) {
 		flush(t, e)
 		w.advance(writeBackDelay)
 		testwait.Idle(t, "a frame after the last sync survives a kill", func() bool {
-			return w.killed().open(nil).Recovery().CutPosition > e.sync.syncedPosition().off()
+			return w.killed().open(nil).Recovery().CutPosition > e.sync.syncedPosition().Offset()
 		})
 	})
 }

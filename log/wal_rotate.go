@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 var errFileNumbers = errors.New("no file numbers are left")
@@ -15,18 +16,18 @@ var errFileNumbers = errors.New("no file numbers are left")
 // rotate starts the next WAL file, and passes the previous one to the sealer. The new file's first frame records where
 // the previous file ends. Recovery ignores everything after that position, such as intact frames from a write that
 // failed on a full disk, so those bytes never need to be overwritten.
-func (w *writer) rotate(reason endReason) error {
-	prev, sequence := at(0, 0), w.sequence
+func (w *writer) rotate(reason format.EndReason) error {
+	prev, sequence := format.At(0, 0), w.sequence
 	if w.active != nil {
 		if w.active.direct != nil { // after kill -9, missing frames in this file would invalidate the next
 			if err := w.directError(w.active.direct.Flush()); err != nil {
 				return err
 			}
 		}
-		prev = at(w.active.id, w.pos)
+		prev = format.At(w.active.id, w.pos)
 		w.e.files.list(w.active.id, uint32(w.pos))
 	}
-	f, pos, err := w.create(&walEnd{prev: prev, sequence: sequence, reason: reason})
+	f, pos, err := w.create(&format.WALEnd{Prev: prev, Sequence: sequence, Reason: reason})
 	if err != nil {
 		return err
 	}
@@ -69,9 +70,9 @@ func (w *writer) activate(f *file, pos int64) {
 	w.e.files.recent.newest.Store(f.id)
 	w.e.flow.addUnsealed(pos)
 	w.e.counts.written[causeWAL].Add(pos)
-	w.e.seal.noteOtherFrames(f.id, pos-fileHeaderLen, nil)
+	w.e.seal.noteOtherFrames(f.id, pos-format.FileHeaderLen, nil)
 	w.e.sync.addFile(f)
-	w.publishedEnd.Store(uint64(at(f.id, pos)))
+	w.publishedEnd.Store(uint64(format.At(f.id, pos)))
 }
 
 // nextFileNumber allocates a file number. Numbers are never reused.
@@ -86,14 +87,14 @@ func (w *writer) nextFileNumber() (uint32, error) {
 // create creates a WAL file with its header and its first frame, which lists all existing files and their ends. So
 // recovery needs only the newest intact first frame, even if that of an older file is torn. After an error the file
 // does not exist.
-func (w *writer) create(end *walEnd) (*file, int64, error) {
+func (w *writer) create(end *format.WALEnd) (*file, int64, error) {
 	var removed int
 	w.first, removed = w.e.files.appendFirstFrame(w.first[:0], end)
 	id, err := w.nextFileNumber()
 	if err != nil {
 		return nil, 0, err
 	}
-	f := w.e.files.add(id, fileWAL)
+	f := w.e.files.add(id, format.FileWAL)
 	h, err := w.e.files.create(f)
 	if err != nil {
 		return nil, 0, errors.Join(err, w.e.files.unlink(id))
@@ -116,26 +117,26 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 
 // writeHeader writes the file's header and its first frame. It returns where that frame ends.
 func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
-	header := fileHeader{
-		id: f.id, directory: w.e.opts.Directory.ID(), created: w.e.env.Clock.Now().UnixMilli(),
+	header := format.FileHeader{
+		ID: f.id, Directory: w.e.opts.Directory.ID(), Created: w.e.env.Clock.Now().UnixMilli(),
 	}
-	f.salt = saltOf(header.directory, f.id)
-	frame := frameHeader{
-		kind: frameControl, at: at(f.id, fileHeaderLen), sequence: w.sequence + 1, synced: w.e.sync.syncedPosition(),
-		epoch: -1, maxTime: -1, length: uint32(len(body)),
+	f.salt = format.SaltOf(header.Directory, f.id)
+	frame := format.FrameHeader{
+		Kind: format.FrameControl, At: format.At(f.id, format.FileHeaderLen), Sequence: w.sequence + 1, Synced: w.e.sync.syncedPosition(),
+		Epoch: -1, MaxTime: -1, Length: uint32(len(body)),
 	}
-	raw := make([]byte, frameHeaderLen)
-	frame.encode(raw)
-	binary.BigEndian.PutUint32(raw[crcOffset:], crc32.Update(frameChecksum(f.salt, raw), crcTable, body))
-	pos := fileHeaderLen + frame.span()
-	pad := pos - fileHeaderLen - frameHeaderLen - int64(len(body))
+	raw := make([]byte, format.FrameHeaderLen)
+	frame.Encode(raw)
+	binary.BigEndian.PutUint32(raw[format.CRCOffset:], crc32.Update(format.FrameChecksum(f.salt, raw), format.CRCTable, body))
+	pos := format.FileHeaderLen + frame.Span()
+	pad := pos - format.FileHeaderLen - format.FrameHeaderLen - int64(len(body))
 	// A spare has its blocks, unless a copy has left holes. One call covers all, because each makes the next sync wait for the journal.
 	preallocated, err := w.preallocate(h, 0, pos, max(pos, f.staleEnd, min(minPreallocation, w.e.opts.FileBytes)))
 	if err != nil {
 		return 0, err
 	}
 	f.preallocated = min(preallocated, f.staleEnd)
-	if err := w.io.writeFirst(f, h, [][]byte{header.encode(), raw, body, zeros[:pad]}, pos); err != nil {
+	if err := w.io.writeFirst(f, h, [][]byte{header.Encode(), raw, body, zeros[:pad]}, pos); err != nil {
 		return 0, err
 	}
 	w.sequence++

@@ -450,7 +450,7 @@ func (s *syncer) completeSync(target position, appends, bytes, deferred int64) {
 	}
 	s.synced.Store(uint64(target))
 	n := 0
-	for n < len(s.files)-1 && s.files[n].id < target.file() {
+	for n < len(s.files)-1 && s.files[n].id < target.File() {
 		n++
 	}
 	done := slices.Clone(s.files[:n])

@@ -63,6 +63,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 const (
@@ -129,7 +130,7 @@ type writer struct {
 
 // framePlan is a frame that is about to be written: a header and a linked list of items.
 type framePlan struct {
-	header     frameHeader
+	header     format.FrameHeader
 	log        *Log
 	head, tail int32
 	awaited    bool // an appender waits for the frame to be synced
@@ -237,19 +238,19 @@ func (w *writer) planFrames(items []item) {
 		if p := w.mergeable(it); p != nil {
 			items[p.tail].next = int32(i)
 			p.tail = int32(i)
-			p.header.add(it)
+			p.add(it)
 			p.awaited = p.awaited || !it.unawaited
 			continue
 		}
 		p := framePlan{log: it.log, head: int32(i), tail: int32(i), awaited: !it.unawaited}
-		p.header = frameHeader{kind: frameControl, epoch: -1, maxTime: -1}
+		p.header = format.FrameHeader{Kind: format.FrameControl, Epoch: -1, MaxTime: -1}
 		if it.log != nil {
-			p.header = frameHeader{kind: frameData, log: it.log.id, first: it.first, maxTime: it.maxTime, gap: it.gap}
+			p.header = format.FrameHeader{Kind: format.FrameData, Log: it.log.id, First: it.first, MaxTime: it.maxTime, Gap: it.gap}
 			it.log.planID, it.log.planIndex = w.planID, int32(len(w.plans))
 		} else {
 			w.planID++ // later data must not be merged into earlier frames
 		}
-		p.header.add(it)
+		p.add(it)
 		w.plans = append(w.plans, p)
 	}
 }
@@ -259,7 +260,7 @@ func (w *writer) planFrames(items []item) {
 // records at those offsets (replay.apply).
 func (w *writer) mergeable(it *item) *framePlan {
 	if it.log == nil {
-		if n := len(w.plans); n > 0 && w.plans[n-1].log == nil && int(w.plans[n-1].header.length)+len(it.data) <= mergeBytes {
+		if n := len(w.plans); n > 0 && w.plans[n-1].log == nil && int(w.plans[n-1].header.Length)+len(it.data) <= mergeBytes {
 			return &w.plans[n-1]
 		}
 		return nil
@@ -268,19 +269,20 @@ func (w *writer) mergeable(it *item) *framePlan {
 		return nil
 	}
 	p := &w.plans[it.log.planIndex]
-	if int(p.header.length)+len(it.data) > mergeBytes {
+	if int(p.header.Length)+len(it.data) > mergeBytes {
 		return nil
 	}
 	return p
 }
 
 // add adds an item to the frame.
-func (h *frameHeader) add(it *item) {
-	h.length += uint32(len(it.data))
-	if h.kind == frameData {
-		h.last, h.epoch = it.last, int32(it.epoch)
-		h.maxTime = max(h.maxTime, it.maxTime)
-		h.batches += it.batches
+func (p *framePlan) add(it *item) {
+	h := &p.header
+	h.Length += uint32(len(it.data))
+	if h.Kind == format.FrameData {
+		h.Last, h.Epoch = it.last, int32(it.epoch)
+		h.MaxTime = max(h.MaxTime, it.maxTime)
+		h.Batches += it.batches
 	}
 }
 
@@ -288,19 +290,19 @@ func (h *frameHeader) add(it *item) {
 // rotates to a new file.
 func (w *writer) fit(plans []framePlan) (int, error) {
 	if w.broken {
-		if err := w.rotate(endWrite); err != nil {
+		if err := w.rotate(format.EndWrite); err != nil {
 			return 0, err
 		}
 	}
 	if w.rotateNow.Swap(false) || w.io.wantsSwitch() || w.activeIsHardLinked() {
-		if err := w.rotate(endFull); err != nil {
+		if err := w.rotate(format.EndFull); err != nil {
 			return 0, err
 		}
 	}
 	for fresh := w.pos <= w.freshBelow(); ; fresh = true {
 		n, bytes := 0, int64(0)
 		for n < len(plans) && bytes < maxWrite {
-			span := plans[n].header.span()
+			span := plans[n].header.Span()
 			if w.pos+bytes+span > w.e.opts.FileBytes && (n > 0 || !fresh) {
 				break
 			}
@@ -310,7 +312,7 @@ func (w *writer) fit(plans []framePlan) (int, error) {
 		if n > 0 {
 			return n, w.preallocateTo(w.pos + bytes)
 		}
-		if err := w.rotate(endFull); err != nil {
+		if err := w.rotate(format.EndFull); err != nil {
 			return 0, err
 		}
 	}
@@ -318,7 +320,9 @@ func (w *writer) fit(plans []framePlan) (int, error) {
 
 // freshBelow returns the size up to which a file counts as fresh. A fresh file accepts the next frame even if that
 // exceeds FileBytes, because a frame that is larger than a file could otherwise never be written.
-func (w *writer) freshBelow() int64 { return max(w.e.opts.FileBytes/4, fileHeaderLen+frameHeaderLen) }
+func (w *writer) freshBelow() int64 {
+	return max(w.e.opts.FileBytes/4, format.FileHeaderLen+format.FrameHeaderLen)
+}
 
 // preallocateTo preallocates the active file up to the given position, so that a full disk is detected before a frame
 // is partly written.
@@ -376,7 +380,7 @@ func preallocate(f env.File, off, need, step int64) (int64, error) {
 
 // writeFrames encodes the frame headers, and appends the frames to the active file.
 func (w *writer) writeFrames(items []item, plans []framePlan) error {
-	need := len(plans) * (frameHeaderLen + frameAlign)
+	need := len(plans) * (format.FrameHeaderLen + format.FrameAlign)
 	if cap(w.headers) < need {
 		w.headers = make([]byte, need+need/2)
 	}
@@ -388,14 +392,14 @@ func (w *writer) writeFrames(items []item, plans []framePlan) error {
 		p := &plans[i]
 		h := &p.header
 		w.sequence++
-		h.at, h.sequence, h.synced = at(w.active.id, pos), w.sequence, synced
+		h.At, h.Sequence, h.Synced = format.At(w.active.id, pos), w.sequence, synced
 		from := len(headers)
-		headers = headers[:from+pad+frameHeaderLen]
+		headers = headers[:from+pad+format.FrameHeaderLen]
 		clear(headers[from : from+pad])
 		raw := headers[from+pad:]
-		h.encode(raw)
-		h.crc = w.checksum(items, p, raw)
-		binary.BigEndian.PutUint32(raw[crcOffset:], h.crc)
+		h.Encode(raw)
+		h.CRC = w.checksum(items, p, raw)
+		binary.BigEndian.PutUint32(raw[format.CRCOffset:], h.CRC)
 		w.vectors = append(w.vectors, headers[from:])
 		for j := p.head; j != noItem; j = items[j].next {
 			writeThrough = writeThrough || items[j].writeThrough || p.log == nil && !items[j].noSync
@@ -403,8 +407,8 @@ func (w *writer) writeFrames(items []item, plans []framePlan) error {
 				w.vectors = append(w.vectors, items[j].data)
 			}
 		}
-		end := pos + frameHeaderLen + int64(h.length)
-		pad = int(alignUp(end) - end)
+		end := pos + format.FrameHeaderLen + int64(h.Length)
+		pad = int(format.AlignUp(end) - end)
 		pos = end + int64(pad)
 	}
 	if pad > 0 {
@@ -425,7 +429,7 @@ func (w *writer) writeFrames(items []item, plans []framePlan) error {
 	w.e.counts.written[causeWAL].Add(pos - w.pos)
 	w.pos = pos
 	w.io.inRing = w.active.direct != nil && !writeThrough
-	w.e.sync.writtenEnd.Store(uint64(at(w.active.id, pos)))
+	w.e.sync.writtenEnd.Store(uint64(format.At(w.active.id, pos)))
 	return nil
 }
 
@@ -454,11 +458,11 @@ var zeros [env.BlockSize]byte
 // checksum returns the frame's CRC. It covers only the first PrefixLen bytes of each batch, because the batch's own CRC
 // covers the remainder.
 func (w *writer) checksum(items []item, p *framePlan, raw []byte) uint32 {
-	crc := frameChecksum(w.active.salt, raw)
+	crc := format.FrameChecksum(w.active.salt, raw)
 	for j := p.head; j != noItem; j = items[j].next {
 		rest := items[j].data
-		if p.header.kind == frameControl {
-			crc = crc32.Update(crc, crcTable, rest)
+		if p.header.Kind == format.FrameControl {
+			crc = crc32.Update(crc, format.CRCTable, rest)
 			continue
 		}
 		for len(rest) > 0 {
@@ -466,7 +470,7 @@ func (w *writer) checksum(items []item, p *framePlan, raw []byte) uint32 {
 			if err != nil {
 				break // unreachable: Append has parsed the same bytes
 			}
-			crc = crc32.Update(crc, crcTable, b[:kafkaproto.PrefixLen])
+			crc = crc32.Update(crc, format.CRCTable, b[:kafkaproto.PrefixLen])
 			rest = tail
 		}
 	}
@@ -506,7 +510,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 	//     appends would stay unacknowledged until some later write caused another sync.
 	//   - It must precede the callbacks below. A goroutine that they wake may wait for a sync up to publishedEnd, and
 	//     relies on that position to include its own frame.
-	e.sync.published(at(w.active.id, w.pos), w.unsynced-unsyncedBefore, w.deferred)
+	e.sync.published(format.At(w.active.id, w.pos), w.unsynced-unsyncedBefore, w.deferred)
 	released := int64(0)
 	for i := range plans {
 		for j := plans[i].head; j != noItem; j = items[j].next {
@@ -534,7 +538,7 @@ func (w *writer) publishData(p *framePlan) {
 	l.mu.Lock()
 	ringStart := nothingInRing
 	if w.io.inRing {
-		ringStart = min(l.inFile(), p.header.first) // the frame may begin below an empty log's start; see rewindEmpty
+		ringStart = min(l.inFile(), p.header.First) // the frame may begin below an empty log's start; see rewindEmpty
 	}
 	err := l.publish(&p.header, w.payloads)
 	l.ringStart = ringStart
@@ -555,12 +559,12 @@ func (w *writer) publishData(p *framePlan) {
 			break
 		}
 		w.wantSync = true
-		w.unsynced += int64(p.header.length)
+		w.unsynced += int64(p.header.Length)
 	case FlushInterval:
 		w.wantSyncWithin(interval)
 	case flushDeferred:
 		w.wantSyncWithin(deferredSyncDelay)
-		w.deferred += int64(p.header.length)
+		w.deferred += int64(p.header.Length)
 	}
 	if policy != FlushAlways {
 		w.otherPolicy = true
@@ -627,7 +631,7 @@ func (w *writer) afterGroup() {
 	if w.pos > w.e.opts.FileBytes && !w.broken && w.e.Failed() == nil {
 		// The file has a frame that is larger than FileBytes. Back-pressure (flow) may block all appends until the file
 		// is sealed, so no later write could be relied on to rotate it.
-		if err := w.rotate(endFull); err != nil {
+		if err := w.rotate(format.EndFull); err != nil {
 			w.e.reportRetriable("open the next file", err)
 		}
 	}
@@ -636,7 +640,7 @@ func (w *writer) afterGroup() {
 		w.e.disk.check()
 	}
 	w.plans, w.vectors, w.payloads, w.notify = resetSlice(w.plans), resetSlice(w.vectors), resetSlice(w.payloads), resetSlice(w.notify)
-	if cap(w.headers) > maxRetainedItems*frameHeaderLen {
+	if cap(w.headers) > maxRetainedItems*format.FrameHeaderLen {
 		w.headers = nil
 	}
 }

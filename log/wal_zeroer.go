@@ -97,7 +97,7 @@ func (z *zeroer) run() {
 	}
 }
 
-func (z *zeroer) writerPos() int64 { return position(z.e.write.publishedEnd.Load()).off() }
+func (z *zeroer) writerPos() int64 { return position(z.e.write.publishedEnd.Load()).Offset() }
 
 // writerAllocates reports whether the active file gets new blocks, and will for much longer.
 func (z *zeroer) writerAllocates() bool {

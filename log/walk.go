@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // walkBuffer is how many bytes of a frame are read at a time to find batch headers.
@@ -81,12 +82,12 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 			return nil, failedEntry(w.f, w.ent, pos, err)
 		}
 		if w.n < kafkaproto.BatchHeaderLen {
-			return nil, failedEntry(w.f, w.ent, pos, errFrameShape)
+			return nil, failedEntry(w.f, w.ent, pos, format.ErrFrameShape)
 		}
 	}
 	b := kafkaproto.Batch(w.buf[pos-w.at:][:kafkaproto.BatchHeaderLen])
 	if !w.ent.isPlausibleHeader(b, pos) {
-		return nil, failedEntry(w.f, w.ent, pos, errFrameShape)
+		return nil, failedEntry(w.f, w.ent, pos, format.ErrFrameShape)
 	}
 	w.large = batchSize(b) >= walkBuffer
 	return b, nil
