@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 // CreateLog creates a log, or opens it if it exists. See CreateLogs.
@@ -170,10 +171,10 @@ func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset)
 	if l.usable() != nil || l.load() != nil {
 		return
 	}
-	if latest, _ := l.epochs().latest(); epoch <= latest {
+	if latest, _ := l.epochs().Latest(); epoch <= latest {
 		return
 	}
-	l.pendingEpoch = epochEntry{epoch, start}
+	l.pendingEpoch = leaderepoch.Entry{Epoch: epoch, Start: start}
 	body := binary.BigEndian.AppendUint32(nil, uint32(epoch))
 	body = binary.BigEndian.AppendUint64(body, uint64(start))
 	_ = l.e.queue.push(item{data: format.AppendControl(nil, format.CtlEpoch, l.id, body), noSync: true})
@@ -181,14 +182,14 @@ func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset)
 
 // epochs returns the log's leader epochs, including one whose record is not written yet. The lock is held and the state
 // is loaded.
-func (l *Log) epochs() epochTable {
-	if l.pendingEpoch.epoch < 0 {
+func (l *Log) epochs() leaderepoch.Table {
+	if l.pendingEpoch.Epoch < 0 {
 		return l.state.epochs
 	}
-	if latest, _ := l.state.epochs.latest(); l.pendingEpoch.epoch <= latest {
+	if latest, _ := l.state.epochs.Latest(); l.pendingEpoch.Epoch <= latest {
 		return l.state.epochs
 	}
-	return l.state.epochs.assign(l.pendingEpoch.epoch, l.pendingEpoch.start)
+	return l.state.epochs.Assign(l.pendingEpoch.Epoch, l.pendingEpoch.Start)
 }
 
 // LatestEpoch returns the latest leader epoch and its start offset, or -1 and -1 if there is none.
@@ -198,7 +199,7 @@ func (l *Log) LatestEpoch() (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 	if l.load() != nil {
 		return kafkaproto.NoLeaderEpoch, kafkaproto.NoOffset
 	}
-	return l.epochs().latest()
+	return l.epochs().Latest()
 }
 
 // LastRecordEpoch returns the leader epoch of the last written record, or -1 if there is none. LatestEpoch may be
@@ -210,7 +211,7 @@ func (l *Log) LastRecordEpoch() kafkaproto.LeaderEpoch {
 		return kafkaproto.NoLeaderEpoch
 	}
 	for t := l.epochs(); len(t) > 0; t = t[:len(t)-1] {
-		if epoch, start := t.latest(); start < l.written {
+		if epoch, start := t.Latest(); start < l.written {
 			return epoch
 		}
 	}
@@ -225,5 +226,5 @@ func (l *Log) EndOfEpoch(epoch kafkaproto.LeaderEpoch) (kafkaproto.LeaderEpoch, 
 	if l.load() != nil {
 		return kafkaproto.NoLeaderEpoch, kafkaproto.NoOffset
 	}
-	return l.epochs().end(epoch, l.next)
+	return l.epochs().End(epoch, l.next)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 func FuzzDecodersOfStoredStateNeverPanic(f *testing.F) {
@@ -60,7 +61,7 @@ func TestEncodingsRoundTrip(t *testing.T) {
 	if id, o, err := decodeOffsetKey(k); err != nil || id != topic(3, 4) || o != 1<<40 {
 		t.Errorf("key %v %d %v", id, o, err)
 	}
-	s, s2 := logState{epochs: epochTable{{1, 2}, {3, 4}}}, logState{}
+	s, s2 := logState{epochs: leaderepoch.Table{{Epoch: 1, Start: 2}, {Epoch: 3, Start: 4}}}, logState{}
 	p := s.mutableProducers().get(kafkaproto.ProducerID(9))
 	p.written = producerData{epoch: 2, n: 1, coordinatorEpoch: 3, lastTime: 4, txnStart: 5}
 	p.written.batches[0] = batchMeta{lastSeq: 1, delta: 0, last: 6, time: 7}

@@ -140,10 +140,10 @@ func (l *ImportedLog) checkpoint() checkpoint {
 	var s logState
 	for _, e := range l.Epochs {
 		if e.Epoch >= 0 && e.Start <= l.End {
-			s.epochs = s.epochs.assign(e.Epoch, e.Start)
+			s.epochs = s.epochs.Assign(e.Epoch, e.Start)
 		}
 	}
-	s.epochs = s.epochs.advance(l.Start)
+	s.epochs = s.epochs.Advance(l.Start)
 	for i := range l.Producers {
 		known, next := &s.mutableProducers().get(l.Producers[i].ID).written, l.Producers[i].data()
 		if known.epoch == next.epoch {
@@ -217,7 +217,7 @@ func (l *Log) ImportedEnd() (kafkaproto.Offset, bool) {
 	}
 	end, now := min(o.end, l.written), l.epochs()
 	for _, e := range slices.Concat(o.epochs, now) {
-		if from := max(e.start, l.rare().logStart(l.start)); o.epochs.at(from) != now.at(from) {
+		if from := max(e.Start, l.rare().logStart(l.start)); o.epochs.At(from) != now.At(from) {
 			end = min(end, from)
 		}
 	}

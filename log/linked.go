@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 // Linked files are segments of Apache Kafka that a directory has adopted through hard links (import.go). They are
@@ -66,7 +67,7 @@ type linkedFiles struct {
 // logOrigin is the log end offset and the leader epochs of a log at the time of the import.
 type logOrigin struct {
 	end    offset
-	epochs epochTable
+	epochs leaderepoch.Table
 }
 
 // LinkedStats counts the imported Kafka segments that are in use. Corrupt files (DamagedFiles) also count as unchecked.

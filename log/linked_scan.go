@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 // corruptionKind is the reason why a chunk of a linked file is corrupt. The values are stored on disk.
@@ -46,7 +47,7 @@ func (f corruptionKind) String() string {
 type linkScan struct {
 	f      *linkedFile
 	in     scanner
-	epochs epochTable // of the log
+	epochs leaderepoch.Table // of the log
 
 	chunks   []linkedChunk
 	next     offset // the offset after the last intact batch in chunks
@@ -197,7 +198,7 @@ func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB corruptionKind) {
 
 // hasUnexpectedEpoch reports whether a batch's leader epoch differs from the log's epoch at its offset.
 func (s *linkScan) hasUnexpectedEpoch(b kafkaproto.Batch) bool {
-	want, got := s.epochs.at(b.BaseOffset()), b.PartitionLeaderEpoch()
+	want, got := s.epochs.At(b.BaseOffset()), b.PartitionLeaderEpoch()
 	return want != got && want != kafkaproto.NoLeaderEpoch && got != kafkaproto.NoLeaderEpoch
 }
 

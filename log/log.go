@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 // Log is the log of one partition, comparable to Kafka's UnifiedLog. It has no goroutine and no file descriptor of its
@@ -39,9 +40,9 @@ type Log struct {
 	unsealed      unsealed
 	sealed        offset
 	state         *logState
-	pendingEpoch  epochEntry // assigned, but its record is not written yet; epoch -1 if there is none
-	truncations   uint32     // incremented by each truncation, so that code without the lock can detect one
-	touched       uint32     // WAL file whose changes to this log are not captured yet; 0 if there is none
+	pendingEpoch  leaderepoch.Entry // assigned, but its record is not written yet; epoch -1 if there is none
+	truncations   uint32            // incremented by each truncation, so that code without the lock can detect one
+	touched       uint32            // WAL file whose changes to this log are not captured yet; 0 if there is none
 	changes       changes
 	retentionSkip retentionSkip
 	expiry        expiryState
@@ -108,7 +109,7 @@ func (l *Log) setQuarantined(since int64) {
 
 func (e *Engine) newLog(id tp) *Log {
 	return &Log{
-		e: e, id: id, cfg: &noConfig, policy: e.opts.FlushPolicy, pendingEpoch: epochEntry{epoch: -1}, changes: noChanges,
+		e: e, id: id, cfg: &noConfig, policy: e.opts.FlushPolicy, pendingEpoch: leaderepoch.Entry{Epoch: -1}, changes: noChanges,
 		offsets: offsets{ringStart: nothingInRing},
 		expiry:  expiryState{stored: unlimitedRetention},
 	}

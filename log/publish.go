@@ -100,15 +100,15 @@ func (l *Log) rewindEmpty(to offset) error {
 func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 	// This replica was the leader in the latest epoch but wrote nothing, and now receives records of an earlier epoch
 	// as a follower. The empty epoch must be removed, or those records would be attributed to it.
-	if latest, start := l.state.epochs.latest(); start >= end && b.PartitionLeaderEpoch() >= 0 && b.PartitionLeaderEpoch() < latest {
-		l.state.epochs = l.state.epochs.truncate(end)
+	if latest, start := l.state.epochs.Latest(); start >= end && b.PartitionLeaderEpoch() >= 0 && b.PartitionLeaderEpoch() < latest {
+		l.state.epochs = l.state.epochs.Truncate(end)
 		l.changes.state = true
 	}
-	if epoch := b.PartitionLeaderEpoch(); epoch >= 0 && epoch < l.pendingEpoch.epoch && b.LastOffset() >= l.pendingEpoch.start {
-		l.pendingEpoch.epoch = -1 // the same case, if the epoch's record could not be written
+	if epoch := b.PartitionLeaderEpoch(); epoch >= 0 && epoch < l.pendingEpoch.Epoch && b.LastOffset() >= l.pendingEpoch.Start {
+		l.pendingEpoch.Epoch = -1 // the same case, if the epoch's record could not be written
 	}
-	if epoch, _ := l.state.epochs.latest(); b.PartitionLeaderEpoch() > epoch {
-		l.state.epochs = l.state.epochs.assign(b.PartitionLeaderEpoch(), b.BaseOffset())
+	if epoch, _ := l.state.epochs.Latest(); b.PartitionLeaderEpoch() > epoch {
+		l.state.epochs = l.state.epochs.Assign(b.PartitionLeaderEpoch(), b.BaseOffset())
 		l.changes.state = true
 	}
 	if b.ProducerID() < 0 {
@@ -314,12 +314,12 @@ func (l *Log) applyDelete() {
 func (l *Log) applyEpoch(c *format.Control) {
 	epoch := kafkaproto.LeaderEpoch(int32(uint32(c.Int() >> 32)))
 	start := offset(binary.BigEndian.Uint64(c.Body[4:]))
-	if latest, _ := l.state.epochs.latest(); epoch > latest {
-		l.state.epochs = l.state.epochs.assign(epoch, start)
+	if latest, _ := l.state.epochs.Latest(); epoch > latest {
+		l.state.epochs = l.state.epochs.Assign(epoch, start)
 		l.changes.state = true
 	}
-	if l.pendingEpoch.epoch <= epoch {
-		l.pendingEpoch.epoch = -1
+	if l.pendingEpoch.Epoch <= epoch {
+		l.pendingEpoch.Epoch = -1
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 // Lost frames normally appear as an offset gap before the next data frame of their log. Two cases hide that gap:
@@ -57,9 +58,9 @@ func (r *replay) compareCheckpoint(l *Log, h *format.FrameHeader, c *format.Cont
 }
 
 // firstDifference returns the first offset in [from, end) that two tables assign to different epochs, or end.
-func firstDifference(a, b epochTable, from, end offset) offset {
+func firstDifference(a, b leaderepoch.Table, from, end offset) offset {
 	for _, e := range slices.Concat(a, b) {
-		if at := max(e.start, from); at < end && a.at(at) != b.at(at) {
+		if at := max(e.Start, from); at < end && a.At(at) != b.At(at) {
 			end = at
 		}
 	}
@@ -78,5 +79,5 @@ func (a *acceptedLoss) mayBeReplaced(l *Log, payload []byte) bool {
 		return false
 	}
 	b, _, err := kafkaproto.NextBatch(payload)
-	return err != nil || b.PartitionLeaderEpoch() != l.state.epochs.at(l.written-1)
+	return err != nil || b.PartitionLeaderEpoch() != l.state.epochs.At(l.written-1)
 }

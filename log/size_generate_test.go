@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 // sizedGenerator writes the keys of an index in order, to tables that are ingested together.
@@ -28,7 +29,7 @@ type sizedGenerator struct {
 	table  *sstable.Writer
 }
 
-var sizedState = (&logState{epochs: epochTable{{0, 0}}}).encode()
+var sizedState = (&logState{epochs: leaderepoch.Table{{Epoch: 0, Start: 0}}}).encode()
 
 func (y *sizedLayout) meta(log int) meta {
 	end := offset(y.batches(log) * sizedBatchRecords)

@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // logState is the part of a log's state that is loaded only when it is needed: leader epochs and producers.
 type logState struct {
-	epochs epochTable
+	epochs leaderepoch.Table
 	table  *producerTable // nil if the log has no idempotent producer, like most idle logs
 }
 
@@ -84,8 +85,8 @@ func (s *logState) encode() []byte { return s.encodeWith(s.producers().byID, &s.
 func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer, packed *packedProducers) []byte {
 	b := binary.AppendUvarint(nil, uint64(len(s.epochs)))
 	for _, e := range s.epochs {
-		b = binary.AppendVarint(b, int64(e.epoch))
-		b = binary.AppendVarint(b, int64(e.start))
+		b = binary.AppendVarint(b, int64(e.Epoch))
+		b = binary.AppendVarint(b, int64(e.Start))
 	}
 	ids := make([]kafkaproto.ProducerID, 0, len(producers))
 	for id, p := range producers {
@@ -141,7 +142,7 @@ func readTxns(r *varint.Reader, n int) []AbortedTxn {
 func (s *logState) decode(b []byte) error {
 	r := varint.Reader{Rest: b}
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
-		s.epochs = append(s.epochs, epochEntry{kafkaproto.LeaderEpoch(r.Int()), offset(r.Int())})
+		s.epochs = append(s.epochs, leaderepoch.Entry{Epoch: kafkaproto.LeaderEpoch(r.Int()), Start: offset(r.Int())})
 	}
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		id, d := readProducer(&r)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
 // Tiered describes the part of a log that is in an object store. Such a log has a log start offset and a local log
@@ -72,7 +73,7 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 		}
 		state := logState{}
 		for _, e := range epochs {
-			state.epochs = append(state.epochs, epochEntry{e.Epoch, e.Start})
+			state.epochs = append(state.epochs, leaderepoch.Entry{Epoch: e.Epoch, Start: e.Start})
 		}
 		for i := range producers {
 			state.mutableProducers().get(producers[i].ID).written = producers[i].data()
@@ -90,7 +91,7 @@ func (c Carried) Take(t Tiered, epochs []EpochStart) error {
 	return l.writeControl(never, func() ([]byte, error) {
 		state := logState{table: l.state.table}
 		for _, e := range epochs {
-			state.epochs = append(state.epochs, epochEntry{e.Epoch, e.Start})
+			state.epochs = append(state.epochs, leaderepoch.Entry{Epoch: e.Epoch, Start: e.Start})
 		}
 		return format.AppendControl(appendTiered(nil, l.id, &t), format.CtlState, l.id, state.encode()), nil
 	})
@@ -194,7 +195,7 @@ func (l *Log) applyState(body []byte) error {
 
 // forgetEpochs removes the leader epochs that ended below the log start offset.
 func (l *Log) forgetEpochs() {
-	if e := l.state.epochs.advance(l.rare().logStart(l.start)); len(e) != len(l.state.epochs) || len(e) > 0 && e[0] != l.state.epochs[0] {
+	if e := l.state.epochs.Advance(l.rare().logStart(l.start)); len(e) != len(l.state.epochs) || len(e) > 0 && e[0] != l.state.epochs[0] {
 		l.state.epochs = e
 		l.changes.state = true
 	}

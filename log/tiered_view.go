@@ -25,7 +25,7 @@ func (c Carried) Epochs() []EpochStart {
 	}
 	var out []EpochStart
 	for _, e := range l.epochs() {
-		out = append(out, EpochStart{e.epoch, e.start})
+		out = append(out, EpochStart{e.Epoch, e.Start})
 	}
 	return out
 }

@@ -105,7 +105,7 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 		}
 	}
 	if planted.Is(planted.AbortedForgotten) {
-		_, start := l.state.epochs.latest()
+		_, start := l.state.epochs.Latest()
 		out = slices.DeleteFunc(out, func(a AbortedTxn) bool { return a.Last < start })
 	}
 	slices.SortStableFunc(out, func(a, b AbortedTxn) int { return int(a.First - b.First) })

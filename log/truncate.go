@@ -41,7 +41,7 @@ func (t *Truncation) write() error {
 			return nil, nil
 		}
 		if to == l.next {
-			if epoch, start := l.epochs().latest(); epoch < 0 || start < to {
+			if epoch, start := l.epochs().Latest(); epoch < 0 || start < to {
 				return nil, nil
 			}
 			return format.AppendControlInt(nil, format.CtlTruncate, l.id, int64(to)), nil
@@ -322,12 +322,12 @@ func (e *Engine) validPart(ent *entry, bound offset) (*entry, error) {
 // records follow it from 15 on. Sealing the file then deletes the index keys from 15 on and stores the shortened entry
 // (indexChange.removeObsoleteKeys).
 func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
-	if l.pendingEpoch.start >= to { // the epoch's record could not be written, so applyEpoch has not cleared it
-		l.pendingEpoch.epoch = -1
+	if l.pendingEpoch.Start >= to { // the epoch's record could not be written, so applyEpoch has not cleared it
+		l.pendingEpoch.Epoch = -1
 	}
 	if to >= l.written {
-		if epoch, start := l.state.epochs.latest(); epoch >= 0 && start >= to {
-			l.state.epochs, l.changes.state = l.state.epochs.truncate(to), true
+		if epoch, start := l.state.epochs.Latest(); epoch >= 0 && start >= to {
+			l.state.epochs, l.changes.state = l.state.epochs.Truncate(to), true
 		}
 		return nil
 	}
@@ -353,7 +353,7 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 	l.truncations++
 	l.retentionSkip = retentionSkip{}
 	l.written, l.flushed = to, min(l.flushed, to)
-	l.state.epochs = l.state.epochs.truncate(to)
+	l.state.epochs = l.state.epochs.Truncate(to)
 	if len(open) > 0 {
 		l.state.mutableProducers() // creates the table in which they are reopened
 	}
