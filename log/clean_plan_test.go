@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // A malformed run shows whether a check reads it.
@@ -37,7 +38,7 @@ func TestCleanerCheckReadsOnlyNewDirtyRuns(t *testing.T) {
 			}
 			before := addRuns(10)
 			size := l.Size() / 10
-			must(t, pebbledb.DB(e.index.db).Set(offsetKey(nil, keyRun, l.id, 4), []byte{0xff}, pebble.NoSync))
+			must(t, pebbledb.DB(e.index.db).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, 4), []byte{0xff}, pebble.NoSync))
 			if after := addRuns(3); after != before+3*size {
 				t.Errorf("%s: %d dirty bytes, and %d after three more batches of %d", name, before, after, size)
 			}

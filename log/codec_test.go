@@ -57,10 +57,6 @@ func TestEncodingsRoundTrip(t *testing.T) {
 	if err := w2.Decode(w.Append(nil, list.encoded[format.FileWAL])); err != nil || !reflect.DeepEqual(w, w2) {
 		t.Errorf("end %+v %v", w2, err)
 	}
-	k := offsetKey(nil, keyEntry, topic(3, 4), 1<<40)
-	if id, o, err := decodeOffsetKey(k); err != nil || id != topic(3, 4) || o != 1<<40 {
-		t.Errorf("key %v %d %v", id, o, err)
-	}
 	s, s2 := logState{epochs: leaderepoch.Table{{Epoch: 1, Start: 2}, {Epoch: 3, Start: 4}}}, logState{}
 	p := s.mutableProducers().get(kafkaproto.ProducerID(9))
 	p.written = producerData{epoch: 2, n: 1, coordinatorEpoch: 3, lastTime: 4, txnStart: 5}

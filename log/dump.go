@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // WALDump is the readable content of a WAL file, for debugging. Positions are in bytes from the start of the file.
@@ -274,14 +275,14 @@ type IndexKey struct {
 }
 
 var indexKinds = map[byte]string{
-	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyTiered: "tiered", keyFile: "file", keyEngine: "engine",
-	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents", keyRetention: "retention", keyGarbage: "deleted keys",
-	keyFrames:       "frame map",
-	keyChecked:      "checked files",
-	keyRemoval:      "pending removal",
-	keySection:      "section",
-	keyFirstSegment: "first segment",
-	keyChecksum:     "checksum of sections",
+	indexkey.Entry: "entry", indexkey.Run: "run", indexkey.Aborted: "aborted", indexkey.Meta: "meta", indexkey.State: "state", indexkey.Hole: "hole", indexkey.Segment: "segment", indexkey.Tiered: "tiered", indexkey.File: "file", indexkey.Engine: "engine",
+	indexkey.Delta: "state delta", indexkey.Stats: "file statistics", indexkey.Contents: "file contents", indexkey.Retention: "retention", indexkey.Garbage: "deleted keys",
+	indexkey.Frames:       "frame map",
+	indexkey.Checked:      "checked files",
+	indexkey.Removal:      "pending removal",
+	indexkey.Section:      "section",
+	indexkey.FirstSegment: "first segment",
+	indexkey.Checksum:     "checksum of sections",
 }
 
 // DumpIndex reads at most limit keys (0: all) from the index of a data directory that no broker is using. It modifies
@@ -313,12 +314,12 @@ func dumpKey(k, val []byte) IndexKey {
 	}
 	var last offset
 	switch k[0] {
-	case keyFile, keyEngine, keyStats, keyContents, keyFrames, keyGarbage, keyChecksum:
-	case keyMeta, keyState, keyDelta, keySegment, keyTiered, keyRetention, keyChecked, keyRemoval, keyFirstSegment:
-		id, err := decodeLogKey(k)
+	case indexkey.File, indexkey.Engine, indexkey.Stats, indexkey.Contents, indexkey.Frames, indexkey.Garbage, indexkey.Checksum:
+	case indexkey.Meta, indexkey.State, indexkey.Delta, indexkey.Segment, indexkey.Tiered, indexkey.Retention, indexkey.Checked, indexkey.Removal, indexkey.FirstSegment:
+		id, err := indexkey.DecodeLog(k)
 		out.Partition = orError(id.String(), err)
 	default:
-		id, o, err := decodeOffsetKey(k)
+		id, o, err := indexkey.DecodeOffset(k)
 		last, out.Partition = o, orError(id.String(), err)
 		n := int64(o)
 		out.Last = &n
@@ -337,75 +338,75 @@ func dumpTime(t int64) string {
 
 func dumpValue(k, val []byte, last offset) (string, error) {
 	switch k[0] {
-	case keyEntry:
+	case indexkey.Entry:
 		var e entry
 		err := e.decode(last, val)
 		return fmt.Sprintf("from %d, %d bytes at %s, epoch %d, %s", e.base, e.length, format.At(e.file, int64(e.pos)), e.epoch, dumpTime(e.maxTime)), err
-	case keyRun:
+	case indexkey.Run:
 		var r run
 		err := r.decode(last, val)
 		return fmt.Sprintf("from %d, %d bytes in file %d, place %d, cleaned %v, %s", r.base, r.bytes, r.file, r.sourceWAL, r.cleaned, dumpTime(r.maxTime)), err
-	case keyAborted:
+	case indexkey.Aborted:
 		a, err := decodeAborted(last, val)
 		return fmt.Sprintf("producer %d from %d, last stable offset %d", a.Producer, a.First, a.LastStable), err
-	case keyMeta:
+	case indexkey.Meta:
 		var m meta
 		err := m.decode(val)
 		return fmt.Sprintf("start %d, end %d, high watermark %d, incarnation %d, checkpoint in %s, quarantined %d",
 			m.start, m.next, m.high, m.incarnation, fileName(m.checkpoint), m.quarantined), err
-	case keyStats:
+	case indexkey.Stats:
 		var s fileStats
-		id, err := decodeFileKey(k)
+		id, err := indexkey.DecodeFile(k)
 		err = errors.Join(err, s.decode(val))
 		return fmt.Sprintf("file %d: %d frames, %d bytes, deleted records since %d, only expired %v", id, s.frames, s.payload, s.deletedAt, s.onlyExpired()), err
-	case keySection:
+	case indexkey.Section:
 		var s section
 		err := s.decode(last, val)
 		return fmt.Sprintf("offsets %d to %d, %d bytes in %d runs, %s, loose %v", s.base, s.last, s.bytes, s.runs, dumpTime(s.maxTime), s.loose), err
-	case keyFirstSegment:
+	case indexkey.FirstSegment:
 		var f firstSegment
 		err := f.decode(val)
 		return fmt.Sprintf("at least offsets %d to %d, %d bytes, %s", f.start, f.next-1, f.bytes, dumpTime(f.maxTime)), err
-	case keyRemoval, keyChecksum:
+	case indexkey.Removal, indexkey.Checksum:
 		return fmt.Sprintf("%x", val), nil
-	case keyGarbage:
+	case indexkey.Garbage:
 		n, _ := binary.Uvarint(val)
 		return fmt.Sprintf("%d bytes", n), nil
-	case keyChecked:
+	case indexkey.Checked:
 		return fmt.Sprintf("%d files with checked abort markers", len(val)/4), nil
-	case keyRetention:
+	case indexkey.Retention:
 		s, _, err := decodeRetention(val)
 		return fmt.Sprintf("%d ms, %d bytes, lowered at offset %d", s.time, s.bytes, s.loweredAt), err
-	case keyFrames:
-		id, keyErr := decodeFileKey(k)
+	case indexkey.Frames:
+		id, keyErr := indexkey.DecodeFile(k)
 		frames, err := decodeFrameMap(val)
 		return fmt.Sprintf("file %d: %d data frames", id, len(frames)), errors.Join(keyErr, err)
-	case keyContents:
+	case indexkey.Contents:
 		runs := 0
-		id, err := decodeFileKey(k)
+		id, err := indexkey.DecodeFile(k)
 		err = errors.Join(err, decodeExtents(val, func(extent) { runs++ }))
 		return fmt.Sprintf("file %d: written with %d runs", id, runs), err
-	case keyState, keyDelta:
+	case indexkey.State, indexkey.Delta:
 		var s logState
 		err := s.decode(val)
 		return fmt.Sprintf("%d epochs, %d producers", len(s.epochs), s.producers().size()), err
-	case keySegment:
+	case indexkey.Segment:
 		if len(val) != 8+segmentLen {
-			return "", errIndex
+			return "", indexkey.ErrMalformed
 		}
 		s := decodeSegment(val[8:])
 		return fmt.Sprintf("start %d is inside a segment from %d, %d bytes below it, %s", binary.BigEndian.Uint64(val), s.base, s.bytes, dumpTime(s.maxTime)), nil
-	case keyTiered:
+	case indexkey.Tiered:
 		t, err := decodeTiered(val)
 		if err != nil {
 			return "", err
 		}
 		return fmt.Sprintf("log start %d, in the object store up to %d", t.Start, t.End), nil
-	case keyHole:
+	case indexkey.Hole:
 		var h hole
 		err := h.decode(last, val)
 		return fmt.Sprintf("from %d, lost at %s", h.first, format.At(h.file, h.pos)), err
-	case keyFile:
+	case indexkey.File:
 		var f fileInfo
 		err := f.decode(k, val)
 		return fmt.Sprintf("%s ends at %d, sequence %d, %d bytes live in %d runs, place %d, deletions %v", f.name(), f.end, f.sequence, f.live, f.runs, f.sourceWAL, f.deletions), err

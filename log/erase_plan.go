@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 var errLiveErased = errors.New("the erasure list overlaps a live frame")
@@ -105,7 +106,7 @@ func (x *erasure) checkLogStart(id tp, e *entry) error {
 
 // frameMap returns the file's frame map. If the index has none, it reads the whole file, once.
 func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
-	v, err := x.e.index.get(fileKey(keyFrames, f.id))
+	v, err := x.e.index.get(indexkey.OfFile(indexkey.Frames, f.id))
 	if v != nil {
 		frames, err = decodeFrameMap(v)
 	}
@@ -135,7 +136,7 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 		if b.info(f.id) == nil {
 			return errUnlinked
 		}
-		b.set(fileKey(keyFrames, f.id), frames.encode())
+		b.set(indexkey.OfFile(indexkey.Frames, f.id), frames.encode())
 		return x.e.seal.ingest(b)
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 func erasureLists(w *world) []string {
@@ -329,7 +330,7 @@ func TestErasureReadsAFileOnlyWithoutItsFrameMap(t *testing.T) {
 		testwait.Run(t, fmt.Sprint(mapped), func(t *testing.T) {
 			f := newSharedFile(t, 20_000)
 			if !mapped {
-				setIndexKey(t, f.e, fileKey(keyFrames, 1), nil)
+				setIndexKey(t, f.e, indexkey.OfFile(indexkey.Frames, 1), nil)
 			}
 			reads := 0
 			f.w.fault.Set(env.FaultHooks{ReadAt: func(name string, _ int64) error {
@@ -364,7 +365,7 @@ func TestFrameMapHasFramesThatDiedBeforeTheSeal(t *testing.T) {
 		must(t, remove(l))
 	}
 	must(t, e.sealActive())
-	v, err := e.index.get(fileKey(keyFrames, 1))
+	v, err := e.index.get(indexkey.OfFile(indexkey.Frames, 1))
 	must(t, err)
 	if frames, err := decodeFrameMap(v); err != nil || len(frames) != 6 {
 		t.Errorf("%d frames, %v", len(frames), err)
@@ -376,7 +377,7 @@ func TestErasureDoesNotMapCorruption(t *testing.T) {
 	for name, at := range map[string]int64{"magic": 0, "kind": 5, "length": 85} {
 		testwait.Run(t, name, func(t *testing.T) {
 			f := newSharedFile(t, 20_000)
-			setIndexKey(t, f.e, fileKey(keyFrames, 1), nil)
+			setIndexKey(t, f.e, indexkey.OfFile(indexkey.Frames, 1), nil)
 			f.overwrite(f.path, int64(f.entry(f.removed, 3).pos)-format.FrameHeaderLen+at, []byte{2})
 			f.delete()
 			var reported error

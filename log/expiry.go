@@ -10,6 +10,7 @@ import (
 	"unique"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -91,15 +92,15 @@ func decodeRetention(v []byte) (s storedRetention, incarnation uint64, err error
 	incarnation = r.Uint()
 	s = storedRetention{time: int64(r.Uint()), bytes: int64(r.Uint()), loweredAt: offset(r.Uint())}
 	if r.Bad {
-		return s, 0, errIndex
+		return s, 0, indexkey.ErrMalformed
 	}
 	return s, incarnation, nil
 }
 
 // loadRetention sets the stored retention of each log. It ignores the key of an earlier incarnation, which an older release has left.
 func (x *index) loadRetention(logs map[tp]*Log) error {
-	return x.scan([]byte{keyRetention}, []byte{keyRetention + 1}, func(k, v []byte) (bool, error) {
-		id, keyErr := decodeLogKey(k)
+	return x.scan([]byte{indexkey.Retention}, []byte{indexkey.Retention + 1}, func(k, v []byte) (bool, error) {
+		id, keyErr := indexkey.DecodeLog(k)
 		stored, incarnation, err := decodeRetention(v)
 		if err := errors.Join(keyErr, err); err != nil {
 			return false, err
@@ -312,7 +313,7 @@ func (b *indexChange) endTieredDelays() error {
 func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
 	contents := b.contents
 	if file != b.f.id {
-		if contents, err = b.s.e.index.get(fileKey(keyContents, file)); contents == nil {
+		if contents, err = b.s.e.index.get(indexkey.OfFile(indexkey.Contents, file)); contents == nil {
 			return true, err // an older release has written it
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
@@ -385,7 +386,7 @@ func TestUnreadableStateIsNotTakenForEmpty(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{size: 10, leader: 3})
 		must(t, e.sealActive())
-		unreadable := keyValue{logKey(nil, keyState, l.id), []byte{0xff}}
+		unreadable := keyValue{indexkey.OfLog(nil, indexkey.State, l.id), []byte{0xff}}
 		must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{unreadable}}) }))
 		l.mu.Lock()
 		l.state = nil // as after a start

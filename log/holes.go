@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -110,7 +111,7 @@ func (h *hole) decode(last offset, v []byte) error {
 	h.first = last - offset(r.Uint())
 	h.file, h.pos = uint32(r.Uint()), int64(r.Uint())
 	if r.Bad || h.first < 0 || h.first > h.last {
-		return fmt.Errorf("%w: hole", errIndex)
+		return fmt.Errorf("%w: hole", indexkey.ErrMalformed)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // index is the Pebble instance of a directory.
@@ -126,7 +127,7 @@ func indexReadError(err error) error {
 
 // engineState returns the zero value for an empty index.
 func (x *index) engineState() (state engineState, err error) {
-	v, err := x.get([]byte{keyEngine})
+	v, err := x.get([]byte{indexkey.Engine})
 	if err == nil && v != nil {
 		err = state.decode(v)
 	}
@@ -153,8 +154,8 @@ func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) er
 func (x *index) aborted(id tp, from, upTo offset) (all []AbortedTxn, err error) {
 	err = retryRepaired(func() error {
 		all = nil
-		return x.scan(offsetKey(nil, keyAborted, id, from), offsetKey(nil, keyAborted, id, upTo), func(k, v []byte) (bool, error) {
-			_, last, err := decodeOffsetKey(k)
+		return x.scan(indexkey.OfOffset(nil, indexkey.Aborted, id, from), indexkey.OfOffset(nil, indexkey.Aborted, id, upTo), func(k, v []byte) (bool, error) {
+			_, last, err := indexkey.DecodeOffset(k)
 			if err != nil {
 				return false, err
 			}
@@ -173,8 +174,8 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 		return nil
 	}
 	var e entry
-	return x.scan(offsetKey(nil, keyEntry, id, from), afterLog(nil, keyEntry, id), func(k, v []byte) (bool, error) {
-		_, last, err := decodeOffsetKey(k)
+	return x.scan(indexkey.OfOffset(nil, indexkey.Entry, id, from), indexkey.AfterLog(nil, indexkey.Entry, id), func(k, v []byte) (bool, error) {
+		_, last, err := indexkey.DecodeOffset(k)
 		if err != nil {
 			return false, err
 		}
@@ -195,20 +196,20 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 // the entry before it, a rewrite could replace the entries in between, and both would find nothing. Truncate would
 // then remove the whole log.
 func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
-	bounds := &pebble.IterOptions{LowerBound: logKey(nil, keyEntry, id), UpperBound: afterLog(nil, keyEntry, id)}
+	bounds := &pebble.IterOptions{LowerBound: indexkey.OfLog(nil, indexkey.Entry, id), UpperBound: indexkey.AfterLog(nil, indexkey.Entry, id)}
 	err = pebbledb.Iterate(x.db, bounds, func(it *pebble.Iterator) (err error) {
 		read := func() error {
 			v, err := it.ValueAndErr()
 			if err != nil {
 				return err
 			}
-			_, last, err := decodeOffsetKey(it.Key())
+			_, last, err := indexkey.DecodeOffset(it.Key())
 			if err != nil {
 				return err
 			}
 			return e.decode(last, v)
 		}
-		if ok = it.SeekGE(offsetKey(nil, keyEntry, id, max(o, 0))); ok {
+		if ok = it.SeekGE(indexkey.OfOffset(nil, indexkey.Entry, id, max(o, 0))); ok {
 			err = read()
 		}
 		if err == nil && (!ok || e.base >= o) {
@@ -226,7 +227,7 @@ func (x *index) runs(id tp, from, upTo offset, fn func(r *run) (bool, error)) er
 	if from >= upTo {
 		return nil
 	}
-	return x.scanRuns(offsetKey(nil, keyRun, id, from), afterLog(nil, keyRun, id), func(_ tp, r *run) (bool, error) {
+	return x.scanRuns(indexkey.OfOffset(nil, indexkey.Run, id, from), indexkey.AfterLog(nil, indexkey.Run, id), func(_ tp, r *run) (bool, error) {
 		if r.base >= upTo {
 			return false, nil
 		}
@@ -236,7 +237,7 @@ func (x *index) runs(id tp, from, upTo offset, fn func(r *run) (bool, error)) er
 
 // allRuns calls fn with the runs of all logs, one log after the other.
 func (x *index) allRuns(fn func(id tp, r *run) (bool, error)) error {
-	return x.scanRuns([]byte{keyRun}, []byte{keyRun + 1}, fn)
+	return x.scanRuns([]byte{indexkey.Run}, []byte{indexkey.Run + 1}, fn)
 }
 
 func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, error)) error {
@@ -244,7 +245,7 @@ func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, erro
 	defer func() { x.runsRead.Add(read) }()
 	return x.scan(lower, upper, func(k, v []byte) (bool, error) {
 		read++
-		id, last, err := decodeOffsetKey(k)
+		id, last, err := indexkey.DecodeOffset(k)
 		if err != nil {
 			return false, err
 		}
@@ -259,9 +260,9 @@ func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, erro
 // holes returns the holes of all logs. A lookup for each log would take quadratic time (index_delete.go).
 func (x *index) holes() (map[tp][]hole, error) {
 	holes := map[tp][]hole{}
-	err := x.scan([]byte{keyHole}, []byte{keyHole + 1}, func(k, v []byte) (bool, error) {
+	err := x.scan([]byte{indexkey.Hole}, []byte{indexkey.Hole + 1}, func(k, v []byte) (bool, error) {
 		var h hole
-		id, last, err := decodeOffsetKey(k)
+		id, last, err := indexkey.DecodeOffset(k)
 		err = errors.Join(err, h.decode(last, v))
 		holes[id] = append(holes[id], h)
 		return true, err

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // indexChange collects the changes of the index that are ingested together: those of a WAL file or of a sorted file.
@@ -129,10 +131,10 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 		return nil, err
 	}
 	for _, h := range holes {
-		b.set(offsetKey(nil, keyHole, h.log, h.hole.last), h.hole.encode())
+		b.set(indexkey.OfOffset(nil, indexkey.Hole, h.log, h.hole.last), h.hole.encode())
 	}
 	b.storeChecked()
-	b.set(fileKey(keyContents, f.id), b.contents)
+	b.set(indexkey.OfFile(indexkey.Contents, f.id), b.contents)
 	b.setSortState()
 	b.setFrameMap(captures)
 	b.markSkipped(f.id)
@@ -159,7 +161,7 @@ func (s *sealer) storeNewestFile(state engineState, newest uint32) error {
 func (s *sealer) engineKey(state engineState) keyValue {
 	state.version, state.directory = s.e.opts.Directory.indexVersion(), s.e.opts.Directory.ID()
 	state.hasDeltas = s.e.index.hasDeltas.Load()
-	return keyValue{[]byte{keyEngine}, state.encode()}
+	return keyValue{[]byte{indexkey.Engine}, state.encode()}
 }
 
 func (b *indexChange) set(k, v []byte) { b.sets[k[0]] = append(b.sets[k[0]], keyValue{k, v}) }
@@ -173,12 +175,12 @@ func (b *indexChange) del(start, end []byte) {
 // setFiles writes the info of each file that changed, and removes the files that were unlinked.
 func (b *indexChange) setFiles() {
 	for id, info := range b.infos {
-		b.set(fileKey(keyFile, id), info.encode(nil))
-		b.set(fileKey(keyStats, id), info.fileStats.encode())
+		b.set(indexkey.OfFile(indexkey.File, id), info.encode(nil))
+		b.set(indexkey.OfFile(indexkey.Stats, id), info.fileStats.encode())
 	}
 	for _, id := range b.unlinked {
-		for _, kind := range []byte{keyFile, keyStats, keyContents, keyFrames} {
-			b.set(fileKey(kind, id), nil)
+		for _, kind := range []byte{indexkey.File, indexkey.Stats, indexkey.Contents, indexkey.Frames} {
+			b.set(indexkey.OfFile(kind, id), nil)
 		}
 	}
 }
@@ -199,31 +201,31 @@ func (b *indexChange) addCapture(c *capture) error {
 	if err := b.noteTiered(c); err != nil {
 		return err
 	}
-	b.set(logKey(nil, keyMeta, id), c.meta)
+	b.set(indexkey.OfLog(nil, indexkey.Meta, id), c.meta)
 	if c.retention != nil {
-		b.set(logKey(nil, keyRetention, id), c.retention)
+		b.set(indexkey.OfLog(nil, indexkey.Retention, id), c.retention)
 	}
 	if c.changes.started {
-		b.set(logKey(nil, keySegment, id), nil)
+		b.set(indexkey.OfLog(nil, indexkey.Segment, id), nil)
 		if c.prefix != nil {
-			b.set(logKey(nil, keySegment, id), c.prefix.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
+			b.set(indexkey.OfLog(nil, indexkey.Segment, id), c.prefix.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
 		}
 	}
 	if c.changes.tiered {
-		b.set(logKey(nil, keyTiered, id), nil)
+		b.set(indexkey.OfLog(nil, indexkey.Tiered, id), nil)
 		if c.tiered != nil {
-			b.set(logKey(nil, keyTiered, id), c.tiered.encode())
+			b.set(indexkey.OfLog(nil, indexkey.Tiered, id), c.tiered.encode())
 		}
 	}
 	if c.state != nil {
 		b.setState(id, c.state, c.delta)
 	}
 	if c.changes.restored {
-		b.delExisting(logKey(nil, keyAborted, id), afterLog(nil, keyAborted, id))
+		b.delExisting(indexkey.OfLog(nil, indexkey.Aborted, id), indexkey.AfterLog(nil, indexkey.Aborted, id))
 	}
 	for i := range c.aborted {
 		a := &c.aborted[i]
-		b.set(offsetKey(nil, keyAborted, id, a.Last), encodeAborted(nil, a))
+		b.set(indexkey.OfOffset(nil, indexkey.Aborted, id, a.Last), encodeAborted(nil, a))
 	}
 	// Entries in older files are already in the index. If a truncation has shortened one, trimRun looks it up again,
 	// because a rewrite may have copied it to another file meanwhile. Entries below the log start offset are dead.
@@ -247,7 +249,7 @@ func (b *indexChange) addCapture(c *capture) error {
 }
 
 func (b *indexChange) setEntry(id tp, e *entry) {
-	key := b.arena.keep(offsetKey(b.arena.reserve(logKeyLen+8), keyEntry, id, e.last))
+	key := b.arena.keep(indexkey.OfOffset(b.arena.reserve(indexkey.LogLen+8), indexkey.Entry, id, e.last))
 	b.set(key, b.arena.keep(e.encode(b.arena.reserve(maxEntryLen))))
 }
 
@@ -255,7 +257,7 @@ func (b *indexChange) addRun(id tp, r *run) {
 	if r.bytes == 0 {
 		return
 	}
-	b.set(offsetKey(nil, keyRun, id, r.last), r.encode(nil))
+	b.set(indexkey.OfOffset(nil, indexkey.Run, id, r.last), r.encode(nil))
 	b.countRun(id, r, +1)
 }
 
@@ -269,7 +271,7 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 		merged.changes.erased = c.changes.erased || pending == removalDeleted
 		c = &merged
 		b.removals[id] = removalNone
-		b.set(logKey(nil, keyRemoval, id), nil)
+		b.set(indexkey.OfLog(nil, indexkey.Removal, id), nil)
 	}
 	ch := &c.changes
 	if ch.deleted || ch.truncated >= 0 { // new records may hide that the log has shrunk
@@ -305,18 +307,18 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 	switch {
 	case ch.deleted:
 		b.deleted[id] = true
-		for _, kind := range logKeyKinds {
-			b.delExisting(logKey(nil, kind, id), afterLog(nil, kind, id))
+		for _, kind := range indexkey.LogKinds {
+			b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.AfterLog(nil, kind, id))
 		}
 		return nil
 	case ch.started:
-		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
-			b.delExisting(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start))
+		for _, kind := range []byte{indexkey.Aborted, indexkey.Entry, indexkey.Hole, indexkey.Run} {
+			b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.OfOffset(nil, kind, id, c.start))
 		}
 	}
 	if ch.truncated >= 0 {
-		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
-			b.del(offsetKey(nil, kind, id, ch.truncated), afterLog(nil, kind, id))
+		for _, kind := range []byte{indexkey.Aborted, indexkey.Entry, indexkey.Hole, indexkey.Run} {
+			b.del(indexkey.OfOffset(nil, kind, id, ch.truncated), indexkey.AfterLog(nil, kind, id))
 		}
 	}
 	return nil

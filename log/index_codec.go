@@ -2,11 +2,11 @@ package log
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -15,87 +15,6 @@ const (
 	// importedIndexVersion adds linked files. Only directories that were imported have it.
 	importedIndexVersion = 4
 )
-
-// An index key consists of a kind, a log and an offset. See docs/format/index.md.
-//
-// The offset is the last one of an entry, not its base offset. So all entries from an offset on form a single key
-// range, and so do all entries below it. A truncation or a new log start offset deletes one range for each kind.
-const (
-	keyEntry        = 'e' // log, last offset -> entry
-	keyRun          = 'r' // log, last offset -> run
-	keyAborted      = 'a' // log, offset of the marker -> aborted transaction
-	keyChecked      = 'c' // log -> the files whose abort markers were checked; see repair_aborted.go
-	keyMeta         = 'm' // log -> meta
-	keyState        = 'p' // log -> epochs and producers
-	keyHole         = 'h' // log, last offset -> hole
-	keySegment      = 'g' // log -> the deleted prefix of its first segment
-	keyTiered       = 't' // log -> Tiered
-	keyRetention    = 'k' // log -> storedRetention
-	keyRemoval      = 'd' // log -> pendingRemoval
-	keySection      = 'u' // log, from -> section
-	keyChecksum     = 'v' // -> the checksum with which the sections are valid
-	keyFirstSegment = 'w' // log -> firstSegment
-	keyFile         = 'f' // file -> fileInfo
-	keyDelta        = 'q' // log -> epochs, and the producers that changed since keyState
-	keyStats        = 'n' // file -> fileStats
-	keyContents     = 'l' // file -> extents that it was written with
-	keyFrames       = 'o' // file -> frameMap
-	keyRebuild      = 'b' // -> the progress of a rebuild; file -> its survey. See replay_resume.go
-	keyEngine       = 's' // -> engineState
-	keyGarbage      = 'z' // -> see indexGarbage; the last of all keys
-)
-
-// logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes. The keys of summaries are removed with their runs.
-var logKeyKinds = []byte{keyAborted, keyChecked, keyRemoval, keyEntry, keySegment, keyHole, keyRetention, keyMeta, keyState, keyDelta, keyRun, keyTiered}
-
-const logKeyLen = 1 + 16 + 4
-
-func logKey(dst []byte, kind byte, id tp) []byte {
-	dst = append(dst, kind)
-	dst = append(dst, id.Topic[:]...)
-	return binary.BigEndian.AppendUint32(dst, uint32(id.Partition))
-}
-
-// offsetKey returns the key of a log at an offset. Offsets are never negative, so their big-endian bytes sort
-// correctly.
-func offsetKey(dst []byte, kind byte, id tp, o offset) []byte {
-	return binary.BigEndian.AppendUint64(logKey(dst, kind, id), uint64(o))
-}
-
-// afterLog returns the first key after all of a log's keys of that kind.
-func afterLog(dst []byte, kind byte, id tp) []byte {
-	return append(offsetKey(dst, kind, id, -1), 0xff)
-}
-
-func fileKey(kind byte, id uint32) []byte {
-	return binary.BigEndian.AppendUint32([]byte{kind}, id)
-}
-
-var errIndex = errors.New("malformed index entry")
-
-func decodeFileKey(k []byte) (uint32, error) {
-	if len(k) != 5 {
-		return 0, errIndex
-	}
-	return binary.BigEndian.Uint32(k[1:]), nil
-}
-
-func decodeLogKey(k []byte) (id tp, err error) {
-	if len(k) < logKeyLen {
-		return id, errIndex
-	}
-	copy(id.Topic[:], k[1:17])
-	id.Partition = kafkaproto.PartitionID(binary.BigEndian.Uint32(k[17:]))
-	return id, nil
-}
-
-func decodeOffsetKey(k []byte) (id tp, o offset, err error) {
-	if len(k) != logKeyLen+8 {
-		return id, 0, errIndex
-	}
-	id, err = decodeLogKey(k)
-	return id, offset(binary.BigEndian.Uint64(k[logKeyLen:])), err
-}
 
 // entry locates the batches with the offsets from base to last: the payload of one frame, or a prefix of it if the log
 // was truncated inside the frame. Readers use slices of entries without a lock, so an entry in such a slice must never
@@ -125,14 +44,14 @@ func (e *entry) encode(b []byte) []byte {
 func (e *entry) decode(last offset, v []byte) error {
 	r := varint.Reader{Rest: v}
 	if format.FileKind(r.Byte()) != format.FileWAL {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	e.file, e.pos, e.length = uint32(r.Uint()), uint32(r.Uint()), uint32(r.Uint())
 	e.last = last
 	e.base = last - offset(r.Uint())
 	e.maxTime, e.epoch = r.Int(), int32(r.Int())
 	if r.Bad || len(r.Rest) > 0 || e.base < 0 || e.base > e.last {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	return nil
 }
@@ -192,7 +111,7 @@ func (r *run) decode(last offset, v []byte) error {
 		r.sourceWAL = uint32(d.Uint())
 	}
 	if kind > runCleaned || d.Bad || len(d.Rest) > 0 || r.base < 0 || r.base > r.last {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	return nil
 }
@@ -217,7 +136,7 @@ func decodeAborted(last offset, v []byte) (AbortedTxn, error) {
 	r := varint.Reader{Rest: v}
 	a := AbortedTxn{Producer: kafkaproto.ProducerID(r.Int()), First: offset(r.Int()), Last: last, LastStable: offset(r.Int())}
 	if r.Bad || len(r.Rest) > 0 {
-		return a, errIndex
+		return a, indexkey.ErrMalformed
 	}
 	return a, nil
 }
@@ -260,7 +179,7 @@ func (f *fileInfo) name() string { return f.kind.Name(f.id) }
 
 func (f *fileInfo) decode(key, v []byte) error {
 	if len(key) != 5 {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	f.id = binary.BigEndian.Uint32(key[1:])
 	r := varint.Reader{Rest: v}
@@ -269,7 +188,7 @@ func (f *fileInfo) decode(key, v []byte) error {
 	f.deletions, f.sourceWAL = r.Byte() == 1, uint32(r.Uint())
 	f.total = int64(r.Uint())
 	if f.kind > format.FileLinked || r.Bad || len(r.Rest) > 0 {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	return nil
 }
@@ -284,7 +203,7 @@ type engineState struct {
 	// newest is the newest WAL file whose directory entry was durable, or 0 after a clean shutdown. WAL files list only
 	// older ones, so without this field recovery would not notice that the newest one is missing.
 	newest uint32
-	// hasDeltas indicates that keyDelta may be in use; see index_producers.go.
+	// hasDeltas indicates that indexkey.Delta may be in use; see index_producers.go.
 	hasDeltas bool
 }
 
@@ -305,14 +224,14 @@ func (s *engineState) decode(v []byte) error {
 	r := varint.Reader{Rest: v}
 	s.version = r.Uint()
 	if len(r.Rest) < 16 {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	copy(s.directory[:], r.Rest)
 	r.Rest = r.Rest[16:]
 	s.sealed, s.end, s.sequence, s.newest = uint32(r.Uint()), int64(r.Uint()), r.Uint(), uint32(r.Uint())
 	s.hasDeltas = len(r.Rest) > 0 && r.Byte() == 1
 	if r.Bad || len(r.Rest) > 0 {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // How a seal deletes the keys of many logs.
@@ -14,7 +15,7 @@ import (
 // A deleted log, or a new log start offset, invalidates one range for each kind of key. Most of them are empty, and range deletions are
 // costly for all readers (maxTableDeletions), so the seal first checks which have keys.
 //
-// It must not look each range up. A lookup of an empty range reads the block with the next key, which may be a file's keyContents. That
+// It must not look each range up. A lookup of an empty range reads the block with the next key, which may be a file's indexkey.Contents. That
 // value grows with the number of logs until it no longer fits into the cache, so the time would be quadratic. Instead, one iterator passes
 // over the ranges of each kind, and moves only if it is behind. That also shows which ranges have no key between them, and can be merged.
 
@@ -25,7 +26,7 @@ func (b *indexChange) delExisting(start, end []byte) {
 
 // resolveDeletions deletes the keys in the ranges of delExisting. The index must not change between this call and the ingestion.
 func (b *indexChange) resolveDeletions() error {
-	for _, kind := range logKeyKinds {
+	for _, kind := range indexkey.LogKinds {
 		ranges := mergeKeyRanges(b.candidates[kind])
 		if len(ranges) == 0 {
 			continue

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // sealedLogs creates the partitions of a topic, each with one sealed batch.
@@ -58,7 +59,7 @@ func TestSealOfManyDeletionsReadsAndWritesLittle(t *testing.T) {
 	}
 	blocks := after.Hits + after.Misses - before.Hits - before.Misses
 	t.Logf("%d blocks read, %d range deletions", blocks, deletions)
-	if blocks > 10*logs || deletions > 2*len(logKeyKinds) {
+	if blocks > 10*logs || deletions > 2*len(indexkey.LogKinds) {
 		t.Error("the seal handles each range separately")
 	}
 	closeEngine(t, e)

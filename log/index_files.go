@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -81,7 +82,7 @@ func (s *fileStats) decode(v []byte) error {
 		s.sort = sortState{settled: r.Byte() == 1, level: r.Byte(), class: retentionClass(r.Byte()), logs: int(r.Uint())}
 	}
 	if r.Bad {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	return nil
 }
@@ -93,22 +94,22 @@ type extent struct {
 }
 
 func (x extent) append(b []byte) []byte {
-	b = logKey(b, keyRun, x.log)
+	b = indexkey.OfLog(b, indexkey.Run, x.log)
 	b = binary.AppendUvarint(b, uint64(x.first))
 	return binary.AppendUvarint(b, uint64(x.last-x.first))
 }
 
 func decodeExtents(v []byte, each func(extent)) error {
 	for len(v) > 0 {
-		id, err := decodeLogKey(v)
+		id, err := indexkey.DecodeLog(v)
 		if err != nil {
 			return err
 		}
-		r := varint.Reader{Rest: v[logKeyLen:]}
+		r := varint.Reader{Rest: v[indexkey.LogLen:]}
 		x := extent{log: id, first: offset(r.Uint())}
 		x.last = x.first + offset(r.Uint())
 		if r.Bad {
-			return errIndex
+			return indexkey.ErrMalformed
 		}
 		each(x)
 		v = r.Rest
@@ -119,7 +120,7 @@ func decodeExtents(v []byte, each func(extent)) error {
 // extents returns ranges that cover all runs of some files, ordered by log and offset.
 func (x *index) extents(files map[uint32]*fileInfo) (all []extent, err error) {
 	for _, id := range slices.Sorted(maps.Keys(files)) {
-		v, err := x.get(fileKey(keyContents, id))
+		v, err := x.get(indexkey.OfFile(indexkey.Contents, id))
 		if err != nil {
 			return nil, err
 		}
@@ -185,18 +186,18 @@ func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error)
 
 // appendRuns appends the runs that end within an extent and belong to one of the files.
 func appendRuns(runs []sourceRun, it *pebble.Iterator, e extent, files map[uint32]*fileInfo) (_ []sourceRun, err error) {
-	it.SetBounds(logKey(nil, keyRun, e.log), offsetKey(nil, keyRun, e.log, e.last+1))
-	from := offsetKey(nil, keyRun, e.log, e.first)
+	it.SetBounds(indexkey.OfLog(nil, indexkey.Run, e.log), indexkey.OfOffset(nil, indexkey.Run, e.log, e.last+1))
+	from := indexkey.OfOffset(nil, indexkey.Run, e.log, e.first)
 	last := offset(-1)
 	if it.SeekLT(from) {
-		_, last, err = decodeOffsetKey(it.Key())
+		_, last, err = indexkey.DecodeOffset(it.Key())
 	}
 	if err := errors.Join(err, it.Error()); err != nil {
 		return nil, err
 	}
 	for ok := it.SeekGE(from); ok; ok = it.Next() {
 		r := sourceRun{log: e.log, after: last + 1}
-		if _, last, err = decodeOffsetKey(it.Key()); err != nil {
+		if _, last, err = indexkey.DecodeOffset(it.Key()); err != nil {
 			return nil, err
 		}
 		v, err := it.ValueAndErr()

@@ -14,6 +14,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -103,16 +104,16 @@ func (f *firstSegment) decode(v []byte) error {
 	r := varint.Reader{Rest: v}
 	*f = firstSegment{r.Uint(), r.Uint(), offset(r.Uint()), offset(r.Uint()), int64(r.Uint()), r.Int()}
 	if r.Bad || len(r.Rest) > 0 {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	return nil
 }
 
 func (x *index) storedFirstSegments() (map[tp]firstSegment, error) {
 	logs := map[tp]firstSegment{}
-	err := x.scan([]byte{keyFirstSegment}, []byte{keyFirstSegment + 1}, func(k, v []byte) (bool, error) {
+	err := x.scan([]byte{indexkey.FirstSegment}, []byte{indexkey.FirstSegment + 1}, func(k, v []byte) (bool, error) {
 		var f firstSegment
-		id, err := decodeLogKey(k)
+		id, err := indexkey.DecodeLog(k)
 		err = errors.Join(err, f.decode(v))
 		logs[id] = f
 		return true, err

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -50,7 +51,7 @@ func (m frameMap) encode() []byte {
 			logs[f.log] = n
 		}
 		if b = binary.AppendUvarint(b, uint64(n)); !known {
-			b = logKey(b, keyFrames, f.log)
+			b = indexkey.OfLog(b, indexkey.Frames, f.log)
 		}
 		end = f.end()
 	}
@@ -65,20 +66,20 @@ func decodeFrameMap(v []byte) (m frameMap, err error) {
 		f := mappedFrame{pos: uint32(uint64(end) + r.Uint() + format.FrameHeaderLen), length: uint32(r.Uint())}
 		n := r.Uint()
 		if r.Bad || n > uint64(len(logs)) || f.begin() < end {
-			return nil, errIndex
+			return nil, indexkey.ErrMalformed
 		}
 		if n == uint64(len(logs)) {
-			id, err := decodeLogKey(r.Rest)
+			id, err := indexkey.DecodeLog(r.Rest)
 			if err != nil {
 				return nil, err
 			}
-			logs, r.Rest = append(logs, id), r.Rest[logKeyLen:]
+			logs, r.Rest = append(logs, id), r.Rest[indexkey.LogLen:]
 		}
 		f.log = logs[n]
 		m, end = append(m, f), f.end()
 	}
 	if r.Bad || len(r.Rest) > 0 {
-		return nil, errIndex
+		return nil, indexkey.ErrMalformed
 	}
 	return m, nil
 }
@@ -120,7 +121,7 @@ func (b *indexChange) setFrameMap(captures []*capture) {
 		size += frames[i].end() - frames[i].begin()
 	}
 	if size == format.AlignUp(b.f.end) && len(frames) > 0 {
-		b.set(fileKey(keyFrames, b.f.id), frames.encode())
+		b.set(indexkey.OfFile(indexkey.Frames, b.f.id), frames.encode())
 	}
 }
 

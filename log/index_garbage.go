@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // How deleted keys leave the index.
@@ -35,11 +36,11 @@ const (
 // indexGarbage counts the bytes that were deleted since the last compaction of the whole index.
 type indexGarbage struct {
 	bytes  atomic.Int64
-	stored int64 // the value of keyGarbage; only ingest uses it
+	stored int64 // the value of indexkey.Garbage; only ingest uses it
 }
 
 func (x *index) loadGarbage() error {
-	v, err := x.get([]byte{keyGarbage})
+	v, err := x.get([]byte{indexkey.Garbage})
 	n, _ := binary.Uvarint(v)
 	x.garbage.stored = int64(n)
 	x.garbage.bytes.Store(int64(n))
@@ -50,7 +51,7 @@ func (x *index) loadGarbage() error {
 func (x *index) withGarbage(w indexWrite) (_ *indexWrite, deleted, total int64) {
 	deleted = x.deletedBytes(&w)
 	if total = x.garbage.bytes.Load() + deleted; total != x.garbage.stored {
-		w.sets = append(slices.Clip(w.sets), keyValue{[]byte{keyGarbage}, binary.AppendUvarint(nil, uint64(total))})
+		w.sets = append(slices.Clip(w.sets), keyValue{[]byte{indexkey.Garbage}, binary.AppendUvarint(nil, uint64(total))})
 	}
 	return &w, deleted, total
 }
@@ -59,7 +60,7 @@ func (x *index) withGarbage(w indexWrite) (_ *indexWrite, deleted, total int64) 
 // of a corrupt range.
 func (x *index) deletedBytes(w *indexWrite) (n int64) {
 	for _, kv := range w.sets {
-		if kv.value == nil && (kv.key[0] == keyContents || kv.key[0] == keyFrames) { // the only large values that are deleted by key
+		if kv.value == nil && (kv.key[0] == indexkey.Contents || kv.key[0] == indexkey.Frames) { // the only large values that are deleted by key
 			v, _ := x.get(kv.key)
 			n += int64(len(v))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // garbageCase changes an index directly, with large values, because the records for megabytes of entries would take minutes.
@@ -29,11 +30,11 @@ func (c *garbageCase) step(n, keep int) {
 	for i := range garbageKeys {
 		value := make([]byte, garbageRoundBytes/garbageKeys)
 		_, _ = c.rand.Read(value)
-		b.set(offsetKey(nil, keyEntry, id, offset(n*garbageKeys+i)), value)
+		b.set(indexkey.OfOffset(nil, indexkey.Entry, id, offset(n*garbageKeys+i)), value)
 	}
-	b.set(logKey(nil, keyChecked, topic(2, 0)), []byte{}) // a seal has keys of many kinds
+	b.set(indexkey.OfLog(nil, indexkey.Checked, topic(2, 0)), []byte{}) // a seal has keys of many kinds
 	if keep > 0 {
-		b.del(logKey(nil, keyEntry, id), offsetKey(nil, keyEntry, id, offset(keep*garbageKeys)))
+		b.del(indexkey.OfLog(nil, indexkey.Entry, id), indexkey.OfOffset(nil, indexkey.Entry, id, offset(keep*garbageKeys)))
 	}
 	must(c.t, c.e.seal.runJob(func() error { return c.e.index.ingest(b.write()) }))
 	synctest.Wait()

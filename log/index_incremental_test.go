@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 func TestSealIndexesOnlyChangedProducers(t *testing.T) {
@@ -18,7 +20,7 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 		check := func(wantDelta int) {
 			t.Helper()
 			must(t, e.sealActive())
-			v, err := e.index.get(logKey(nil, keyDelta, l.id))
+			v, err := e.index.get(indexkey.OfLog(nil, indexkey.Delta, l.id))
 			must(t, err)
 			var delta logState
 			if v != nil {

@@ -4,10 +4,11 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // A log remembers a producer for a day after its last write. Writing all of them to the index with every WAL file would make departed
-// producers as expensive as active ones. So a large table is stored as a base (keyState) and a delta (keyDelta) with the leader epochs
+// producers as expensive as active ones. So a large table is stored as a base (indexkey.State) and a delta (indexkey.Delta) with the leader epochs
 // and the producers that have written since. A new base is written after any other change of the table, and when the deltas add up to a
 // quarter of it: the producers in a delta may have departed too.
 //
@@ -43,26 +44,26 @@ func (b *indexChange) setState(id tp, encoded []byte, delta bool) {
 	deltas := &b.s.e.index.hasDeltas
 	if delta {
 		deltas.Store(true)
-		b.set(logKey(nil, keyDelta, id), encoded)
+		b.set(indexkey.OfLog(nil, indexkey.Delta, id), encoded)
 		return
 	}
-	b.set(logKey(nil, keyState, id), encoded)
+	b.set(indexkey.OfLog(nil, indexkey.State, id), encoded)
 	if deltas.Load() {
-		b.set(logKey(nil, keyDelta, id), nil)
+		b.set(indexkey.OfLog(nil, indexkey.Delta, id), nil)
 	}
 }
 
 // state reads the leader epochs and the producers of a log.
 func (x *index) state(id tp) (*logState, error) {
 	s := &logState{}
-	v, err := x.get(logKey(nil, keyState, id))
+	v, err := x.get(indexkey.OfLog(nil, indexkey.State, id))
 	if err != nil || v == nil {
 		return s, err
 	}
 	if err := s.decode(v); err != nil || !x.hasDeltas.Load() {
 		return s, err
 	}
-	if v, err = x.get(logKey(nil, keyDelta, id)); err != nil || v == nil {
+	if v, err = x.get(indexkey.OfLog(nil, indexkey.Delta, id)); err != nil || v == nil {
 		return s, err
 	}
 	var delta logState
@@ -90,8 +91,8 @@ func (s *sealer) mergeDeltas() error {
 		return nil
 	}
 	b := s.newChange()
-	err := x.scan([]byte{keyDelta}, []byte{keyDelta + 1}, func(k, _ []byte) (bool, error) {
-		id, err := decodeLogKey(k)
+	err := x.scan([]byte{indexkey.Delta}, []byte{indexkey.Delta + 1}, func(k, _ []byte) (bool, error) {
+		id, err := indexkey.DecodeLog(k)
 		if err != nil {
 			return false, err
 		}
@@ -109,6 +110,6 @@ func (s *sealer) mergeDeltas() error {
 		return err
 	}
 	state.hasDeltas = false
-	b.set([]byte{keyEngine}, state.encode())
+	b.set([]byte{indexkey.Engine}, state.encode())
 	return x.ingest(b.write())
 }

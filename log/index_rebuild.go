@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // rebuildMarker is the name of a file that makes the next startup rebuild the index.
@@ -28,7 +29,7 @@ func (e *Engine) handleIndexError(err error) error {
 }
 
 func isIndexCorruption(err error) bool {
-	return errors.Is(err, pebbledb.ErrCorrupt) && !isDisk(err) || errors.Is(err, errIndex) || errors.Is(err, errState)
+	return errors.Is(err, pebbledb.ErrCorrupt) && !isDisk(err) || errors.Is(err, indexkey.ErrMalformed) || errors.Is(err, errState)
 }
 
 // indexOwner returns the engine's reactions to Pebble's errors.

@@ -17,6 +17,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // pendingRemoval describes the runs that the index still has below a log's start offset. A higher value includes the lower ones.
@@ -64,10 +66,10 @@ func (d *pendingRemovals) apply(changed map[tp]pendingRemoval) {
 
 // loadRemovals loads the pending removals of logs that exist. If an older release has completed one, repeating it changes nothing.
 func (x *index) loadRemovals() error {
-	return x.scan([]byte{keyRemoval}, []byte{keyRemoval + 1}, func(k, v []byte) (bool, error) {
-		id, err := decodeLogKey(k)
+	return x.scan([]byte{indexkey.Removal}, []byte{indexkey.Removal + 1}, func(k, v []byte) (bool, error) {
+		id, err := indexkey.DecodeLog(k)
 		if err != nil || len(v) != 1 || pendingRemoval(v[0]) != removalExpired && pendingRemoval(v[0]) != removalDeleted {
-			return false, errIndex
+			return false, indexkey.ErrMalformed
 		}
 		x.removals.apply(map[tp]pendingRemoval{id: max(pendingRemoval(v[0]), x.removals.of(id))})
 		return true, nil
@@ -128,12 +130,12 @@ func (b *indexChange) removeObsoleteKeys(c *capture) error {
 
 func (b *indexChange) deferLog(id tp) {
 	b.removals[id] = removalLog
-	for _, kind := range logKeyKinds {
-		if kind != keyEntry && kind != keyRun {
-			b.delExisting(logKey(nil, kind, id), afterLog(nil, kind, id))
+	for _, kind := range indexkey.LogKinds {
+		if kind != indexkey.Entry && kind != indexkey.Run {
+			b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.AfterLog(nil, kind, id))
 		}
 	}
-	b.set(logKey(nil, keyMeta, id), deletedMeta.encode())
+	b.set(indexkey.OfLog(nil, indexkey.Meta, id), deletedMeta.encode())
 }
 
 func (b *indexChange) deferStart(c *capture, pending pendingRemoval) {
@@ -143,9 +145,9 @@ func (b *indexChange) deferStart(c *capture, pending pendingRemoval) {
 		pending = removalDeleted
 	}
 	b.removals[id] = pending
-	b.set(logKey(nil, keyRemoval, id), []byte{byte(pending)})
-	for _, kind := range []byte{keyAborted, keyHole} {
-		b.delExisting(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start))
+	b.set(indexkey.OfLog(nil, indexkey.Removal, id), []byte{byte(pending)})
+	for _, kind := range []byte{indexkey.Aborted, indexkey.Hole} {
+		b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.OfOffset(nil, kind, id, c.start))
 	}
 }
 
@@ -154,7 +156,7 @@ func (b *indexChange) completeRemoval(id tp) error {
 	c := &capture{log: &Log{id: id}, changes: noChanges}
 	if b.pendingRemoval(id) == removalLog {
 		c.changes.deleted = true
-		b.set(logKey(nil, keyMeta, id), nil) // this very change may have set it
+		b.set(indexkey.OfLog(nil, indexkey.Meta, id), nil) // this very change may have set it
 	}
 	start, err := b.s.e.index.logStart(id)
 	if err != nil {

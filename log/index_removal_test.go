@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // withPendingRemovals returns an engine whose last seal has removed the runs of one log, and left those of two others.
@@ -29,7 +31,7 @@ func deleteLog(l *Log) error { return l.e.DeleteLogs(l.id) }
 
 func checkNoRecordKeys(t *testing.T, e *Engine) {
 	t.Helper()
-	for _, kind := range []byte{keyRemoval, keyEntry, keyRun, keySection} {
+	for _, kind := range []byte{indexkey.Removal, indexkey.Entry, indexkey.Run, indexkey.Section} {
 		must(t, e.index.scan([]byte{kind}, []byte{kind + 1}, func(k, _ []byte) (bool, error) {
 			t.Errorf("the index still has the key %q", k)
 			return false, nil
@@ -174,10 +176,10 @@ func TestUnreadableLogDoesNotHoldUpOtherRemovals(t *testing.T) {
 			broken, other := logs[1+unreadable].id, logs[2-unreadable].id
 			err := e.seal.runJob(func() error {
 				b := e.seal.newChange()
-				b.set(offsetKey(nil, keyRun, broken, 1000), []byte{0xff})
+				b.set(indexkey.OfOffset(nil, indexkey.Run, broken, 1000), []byte{0xff})
 				return errors.Join(e.index.ingest(b.write()), e.seal.completeRemovals())
 			})
-			if !errors.Is(err, errIndex) || e.index.removals.of(broken) != removalLog || e.index.removals.of(other) != removalNone {
+			if !errors.Is(err, indexkey.ErrMalformed) || e.index.removals.of(broken) != removalLog || e.index.removals.of(other) != removalNone {
 				t.Errorf("%d removals are pending: %v", e.index.removals.count(), err)
 			}
 		})

@@ -27,6 +27,7 @@ import (
 	"sort"
 	"sync"
 
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -251,7 +252,7 @@ func (b *indexChange) setSummaries() {
 		b.setSections(id, all.of(id), u.logs[id])
 	}
 	for id, f := range u.firstSegments {
-		b.set(logKey(nil, keyFirstSegment, id), f.encode())
+		b.set(indexkey.OfLog(nil, indexkey.FirstSegment, id), f.encode())
 	}
 	all.mu.RLock()
 	u.stored = len(u.logs) > 0 || len(all.logs) > 0 && u.checksum != 0
@@ -259,10 +260,10 @@ func (b *indexChange) setSummaries() {
 	if !u.stored {
 		return
 	}
-	b.set([]byte{keyChecksum}, binary.BigEndian.AppendUint64(nil, all.checksum+u.checksum))
+	b.set([]byte{indexkey.Checksum}, binary.BigEndian.AppendUint64(nil, all.checksum+u.checksum))
 	if all.stale {
-		b.del([]byte{keySection}, []byte{keySection + 1})
-		b.del([]byte{keyFirstSegment}, []byte{keyFirstSegment + 1})
+		b.del([]byte{indexkey.Section}, []byte{indexkey.Section + 1})
+		b.del([]byte{indexkey.FirstSegment}, []byte{indexkey.FirstSegment + 1})
 	}
 }
 
@@ -270,12 +271,12 @@ func (b *indexChange) setSummaries() {
 func (b *indexChange) setSections(id tp, old, next summary) {
 	for len(old)+len(next) > 0 {
 		if len(next) == 0 || len(old) > 0 && old[0].from < next[0].from {
-			b.set(offsetKey(nil, keySection, id, old[0].from), nil)
+			b.set(indexkey.OfOffset(nil, indexkey.Section, id, old[0].from), nil)
 			old = old[1:]
 			continue
 		}
 		if len(old) == 0 || old[0] != next[0] {
-			b.set(offsetKey(nil, keySection, id, next[0].from), next[0].encode())
+			b.set(indexkey.OfOffset(nil, indexkey.Section, id, next[0].from), next[0].encode())
 		}
 		if len(old) > 0 && old[0].from == next[0].from {
 			old = old[1:]
@@ -332,7 +333,7 @@ func (b *indexChange) appendSections(m summary, id tp, first, last offset) (summ
 	x, before := b.s.e.index, len(m)
 	b.runsRead += x.summaries.limits.sectionRuns // the cost of the lookup
 	b.s.worker.Yield()
-	err := x.scanRuns(offsetKey(nil, keyRun, id, first), append(offsetKey(nil, keyRun, id, last), 0), func(_ tp, r *run) (bool, error) {
+	err := x.scanRuns(indexkey.OfOffset(nil, indexkey.Run, id, first), append(indexkey.OfOffset(nil, indexkey.Run, id, last), 0), func(_ tp, r *run) (bool, error) {
 		if len(m) == before || int(m[len(m)-1].runs) == x.summaries.limits.sectionRuns {
 			m = append(m, section{})
 		}
@@ -362,7 +363,7 @@ func (s *section) decode(from offset, v []byte) error {
 	s.runs = int32(r.Uint())
 	s.maxTime = r.Int()
 	if r.Bad || len(r.Rest) > 0 || s.base < 0 || s.runs <= 0 {
-		return errIndex
+		return indexkey.ErrMalformed
 	}
 	return nil
 }
@@ -373,7 +374,7 @@ func (x *index) loadSummaries(files map[uint32]*fileInfo) error {
 	for _, f := range files {
 		u.checksum += liveChecksum(f.id, f.live)
 	}
-	stored, err := x.get([]byte{keyChecksum})
+	stored, err := x.get([]byte{indexkey.Checksum})
 	if err != nil {
 		return err
 	}
@@ -391,9 +392,9 @@ func (x *index) loadSummaries(files map[uint32]*fileInfo) error {
 
 func (x *index) storedSummaries() (map[tp]summary, error) {
 	logs := map[tp]summary{}
-	err := x.scan([]byte{keySection}, []byte{keySection + 1}, func(k, v []byte) (bool, error) {
+	err := x.scan([]byte{indexkey.Section}, []byte{indexkey.Section + 1}, func(k, v []byte) (bool, error) {
 		var s section
-		id, from, err := decodeOffsetKey(k)
+		id, from, err := indexkey.DecodeOffset(k)
 		err = errors.Join(err, s.decode(from, v))
 		logs[id] = append(logs[id], s)
 		return true, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // suspendUpkeep keeps the sealer from completing removals and deriving summaries by itself, even when it is closed.
@@ -196,7 +197,7 @@ func TestSummaryReplacesTheRunsOfItsSections(t *testing.T) {
 		finishUpkeep(t, e)
 		var malformed []keyValue
 		for _, last := range []offset{5, 6, 17, 18} {
-			malformed = append(malformed, keyValue{offsetKey(nil, keyRun, l.id, last), []byte{0xff}})
+			malformed = append(malformed, keyValue{indexkey.OfOffset(nil, indexkey.Run, l.id, last), []byte{0xff}})
 		}
 		must(t, e.index.ingest(&indexWrite{sets: malformed}))
 		closeEngine(t, e)

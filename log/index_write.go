@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -148,7 +149,7 @@ func (w *indexWrite) keys() iter.Seq2[[]byte, []byte] {
 		for _, l := range w.entries {
 			for i := range l.entries {
 				e := &l.entries[i]
-				key, value = offsetKey(key[:0], keyEntry, l.log, e.last), e.encode(value[:0])
+				key, value = indexkey.OfOffset(key[:0], indexkey.Entry, l.log, e.last), e.encode(value[:0])
 				for ; len(sets) > 0 && bytes.Compare(sets[0].key, key) <= 0; sets = sets[1:] {
 					if !bytes.Equal(sets[0].key, key) && !yield(sets[0].key, sets[0].value) {
 						return

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
@@ -12,7 +14,7 @@ func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		x := newWorld(t).open(manual).index
-		key := func(n int) []byte { return offsetKey(nil, keyHole, topic(9, 0), offset(n)) }
+		key := func(n int) []byte { return indexkey.OfOffset(nil, indexkey.Hole, topic(9, 0), offset(n)) }
 		const ranges = 3*maxTableDeletions + 1
 		var old, change indexWrite
 		for i := range ranges {

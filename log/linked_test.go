@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 func countSegmentReads(w *world) *atomic.Int64 {
@@ -80,7 +81,7 @@ func TestOnlyImportedDirectoriesHaveTheNewerVersions(t *testing.T) {
 			}
 			e := w.open(nil)
 			must(t, e.opts.Directory.SetClusterID("c"))
-			v, err := e.index.get([]byte{keyEngine})
+			v, err := e.index.get([]byte{indexkey.Engine})
 			must(t, err)
 			if got := fmt.Sprintf("%.9s %d", mustRead(w, filepath.Join(testDir, metaFile)), v[0]); got != want {
 				t.Errorf("imported %v: %s, want %s", imported, got, want)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 var (
@@ -740,15 +741,15 @@ func (s *simulation) dump() map[string][]byte {
 	out := map[string][]byte{}
 	live := map[uint32]int64{}
 	err := s.e.index.scan([]byte{0}, []byte{0xff}, func(k, v []byte) (bool, error) {
-		if k[0] == keyRun {
+		if k[0] == indexkey.Run {
 			var r run
-			_, last, _ := decodeOffsetKey(k)
+			_, last, _ := indexkey.DecodeOffset(k)
 			if err := r.decode(last, v); err != nil {
 				return false, err
 			}
 			live[r.file] += r.bytes
 		}
-		if !slices.Contains([]byte{keyEngine, keyFile, keyStats, keyRetention, keyContents, keyFrames, keyGarbage, keySection, keyChecksum, keyFirstSegment}, k[0]) {
+		if !slices.Contains([]byte{indexkey.Engine, indexkey.File, indexkey.Stats, indexkey.Retention, indexkey.Contents, indexkey.Frames, indexkey.Garbage, indexkey.Section, indexkey.Checksum, indexkey.FirstSegment}, k[0]) {
 			out[string(k)] = bytes.Clone(v)
 		}
 		return true, nil

@@ -17,8 +17,8 @@ import (
 //	ProducerAppendInfo        producerData.check and update
 //	ongoingTxns               producerTable.open
 //	unreplicatedTxns          producerTable.unreplicated
-//	.txnindex files           producerTable.aborted for unsealed WAL files, keyAborted in the index for sealed ones
-//	.snapshot files           keyState in the index, and checkpoint records in the WAL
+//	.txnindex files           producerTable.aborted for unsealed WAL files, indexkey.Aborted in the index for sealed ones
+//	.snapshot files           indexkey.State in the index, and checkpoint records in the WAL
 //
 // There are two differences. Writes are asynchronous, so each producer has an assigned and a written state (see
 // producer). And there are no older snapshots to reload, so a truncation edits the state in place

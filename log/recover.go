@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // recover opens the index, replays the unsealed files (replay.go), and starts a new WAL file that records where the WAL
@@ -188,7 +189,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 	if err != nil {
 		return state, err
 	}
-	v, err := e.index.get([]byte{keyEngine})
+	v, err := e.index.get([]byte{indexkey.Engine})
 	if err != nil || v == nil {
 		return state, err
 	}
@@ -211,8 +212,8 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 	if err := e.loadFiles(ids, sorted); err != nil {
 		return state, err
 	}
-	err = e.index.scan([]byte{keyMeta}, []byte{keyMeta + 1}, func(k, v []byte) (bool, error) {
-		id, err := decodeLogKey(k)
+	err = e.index.scan([]byte{indexkey.Meta}, []byte{indexkey.Meta + 1}, func(k, v []byte) (bool, error) {
+		id, err := indexkey.DecodeLog(k)
 		if err != nil {
 			return false, err
 		}
@@ -239,10 +240,10 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 // loadDeletedPrefixes loads rareState.deletedPrefix of each log (see segments.go). It ignores a value that was stored
 // for another log start offset: an older release, which does not know these keys, has advanced the offset since.
 func (x *index) loadDeletedPrefixes(logs map[tp]*Log) error {
-	return x.scan([]byte{keySegment}, []byte{keySegment + 1}, func(k, v []byte) (bool, error) {
-		id, err := decodeLogKey(k)
+	return x.scan([]byte{indexkey.Segment}, []byte{indexkey.Segment + 1}, func(k, v []byte) (bool, error) {
+		id, err := indexkey.DecodeLog(k)
 		if err != nil || len(v) != 8+segmentLen {
-			return false, errors.Join(err, errIndex)
+			return false, errors.Join(err, indexkey.ErrMalformed)
 		}
 		if l := logs[id]; l != nil && l.start == offset(binary.BigEndian.Uint64(v)) {
 			l.mutableRare().deletedPrefix = decodeSegment(v[8:])
@@ -264,9 +265,9 @@ func (e *Engine) logOf(id tp, m *meta) *Log {
 
 func (e *Engine) loadFiles(ids, sorted []uint32) error {
 	stats := map[uint32]fileStats{}
-	err := e.index.scan([]byte{keyStats}, []byte{keyStats + 1}, func(k, v []byte) (bool, error) {
+	err := e.index.scan([]byte{indexkey.Stats}, []byte{indexkey.Stats + 1}, func(k, v []byte) (bool, error) {
 		var s fileStats
-		id, err := decodeFileKey(k)
+		id, err := indexkey.DecodeFile(k)
 		err = errors.Join(err, s.decode(v))
 		stats[id] = s
 		return true, err
@@ -274,7 +275,7 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 	if err != nil {
 		return err
 	}
-	err = e.index.scan([]byte{keyFile}, []byte{keyFile + 1}, func(k, v []byte) (bool, error) {
+	err = e.index.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, v []byte) (bool, error) {
 		var f fileInfo
 		if err := f.decode(k, v); err != nil {
 			return false, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // The index must list an aborted transaction exactly as long as its marker has a record. Compaction by key may keep
@@ -13,7 +14,7 @@ import (
 // also drops these transactions.
 //
 // Releases up to 0.2.0 did not always do so, and RepairOnce corrects that by reading the markers. To do this only
-// once, the index records for each log the sorted files whose cleaned runs were checked (keyChecked). A flag would not
+// once, the index records for each log the sorted files whose cleaned runs were checked (indexkey.Checked). A flag would not
 // be enough, because an older release may run again and leave it set. But that release writes its compaction output to
 // a new file, which is not in the list.
 //
@@ -27,8 +28,8 @@ func (l *Log) repairAborted(force bool) error {
 		return err
 	}
 	first := offset(-1)
-	err = e.index.scan(offsetKey(nil, keyAborted, l.id, 0), offsetKey(nil, keyAborted, l.id, end), func(k, _ []byte) (_ bool, err error) {
-		_, first, err = decodeOffsetKey(k)
+	err = e.index.scan(indexkey.OfOffset(nil, indexkey.Aborted, l.id, 0), indexkey.OfOffset(nil, indexkey.Aborted, l.id, end), func(k, _ []byte) (_ bool, err error) {
+		_, first, err = indexkey.DecodeOffset(k)
 		return false, err
 	})
 	if err != nil || first < 0 {
@@ -67,7 +68,7 @@ func (l *Log) repairAborted(force bool) error {
 // cleanedFiles returns the files that have cleaned runs of a log, and whether all of them are checked: by the index's record, or by
 // being in unstored.
 func (x *index) cleanedFiles(id tp, unstored []uint32) (files []uint32, checked bool, err error) {
-	stored, err := x.get(logKey(nil, keyChecked, id))
+	stored, err := x.get(indexkey.OfLog(nil, indexkey.Checked, id))
 	if err != nil {
 		return nil, false, err
 	}
@@ -111,7 +112,7 @@ func (b *indexChange) setChecked(id tp, files []uint32) {
 	for _, file := range files {
 		value = binary.BigEndian.AppendUint32(value, file)
 	}
-	b.set(logKey(nil, keyChecked, id), value)
+	b.set(indexkey.OfLog(nil, indexkey.Checked, id), value)
 }
 
 // dropAbortedWithoutMarker is dropAborted for the entries that the index already has.
@@ -132,8 +133,8 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error
 	if from >= to {
 		return nil
 	}
-	return b.s.e.index.scan(offsetKey(nil, keyAborted, id, from), offsetKey(nil, keyAborted, id, to), func(k, _ []byte) (bool, error) {
-		_, marker, err := decodeOffsetKey(k)
+	return b.s.e.index.scan(indexkey.OfOffset(nil, indexkey.Aborted, id, from), indexkey.OfOffset(nil, indexkey.Aborted, id, to), func(k, _ []byte) (bool, error) {
+		_, marker, err := indexkey.DecodeOffset(k)
 		if err != nil {
 			return false, err
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // manyAborts is enough for several frames of markers.
@@ -44,7 +45,7 @@ func TestMarkersAreReadOnce(t *testing.T) {
 	}
 	repairReads("compacted by this release", 0, 0)
 
-	setIndexKey(t, l.e, logKey(nil, keyChecked, l.id), nil)
+	setIndexKey(t, l.e, indexkey.OfLog(nil, indexkey.Checked, l.id), nil)
 	repairReads("compacted by an older release", size/2, size)
 	repairReads("repaired", 0, 0)
 
@@ -71,7 +72,7 @@ func TestRepairOnceNoticesCompactionByOlderRelease(t *testing.T) {
 	l := logWith(t, e, 1, byKey)
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
-	key := logKey(nil, keyChecked, l.id)
+	key := indexkey.OfLog(nil, indexkey.Checked, l.id)
 	var record []byte
 	for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
 		var err error
@@ -86,7 +87,7 @@ func TestRepairOnceNoticesCompactionByOlderRelease(t *testing.T) {
 		t.Fatal("compaction has not recorded its files")
 	}
 	setIndexKey(t, e, key, record)
-	setIndexKey(t, e, offsetKey(nil, keyAborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2}))
+	setIndexKey(t, e, indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2}))
 	l = restarted(t, w, l)
 	wantAborted(t, 1)("as the older release left it", l)
 	l.RepairOnce()

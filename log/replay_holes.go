@@ -3,6 +3,8 @@ package log
 import (
 	"cmp"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // How recovery turns accepted corruption of sealed files into holes. Without holes, consumers would skip the lost
@@ -69,9 +71,9 @@ func (r *replay) markIncompleteRuns(incomplete []incompleteRun) error {
 	}
 	change := r.e.seal.newChange()
 	for _, c := range incomplete {
-		change.set(offsetKey(nil, keyHole, c.log, c.last), c.lost.encode())
-		change.set(offsetKey(nil, keyRun, c.log, c.last), nil)
-		change.del(offsetKey(nil, keyEntry, c.log, c.lost.first), offsetKey(nil, keyEntry, c.log, c.last+1))
+		change.set(indexkey.OfOffset(nil, indexkey.Hole, c.log, c.last), c.lost.encode())
+		change.set(indexkey.OfOffset(nil, indexkey.Run, c.log, c.last), nil)
+		change.del(indexkey.OfOffset(nil, indexkey.Entry, c.log, c.lost.first), indexkey.OfOffset(nil, indexkey.Entry, c.log, c.last+1))
 		change.countRun(c.log, &c.run, -1)
 		change.addRun(c.log, &c.intact)
 		if l := r.e.lookup(c.log); l != nil {
@@ -129,7 +131,7 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 		for _, x := range lost {
 			h := hole{first: x.first, last: x.last, file: at.File(), pos: at.Offset()}
 			l.addHole(h)
-			change.set(offsetKey(nil, keyHole, l.id, h.last), h.encode())
+			change.set(indexkey.OfOffset(nil, indexkey.Hole, l.id, h.last), h.encode())
 		}
 		l.mu.Unlock()
 		if err != nil {

@@ -10,6 +10,8 @@ package log
 import (
 	"maps"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // maxBatchEntries limits the memory of a batch to about 40 MB.
@@ -100,7 +102,7 @@ func (r *replay) ingestBatch() error {
 		l.mu.Lock()
 		m := l.meta()
 		l.mu.Unlock()
-		b.set(logKey(nil, keyMeta, id), m.encode())
+		b.set(indexkey.OfLog(nil, indexkey.Meta, id), m.encode())
 	}
 	if !r.e.opts.AcceptCorruption {
 		progress := r.inserted.progressKey()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // Recovery of linked files. Their table acts as the oldest WAL file and is never unlinked. An index rebuild starts from
@@ -64,8 +65,8 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 		}
 		e.logs[l.id] = e.logOf(l.id, &l.meta)
 		e.sorted.invalidate()
-		b.set(logKey(nil, keyMeta, l.id), l.meta.encode())
-		b.set(logKey(nil, keyState, l.id), l.state)
+		b.set(indexkey.OfLog(nil, indexkey.Meta, l.id), l.meta.encode())
+		b.set(indexkey.OfLog(nil, indexkey.State, l.id), l.state)
 		aborted := l.aborted
 		for _, f := range files {
 			dead := e.linked.state(f.file) == linkDead
@@ -78,7 +79,7 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 			needed := !dead || exists(f.file)
 			for ; len(aborted) > 0 && aborted[0].Last <= f.last; aborted = aborted[1:] {
 				if needed {
-					b.set(offsetKey(nil, keyAborted, l.id, aborted[0].Last), encodeAborted(nil, &aborted[0]))
+					b.set(indexkey.OfOffset(nil, indexkey.Aborted, l.id, aborted[0].Last), encodeAborted(nil, &aborted[0]))
 				}
 			}
 		}

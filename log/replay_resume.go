@@ -3,7 +3,7 @@ package log
 // How an interrupted rebuild resumes
 //
 // A rebuild applies WAL files and groups of sorted runs in one fixed order (replay_sorted.go). Each change of the index stores how far it
-// has come: a seal does so in engineState, and a batch of runs in keyRebuild. Each also stores the logs that it has changed. So after a
+// has come: a seal does so in engineState, and a batch of runs in indexkey.Rebuild. Each also stores the logs that it has changed. So after a
 // crash the index holds a prefix of that order, and the logs are loaded from it as at any start.
 //
 // What the replay has read ahead is not in the index: the files that were about to be unlinked, the incarnations, and the tables of the
@@ -15,7 +15,7 @@ package log
 // that case (checkResumed).
 //
 // rebuildMarker exists throughout, so an earlier release discards the partial index. This one resumes only if the marker has
-// interruptedReason and the index has keyRebuild. A rebuild that accepts corruption neither resumes nor can be resumed: it finds the lost
+// interruptedReason and the index has indexkey.Rebuild. A rebuild that accepts corruption neither resumes nor can be resumed: it finds the lost
 // offsets at its end, from claims that it keeps in memory (replay_holes.go).
 
 import (
@@ -30,6 +30,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 var errFilesChanged = errors.New("the data files have changed since the last rebuild was interrupted")
@@ -49,12 +50,12 @@ func (g groupID) compare(other groupID) int {
 
 // progressKey records that the index has all groups up to g.
 func (g groupID) progressKey() keyValue {
-	return keyValue{[]byte{keyRebuild}, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, g.sourceWAL), g.file)}
+	return keyValue{[]byte{indexkey.Rebuild}, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, g.sourceWAL), g.file)}
 }
 
 // rebuildProgress returns the last group that an interrupted rebuild has inserted.
 func (x *index) rebuildProgress() (groupID, error) {
-	v, err := x.get([]byte{keyRebuild})
+	v, err := x.get([]byte{indexkey.Rebuild})
 	if err != nil {
 		return groupID{}, err
 	}
@@ -75,7 +76,7 @@ func (r *replay) markResumable() error {
 }
 
 // digestKey stores replay.digest. No file has the number 0.
-func digestKey() []byte { return fileKey(keyRebuild, 0) }
+func digestKey() []byte { return indexkey.OfFile(indexkey.Rebuild, 0) }
 
 // computeDigest sets replay.digest to a hash of the valid sorted files, the incarnations and the erasure lists. It follows prepare, when
 // only sorted files are registered. The chain is not included, because each attempt may add a file to it.
@@ -88,7 +89,7 @@ func (r *replay) computeDigest() error {
 		b = binary.BigEndian.AppendUint32(b, id)
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(r.incarnations), tp.Compare) {
-		b = binary.BigEndian.AppendUint64(logKey(b, keyMeta, id), r.incarnations[id])
+		b = binary.BigEndian.AppendUint64(indexkey.OfLog(b, indexkey.Meta, id), r.incarnations[id])
 	}
 	h := sha256.New()
 	h.Write(b)
@@ -157,13 +158,13 @@ func (r *replay) surveyKey(s *scanner) keyValue {
 	for _, off := range s.surveyed {
 		v = binary.BigEndian.AppendUint32(v, off)
 	}
-	return keyValue{fileKey(keyRebuild, s.id), v}
+	return keyValue{indexkey.OfFile(indexkey.Rebuild, s.id), v}
 }
 
 // loadSurveys sets scanner.surveyed for the files that an earlier attempt has surveyed, and returns the others.
 func (r *replay) loadSurveys() (rest []*scanner, err error) {
 	for _, s := range r.chain {
-		v, err := r.e.index.get(fileKey(keyRebuild, s.id))
+		v, err := r.e.index.get(indexkey.OfFile(indexkey.Rebuild, s.id))
 		if err != nil {
 			return nil, err
 		}
@@ -185,5 +186,5 @@ func (r *replay) removeRebuildKeys() error {
 	if !r.hasRebuildKeys {
 		return nil
 	}
-	return r.e.index.ingest(&indexWrite{dels: []keyRange{{[]byte{keyRebuild}, []byte{keyRebuild + 1}}}})
+	return r.e.index.ingest(&indexWrite{dels: []keyRange{{[]byte{indexkey.Rebuild}, []byte{indexkey.Rebuild + 1}}}})
 }

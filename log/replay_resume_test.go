@@ -20,6 +20,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // removeTrailers leaves the sorted files of an engine as release 0.7.0 writes them.
@@ -37,7 +38,7 @@ func rebuiltIndex(t *testing.T, e *Engine) map[string][]byte {
 	must(t, e.waitWritten(item{noSync: true}))
 	must(t, e.sealActive())
 	keys := (&simulation{t: t, e: e}).dump()
-	maps.DeleteFunc(keys, func(k string, _ []byte) bool { return k[0] == keyRebuild }) // a crash at the very end leaves them
+	maps.DeleteFunc(keys, func(k string, _ []byte) bool { return k[0] == indexkey.Rebuild }) // a crash at the very end leaves them
 	return keys
 }
 
@@ -321,7 +322,7 @@ func TestRebuildKeepsTheRecordOfCorruption(t *testing.T) {
 		e := w.open(manual)
 		r := &replay{e: e, rebuild: true}
 		must(t, r.markIncomplete())
-		e.scheduleRebuild(errIndex) // as a compaction does
+		e.scheduleRebuild(indexkey.ErrMalformed) // as a compaction does
 		must(t, errors.Join(r.markIncomplete(), r.unmarkIncomplete()))
 		if !w.crashed(false).open(manual).Recovery().Rebuilt {
 			t.Error("the next start keeps the corrupt index")

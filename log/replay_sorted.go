@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // How recovery finds the records that a rewrite has copied to sorted files. A sorted file is valid if a durable record
@@ -336,8 +337,8 @@ func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
 func (r *replay) dropRevivedAborted() error {
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
-		err := r.e.index.scan(offsetKey(nil, keyAborted, x.log, x.first), offsetKey(nil, keyAborted, x.log, x.last+1), func(k, v []byte) (bool, error) {
-			_, marker, err := decodeOffsetKey(k)
+		err := r.e.index.scan(indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.first), indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.last+1), func(k, v []byte) (bool, error) {
+			_, marker, err := indexkey.DecodeOffset(k)
 			if err != nil {
 				return false, err
 			}

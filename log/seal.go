@@ -61,7 +61,7 @@ type sealer struct {
 	// pending are sorted files that are valid and not in the index yet. Only the sealer's goroutine uses it.
 	pending    []*sortedFile
 	hasPending atomic.Bool // for other goroutines
-	// checked has the values of keyChecked that the next seal stores. Only the sealer's goroutine uses it.
+	// checked has the values of indexkey.Checked that the next seal stores. Only the sealer's goroutine uses it.
 	checked map[tp][]uint32
 	running bool // the goroutine has started; a recovery seals without it
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // Kafka stores each partition in segment files, and deletes old records a whole segment at a time. This engine has no
@@ -263,7 +264,7 @@ func (w *segmentWalk) jitter(age time.Duration) time.Duration {
 		return 0
 	}
 	h := fnv.New64a()
-	_, _ = h.Write(offsetKey(nil, keyEntry, w.l.id, w.segment.base))
+	_, _ = h.Write(indexkey.OfOffset(nil, indexkey.Entry, w.l.id, w.segment.base))
 	return time.Duration(h.Sum64()%uint64(limit)) * time.Millisecond
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
@@ -43,28 +44,28 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g := &sizedGenerator{t: t, y: y, x: x}
 	last := y.writeLastWAL(t, dir)
 	g.writeEntries()
-	g.eachFile(keyFile, last, func(f *sizedFile) []byte { return f.fileInfo.encode(nil) })
-	g.eachLog(keyRetention, func(int) []byte { return unlimitedRetention.Value().encode(1) })
-	g.eachFile(keyContents, last, func(f *sizedFile) []byte {
+	g.eachFile(indexkey.File, last, func(f *sizedFile) []byte { return f.fileInfo.encode(nil) })
+	g.eachLog(indexkey.Retention, func(int) []byte { return unlimitedRetention.Value().encode(1) })
+	g.eachFile(indexkey.Contents, last, func(f *sizedFile) []byte {
 		contents := []byte{}
 		for _, r := range y.table(f) {
 			contents = extent{r.log, r.first, r.last}.append(contents)
 		}
 		return contents
 	})
-	g.eachLog(keyMeta, func(i int) []byte { m := y.meta(i); return m.encode() })
-	g.eachFile(keyStats, last, func(f *sizedFile) []byte { return f.fileStats.encode() })
-	g.eachFile(keyFrames, nil, func(f *sizedFile) []byte {
+	g.eachLog(indexkey.Meta, func(i int) []byte { m := y.meta(i); return m.encode() })
+	g.eachFile(indexkey.Stats, last, func(f *sizedFile) []byte { return f.fileStats.encode() })
+	g.eachFile(indexkey.Frames, nil, func(f *sizedFile) []byte {
 		var frames frameMap
 		for _, frame := range y.frames(f, 0, f.end) {
 			frames = append(frames, mappedFrame{sizedLog(frame.log), uint32(frame.pos + format.FrameHeaderLen), uint32(frame.end() - frame.pos - format.FrameHeaderLen)})
 		}
 		return frames.encode()
 	})
-	g.eachLog(keyState, func(int) []byte { return sizedState })
+	g.eachLog(indexkey.State, func(int) []byte { return sizedState })
 	g.writeRuns()
 	state := engineState{version: indexVersion, directory: y.directory, sealed: last.id, end: last.end, sequence: last.sequence}
-	g.set([]byte{keyEngine}, state.encode())
+	g.set([]byte{indexkey.Engine}, state.encode())
 	must(t, g.table.Close())
 	must(t, pebbledb.DB(x.db).Ingest(context.Background(), g.tables))
 	must(t, x.close())
@@ -105,17 +106,17 @@ func (g *sizedGenerator) set(key, value []byte) {
 
 func (g *sizedGenerator) eachLog(kind byte, value func(log int) []byte) {
 	for i := range g.y.rates {
-		g.set(logKey(nil, kind, sizedLog(i)), value(i))
+		g.set(indexkey.OfLog(nil, kind, sizedLog(i)), value(i))
 	}
 }
 
 // eachFile sets a key for each file of the layout, and for last unless that is nil.
 func (g *sizedGenerator) eachFile(kind byte, last *sizedFile, value func(*sizedFile) []byte) {
 	for _, f := range g.y.files {
-		g.set(fileKey(kind, f.id), value(f))
+		g.set(indexkey.OfFile(kind, f.id), value(f))
 	}
 	if last != nil {
-		g.set(fileKey(kind, last.id), value(last))
+		g.set(indexkey.OfFile(kind, last.id), value(last))
 	}
 }
 
@@ -134,7 +135,7 @@ func (g *sizedGenerator) writeEntries() {
 			frames = p.appendRun(frames[:0], i)
 			for _, frame := range frames {
 				e := g.y.entry(p.f, frame)
-				key = offsetKey(key[:0], keyEntry, sizedLog(i), e.last)
+				key = indexkey.OfOffset(key[:0], indexkey.Entry, sizedLog(i), e.last)
 				value = e.encode(value[:0])
 				g.set(key, value)
 			}
@@ -150,7 +151,7 @@ func (g *sizedGenerator) writeRuns() {
 				continue
 			}
 			if r := g.y.run(f, i); r.bytes > 0 {
-				key = offsetKey(key[:0], keyRun, sizedLog(i), r.last)
+				key = indexkey.OfOffset(key[:0], indexkey.Run, sizedLog(i), r.last)
 				value = r.encode(value[:0])
 				g.set(key, value)
 			}

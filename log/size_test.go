@@ -26,6 +26,7 @@ import (
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 var (
@@ -473,7 +474,7 @@ func TestGeneratedDirectoryEqualsItsRebuild(t *testing.T) {
 	for _, sorted := range []bool{true, false} {
 		n := newSizedNode(t, t.TempDir(), 50e6, 20, sorted, false)
 		keys := func() (all []string) {
-			for _, kind := range []byte{keyEntry, keyRun} {
+			for _, kind := range []byte{indexkey.Entry, indexkey.Run} {
 				must(t, n.e.index.scan([]byte{kind}, []byte{kind + 1}, func(k, v []byte) (bool, error) {
 					all = append(all, string(k)+string(v))
 					return true, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // How a rewrite atomically replaces records with their copies
@@ -117,9 +118,9 @@ func (b *indexChange) addSortedFile(f *sortedFile) {
 	for _, r := range f.table {
 		contents = extent{r.log, r.first, r.last}.append(contents)
 	}
-	b.set(fileKey(keyContents, f.id), contents)
+	b.set(indexkey.OfFile(indexkey.Contents, f.id), contents)
 	if len(f.holes) == 0 {
-		b.set(fileKey(keyFrames, f.id), f.frameMap().encode())
+		b.set(indexkey.OfFile(indexkey.Frames, f.id), f.frameMap().encode())
 	}
 	b.infos[f.id] = &fileInfo{id: f.id, kind: format.FileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
 	b.infos[f.id].sort = f.sort
@@ -259,7 +260,7 @@ func (p *replacement) removeReplaced() error {
 		o := &p.replaced[i]
 		b.countRun(p.id, o, -1)
 		b.markDeleted(p.id, o.file) // a later deletion would not find the original any more
-		b.set(offsetKey(nil, keyRun, p.id, o.last), nil)
+		b.set(indexkey.OfOffset(nil, indexkey.Run, p.id, o.last), nil)
 		if p.replacesAll(o) { // the usual case, which must not cost the sealer a lookup for each frame
 			p.removeEntries(o.base, o.last)
 			p.end = max(p.end, o.last+1)
@@ -313,7 +314,7 @@ func (p *replacement) removeReplaced() error {
 
 func (p *replacement) removeEntries(first, last offset) {
 	if first >= 0 {
-		p.b.del(offsetKey(nil, keyEntry, p.id, first), offsetKey(nil, keyEntry, p.id, last+1))
+		p.b.del(indexkey.OfOffset(nil, indexkey.Entry, p.id, first), indexkey.OfOffset(nil, indexkey.Entry, p.id, last+1))
 	}
 }
 
@@ -358,7 +359,7 @@ func (p *replacement) insertRun(i int, start, end offset) error {
 
 // logStart returns the local log start offset that is stored in the index.
 func (x *index) logStart(id tp) (offset, error) {
-	v, err := x.get(logKey(nil, keyMeta, id))
+	v, err := x.get(indexkey.OfLog(nil, indexkey.Meta, id))
 	if err != nil || v == nil {
 		return 0, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
 
@@ -223,15 +224,15 @@ func (t *Tiered) encode() []byte {
 
 func decodeTiered(b []byte) (*Tiered, error) {
 	if len(b) != tieredLen {
-		return nil, errIndex
+		return nil, indexkey.ErrMalformed
 	}
 	return &Tiered{offset(binary.BigEndian.Uint64(b)), offset(binary.BigEndian.Uint64(b[8:]))}, nil
 }
 
 // loadTiered loads the tiered range of each log from the index.
 func (x *index) loadTiered(logs map[tp]*Log) error {
-	return x.scan([]byte{keyTiered}, []byte{keyTiered + 1}, func(k, v []byte) (bool, error) {
-		id, err := decodeLogKey(k)
+	return x.scan([]byte{indexkey.Tiered}, []byte{indexkey.Tiered + 1}, func(k, v []byte) (bool, error) {
+		id, err := indexkey.DecodeLog(k)
 		if err != nil {
 			return false, err
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // Producers returns the state of all producers that the log knows, sorted by id.
@@ -116,12 +117,12 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 // is below to. stopped reports that no transaction with a later marker can have begun below to, so the search need not
 // continue in memory.
 func (l *Log) sealedAborted(from, bound, to offset) (out []AbortedTxn, stopped bool, err error) {
-	lower, upper := offsetKey(nil, keyAborted, l.id, from), offsetKey(nil, keyAborted, l.id, bound)
+	lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, l.id, from), indexkey.OfOffset(nil, indexkey.Aborted, l.id, bound)
 	if from >= bound {
 		return nil, false, nil
 	}
 	err = l.e.index.scan(lower, upper, func(k, v []byte) (bool, error) {
-		_, last, err := decodeOffsetKey(k)
+		_, last, err := indexkey.DecodeOffset(k)
 		if err != nil {
 			return false, err
 		}

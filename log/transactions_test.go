@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // endTxn appends a transaction marker and moves the high watermark past it.
@@ -50,7 +51,7 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 		}
 		acrossRestarts(t, w, l, wantAborted(t, 0))
 
-		stale := keyValue{offsetKey(nil, keyAborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
+		stale := keyValue{indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
 		must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{stale}}) }))
 		wantAborted(t, 1)("as an earlier release left it", l)
 		Repair(l)

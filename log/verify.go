@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // Report is the result of Verify.
@@ -149,10 +150,10 @@ func (v *verifier) openIndex() (*index, error) {
 		return nil, err
 	}
 	v.infos = map[uint32]fileInfo{}
-	err = x.scan([]byte{keyFile}, []byte{keyFile + 1}, func(k, val []byte) (bool, error) {
+	err = x.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, val []byte) (bool, error) {
 		var f fileInfo
 		err := f.decode(k, val)
-		if stats, getErr := x.get(fileKey(keyStats, f.id)); stats != nil || getErr != nil {
+		if stats, getErr := x.get(indexkey.OfFile(indexkey.Stats, f.id)); stats != nil || getErr != nil {
 			err = errors.Join(err, getErr, f.fileStats.decode(stats))
 		}
 		v.infos[f.id] = f
@@ -160,7 +161,7 @@ func (v *verifier) openIndex() (*index, error) {
 	})
 	if err == nil {
 		var state []byte
-		if state, err = x.get([]byte{keyEngine}); err == nil && state != nil {
+		if state, err = x.get([]byte{indexkey.Engine}); err == nil && state != nil {
 			err = v.state.decode(state)
 		}
 	}
@@ -348,23 +349,23 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 func (v *verifier) entries(x *index) error {
 	return x.scan([]byte{0}, []byte{0xff}, func(k, val []byte) (bool, error) {
 		switch k[0] {
-		case keyEntry:
+		case indexkey.Entry:
 			return true, v.entry(x, k, val)
-		case keyMeta:
+		case indexkey.Meta:
 			return true, v.meta(x, k, val)
-		case keyRun:
-			_, last, err := decodeOffsetKey(k)
+		case indexkey.Run:
+			_, last, err := indexkey.DecodeOffset(k)
 			if err == nil {
 				err = new(run).decode(last, val)
 			}
 			return true, err
-		case keyAborted:
-			_, last, err := decodeOffsetKey(k)
+		case indexkey.Aborted:
+			_, last, err := indexkey.DecodeOffset(k)
 			if err == nil {
 				_, err = decodeAborted(last, val)
 			}
 			return true, err
-		case keyState, keyDelta:
+		case indexkey.State, indexkey.Delta:
 			return true, new(logState).decode(val)
 		}
 		return true, nil
@@ -372,7 +373,7 @@ func (v *verifier) entries(x *index) error {
 }
 
 func (v *verifier) entry(x *index, k, val []byte) error {
-	id, last, err := decodeOffsetKey(k)
+	id, last, err := indexkey.DecodeOffset(k)
 	if err != nil {
 		return err
 	}
@@ -482,7 +483,7 @@ func (v *verifier) closeFile() {
 }
 
 func (v *verifier) meta(x *index, k, val []byte) error {
-	id, err := decodeLogKey(k)
+	id, err := indexkey.DecodeLog(k)
 	if err != nil {
 		return err
 	}

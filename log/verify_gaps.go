@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // How Verify classifies offsets that belong to no batch.
@@ -101,7 +102,7 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 	}
 	g := &gapFinder{v: v, log: id, compacted: v.claims[id].cleaned}
 	v.gaps[id] = g
-	value, err := x.get(logKey(nil, keyMeta, id))
+	value, err := x.get(indexkey.OfLog(nil, indexkey.Meta, id))
 	if err == nil && value != nil {
 		err = g.meta.decode(value)
 	}
