@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // mergeBytes is the payload size up to which consecutive appends to a log are merged into one frame. A larger
@@ -68,30 +68,30 @@ func (l *Log) Refused(records []byte) {
 	if l.dead != nil || l.load() != nil {
 		return
 	}
-	if p := l.state.producers().find(b.ProducerID()); p != nil && p.assigned.epoch >= 0 {
+	if p := l.state.producers().Assigned(b.ProducerID()); p != nil && p.Known() {
 		return
 	}
-	i := batchInfoOf(b, 0, 0)
+	i := producer.BatchOf(b, 0, 0)
 	rejected := l.rare().firstRejected
-	if r, ok := rejected[i.producer]; ok && (r.epoch > i.epoch || r.epoch == i.epoch && r.firstSeq <= i.firstSeq) {
+	if r, ok := rejected[i.Producer]; ok && (r.Epoch > i.Epoch || r.Epoch == i.Epoch && r.FirstSeq <= i.FirstSeq) {
 		return
 	}
 	if rejected == nil || len(rejected) >= maxRejectedProducers {
-		rejected = map[kafkaproto.ProducerID]batchInfo{}
+		rejected = map[kafkaproto.ProducerID]producer.Batch{}
 		l.mutableRare().firstRejected = rejected
 	}
-	rejected[i.producer] = i
+	rejected[i.Producer] = i
 }
 
 // checkRejected returns an error if a batch of an unknown producer must wait for the retry of an earlier one. See
 // Log.Refused.
-func (l *Log) checkRejected(b *batchInfo) error {
-	r, ok := l.rare().firstRejected[b.producer]
-	if !ok || r.epoch != b.epoch || b.firstSeq <= r.firstSeq {
+func (l *Log) checkRejected(b *producer.Batch) error {
+	r, ok := l.rare().firstRejected[b.Producer]
+	if !ok || r.Epoch != b.Epoch || b.FirstSeq <= r.FirstSeq {
 		return nil
 	}
 	return kafkaproto.ErrOutOfOrderSequenceNumber.With("producer %d, epoch %d: sequence %d comes before %d, which was rejected and has not been retried",
-		b.producer, b.epoch, b.firstSeq, r.firstSeq)
+		b.Producer, b.Epoch, b.FirstSeq, r.FirstSeq)
 }
 
 // append is the part of Append that follows admission. The lock is held.
@@ -114,7 +114,7 @@ func (l *Log) append(a *Append) (Appended, error) {
 // checkProducers validates all batches without changing any state, like Kafka's analyzeAndValidateProducerState. If one
 // batch is a duplicate, the whole request counts as that duplicate, as in Kafka; clients send one batch per partition.
 func (l *Log) checkProducers(a *Append) (dup bool, r Appended, err error) {
-	var changed map[kafkaproto.ProducerID]*producerData
+	var changed map[kafkaproto.ProducerID]*producer.Entry
 	next := l.next
 	multiBatch := false
 	for rest := a.Data; len(rest) > 0; {
@@ -153,47 +153,46 @@ func (l *Log) checkOrder(b kafkaproto.Batch, next offset) (offset, error) {
 // checkProducer validates one batch against its producer's assigned state, and reports whether it is a duplicate.
 // changed holds the tentative state of the producers that have earlier batches in the same append. It is maintained
 // only if there are several batches, so that the usual append does not allocate it.
-func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkaproto.ProducerID]*producerData, multiBatch bool) (bool, Appended, error) {
+func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkaproto.ProducerID]*producer.Entry, multiBatch bool) (bool, Appended, error) {
 	if a.Origin == OriginReplication || a.Follower {
 		return false, Appended{}, nil
 	}
-	i := batchInfoOf(b, 0, offset(b.LastOffsetDelta()))
-	i.version = a.TransactionVersion
-	known := (*changed)[i.producer]
-	if known == nil {
-		if p := l.state.producers().find(i.producer); p != nil {
-			known = &p.assigned
-		} else {
-			unknown := newProducerData()
-			known = &unknown
-		}
+	i := producer.BatchOf(b, 0, offset(b.LastOffsetDelta()))
+	i.Version = a.TransactionVersion
+	state := (*changed)[i.Producer]
+	if state == nil {
+		state = l.state.producers().Assigned(i.Producer)
 	}
-	if a.Origin == OriginClient && !i.control {
-		if m, ok := known.duplicate(&i); ok {
+	if state == nil {
+		unknown := producer.NewEntry()
+		state = &unknown
+	}
+	if a.Origin == OriginClient && !i.Control {
+		if m, ok := state.Duplicate(&i); ok {
 			return true, l.duplicateResult(m), nil
 		}
 	}
-	if a.Origin == OriginClient && known.epoch < 0 {
+	if a.Origin == OriginClient && !state.Known() {
 		if err := l.checkRejected(&i); err != nil {
 			return false, Appended{}, err
 		}
 	}
-	if err := known.check(&i, a.Origin); err != nil || !multiBatch {
+	if err := state.Check(&i, a.Origin == OriginClient); err != nil || !multiBatch {
 		return false, Appended{}, err
 	}
-	after := *known
-	after.update(&i)
+	after := *state
+	after.Update(&i)
 	if *changed == nil {
-		*changed = map[kafkaproto.ProducerID]*producerData{}
+		*changed = map[kafkaproto.ProducerID]*producer.Entry{}
 	}
-	(*changed)[i.producer] = &after
+	(*changed)[i.Producer] = &after
 	return false, Appended{}, nil
 }
 
 // duplicateResult returns the offsets at which a batch was first appended. As in Kafka, LogAppendTime is the batch's
 // largest timestamp, even if the topic uses CreateTime.
-func (l *Log) duplicateResult(m batchMeta) Appended {
-	return Appended{First: m.first(), Last: m.last, LogStart: l.rare().logStart(l.start), LogAppendTime: kafkaproto.Timestamp(m.time), Duplicate: true}
+func (l *Log) duplicateResult(m producer.BatchMeta) Appended {
+	return Appended{First: m.First(), Last: m.Last, LogStart: l.rare().logStart(l.start), LogAppendTime: kafkaproto.Timestamp(m.Time), Duplicate: true}
 }
 
 // enqueue stamps the batches, queues them, and updates the log's next offset and assigned producer state. If the queue
@@ -284,11 +283,7 @@ func (l *Log) assignProducerState(data []byte, follower bool) {
 			continue
 		}
 		delete(l.rare().firstRejected, b.ProducerID())
-		p := l.state.mutableProducers().get(b.ProducerID())
-		i := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
-		if !follower || !planted.Is(planted.ProducersForgotten) {
-			p.assigned.update(&i)
-		}
-		p.inFlight++
+		i := producer.BatchOf(b, b.BaseOffset(), b.LastOffset())
+		l.state.mutableProducers().Assign(&i, follower)
 	}
 }

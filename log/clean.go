@@ -58,7 +58,7 @@ func (j *job) clean(d *dirtyPart) ([]copyTask, error) {
 		now: kafkaproto.Timestamp(j.e.env.Clock.Now().UnixMilli()), deleteRetention: d.cfg.DeleteRetention, bound: d.bound,
 	}
 	if err == nil {
-		rules.last = d.l.state.producers().lastRecords()
+		rules.last = d.l.state.producers().LastRecords()
 	}
 	d.l.mu.Unlock()
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 var cleanSeeds = flag.Int("log.clean.seeds", 300, "seeds of TestCompactionKeepsTheStateThatReadersBuild")
@@ -61,7 +62,7 @@ func (s *cleanStory) step() {
 		}
 	case n < 15:
 		if !s.open[id] {
-			delete(s.l.producers.byID, id)
+			s.l.producers.Remove(id)
 			s.seq[id], s.epoch[id] = 0, s.epoch[id]+1
 		}
 	case n < 16 && s.r.IntN(3) == 0:
@@ -287,26 +288,22 @@ func (s *cleanStory) checkProducers() {
 	var again cleanLog
 	for _, b := range s.l.batches {
 		if b.ProducerID() >= 0 {
-			info := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
-			again.producers.publish(&info)
+			info := producer.BatchOf(b, b.BaseOffset(), b.LastOffset())
+			again.producers.Publish(&info)
 		}
 	}
-	for id, p := range s.l.producers.byID {
-		a := again.producers.byID[id]
-		if n := p.written.n; n == 0 && s.first > 0 || n > 0 && p.written.batches[n-1].last < s.first {
+	for _, was := range s.l.producers.DescribeAll() {
+		if max(was.LastOffset, 0) < s.first {
 			continue // what it wrote last may have been deleted
 		}
-		if a == nil || a.written.epoch != p.written.epoch || (a.written.txnStart >= 0) != (p.written.txnStart >= 0) {
-			s.t.Errorf("producer %d was %+v, is %+v", id, p, a)
-			continue
-		}
-		if p.written.n == 0 {
+		is, known := again.producers.Describe(was.ID)
+		if !known || is.Epoch != was.Epoch || (is.TxnStart >= 0) != (was.TxnStart >= 0) {
+			s.t.Errorf("producer %d was %+v, is %+v", was.ID, was, is)
 			continue
 		}
 		// Its time is that of the records left, so it may have changed.
-		was, is := p.written.batches[p.written.n-1], a.written.batches[max(a.written.n, 1)-1]
-		if a.written.n == 0 || is.last != was.last || is.delta != was.delta || is.lastSeq != was.lastSeq {
-			s.t.Errorf("producer %d ended with %+v, ends with %+v", id, was, is)
+		if was.LastOffset >= 0 && (is.LastOffset != was.LastOffset || is.OffsetDelta != was.OffsetDelta || is.LastSequence != was.LastSequence) {
+			s.t.Errorf("producer %d ended with %+v, ends with %+v", was.ID, was, is)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // How compaction by key decides which records to remove. A log is cleaned in passes, and a pass has two steps:
@@ -40,8 +41,8 @@ type cleanRules struct {
 	deleteRetention time.Duration // delete.retention.ms
 	// aborted lists the aborted transactions that start below the end of the pass, sorted by First, unless an abortedLoader does.
 	aborted []AbortedTxn
-	// last has an element for each known producer (producerTable.lastRecords).
-	last map[kafkaproto.ProducerID]lastRecord
+	// last has an element for each known producer (producer.Table.LastRecords).
+	last map[kafkaproto.ProducerID]producer.LastRecord
 	// bound is the first uncleanable offset. At least the header of the batch that ends there is retained.
 	bound offset
 	// replicaLags suspends the expiry of tombstones and markers: see ReplicaChecker.
@@ -52,29 +53,6 @@ type cleanRules struct {
 func (r *cleanRules) expired(b kafkaproto.Batch) bool {
 	horizon, set := b.DeleteHorizon()
 	return set && horizon <= r.now && !r.replicaLags
-}
-
-// lastRecord locates the last batch of a producer (Kafka's LastRecord).
-type lastRecord struct {
-	data  offset // its last offset; -1 if the producer has only a marker
-	epoch kafkaproto.ProducerEpoch
-}
-
-// lastRecords returns the last batch of each producer that has written something. The log's lock is held.
-func (t *producerTable) lastRecords() map[kafkaproto.ProducerID]lastRecord {
-	out := make(map[kafkaproto.ProducerID]lastRecord, t.size())
-	for id, p := range t.all() {
-		d := &p.written
-		if d.epoch < 0 {
-			continue
-		}
-		last := lastRecord{data: -1, epoch: kafkaproto.ProducerEpoch(d.epoch)}
-		if d.n > 0 {
-			last.data = d.batches[d.n-1].last
-		}
-		out[id] = last
-	}
-	return out
 }
 
 // cleanCounts counts the input and the output of a pass.
@@ -252,8 +230,8 @@ func (p *cleanPass) isLast(b kafkaproto.Batch) bool {
 	switch {
 	case !ok:
 		return false
-	case last.data >= 0:
-		return b.LastOffset() == last.data
+	case last.Data >= 0:
+		return b.LastOffset() == last.Data
 	}
-	return b.IsControl() && b.ProducerEpoch() == last.epoch
+	return b.IsControl() && b.ProducerEpoch() == last.Epoch
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // cleanLog is a log in memory that can be compacted.
@@ -20,7 +21,7 @@ type cleanLog struct {
 	batches   []kafkaproto.Batch
 	next      offset
 	dirty     offset // compacted up to here
-	producers producerTable
+	producers producer.Table
 	aborted   []AbortedTxn
 }
 
@@ -32,21 +33,21 @@ func (l *cleanLog) append(b kafkaproto.Batch) {
 	if b.ProducerID() < 0 {
 		return
 	}
-	info := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
-	l.producers.publish(&info)
-	l.aborted = append(l.aborted, l.producers.aborted...)
-	l.producers.aborted = nil
+	info := producer.BatchOf(b, b.BaseOffset(), b.LastOffset())
+	l.producers.Publish(&info)
+	l.aborted = append(l.aborted, l.producers.Aborted...)
+	l.producers.Aborted = nil
 	slices.SortFunc(l.aborted, func(a, b AbortedTxn) int { return int(a.First - b.First) })
 }
 
-func (l *cleanLog) lastStable() offset { return l.producers.lastStable(l.next) }
+func (l *cleanLog) lastStable() offset { return l.producers.LastStable(l.next) }
 
 // clean is one pass. A bound of -1 is the last stable offset. The log stays as it is if there is an error.
 func (l *cleanLog) clean(slots int, rules cleanRules) (*cleanPass, error) {
 	if rules.bound < 0 {
 		rules.bound = l.lastStable()
 	}
-	rules.aborted, rules.last = l.aborted, l.producers.lastRecords()
+	rules.aborted, rules.last = l.aborted, l.producers.LastRecords()
 	m := newCleanMap(slots * cleanSlotBytes)
 	if err := m.begin(l.dirty, [16]byte{1, 2, 3}, l.aborted); err != nil {
 		return nil, err
@@ -131,7 +132,7 @@ func (s *cleanScript) run(t *testing.T, d *datadriven.TestData) string {
 		s.l.append(b)
 		return fmt.Sprintf("%d\n", b.BaseOffset())
 	case "forget":
-		delete(s.l.producers.byID, kafkaproto.ProducerID(pid))
+		s.l.producers.Remove(kafkaproto.ProducerID(pid))
 	case "start":
 		start := offset(number("offset", 0))
 		s.l.batches = slices.DeleteFunc(s.l.batches, func(b kafkaproto.Batch) bool { return b.LastOffset() < start })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 func begun(t testing.TB, slots int, from offset, aborted ...AbortedTxn) *cleanMap {
@@ -202,7 +203,7 @@ func FuzzClean(f *testing.F) {
 		}
 		pass := newCleanPass(m, cleanRules{
 			now: 1 << 41, deleteRetention: time.Second, aborted: aborted, bound: 7,
-			last: map[kafkaproto.ProducerID]lastRecord{1: {data: 3}, 2: {data: -1, epoch: 1}},
+			last: map[kafkaproto.ProducerID]producer.LastRecord{1: {Data: 3}, 2: {Data: -1, Epoch: 1}},
 		})
 		for _, b := range batches {
 			before := bytes.Clone(b)

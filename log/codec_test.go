@@ -2,9 +2,9 @@ package log
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
 )
@@ -58,10 +58,9 @@ func TestEncodingsRoundTrip(t *testing.T) {
 		t.Errorf("end %+v %v", w2, err)
 	}
 	s, s2 := logState{epochs: leaderepoch.Table{{Epoch: 1, Start: 2}, {Epoch: 3, Start: 4}}}, logState{}
-	p := s.mutableProducers().get(kafkaproto.ProducerID(9))
-	p.written = producerData{epoch: 2, n: 1, coordinatorEpoch: 3, lastTime: 4, txnStart: 5}
-	p.written.batches[0] = batchMeta{lastSeq: 1, delta: 0, last: 6, time: 7}
-	if err := s2.decode(s.encode()); err != nil || s2.producers().byID[9].assigned != p.written || len(s2.epochs) != 2 {
+	p := ProducerState{ID: 9, Epoch: 2, LastSequence: 1, LastOffset: 6, LastTimestamp: 4, CoordinatorEpoch: 3, TxnStart: 5}
+	s.mutableProducers().Restore(&p)
+	if err := s2.decode(s.encode()); err != nil || !slices.Equal(s2.producers().DescribeAll(), []ProducerState{p}) || len(s2.epochs) != 2 {
 		t.Errorf("state %+v %v", s2, err)
 	}
 }

@@ -256,7 +256,7 @@ func dumpCheckpoint(body []byte) string {
 	var s logState
 	err := s.decode(c.state)
 	return orError(fmt.Sprintf("start %d, end %d, high watermark %d, %d epochs, %d producers, %d aborted transactions",
-		c.meta.start, c.meta.next, c.meta.high, len(s.epochs), s.producers().size(), len(c.aborted)), err)
+		c.meta.start, c.meta.next, c.meta.high, len(s.epochs), s.producers().Size(), len(c.aborted)), err)
 }
 
 func orError(text string, err error) string {
@@ -389,7 +389,7 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case indexkey.State, indexkey.Delta:
 		var s logState
 		err := s.decode(val)
-		return fmt.Sprintf("%d epochs, %d producers", len(s.epochs), s.producers().size()), err
+		return fmt.Sprintf("%d epochs, %d producers", len(s.epochs), s.producers().Size()), err
 	case indexkey.Segment:
 		if len(val) != 8+segmentLen {
 			return "", indexkey.ErrMalformed

@@ -399,7 +399,7 @@ func (e *Engine) Stats() Stats {
 		l.mu.Lock()
 		s.Logs++
 		if l.state != nil {
-			s.ProducerBytes += l.state.producers().memory()
+			s.ProducerBytes += l.state.producers().Memory()
 		}
 		s.MemoryEntries += len(l.unsealed.entries)
 		s.Size += payloadBytes(l.unsealed.entries)

@@ -145,12 +145,7 @@ func (l *ImportedLog) checkpoint() checkpoint {
 	}
 	s.epochs = s.epochs.Advance(l.Start)
 	for i := range l.Producers {
-		known, next := &s.mutableProducers().get(l.Producers[i].ID).written, l.Producers[i].data()
-		if known.epoch == next.epoch {
-			all := slices.Concat(known.batches[:known.n], next.batches[:next.n])
-			next.n = uint8(copy(next.batches[:], all[max(0, len(all)-retainedBatches):]))
-		}
-		*known = next
+		s.mutableProducers().Extend(&l.Producers[i])
 	}
 	aborted := slices.DeleteFunc(slices.Clone(l.Aborted), func(a AbortedTxn) bool { return a.Last < l.Start || a.Last >= l.End })
 	slices.SortFunc(aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.Last, b.Last) })

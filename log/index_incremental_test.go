@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 func TestSealIndexesOnlyChangedProducers(t *testing.T) {
@@ -14,7 +15,7 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
 		l := mustLog(t, e, topic(1, 0))
-		for id := range int64(2 * minProducersForDelta) {
+		for id := range int64(2 * producer.MinProducersForDelta) {
 			mustAppend(t, l, spec{pid: 1 + id})
 		}
 		check := func(wantDelta int) {
@@ -26,7 +27,7 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 			if v != nil {
 				must(t, delta.decode(v))
 			}
-			if n := len(delta.producers().byID); n != wantDelta {
+			if n := delta.producers().Size(); n != wantDelta {
 				t.Errorf("%d producers in the delta, want %d", n, wantDelta)
 			}
 			after, _ := w.crashed(false).open(nil).Log(l.id)

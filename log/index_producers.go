@@ -1,9 +1,6 @@
 package log
 
 import (
-	"slices"
-
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -15,28 +12,12 @@ import (
 // Releases up to 0.2.0 would read the base alone. So a clean shutdown merges all deltas, and until then engineState has a field that
 // makes those releases rebuild the index.
 
-// minProducersForDelta is the size from which a producer table is stored with a delta.
-const minProducersForDelta = 64
-
 // snapshot encodes the state for the index. Every result must be stored, in order.
 func (s *logState) snapshot() (encoded []byte, delta bool) {
-	t := s.table
-	if t == nil {
+	if s.table == nil {
 		return s.encode(), false
 	}
-	t.deltaCost += len(t.changed)
-	if t.changed != nil && t.deltaCost <= t.size()/4 {
-		return s.encodeWith(t.changed, &packedProducers{}), true
-	}
-	t.changed = nil
-	t.deltaCost = 0
-	if t.size() >= minProducersToPack {
-		t.pack()
-	}
-	if t.size() >= minProducersForDelta {
-		t.changed = map[kafkaproto.ProducerID]*producer{}
-	}
-	return s.encode(), false
+	return s.table.Snapshot(s.encodeEpochs())
 }
 
 // setState stores the result of snapshot.
@@ -74,13 +55,7 @@ func (x *index) state(id tp) (*logState, error) {
 		return nil, errState
 	}
 	s.epochs = delta.epochs
-	t, newer := s.table, delta.producers()
-	for id, p := range newer.all() {
-		*t.get(id) = *p
-	}
-	t.open = slices.DeleteFunc(t.open, func(o openTxn) bool { return newer.find(o.producer) != nil })
-	t.open = append(t.open, newer.open...)
-	slices.SortFunc(t.open, func(a, b openTxn) int { return int(a.first - b.first) })
+	s.table.ApplyDelta(delta.producers())
 	return s, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // Log is the log of one partition, comparable to Kafka's UnifiedLog. It has no goroutine and no file descriptor of its
@@ -68,16 +69,16 @@ type offsets struct {
 
 // rareState is state that few logs have. It is allocated on demand, so that the others need no memory for it.
 type rareState struct {
-	holes         []hole                              // replaced, never modified, so readers may keep the slice
-	firstRejected map[kafkaproto.ProducerID]batchInfo // the first rejected batch of each unknown producer; see Log.Refused
-	drained       chan struct{}                       // closed when written has reached next
-	deletedPrefix *segment                            // the part of the first segment that is below the log start offset; see segments.go
-	cleanable     cleanable                           // see clean_segments.go
-	dirtyCount    dirtyCount                          // see clean_plan.go
-	cleanPauses   int                                 // see PauseCompaction
-	tiered        *Tiered                             // nil unless an object store has part of the log; replaced, never modified
-	quarantined   int64                               // since when, in ms since 1970; 0 if not quarantined
-	quarantinedAt monotime.Instant                    // the same, for the end of the quarantine
+	holes         []hole                                   // replaced, never modified, so readers may keep the slice
+	firstRejected map[kafkaproto.ProducerID]producer.Batch // the first rejected batch of each unknown producer; see Log.Refused
+	drained       chan struct{}                            // closed when written has reached next
+	deletedPrefix *segment                                 // the part of the first segment that is below the log start offset; see segments.go
+	cleanable     cleanable                                // see clean_segments.go
+	dirtyCount    dirtyCount                               // see clean_plan.go
+	cleanPauses   int                                      // see PauseCompaction
+	tiered        *Tiered                                  // nil unless an object store has part of the log; replaced, never modified
+	quarantined   int64                                    // since when, in ms since 1970; 0 if not quarantined
+	quarantinedAt monotime.Instant                         // the same, for the end of the quarantine
 }
 
 var noRareState rareState
@@ -194,7 +195,7 @@ func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 	l.mu.Lock()
 	l.high = hw
 	if l.state != nil {
-		l.state.table.dropReplicated(hw)
+		l.state.table.DropReplicated(hw)
 	}
 	note := !l.highQueued && l.dead == nil
 	l.highQueued = true

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 func TestSequencesAreCheckedAsKafkaDoes(t *testing.T) {
@@ -295,7 +296,7 @@ func TestTruncatedMarkerReopensTransactionAcrossRestart(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		for seq := range int32(retainedBatches) { // so that the batch at offset 0 is no longer retained
+		for seq := range int32(producer.RetainedBatches) { // so that the batch at offset 0 is no longer retained
 			mustAppend(t, l, spec{n: 1, pid: 1, seq: 6 + seq})
 		}
 		if err := l.Truncate(7); err != nil {

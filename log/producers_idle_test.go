@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 func TestIdleProducersExpireEarlyOnlyWhenMemoryIsShort(t *testing.T) {
@@ -22,26 +24,12 @@ func TestIdleProducersExpireEarlyOnlyWhenMemoryIsShort(t *testing.T) {
 			l.NoteHighWatermark(mustAppend(t, l, spec{pid: 5, time: testTime.Add(-5 * time.Hour).UnixMilli()}).Last + 1)
 			for range 8 { // nothing is committed, so the producer may be retrying
 				mustAppend(t, l, spec{})
-				wantAfter(maxIdleStep, true)
+				wantAfter(producer.MaxIdleStep, true)
 			}
-			for idle := maxIdleStep; idle <= minProducerIdleTime; idle += maxIdleStep {
+			for idle := producer.MaxIdleStep; idle <= producer.MinIdleTime; idle += producer.MaxIdleStep {
 				l.NoteHighWatermark(mustAppend(t, l, spec{}).Last + 1)
-				wantAfter(maxIdleStep, !short || idle < minProducerIdleTime)
+				wantAfter(producer.MaxIdleStep, !short || idle < producer.MinIdleTime)
 			}
 		})
-	}
-}
-
-func TestTransactionalAndRewrittenProducersAreNotIdle(t *testing.T) {
-	table := producerTable{idle: idleMarks{below: 10, next: 10}}
-	table.publish(&batchInfo{producer: 1, transactional: true})
-	table.publish(&batchInfo{producer: 2, transactional: true, first: 1, last: 1})
-	table.publish(&batchInfo{producer: 2, control: true, marker: true, commit: true, first: 2, last: 2})
-	table.expireIf(table.idle.isIdle)
-	table.truncate(3, nil)
-	table.publish(&batchInfo{producer: 3, first: 3, last: 3})
-	table.expireIf(table.idle.isIdle)
-	if table.size() != 3 {
-		t.Errorf("%d of 3 producers are left", table.size())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // changes describes what one WAL file has changed in a log, apart from new records. Sealing the file applies the same
@@ -90,7 +91,7 @@ func (l *Log) rewindEmpty(to offset) error {
 	l.start = to
 	l.changes.started = true
 	l.unsealed.dropBelow(to)
-	l.state.table.reset()
+	l.state.table.Reset()
 	l.setDeletedPrefix(nil)
 	l.setTiered(nil)
 	return nil
@@ -114,8 +115,8 @@ func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 	if b.ProducerID() < 0 {
 		return
 	}
-	i := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
-	l.state.mutableProducers().publish(&i)
+	i := producer.BatchOf(b, b.BaseOffset(), b.LastOffset())
+	l.state.mutableProducers().Publish(&i)
 	l.changes.state = true
 }
 
@@ -342,11 +343,11 @@ func (l *Log) applyStart(to offset, prefix *segment) {
 	l.changes.erased = l.changes.erased || !l.expiry.covers(l.start, to)
 	l.start = to
 	l.unsealed.dropBelow(to)
-	l.state.table.forgetAbortedBelow(to)
+	l.state.table.ForgetAbortedBelow(to)
 	if l.written < to {
 		l.written, l.next = to, max(l.next, to)
 		l.truncations++
-		l.state.table.reset() // the skipped offsets may hold markers and later sequence numbers
+		l.state.table.Reset() // the skipped offsets may hold markers and later sequence numbers
 		l.changes.state = true
 	}
 	l.forgetEpochs()
@@ -401,13 +402,13 @@ func (l *Log) restore(cp *checkpoint) error {
 	}
 	l.applyStart(cp.meta.start, nil)
 	if len(cp.aborted) > 0 {
-		s.mutableProducers().aborted = cp.aborted
+		s.mutableProducers().Aborted = cp.aborted
 	}
 	if !l.e.emptyIndex {
 		// For sealed files the index is authoritative, and the checkpoint may be stale: compaction by key may have
 		// removed markers since. An aborted transaction without its marker would make all later records of its producer
 		// count as aborted.
-		s.table.forgetAbortedBelow(l.sealed)
+		s.table.ForgetAbortedBelow(l.sealed)
 	}
 	l.state = s
 	return nil

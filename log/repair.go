@@ -1,9 +1,8 @@
 package log
 
 import (
-	"slices"
-
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // RepairOnce corrects transaction state that contradicts the records of a log. Releases up to 0.2.0 could store such
@@ -54,7 +53,7 @@ func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 		return nil
 	}
 	for id, d := range found {
-		if last, known := lastBatches[id]; known && max(d.txnStart, l.Ends().Local) <= last && last < from && d.txnStart >= cleanedEnd {
+		if last, known := lastBatches[id]; known && max(d.OpenFrom(), l.Ends().Local) <= last && last < from && d.OpenFrom() >= cleanedEnd {
 			if err := l.readLastBatches(last, last+1, found); err != nil {
 				return err
 			}
@@ -65,14 +64,14 @@ func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 	}
 	l.mu.Lock()
 	for id, d := range found {
-		p := l.state.producers().find(id)
+		p := l.state.producers().Written(id)
 		if p == nil { // the log was deleted or emptied meanwhile
 			continue
 		}
-		tiered := d.txnStart < l.start && l.rare().logStart(l.start) != l.start
-		removed := d.n == 0 && d.txnStart < max(l.start, cleanedEnd) && !tiered
-		if removed || d.n > 0 && p.written.n == 0 {
-			l.state.mutableProducers().correct(id, d)
+		tiered := d.OpenFrom() < l.start && l.rare().logStart(l.start) != l.start
+		removed := d.LastOffset() < 0 && d.OpenFrom() < max(l.start, cleanedEnd) && !tiered
+		if removed || d.LastOffset() >= 0 && p.LastOffset() < 0 {
+			l.state.mutableProducers().Correct(id, d)
 			l.changes.state = true // the checkpoint alone does not store it in the index
 		}
 	}
@@ -83,22 +82,22 @@ func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 // uncheckedTxns returns an empty state for each producer that repairOpen must check, and the offset from which the log must be read.
 func (l *Log) uncheckedTxns(
 	cleanedEnd offset, lastBatches map[kafkaproto.ProducerID]offset,
-) (found map[kafkaproto.ProducerID]*producerData, from offset) {
+) (found map[kafkaproto.ProducerID]*producer.Entry, from offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.load() != nil || len(l.state.producers().open) == 0 {
+	if l.load() != nil || len(l.state.producers().OpenTxns()) == 0 {
 		return nil, 0
 	}
-	found = map[kafkaproto.ProducerID]*producerData{}
+	found = map[kafkaproto.ProducerID]*producer.Entry{}
 	from = l.written
-	for _, txn := range l.state.table.open {
-		d := &l.state.table.find(txn.producer).written
-		mustRead := d.n == 0 || txn.first < cleanedEnd // compaction may have removed the retained batches
-		if _, known := lastBatches[txn.producer]; mustRead && (!known || txn.first < cleanedEnd) {
-			from = min(from, max(txn.first, l.start))
+	for _, txn := range l.state.table.OpenTxns() {
+		d := l.state.table.Written(txn.Producer)
+		mustRead := d.LastOffset() < 0 || txn.First < cleanedEnd // compaction may have removed the retained batches
+		if _, known := lastBatches[txn.Producer]; mustRead && (!known || txn.First < cleanedEnd) {
+			from = min(from, max(txn.First, l.start))
 		}
-		if mustRead || d.batches[d.n-1].last < l.start {
-			found[txn.producer] = &producerData{epoch: -1, txnStart: txn.first}
+		if mustRead || d.LastOffset() < l.start {
+			found[txn.Producer] = producer.NewOpenEntry(txn.First)
 		}
 	}
 	return found, from
@@ -106,33 +105,15 @@ func (l *Log) uncheckedTxns(
 
 // readLastBatches adds the data batches in [from, upTo) that belong to the producers' open transactions to their
 // states.
-func (l *Log) readLastBatches(from, upTo offset, producers map[kafkaproto.ProducerID]*producerData) error {
+func (l *Log) readLastBatches(from, upTo offset, producers map[kafkaproto.ProducerID]*producer.Entry) error {
 	for b, err := range l.Batches(from, upTo) {
 		if err != nil {
 			return err
 		}
-		if d := producers[b.ProducerID()]; d != nil && !b.IsControl() && b.LastOffset() >= d.txnStart {
-			info := batchInfoOf(b, b.BaseOffset(), b.LastOffset())
-			d.update(&info)
+		if d := producers[b.ProducerID()]; d != nil && !b.IsControl() && b.LastOffset() >= d.OpenFrom() {
+			info := producer.BatchOf(b, b.BaseOffset(), b.LastOffset())
+			d.Update(&info)
 		}
 	}
 	return nil
-}
-
-// correct sets a producer's retained batches to those that were found of its open transaction, or closes the
-// transaction if there are none.
-func (t *producerTable) correct(id kafkaproto.ProducerID, found *producerData) {
-	t.changed = nil
-	p := t.get(id)
-	if found.n > 0 {
-		found.coordinatorEpoch = p.written.coordinatorEpoch
-		p.written = *found
-	} else {
-		p.written.txnStart = -1
-		t.open = slices.DeleteFunc(slices.Clone(t.open), func(o openTxn) bool { return o.producer == id })
-	}
-	p.assigned = p.written
-	if p.written.n == 0 {
-		delete(t.byID, id)
-	}
 }

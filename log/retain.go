@@ -387,9 +387,9 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		return nil, monotime.Of(now).Sub(l.rare().quarantinedAt) >= l.e.opts.QuarantineTime
 	}
 	if l.state != nil {
-		before := l.state.producers().size()
-		l.state.table.expire(now.Add(-l.e.producerExpiration()).UnixMilli())
-		if l.state.producers().size() < before {
+		before := l.state.producers().Size()
+		l.state.table.Expire(now.Add(-l.e.producerExpiration()).UnixMilli())
+		if l.state.producers().Size() < before {
 			l.changes.state = true // stored with the log's next change or checkpoint
 		}
 	}

@@ -139,7 +139,7 @@ func (s *sealer) capture(l *Log) {
 		c.entries = l.unsealed.upTo(id)
 		if l.changes.state && l.state != nil {
 			c.state, c.delta = l.state.snapshot()
-			c.aborted = l.state.producers().aborted
+			c.aborted = l.state.producers().Aborted
 		}
 	}
 	l.touched, l.changes = 0, noChanges
@@ -446,6 +446,6 @@ func (l *Log) dropIndexedEntries(sealed uint32) {
 		l.unsealed.dropFirst(len(known))
 	}
 	if l.state != nil {
-		l.state.table.forgetAbortedBelow(l.sealed)
+		l.state.table.ForgetAbortedBelow(l.sealed)
 	}
 }

@@ -3,23 +3,23 @@ package log
 import (
 	"encoding/binary"
 	"errors"
-	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
+	"github.com/streambus/streambus/log/internal/producer"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // logState is the part of a log's state that is loaded only when it is needed: leader epochs and producers.
 type logState struct {
 	epochs leaderepoch.Table
-	table  *producerTable // nil if the log has no idempotent producer, like most idle logs
+	table  *producer.Table // nil if the log has no idempotent producer, like most idle logs
 }
 
-var noProducers producerTable
+var noProducers producer.Table
 
 // producers returns the log's producers. The caller must not change them.
-func (s *logState) producers() *producerTable {
+func (s *logState) producers() *producer.Table {
 	if s.table == nil {
 		return &noProducers
 	}
@@ -27,9 +27,9 @@ func (s *logState) producers() *producerTable {
 }
 
 // mutableProducers returns the log's producers for modification. It creates the table if there is none.
-func (s *logState) mutableProducers() *producerTable {
+func (s *logState) mutableProducers() *producer.Table {
 	if s.table == nil {
-		s.table = &producerTable{}
+		s.table = &producer.Table{}
 	}
 	return s.table
 }
@@ -80,38 +80,13 @@ func (m *meta) decode(b []byte) error {
 // It omits the unreplicated transactions. They depend on the high watermark at the moment of the call, so a rebuilt
 // index would differ. Consumers do not need them, because they skip aborted records by the list of aborted
 // transactions.
-func (s *logState) encode() []byte { return s.encodeWith(s.producers().byID, &s.producers().packed) }
+func (s *logState) encode() []byte { return s.producers().Encode(s.encodeEpochs()) }
 
-func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer, packed *packedProducers) []byte {
+func (s *logState) encodeEpochs() []byte {
 	b := binary.AppendUvarint(nil, uint64(len(s.epochs)))
 	for _, e := range s.epochs {
 		b = binary.AppendVarint(b, int64(e.Epoch))
 		b = binary.AppendVarint(b, int64(e.Start))
-	}
-	ids := make([]kafkaproto.ProducerID, 0, len(producers))
-	for id, p := range producers {
-		if p.written.hasState() {
-			ids = append(ids, id)
-		}
-	}
-	b = binary.AppendUvarint(b, uint64(len(ids)+packed.count))
-	b = slices.Grow(b, len(packed.data))
-	packed.merge(producers, ids, func(_ kafkaproto.ProducerID, encoded []byte) { b = append(b, encoded...) })
-	return b
-}
-
-func (p *producerData) encode(b []byte, id kafkaproto.ProducerID) []byte {
-	b = binary.AppendVarint(b, int64(id))
-	b = binary.AppendVarint(b, int64(p.epoch))
-	b = binary.AppendVarint(b, int64(p.coordinatorEpoch))
-	b = binary.AppendVarint(b, p.lastTime)
-	b = binary.AppendVarint(b, int64(p.txnStart))
-	b = append(b, p.n)
-	for _, m := range p.batches[:p.n] {
-		b = binary.AppendVarint(b, int64(m.lastSeq))
-		b = binary.AppendVarint(b, int64(m.delta))
-		b = binary.AppendVarint(b, int64(m.last))
-		b = binary.AppendVarint(b, m.time)
 	}
 	return b
 }
@@ -144,43 +119,11 @@ func (s *logState) decode(b []byte) error {
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
 		s.epochs = append(s.epochs, leaderepoch.Entry{Epoch: kafkaproto.LeaderEpoch(r.Int()), Start: offset(r.Int())})
 	}
-	for n := r.Count(); n > 0 && !r.Bad; n-- {
-		id, d := readProducer(&r)
-		if r.Bad {
-			break
-		}
-		t := s.mutableProducers()
-		p := t.get(id)
-		p.written, p.assigned = d, d
-		if d.txnStart >= 0 {
-			t.open = append(t.open, openTxn{id, d.txnStart})
-		}
-	}
-	if s.table != nil {
-		slices.SortFunc(s.table.open, func(a, b openTxn) int { return int(a.first - b.first) })
-	}
+	s.table = producer.Decode(&r)
 	if r.Bad || len(r.Rest) > 0 {
 		return errState
 	}
-	if s.producers().size() >= minProducersToPack {
-		s.table.pack()
-	}
 	return nil
-}
-
-func readProducer(r *varint.Reader) (kafkaproto.ProducerID, producerData) {
-	id := kafkaproto.ProducerID(r.Int())
-	d := producerData{
-		epoch: int16(r.Int()), coordinatorEpoch: int32(r.Int()), lastTime: r.Int(), txnStart: offset(r.Int()), n: r.Byte(),
-	}
-	if d.n > retainedBatches {
-		r.Bad = true
-		return id, d
-	}
-	for i := range d.n {
-		d.batches[i] = batchMeta{lastSeq: int32(r.Int()), delta: int32(r.Int()), last: offset(r.Int()), time: r.Int()}
-	}
-	return id, d
 }
 
 // checkpoint is the body of a checkpoint record, which holds the whole state of a log. It is written before files are

@@ -77,7 +77,7 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 			state.epochs = append(state.epochs, leaderepoch.Entry{Epoch: e.Epoch, Start: e.Start})
 		}
 		for i := range producers {
-			state.mutableProducers().get(producers[i].ID).written = producers[i].data()
+			state.mutableProducers().Restore(&producers[i])
 		}
 		l.next = t.End
 		body := appendTiered(nil, l.id, &t)
@@ -105,9 +105,7 @@ func (c Carried) CopyProducers(original *Log) error {
 	original.mu.Lock()
 	err := original.load()
 	if err == nil {
-		for id, p := range original.state.producers().all() {
-			state.mutableProducers().get(id).written = p.written
-		}
+		state.table = original.state.producers().CloneWritten()
 	}
 	original.mu.Unlock()
 	if err != nil {
@@ -117,16 +115,6 @@ func (c Carried) CopyProducers(original *Log) error {
 		state.epochs = c.l.state.epochs
 		return format.AppendControl(nil, format.CtlState, c.l.id, state.encode()), nil
 	})
-}
-
-// data is the inverse of producerData.describe.
-func (p *ProducerState) data() producerData {
-	d := producerData{epoch: int16(p.Epoch), coordinatorEpoch: p.CoordinatorEpoch, lastTime: int64(p.LastTimestamp), txnStart: p.TxnStart}
-	if p.LastSequence >= 0 {
-		d.n = 1
-		d.batches[0] = batchMeta{lastSeq: p.LastSequence, delta: p.OffsetDelta, last: p.LastOffset, time: int64(p.LastTimestamp)}
-	}
-	return d
 }
 
 // logStart returns the log start offset, given the local log start offset.
@@ -187,8 +175,8 @@ func (l *Log) applyState(body []byte) error {
 	if err := s.decode(body); err != nil {
 		return err
 	}
-	if aborted := l.state.producers().aborted; len(aborted) > 0 {
-		s.mutableProducers().aborted = aborted // neither the record nor the index has them
+	if aborted := l.state.producers().Aborted; len(aborted) > 0 {
+		s.mutableProducers().Aborted = aborted // neither the record nor the index has them
 	}
 	l.state, l.changes.state = s, true
 	return nil

@@ -2,6 +2,7 @@ package log
 
 import (
 	"slices"
+	"time"
 
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
@@ -15,14 +16,7 @@ func (l *Log) Producers() []ProducerState {
 	if l.load() != nil {
 		return nil
 	}
-	var out []ProducerState
-	for id, p := range l.state.producers().all() {
-		if p.assigned.epoch >= 0 {
-			out = append(out, p.assigned.describe(id))
-		}
-	}
-	slices.SortFunc(out, func(a, b ProducerState) int { return int(a.ID - b.ID) })
-	return out
+	return l.state.producers().DescribeAll()
 }
 
 // Producer returns the state of one producer, and false if the log does not know it.
@@ -32,23 +26,7 @@ func (l *Log) Producer(id kafkaproto.ProducerID) (ProducerState, bool) {
 	if l.load() != nil {
 		return ProducerState{}, false
 	}
-	p := l.state.producers().find(id)
-	if p == nil || p.assigned.epoch < 0 {
-		return ProducerState{}, false
-	}
-	return p.assigned.describe(id), true
-}
-
-func (p *producerData) describe(id kafkaproto.ProducerID) ProducerState {
-	s := ProducerState{
-		ID: id, Epoch: kafkaproto.ProducerEpoch(p.epoch), LastSequence: -1, LastOffset: kafkaproto.NoOffset, LastTimestamp: kafkaproto.Timestamp(p.lastTime),
-		CoordinatorEpoch: p.coordinatorEpoch, TxnStart: p.txnStart,
-	}
-	if p.n > 0 {
-		last := &p.batches[p.n-1]
-		s.LastSequence, s.LastOffset, s.OffsetDelta = last.lastSeq, last.last, last.delta
-	}
-	return s
+	return l.state.producers().Describe(id)
 }
 
 // TransactionOpen reports whether the producer has an open transaction with that epoch in this log.
@@ -61,10 +39,10 @@ func (l *Log) TransactionOpen(id kafkaproto.ProducerID, epoch kafkaproto.Produce
 func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.load() != nil || len(l.state.producers().open) == 0 {
+	if l.load() != nil || len(l.state.producers().OpenTxns()) == 0 {
 		return kafkaproto.NoOffset, false
 	}
-	return l.state.producers().open[0].first, true
+	return l.state.producers().OpenTxns()[0].First, true
 }
 
 // LastStable returns the last stable offset for a high watermark. read_committed consumers may read below it. If hw is
@@ -77,7 +55,7 @@ func (l *Log) LastStable(hw kafkaproto.Offset) kafkaproto.Offset {
 	if l.load() != nil {
 		return l.start
 	}
-	return min(hw, max(l.state.table.lastStable(hw), l.rare().logStart(l.start)))
+	return min(hw, max(l.state.table.LastStable(hw), l.rare().logStart(l.start)))
 }
 
 // Aborted returns the aborted transactions that overlap the offsets [from, to), sorted by first offset. A transaction
@@ -94,7 +72,7 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 	}
 	// Markers below bound are looked up in the index, and the others in memory. A seal may run after the lock is
 	// released and put a transaction in both, so each source is used only on its own side of bound.
-	bound, recent := l.unsealed.indexedUpTo(l.sealed), l.state.producers().aborted
+	bound, recent := l.unsealed.indexedUpTo(l.sealed), l.state.producers().Aborted
 	l.mu.Unlock()
 	out, stopped, err := l.sealedAborted(from, bound, to)
 	if err != nil {
@@ -146,4 +124,16 @@ func IsAborted(b kafkaproto.Batch, aborted []AbortedTxn) bool {
 	return b.IsTransactional() && slices.ContainsFunc(aborted, func(a AbortedTxn) bool {
 		return a.Producer == b.ProducerID() && a.First <= b.LastOffset() && b.BaseOffset() <= a.Last
 	})
+}
+
+// expireIdleProducers advances the log's marks, and removes its idle producers if memory is short.
+func (l *Log) expireIdleProducers(now time.Time, short bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dead != nil || l.deleting || l.state == nil || l.state.producers().Size() == 0 {
+		return
+	}
+	if l.state.table.ExpireIdle(now, min(l.high, l.written), short) {
+		l.changes.state = true
+	}
 }

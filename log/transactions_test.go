@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // endTxn appends a transaction marker and moves the high watermark past it.
@@ -111,7 +112,7 @@ func TestTruncationKeepsSequenceOfOpenTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(nil), topic(1, 0))
-		for seq := range int32(2 + retainedBatches) {
+		for seq := range int32(2 + producer.RetainedBatches) {
 			mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
 		}
 		must(t, l.Truncate(2))
@@ -167,8 +168,8 @@ func TestHighWatermarkFreesClosedTransactions(t *testing.T) {
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if n := cap(l.state.table.unreplicated); n > 0 {
-			t.Errorf("memory for %d transactions is kept", n)
+		if _, kept := l.state.table.CompletedFrom(l.written - 1); kept {
+			t.Error("the last transaction is kept in memory")
 		}
 	})
 }

@@ -357,7 +357,7 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 	if len(open) > 0 {
 		l.state.mutableProducers() // creates the table in which they are reopened
 	}
-	l.state.table.truncate(to, open)
+	l.state.table.Truncate(to, open)
 	return nil
 }
 
@@ -370,7 +370,7 @@ func (l *Log) reopenedAborts(to offset) ([]AbortedTxn, error) {
 	}
 	out, err := l.e.index.aborted(l.id, to, bound)
 	out = slices.DeleteFunc(out, func(a AbortedTxn) bool { return a.First >= to })
-	for _, a := range l.state.producers().aborted {
+	for _, a := range l.state.producers().Aborted {
 		if a.Last >= to && a.First < to && (a.Last >= bound || !slices.ContainsFunc(out, func(b AbortedTxn) bool { return a.Last == b.Last })) {
 			out = append(out, a)
 		}

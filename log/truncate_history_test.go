@@ -9,17 +9,18 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // transactionsOf returns the transaction state of a log that has only ever had these batches.
-func transactionsOf(batches []kafkaproto.Batch) *producerTable {
-	table := &producerTable{}
+func transactionsOf(batches []kafkaproto.Batch) *producer.Table {
+	table := &producer.Table{}
 	next := offset(0)
 	for _, b := range batches {
 		last := next + offset(b.LastOffsetDelta())
 		if b.ProducerID() >= 0 {
-			info := batchInfoOf(b, next, last)
-			table.publish(&info)
+			info := producer.BatchOf(b, next, last)
+			table.Publish(&info)
 		}
 		next = last + 1
 	}
@@ -70,7 +71,7 @@ func TestRepeatedTruncationsLeaveNoTraceInTransactions(t *testing.T) {
 					step = "expire producers"
 					l.mu.Lock()
 					must(t, l.load())
-					l.state.table.expire(1 << 62)
+					l.state.table.Expire(1 << 62)
 					l.mu.Unlock()
 				case n < 15:
 					step = "high watermark"
@@ -91,7 +92,7 @@ func TestRepeatedTruncationsLeaveNoTraceInTransactions(t *testing.T) {
 	}
 }
 
-func sameTransactions(l *Log, want *producerTable) error {
+func sameTransactions(l *Log, want *producer.Table) error {
 	aborted, err := l.Aborted(0, l.Ends().Written)
 	if err != nil {
 		return err
@@ -103,15 +104,15 @@ func sameTransactions(l *Log, want *producerTable) error {
 		}
 		return m
 	}
-	if len(aborted) != len(want.aborted) || !reflect.DeepEqual(byMarker(aborted), byMarker(want.aborted)) {
-		return fmt.Errorf("aborted transactions %v, want %v", aborted, want.aborted)
+	if len(aborted) != len(want.Aborted) || !reflect.DeepEqual(byMarker(aborted), byMarker(want.Aborted)) {
+		return fmt.Errorf("aborted transactions %v, want %v", aborted, want.Aborted)
 	}
-	if open := openTransactions(l); len(open) != len(want.open) {
-		return fmt.Errorf("open transactions %v, want %v", open, want.open)
+	if open := openTransactions(l); len(open) != len(want.OpenTxns()) {
+		return fmt.Errorf("open transactions %v, want %v", open, want.OpenTxns())
 	}
-	for _, txn := range want.open {
-		got, _ := l.Producer(txn.producer)
-		p := want.find(txn.producer).written.describe(txn.producer)
+	for _, txn := range want.OpenTxns() {
+		got, _ := l.Producer(txn.Producer)
+		p, _ := want.Describe(txn.Producer)
 		if got.TxnStart != p.TxnStart || got.Epoch != p.Epoch || got.LastSequence != p.LastSequence || got.LastOffset != p.LastOffset {
 			return fmt.Errorf("producer %+v, want %+v", got, p)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // How a truncation restores transaction state
@@ -113,12 +114,12 @@ func (t *Truncation) planFromState() (*txnSearch, error) {
 	for _, txn := range aborted {
 		t.first = min(t.first, txn.First)
 	}
-	if closed, complete := l.state.producers().completedFrom(t.to); complete {
+	if closed, complete := l.state.producers().CompletedFrom(t.to); complete {
 		for _, txn := range closed {
 			if txn.First < t.to {
 				t.committed[txn.Producer] = txn.First // including an aborted one is harmless
-				if txn.First <= txn.lastBatch && txn.lastBatch < t.to {
-					t.lastBatches[txn.Producer] = txn.lastBatch
+				if txn.First <= txn.LastBatch && txn.LastBatch < t.to {
+					t.lastBatches[txn.Producer] = txn.LastBatch
 				}
 			}
 		}
@@ -268,7 +269,7 @@ func (s *txnSearch) scanRemoved(from, upTo offset) error {
 		switch {
 		case b.IsControl():
 			seen[id] = nil
-			if batchInfoOf(b, 0, 0).commit {
+			if producer.BatchOf(b, 0, 0).Commit {
 				s.producers[id] = txn
 			}
 		case !known:

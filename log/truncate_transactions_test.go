@@ -144,7 +144,7 @@ func TestTruncationReopensTransactionOfExpiredProducer(t *testing.T) {
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	endTxn(t, l, kafkaproto.ControlCommit, 7, 1)
 	l.mu.Lock()
-	l.state.table.expire(1 << 62)
+	l.state.table.Expire(1 << 62)
 	l.mu.Unlock()
 	must(t, l.Truncate(3))
 	acrossRestarts(t, w, l, wantStable(t, 2))

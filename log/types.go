@@ -7,6 +7,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
 // FlushPolicy specifies when written data is synced.
@@ -323,26 +324,10 @@ type TimestampOffset struct {
 }
 
 // ProducerState is a log's state of one producer (DescribeProducers).
-type ProducerState struct {
-	ID               kafkaproto.ProducerID
-	Epoch            kafkaproto.ProducerEpoch
-	LastSequence     int32             // -1: none
-	LastOffset       kafkaproto.Offset // of its last batch, -1: none
-	OffsetDelta      int32             // of that batch: last offset minus first
-	LastTimestamp    kafkaproto.Timestamp
-	CoordinatorEpoch int32
-	TxnStart         kafkaproto.Offset // first offset of the open transaction, -1: none
-}
+type ProducerState = producer.ProducerState
 
 // AbortedTxn is an aborted transaction: read_committed skips the producer's records from First to Last, which is the marker.
-type AbortedTxn struct {
-	Producer    kafkaproto.ProducerID
-	First, Last kafkaproto.Offset
-	// LastStable is the last stable offset right after the marker. Transactions with a later marker began at or above
-	// it. So a search for those that began below an offset can stop at the first transaction whose LastStable is not
-	// below that offset.
-	LastStable kafkaproto.Offset
-}
+type AbortedTxn = producer.AbortedTxn
 
 // Stats holds the engine's counters since it was opened, and its current sizes.
 type Stats struct {

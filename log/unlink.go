@@ -419,7 +419,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 		l.e.fail(l.e.handleIndexError(err))
 		return cp, false
 	}
-	for _, a := range l.state.producers().aborted {
+	for _, a := range l.state.producers().Aborted {
 		if a.Last >= bound {
 			cp.aborted = append(cp.aborted, a)
 		}

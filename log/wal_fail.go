@@ -73,7 +73,7 @@ func (l *Log) rollback() {
 	defer l.mu.Unlock()
 	l.next = l.written
 	if l.state != nil {
-		l.state.table.rollback()
+		l.state.table.Rollback()
 	}
 	l.wakeDrained()
 }

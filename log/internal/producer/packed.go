@@ -1,4 +1,4 @@
-package log
+package producer
 
 import (
 	"cmp"
@@ -13,14 +13,14 @@ import (
 // keeps idle producers packed, in the encoding of a snapshot. They then take a fraction of the memory, the garbage collector does not
 // scan them, and a snapshot only copies their bytes.
 //
-// A producer is either in producerTable.byID or packed, never both. It is unpacked before any change. One with an open transaction or a
+// A producer is either in Table.byID or packed, never both. It is unpacked before any change. One with an open transaction or a
 // queued batch is never packed.
 
 const (
 	// minProducersToPack is the size from which a table is packed when it is loaded or stored in full.
 	minProducersToPack = 64
-	// minNewProducersToPack is the number of new producers from which it is also packed in between.
-	minNewProducersToPack = 256
+	// MinNewToPack is the number of new producers from which it is also packed in between.
+	MinNewToPack = 256
 )
 
 // packedProducers is a set of encoded producers.
@@ -47,7 +47,7 @@ func (p *packedProducers) find(id kafkaproto.ProducerID) *packedSlot {
 
 func (p *packedProducers) bytes(s *packedSlot) []byte { return p.data[s.at:][:s.size] }
 
-func (p *packedProducers) decode(s *packedSlot) producerData {
+func (p *packedProducers) decode(s *packedSlot) Entry {
 	r := varint.Reader{Rest: p.bytes(s)}
 	_, d := readProducer(&r)
 	return d
@@ -59,8 +59,8 @@ func (p *packedProducers) remove(s *packedSlot) {
 }
 
 // all yields the producers. The caller may remove them meanwhile.
-func (p *packedProducers) all() iter.Seq2[*packedSlot, producerData] {
-	return func(yield func(*packedSlot, producerData) bool) {
+func (p *packedProducers) all() iter.Seq2[*packedSlot, Entry] {
+	return func(yield func(*packedSlot, Entry) bool) {
 		for i := range p.slots {
 			if s := &p.slots[i]; s.size > 0 && !yield(s, p.decode(s)) {
 				return
@@ -71,7 +71,7 @@ func (p *packedProducers) all() iter.Seq2[*packedSlot, producerData] {
 
 // merge calls each with the encoding of the packed producers and of some others, in the order of their ids. It sorts ids, which selects
 // the others. The bytes are valid during the call.
-func (p *packedProducers) merge(others map[kafkaproto.ProducerID]*producer, ids []kafkaproto.ProducerID, each func(kafkaproto.ProducerID, []byte)) {
+func (p *packedProducers) merge(others map[kafkaproto.ProducerID]*versions, ids []kafkaproto.ProducerID, each func(kafkaproto.ProducerID, []byte)) {
 	slices.Sort(ids)
 	var encoded []byte
 	for slots := p.slots; len(slots) > 0 || len(ids) > 0; {
@@ -89,9 +89,9 @@ func (p *packedProducers) merge(others map[kafkaproto.ProducerID]*producer, ids 
 }
 
 // pack packs all idle producers, and frees the memory of removed ones. Earlier results of get become invalid.
-func (t *producerTable) pack() {
+func (t *Table) pack() {
 	var idle []kafkaproto.ProducerID
-	busy := map[kafkaproto.ProducerID]*producer{}
+	busy := map[kafkaproto.ProducerID]*versions{}
 	for id, p := range t.byID {
 		if p.inFlight == 0 && p.written.txnStart < 0 && p.written.hasState() {
 			idle = append(idle, id)
@@ -112,17 +112,20 @@ func (t *producerTable) pack() {
 	t.changed = nil
 }
 
-// size returns the number of producers.
-func (t *producerTable) size() int { return len(t.byID) + t.packed.count }
+// Size returns the number of producers.
+func (t *Table) Size() int { return len(t.byID) + t.packed.count }
 
-// memory estimates the bytes of the producers.
-func (t *producerTable) memory() int64 {
+// PackedCount returns how many of them are packed.
+func (t *Table) PackedCount() int { return t.packed.count }
+
+// Memory estimates the bytes of the producers.
+func (t *Table) Memory() int64 {
 	const unpackedBytes, slotBytes = 400, 16
 	return int64(len(t.byID))*unpackedBytes + int64(len(t.packed.slots))*slotBytes + int64(len(t.packed.data))
 }
 
 // find returns a producer for reading, or nil if it is unknown.
-func (t *producerTable) find(id kafkaproto.ProducerID) *producer {
+func (t *Table) find(id kafkaproto.ProducerID) *versions {
 	if p := t.byID[id]; p != nil {
 		return p
 	}
@@ -131,20 +134,20 @@ func (t *producerTable) find(id kafkaproto.ProducerID) *producer {
 		return nil
 	}
 	d := t.packed.decode(s)
-	return &producer{assigned: d, written: d}
+	return &versions{assigned: d, written: d}
 }
 
 // all yields the producers for reading, in any order. Each is valid until the next one.
-func (t *producerTable) all() iter.Seq2[kafkaproto.ProducerID, *producer] {
-	return func(yield func(kafkaproto.ProducerID, *producer) bool) {
+func (t *Table) all() iter.Seq2[kafkaproto.ProducerID, *versions] {
+	return func(yield func(kafkaproto.ProducerID, *versions) bool) {
 		for id, p := range t.byID {
 			if !yield(id, p) {
 				return
 			}
 		}
-		var p producer
+		var p versions
 		for s, d := range t.packed.all() {
-			p = producer{assigned: d, written: d}
+			p = versions{assigned: d, written: d}
 			if !yield(s.id, &p) {
 				return
 			}
