@@ -4,13 +4,14 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/compaction"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
 // Compaction by key (Kafka's log cleaner) keeps only the last record of each key in a log with LogConfig.Compact.
 //
 // The log is copied from its start to sorted files, without the records that a later one with the same key supersedes.
-// clean_plan.go finds the logs that are due, clean_pass.go selects the records, and copy.go copies them. The new runs are
+// clean_plan.go finds the logs that are due, package compaction selects the records, and copy.go copies them. The new runs are
 // marked as cleaned, so the index itself records how far a log is cleaned, and no cleaner checkpoint is needed.
 
 // ReplicaChecker informs compaction about a log's other replicas. Tombstones and transaction markers do not expire
@@ -42,7 +43,7 @@ func (l *Log) CleanedEnd(from, upTo kafkaproto.Offset) (kafkaproto.Offset, error
 // mapBytes returns the size of the map for the keys of the dirty part.
 func (d *dirtyPart) mapBytes(e *Engine) int64 {
 	keys := min(int64(d.bound-d.from), d.dirty)
-	return min(keys*cleanSlotBytes*10/9+1024, max(e.rewrite.cleaner.mapBytes(), cleanSlotBytes*16))
+	return min(keys*compaction.SlotBytes*10/9+1024, max(e.rewrite.cleaner.mapBytes(), compaction.SlotBytes*16))
 }
 
 // clean reads the keys of the dirty part, and returns the runs to copy, with the filter that removes records.
@@ -54,27 +55,27 @@ func (j *job) clean(d *dirtyPart) ([]copyTask, error) {
 	}
 	d.l.mu.Lock()
 	err = d.l.load()
-	rules := cleanRules{
-		now: kafkaproto.Timestamp(j.e.env.Clock.Now().UnixMilli()), deleteRetention: d.cfg.DeleteRetention, bound: d.bound,
+	rules := compaction.Rules{
+		Now: kafkaproto.Timestamp(j.e.env.Clock.Now().UnixMilli()), DeleteRetention: d.cfg.DeleteRetention, Bound: d.bound,
 	}
 	if err == nil {
-		rules.last = d.l.state.producers().LastRecords()
+		rules.Last = d.l.state.producers().LastRecords()
 	}
 	d.l.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	rules.replicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
-	pass := newCleanPass(m, rules)
+	rules.ReplicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
+	pass := compaction.NewPass(m, rules)
 	aborted := abortedLoader{l: d.l, bound: d.bound}
 	filter := func(b kafkaproto.Batch) (kafkaproto.Batch, error) {
 		if d.cancelled() {
 			return nil, errStop
 		}
-		if err := aborted.loadFor(b, &pass.txns); err != nil {
+		if err := aborted.loadFor(b, pass.ExpectAborted); err != nil {
 			return nil, err
 		}
-		out, err := pass.batch(b)
+		out, err := pass.Filter(b)
 		if err == nil {
 			j.e.counts.cleaned.Add(int64(len(b)))
 			j.e.counts.cleanedAway.Add(int64(len(b) - len(out)))
@@ -95,7 +96,7 @@ func (d *dirtyPart) cancelled() bool {
 // unlessOutdated returns the error of a pass, or errStop if the log has lost records at either end since the pass began. The log
 // drops their aborted transactions, so the pass may have missed some, which is not corruption. The next iteration starts over.
 func (d *dirtyPart) unlessOutdated(err error) error {
-	if errors.Is(err, errAbortNotListed) && (d.l.Ends().Local != d.start || d.cancelled()) {
+	if errors.Is(err, compaction.ErrAbortNotListed) && (d.l.Ends().Local != d.start || d.cancelled()) {
 		return errStop
 	}
 	return err
@@ -103,16 +104,16 @@ func (d *dirtyPart) unlessOutdated(err error) error {
 
 // keys builds the offset map for the dirty part, and returns the offset at which the map ends. That is before the end
 // of the dirty part if not all keys fit. The map grows until at least one batch fits.
-func (j *job) keys(d *dirtyPart) (m *cleanMap, end offset, err error) {
+func (j *job) keys(d *dirtyPart) (m *compaction.Map, end offset, err error) {
 	var salt [16]byte
 	j.e.env.Rand.Read(salt[:])
 	unreadable := false // the dirty part has such a batch
 	mapBytes := d.mapBytes(j.e)
-	m = newCleanMap(int(mapBytes))
+	m = compaction.NewMap(int(mapBytes))
 	for {
 		end = d.bound
-		m.omitUnreadable = unreadable
-		if err := m.begin(d.from, salt, nil); err != nil {
+		m.OmitUnreadable = unreadable
+		if err := m.Begin(d.from, salt, nil); err != nil {
 			return nil, 0, err
 		}
 		aborted := abortedLoader{l: d.l, bound: d.bound}
@@ -122,10 +123,10 @@ func (j *job) keys(d *dirtyPart) (m *cleanMap, end offset, err error) {
 		}
 		full := false
 		err := j.read([]copyTask{all}, func(_ *copyTask, b kafkaproto.Batch, _ *format.FrameHeader) (err error) {
-			if err := aborted.loadFor(b, &m.txns); err != nil {
+			if err := aborted.loadFor(b, m.ExpectAborted); err != nil {
 				return err
 			}
-			if full, err = m.add(b); full {
+			if full, err = m.Add(b); full {
 				end = b.BaseOffset()
 				return errStop
 			}
@@ -133,18 +134,18 @@ func (j *job) keys(d *dirtyPart) (m *cleanMap, end offset, err error) {
 			return d.unlessOutdated(err)
 		})
 		switch {
-		case unreadable && !m.omitUnreadable:
+		case unreadable && !m.OmitUnreadable:
 			continue // the map may have keys of that batch
 		case full && end > d.from:
 			return m, end, nil
 		case full:
 			mapBytes *= 2 // not even one batch fits
-			m = newCleanMap(int(mapBytes))
+			m = compaction.NewMap(int(mapBytes))
 			continue
 		case err != nil:
 			return nil, 0, err
 		}
-		m.skipTo(d.bound)
+		m.SkipTo(d.bound)
 		return m, end, nil
 	}
 }

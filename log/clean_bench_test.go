@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/compaction"
 )
 
 var flagKeys = flag.Uint64("keys", 1_000_000, "the keys of BenchmarkCleanManyKeys")
@@ -186,7 +187,7 @@ func (s *keyedEngine) cleanManyKeys(keys uint64) (logBytes int64, cost cleanCost
 func TestCleaningManyKeysConverges(t *testing.T) {
 	t.Parallel()
 	const keys, mapKeys = 100_000, 10_000
-	s := newKeyedEngine(t, env.NewMem(), Options{CleanMapBytes: mapKeys * cleanSlotBytes * 10 / 9, FileBytes: 256 << 10, SortedFileBytes: 1 << 20, CopyBufferBytes: 256 << 10})
+	s := newKeyedEngine(t, env.NewMem(), Options{CleanMapBytes: mapKeys * compaction.SlotBytes * 10 / 9, FileBytes: 256 << 10, SortedFileBytes: 1 << 20, CopyBufferBytes: 256 << 10})
 	size, cost := s.cleanManyKeys(keys)
 	// A pass ends before the batch that does not fit. On average it copies half of the log, and one more run.
 	if maxBytes := cost.passes * size * 6 / 10; cost.passes > keys*3/2/mapKeys+1 || cost.written > maxBytes || cost.read > maxBytes+2*size || cost.read < cost.written {

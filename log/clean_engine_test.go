@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/compaction"
 )
 
 var byKey = LogConfig{Compact: true, MinDirtyRatio: 0.01, DeleteRetention: time.Hour}
@@ -231,7 +232,7 @@ func TestManyKeysTakeSeveralPasses(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			rewriting(o)
-			o.CleanMapBytes = 16 * cleanSlotBytes
+			o.CleanMapBytes = 16 * compaction.SlotBytes
 		})
 		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {

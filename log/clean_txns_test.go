@@ -59,14 +59,13 @@ func TestCleanerHoldsOneWindowOfAbortedTransactions(t *testing.T) {
 	t.Parallel()
 	l, _ := logWithSpreadTransactions(t, newWorld(t))
 	loader := abortedLoader{l: l, bound: l.Ends().Written}
-	var txns cleanTxns
-	txns.start(nil)
+	var upcoming []AbortedTxn
 	for _, b := range readAll(t, l, 0, 1<<20) {
-		must(t, loader.loadFor(b, &txns))
-		if len(txns.upcoming) > 4 {
-			t.Fatalf("%d transactions are loaded at offset %d", len(txns.upcoming), b.BaseOffset())
+		must(t, loader.loadFor(b, func(txns []AbortedTxn) { upcoming = append(upcoming, txns...) }))
+		if len(upcoming) > 4 {
+			t.Fatalf("%d transactions are loaded at offset %d", len(upcoming), b.BaseOffset())
 		}
-		txns.beginUpTo(b.LastOffset())
+		upcoming = slices.DeleteFunc(upcoming, func(txn AbortedTxn) bool { return txn.First <= b.LastOffset() })
 	}
 }
 

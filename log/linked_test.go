@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/compaction"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
@@ -213,7 +214,7 @@ func TestCrashDuringCompactionOfLinkedFilesKeepsEachKey(t *testing.T) {
 			w, rng := newWorld(t), rand.New(rand.NewPCG(seed, 3))
 			k := keyedKafkaLog(w, rng)
 			mustImport(w, k)
-			e := w.open(func(o *Options) { o.SortedFileBytes, o.CleanMapBytes = 4<<10, int64(seed%2)*28*cleanSlotBytes })
+			e := w.open(func(o *Options) { o.SortedFileBytes, o.CleanMapBytes = 4<<10, int64(seed%2)*28*compaction.SlotBytes })
 			l, err := e.CreateLog(k.ID, byKey)
 			must(t, err)
 			must(t, l.Truncate(k.End-offset(rng.IntN(30))))

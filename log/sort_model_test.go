@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -178,12 +179,13 @@ func (s *sortStory) checkIdle() {
 }
 
 func markOf(t *testing.T, b kafkaproto.Batch) string {
-	for _, r := range recordsOf(t, b) {
-		for i, c := range r.Value {
-			if c == '>' {
-				return string(r.Value[:i+1])
-			}
+	var mark string
+	must(t, b.CheckCRC())
+	must(t, kafkaproto.Records(b, func(r kafkaproto.Record) error {
+		if mark == "" {
+			mark = string(r.Value[:bytes.IndexByte(r.Value, '>')+1])
 		}
-	}
-	return ""
+		return nil
+	}))
+	return mark
 }

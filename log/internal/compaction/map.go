@@ -1,4 +1,4 @@
-package log
+package compaction
 
 import (
 	"crypto/aes"
@@ -10,14 +10,16 @@ import (
 	"math/bits"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/producer"
 )
 
-// cleanMap maps each key in the dirty part of a log to the offset of its last record (Kafka's SkimpyOffsetMap). The top
-// of clean_pass.go describes its use.
+// Map maps each key in the dirty part of a log to the offset of its last record (Kafka's SkimpyOffsetMap). The
+// package comment describes its use.
 //
 // It stores a 128-bit hash instead of the key, so a collision would lose a record. The hash depends on a secret salt,
 // which prevents clients from constructing collisions.
-type cleanMap struct {
+type Map struct {
 	slots []cleanSlot
 	used  int
 	limit int // maximum of used
@@ -26,38 +28,38 @@ type cleanMap struct {
 	nonce [12]byte
 	hash  [16]byte
 
-	from   offset // first offset of the dirty part
-	latest offset // last offset that is in the map
+	from   kafkaproto.Offset // first offset of the dirty part
+	latest kafkaproto.Offset // last offset that is in the map
 	order  cleanOrder
 	txns   cleanTxns
 
-	// omitUnreadable makes add check each batch beforehand, which decompresses it twice. A key from the readable beginning of an
+	// OmitUnreadable makes add check each batch beforehand, which decompresses it twice. A key from the readable beginning of an
 	// unreadable batch would remove the last value that consumers can read.
-	omitUnreadable bool
+	OmitUnreadable bool
 }
 
 // cleanSlot holds a key's hash and the offset after its last record, which is 0 in an empty slot.
 type cleanSlot struct {
 	high, low uint64
-	next      offset
+	next      kafkaproto.Offset
 }
 
 const (
-	cleanSlotBytes = 24
+	SlotBytes = 24
 	// cleanMapLoad is the maximum load factor, like log.cleaner.io.buffer.load.factor.
 	cleanMapLoad = 0.9
 )
 
-// newCleanMap returns a map of the given size. It can be reused for successive passes.
-func newCleanMap(bytes int) *cleanMap {
-	n := max(bytes/cleanSlotBytes, 2)
-	return &cleanMap{slots: make([]cleanSlot, n), limit: int(float64(n) * cleanMapLoad)}
+// NewMap returns a map of the given size. It can be reused for successive passes.
+func NewMap(bytes int) *Map {
+	n := max(bytes/SlotBytes, 2)
+	return &Map{slots: make([]cleanSlot, n), limit: int(float64(n) * cleanMapLoad)}
 }
 
-// begin resets the map for the dirty part that starts at from. The salt must be random and secret. aborted must be
+// Begin resets the map for the dirty part that starts at from. The salt must be random and secret. aborted must be
 // sorted by First, and must include the aborted transactions that end at or above from and start below the first
-// uncleanable offset, unless an abortedLoader supplies them.
-func (m *cleanMap) begin(from offset, salt [16]byte, aborted []AbortedTxn) error {
+// uncleanable offset, unless ExpectAborted adds them later.
+func (m *Map) Begin(from kafkaproto.Offset, salt [16]byte, aborted []producer.AbortedTxn) error {
 	block, err := aes.NewCipher(salt[:])
 	if err != nil {
 		return err
@@ -75,10 +77,15 @@ func (m *cleanMap) begin(from offset, salt [16]byte, aborted []AbortedTxn) error
 	return nil
 }
 
-// add adds the next batch of the dirty part. full reports that one of its records did not fit. The pass then ends
+// ExpectAborted adds aborted transactions, before their first batch. They are sorted by First, and begin after the earlier ones.
+func (m *Map) ExpectAborted(txns []producer.AbortedTxn) {
+	m.txns.upcoming = append(m.txns.upcoming, txns...)
+}
+
+// Add adds the next batch of the dirty part. full reports that one of its records did not fit. The pass then ends
 // before that record, which may be in the middle of the batch, and the next pass starts there. After an error the map
 // must not be used.
-func (m *cleanMap) add(b kafkaproto.Batch) (full bool, err error) {
+func (m *Map) Add(b kafkaproto.Batch) (full bool, err error) {
 	if err := m.order.check(b); err != nil {
 		return false, err
 	}
@@ -86,7 +93,7 @@ func (m *cleanMap) add(b kafkaproto.Batch) (full bool, err error) {
 	case b.IsControl():
 		_, err = m.txns.addMarker(b)
 	case m.txns.addData(b) || b.LastOffset() < m.from:
-	case m.omitUnreadable && b.Unreadable():
+	case m.OmitUnreadable && b.Unreadable():
 	default:
 		full, err = m.addRecords(b)
 	}
@@ -94,13 +101,13 @@ func (m *cleanMap) add(b kafkaproto.Batch) (full bool, err error) {
 		return false, brokenBatch(b, err)
 	}
 	if !full {
-		m.skipTo(b.NextOffset())
+		m.SkipTo(b.NextOffset())
 	}
 	return full, nil
 }
 
 // addRecords adds the records of a batch, up to the first that does not fit.
-func (m *cleanMap) addRecords(b kafkaproto.Batch) (full bool, err error) {
+func (m *Map) addRecords(b kafkaproto.Batch) (full bool, err error) {
 	deltas := deltaOrder{last: b.LastOffsetDelta(), prev: -1}
 	err = kafkaproto.RecordsWithoutHeaders(b, func(r kafkaproto.Record) error {
 		if err := deltas.check(r.OffsetDelta); err != nil {
@@ -108,25 +115,25 @@ func (m *cleanMap) addRecords(b kafkaproto.Batch) (full bool, err error) {
 		}
 		if !full && r.Key != nil && r.Offset >= m.from && !m.put(r.Key, r.Offset) {
 			full = true
-			m.skipTo(r.Offset)
+			m.SkipTo(r.Offset)
 		}
 		return nil
 	})
 	return full, err
 }
 
-// skipTo records that there are no further records below next.
-func (m *cleanMap) skipTo(next offset) { m.latest = max(m.latest, next-1) }
+// SkipTo records that there are no further records below next.
+func (m *Map) SkipTo(next kafkaproto.Offset) { m.latest = max(m.latest, next-1) }
 
 // upTo returns the end of the pass. The map has all keys from the first dirty offset up to, but not including, this
 // offset.
-func (m *cleanMap) upTo() offset { return m.latest + 1 }
+func (m *Map) upTo() kafkaproto.Offset { return m.latest + 1 }
 
 // load returns how full the map is, from 0 to 1.
-func (m *cleanMap) load() float64 { return float64(m.used) / float64(m.limit) }
+func (m *Map) load() float64 { return float64(m.used) / float64(m.limit) }
 
 // put stores the offset of a key. It returns false if the key is new and the map is full.
-func (m *cleanMap) put(key []byte, o offset) bool {
+func (m *Map) put(key []byte, o kafkaproto.Offset) bool {
 	s, high, low := m.find(key)
 	if s.next == 0 {
 		if m.used == m.limit {
@@ -140,13 +147,13 @@ func (m *cleanMap) put(key []byte, o offset) bool {
 }
 
 // last returns the last offset of a key, -1 if the dirty part does not have the key.
-func (m *cleanMap) last(key []byte) offset {
+func (m *Map) last(key []byte) kafkaproto.Offset {
 	s, _, _ := m.find(key)
 	return s.next - 1
 }
 
 // find returns the key's slot, or the empty slot where it belongs. Some slots are always empty, so the loop ends.
-func (m *cleanMap) find(key []byte) (s *cleanSlot, high, low uint64) {
+func (m *Map) find(key []byte) (s *cleanSlot, high, low uint64) {
 	hash := m.mac.Seal(m.hash[:0], m.nonce[:], nil, key)
 	high, low = binary.LittleEndian.Uint64(hash), binary.LittleEndian.Uint64(hash[8:])
 	at, _ := bits.Mul64(high, uint64(len(m.slots)))
@@ -170,13 +177,13 @@ var (
 )
 
 // cleanOrder checks that batches are intact and that their offsets rise.
-type cleanOrder struct{ next offset }
+type cleanOrder struct{ next kafkaproto.Offset }
 
 // check checks everything but the records.
 func (o *cleanOrder) check(b kafkaproto.Batch) error {
 	one, rest, err := kafkaproto.NextBatch(b)
 	if err != nil {
-		return fmt.Errorf("%w: cannot compact the batch after offset %d: %w", ErrCorrupt, o.next-1, err)
+		return fmt.Errorf("%w: cannot compact the batch after offset %d: %w", format.ErrCorrupt, o.next-1, err)
 	}
 	if len(rest) > 0 {
 		return brokenBatch(one, errBatchLength)
@@ -186,7 +193,7 @@ func (o *cleanOrder) check(b kafkaproto.Batch) error {
 	}
 	base, delta, count := b.BaseOffset(), b.LastOffsetDelta(), b.NumRecords()
 	switch {
-	case base < 0 || delta < 0 || base >= math.MaxInt64-offset(delta):
+	case base < 0 || delta < 0 || base >= math.MaxInt64-kafkaproto.Offset(delta):
 		return brokenBatch(b, errBatchRange)
 	case count < 0 || int64(count) > int64(delta)+1 || b.IsControl() && count > 1 || count == 0 && len(b) > kafkaproto.BatchHeaderLen:
 		return brokenBatch(b, errBatchCount)
@@ -210,5 +217,5 @@ func (d *deltaOrder) check(delta int32) error {
 
 // brokenBatch returns the error for a corrupt batch that cannot be cleaned.
 func brokenBatch(b kafkaproto.Batch, err error) error {
-	return fmt.Errorf("%w: the batch at offset %d can't be cleaned: %w", ErrCorrupt, b.BaseOffset(), err)
+	return fmt.Errorf("%w: the batch at offset %d can't be cleaned: %w", format.ErrCorrupt, b.BaseOffset(), err)
 }

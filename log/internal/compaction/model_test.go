@@ -1,4 +1,4 @@
-package log
+package compaction
 
 import (
 	"bytes"
@@ -22,22 +22,26 @@ type cleanStory struct {
 	r         *rand.Rand
 	l         cleanLog
 	all       cleanLog // never compacted
-	records   map[offset]kafkaproto.Record
+	records   map[kafkaproto.Offset]kafkaproto.Record
 	open      map[kafkaproto.ProducerID]bool
 	seq       map[kafkaproto.ProducerID]int32
 	epoch     map[kafkaproto.ProducerID]kafkaproto.ProducerEpoch
 	now       int64
 	retention int64
-	covered   map[offset]int64 // when a pass first went beyond the batch of a tombstone
-	first     offset           // what lies below was deleted
+	covered   map[kafkaproto.Offset]int64 // when a pass first went beyond the batch of a tombstone
+	first     kafkaproto.Offset           // what lies below was deleted
 	passes    int
 }
 
 func TestCompactionKeepsTheStateThatReadersBuild(t *testing.T) {
-	for seed := range uint64(scaled(*cleanSeeds)) {
+	seeds := *cleanSeeds
+	if testing.Short() {
+		seeds = max(seeds/6, 1)
+	}
+	for seed := range uint64(seeds) {
 		s := &cleanStory{
-			t: t, r: rand.New(rand.NewPCG(seed, 7)), records: map[offset]kafkaproto.Record{}, open: map[kafkaproto.ProducerID]bool{},
-			seq: map[kafkaproto.ProducerID]int32{}, epoch: map[kafkaproto.ProducerID]kafkaproto.ProducerEpoch{}, covered: map[offset]int64{}, now: 1000,
+			t: t, r: rand.New(rand.NewPCG(seed, 7)), records: map[kafkaproto.Offset]kafkaproto.Record{}, open: map[kafkaproto.ProducerID]bool{},
+			seq: map[kafkaproto.ProducerID]int32{}, epoch: map[kafkaproto.ProducerID]kafkaproto.ProducerEpoch{}, covered: map[kafkaproto.Offset]int64{}, now: 1000,
 		}
 		s.retention = []int64{0, 50, 5000}[s.r.IntN(3)]
 		for range 20 + s.r.IntN(80) {
@@ -66,7 +70,7 @@ func (s *cleanStory) step() {
 			s.seq[id], s.epoch[id] = 0, s.epoch[id]+1
 		}
 	case n < 16 && s.r.IntN(3) == 0:
-		s.start(offset(s.r.Int64N(int64(s.l.next) + 1)))
+		s.start(kafkaproto.Offset(s.r.Int64N(int64(s.l.next) + 1)))
 	default:
 		s.clean(2+s.r.IntN(12), s.bound())
 	}
@@ -126,22 +130,22 @@ func (s *cleanStory) end(id kafkaproto.ProducerID) {
 }
 
 // start deletes the records below the end of a batch.
-func (s *cleanStory) start(to offset) {
+func (s *cleanStory) start(to kafkaproto.Offset) {
 	to = min(to, s.l.lastStable())
 	s.first = max(s.first, to)
 	for _, l := range []*cleanLog{&s.l, &s.all} {
 		l.batches = slices.DeleteFunc(l.batches, func(b kafkaproto.Batch) bool { return b.LastOffset() < to })
-		l.aborted = slices.DeleteFunc(l.aborted, func(a AbortedTxn) bool { return a.Last < to })
+		l.aborted = slices.DeleteFunc(l.aborted, func(a producer.AbortedTxn) bool { return a.Last < to })
 	}
 }
 
 // bound is the end of some batch up to the last stable offset.
-func (s *cleanStory) bound() offset {
+func (s *cleanStory) bound() kafkaproto.Offset {
 	stable := s.l.lastStable()
 	if s.r.IntN(3) == 0 || stable == 0 {
 		return stable
 	}
-	at := offset(s.r.Int64N(int64(stable)))
+	at := kafkaproto.Offset(s.r.Int64N(int64(stable)))
 	for _, b := range s.l.batches {
 		if b.LastOffset() >= at && b.BaseOffset() >= s.l.dirty {
 			return min(b.NextOffset(), stable)
@@ -150,13 +154,13 @@ func (s *cleanStory) bound() offset {
 	return stable
 }
 
-func (s *cleanStory) clean(slots int, bound offset) {
+func (s *cleanStory) clean(slots int, bound kafkaproto.Offset) {
 	if bound < s.l.dirty {
 		return
 	}
 	bytesBefore := sizeOf(s.l.batches)
-	p, err := s.l.clean(slots, cleanRules{
-		now: kafkaproto.Timestamp(s.now), deleteRetention: time.Duration(s.retention) * time.Millisecond, bound: bound,
+	p, err := s.l.clean(slots, Rules{
+		Now: kafkaproto.Timestamp(s.now), DeleteRetention: time.Duration(s.retention) * time.Millisecond, Bound: bound,
 	})
 	if err != nil {
 		s.t.Fatal(err)
@@ -186,7 +190,7 @@ func sizeOf(batches []kafkaproto.Batch) (n int64) {
 
 // checkBatches checks that the batches are valid and that their records are unchanged.
 func (s *cleanStory) checkBatches() {
-	next := offset(0)
+	next := kafkaproto.Offset(0)
 	for _, b := range s.l.batches {
 		if b.BaseOffset() < next {
 			s.t.Errorf("%s follows offset %d", showBatch(b), next-1)

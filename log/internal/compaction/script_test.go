@@ -1,4 +1,4 @@
-package log
+package compaction
 
 import (
 	"bytes"
@@ -17,12 +17,12 @@ import (
 
 // cleanLog is a log in memory that can be compacted.
 type cleanLog struct {
-	emptied   []AbortedTxn // the aborted transactions of which the last pass has found no batch
+	emptied   []producer.AbortedTxn // the aborted transactions of which the last pass has found no batch
 	batches   []kafkaproto.Batch
-	next      offset
-	dirty     offset // compacted up to here
+	next      kafkaproto.Offset
+	dirty     kafkaproto.Offset // compacted up to here
 	producers producer.Table
-	aborted   []AbortedTxn
+	aborted   []producer.AbortedTxn
 }
 
 func (l *cleanLog) append(b kafkaproto.Batch) {
@@ -37,43 +37,43 @@ func (l *cleanLog) append(b kafkaproto.Batch) {
 	l.producers.Publish(&info)
 	l.aborted = append(l.aborted, l.producers.Aborted...)
 	l.producers.Aborted = nil
-	slices.SortFunc(l.aborted, func(a, b AbortedTxn) int { return int(a.First - b.First) })
+	slices.SortFunc(l.aborted, func(a, b producer.AbortedTxn) int { return int(a.First - b.First) })
 }
 
-func (l *cleanLog) lastStable() offset { return l.producers.LastStable(l.next) }
+func (l *cleanLog) lastStable() kafkaproto.Offset { return l.producers.LastStable(l.next) }
 
 // clean is one pass. A bound of -1 is the last stable offset. The log stays as it is if there is an error.
-func (l *cleanLog) clean(slots int, rules cleanRules) (*cleanPass, error) {
-	if rules.bound < 0 {
-		rules.bound = l.lastStable()
+func (l *cleanLog) clean(slots int, rules Rules) (*Pass, error) {
+	if rules.Bound < 0 {
+		rules.Bound = l.lastStable()
 	}
-	rules.aborted, rules.last = l.aborted, l.producers.LastRecords()
-	m := newCleanMap(slots * cleanSlotBytes)
-	if err := m.begin(l.dirty, [16]byte{1, 2, 3}, l.aborted); err != nil {
+	rules.Aborted, rules.Last = l.aborted, l.producers.LastRecords()
+	m := NewMap(slots * SlotBytes)
+	if err := m.Begin(l.dirty, [16]byte{1, 2, 3}, l.aborted); err != nil {
 		return nil, err
 	}
 	full := false
 	for _, b := range l.batches {
-		if full || b.NextOffset() > rules.bound {
+		if full || b.NextOffset() > rules.Bound {
 			break
 		}
 		if b.NextOffset() <= l.dirty {
 			continue
 		}
 		var err error
-		if full, err = m.add(b); err != nil {
+		if full, err = m.Add(b); err != nil {
 			return nil, err
 		}
 	}
 	if !full {
-		m.skipTo(rules.bound)
+		m.SkipTo(rules.Bound)
 	}
-	p := newCleanPass(m, rules)
+	p := NewPass(m, rules)
 	l.emptied = nil
-	p.txns.withoutBatches = func(a AbortedTxn) { l.emptied = append(l.emptied, a) }
+	p.txns.withoutBatches = func(a producer.AbortedTxn) { l.emptied = append(l.emptied, a) }
 	var left []kafkaproto.Batch
 	for _, b := range l.batches {
-		out, err := p.batch(b)
+		out, err := p.Filter(b)
 		if err != nil {
 			return nil, err
 		}
@@ -82,7 +82,7 @@ func (l *cleanLog) clean(slots int, rules cleanRules) (*cleanPass, error) {
 		}
 	}
 	l.batches, l.dirty = left, m.upTo()
-	l.aborted = slices.DeleteFunc(l.aborted, func(a AbortedTxn) bool { return slices.Contains(l.emptied, a) })
+	l.aborted = slices.DeleteFunc(l.aborted, func(a producer.AbortedTxn) bool { return slices.Contains(l.emptied, a) })
 	return p, nil
 }
 
@@ -134,12 +134,12 @@ func (s *cleanScript) run(t *testing.T, d *datadriven.TestData) string {
 	case "forget":
 		s.l.producers.Remove(kafkaproto.ProducerID(pid))
 	case "start":
-		start := offset(number("offset", 0))
+		start := kafkaproto.Offset(number("offset", 0))
 		s.l.batches = slices.DeleteFunc(s.l.batches, func(b kafkaproto.Batch) bool { return b.LastOffset() < start })
-		s.l.aborted = slices.DeleteFunc(s.l.aborted, func(a AbortedTxn) bool { return a.Last < start })
+		s.l.aborted = slices.DeleteFunc(s.l.aborted, func(a producer.AbortedTxn) bool { return a.Last < start })
 	case "damage":
 		for _, b := range s.l.batches {
-			if b.BaseOffset() == offset(number("at", 0)) {
+			if b.BaseOffset() == kafkaproto.Offset(number("at", 0)) {
 				b[number("byte", 0)] ^= 1
 			}
 		}
@@ -196,9 +196,9 @@ func nullable(s string) []byte {
 }
 
 func (s *cleanScript) clean(d *datadriven.TestData, number func(string, int64) int64) string {
-	rules := cleanRules{
-		now: kafkaproto.Timestamp(number("now", 0)), deleteRetention: time.Duration(number("retention", 1000)) * time.Millisecond,
-		bound: offset(number("bound", -1)),
+	rules := Rules{
+		Now: kafkaproto.Timestamp(number("now", 0)), DeleteRetention: time.Duration(number("retention", 1000)) * time.Millisecond,
+		Bound: kafkaproto.Offset(number("bound", -1)),
 	}
 	p, err := s.l.clean(int(number("slots", 100)), rules)
 	if err != nil {

@@ -1,4 +1,4 @@
-package log
+package compaction
 
 import (
 	"bytes"
@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
-func begun(t testing.TB, slots int, from offset, aborted ...AbortedTxn) *cleanMap {
+func begun(t testing.TB, slots int, from kafkaproto.Offset, aborted ...producer.AbortedTxn) *Map {
 	t.Helper()
-	m := newCleanMap(slots * cleanSlotBytes)
-	if err := m.begin(from, [16]byte{9}, aborted); err != nil {
+	m := NewMap(slots * SlotBytes)
+	if err := m.Begin(from, [16]byte{9}, aborted); err != nil {
 		t.Fatal(err)
 	}
 	return m
@@ -27,8 +28,8 @@ func TestCleanMapHasLastOffsetOfEachKeyUntilFull(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	m := begun(t, 1000, 0)
 	for range 3 { // the map is used again for each pass
-		want := map[string]offset{}
-		for o := offset(0); ; o++ {
+		want := map[string]kafkaproto.Offset{}
+		for o := kafkaproto.Offset(0); ; o++ {
 			key := fmt.Appendf(nil, "%d", r.IntN(2000))
 			_, known := want[string(key)]
 			if put := m.put(key, o); put != (known || len(want) < 900) {
@@ -51,7 +52,7 @@ func TestCleanMapHasLastOffsetOfEachKeyUntilFull(t *testing.T) {
 		if m.load() != 1 {
 			t.Errorf("load %v", m.load())
 		}
-		if err := m.begin(0, [16]byte{byte(r.Uint32())}, nil); err != nil {
+		if err := m.Begin(0, [16]byte{byte(r.Uint32())}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -66,7 +67,7 @@ func stamped(b kafkaproto.Batch) kafkaproto.Batch {
 	return b
 }
 
-func keyed(t testing.TB, base offset, codec kafkaproto.Codec, n int) kafkaproto.Batch {
+func keyed(t testing.TB, base kafkaproto.Offset, codec kafkaproto.Codec, n int) kafkaproto.Batch {
 	t.Helper()
 	bb := kafkaproto.NewBuilder()
 	bb.BaseOffset, bb.Codec = base, codec
@@ -112,12 +113,12 @@ func TestBrokenBatchesEndAPass(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			before := bytes.Clone(b)
 			m := begun(t, 10, 0)
-			if full, err := m.add(b); !errors.Is(err, ErrCorrupt) || full {
+			if full, err := m.Add(b); !errors.Is(err, format.ErrCorrupt) || full {
 				t.Errorf("the map: %v %v", full, err)
 			}
-			m.skipTo(1000)
-			p := newCleanPass(m, cleanRules{})
-			if out, err := p.batch(b); !errors.Is(err, ErrCorrupt) || out != nil {
+			m.SkipTo(1000)
+			p := NewPass(m, Rules{})
+			if out, err := p.Filter(b); !errors.Is(err, format.ErrCorrupt) || out != nil {
 				t.Errorf("the pass: %v %v", out, err)
 			}
 			if p.counts != (cleanCounts{horizon: -1}) || !bytes.Equal(b, before) {
@@ -129,15 +130,15 @@ func TestBrokenBatchesEndAPass(t *testing.T) {
 
 func TestBatchesOutOfOrderEndAPass(t *testing.T) {
 	m := begun(t, 10, 0)
-	p := newCleanPass(m, cleanRules{})
+	p := NewPass(m, Rules{})
 	for _, step := range []func(kafkaproto.Batch) error{
-		func(b kafkaproto.Batch) error { _, err := m.add(b); return err },
-		func(b kafkaproto.Batch) error { _, err := p.batch(b); return err },
+		func(b kafkaproto.Batch) error { _, err := m.Add(b); return err },
+		func(b kafkaproto.Batch) error { _, err := p.Filter(b); return err },
 	} {
 		if err := step(keyed(t, 5, 0, 3)); err != nil {
 			t.Fatal(err)
 		}
-		if err := step(keyed(t, 7, 0, 1)); !errors.Is(err, ErrCorrupt) || !errors.Is(err, errBatchOrder) {
+		if err := step(keyed(t, 7, 0, 1)); !errors.Is(err, format.ErrCorrupt) || !errors.Is(err, errBatchOrder) {
 			t.Error(err)
 		}
 	}
@@ -155,7 +156,7 @@ func TestUnlistedAbortMarkerEndsPass(t *testing.T) {
 	l.append(b)
 	l.append(kafkaproto.ControlBatch(kafkaproto.ControlAbort, 1, 0, 0, 5))
 	l.aborted = nil
-	if _, err := l.clean(10, cleanRules{bound: 2}); !errors.Is(err, errAbortNotListed) || len(l.batches) != 2 {
+	if _, err := l.clean(10, Rules{Bound: 2}); !errors.Is(err, ErrAbortNotListed) || len(l.batches) != 2 {
 		t.Error(err)
 	}
 }
@@ -163,15 +164,15 @@ func TestUnlistedAbortMarkerEndsPass(t *testing.T) {
 func TestUnchangedBatchIsNotCopied(t *testing.T) {
 	b := keyed(t, 0, kafkaproto.CodecZstd, 3)
 	m := begun(t, 10, 0)
-	if _, err := m.add(b); err != nil {
+	if _, err := m.Add(b); err != nil {
 		t.Fatal(err)
 	}
-	p := newCleanPass(m, cleanRules{})
-	if out, err := p.batch(b); err != nil || len(out) != len(b) || &out[0] != &b[0] {
+	p := NewPass(m, Rules{})
+	if out, err := p.Filter(b); err != nil || len(out) != len(b) || &out[0] != &b[0] {
 		t.Error(err)
 	}
 	beyond := keyed(t, 3, 0, 2)
-	if out, err := p.batch(beyond); err != nil || len(out) != len(beyond) || &out[0] != &beyond[0] {
+	if out, err := p.Filter(beyond); err != nil || len(out) != len(beyond) || &out[0] != &beyond[0] {
 		t.Error(err)
 	}
 }
@@ -194,25 +195,25 @@ func FuzzClean(f *testing.F) {
 			}
 			batches, p = append(batches, b), rest
 		}
-		aborted := []AbortedTxn{{Producer: 1, First: 1, Last: 5}}
+		aborted := []producer.AbortedTxn{{Producer: 1, First: 1, Last: 5}}
 		m := begun(t, int(slots), 0, aborted...)
 		for _, b := range batches {
-			if full, err := m.add(b); full || err != nil {
+			if full, err := m.Add(b); full || err != nil {
 				break
 			}
 		}
-		pass := newCleanPass(m, cleanRules{
-			now: 1 << 41, deleteRetention: time.Second, aborted: aborted, bound: 7,
-			last: map[kafkaproto.ProducerID]producer.LastRecord{1: {Data: 3}, 2: {Data: -1, Epoch: 1}},
+		pass := NewPass(m, Rules{
+			Now: 1 << 41, DeleteRetention: time.Second, Aborted: aborted, Bound: 7,
+			Last: map[kafkaproto.ProducerID]producer.LastRecord{1: {Data: 3}, 2: {Data: -1, Epoch: 1}},
 		})
 		for _, b := range batches {
 			before := bytes.Clone(b)
-			out, err := pass.batch(b)
+			out, err := pass.Filter(b)
 			if !bytes.Equal(b, before) {
 				t.Fatal("the batch was changed in place")
 			}
 			if err != nil {
-				if !errors.Is(err, ErrCorrupt) {
+				if !errors.Is(err, format.ErrCorrupt) {
 					t.Error(err)
 				}
 				return
@@ -225,7 +226,7 @@ func FuzzClean(f *testing.F) {
 }
 
 // fuzzCleaned checks the filtered batch. It ignores batches beyond the end of the pass.
-func fuzzCleaned(t *testing.T, b, out kafkaproto.Batch, upTo offset) {
+func fuzzCleaned(t *testing.T, b, out kafkaproto.Batch, upTo kafkaproto.Offset) {
 	if _, rest, err := kafkaproto.NextBatch(out); err != nil || len(rest) > 0 || out.CheckCRC() != nil {
 		t.Fatalf("%d bytes left, %v", len(rest), err)
 	}
@@ -254,7 +255,7 @@ func benchBatches(b *testing.B, codec kafkaproto.Codec, keys int) []kafkaproto.B
 	var out []kafkaproto.Batch
 	for i := range 100 {
 		bb := kafkaproto.NewBuilder()
-		bb.BaseOffset, bb.Codec = offset(i)*100, codec
+		bb.BaseOffset, bb.Codec = kafkaproto.Offset(i)*100, codec
 		for j := range 100 {
 			value := make([]byte, 100)
 			binary.BigEndian.PutUint64(value, r.Uint64())
@@ -283,7 +284,7 @@ func BenchmarkCleanMap(b *testing.B) {
 				if i%len(batches) == 0 {
 					m.order = cleanOrder{}
 				}
-				if _, err := m.add(batches[i%len(batches)]); err != nil {
+				if _, err := m.Add(batches[i%len(batches)]); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -299,18 +300,18 @@ func BenchmarkCleanPass(b *testing.B) {
 				batches := benchBatches(b, codec, keys)
 				m := begun(b, 1<<20, 0)
 				for _, batch := range batches {
-					if _, err := m.add(batch); err != nil {
+					if _, err := m.Add(batch); err != nil {
 						b.Fatal(err)
 					}
 				}
-				p := newCleanPass(m, cleanRules{now: 1000})
+				p := NewPass(m, Rules{Now: 1000})
 				b.ReportAllocs()
 				b.SetBytes(int64(len(batches[0])))
 				for i := 0; b.Loop(); i++ {
 					if i%len(batches) == 0 {
 						p.order = cleanOrder{}
 					}
-					if _, err := p.batch(batches[i%len(batches)]); err != nil {
+					if _, err := p.Filter(batches[i%len(batches)]); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -1,4 +1,4 @@
-package log
+package compaction
 
 import (
 	"math"
@@ -8,51 +8,24 @@ import (
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
-// How compaction by key decides which records to remove. A log is cleaned in passes, and a pass has two steps:
-//
-//  1. A cleanMap reads the dirty part, which is the records that no pass has cleaned yet, and stores the last offset of
-//     each key. This step ends at the first uncleanable offset, or earlier if the map is full.
-//  2. A cleanPass filters every batch from the log start offset on. The caller writes the result to a sorted file.
-//
-// Neither does any I/O. Step 2 cannot start at the dirty part: the superseded records are below it, and for each
-// transaction marker the pass must know whether any batch of the transaction remains.
-//
-// Below the end of the map, the pass removes:
-//
-//   - A record whose key has a later offset in the map, and a record without a key, which a compacted topic should not
-//     have.
-//   - All records of aborted transactions.
-//   - A tombstone whose delete horizon has passed. A consumer that reads the log from the start must have
-//     delete.retention.ms to see it. So the first pass that finds a tombstone only writes the horizon, now +
-//     delete.retention.ms, into the batch.
-//   - A transaction marker, in the same two stages, once its transaction has no batch left.
-//
-// It keeps an unreadable batch whole. The topic may have had sampled validation before it was compacted.
-//
-// It keeps an empty batch header for:
-//
-//   - The last batch of each producer. Sequence numbers are checked against it after the producer state is rebuilt from
-//     the log.
-//   - The last batch of the cleanable part, so that the log keeps its end offset if nothing follows.
-
-// cleanRules holds the inputs of a pass other than the map.
-type cleanRules struct {
-	now             kafkaproto.Timestamp
-	deleteRetention time.Duration // delete.retention.ms
-	// aborted lists the aborted transactions that start below the end of the pass, sorted by First, unless an abortedLoader does.
-	aborted []AbortedTxn
-	// last has an element for each known producer (producer.Table.LastRecords).
-	last map[kafkaproto.ProducerID]producer.LastRecord
-	// bound is the first uncleanable offset. At least the header of the batch that ends there is retained.
-	bound offset
-	// replicaLags suspends the expiry of tombstones and markers: see ReplicaChecker.
-	replicaLags bool
+// Rules holds the inputs of a pass other than the map.
+type Rules struct {
+	Now             kafkaproto.Timestamp
+	DeleteRetention time.Duration // delete.retention.ms
+	// Aborted lists the aborted transactions that start below the end of the pass, sorted by First, unless Pass.ExpectAborted adds them.
+	Aborted []producer.AbortedTxn
+	// Last has an element for each known producer (producer.Table.LastRecords).
+	Last map[kafkaproto.ProducerID]producer.LastRecord
+	// Bound is the first uncleanable offset. At least the header of the batch that ends there is retained.
+	Bound kafkaproto.Offset
+	// ReplicaLags suspends the expiry of tombstones and markers: see log.ReplicaChecker.
+	ReplicaLags bool
 }
 
 // expired reports whether the tombstones or the marker in a batch may be removed.
-func (r *cleanRules) expired(b kafkaproto.Batch) bool {
+func (r *Rules) expired(b kafkaproto.Batch) bool {
 	horizon, set := b.DeleteHorizon()
-	return set && horizon <= r.now && !r.replicaLags
+	return set && horizon <= r.Now && !r.ReplicaLags
 }
 
 // cleanCounts counts the input and the output of a pass.
@@ -67,10 +40,10 @@ type cleanCounts struct {
 	horizon kafkaproto.Timestamp
 }
 
-// cleanPass filters the batches of a log (Kafka's Cleaner.cleanInto).
-type cleanPass struct {
-	rules  cleanRules
-	m      *cleanMap
+// Pass filters the batches of a log (Kafka's Cleaner.cleanInto).
+type Pass struct {
+	rules  Rules
+	m      *Map
 	order  cleanOrder
 	txns   cleanTxns
 	counts cleanCounts
@@ -78,16 +51,22 @@ type cleanPass struct {
 	out    []byte // the current batch, if it was changed
 }
 
-func newCleanPass(m *cleanMap, rules cleanRules) *cleanPass {
-	p := &cleanPass{m: m, rules: rules, counts: cleanCounts{horizon: kafkaproto.NoTimestamp}}
-	p.txns.start(rules.aborted)
+// NewPass returns a pass that removes the records that a complete map supersedes.
+func NewPass(m *Map, rules Rules) *Pass {
+	p := &Pass{m: m, rules: rules, counts: cleanCounts{horizon: kafkaproto.NoTimestamp}}
+	p.txns.start(rules.Aborted)
 	return p
 }
 
-// batch filters the next batch. It returns nil if the batch is removed, b itself if it is unchanged, or else a new
+// ExpectAborted is like Map.ExpectAborted.
+func (p *Pass) ExpectAborted(txns []producer.AbortedTxn) {
+	p.txns.upcoming = append(p.txns.upcoming, txns...)
+}
+
+// Filter filters the next batch. It returns nil if the batch is removed, b itself if it is unchanged, or else a new
 // batch that is valid until the next call. Batches from m.upTo on are unchanged. After an error, which wraps
 // ErrCorrupt, the results of the whole pass must be discarded.
-func (p *cleanPass) batch(b kafkaproto.Batch) (kafkaproto.Batch, error) {
+func (p *Pass) Filter(b kafkaproto.Batch) (kafkaproto.Batch, error) {
 	if err := p.order.check(b); err != nil {
 		return nil, err
 	}
@@ -108,7 +87,7 @@ func (p *cleanPass) batch(b kafkaproto.Batch) (kafkaproto.Batch, error) {
 }
 
 // decide returns the filtered batch and its number of records.
-func (p *cleanPass) decide(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
+func (p *Pass) decide(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
 	switch {
 	case b.BaseOffset() >= p.m.upTo():
 		return b, int(b.NumRecords()), nil
@@ -122,7 +101,7 @@ func (p *cleanPass) decide(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, 
 
 // marker filters a transaction marker. It is retained while any batch of its transaction remains. After that, the first
 // pass sets its delete horizon, and a pass after the horizon removes it.
-func (p *cleanPass) marker(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
+func (p *Pass) marker(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
 	empty, err := p.txns.addMarker(b)
 	if err != nil {
 		return nil, 0, err
@@ -138,7 +117,7 @@ func (p *cleanPass) marker(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, 
 }
 
 // data removes records from a data batch that is not aborted.
-func (p *cleanPass) data(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
+func (p *Pass) data(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
 	expired := p.rules.expired(b)
 	tombstones, keyless := false, int64(0)
 	p.keep = p.keep[:0]
@@ -175,7 +154,7 @@ func (p *cleanPass) data(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, er
 
 // filtered returns b with the kept records that p.keep selects. expires indicates that they need a delete horizon,
 // because they include a tombstone or a marker whose transaction has no batch left.
-func (p *cleanPass) filtered(b kafkaproto.Batch, kept int, expires bool) (kafkaproto.Batch, int, error) {
+func (p *Pass) filtered(b kafkaproto.Batch, kept int, expires bool) (kafkaproto.Batch, int, error) {
 	horizon, set := b.DeleteHorizon()
 	fresh := kafkaproto.NoTimestamp
 	// If the map ends inside this batch, the keys after its end are not cleaned yet, so the horizon is left to the next
@@ -199,18 +178,18 @@ func (p *cleanPass) filtered(b kafkaproto.Batch, kept int, expires bool) (kafkap
 }
 
 // horizon returns the delete horizon that the pass sets, or NoTimestamp if it would overflow.
-func (r *cleanRules) horizon() kafkaproto.Timestamp {
-	wait := kafkaproto.Timestamp(r.deleteRetention.Milliseconds())
-	if r.now < 0 || wait < 0 || r.now > math.MaxInt64-wait {
+func (r *Rules) horizon() kafkaproto.Timestamp {
+	wait := kafkaproto.Timestamp(r.DeleteRetention.Milliseconds())
+	if r.Now < 0 || wait < 0 || r.Now > math.MaxInt64-wait {
 		return kafkaproto.NoTimestamp
 	}
-	return r.now + wait
+	return r.Now + wait
 }
 
 // withoutRecords handles a batch of which no record is retained. It returns an empty batch if b is the last one of its
 // producer or of the cleanable part, and nil otherwise.
-func (p *cleanPass) withoutRecords(b kafkaproto.Batch) kafkaproto.Batch {
-	if !p.isLast(b) && b.NextOffset() != p.rules.bound {
+func (p *Pass) withoutRecords(b kafkaproto.Batch) kafkaproto.Batch {
+	if !p.isLast(b) && b.NextOffset() != p.rules.Bound {
 		return nil
 	}
 	if len(b) == kafkaproto.BatchHeaderLen && b.NumRecords() == 0 && !b.HasDeleteHorizon() {
@@ -222,11 +201,11 @@ func (p *cleanPass) withoutRecords(b kafkaproto.Batch) kafkaproto.Batch {
 
 // isLast reports whether b is the last batch of its producer: the last data batch or, if the producer has only markers,
 // a marker with its current epoch.
-func (p *cleanPass) isLast(b kafkaproto.Batch) bool {
+func (p *Pass) isLast(b kafkaproto.Batch) bool {
 	if b.ProducerID() < 0 {
 		return false
 	}
-	last, ok := p.rules.last[b.ProducerID()]
+	last, ok := p.rules.Last[b.ProducerID()]
 	switch {
 	case !ok:
 		return false
