@@ -49,7 +49,8 @@ func TestEncodingsRoundTrip(t *testing.T) {
 	if err := m2.decode(m.encode()); err != nil || m != m2 {
 		t.Errorf("meta %+v %v", m2, err)
 	}
-	w, w2 := format.WALEnd{Prev: format.At(3, 9), Sequence: 4, Reason: format.EndFull, Files: []format.FileEnd{{ID: 1, End: 2}, {ID: 3, End: 9}}}, format.WALEnd{}
+	w := format.WALEnd{Prev: format.At(3, 9), Sequence: 4, Reason: format.EndFull, Files: []format.FileEnd{{ID: 1, End: 2}, {ID: 3, End: 9}}}
+	var w2 format.WALEnd
 	var list fileLists
 	for _, f := range w.Files {
 		list.replace(&file{id: f.ID}, format.AppendSorted(nil, f)[format.ControlHeaderLen:])

@@ -58,7 +58,7 @@
 //	rewrite*     schedules erasure, reclamation, sorting and merging. None of them removes a live record.
 //	clean*       is Kafka's log compaction (cleanup.policy=compact), called "compaction by key". It removes records.
 //	copy*        is the rewrite that both use: read runs, write a sorted file, check the copy.
-//	positions    reports how far a log is written, in the file and flushed. The type in position.go is a byte in the WAL.
+//	positions    reports how far a log is written, in the file and flushed. A position (format.Position) is a byte in the WAL.
 //	recover      is the startup as a whole; replay* is the part that applies unsealed files.
 //	repair*      corrects transaction state that contradicts the records.
 //	check        checks a range of a running log; scrub checks all files in the background; verify* checks a stopped directory.
@@ -71,8 +71,8 @@
 //	Directory       directory*, moves (replicas between directories), disk (free space and the reserve)
 //	Writing         append, flow* (back-pressure), wal_*, publish (applies written frames), positions, truncate*, sync_meter
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
-//	Log state       state, epochs, producers*, transactions, repair*
-//	Files           frame, control, position (formats), scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
+//	Log state       state, transactions, repair*
+//	Files           control (record bodies), position, scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
 //	Rewriting       picker, rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file and its commit)
@@ -82,8 +82,19 @@
 //	Tiered storage  tiered*, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //
-// Two subpackages keep recent WAL data in memory: internal/ring for direct writes, and internal/mapped for buffered
-// files. A third, internal/iosched, schedules background work between the WAL's syncs, and internal/parity restores damaged pages.
+// # Parts
+//
+// The packages below internal/ cannot refer to the engine, and have their own tests. These are pure, which internal/arch checks:
+//
+//	format       file headers, frames and control records
+//	indexkey     the keys of the index
+//	varint       the reader of the index's values and of stored state
+//	leaderepoch  the leader epochs of a log
+//	producer     the producers and transactions of a log: validation, the last stable offset, snapshots
+//	compaction   which records compaction by key removes
+//
+// Of the others, ring (for direct writes) and mapped (for buffered files) keep recent WAL data in memory, iosched schedules background
+// work between the WAL's syncs, and parity restores damaged pages.
 //
 // # Tests of the whole engine
 //

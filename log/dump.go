@@ -191,10 +191,23 @@ func dumpFrame(h *format.FrameHeader, payload []byte, off int64) (WALFrame, erro
 }
 
 var controlNames = map[format.ControlType]string{
-	format.CtlCreate: "create", format.CtlDelete: "delete", format.CtlTruncate: "truncate", format.CtlStart: "start", format.CtlEpoch: "epoch", format.CtlCheckpoint: "checkpoint",
-	format.CtlEnd: "end", format.CtlHigh: "high watermark", format.CtlQuarantine: "quarantine", format.CtlRoster: "roster", format.CtlUnlink: "unlink",
-	format.CtlRun: "run", format.CtlSorted: "sorted file", format.CtlLogStart: "log start", format.CtlTieredEnd: "tiered end", format.CtlState: "state",
-	format.CtlFrames: "frames",
+	format.CtlCreate:     "create",
+	format.CtlDelete:     "delete",
+	format.CtlTruncate:   "truncate",
+	format.CtlStart:      "start",
+	format.CtlEpoch:      "epoch",
+	format.CtlCheckpoint: "checkpoint",
+	format.CtlEnd:        "end",
+	format.CtlHigh:       "high watermark",
+	format.CtlQuarantine: "quarantine",
+	format.CtlRoster:     "roster",
+	format.CtlUnlink:     "unlink",
+	format.CtlRun:        "run",
+	format.CtlSorted:     "sorted file",
+	format.CtlLogStart:   "log start",
+	format.CtlTieredEnd:  "tiered end",
+	format.CtlState:      "state",
+	format.CtlFrames:     "frames",
 }
 
 func dumpControl(c *format.Control) WALControl {
@@ -233,7 +246,10 @@ func dumpControl(c *format.Control) WALControl {
 }
 
 var endReasons = map[format.EndReason]string{
-	format.EndFull: "full", format.EndRecovered: "found by a recovery", format.EndWrite: "a write failed because the disk was full", format.EndFirst: "the first file",
+	format.EndFull:      "full",
+	format.EndRecovered: "found by a recovery",
+	format.EndWrite:     "a write failed because the disk was full",
+	format.EndFirst:     "the first file",
 }
 
 func dumpEnd(body []byte) string {
@@ -275,8 +291,21 @@ type IndexKey struct {
 }
 
 var indexKinds = map[byte]string{
-	indexkey.Entry: "entry", indexkey.Run: "run", indexkey.Aborted: "aborted", indexkey.Meta: "meta", indexkey.State: "state", indexkey.Hole: "hole", indexkey.Segment: "segment", indexkey.Tiered: "tiered", indexkey.File: "file", indexkey.Engine: "engine",
-	indexkey.Delta: "state delta", indexkey.Stats: "file statistics", indexkey.Contents: "file contents", indexkey.Retention: "retention", indexkey.Garbage: "deleted keys",
+	indexkey.Entry:        "entry",
+	indexkey.Run:          "run",
+	indexkey.Aborted:      "aborted",
+	indexkey.Meta:         "meta",
+	indexkey.State:        "state",
+	indexkey.Hole:         "hole",
+	indexkey.Segment:      "segment",
+	indexkey.Tiered:       "tiered",
+	indexkey.File:         "file",
+	indexkey.Engine:       "engine",
+	indexkey.Delta:        "state delta",
+	indexkey.Stats:        "file statistics",
+	indexkey.Contents:     "file contents",
+	indexkey.Retention:    "retention",
+	indexkey.Garbage:      "deleted keys",
 	indexkey.Frames:       "frame map",
 	indexkey.Checked:      "checked files",
 	indexkey.Removal:      "pending removal",
@@ -315,7 +344,8 @@ func dumpKey(k, val []byte) IndexKey {
 	var last offset
 	switch k[0] {
 	case indexkey.File, indexkey.Engine, indexkey.Stats, indexkey.Contents, indexkey.Frames, indexkey.Garbage, indexkey.Checksum:
-	case indexkey.Meta, indexkey.State, indexkey.Delta, indexkey.Segment, indexkey.Tiered, indexkey.Retention, indexkey.Checked, indexkey.Removal, indexkey.FirstSegment:
+	case indexkey.Meta, indexkey.State, indexkey.Delta, indexkey.Segment, indexkey.Tiered, indexkey.Retention,
+		indexkey.Checked, indexkey.Removal, indexkey.FirstSegment:
 		id, err := indexkey.DecodeLog(k)
 		out.Partition = orError(id.String(), err)
 	default:

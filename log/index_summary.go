@@ -333,7 +333,8 @@ func (b *indexChange) appendSections(m summary, id tp, first, last offset) (summ
 	x, before := b.s.e.index, len(m)
 	b.runsRead += x.summaries.limits.sectionRuns // the cost of the lookup
 	b.s.worker.Yield()
-	err := x.scanRuns(indexkey.OfOffset(nil, indexkey.Run, id, first), append(indexkey.OfOffset(nil, indexkey.Run, id, last), 0), func(_ tp, r *run) (bool, error) {
+	lower, upper := indexkey.OfOffset(nil, indexkey.Run, id, first), append(indexkey.OfOffset(nil, indexkey.Run, id, last), 0)
+	err := x.scanRuns(lower, upper, func(_ tp, r *run) (bool, error) {
 		if len(m) == before || int(m[len(m)-1].runs) == x.summaries.limits.sectionRuns {
 			m = append(m, section{})
 		}

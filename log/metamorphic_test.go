@@ -749,7 +749,8 @@ func (s *simulation) dump() map[string][]byte {
 			}
 			live[r.file] += r.bytes
 		}
-		if !slices.Contains([]byte{indexkey.Engine, indexkey.File, indexkey.Stats, indexkey.Retention, indexkey.Contents, indexkey.Frames, indexkey.Garbage, indexkey.Section, indexkey.Checksum, indexkey.FirstSegment}, k[0]) {
+		if !slices.Contains([]byte{indexkey.Engine, indexkey.File, indexkey.Stats, indexkey.Retention, indexkey.Contents, indexkey.Frames,
+			indexkey.Garbage, indexkey.Section, indexkey.Checksum, indexkey.FirstSegment}, k[0]) {
 			out[string(k)] = bytes.Clone(v)
 		}
 		return true, nil

@@ -28,7 +28,8 @@ func (l *Log) repairAborted(force bool) error {
 		return err
 	}
 	first := offset(-1)
-	err = e.index.scan(indexkey.OfOffset(nil, indexkey.Aborted, l.id, 0), indexkey.OfOffset(nil, indexkey.Aborted, l.id, end), func(k, _ []byte) (_ bool, err error) {
+	lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, l.id, 0), indexkey.OfOffset(nil, indexkey.Aborted, l.id, end)
+	err = e.index.scan(lower, upper, func(k, _ []byte) (_ bool, err error) {
 		_, first, err = indexkey.DecodeOffset(k)
 		return false, err
 	})
@@ -133,7 +134,8 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error
 	if from >= to {
 		return nil
 	}
-	return b.s.e.index.scan(indexkey.OfOffset(nil, indexkey.Aborted, id, from), indexkey.OfOffset(nil, indexkey.Aborted, id, to), func(k, _ []byte) (bool, error) {
+	lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, id, from), indexkey.OfOffset(nil, indexkey.Aborted, id, to)
+	return b.s.e.index.scan(lower, upper, func(k, _ []byte) (bool, error) {
 		_, marker, err := indexkey.DecodeOffset(k)
 		if err != nil {
 			return false, err

@@ -130,7 +130,8 @@ func (r *replay) survey() error {
 // needsReadAhead reports whether a frame has a control record that the callers of replay.controls use, or an invalid one.
 func needsReadAhead(h *format.FrameHeader, payload []byte) (needed bool) {
 	err := visitControls(h, payload, func(_ *format.FrameHeader, c *format.Control) error {
-		needed = needed || c.Kind == format.CtlEnd || c.Kind == format.CtlSorted || c.Kind == format.CtlUnlink || c.Kind == format.CtlCreate || c.Kind == format.CtlCheckpoint
+		needed = needed || c.Kind == format.CtlEnd || c.Kind == format.CtlSorted || c.Kind == format.CtlUnlink ||
+			c.Kind == format.CtlCreate || c.Kind == format.CtlCheckpoint
 		return nil
 	})
 	return needed || err != nil

@@ -337,7 +337,8 @@ func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
 func (r *replay) dropRevivedAborted() error {
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
-		err := r.e.index.scan(indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.first), indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.last+1), func(k, v []byte) (bool, error) {
+		lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.first), indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.last+1)
+		err := r.e.index.scan(lower, upper, func(k, v []byte) (bool, error) {
 			_, marker, err := indexkey.DecodeOffset(k)
 			if err != nil {
 				return false, err

@@ -67,7 +67,7 @@ type Options struct {
 	OutOfSpace func() bool
 	// ProducerExpiration is the time after which an idle producer expires, like producer.id.expiration.ms.
 	ProducerExpiration time.Duration
-	// ProducerMemoryShort reports that idle producers should expire early (producers_idle.go). It may be nil.
+	// ProducerMemoryShort reports that idle producers should expire early (internal/producer/idle.go). It may be nil.
 	ProducerMemoryShort func() bool
 	// MaintenanceInterval is how often the free disk space is checked and dead files are removed (1 s).
 	MaintenanceInterval time.Duration

@@ -4,7 +4,7 @@
 //
 //	Kafka                     This package
 //	ProducerStateEntry        Entry
-//	ProducerAppendInfo        Entry.Check and update
+//	ProducerAppendInfo        Entry.Check and Update
 //	ongoingTxns               Table.open
 //	unreplicatedTxns          Table.unreplicated
 //	.txnindex files           Table.Aborted for unsealed WAL files, indexkey.Aborted in the index for sealed ones
