@@ -12,6 +12,12 @@ import (
 // what lets a text script test a whole rebalance and a seed repeat a whole cluster.
 var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "takeover", "internal/machine", "internal/lease", "internal/backoff", "internal/ratelimit", "health", "broker/internal/standby", "node/internal/replicacheck/compare", "partition/internal/slowdisk"}
 
+// pureLogParts are the pure packages of the storage engine. They may import each other, but neither the engine nor its other parts.
+var pureLogParts = []string{
+	"log/internal/compaction", "log/internal/format", "log/internal/indexkey", "log/internal/leaderepoch", "log/internal/producer",
+	"log/internal/varint",
+}
+
 // impure packages stand in the folder of a pure one and act all the same, with the reason.
 var impure = map[string]string{
 	"txns/courier":      "it carries markers and questions between nodes",
@@ -35,7 +41,7 @@ func isPure(pkg string) bool {
 	if _, ok := impure[pkg]; ok {
 		return false
 	}
-	return slices.ContainsFunc(pure, func(p string) bool { return pkg == p || strings.HasPrefix(pkg, p+"/") })
+	return slices.Contains(pureLogParts, pkg) || slices.ContainsFunc(pure, func(p string) bool { return pkg == p || strings.HasPrefix(pkg, p+"/") })
 }
 
 // impureImports are packages that a pure one has no use for but to reach outside or to share state.
@@ -61,7 +67,8 @@ func TestPurePackagesReachNothing(t *testing.T) {
 			if what, ok := impureImports[im]; ok {
 				t.Errorf("%s imports %s (%s): package %s is pure", s.path, im, what, s.pkg)
 			}
-			if strings.HasPrefix(im, "net/") && im != "net/netip" || strings.HasPrefix(im, module+"/log/") {
+			storage := strings.HasPrefix(im, module+"/log/") && !slices.Contains(pureLogParts, strings.TrimPrefix(im, module+"/"))
+			if strings.HasPrefix(im, "net/") && im != "net/netip" || storage {
 				t.Errorf("%s imports %s: package %s is pure", s.path, im, s.pkg)
 			}
 		}
