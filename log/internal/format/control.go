@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// ControlType is the type of a record in a control frame. See docs/format/control.md.
+// ControlType is the type of a record in a control frame. See log/docs/format/control.md.
 type ControlType uint8
 
 const (

@@ -22,7 +22,7 @@ func (k FileKind) Suffix() string {
 
 func (k FileKind) Name(id uint32) string { return fmt.Sprintf("%010d%s", id, k.Suffix()) }
 
-// FileHeader is at the start of every WAL file and sorted file. See docs/format/wal.md.
+// FileHeader is at the start of every WAL file and sorted file. See log/docs/format/wal.md.
 type FileHeader struct {
 	Kind      FileKind
 	ID        uint32

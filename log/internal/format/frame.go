@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Sizes and constants of the WAL format. See docs/format/wal.md and docs/format/frame.md.
+// Sizes and constants of the WAL format. See log/docs/format/wal.md and log/docs/format/frame.md.
 const (
 	fileMagic   = "SBUSWAL1"
 	sortedMagic = "SBUSSRT1"
@@ -50,7 +50,7 @@ type FrameHeader struct {
 	MaxTime     int64
 	Batches     uint32
 	Length      uint32
-	Gap         uint32 // number of offsets without a record between the log end offset and first
+	Gap         uint32 // number of offsets without a record between the log end offset and First
 	CRC         uint32
 }
 

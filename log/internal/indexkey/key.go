@@ -1,5 +1,6 @@
 // Package indexkey defines the key space of the Pebble index: the kinds of keys, their encoding and their order. The values are types of
-// package log.
+// package log, which also owns the database: this package only builds and parses byte slices. Start with the list of kinds, then read
+// OfOffset.
 package indexkey
 
 import (

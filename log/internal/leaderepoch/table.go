@@ -1,4 +1,6 @@
-// Package leaderepoch maps the offsets of a log to the leader epochs in which they were written.
+// Package leaderepoch maps the offsets of a log to the leader epochs in which they were written. Followers use it to find where
+// their log diverges from the leader's. It takes no lock and does no I/O: package log keeps one Table for each log, replaces it when a
+// batch or a control record is published, and stores it with the producers. Start with Table.Assign and Table.End.
 package leaderepoch
 
 import (

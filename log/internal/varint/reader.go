@@ -1,5 +1,6 @@
 // Package varint decodes the values of the index and of control records, which are sequences of varints. A missing or malformed field
-// reads as zero, so a decoder checks for an error once, at its end.
+// reads as zero, so a decoder checks for an error once, at its end. It never panics on bad input, and does no I/O. The decoders of
+// packages log and producer each create a Reader over one value.
 package varint
 
 import "encoding/binary"
