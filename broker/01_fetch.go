@@ -34,6 +34,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -117,13 +118,13 @@ func replicaID(req *kmsg.FetchRequest) int32 {
 // waiting on it.
 func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 	byTopicID := req.Version >= 13
-	full := req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch || req.Version < 7
+	full := req.SessionEpoch == fetchsession.InitialEpoch || req.SessionEpoch == fetchsession.FinalEpoch || req.Version < 7
 	if full {
-		if req.SessionID != noSession && req.Version >= 7 {
-			f.s.sessions.drop(req.SessionID) // a full fetch closes the session that it names
+		if req.SessionID != fetchsession.NoID && req.Version >= 7 {
+			f.s.sessions.Drop(req.SessionID) // a full fetch closes the session that it names
 		}
 		f.full = true
-		f.cacheSession = req.Version >= 7 && req.SessionEpoch == initialEpoch
+		f.cacheSession = req.Version >= 7 && req.SessionEpoch == fetchsession.InitialEpoch
 		if !f.cacheSession {
 			f.session = f.r.conn.takeSessionless(byTopicID, f.replica >= 0)
 		}
@@ -134,10 +135,11 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 		return nil
 	}
 	now := f.s.env.Clock.Now()
-	session, previous, err := f.s.sessions.beginFetch(req.SessionID, req.SessionEpoch, byTopicID, now, f)
+	entry, previous, err := f.s.sessions.BeginFetch(req.SessionID, req.SessionEpoch, byTopicID, now, f)
 	if err != nil {
 		return err
 	}
+	session := entry.Session
 	if previous != nil {
 		previous.forceComplete()
 	} else if session.follower && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived) {
@@ -150,7 +152,7 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 	f.session = session
 	session.update(req)
 	if len(session.partitions) == 0 {
-		f.s.sessions.drop(session.id)
+		f.s.sessions.Drop(entry.ID())
 		f.session, f.full = f.newSession(byTopicID), true
 	}
 	return nil
@@ -162,10 +164,10 @@ func (f *fetch) newSession(byTopicID bool) *fetchSession {
 	quota := clientSessions
 	if s.follower && f.r.may(clusterAction, clusterResource) {
 		quota = followerSessions
-		s.privileged = true
+		s.entry.Privileged = true
 		s.followerSession = new(partition.FollowerSession)
 	}
-	s.charge = f.s.memory.charge(f.r.conn, quota)
+	s.entry.Charge = f.s.memory.charge(f.r.conn, quota)
 	return s
 }
 
@@ -187,7 +189,8 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 		for j := range t.Partitions {
 			from := &t.Partitions[j]
 			p := f.put(f.key(t.TopicID, t.Topic, from.Partition))
-			if p.lastRequested = f.fullFetches; f.id == noSession {
+			p.lastRequested = f.fullFetches
+			if f.entry.ID() == fetchsession.NoID {
 				f.moveToEnd(p)
 			}
 			if f.follower {

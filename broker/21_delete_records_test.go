@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
@@ -77,7 +78,7 @@ func TestDeleteRecordsErrors(t *testing.T) {
 // followerFetch is what broker 2 sends to follow a partition: it has everything below end, flushed, and its log begins at start.
 func followerFetch(topic *controller.Topic, end, start int64) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaState.ID, req.SessionEpoch = 17, 2, finalEpoch
+	req.Version, req.ReplicaState.ID, req.SessionEpoch = 17, 2, fetchsession.FinalEpoch
 	req.MaxBytes = 1 << 20
 	t := kmsg.NewFetchRequestTopic()
 	t.TopicID = topic.ID

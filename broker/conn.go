@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
@@ -370,8 +371,8 @@ func (c *conn) finish() {
 	}
 	c.close(errPeerClosed)
 	c.sessionless.Swap(nil).release()
-	if id := c.gatewaySession.Load(); id != noSession {
-		c.s.sessions.drop(id)
+	if id := c.gatewaySession.Load(); id != fetchsession.NoID {
+		c.s.sessions.Drop(id)
 	}
 	c.memory.closeAccount()
 	if c.gateway != nil {

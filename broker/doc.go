@@ -55,6 +55,7 @@
 //   - internal/changes describes a request's changes for the audit log.
 //   - internal/clientmetrics keeps the subscriptions to client metrics (KIP-714).
 //   - internal/fairshare divides the memory for requests, sessions and coordinator state among principals.
+//   - internal/fetchsession caches fetch sessions: it assigns ids, validates epochs and evicts.
 //   - internal/forwarding passes the requests of a standby's clients to the other cluster.
 //   - internal/gather reads neighbouring spans of a fetch response with one system call.
 //   - internal/librdkafka recognizes the clients that are built on librdkafka.

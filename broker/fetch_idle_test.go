@@ -48,7 +48,7 @@ func (f *idleFollower) idleFetch() *kmsg.FetchRequest {
 func (f *idleFollower) wait(req *kmsg.FetchRequest) (response func() *kmsg.FetchResponse, held bool) {
 	sent := f.c.send(req)
 	f.b.waits(1)
-	waiting := f.session().fetching
+	waiting := f.session().entry.Fetching()
 	waiting.mu.Lock()
 	defer waiting.mu.Unlock()
 	return func() *kmsg.FetchResponse { return f.c.receive(sent, req).(*kmsg.FetchResponse) }, !waiting.dueAt.IsZero()

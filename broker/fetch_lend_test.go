@@ -40,15 +40,15 @@ func TestLentFilesAreReturnedOnAllReceived(t *testing.T) {
 			s.loan.Lend(read)
 			read.Release()
 			now := b.env.Clock.Now()
-			b.server.sessions.add(s, now)
-			req := sessionFetch(12, s.id, 1)
+			b.server.sessions.Add(&s.entry, s.size(), now)
+			req := sessionFetch(12, s.entry.ID(), 1)
 			if c.reportsReceived {
 				req.UnknownTags.Set(kafkaproto.TagAllReceived, nil)
 			}
 			if c.otherFetch {
-				previous := newFetch(b.server, &request{conn: &conn{s: b.server}}, sessionFetch(12, s.id, 1))
+				previous := newFetch(b.server, &request{conn: &conn{s: b.server}}, sessionFetch(12, s.entry.ID(), 1))
 				previous.completed = true
-				if _, _, err := b.server.sessions.beginFetch(s.id, 1, false, now, previous); err != nil {
+				if _, _, err := b.server.sessions.BeginFetch(s.entry.ID(), 1, false, now, previous); err != nil {
 					t.Fatal(err)
 				}
 				req.SessionEpoch = 2

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -37,10 +38,7 @@ func openParkedSession(t *testing.T) *parkedSession {
 
 // session returns the broker's session, which may be inspected while no fetch is in progress.
 func (s *parkedSession) session() *fetchSession {
-	c := &s.b.server.sessions
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.find(s.id)
+	return s.b.server.sessions.Find(s.id).Session
 }
 
 func (s *parkedSession) next(waitMillis int32) *kmsg.FetchRequest {
@@ -140,7 +138,7 @@ func TestASessionThatEndsLeavesNoWaiters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := openParkedSession(t)
 		session := s.session()
-		roundTrip[*kmsg.FetchResponse](s.c, sessionFetch(12, s.id, finalEpoch))
+		roundTrip[*kmsg.FetchResponse](s.c, sessionFetch(12, s.id, fetchsession.FinalEpoch))
 		s.b.dial().mustProduce("t", 7, "a")
 		session.parking.mu.Lock()
 		defer session.parking.mu.Unlock()

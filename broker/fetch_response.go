@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -72,19 +73,20 @@ func (f *fetch) respond(mayBlock bool) {
 	}
 	f.session.sentRecords = b.bytes > 0
 	if f.cacheSession {
-		f.s.sessions.add(f.session, f.s.env.Clock.Now())
+		f.s.sessions.Add(&f.session.entry, f.session.size(), f.s.env.Clock.Now())
 		if f.r.conn.forwarded {
-			f.r.conn.gatewaySession.Store(f.session.id)
+			f.r.conn.gatewaySession.Store(f.session.entry.ID())
 		}
 	}
 	// The response that opens a follower's session announces that this leader supports kafkaproto.TagAllFlushed and
 	// kafkaproto.TagPipelined.
-	b.resp.SessionID, b.resp.AllFlushed = f.session.id, f.full && f.session.follower && f.session.id != noSession
+	b.resp.SessionID = f.session.entry.ID()
+	b.resp.AllFlushed = f.full && f.session.follower && b.resp.SessionID != fetchsession.NoID
 	b.resp.Pipelined = b.resp.AllFlushed
-	if f.session.id == noSession {
+	if f.session.entry.ID() == fetchsession.NoID {
 		f.r.conn.storeSessionless(f.session)
 	} else {
-		f.s.sessions.endFetch(f.session, f)
+		f.s.sessions.EndFetch(&f.session.entry, f, f.session.size())
 	}
 	if event := f.s.events.Fetched; event != nil {
 		event(b.bytes)
@@ -121,11 +123,11 @@ func (f *fetch) throttled(bytes int) bool {
 		return false
 	}
 	f.releaseReads()
-	resp := kafkaproto.FetchResponse{ThrottleMillis: millis, SessionID: f.session.id}
-	if f.session.id == noSession {
+	resp := kafkaproto.FetchResponse{ThrottleMillis: millis, SessionID: f.session.entry.ID()}
+	if f.session.entry.ID() == fetchsession.NoID {
 		f.r.conn.storeSessionless(f.session)
 	} else {
-		f.s.sessions.endFetch(f.session, f)
+		f.s.sessions.EndFetch(&f.session.entry, f, f.session.size())
 	}
 	chunks, size := kafkaproto.EncodeFetch(f.version, f.r.header.CorrelationID, &resp)
 	f.r.replyChunks(chunks, size, nil)

@@ -169,7 +169,7 @@ func (s *Server) sweep() {
 	}
 	var victims []victim
 	var authenticated []*conn
-	s.sessions.expire(now, expiryInterval)
+	s.sessions.Expire(now)
 	s.memory.sweepAccounts()
 	s.producerIDs.reserve(s)
 	s.node.eviction.check(s, now)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -99,9 +99,9 @@ func TestFetchAboveItsQuotasNeitherWaitsNorKeepsASession(t *testing.T) {
 		b.server.memory.quotas[clientSessions].Limit = freeCost
 		c := b.dial()
 		req := fetchRequest("t", 0, 0)
-		req.SessionEpoch = initialEpoch
+		req.SessionEpoch = fetchsession.InitialEpoch
 		req.MaxWaitMillis = 0
-		if req.SessionID = roundTrip[*kmsg.FetchResponse](c, req).SessionID; req.SessionID == noSession {
+		if req.SessionID = roundTrip[*kmsg.FetchResponse](c, req).SessionID; req.SessionID == fetchsession.NoID {
 			t.Fatal("a small session was rejected")
 		}
 		for i := range int32(200) {
@@ -109,7 +109,7 @@ func TestFetchAboveItsQuotasNeitherWaitsNorKeepsASession(t *testing.T) {
 		}
 		req.MinBytes = 1
 		req.MaxWaitMillis = int32(time.Hour.Milliseconds())
-		for _, req.SessionEpoch = range []int32{1, initialEpoch} {
+		for _, req.SessionEpoch = range []int32{1, fetchsession.InitialEpoch} {
 			if roundTrip[*kmsg.FetchResponse](c, req); b.server.Stats().FetchSessions != 0 {
 				t.Errorf("epoch %d: the session was kept", req.SessionEpoch)
 			}
@@ -125,25 +125,7 @@ func TestFetchAboveItsQuotasNeitherWaitsNorKeepsASession(t *testing.T) {
 	})
 }
 
-func TestPrincipalYieldsHalfOfTheSessionSlots(t *testing.T) {
-	cache, _ := cacheOf(10)
-	quota := fairshare.Quota{Limit: 1 << 20}
-	var alice, bob fairshare.Holder
-	for _, h := range []*fairshare.Holder{&alice, &bob} {
-		for range 20 {
-			s := newFetchSession(true, false)
-			s.charge = quota.Charge(h)
-			s.put(partitionKey{})
-			cache.add(s, sessionTime)
-		}
-		if cache.size() != 10 {
-			t.Fatalf("%d sessions", cache.size())
-		}
-	}
-	if cache.slots[&alice] != 5 || cache.slots[&bob] != 5 {
-		t.Errorf("%d and %d sessions", cache.slots[&alice], cache.slots[&bob])
-	}
-}
+var sessionTime = time.Unix(1_700_000_000, 0)
 
 func TestQuotaMeasurementsAreBounded(t *testing.T) {
 	q := newQuotaUsage(2, time.Second)
@@ -223,7 +205,7 @@ func (c *gatheringConn) Write(p []byte) (int, error) {
 
 // Outside a bubble: the broker asks the kernel for a socket's unread bytes.
 func TestTLSOverheadDoesNotHideAStalledFrame(t *testing.T) {
-	stopped := func(s *brokerSetup) { s.clock = env.NewFakeClock(sessionTime) } // so that no sweep closes the connections
+	stopped := func(s *brokerSetup) { s.clock = env.NewFakeClock(time.Unix(1_700_000_000, 0)) } // so that no sweep closes the connections
 	b := startServer(t, nil, withTLS(), stopped, withConfig("queued.max.request.bytes=24000"))
 	for range 3 {
 		raw := &gatheringConn{Conn: b.raw().nc}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -164,7 +165,7 @@ type Server struct {
 	limits        limits
 	table         [maxAPIKey + 1]*api
 	memory        memoryPools
-	sessions      sessionCache
+	sessions      *fetchsession.Cache[*fetchSession, *fetch]
 	sharing       shareServer
 	producerIDs   producerIDs
 	clientMetrics *clientmetrics.Manager
@@ -279,7 +280,7 @@ func NewServer(o Options) *Server {
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.memory.init(s, budget)
-	s.sessions.init(s.limits.fetchSessions, s.env.Rand)
+	s.sessions = fetchsession.NewCache[*fetchSession, *fetch](s.limits.fetchSessions, s.env.Rand, func(ended *fetchSession) { ended.parking.close() })
 	for i := range apis {
 		s.table[apis[i].key] = &apis[i]
 	}
@@ -392,7 +393,7 @@ func (s *Server) Stats() Stats {
 	return Stats{
 		Connections: n, HeldBytes: s.memory.frameBytes(),
 		ResponseBytes: s.memory.responses.clients.used.Load() + s.memory.responses.replicas.used.Load(),
-		FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
+		FetchSessions: s.sessions.Len(), EvictedSessions: s.sessions.Evictions(),
 		Requests: s.counters.requests.Load(), BytesIn: s.counters.bytesIn.Load(), BytesOut: s.counters.bytesOut.Load(),
 	}
 }

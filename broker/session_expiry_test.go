@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -19,17 +20,17 @@ func TestAbandonedFetchSessionExpires(t *testing.T) {
 		abandoned := b.openFetchSession(b.dial(), 12, 1).SessionID
 		waiting := b.openFetchSession(c, 12, 1).SessionID
 		req := sessionFetch(12, waiting, 1)
-		req.MaxWaitMillis = int32((2 * sessionIdle).Milliseconds())
+		req.MaxWaitMillis = int32((2 * fetchsession.IdleTimeout).Milliseconds())
 		sent := c.send(req)
-		advance(sessionIdle)
-		if b.server.sessions.size() != 2 {
+		advance(fetchsession.IdleTimeout)
+		if b.server.sessions.Len() != 2 {
 			t.Error("a session has expired early")
 		}
-		advance(expiryInterval + time.Second)
-		if b.server.sessions.find(abandoned) != nil || b.server.sessions.find(waiting) == nil {
+		advance(fetchsession.ExpiryInterval + time.Second)
+		if b.server.sessions.Find(abandoned) != nil || b.server.sessions.Find(waiting) == nil {
 			t.Error("only the session with a waiting fetch should be left")
 		}
-		advance(sessionIdle)
+		advance(fetchsession.IdleTimeout)
 		if resp := c.receive(sent, req).(*kmsg.FetchResponse); resp.SessionID != waiting {
 			t.Errorf("got %+v", resp)
 		}

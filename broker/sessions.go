@@ -1,10 +1,7 @@
 package broker
 
 import (
-	"sync"
-	"time"
-
-	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -15,9 +12,9 @@ import (
 // them. An incremental request then lists only the partitions whose fetch position has changed, and its response only
 // those with records or other changes.
 //
-// A session is reused across requests, and holds the working state of the current fetch as well. session_cache.go
-// validates session epochs and evicts sessions. fetch_parking.go keeps the cost of a fetch independent of the number of
-// idle partitions.
+// A session is reused across requests, and holds the working state of the current fetch as well. Package
+// fetchsession validates session epochs and evicts sessions. fetch_parking.go keeps the cost of a fetch independent of the
+// number of idle partitions.
 //
 // A session outlives a client that is killed, so it must not refer to a metadata image, which no quota would count.
 
@@ -84,15 +81,13 @@ func (p *sessionPartition) forgetSent() {
 // not in the list.
 //
 // The partitions belong to the session's current fetch, and are guarded by that fetch's mutex. There is only one at a
-// time: sessionCache.beginFetch returns the previous fetch, and the caller completes it first.
+// time: fetchsession.Cache.BeginFetch returns the previous fetch, and the caller completes it first.
 //
 // A sessionless fetch also uses a fetchSession, which is not in the cache; see takeSessionless.
 type fetchSession struct {
-	id              int32 // 0 if the session is not in the cache
-	byTopicID       bool
+	entry           fetchsession.Entry[*fetchSession, *fetch]
 	follower        bool
-	privileged      bool                       // a follower that has CLUSTER_ACTION
-	followerSession *partition.FollowerSession // evidence that the follower still follows this leader; nil unless privileged
+	followerSession *partition.FollowerSession // evidence that the follower still follows this leader; nil unless entry.Privileged
 	partitions      map[partitionKey]*sessionPartition
 	first           *sessionPartition
 	last            *sessionPartition
@@ -104,24 +99,21 @@ type fetchSession struct {
 	sentRecords     bool     // the last response had records
 	parking         parking
 	footprint       footprint
-
-	// Guarded by mu once the session has been cached. created and the charge's holder do not change after that.
-	mu       sync.Mutex
-	cached   bool
-	epoch    int32
-	size     int
-	created  time.Time
-	used     time.Time
-	fetching *fetch
-	charge   fairshare.Charge
 }
 
 func newFetchSession(byTopicID, follower bool) *fetchSession {
-	return &fetchSession{byTopicID: byTopicID, follower: follower, partitions: map[partitionKey]*sessionPartition{}}
+	s := &fetchSession{follower: follower, partitions: map[partitionKey]*sessionPartition{}}
+	s.entry.Session = s
+	s.entry.ByTopicID = byTopicID
+	return s
+}
+
+func (f *fetchSession) size() fetchsession.Size {
+	return fetchsession.Size{Partitions: len(f.partitions), Bytes: f.footprint.bytes()}
 }
 
 func (f *fetchSession) key(id kafkaproto.TopicID, name string, partition int32) partitionKey {
-	return partitionKey{byID: f.byTopicID, id: id, name: name, partition: partition}
+	return partitionKey{byID: f.entry.ByTopicID, id: id, name: name, partition: partition}
 }
 
 // put returns the partition with this key. It adds the partition if it is missing, and unparks it otherwise.
@@ -180,7 +172,7 @@ const maxSessionlessPartitions = 1000
 // partitions as the previous one and continue where it ended, so reusing the state saves the lookups.
 func (c *conn) takeSessionless(byTopicID, follower bool) *fetchSession {
 	s := c.sessionless.Swap(nil)
-	if s == nil || s.byTopicID != byTopicID || s.follower != follower {
+	if s == nil || s.entry.ByTopicID != byTopicID || s.follower != follower {
 		s.release()
 		return nil
 	}
@@ -190,7 +182,7 @@ func (c *conn) takeSessionless(byTopicID, follower bool) *fetchSession {
 // storeSessionless saves the state of a sessionless fetch for the connection's next one. The caller must not use s
 // afterwards.
 func (c *conn) storeSessionless(s *fetchSession) {
-	if len(s.partitions) > maxSessionlessPartitions || !s.charge.Resize(s.footprint.bytes()) {
+	if len(s.partitions) > maxSessionlessPartitions || !s.entry.Charge.Resize(s.footprint.bytes()) {
 		s.release()
 		return
 	}
@@ -203,7 +195,7 @@ func (c *conn) storeSessionless(s *fetchSession) {
 // release returns the memory charge of a discarded session. f may be nil.
 func (f *fetchSession) release() {
 	if f != nil {
-		f.charge.Release()
+		f.entry.Charge.Release()
 	}
 }
 
