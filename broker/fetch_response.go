@@ -118,7 +118,7 @@ func (f *fetch) throttled(bytes int) bool {
 	if f.session.follower || !f.s.limitsFetches() {
 		return false
 	}
-	millis := f.r.throttle(f.r.recordUnlessExceeded(security.ConsumerByteRate, float64(bytes)))
+	millis := f.r.throttle(f.s.quotas.RecordUnlessExceeded(f.r.quota(security.ConsumerByteRate), float64(bytes)))
 	if millis == 0 {
 		return false
 	}

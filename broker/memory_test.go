@@ -2,10 +2,7 @@ package broker
 
 import (
 	"crypto/tls"
-	"fmt"
 	"net"
-	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,7 +14,6 @@ import (
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/security"
 )
 
 // pipeTo returns both ends of an unbuffered connection: when a write returns, the broker has read it.
@@ -125,26 +121,6 @@ func TestFetchAboveItsQuotasNeitherWaitsNorKeepsASession(t *testing.T) {
 	})
 }
 
-var sessionTime = time.Unix(1_700_000_000, 0)
-
-func TestQuotaMeasurementsAreBounded(t *testing.T) {
-	q := newQuotaUsage(2, time.Second)
-	for i := range maxMeasured + 10 {
-		key := sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(fmt.Sprint(i))}}
-		q.lock(key, "alice", sessionTime).mu.Unlock()
-	}
-	if q.count.Load() != maxMeasured+1 {
-		t.Errorf("%d measurements", q.count.Load())
-	}
-	long := sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(strings.Repeat("x", 30_000))}}
-	q.lock(long, "alice", sessionTime.Add(time.Minute)).mu.Unlock()
-	for key := range q.measurements.Range {
-		if id := key.(sharedQuota).entity.ClientID.Name; q.count.Load() != 1 || id == "" || len(id) > maxNameBytes {
-			t.Fatalf("%d measurements, and a key of %d bytes", q.count.Load(), len(id))
-		}
-	}
-}
-
 func TestProducerIDsAreLimited(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := startBroker(t)
@@ -219,27 +195,4 @@ func TestTLSOverheadDoesNotHideAStalledFrame(t *testing.T) {
 		writeChunks(t, raw.Conn, raw.pending)
 	}
 	testwait.Until(t, "the frames count as stalled", b.server.memory.pools[requestFrames].Congested)
-}
-
-func TestConcurrentQuotaMeasurementsAreCounted(t *testing.T) {
-	q := newQuotaUsage(2, time.Second)
-	var clients sync.WaitGroup
-	for range 8 {
-		clients.Go(func() {
-			for round := range 200 { // each round is late enough for a sweep
-				now := sessionTime.Add(time.Duration(round) * usageExpiry / 2)
-				m := q.lock(sharedQuota{entity: security.QuotaEntity{ClientID: security.Named(fmt.Sprint(round % 5))}}, "alice", now)
-				m.rate.Add(now, 1)
-				m.mu.Unlock()
-			}
-		})
-	}
-	clients.Wait()
-	var stored int64
-	for range q.measurements.Range {
-		stored++
-	}
-	if stored != q.count.Load() {
-		t.Errorf("%d measurements, counted as %d", stored, q.count.Load())
-	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clientquota"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/steppedclock"
@@ -80,12 +81,8 @@ func TestRequestQuotaDoesNotMuteAcksZero(t *testing.T) {
 		c := b.dial()
 		produce := produceRequest("t", 0, batchOf("a"))
 		c.produce(produce)
-		for _, found := range b.server.quotas.measurements.Range { // handlers take no virtual time
-			m := found.(*measurement)
-			m.mu.Lock()
-			m.rate.Add(time.Now(), 1000)
-			m.mu.Unlock()
-		}
+		limit, entity := b.quorum.Image().Quotas().For(security.RequestPercentage, security.Anonymous.Name, c.id)
+		b.server.quotas.Record(clientquota.Quota{Kind: security.RequestPercentage, Limit: limit, Entity: entity}, 1000) // handlers take no virtual time
 		unacknowledged := produceRequest("t", 0, batchOf("b"))
 		unacknowledged.Acks = 0
 		began := time.Now()

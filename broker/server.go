@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
+	"github.com/streambus/streambus/broker/internal/clientquota"
 	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/config"
@@ -160,7 +161,7 @@ type Server struct {
 	checkListeners  func(next *config.Config) error
 	logLimiter      logLimiter
 
-	quotas        *quotaUsage
+	quotas        *clientquota.Meter
 	arrivals      gateway.Arrivals
 	limits        limits
 	table         [maxAPIKey + 1]*api
@@ -259,7 +260,7 @@ func NewServer(o Options) *Server {
 		requireNodeAuth: o.NodeLogin != nil && !o.AnyoneMayBeANode,
 		audit:           o.Audit,
 		checkListeners:  o.CheckListeners,
-		quotas:          newQuotaUsage(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
+		quotas:          clientquota.NewMeter(o.Env.Clock, o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
 		limits:          readLimits(o.Config, budget),
 		rebalanceTasks:  taskpool.Pool{Background: true},
 		clientMetrics:   clientmetrics.NewManager(),
