@@ -611,25 +611,3 @@ func TestConnectionsBeyondTheRateWait(t *testing.T) {
 		}
 	})
 }
-
-func TestTheRateOfConnectionsCountsTheLastSeconds(t *testing.T) {
-	now := time.Unix(1_700_000_000, 0)
-	var r connectionRate
-	for range 20 {
-		if wait := r.next(now, 2); wait != 0 {
-			t.Fatalf("a burst has to wait %v", wait)
-		}
-	}
-	if wait := r.next(now, 2); wait != 500*time.Millisecond {
-		t.Errorf("one more waits %v", wait)
-	}
-	for range 5 {
-		r.next(now, 2)
-	}
-	if wait := r.next(now, 2); wait != rateWait {
-		t.Errorf("many more wait %v", wait)
-	}
-	if wait := r.next(now.Add(time.Hour), 2); wait != 0 {
-		t.Errorf("an hour later one waits %v", wait)
-	}
-}

@@ -55,6 +55,7 @@
 //   - internal/changes describes a request's changes for the audit log.
 //   - internal/clientmetrics keeps the subscriptions to client metrics (KIP-714).
 //   - internal/clientquota measures the usage of client quotas, and computes throttle times.
+//   - internal/connlimit decides whether a new connection is admitted, and how long it waits.
 //   - internal/fairshare divides the memory for requests, sessions and coordinator state among principals.
 //   - internal/fetchsession caches fetch sessions: it assigns ids, validates epochs and evicts.
 //   - internal/forwarding passes the requests of a standby's clients to the other cluster.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/broker/internal/connlimit"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/partition"
@@ -23,14 +24,15 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 		l.Close()
 		return
 	}
-	s.listeners[l] = listenerName
+	s.listeners[l] = struct{}{}
+	s.connLimiter.AddListener(listenerName)
 	s.running.Add(1)
 	s.startSweeperLocked()
 	s.mu.Unlock()
 	defer s.running.Done()
 	s.producerIDs.reserve(s)
 	var failures int
-	var rate connectionRate
+	var rate connlimit.Rate
 	options := s.listenerOptions[listenerName]
 	for {
 		if options != nil && options.TLS != nil {
@@ -61,6 +63,7 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 	}
 	s.mu.Lock()
 	delete(s.listeners, l)
+	s.connLimiter.RemoveListener(listenerName)
 	s.mu.Unlock()
 }
 
@@ -78,8 +81,6 @@ func (c *conn) start() {
 	rejection, replaced := s.admitLocked(c)
 	if rejection == "" {
 		s.conns[c] = struct{}{}
-		s.perIP[c.limitAddress()]++
-		s.perListener[c.listener]++
 		s.running.Add(1)
 	}
 	s.mu.Unlock()
@@ -105,12 +106,7 @@ func (c *conn) start() {
 func (s *Server) removeConn(c *conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
-	s.perListener[c.listener]--
-	if at := c.limitAddress(); s.perIP[at] == 1 {
-		delete(s.perIP, at)
-	} else {
-		s.perIP[at]--
-	}
+	s.connLimiter.Release(c.limited())
 	if s.draining && len(s.conns) == 0 {
 		select {
 		case <-s.emptied:

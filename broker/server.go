@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/broker/internal/clientquota"
+	"github.com/streambus/streambus/broker/internal/connlimit"
 	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/config"
@@ -206,12 +207,10 @@ type counters struct{ requests, bytesIn, bytesOut atomic.Int64 }
 // connections tracks a server's open listeners and connections.
 type connections struct {
 	mu          sync.Mutex
-	listeners   map[net.Listener]string // values are listener names
+	listeners   map[net.Listener]struct{}
 	conns       map[*conn]struct{}
-	perIP       map[string]int
-	perListener map[string]int
-	rate        connectionRate // shared by all client listeners
-	emptied     chan struct{}  // closed when the last connection ends during a drain
+	connLimiter *connlimit.Limiter
+	emptied     chan struct{} // closed when the last connection ends during a drain
 	draining    bool
 	closed      bool
 	sweeper     env.Timer
@@ -219,9 +218,8 @@ type connections struct {
 }
 
 // limits are the static limits from the configuration. Connection limits are dynamic, and are read for each new
-// connection (connection_limits.go).
+// connection (package connlimit).
 type limits struct {
-	connections        int           // the number that fits into the memory budget
 	frameBytes         int32         // socket.request.max.bytes
 	queuedRequestBytes int64         // queued.max.request.bytes, over all connections
 	idle               time.Duration // connections.max.idle.ms
@@ -235,7 +233,6 @@ type limits struct {
 
 func readLimits(c *config.Config, budget resources.Memory) limits {
 	return limits{
-		connections:        budget.Connections(),
 		frameBytes:         int32(c.Int64("socket.request.max.bytes")),
 		queuedRequestBytes: budget.QueuedRequests(c.Int64("queued.max.request.bytes")),
 		idle:               c.Duration("connections.max.idle.ms"),
@@ -265,10 +262,9 @@ func NewServer(o Options) *Server {
 		rebalanceTasks:  taskpool.Pool{Background: true},
 		clientMetrics:   clientmetrics.NewManager(),
 		connections: connections{
-			listeners:   map[net.Listener]string{},
+			listeners:   map[net.Listener]struct{}{},
 			conns:       map[*conn]struct{}{},
-			perIP:       map[string]int{},
-			perListener: map[string]int{},
+			connLimiter: connlimit.NewLimiter(o.Config, budget.Connections()),
 			emptied:     make(chan struct{}),
 		},
 	}
