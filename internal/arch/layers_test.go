@@ -49,6 +49,12 @@ var lines = map[string]int{
 	"internal":            0,
 	"security/kerberos":   1,
 
+	// These parts of the broker know neither partitions nor the packages that serve connections.
+	"broker/internal/fetchsession": 4,
+	"broker/internal/fairshare":    3,
+	"broker/internal/clientquota":  3,
+	"broker/internal/connlimit":    2,
+
 	"registry":                  6,
 	"registry/internal/state":   3,
 	"registry/internal/formats": 1,
@@ -90,6 +96,7 @@ var outside = map[string]string{
 // forbidden are edges that the lines would allow, with the reason why they are broken rules all the same.
 var forbidden = []struct{ from, to, reason string }{
 	{"log", "config", "the engine takes an Options struct; node maps configuration to it, so the engine can be used and tested without any"},
+	{"broker/internal/fetchsession", "controller", "a session outlives its client, so it must not keep a metadata image"},
 	{"cli", "broker", "the admin commands speak only the Kafka protocol, so that they work on Apache Kafka too"},
 	{"cli", "partition", "the admin commands speak only the Kafka protocol"},
 	{"cli", "log", "the admin commands speak only the Kafka protocol"},
