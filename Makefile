@@ -348,20 +348,11 @@ bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and wri
 	@exec bin/compare -targets -streambus='$(BIN)' -ceiling='$(CURDIR)/bin/ceiling' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
 
 .PHONY: bench-headline
-bench-headline: ## Measure the steady state's CPU and latency, and rewrite their tables and chart (needs an idle machine; ROWS=regexp)
-	@$(MAKE) --no-print-directory bench PAIRS=5 SIZE=1000000000 ROWS='$(or $(ROWS),^sustained-)' ARGS='-results=bin/results/headline -duration=5s -kafka-warm-up=20s $(ARGS)'
-	@bin/compare -headline=. -results=bin/results/headline
-
-# $(call everyday,NAME,FLAGS) measures one kind of cluster.
-everyday = bin/compare -everyday='$(or $(ROWS),.)' -streambus='$(BIN)' $(if $(ROWS),,-results=bin/results/everyday/$(1)) -pairs=3 -duration=1.2s -kafka-warm-up=50s -warm-up=30s $(2) $(ARGS)
-
-.PHONY: bench-everyday
-bench-everyday: build ## Compare the flush policies with Kafka on three nodes, and rewrite the README's figures unless ROWS=regexp is set (Linux, root)
-	@go build -o bin/ ./bench/compare
-	@$(call everyday,racks,-disk=cloud -round-trip=1ms)
-	@$(call everyday,cloud,-disk=cloud)
-	@$(call everyday,journal,-disk=journal)
-	@$(if $(ROWS),,bin/compare -everyday=. -headline=. -results=bin/results/everyday)
+bench-headline: RESULTS := bin/results/headline/$(shell date +%Y%m%d-%H%M%S)
+bench-headline: build ## Measure the README's table, and rewrite it unless LOADS or ARGS is set (idle Linux, root; NOISE=1, LOADS=latency,fleet, RESULTS=dir)
+	@go build -o bin/ ./bench/compare ./bench/availability
+	@bin/compare -headline='$(or $(LOADS),default)' -streambus='$(BIN)' -results='$(RESULTS)' -disk=cloud -rounds=5 -duration=30s -warm-up=2s $(if $(NOISE),-noise) $(ARGS)
+	@$(if $(LOADS)$(ARGS),,bin/compare -publish=. -results='$(RESULTS)')
 
 .PHONY: bench-growth
 bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)

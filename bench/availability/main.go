@@ -32,6 +32,8 @@ type settings struct {
 	dir        string   // for the nodes' disks
 	resultsDir string
 	out        string
+	table      bool
+	properties string // added to those of StreamBus, one per line
 }
 
 // roleVariable tells a child process of this program what to do.
@@ -73,6 +75,9 @@ func run() error {
 			return err
 		}
 	}
+	if !s.table {
+		return nil
+	}
 	return s.report()
 }
 
@@ -88,6 +93,14 @@ func parseFlags() (s settings, err error) {
 	flag.StringVar(&s.dir, "dir", os.TempDir(), "directory for the nodes' disk images")
 	flag.StringVar(&s.resultsDir, "results", "bin/results/availability", "directory for the saved results, and the logs of nodes and clients")
 	flag.StringVar(&s.out, "out", "-", "file for the table, which is also printed; -: no file")
+	flag.BoolVar(&s.table, "table", true, "write the table and check the targets; false: only save the results")
+	flag.Func("set", "a property `NAME=VALUE` of StreamBus; repeatable", func(property string) error {
+		if !strings.Contains(property, "=") {
+			return errors.New("want NAME=VALUE")
+		}
+		s.properties += property + "\n"
+		return nil
+	})
 	flag.Parse()
 	if flag.NArg() > 0 {
 		return s, fmt.Errorf("unexpected argument %q", flag.Arg(0))

@@ -223,7 +223,8 @@ func (t *trial) observe(start time.Time) (result, error) {
 		}
 		if now.After(latest) || now.After(earliest) && h.steady(now, steadyPeriod, maxGap) {
 			writes, reads := h.outages(start, now, maxGap)
-			return result{Writes: writes, Reads: reads, ObservedSeconds: now.Sub(start).Seconds()}, nil
+			gap := longestGap(h.writes[:], start, now)
+			return result{Writes: writes, Reads: reads, ObservedSeconds: now.Sub(start).Seconds(), LongestWriteGapSeconds: gap.Seconds()}, nil
 		}
 	}
 }

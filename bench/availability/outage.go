@@ -47,6 +47,21 @@ func worstOutage(series [][]time.Time, start, end time.Time, maxGap time.Duratio
 	return worst
 }
 
+// longestGap returns the longest time between start and end in which one of the series has no success.
+func longestGap(series [][]time.Time, start, end time.Time) (longest time.Duration) {
+	for _, times := range series {
+		previous := start
+		for _, t := range times {
+			if t.After(start) && t.Before(end) {
+				longest = max(longest, t.Sub(previous))
+				previous = t
+			}
+		}
+		longest = max(longest, end.Sub(previous))
+	}
+	return longest
+}
+
 // outages returns the time without writes and without reads. A consumer that cannot commit counts as being without reads.
 func (h history) outages(start, end time.Time, maxGap time.Duration) (writes, reads outage) {
 	return worstOutage(h.writes[:], start, end, maxGap), worstOutage(append(h.reads[:], h.commits), start, end, maxGap)

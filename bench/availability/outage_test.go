@@ -76,3 +76,15 @@ func TestHistoryIgnoresRedeliveriesAndEarlierRows(t *testing.T) {
 		t.Error("accepted an unknown partition")
 	}
 }
+
+func TestLongestGapIncludesThoseBelowAnOutage(t *testing.T) {
+	for want, s := range map[time.Duration]successes{
+		500 * time.Millisecond: served(),
+		3 * time.Second:        served([][2]float64{{1, 3}, {5, 7}}, [][2]float64{{-4, 3}}),
+		4 * time.Second:        served([][2]float64{{16, 24}}),
+	} {
+		if got := longestGap(s[:], at(0), at(20)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

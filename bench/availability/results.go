@@ -21,6 +21,8 @@ type result struct {
 	ObservedSeconds float64 `json:"observed_seconds"`
 	Acknowledged    int     `json:"acknowledged"`
 	Lost            int     `json:"lost"`
+	// LongestWriteGapSeconds also covers gaps that are too short to count as an outage. bench/compare reads it.
+	LongestWriteGapSeconds float64 `json:"longest_write_gap_seconds"`
 }
 
 func (r result) String() string {

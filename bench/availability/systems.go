@@ -58,7 +58,7 @@ func (s settings) streambusSystem() (system, error) {
 	return system{
 		name:       streambusName,
 		version:    strings.TrimSpace(string(version)),
-		properties: "cluster.secret.file=" + secretFile + "\n",
+		properties: "cluster.secret.file=" + secretFile + "\n" + s.properties,
 		serve:      func(configFile string) []string { return []string{s.streambus, "serve", "--config", configFile} },
 	}, os.WriteFile(secretFile, []byte(rand.Text()+rand.Text()), 0o600)
 }

@@ -11,18 +11,20 @@ import (
 // overrides are the properties and environment variables that the command line adds to one side's StreamBus, each as NAME=VALUE.
 type overrides struct{ properties, env []string }
 
-func (o *overrides) addFlags(prefix, side string) {
-	appendTo := func(list *[]string) func(string) error {
-		return func(assignment string) error {
-			if !strings.Contains(assignment, "=") {
-				return errors.New("want NAME=VALUE")
-			}
-			*list = append(*list, assignment)
-			return nil
+// appendAssignment parses a repeatable flag.
+func appendAssignment(list *[]string) func(string) error {
+	return func(assignment string) error {
+		if !strings.Contains(assignment, "=") {
+			return errors.New("want NAME=VALUE")
 		}
+		*list = append(*list, assignment)
+		return nil
 	}
-	flag.Func(prefix+"set", "a property `NAME=VALUE` of "+side+"; repeatable", appendTo(&o.properties))
-	flag.Func(prefix+"env", "an environment variable `NAME=VALUE` of "+side+"; repeatable", appendTo(&o.env))
+}
+
+func (o *overrides) addFlags(prefix, side string) {
+	flag.Func(prefix+"set", "a property `NAME=VALUE` of "+side+"; repeatable", appendAssignment(&o.properties))
+	flag.Func(prefix+"env", "an environment variable `NAME=VALUE` of "+side+"; repeatable", appendAssignment(&o.env))
 }
 
 func (o overrides) String() string { return strings.Join(slices.Concat(o.env, o.properties), " ") }
@@ -39,6 +41,8 @@ func (o overrides) command(binary string, args []string) *exec.Cmd {
 
 // earlier is the prefix of a side that runs the baseline: the binary of -before, with -before-set and -before-env.
 const earlier = "earlier-"
+
+func (s settings) hasBaseline() bool { return s.before != "" || s.beforeOverrides.String() != "" }
 
 // forSide returns the settings with which a side starts, and the name of its subject.
 func (s settings) forSide(side string) (settings, string) {

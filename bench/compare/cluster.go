@@ -23,10 +23,6 @@ func (subject subject) startCluster(ctx context.Context, s settings) (*running, 
 	if err != nil {
 		return nil, err
 	}
-	return subject.startClusterAt(ctx, s, places)
-}
-
-func (subject subject) startClusterAt(ctx context.Context, s settings, places []place) (*running, error) {
 	nodes := make([]*running, len(places))
 	errs := make([]error, len(places))
 	var starting sync.WaitGroup
@@ -34,7 +30,7 @@ func (subject subject) startClusterAt(ctx context.Context, s settings, places []
 		starting.Go(func() { nodes[i], errs[i] = subject.startAt(ctx, s, p) }) // each waits for the quorum
 	}
 	starting.Wait()
-	err := errors.Join(errs...)
+	err = errors.Join(errs...)
 	if nodes = slices.DeleteFunc(nodes, func(n *running) bool { return n == nil }); len(nodes) == 0 {
 		return nil, err
 	}
@@ -91,10 +87,10 @@ func (r *running) pids() []int {
 	return pids
 }
 
-// endUnusedClusters stops the clusters, and the brokers with sampled validation, that a row does not need. Even idle, they would take memory and CPU from it.
+// endUnusedClusters stops the clusters that a row does not need. Even idle, they would take memory and CPU from it.
 func (u *suite) endUnusedClusters(r row) (err error) {
 	for side, b := range u.pool {
-		if (len(b.peers) > 0 || strings.HasSuffix(side, sampledSuffix)) && !slices.Contains(r.sides[:], side) {
+		if len(b.peers) > 0 && !slices.Contains(r.sides[:], side) {
 			err = errors.Join(err, u.end(side, false))
 		}
 	}

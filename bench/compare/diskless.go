@@ -389,7 +389,7 @@ func (r *disklessRun) produceWithJava(ctx context.Context) (values, error) {
 	}
 	java := exec.CommandContext(ctx, "java", "-Xmx1g", "-XX:+UseParallelGC", "-cp", filepath.Join(r.jars, "*"), "org.apache.kafka.tools.ProducerPerformance",
 		"--bootstrap-server", r.addresses()[0], "--topic", disklessTopic, "--num-records", fmt.Sprint(r.row.javaRecords),
-		"--throughput", fmt.Sprint(unthrottled), "--payload-file", payload, "--command-property", "acks=all")
+		"--throughput", "-1", "--payload-file", payload, "--command-property", "acks=all")
 	java.Args = append(java.Args, strings.Fields(r.row.javaProperties)...)
 	java.Stderr = r.log
 	out, err := java.Output()
@@ -397,6 +397,12 @@ func (r *disklessRun) produceWithJava(ctx context.Context) (values, error) {
 		return nil, fmt.Errorf("ProducerPerformance: %w", err)
 	}
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
-	v, err := parseSummary(producerSummary, lines[len(lines)-1], r.row.javaRecords, recordsSec)
-	return values{producedMB: v[recordsSec] * disklessRecordBytes / 1e6}, err
+	summary := lines[len(lines)-1]
+	var sent int64
+	var rate float64
+	_, err = fmt.Sscanf(summary, "%d records sent, %f records/sec", &sent, &rate)
+	if err != nil || sent < r.row.javaRecords {
+		return nil, fmt.Errorf("ProducerPerformance did not report %d records: %q", r.row.javaRecords, summary)
+	}
+	return values{producedMB: rate * disklessRecordBytes / 1e6}, nil
 }

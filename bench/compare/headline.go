@@ -1,220 +1,323 @@
 package main
 
-// The headline: the chart and the steady state's tables of docs/benchmarks.md and bench/results.md, generated from saved results.
+// The headline: Kafka and StreamBus's flush policies in a steady state. Each system is one node with its own disk, and keeps one topic at
+// its retention limit, so that a round pays for as much deletion and sorting as its records cause. The systems take turns in the rounds of
+// one load after the other. headline_loads.go has the loads, and headline_report.go the tables.
 
 import (
+	"context"
+	"errors"
+	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
+	"io"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/streambus/streambus/bench"
+	"github.com/streambus/streambus/bench/internal/kafkajars"
 )
 
+// The systems. All but Kafka are flush policies, which may have the prefix of the baseline.
 const (
-	readmePath  = "README.md"
-	manualPath  = "docs/benchmarks.md"
-	detailsPath = "bench/results.md"
-	chartPath   = "docs/benchmarks.svg"
+	onKafka    = "kafka"
+	onNever    = "never"
+	onAdaptive = "adaptive"
+	onAlways   = "always"
 
-	minHeadlineRounds = 5
+	twinSuffix = "-again"
+	// onTwin is identical to onAlways. The difference between them is the noise.
+	onTwin = onAlways + twinSuffix
 )
 
-// headline looks up the figures of the sustained rows, and remembers those that it lacks.
-type headline struct {
-	outcomes   []outcome
-	conditions string
-	missing    []string
+var publishedSystems = []string{onKafka, onAdaptive, onAlways}
+
+const defaultLoads = "idle,wait,latency,stream,replay,failover"
+
+type headlinePlan struct {
+	loads, systems string // comma-separated
+	noise          bool
+	retention      int64
+	producer       []string // properties
+	availability   string   // binary
+	nodeDirs       []string
 }
 
-// figure takes a row's name without its prefix. The row must have the figure for Kafka and for the column.
-func (h *headline) figure(row, name string, column int) (m measured) {
-	row = "sustained-" + row
-	if i := slices.IndexFunc(h.outcomes, func(o outcome) bool { return o.row.name == row }); i >= 0 {
-		m = h.outcomes[i].measured(name)
-	}
-	if min(m.count[column], m.count[theirs]) < minHeadlineRounds && !slices.Contains(h.missing, row) {
-		h.missing = append(h.missing, row)
-	}
-	return m
+func (h *headlinePlan) addFlags() {
+	flag.StringVar(&h.loads, "headline", "", "measure these comma-separated loads in a steady state, of "+strings.Join(loadNames(), ", ")+"; default stands for "+defaultLoads)
+	flag.StringVar(&h.systems, "systems", strings.Join(publishedSystems, ","), "-headline: comma-separated, of kafka, never, adaptive, always")
+	flag.BoolVar(&h.noise, "noise", false, "-headline: add a second StreamBus under always, and report the difference as the noise")
+	flag.Int64Var(&h.retention, "retention", 384<<20, "-headline: the bytes that the topic of the Java clients retains")
+	flag.Func("producer", "-headline: a property `NAME=VALUE` of the Java producer; repeatable", appendAssignment(&h.producer))
+	flag.StringVar(&h.availability, "availability", "bin/availability", "-headline: the binary that measures the failover")
+	flag.Func("node-dir", "-headline: a `directory` for one system, instead of -dir; repeatable", func(dir string) error {
+		h.nodeDirs = append(h.nodeDirs, dir)
+		return nil
+	})
 }
 
-// ratio formats the ratio of a column to Kafka, with its range.
-func (h *headline) ratio(row, name string, column int) string {
-	m := h.figure(row, name, column)
-	return withRange(m.toKafka[column], unit("%.2fx"), unit("%.2f"))
-}
-
-// withRange formats a median and the extremes of the rounds.
-func withRange(q bench.Quartiles, median, extreme func(float64) string) string {
-	return fmt.Sprintf("%s (%s to %s)", median(q.Median), extreme(q.Min), extreme(q.Max))
-}
-
-// checkSteadyState returns an error unless most rounds had the background work that the headline claims.
-func (h *headline) checkSteadyState() error {
-	for _, o := range h.outcomes {
-		deleted := o.measured(deletedShare)
-		for column, rounds := range deleted.count {
-			if rounds > 0 && deleted.value[column].Median <= 0 {
-				return fmt.Errorf("retention deleted nothing in most rounds of %s: raise -size and -duration", o.row.name)
-			}
-		}
-		if o.row.name == "sustained-fleet" && o.measured(sortedShare).value[ours].Median <= 0 {
-			return fmt.Errorf("StreamBus sorted nothing in most rounds of %s: raise -duration", o.row.name)
+// choose returns the loads in the order in which they run, and the systems.
+func (h headlinePlan) choose(s settings) (loads []steadyLoad, systems []string, err error) {
+	names := strings.Split(strings.ReplaceAll(h.loads, "default", defaultLoads), ",")
+	for _, name := range names {
+		if !slices.Contains(loadNames(), name) {
+			return nil, nil, fmt.Errorf("unknown load %q (allowed: default, %s)", name, strings.Join(loadNames(), ", "))
 		}
 	}
-	return nil
+	for name := range strings.SplitSeq(h.systems, ",") {
+		if !slices.Contains([]string{onKafka, onNever, onAdaptive, onAlways}, name) || slices.Contains(systems, name) {
+			return nil, nil, fmt.Errorf("unknown or repeated system %q (allowed: kafka, never, adaptive, always)", name)
+		}
+		systems = append(systems, name)
+		if name != onKafka && s.hasBaseline() {
+			systems = append(systems, earlier+name)
+		}
+	}
+	if h.noise && !slices.Contains(systems, onAlways) {
+		return nil, nil, errors.New("-noise needs always among -systems")
+	}
+	if h.noise {
+		systems = append(systems, onTwin)
+	}
+	if s.rounds < 1 || s.duration < time.Millisecond || h.retention < 1 || s.results == "" {
+		return nil, nil, errors.New("-headline needs -results, and positive values of -rounds, -duration and -retention")
+	}
+	return slices.DeleteFunc(steadyLoads(), func(l steadyLoad) bool { return !slices.Contains(names, l.name) }), systems, nil
 }
 
-// publishHeadline rewrites the chart and the generated parts of two pages in a checkout. Incomplete results change nothing.
-func publishHeadline(checkout, results string) (err error) {
-	h := &headline{}
-	if h.outcomes, h.conditions, err = loadResults(results, sustainedRows()); err != nil {
+func (h headlinePlan) conditions(s settings) string {
+	s.dir = h.nodeDirs[0]
+	text := fmt.Sprintf("Medians of %s of %s beside Apache Kafka %s, with %d MiB retained in %d partitions.\n%s",
+		count(s.rounds, "round"), s.duration, kafkaVersion, h.retention>>20, stockPartitions, describeRun(s))
+	if len(h.producer) > 0 {
+		text += " The producer ran with `" + strings.Join(h.producer, " ") + "`."
+	}
+	return text
+}
+
+// system is a column of the headline.
+type system struct {
+	name     string
+	settings settings // with its binary, overrides and directory
+	node     *running // nil until a load needs it, and after a failure
+	topic    retainedTopic
+	warm     bool
+}
+
+func (y *system) policy() string {
+	return strings.TrimSuffix(strings.TrimPrefix(y.name, earlier), twinSuffix)
+}
+
+func (y *system) subject() subject {
+	if y.name == onKafka {
+		return measures[stockKafka]
+	}
+	return subject{command: streambusCommand("--set", promptRetention, "--set", "log.flush.policy="+y.policy())}
+}
+
+func (y *system) target() bench.Target { return y.node.target(y.topic.name, y.topic.partitions) }
+
+// prepare starts the node if necessary, and replaces its topic unless that is the given one.
+func (y *system) prepare(ctx context.Context, topic retainedTopic) (err error) {
+	if y.node == nil {
+		y.node, err = y.settings.startNew(ctx, y.subject())
+	}
+	if err != nil || topic == y.topic {
 		return err
 	}
-	sections, chart := map[string]string{manualPath: h.medians(), detailsPath: h.details()}, h.chart()
-	if len(h.missing) > 0 {
-		return fmt.Errorf("the headline needs rows that were not measured beside Kafka for at least %d rounds: %s", minHeadlineRounds, strings.Join(h.missing, ", "))
+	if y.topic.name != "" {
+		err = bench.DeleteTopic(ctx, y.target())
 	}
-	if err := h.checkSteadyState(); err != nil {
+	if err != nil {
 		return err
 	}
-	if err := replaceSections(checkout, "bench-headline", sections); err != nil {
+	y.topic = topic
+	_, err = y.node.load(ctx, topic.name, topic.partitions, topic.fill)
+	return err
+}
+
+func (y *system) stop(failed bool) (err error) {
+	if y.node != nil {
+		err = y.node.stop(failed)
+	}
+	*y = system{name: y.name, settings: y.settings}
+	return err
+}
+
+type headlineRun struct {
+	suite
+	headlinePlan
+	all   []*system
+	saved *headlineResults
+}
+
+// headline measures the plan's loads, saves each round in -results, and writes the table.
+func (s settings) headline(ctx context.Context, h headlinePlan, p plan) (err error) {
+	loads, systems, err := h.choose(s)
+	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(checkout, chartPath), []byte(chart), 0o644)
-}
-
-// replaceSections rewrites the part of each page that a make target generates. If a page lacks it, none changes.
-func replaceSections(checkout, target string, sections map[string]string) error {
-	begin, end := "<!-- begin: make "+target+" -->\n", "<!-- end: make "+target+" -->\n"
-	files := map[string]string{}
-	for page, section := range sections {
-		text, err := os.ReadFile(filepath.Join(checkout, page))
-		if err != nil {
-			return err
+	if len(h.nodeDirs) == 0 {
+		h.nodeDirs = slices.Repeat([]string{s.dir}, len(systems))
+	}
+	if len(h.nodeDirs) != len(systems) {
+		return fmt.Errorf("-node-dir must be given for none or for each of %s", strings.Join(systems, ", "))
+	}
+	// The binary is not installed, so that its memory is what `make run` shows.
+	s.subjects = []string{"streambus"}
+	err = errors.Join(kafkajars.Fetch(ctx, s.jars, s.log), s.build(ctx, "streambus", "cmd/streambus", &s.streambus))
+	if err != nil {
+		return err
+	}
+	u := &headlineRun{suite: suite{settings: s, plan: p}, headlinePlan: h}
+	u.saved, err = resumeHeadline(s.results, h.conditions(s), systems)
+	if err != nil {
+		return err
+	}
+	u.saved.SyncMillis, err = syncMillis(h.nodeDirs[0])
+	if err != nil {
+		return err
+	}
+	for i, name := range systems {
+		y := &system{name: name}
+		y.settings, _ = s.forSide(name)
+		y.settings.dir = h.nodeDirs[i]
+		u.all = append(u.all, y)
+	}
+	for _, l := range loads {
+		if ctx.Err() == nil {
+			err = errors.Join(err, u.measureLoad(ctx, l))
 		}
-		before, rest, _ := strings.Cut(string(text), begin)
-		_, after, ok := strings.Cut(rest, end)
-		if !ok {
-			return fmt.Errorf("%s has no section from %q to %q", page, begin, end)
+	}
+	return errors.Join(err, ctx.Err(), u.stopAll(), s.write(func(w io.Writer) error {
+		_, err := fmt.Fprintf(w, "%s\n%s\nSaved in %s.\n", u.saved.method(), u.saved.allFigures(), s.results)
+		return err
+	}))
+}
+
+func (u *headlineRun) stopAll() (err error) {
+	for _, y := range u.all {
+		err = errors.Join(err, y.stop(false))
+	}
+	return errors.Join(err, u.endAll(false))
+}
+
+func (u *headlineRun) logf(format string, args ...any) {
+	fmt.Fprintln(u.log, time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
+}
+
+// measureLoad runs the rounds of a load. A system that fails skips the remaining ones, and gets a new node for the next load.
+func (u *headlineRun) measureLoad(ctx context.Context, l steadyLoad) (err error) {
+	result := &loadResult{Rounds: map[string][]values{}, Failures: map[string]string{}}
+	u.saved.Loads[l.name] = result
+	fail := func(y *system, cause error) {
+		if cause != nil {
+			result.Failures[y.name] = cause.Error()
+			u.logf("%s FAILED on %s: %v", l.name, y.name, errors.Join(cause, y.stop(true)))
 		}
-		files[page] = before + begin + section + end + after
 	}
-	for path, text := range files {
-		if err := os.WriteFile(filepath.Join(checkout, path), []byte(text), 0o644); err != nil {
-			return err
+	for i, cause := range u.prepareAll(ctx, l) {
+		fail(u.all[i], cause)
+	}
+	rounds := u.settings.rounds
+	if l.once {
+		rounds = 1
+	}
+	for i, y := range u.all {
+		if !l.once && result.Failures[y.name] == "" {
+			fail(y, u.warm(ctx, l, y, i == 0))
 		}
 	}
-	return nil
-}
-
-// latencies formats the median and the p99 of both sides.
-func (h *headline) latencies(row string, digits int) string {
-	median, tail := h.figure(row, p50, ours).value, h.figure(row, p99, ours).value
-	return fmt.Sprintf("%.[1]*[2]f / %.[1]*[3]f ms (Kafka: %.[1]*[4]f / %.[1]*[5]f)", digits,
-		median[ours].Median, tail[ours].Median, median[theirs].Median, tail[theirs].Median)
-}
-
-// method describes the rounds and the machine.
-func (h *headline) method() string {
-	var pairs []int
-	for _, o := range h.outcomes {
-		pairs = append(pairs, len(o.pairs))
-	}
-	if len(pairs) == 0 {
-		return ""
-	}
-	rounds := count(slices.Max(pairs), "round")
-	if fewest := slices.Min(pairs); fewest < slices.Max(pairs) {
-		rounds = fmt.Sprint(fewest, " to ", rounds)
-	}
-	return fmt.Sprintf("A ratio divides the medians of %s; parentheses show the range of single rounds.\n%s\n", rounds, h.conditions)
-}
-
-// medians is the part of docs/benchmarks.md.
-func (h *headline) medians() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "StreamBus runs against Apache Kafka %s, with JSON records of 500 bytes and 12 partitions.\n%s\n", kafkaVersion, h.method())
-	b.WriteString("| Load | Records/s | Kafka | CPU per record, µs | Kafka | CPU ratio |\n|---|--:|--:|--:|--:|---|\n")
-	writeRow := func(load, row, rateName, cpuName string, format func(float64) string) {
-		rate := h.figure(row, rateName, ours).value
-		cpu := h.figure(row, cpuName, ours).value
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", load, thousands(rate[ours].Median), thousands(rate[theirs].Median),
-			format(cpu[ours].Median), format(cpu[theirs].Median), h.ratio(row, cpuName, ours))
-	}
-	for _, codec := range stockCodecs {
-		writeRow("Produce, "+codec.name, codec.name, recordsSec, cpuRecord, unit("%.2f"))
-	}
-	writeRow("Produce, lz4, three nodes and replicas", "x3-lz4", recordsSec, cpuRecord, unit("%.2f"))
-	writeRow("Saturation, lz4", "replay", recordsSec, cpuRecord, unit("%.2f"))
-	for _, codec := range stockCodecs {
-		writeRow("Consume, "+codec.name, codec.name, consumedSec, cpuConsumed, unit("%.3f"))
-	}
-	b.WriteString("\n| Fixed load | Produce latency, median / p99 | CPU ratio |\n|---|---|---|\n")
-	fmt.Fprintf(&b, "| 10,000 records/s | %s | %s |\n", h.latencies("latency", 0), h.ratio("latency", cpuRecord, ours))
-	fmt.Fprintf(&b, "| %s | %s | %s |\n", fleetTitle, h.latencies("fleet", 1), h.ratio("fleet", cpuRequest, ours))
-	return b.String()
-}
-
-// details is the part of bench/results.md.
-func (h *headline) details() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, `## Steady state
-StreamBus runs against Apache Kafka %s, with JSON records of 500 bytes and 12 partitions. The fleet has 300.
-%s
-- Each side keeps one topic at its retention limit: 0.5 to 32 MiB per partition, in segments of 1 to 8 MiB, checked twice a second. Both brokers
-  therefore roll segments far more often than by default.
-- The zstd, gzip and fixed-rate rows use WAL files of %d MiB, so that each round fills some.
-- A producer's CPU counts until the broker has finished its background work. With Kafka's tools, the client limits the throughput.
-- *Deleted* is the ratio of the records that retention deleted in a round to those written. *Copied* is that of the bytes that StreamBus rewrote.
-
-`, kafkaVersion, h.method(), smallWALFileBytes>>20)
-	h.writeTable(&b, ours)
-	b.WriteString("\n### With sampled validation\nA second StreamBus with [`log.message.validation=sampled`](../docs/validation.md) takes turns with the other two brokers, " +
-		"so Kafka's figures are those above.\nUncompressed batches are still validated fully.\n\n")
-	h.writeTable(&b, sampledColumn)
-	return b.String()
-}
-
-// writeTable writes all figures that a column has, beside Kafka's.
-func (h *headline) writeTable(b *strings.Builder, column int) {
-	b.WriteString("| Load | Figure | StreamBus | Kafka | Ratio |\n|---|---|---|---|---|\n")
-	for _, o := range h.outcomes {
-		load := strings.TrimPrefix(o.row.title, sustainedTitle)
-		for _, f := range o.row.figures {
-			m := o.measured(f.name)
-			if m.count[column] == 0 {
+	order := slices.Clone(u.all)
+	for i := range rounds {
+		for _, y := range order {
+			if result.Failures[y.name] != "" || ctx.Err() != nil {
 				continue
 			}
-			number := func(v float64) string { return strings.Fields(f.format(v))[0] } // without the unit
-			kafka, ratio := "", ""
-			if m.count[theirs] > 0 {
-				kafka = withRange(m.value[theirs], f.format, number)
+			u.logf("%s, round %d of %d: %s%s", l.name, i+1, rounds, y.name, y.describeNode())
+			v, cause := u.measureRound(ctx, l, y)
+			if cause == nil {
+				result.Rounds[y.name] = append(result.Rounds[y.name], v)
+				fmt.Fprintln(u.log, " ", showFigures(v))
 			}
-			if m.value[theirs].Median > 0 {
-				ratio = withRange(m.toKafka[column], unit("%.2f"), unit("%.2f"))
-			}
-			name := strings.Replace(f.name, "CPU a ", "CPU per ", 1)
-			fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", load, name, withRange(m.value[column], f.format, number), kafka, ratio)
-			load = ""
+			fail(y, cause)
+			err = errors.Join(err, u.saved.save(u.results))
 		}
+		slices.Reverse(order)
 	}
+	return errors.Join(err, u.saved.save(u.results), result.check(l))
 }
 
-func (h *headline) chart() string {
-	panels := []chartPanel{{title: "Java producer: CPU per record, µs"}, {title: "Java consumer: CPU per record, µs"}}
-	for i, name := range []string{cpuRecord, cpuConsumed} {
-		for _, codec := range stockCodecs {
-			m := h.figure(codec.name, name, ours)
-			panels[i].bars = append(panels[i].bars, barPair{codec.name, m.value[ours].Median, m.value[theirs].Median})
-		}
+func (y *system) describeNode() string {
+	switch {
+	case y.node == nil:
+		return ""
+	case y.name == onKafka:
+		return fmt.Sprintf(", pid %d", y.node.pid())
 	}
-	fleetPanel := func(title, name string) chartPanel {
-		m := h.figure("fleet", name, ours)
-		return chartPanel{title, []barPair{{"fleet", m.value[ours].Median, m.value[theirs].Median}}}
+	return fmt.Sprintf(", pid %d, admin http://%s", y.node.pid(), y.node.place.address(2))
+}
+
+// prepareAll returns an error for each system. They have a disk each, so they are filled at the same time.
+func (u *headlineRun) prepareAll(ctx context.Context, l steadyLoad) []error {
+	errs := make([]error, len(u.all))
+	if l.ownCluster {
+		errs[0] = u.stopAll()
+		return errs
 	}
-	fleet := []chartPanel{fleetPanel("300 clients: CPU per produce request, µs", cpuRequest), fleetPanel("300 clients: p99 produce latency, ms", p99)}
-	return barChart("Broker CPU and latency (lower is better)", panels, fleet)
+	u.logf("%s: preparing the nodes", l.name)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	var topic retainedTopic
+	if l.topic != nil {
+		topic = l.topic(u.retention)
+	}
+	var preparing sync.WaitGroup
+	for i, y := range u.all {
+		preparing.Go(func() { errs[i] = y.prepare(ctx, topic) })
+	}
+	preparing.Wait()
+	return errs
+}
+
+// warm runs a load without measuring it. A JVM gets the long warm-up, or a third of it after an earlier load. That is Kafka, and the
+// client, which warms up on the first system.
+func (u *headlineRun) warm(ctx context.Context, l steadyLoad, y *system, isFirst bool) error {
+	d := u.warmUp
+	if (isFirst || y.name == onKafka) && y.warm {
+		d = u.plan.kafkaWarmUp / 3
+	} else if isFirst || y.name == onKafka {
+		d = u.plan.kafkaWarmUp
+	}
+	y.warm = true
+	if d <= 0 {
+		return nil
+	}
+	u.logf("%s: warming up %s for %s", l.name, y.name, d)
+	ctx, cancel := context.WithTimeout(ctx, d+roundGrace)
+	defer cancel()
+	_, err := l.run(ctx, u, y, d)
+	return err
+}
+
+// roundGrace is how much longer than its load a round may take.
+const roundGrace = 3 * time.Minute
+
+func (u *headlineRun) measureRound(ctx context.Context, l steadyLoad, y *system) (v values, err error) {
+	ctx, cancel := context.WithTimeout(ctx, u.duration+roundGrace)
+	defer cancel()
+	u.meter = meter{enabled: true, log: u.log}
+	if u.perfDir != "" && y.name != onKafka {
+		u.meter.profiles = u.perfDir + "/" + l.name + "-" + y.name
+	}
+	defer func() { u.meter = meter{} }()
+	load := func() (values, error) { return l.run(ctx, u, y, u.duration) }
+	if l.turnsOver {
+		v, err = y.node.withBackgroundWork(ctx, y.topic.name, load)
+	} else {
+		v, err = load()
+	}
+	delete(v, recordCount)
+	return v, errors.Join(err, ctx.Err())
 }

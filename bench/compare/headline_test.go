@@ -1,131 +1,151 @@
 package main
 
 import (
-	"encoding/xml"
+	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
-// headlineFixture has a checkout, and the saved results of all sustained rows. Kafka's figures are 10, StreamBus's the row's number,
-// and half of that with sampled validation.
-type headlineFixture struct {
-	checkout, results string
-	outcomes          []outcome
-}
+const unpublished = "before\n" + headlineBegin + "outdated\n" + headlineEnd + "after\n"
 
-const (
-	headlineBegin = "<!-- begin: make bench-headline -->\n"
-	headlineEnd   = "<!-- end: make bench-headline -->\n"
-	unpublished   = "<!-- begin: make bench-everyday -->\n<!-- end: make bench-everyday -->\nbefore\n" + headlineBegin + "outdated\n" + headlineEnd + "after\n"
-)
-
-func newHeadlineFixture(t *testing.T) headlineFixture {
-	f := headlineFixture{checkout: t.TempDir(), results: t.TempDir()}
-	err := errors.Join(os.Mkdir(filepath.Join(f.checkout, "docs"), 0o700), os.Mkdir(filepath.Join(f.checkout, "bench"), 0o700))
-	for _, page := range []string{readmePath, manualPath, detailsPath} {
-		err = errors.Join(err, os.WriteFile(filepath.Join(f.checkout, page), []byte(unpublished), 0o600))
-	}
-	for i, r := range sustainedRows() {
-		pair := [columns]values{ours: {}, sampledColumn: {}, theirs: {}}
-		for _, figure := range r.figures {
-			pair[ours][figure.name] = float64(i + 1)
-			pair[theirs][figure.name] = 10
-			if r.sides[sampledColumn] != "" {
-				pair[sampledColumn][figure.name] = float64(i+1) / 2
-			}
-		}
-		f.outcomes = append(f.outcomes, outcome{row: r, pairs: slices.Repeat([][columns]values{pair}, minHeadlineRounds)})
-		err = errors.Join(err, saveResult(f.results, "conditions", f.outcomes[i]))
-	}
+func newCheckout(t *testing.T) string {
+	dir := t.TempDir()
+	err := errors.Join(os.Mkdir(filepath.Join(dir, "docs"), 0o700),
+		os.WriteFile(filepath.Join(dir, readmePath), []byte(unpublished), 0o600), os.WriteFile(filepath.Join(dir, manualPath), []byte(unpublished), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return f
+	return dir
 }
 
-func (f headlineFixture) read(path string) string {
-	text, _ := os.ReadFile(filepath.Join(f.checkout, path))
+// madeUpRun has these rounds of each system for all figures.
+func madeUpRun(rounds map[string][]float64) *headlineResults {
+	r := &headlineResults{Conditions: "conditions", SyncMillis: 1, Loads: map[string]*loadResult{}}
+	for _, row := range headlineRows {
+		result := &loadResult{Rounds: map[string][]values{}}
+		for system, series := range rounds {
+			for _, x := range series {
+				result.Rounds[system] = append(result.Rounds[system], values{recordsSec: x, p99: x, cpuRecord: x, residentMB: x, failoverSeconds: x})
+			}
+		}
+		r.Loads[row.load] = result
+	}
+	return r
+}
+
+func completeRounds() map[string][]float64 {
+	return map[string][]float64{onKafka: {1234, 1100, 1900, 1251, 1000}, onAdaptive: {2, 2, 2, 2, 2}, onAlways: {95, 95, 95, 80, 95}}
+}
+
+func savedRun(t *testing.T, r *headlineResults) string {
+	dir := t.TempDir()
+	if err := r.save(dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func readPage(checkout, page string) string {
+	text, _ := os.ReadFile(filepath.Join(checkout, page))
 	return string(text)
 }
 
-func TestHeadlineIsPublishedFromSavedResults(t *testing.T) {
-	f := newHeadlineFixture(t)
-	if err := publishHeadline(f.checkout, f.results); err != nil {
-		t.Fatal(err)
-	}
-	for page, wanted := range map[string][]string{
-		manualPath: {
-			"before\n" + headlineBegin + "StreamBus", "of 5 rounds;", "4 KB | 7.0 / 7.0 ms (Kafka: 10.0 / 10.0) | 0.70x (0.70 to 0.70) |",
-			"| Produce, lz4 | 2 | 10 | 2.00 | 10.00 | 0.20x (0.20 to 0.20) |", "| Consume, gzip | 5 | 10 | 5.000 | 10.000 | 0.50x (0.50 to 0.50) |",
-			"| 10,000 records/s | 6 / 6 ms (Kafka: 10 / 10) | 0.60x (0.60 to 0.60) |", "conditions\n\n| Load", headlineEnd + "after\n",
-		},
-		detailsPath: {
-			"| Java clients, compression lz4 | records/s | 2 (2 to 2) | 10 (10 to 10) | 0.20 (0.20 to 0.20) |",
-			"| Java clients, compression lz4 | records/s | 1 (1 to 1) | 10 (10 to 10) | 0.10 (0.10 to 0.10) |", headlineEnd + "after\n",
-		},
-	} {
-		for _, want := range wanted {
-			if got := f.read(page); !strings.Contains(got, want) {
-				t.Errorf("no %q in\n%s", want, got)
-			}
+func TestTwoDigits(t *testing.T) {
+	for x, want := range map[float64]string{256904: "260,000", 99.6: "100", 12.4: "12", 9.96: "10", 3: "3.0", 0.996: "1.0", 0.1: "0.10", 0.0432: "0.043", 0: "0"} {
+		if got := twoDigits(x); got != want {
+			t.Errorf("%g: got %s, want %s", x, got, want)
 		}
-	}
-	if svg := f.read(chartPath); xml.Unmarshal([]byte(svg), new(struct{})) != nil || !strings.Contains(svg, `width="125"`) {
-		t.Errorf("the chart is malformed or has no bar of half the length:\n%s", svg)
 	}
 }
 
-func TestHeadlineRatiosAgreeWithItsMedians(t *testing.T) {
-	o := outcome{row: sustainedLatencyRow()}
-	for _, cpu := range [][2]float64{{10, 12}, {11, 14}, {15, 20}, {16, 8}, {17, 20}} { // the median of their ratios is 0.83
-		o.pairs = append(o.pairs, [columns]values{ours: {cpuRecord: cpu[0]}, theirs: {cpuRecord: cpu[1]}})
+func TestNoiseOutlastsTheRunThatMeasuredIt(t *testing.T) {
+	checkout := newCheckout(t)
+	withTwin, later := completeRounds(), completeRounds()
+	withTwin[onTwin] = []float64{105, 105, 105, 120, 105}
+	later[onKafka] = slices.Repeat([]float64{1500}, 5)
+	later[onAdaptive] = slices.Repeat([]float64{6}, 5)
+	first, second := savedRun(t, madeUpRun(withTwin)), savedRun(t, madeUpRun(later))
+	for _, step := range []struct{ run, readme, manual string }{
+		{first, "| Failover, s | 1,200 | 2.0 | 95 |\n" + headlineEnd + "after\n", "| 1,200 (1,000 to 1,900) | 2.0 (2.0 to 2.0) | 95 (80 to 95) | 10% (40%) |\n"},
+		{second, "| Failover, s | 1,500 | 6.0 | 95 |\n", "| 6.0 (6.0 to 6.0) | 95 (80 to 95) | 10% (40%) |\n"},
+	} {
+		if err := publishHeadline(checkout, step.run); err != nil {
+			t.Fatal(err)
+		}
+		if got := readPage(checkout, readmePath); !strings.Contains(got, step.readme) {
+			t.Errorf("no %q in\n%s", step.readme, got)
+		}
+		if got := readPage(checkout, manualPath); strings.Count(got, step.manual) != len(headlineRows) {
+			t.Errorf("want %q in each row of\n%s", step.manual, got)
+		}
 	}
-	h := headline{outcomes: []outcome{o}}
-	if got, want := h.details(), "| 15.00 µs (10.00 to 17.00) | 14.00 µs (8.00 to 20.00) | 1.07 (0.75 to 2.00) |"; !strings.Contains(got, want) {
-		t.Errorf("no %q in\n%s", want, got)
-	}
-	if got, want := h.medians(), "| 1.07x (0.75 to 2.00) |"; !strings.Contains(got, want) {
-		t.Errorf("no %q in\n%s", want, got)
+	var diff strings.Builder
+	const want = "| 1,200, 1,500: 19.5% * | 2.0, 6.0: 100.0% ** | 95, 95: 0.0% | 10% (40%) |"
+	if err := diffHeadlines(&diff, checkout, first, second); err != nil || !strings.Contains(diff.String(), want) {
+		t.Errorf("%v; no %q in\n%s", err, want, &diff)
 	}
 }
 
 func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
-	for want, spoil := range map[string]func(o *outcome, conditions *string){
-		"5 rounds: sustained-fleet": func(o *outcome, _ *string) { o.err = errors.New("failed") },
-		"not measured beside Kafka": func(o *outcome, _ *string) { o.pairs[0][theirs] = nil },
-		"at least 5 rounds":         func(o *outcome, _ *string) { o.pairs = o.pairs[:4] },
-		"different conditions":      func(_ *outcome, conditions *string) { *conditions = "another disk" },
-		"retention deleted nothing": func(o *outcome, _ *string) { o.pairs[0][theirs][deletedShare] = 0 },
-		"sorted nothing":            func(o *outcome, _ *string) { o.pairs[0][ours][sortedShare] = 0 },
+	for want, spoil := range map[string]func(*loadResult){
+		"stream needs 5 rounds on kafka": func(r *loadResult) { r.Rounds[onKafka] = r.Rounds[onKafka][:4] },
+		"stream failed on always":        func(r *loadResult) { r.Failures = map[string]string{onAlways: "timeout"} },
+		"retention did not run":          func(r *loadResult) { r.Rounds[onKafka][0][deletedShare] = 0 },
+		"sorting did not run":            func(r *loadResult) { r.Rounds[onAlways][0][sortedShare] = 0 },
 	} {
-		f := newHeadlineFixture(t)
-		fleet := f.outcomes[slices.IndexFunc(f.outcomes, func(o outcome) bool { return o.row.name == "sustained-fleet" })]
-		conditions := "conditions"
-		spoil(&fleet, &conditions)
-		if err := saveResult(f.results, conditions, fleet); err != nil {
-			t.Fatal(err)
-		}
-		if err := publishHeadline(f.checkout, f.results); err == nil || !strings.Contains(err.Error(), want) {
+		checkout, r := newCheckout(t), madeUpRun(completeRounds())
+		spoil(r.Loads["stream"])
+		if err := publishHeadline(checkout, savedRun(t, r)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
-		if f.read(readmePath) != unpublished || f.read(manualPath) != unpublished || f.read(detailsPath) != unpublished || f.read(chartPath) != "" {
+		if readPage(checkout, readmePath) != unpublished || readPage(checkout, manualPath) != unpublished {
 			t.Errorf("%s: the results were published", want)
 		}
 	}
 }
 
-func TestClientSummaryMustCoverAllRecords(t *testing.T) {
-	const summary = "900 records sent, 450.5 records/sec (0.2 MB/sec), 3.1 ms avg latency, 20.0 ms max latency, 3 ms 50th, 6 ms 95th, 9 ms 99th, 19 ms 99.9th."
-	if v, err := parseSummary(producerSummary, summary, 900, recordsSec, p50, p99); err != nil || v[recordsSec] != 450.5 || v[p99] != 9 {
-		t.Errorf("got %v, %v", v, err)
+func TestRunsUnderDifferentConditionsAreNotMixed(t *testing.T) {
+	dir := savedRun(t, madeUpRun(completeRounds()))
+	if r, err := resumeHeadline(dir, "conditions", nil); err != nil || r.Loads["stream"] == nil {
+		t.Errorf("got %v, %v", r, err)
 	}
-	for _, incomplete := range []string{summary, "TimeoutException"} {
-		if _, err := parseSummary(producerSummary, incomplete, 901); err == nil {
-			t.Errorf("accepted %q", incomplete)
+	if _, err := resumeHeadline(dir, "another disk", nil); err == nil {
+		t.Error("the results were resumed")
+	}
+}
+
+func TestSystemsAlternateAndFailAlone(t *testing.T) {
+	u := &headlineRun{
+		suite: suite{settings: settings{log: io.Discard, rounds: 3, results: t.TempDir()}},
+		all:   []*system{{name: "a"}, {name: "b"}, {name: "c"}}, saved: &headlineResults{Loads: map[string]*loadResult{}},
+	}
+	order := ""
+	err := u.measureLoad(t.Context(), steadyLoad{name: "x", ownCluster: true, run: func(_ context.Context, _ *headlineRun, y *system, _ time.Duration) (values, error) {
+		order += y.name
+		if order == "abccb" {
+			return nil, errors.New("broken")
+		}
+		return values{p99: 1}, nil
+	}})
+	if err == nil || err.Error() != "x failed on b: broken" || order != "abc"+"cba"+"ac" {
+		t.Errorf("got %v after %s", err, order)
+	}
+	saved, err := loadHeadline(u.results)
+	if err != nil || len(saved.Loads["x"].Rounds["c"]) != 3 || len(saved.Loads["x"].Rounds["b"]) != 1 {
+		t.Errorf("got %+v, %v", saved, err)
+	}
+}
+
+func TestAFailedJavaLoadHasNoFigures(t *testing.T) {
+	for _, response := range []string{"TimeoutException", `{"records": 0, "records/s": 0}`} {
+		if _, err := parseStockResponse(response); err == nil {
+			t.Errorf("accepted %q", response)
 		}
 	}
 }

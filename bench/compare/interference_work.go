@@ -95,6 +95,8 @@ func works() []work {
 // walFileBytes is log.wal.file.bytes of the interference rows.
 func (p plan) walFileBytes() int64 { return min(max(p.size/14, 1<<20), defaultWALFileBytes) }
 
+const defaultWALFileBytes = 128 << 20
+
 func (p plan) walFiles(n float64) int64 { return int64(n * float64(p.walFileBytes())) }
 
 // largeBatches are batches of 250 KB.

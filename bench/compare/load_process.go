@@ -25,18 +25,13 @@ func (s *settings) startJavaLoad(ctx context.Context, name string, code []byte, 
 	if err := kafkajars.Fetch(ctx, s.jars, s.log); err != nil {
 		return nil, err
 	}
-	return s.startLoad(name, code, "java", append(options, "-cp", filepath.Join(s.jars, "*"))...)
-}
-
-// startLoad writes code to a file of that name, and runs an interpreter on it.
-func (s *settings) startLoad(name string, code []byte, interpreter string, options ...string) (*loadProcess, error) {
 	dir, err := os.MkdirTemp(s.dir, "streambus-load-")
 	if err != nil {
 		return nil, err
 	}
 	source := filepath.Join(dir, name)
 	j := &loadProcess{dir: dir, lines: make(chan string, 1)}
-	j.cmd = exec.Command(interpreter, append(options, source)...)
+	j.cmd = exec.Command("java", append(options, "-cp", filepath.Join(s.jars, "*"), source)...)
 	j.cmd.Stderr = s.log
 	out, err := j.cmd.StdoutPipe()
 	if err == nil {

@@ -6,9 +6,9 @@
 // directory and settings; compare stops it and removes its data. Maven downloads Kafka's jars once, into a cache directory.
 //
 // Read this file first, then subject.go (who is compared), round.go (with what load), report.go (the table); for -targets
-// suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work), headline.go (the manual);
+// suite.go (how rows are run), rows.go (which there are), targets.go (the table), interference.go (background work);
 // for -growth (`make bench-growth`) growth.go; for -diskless (`make bench-diskless`) diskless.go; for -nodes (`make bench-cluster`)
-// many_nodes.go; for -everyday (`make bench-everyday`) everyday.go;
+// many_nodes.go; for -headline (`make bench-headline`) headline.go;
 // for -transfers (`make bench-transfers`) transfers.go.
 package main
 
@@ -46,7 +46,7 @@ type settings struct {
 	warmUp    time.Duration
 	maxBytes  int64
 	out       string
-	results   string // directory for each row's result; may be empty
+	results   string // directory of a headline run
 	log       io.Writer
 	identity  *identity // nil unless a subject is secure
 
@@ -66,33 +66,34 @@ func main() {
 	nodes := flag.String("nodes", "", "put clusters of these comma-separated sizes through faults and operations, and print the costs per node")
 	flag.StringVar(&subjects, "subjects", strings.Join(subjectNames(), ","), "what to compare, of "+strings.Join(subjectNames(), ", "))
 	flag.StringVar(&s.streambus, "streambus", "", "the binary; empty: built from this checkout")
-	flag.StringVar(&s.before, "before", "", "-targets: the baseline's binary, to compare with instead of Kafka and the ceilings")
+	flag.StringVar(&s.before, "before", "", "-targets: the baseline's binary, to compare with instead of Kafka and the ceilings; -headline: as further columns")
 	flag.StringVar(&s.ceiling, "ceiling", "", "-targets: the ceiling's binary; empty: built from this checkout")
 	flag.StringVar(&s.jars, "jars", kafkajars.DefaultDir(), "directory of Kafka's jars; filled by Maven if it is empty")
 	flag.StringVar(&s.dir, "dir", os.TempDir(), "where the brokers keep their data while they run: the disk that is measured")
-	flag.IntVar(&s.rounds, "rounds", 1, "how often all are run forth and back")
+	flag.IntVar(&s.rounds, "rounds", 1, "how often all are run forth and back; -headline: rounds of each load")
 	flag.DurationVar(&s.duration, "duration", 8*time.Second, "of each measured part; -targets: of a round that SIZE does not end before")
-	flag.DurationVar(&s.warmUp, "warm-up", 5*time.Second, "before it; a JVM needs some")
+	flag.DurationVar(&s.warmUp, "warm-up", 5*time.Second, "before it; a JVM needs some; -headline: of StreamBus, before each load")
 	flag.Int64Var(&s.maxBytes, "max-bytes", 4<<30, "bytes of values that one measured part writes at most")
 	flag.StringVar(&plan.rows, "rows", "", "-targets: a regular expression of the rows' names; empty: all of "+strings.Join(rowNames(), ", "))
 	flag.IntVar(&plan.pairs, "pairs", plan.pairs, "-targets: rounds of each side that count")
 	flag.Int64Var(&plan.size, "size", plan.size, "-targets: bytes of values of a round")
 	flag.BoolVar(&plan.kafka, "kafka", plan.kafka, "-targets: run Apache Kafka too")
-	flag.DurationVar(&plan.kafkaWarmUp, "kafka-warm-up", plan.kafkaWarmUp, "-targets: of a row's load that Kafka has before its first round, at least")
+	flag.DurationVar(&plan.kafkaWarmUp, "kafka-warm-up", plan.kafkaWarmUp, "-targets: of a row's load that Kafka has before its first round, at least; -headline: likewise")
 	flag.DurationVar(&plan.rowTimeout, "row-timeout", plan.rowTimeout, "-targets: how long a row may take")
 	flag.DurationVar(&plan.soak, "soak", plan.soak, "-targets: the length of a backlog row")
 	ownDisk := flag.String("disk", "", "run on a new ext4 with a journal, as root: `journal` for a file in -dir, cloud for a simulated cloud disk")
 	flag.StringVar(&s.device, "device", "", "a description of the device of -dir, for the report")
 	flag.StringVar(&s.out, "out", "-", "file for the table; -: standard output")
-	flag.StringVar(&s.results, "results", "", "-targets: a directory in which each row's result is saved")
-	checkout := flag.String("headline", "", "rewrite the published figures of the sustained rows, or of -everyday, in this checkout from -results, and measure nothing")
+	flag.StringVar(&s.results, "results", "", "-headline: the directory in which the run is saved; loads that it already has are replaced")
+	publish := flag.String("publish", "", "rewrite the headline's tables in this checkout from -results, and measure nothing")
+	diff := flag.String("diff", "", "print how the headline run in this `directory` differs from that in -results, and measure nothing")
 	flag.StringVar(&s.perfDir, "perf", "", "-targets: an existing directory for perf's profiles of StreamBus in each row's last round")
 	s.overrides.addFlags("", "StreamBus")
 	s.beforeOverrides.addFlags("before-", "the baseline, which without -before is the same binary")
 	var diskless disklessPlan
 	diskless.addFlags()
-	var everyday everydayPlan
-	everyday.addFlags()
+	var headline headlinePlan
+	headline.addFlags()
 	var transfers transferPlan
 	transfers.addFlags()
 	flag.Parse()
@@ -105,16 +106,18 @@ func main() {
 	defer stop()
 	var err error
 	switch {
-	case *checkout != "" && (*targets || s.results == ""):
-		err = errors.New("-headline needs -results, and excludes -targets")
-	case *checkout != "" && everyday.rows != "":
-		err = publishEveryday(*checkout, s.results)
-	case *checkout != "":
-		err = publishHeadline(*checkout, s.results)
+	case *publish+*diff != "" && (*targets || headline.loads != "" || s.results == ""):
+		err = errors.New("-publish and -diff need -results, and exclude -targets and -headline")
+	case *publish != "":
+		err = publishHeadline(*publish, s.results)
+	case *diff != "":
+		err = diffHeadlines(os.Stdout, ".", *diff, s.results)
+	case s.results != "" && headline.loads == "":
+		err = errors.New("-results needs -headline, -publish or -diff")
 	case *ownDisk != "":
-		err = runOnDisk(ctx, disk.Kind(*ownDisk), s.dir, everyday)
-	case everyday.rows != "":
-		err = s.everyday(ctx, everyday, plan)
+		err = s.runOnDisk(ctx, disk.Kind(*ownDisk), headline)
+	case headline.loads != "":
+		err = s.headline(ctx, headline, plan)
 	case *growth != "":
 		err = s.growth(ctx, *growth, causes)
 	case *nodes != "":
@@ -134,8 +137,8 @@ func main() {
 	}
 }
 
-// runOnDisk runs this program again, with a new file system as its directory. For -everyday that repeats until each node has one.
-func runOnDisk(ctx context.Context, kind disk.Kind, parent string, everyday everydayPlan) error {
+// runOnDisk runs this program again, with a new file system as its directory. For -headline that repeats until each system has one.
+func (s settings) runOnDisk(ctx context.Context, kind disk.Kind, h headlinePlan) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -144,17 +147,18 @@ func runOnDisk(ctx context.Context, kind disk.Kind, parent string, everyday ever
 	if kind == disk.Cloud {
 		command = append(command, "-size=560000000") // unless given; the disk is too small for WAL files of the default size
 	}
-	perNode := everyday.rows != ""
-	return kind.Run(ctx, parent, perNode, func(mountPoint string) []string {
-		args := slices.Concat(command, os.Args[1:], []string{"-device=" + kind.Description()})
-		if perNode {
-			args = append(args, "-node-dir="+mountPoint)
-		}
-		if perNode && len(everyday.nodeDirs)+1 < everyday.nodes {
-			return args
-		}
-		return append(args, "-disk=", "-dir="+mountPoint)
-	})
+	command = slices.Concat(command, os.Args[1:], []string{"-device=" + kind.Description()})
+	if h.loads == "" {
+		return kind.Run(ctx, s.dir, false, func(mountPoint string) []string { return append(command, "-disk=", "-dir="+mountPoint) })
+	}
+	_, systems, err := h.choose(s)
+	if err != nil {
+		return err
+	}
+	if len(h.nodeDirs)+1 >= len(systems) {
+		command = append(command, "-disk=")
+	}
+	return kind.Run(ctx, s.dir, true, func(mountPoint string) []string { return append(command, "-node-dir="+mountPoint) })
 }
 
 // run measures all subjects and writes the table.

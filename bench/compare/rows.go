@@ -26,7 +26,7 @@ const onlySide = "streambus-never"
 
 // allRows are the figures that StreamBus is to reach. What restarts after a crash with 10 GB take is measured elsewhere.
 func allRows() []row {
-	return slices.Concat(stockRows(), fleetRows(), slowSyncRows(), interferenceRows(), saturationRows(), overloadRows(), sustainedRows(), []row{
+	return slices.Concat(stockRows(), fleetRows(), slowSyncRows(), interferenceRows(), saturationRows(), overloadRows(), []row{
 		bulkNever, bulkAlways, smallAlways, smallNever, fetchLarge, fetchSmall, e2ePlain, e2eNever, e2eAlways,
 		manyPartitions, idleRow, writeBulk, writeSmall, transactionsOne, transactionsOffsets, transactionsMany,
 		secureProduce, secureFetch, secureLogins, aclsProduce, aclsFetch, tracesSome, tracesAll,

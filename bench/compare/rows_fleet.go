@@ -15,35 +15,12 @@ const (
 	endToEndP99 = "end-to-end p99"
 
 	fleetPartitions = 300
-	fleetTitle      = "200 producers, 100 tailing consumers, 300 partitions, 4,000 requests/s of 1 to 4 KB"
 )
 
 func fleetRows() []row {
-	plain := fleetRow("fleet", "only StreamBus syncs", stockSide, []goal{ofKafkas(0.4)}, []goal{below(6, "6 ms")})
-	sorting := fleetRow("fleet-sorted", "WAL files of 8 MiB, so that each round includes sorting", stockSide+"-sorted", nil, nil)
-	sorting.sharesWarmUp = true
 	return []row{
-		plain, sorting,
 		groupsRow("groups-recent", "written by 32 producers, still in the active WAL file", fillRecent, false),
 		groupsRow("groups-older", "after background sorting", fillOlder, true),
-	}
-}
-
-func fleetRow(name, title, side string, cpuGoals, latencyGoals []goal) row {
-	return row{
-		name: name, title: fleetTitle + "; " + title,
-		sides: [columns]string{ours: side, theirs: stockKafka}, warmUps: 1, metersItself: true,
-		round: func(ctx context.Context, u *suite, side string) (values, error) {
-			return runFleet(ctx, u, side, 2*u.duration)
-		},
-		figures: fleetFigures(cpuGoals, latencyGoals),
-	}
-}
-
-func fleetFigures(cpuGoals, latencyGoals []goal) []figure {
-	return []figure{
-		{cpuRequest, unit("%.0f µs"), cpuGoals}, {requestsSec, thousands, nil},
-		{p50, unit("%.2f ms"), nil}, {p99, unit("%.1f ms"), latencyGoals}, {endToEndP99, unit("%.1f ms"), nil},
 	}
 }
 
@@ -60,27 +37,17 @@ func primeKafka(ctx context.Context, u *suite) error {
 	}
 	u.primed = b
 	fmt.Fprintf(u.log, "warming up %s with the fleet for %s\n", stockKafka, u.plan.kafkaWarmUp)
-	_, err = runFleet(ctx, u, stockKafka, u.plan.kafkaWarmUp)
-	return err
-}
-
-func runFleet(ctx context.Context, u *suite, side string, duration time.Duration) (values, error) {
-	o := u.fleetOptions(duration)
-	var latencies fleet.Result
-	var used usage
-	_, err := u.onTopic(ctx, side, fleetPartitions, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
+	o := u.fleetOptions(u.plan.kafkaWarmUp)
+	_, err = u.onTopic(ctx, stockKafka, fleetPartitions, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
 		r, err := createTopic(ctx, t)
 		if err != nil {
 			return nil, err
 		}
-		latencies, err = fleetTopic(t).Tail(ctx, o, u.meter.forFleet(ctx, t, &used))
+		_, err = fleetTopic(t).Tail(ctx, o, func(work func() error) error { return work() })
 		r.Seconds = (o.WarmUp + o.Duration).Seconds()
 		return r, err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return fleetValues(latencies, used)
+	return err
 }
 
 func fleetValues(latencies fleet.Result, used usage) (values, error) {

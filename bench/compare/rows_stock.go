@@ -4,169 +4,63 @@ package main
 
 import (
 	"context"
-	"maps"
-	"time"
 
 	"github.com/streambus/streambus/bench"
 	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 const (
-	consumedSec = "consumed records/s"
-	cpuConsumed = "CPU a consumed record"
-
 	// The subjects with default settings, apart from noJoinDelay and, for Kafka, promptDeletion and promptRetention.
 	stockSide  = "streambus-stock"
 	stockKafka = "kafka-stock"
 
 	stockPartitions = 12
-	stockRate       = 10_000 // records/s of the latency rows
-	replayRecords   = 32     // fill the Java producer's batch.size of 16 KiB
+	replayRecords   = 32 // fill the Java producer's batch.size of 16 KiB
 
-	// noJoinDelay keeps ConsumerPerformance from waiting three seconds for further members.
 	noJoinDelay = "group.initial.rebalance.delay.ms=0"
-	// smallWALFiles makes a round pay for sorting its batches, which begins only when a WAL file is full.
-	smallWALFiles = "log.wal.file.bytes=8388608"
 )
 
-type stockCodec struct {
-	name      string
-	slowdown  int64   // of the client; divides the records of a round
-	cpuTarget float64 // relative to Kafka, at the defaults
-	sorted    bool    // its batches are small enough for StreamBus to sort them
-}
-
-var stockCodecs = []stockCodec{
-	{"none", 1, 0.4, false}, {"lz4", 1, 0.4, false}, {"snappy", 1, 0.4, false}, {"zstd", 2, 0.55, true}, {"gzip", 4, 0.55, true},
-}
-
-// durability selects which brokers sync before they acknowledge.
-type durability struct {
-	name, title string
-	streambus   string            // subject
-	configs     map[string]string // of the topic
-}
-
-const defaultDurability = "default"
-
-var durabilities = []durability{
-	{defaultDurability, "only StreamBus syncs", stockSide, nil},
-	{"unsynced", "neither syncs", "streambus-stock-never", nil},
-	{"synced", "both sync", stockSide, map[string]string{"flush.messages": "1"}},
-}
-
-func stockRows() (rows []row) {
-	for _, cluster := range []string{"", threeNodes} {
-		for _, d := range durabilities {
-			for _, codec := range stockCodecs {
-				rows = append(rows, throughputRow(cluster, d, codec))
-			}
-			rows = append(rows, latencyRow(cluster, d, "latency", "none"), latencyRow(cluster, d, "latency-lz4", "lz4"))
-		}
-	}
-	for _, codec := range stockCodecs {
-		rows = append(rows, replayRow(codec.name))
+func stockRows() []row {
+	rows := []row{replicatedRow}
+	for _, codec := range bench.Compressions {
+		rows = append(rows, replayRow(codec))
 	}
 	return rows
 }
 
-// stockLoadFunc is the measured part of a round. The topic exists.
-type stockLoadFunc func(context.Context, *suite, stockClient, bench.Target) (values, error)
-
-func stockRow(cluster string, d durability, name, title string, load stockLoadFunc) row {
-	nodes := "one node"
-	if cluster != "" {
-		nodes = "three nodes"
-	}
-	return row{
-		name: "stock" + cluster + "-" + d.name + "-" + name, title: "Java clients, " + title + ", " + nodes + "; " + d.title,
-		sides: [columns]string{ours: d.streambus + cluster, theirs: stockKafka + cluster}, warmUps: 1, sharesWarmUp: true, metersItself: true,
-		round: func(ctx context.Context, u *suite, side string) (v values, err error) {
-			client, err := u.stockClient(ctx)
+// replicatedRow complements the headline, whose systems have one node.
+var replicatedRow = row{
+	name: "stock-x3-lz4", title: "Java producer, compression lz4, three nodes; only StreamBus syncs",
+	sides: [columns]string{ours: stockSide + threeNodes, theirs: stockKafka + threeNodes}, warmUps: 1, sharesWarmUp: true, metersItself: true,
+	figures: []figure{{recordsSec, thousands, nil}, {cpuRecord, unit("%.2f µs"), []goal{ofKafkas(0.5)}}},
+	round: func(ctx context.Context, u *suite, side string) (v values, err error) {
+		_, err = u.onTopic(ctx, side, stockPartitions, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
+			r, err := createTopic(ctx, t)
 			if err != nil {
 				return nil, err
 			}
-			_, err = u.onTopic(ctx, side, stockPartitions, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
-				t.Configs = d.configs
-				r, err := createTopic(ctx, t)
-				if err != nil {
-					return nil, err
-				}
-				began := time.Now()
-				v, err = load(ctx, u, client, t)
-				r.Seconds = time.Since(began).Seconds()
-				return r, err
+			used, err := u.meter.measure(ctx, "produce", t.PIDs, u.plan.idlePeriod(), func() (err error) {
+				v, err = u.runStock(ctx, stockStream, t, u.duration, "compression.type=lz4")
+				return err
 			})
-			return v, err
-		},
-	}
+			if err != nil {
+				return nil, err
+			}
+			v[cpuRecord] = used.microsPer(int64(v[recordCount]))
+			r.Seconds = used.elapsed.Seconds()
+			return r, nil
+		})
+		return v, err
+	},
 }
 
-func throughputRow(cluster string, d durability, codec stockCodec) row {
-	if codec.sorted {
-		d.streambus += "-sorted"
-	}
-	r := stockRow(cluster, d, codec.name, "compression "+codec.name, func(ctx context.Context, u *suite, c stockClient, t bench.Target) (values, error) {
-		records := max(u.plan.size/10/clickstream.MeanBytes/codec.slowdown, 1)
-		var v, consumed values
-		producing, err := u.meter.measure(ctx, "produce", t.PIDs, u.plan.idlePeriod(), func() (err error) {
-			v, err = c.produce(ctx, t, codec.name, records, unthrottled)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		consuming, err := u.meter.measure(ctx, "consume", t.PIDs, 0, func() (err error) {
-			consumed, err = c.consume(ctx, t, t.Topic, records)
-			return err
-		})
-		maps.Copy(v, consumed)
-		v[cpuRecord] = producing.microsPer(records)
-		v[cpuConsumed] = consuming.microsPer(records)
-		return v, err
-	})
-	var rateGoals, produceGoals, consumeGoals []goal
-	if d.name == defaultDurability {
-		produceGoals = []goal{ofKafkas(codec.cpuTarget)}
-		consumeGoals = []goal{ofKafkas(0.55)}
-		if codec.name == "none" {
-			rateGoals = []goal{atLeast(theirs, 1, "Kafka's")}
-		}
-	}
-	r.figures = []figure{
-		{recordsSec, thousands, rateGoals}, {cpuRecord, unit("%.2f µs"), produceGoals},
-		{consumedSec, thousands, nil}, {cpuConsumed, unit("%.2f µs"), consumeGoals},
-	}
-	return r
+func replayOptions(codec string) bench.ProduceOptions {
+	return bench.ProduceOptions{Values: clickstream.Events(replayRecords), BatchRecords: replayRecords, Compression: codec, Connections: stockPartitions, Acks: -1}
 }
 
 // createTopic creates a topic and writes a record to each partition, for which a broker may have to create files.
 func createTopic(ctx context.Context, t bench.Target) (*bench.Result, error) {
 	return bench.Produce(ctx, bench.ProduceOptions{Target: t, BatchRecords: 1, Acks: -1, Records: int64(t.Partitions)})
-}
-
-func latencyRow(cluster string, d durability, name, codec string) row {
-	r := stockRow(cluster, d, name, "10,000 records/s, compression "+codec, func(ctx context.Context, u *suite, c stockClient, t bench.Target) (values, error) {
-		records := int64(u.duration.Seconds() * stockRate)
-		var v values
-		used, err := u.meter.measure(ctx, "produce", t.PIDs, 0, func() (err error) {
-			v, err = c.produce(ctx, t, codec, records, stockRate)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		v[cpuRecord] = used.microsPer(warmUpRecords(stockRate) + records)
-		return v, nil
-	})
-	var cpuGoals, latencyGoals []goal
-	if d.name == defaultDurability {
-		cpuGoals = []goal{ofKafkas(0.65)}
-	} else {
-		latencyGoals = []goal{atMost(theirs, 0.99, "below Kafka's")}
-	}
-	r.figures = []figure{{cpuRecord, unit("%.2f µs"), cpuGoals}, {p50, unit("%.0f ms"), nil}, {p99, unit("%.0f ms"), latencyGoals}}
-	return r
 }
 
 func replayRow(codec string) row {

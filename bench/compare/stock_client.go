@@ -4,90 +4,66 @@ import (
 	"bytes"
 	"context"
 	_ "embed"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/streambus/streambus/bench"
 	"github.com/streambus/streambus/internal/testing/clickstream"
 )
 
 //go:embed StockLoad.java
-var stockLoad []byte
+var stockSource []byte
 
-// stockClient runs Kafka's ProducerPerformance and ConsumerPerformance with the clients' default settings.
-type stockClient struct{ *loadProcess }
+// stockLoad is a load of StockLoad.java.
+type stockLoad string
 
-func (u *suite) stockClient(ctx context.Context) (c stockClient, err error) {
-	if u.stock != nil {
-		return stockClient{u.stock}, nil
-	}
-	if u.stock, err = u.startJavaLoad(ctx, "StockLoad.java", stockLoad, "-Xms1g", "-Xmx1g", "-XX:+UseParallelGC"); err != nil {
-		return c, err
-	}
-	c = stockClient{u.stock}
-	return c, os.WriteFile(c.payloadFile(), bytes.Join(clickstream.Events(20_000), []byte("\n")), 0o600)
-}
-
-func (c stockClient) payloadFile() string { return filepath.Join(c.dir, "events.json") }
-
-func (c stockClient) call(ctx context.Context, tool string, t bench.Target, records int64, args ...string) (summary string, err error) {
-	args = append([]string{tool, "--bootstrap-server", t.Bootstrap[0], "--topic", t.Topic, "--num-records", fmt.Sprint(records)}, args...)
-	if _, err := fmt.Fprintln(c.stdin, strings.Join(args, "\t")); err != nil {
-		return "", err
-	}
-	return c.line(ctx)
-}
-
-// unthrottled is ProducerPerformance's rate for no limit.
-const unthrottled = -1
-
-// warmUpRecords precede the records of a throttled producer for half a second. Their latency does not count.
-func warmUpRecords(rate int64) int64 { return max(rate/2, 0) }
-
-// produce sends records at a rate per second.
-func (c stockClient) produce(ctx context.Context, t bench.Target, codec string, records, rate int64) (values, error) {
-	warmUp := warmUpRecords(rate)
-	summary, err := c.call(ctx, "produce", t, warmUp+records, "--warmup-records", fmt.Sprint(warmUp), "--throughput", fmt.Sprint(rate),
-		"--payload-file", c.payloadFile(), "--command-property", "compression.type="+codec)
-	if err != nil {
-		return nil, err
-	}
-	return parseSummary(producerSummary, summary, records, recordsSec, p50, p99)
-}
-
-func (c stockClient) consume(ctx context.Context, t bench.Target, group string, records int64) (values, error) {
-	summary, err := c.call(ctx, "consume", t, records, "--group", group, "--timeout", "60000")
-	if err != nil {
-		return nil, err
-	}
-	return parseSummary(consumerSummary, summary, records, consumedSec)
-}
-
-// The first group of a summary is the number of records.
-var (
-	producerSummary = regexp.MustCompile(`^(\d+) .*sent, ([\d.]+) records/sec.* (\d+) ms 50th.* (\d+) ms 99th`)
-	consumerSummary = regexp.MustCompile(`^(?:[^,]+, ){4}(\d+), (?:[^,]+, ){4}([\d.]+)$`)
+const (
+	stockStream  stockLoad = "stream" // as fast as possible
+	stockWait    stockLoad = "wait"   // one record at a time
+	stockPaced   stockLoad = "paced"  // 10,000 records/s
+	stockConsume stockLoad = "consume"
 )
 
-// parseSummary returns the further groups of a tool's summary under the given names. Fewer records than expected are an error.
-func parseSummary(pattern *regexp.Regexp, summary string, records int64, names ...string) (values, error) {
-	groups := pattern.FindStringSubmatch(summary)
-	if groups == nil {
-		return nil, fmt.Errorf("unexpected output of the client: %q", summary)
-	}
-	if n, err := strconv.ParseInt(groups[1], 10, 64); err != nil || n < records {
-		return nil, fmt.Errorf("the client completed %s of %d records", groups[1], records)
-	}
-	v := values{}
-	for i, name := range names {
-		var err error
-		if v[name], err = strconv.ParseFloat(groups[2+i], 64); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+// recordCount is the figure for all records of a stock load, including those of its warm-up.
+const recordCount = "records"
+
+// runStock runs a load of Kafka's Java clients. Apart from the given properties, they have their default settings.
+func (u *suite) runStock(ctx context.Context, load stockLoad, t bench.Target, d time.Duration, properties ...string) (values, error) {
+	const valuesFile = "events.json"
+	if u.stock == nil {
+		jvm, err := u.startJavaLoad(ctx, "StockLoad.java", stockSource, "-Xms1g", "-Xmx1g", "-XX:+UseParallelGC")
+		if err != nil {
+			return nil, err
 		}
+		err = os.WriteFile(filepath.Join(jvm.dir, valuesFile), bytes.Join(clickstream.Events(20_000), []byte("\n")), 0o600)
+		if err != nil {
+			return nil, errors.Join(err, jvm.end())
+		}
+		u.stock = jvm
+	}
+	fields := []string{string(load), t.Topic, fmt.Sprint(d.Milliseconds()), filepath.Join(u.stock.dir, valuesFile), "bootstrap.servers=" + t.Bootstrap[0]}
+	var response string
+	_, err := fmt.Fprintln(u.stock.stdin, strings.Join(append(fields, properties...), "\t"))
+	if err == nil {
+		response, err = u.stock.line(ctx)
+	}
+	if err != nil { // a late response would be taken for that of the next load
+		err = errors.Join(err, u.stock.end())
+		u.stock = nil
+		return nil, err
+	}
+	return parseStockResponse(response)
+}
+
+func parseStockResponse(response string) (v values, err error) {
+	err = json.Unmarshal([]byte(response), &v)
+	if err != nil || v[recordCount] == 0 {
+		return nil, fmt.Errorf("the Java client failed: %s", response)
 	}
 	return v, nil
 }

@@ -79,19 +79,9 @@ var measures = map[string]subject{
 		title: "Apache Kafka " + kafkaVersion, command: kafkaCommand,
 		prepare: formatKafka(promptDeletion),
 	},
-	stockKafka:               {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + promptRetention + "\n" + noJoinDelay)},
-	stockSide:                {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
-	"streambus-stock-sorted": {title: "StreamBus", command: streambusCommand("--set", noJoinDelay, "--set", smallWALFiles)},
-	"streambus-stock-never-sorted": {
-		title: "StreamBus, not synced", command: streambusCommand("--set", noJoinDelay, "--set", smallWALFiles, "--set", "log.flush.policy=never"),
-	},
-	"streambus-stock-never": {title: "StreamBus, not synced", command: streambusCommand("--set", noJoinDelay, "--set", "log.flush.policy=never")},
-	"ceiling-decompress":    {title: "ceiling that only decompresses", command: ceilingCommand("--decompress-only")},
-
-	sustainedSide:                      sustainedSubject(defaultWALFileBytes),
-	sustainedSmallSide:                 sustainedSubject(smallWALFileBytes),
-	sustainedSide + sampledSuffix:      sustainedSubject(defaultWALFileBytes, "--set", sampledValidation),
-	sustainedSmallSide + sampledSuffix: sustainedSubject(smallWALFileBytes, "--set", sampledValidation),
+	stockKafka:           {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + promptRetention + "\n" + noJoinDelay)},
+	stockSide:            {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
+	"ceiling-decompress": {title: "ceiling that only decompresses", command: ceilingCommand("--decompress-only")},
 
 	withSlowSyncs:  {title: "StreamBus with slow syncs", command: withSyncDelay(streambusCommand())},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},

@@ -104,7 +104,7 @@ func (s settings) targets(ctx context.Context, p plan) (err error) {
 	}
 	s.subjects = nil
 	for i, r := range chosen {
-		if s.before != "" || s.beforeOverrides.String() != "" {
+		if s.hasBaseline() {
 			r = besideEarlier(r)
 			chosen[i] = r
 		}
@@ -134,9 +134,6 @@ func (u *suite) run(ctx context.Context, rows []row) error {
 		if o.err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", r.name, o.err))
 			fmt.Fprintf(u.log, "%s: %v\n", r.name, o.err)
-		}
-		if u.results != "" {
-			failed = errors.Join(failed, saveResult(u.results, describeRun(u.settings), o))
 		}
 		if u.out != "-" {
 			failed = errors.Join(failed, u.writeTargets(outcomes))

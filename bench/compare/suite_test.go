@@ -29,7 +29,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	p.many, p.spread, p.rest, p.idle, p.quiet, p.warmUp = 50, 30, time.Millisecond, time.Millisecond, 20*time.Millisecond, 50*time.Millisecond
 	p.members = 5
 	needsTools := regexp.MustCompile("^(txn|stock|slow-sync|serial|overload)-")
-	needsFullSize := regexp.MustCompile("^(saturation|backlog|sustained)-") // like the interference rows, they fail without background work
+	needsFullSize := regexp.MustCompile("^(saturation|backlog)-") // like the interference rows, they fail without background work
 	rows := slices.DeleteFunc(allRows(), func(r row) bool {
 		return needsTools.MatchString(r.name) || needsFullSize.MatchString(r.name) || r.interference || r.sides[ours] == engineSide
 	})

@@ -31,12 +31,10 @@ type measured struct {
 	ratio [columns]bench.Quartiles // of StreamBus to that column, of the pairs
 	count [columns]int             // rounds
 	pairs [columns]int             // rounds of StreamBus and that column both
-	// toKafka has the ratios of a column to Kafka. Its Median is the ratio of the two medians, so that a reader can check it against them.
-	toKafka [columns]bench.Quartiles
 }
 
 func (o outcome) measured(name string) (m measured) {
-	var value, ratio, toKafka [columns][]float64
+	var value, ratio [columns][]float64
 	for _, pair := range o.pairs {
 		for c, v := range pair {
 			x, ok := v[name]
@@ -47,20 +45,11 @@ func (o outcome) measured(name string) (m measured) {
 			if own, ok := pair[ours][name]; ok && x > 0 {
 				ratio[c] = append(ratio[c], own/x)
 			}
-			if kafka := pair[theirs][name]; kafka > 0 {
-				toKafka[c] = append(toKafka[c], x/kafka)
-			}
 		}
 	}
 	for c := range columns {
 		m.value[c], m.ratio[c] = bench.QuartilesOf(value[c]), bench.QuartilesOf(ratio[c])
 		m.count[c], m.pairs[c] = len(value[c]), len(ratio[c])
-	}
-	for c := range columns {
-		if kafka := m.value[theirs].Median; kafka > 0 {
-			m.toKafka[c] = bench.QuartilesOf(toKafka[c])
-			m.toKafka[c].Median = m.value[c].Median / kafka
-		}
 	}
 	return m
 }

@@ -54,8 +54,8 @@ exec "$@"
 `
 )
 
-// Run creates a file system below parent, and runs the command line that command returns for its mount point. A small cloud disk takes half
-// the memory.
+// Run creates a file system below parent, and runs the command line that command returns for its mount point. A small cloud disk takes three
+// quarters of the memory.
 func (k Kind) Run(ctx context.Context, parent string, small bool, command func(mountPoint string) []string) (err error) {
 	if k != Journal && k != Cloud {
 		return fmt.Errorf("unknown disk %q (allowed: %s, %s)", k, Journal, Cloud)
@@ -84,7 +84,7 @@ func (k Kind) Run(ctx context.Context, parent string, small bool, command func(m
 	case k == Journal:
 		return cmd.Run()
 	case small:
-		return runWithServer(cmd, cloudBytes/2)
+		return runWithServer(cmd, cloudBytes*3/4)
 	}
 	return runWithServer(cmd, cloudBytes)
 }

@@ -76,27 +76,26 @@ func (t Topic) Tail(ctx context.Context, o Options, meter Meter) (Result, error)
 	return r, err
 }
 
-// poisson sends requests at random intervals until end. If a response delays the next request, that delay counts as its latency.
+// poisson sends requests at random intervals until end. Latency counts from when a request is due.
 func (p *producer) poisson(ctx context.Context, rate float64, end time.Time, timed bool) error {
 	for due := time.Now(); ; {
 		due = due.Add(time.Duration(p.random.ExpFloat64() / rate * float64(time.Second)))
 		if due.After(end) {
 			return nil
 		}
-		from := due
-		if wait := time.Until(due); wait > 0 {
+		wait := time.Until(due)
+		if wait > 0 {
 			env.Sleep(ctx, env.System().Clock, wait)
-			from = time.Now() // a late timer is not the broker's latency
 		}
 		s := untimed
 		if timed {
-			s = stamp(from.Sub(origin))
+			s = stamp(due.Sub(origin))
 		}
 		if err := p.send(p.nextPartition(), recordsPerKB+p.random.IntN(3*recordsPerKB+1), s); err != nil {
 			return err
 		}
 		if timed {
-			p.latencies = append(p.latencies, time.Since(from))
+			p.latencies = append(p.latencies, time.Since(due))
 		}
 	}
 }
