@@ -212,6 +212,10 @@ func (y *system) restart(ctx context.Context) error {
 	})()
 }
 
+// sortIdleTime is when an idle StreamBus has begun to sort the WAL files that were too few for a step. Only the fleet's many partitions
+// leave such files, and their sorting must not fall into the next system's round.
+const sortIdleTime = 12 * time.Second
+
 func runSteadyFleet(ctx context.Context, u *headlineRun, y *system, d time.Duration) (values, error) {
 	offsets, err := y.node.offsets(ctx, y.topic.name)
 	if err != nil {
@@ -221,7 +225,15 @@ func runSteadyFleet(ctx context.Context, u *headlineRun, y *system, d time.Durat
 	topic.Offsets = offsets.end
 	var used usage
 	meter := u.meter.forFleet(ctx, y.target(), &used)
-	latencies, err := topic.Tail(ctx, u.fleetOptions(d), func(work func() error) error { return meter(y.node.andSorting(ctx, work)) })
+	latencies, err := topic.Tail(ctx, u.fleetOptions(d), func(work func() error) error {
+		return meter(y.node.andSorting(ctx, func() error {
+			err := work()
+			if err != nil || y.name == onKafka {
+				return err
+			}
+			return pause(ctx, sortIdleTime)
+		}))
+	})
 	if err != nil {
 		return nil, err
 	}
