@@ -32,7 +32,7 @@ builds:
 
 archives:
   - formats: [tar.gz]
-    files: [LICENSE, README.md, docs/*.md, docs/upgrading/*.md, bench/results.md, admin/README.md, backup/README.md, broker/README.md, compat-tests/README.md, controller/README.md, diskless/README.md, iceberg/README.md, internal/resources/README.md, log/README.md, node/internal/auth/README.md, objstore/README.md, operator/README.md, partition/README.md, registry/README.md, security/audit/README.md, shares/README.md, telemetry/README.md, tier/README.md, admin/api/streambus/v1/*.proto, deploy/helm/streambus/values.yaml, deploy/helm/streambus/files/crds/*.yaml]
+    files: [LICENSE, README.md, docs/*.md, docs/upgrading/*.md, bench/results.md, admin/api/streambus/v1/*.proto, deploy/helm/streambus/values.yaml, deploy/helm/streambus/files/crds/*.yaml]
 
 checksum:
   name_template: checksums.txt

@@ -284,7 +284,7 @@ func (t *table) holds(got, want any) bool {
 	return string(a) == string(b)
 }
 
-// siblingName matches the names that iceberg/README.md states, and captures the field's.
+// siblingName matches the names that docs/iceberg-types.md states, and captures the field's.
 var siblingName = regexp.MustCompile(`^(?i:_(_kafka)|(.+?))__[a-z0-9_]+$`)
 
 // holdsMembers reports whether the columns and the members can be paired.
