@@ -19,11 +19,11 @@ import (
 // lost in an edit. A new row raises its number here.
 var rowCounts = map[string]int{"H": 16, "M": 11, "P": 10, "F": 12, "O": 10, "G": 16, "T": 10, "A": 19}
 
-// row is one requirement: "| id | requirement | evidence | status | tests |".
+// row is one requirement: "| id | requirement | evidence | test |".
 type row struct {
-	id, status string
-	tests      []string
-	line       int
+	id    string
+	tests []string
+	line  int
 }
 
 var (
@@ -53,14 +53,11 @@ func TestCompatibilityRowsAreThoseOfTheDesign(t *testing.T) {
 	}
 }
 
-func TestCompatibilityRowsThatAreDoneHaveTests(t *testing.T) {
+func TestCompatibilityRowsHaveTests(t *testing.T) {
 	tests := findTests(t, "..")
 	for _, r := range readRows(t) {
-		switch {
-		case r.status != "done" && r.status != "not yet":
-			t.Errorf("line %d: row %s has status %q, want done or not yet", r.line, r.id, r.status)
-		case r.status == "done" && len(r.tests) == 0:
-			t.Errorf("line %d: row %s is done, but no test holds it", r.line, r.id)
+		if len(r.tests) == 0 {
+			t.Errorf("line %d: row %s names no test", r.line, r.id)
 		}
 		for _, name := range r.tests {
 			if !tests[name] {
@@ -112,15 +109,13 @@ func readRows(t *testing.T) []row {
 			continue
 		}
 		cells := strings.Split(strings.Trim(line, "| "), " | ")
-		if len(cells) < 4 {
+		if len(cells) != 4 {
 			t.Errorf("line %d: row %s has %d cells", i+1, m[1], len(cells))
 			continue
 		}
-		r := row{id: m[1], status: strings.Trim(cells[3], "| "), line: i + 1}
-		if len(cells) > 4 {
-			for _, name := range namePattern.FindAllStringSubmatch(cells[4], -1) {
-				r.tests = append(r.tests, name[1])
-			}
+		r := row{id: m[1], line: i + 1}
+		for _, name := range namePattern.FindAllStringSubmatch(cells[3], -1) {
+			r.tests = append(r.tests, name[1])
 		}
 		rows = append(rows, r)
 	}
