@@ -3,8 +3,8 @@ package extension
 import "github.com/twmb/franz-go/pkg/kmsg"
 
 // Any request between nodes may arrive late, after its retry, or twice. This file has the rule that makes each one safe, for all
-// requests but those in table.go, whose rows have theirs in the field Late. Tests fail for a request without a rule, and generate
-// the tables of README.md. Write a rule as Markdown, and name what it does not cover.
+// requests but those in table.go, whose rows have theirs in the field Late. A test fails for a request without a rule.
+// Name what a rule does not cover. README.md explains tokens, arrival windows and relayed requests.
 
 // Rule says what a late or repeated copy of some requests can do.
 type Rule[Name any] struct {
@@ -15,20 +15,20 @@ type Rule[Name any] struct {
 const (
 	readOnly      = "Changes nothing."
 	refreshesKeys = "Fetches the current signing keys again."
-	fromClient    = "Comes from a client, so it is at most [relayed](#relayed-requests)."
+	fromClient    = "Comes from a client, so it is at most relayed."
 )
 
 // KafkaRules covers every API that a broker serves, because a gateway or the admin API can send any of them to another node.
 var KafkaRules = []Rule[kmsg.Key]{
 	{
 		[]kmsg.Key{kmsg.WriteTxnMarkers},
-		"Needs a current producer epoch and coordinator epoch. Under transaction version 1, it also needs the [transaction's token](#transaction-markers). " +
+		"Needs a current producer epoch and coordinator epoch. Under transaction version 1, it also needs the transaction's token. " +
 			"An operator's abort has none.",
 	},
 	{
 		[]kmsg.Key{kmsg.AddPartitionsToTxn},
 		"From a broker: adding needs the producer epoch, which every transaction of version 2 raises. Verifying changes only a token, " +
-			"and a marker cancels the verifications of its transaction. From a client: [relayed](#relayed-requests).",
+			"and a marker cancels the verifications of its transaction. From a client: relayed.",
 	},
 	{
 		[]kmsg.Key{kmsg.Fetch},
@@ -55,18 +55,18 @@ var KafkaRules = []Rule[kmsg.Key]{
 			kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupTopologyDescriptionUpdate, kmsg.OffsetCommit, kmsg.ShareFetch, kmsg.ShareAcknowledge,
 			kmsg.AddOffsetsToTxn, kmsg.TxnOffsetCommit,
 		},
-		"[Relayed](#relayed-requests). Kafka's member ids, generations, session epochs and producer epochs apply.",
+		"Relayed. Kafka's member ids, generations, session epochs and producer epochs apply.",
 	},
 	{
 		[]kmsg.Key{
 			kmsg.DeleteRecords, kmsg.DeleteGroups, kmsg.OffsetDelete, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets,
 			kmsg.InitProducerID, kmsg.EndTxn,
 		},
-		"[Relayed](#relayed-requests), with an arrival window.",
+		"Relayed, with an arrival window.",
 	},
 	{
 		[]kmsg.Key{kmsg.AlterReplicaLogDirs, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry},
-		"[Relayed](#relayed-requests), without a condition.",
+		"Relayed, without a condition.",
 	},
 	{
 		[]kmsg.Key{
@@ -75,8 +75,8 @@ var KafkaRules = []Rule[kmsg.Key]{
 			kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.UpdateFeatures, kmsg.UnregisterBroker,
 			kmsg.UnregisterController, kmsg.AddRaftVoter, kmsg.RemoveRaftVoter,
 		},
-		"The receiving broker, or gateway, submits a [controller command](#controller-commands). From the admin API, the request is first " +
-			"[relayed](#relayed-requests).",
+		"The receiving broker, or gateway, submits a controller command. From the admin API, the request is first " +
+			"relayed.",
 	},
 	{
 		[]kmsg.Key{kmsg.Metadata, kmsg.FindCoordinator},
@@ -128,7 +128,7 @@ var CommandRules = []Rule[string]{
 
 // QuorumRules covers the requests and notifications in controller/quorum/frame.go, by the names of their constants.
 var QuorumRules = []Rule[string]{
-	{[]string{"reqTimedCommand"}, "Carries a [controller command](#controller-commands)."},
+	{[]string{"reqTimedCommand"}, "Carries a controller command."},
 	{[]string{"reqCommand"}, "The same to or from release 0.5.0 or earlier, without an arrival window."},
 	{
 		[]string{"reqJoin", "reqJoinOrFollow"},

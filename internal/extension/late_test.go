@@ -1,19 +1,14 @@
 package extension
 
 import (
-	"flag"
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-var update = flag.Bool("update", false, "rewrite the tables of README.md")
 
 const root = "../../"
 
@@ -67,44 +62,5 @@ func TestEveryRequestHasARuleForLateCopies(t *testing.T) {
 		if s.Late == "" {
 			t.Errorf("the service %s has no rule", s.Name)
 		}
-	}
-}
-
-func ruleTable[Name any](title string, rules []Rule[Name], name func(Name) string) string {
-	text := fmt.Sprintf("\n### %s\n| Request | A late or repeated copy |\n|---|---|\n", title)
-	for _, rule := range rules {
-		var names []string
-		for _, request := range rule.Requests {
-			names = append(names, name(request))
-		}
-		text += fmt.Sprintf("| %s | %s |\n", strings.Join(names, ", "), rule.Late)
-	}
-	return text
-}
-
-func TestManualListsTheRules(t *testing.T) {
-	const page, marker = "README.md", "<!-- go test ./internal/extension -update generates the rest of this page. -->\n"
-	var calls, services []Rule[string]
-	for _, c := range Calls {
-		calls = append(calls, Rule[string]{[]string{c.Name}, c.Late})
-	}
-	for _, s := range Services {
-		services = append(services, Rule[string]{[]string{s.Name}, s.Late})
-	}
-	plain := func(name string) string { return name }
-	want := ruleTable("Kafka requests", KafkaRules, kmsg.Key.Name) + ruleTable("Commands", CommandRules, plain) +
-		ruleTable("Quorum requests", QuorumRules, plain) + ruleTable("Private calls", calls, plain) +
-		ruleTable("Link operations", LinkRules, plain) + ruleTable("Services", services, plain)
-	text, err := os.ReadFile(page)
-	head, got, found := strings.Cut(string(text), marker)
-	switch {
-	case err != nil || !found:
-		t.Fatalf("%s lacks its marker: %v", page, err)
-	case *update:
-		if err := os.WriteFile(page, []byte(head+marker+want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	case got != want:
-		t.Errorf("%s is outdated: run go test ./internal/extension -update", page)
 	}
 }

@@ -52,7 +52,7 @@ var (
 		Name: "link", API: kmsg.DescribeCluster, Tag: 10030, MaxRequestBytes: 100 << 20,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("this cluster does not support links: it is Apache Kafka, or an older release of StreamBus"),
-		Late:           "See [link operations](#link-operations).",
+		Late:           "See LinkRules.",
 	}
 	// Health carries a health.Request. A node's own status is not filtered by ACLs, so it needs CLUSTER_ACTION. The production
 	// checklist reveals broker configs, so it needs DESCRIBE_CONFIGS besides DESCRIBE.
