@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -137,6 +138,22 @@ func TestLinksAndAnchorsResolve(t *testing.T) {
 				t.Errorf("%s links to %s, which does not exist", page, m[1])
 			} else if m[2] != "" && !hasAnchor(read(t, target), m[2]) {
 				t.Errorf("%s links to %s#%s, which matches no heading", page, m[1], m[2])
+			}
+		}
+	}
+}
+
+// packageReadme matches a link to a page for contributors. The benchmarks and the examples are for users too.
+var packageReadme = regexp.MustCompile(`\]\((?:\.\./)+([a-z][^)#]*)/README\.md`)
+
+func TestUserPagesNeedNoPackageReadme(t *testing.T) {
+	for _, page := range glob(t, "*.md", "upgrading/*.md") {
+		if page == "README.md" || slices.Contains(codeGuides, page) {
+			continue
+		}
+		for _, m := range packageReadme.FindAllStringSubmatch(read(t, page), -1) {
+			if m[1] != "bench" && !strings.HasPrefix(m[1], "examples/") {
+				t.Errorf("%s links to %s/README.md: give the fact in place", page, m[1])
 			}
 		}
 	}
