@@ -17,9 +17,9 @@ import (
 // threeNodes, as the suffix of a subject's name, selects a cluster of three such brokers, each also a controller.
 const threeNodes = "-x3"
 
-// startCluster starts a cluster and returns its first node, which owns the others.
-func (subject subject) startCluster(ctx context.Context, s settings) (*running, error) {
-	places, err := clusterPlaces(s.dir, s.dir, s.dir)
+// startCluster starts a node below each of the directories, and returns the first node, which owns the others.
+func (subject subject) startCluster(ctx context.Context, s settings, dirs ...string) (*running, error) {
+	places, err := clusterPlaces(dirs...)
 	if err != nil {
 		return nil, err
 	}
@@ -78,11 +78,12 @@ func (r *running) awaitPeers(ctx context.Context) error {
 	})
 }
 
-// pids are the processes of the broker and its peers.
-func (r *running) pids() []int {
-	pids := []int{r.pid()}
-	for _, peer := range r.peers {
-		pids = append(pids, peer.pid())
+// nodes are the broker and its peers.
+func (r *running) nodes() []*running { return append([]*running{r}, r.peers...) }
+
+func (r *running) pids() (pids []int) {
+	for _, n := range r.nodes() {
+		pids = append(pids, n.pid())
 	}
 	return pids
 }

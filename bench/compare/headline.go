@@ -1,8 +1,8 @@
 package main
 
-// The headline: Kafka and StreamBus's flush policies in a steady state. Each system is one node with its own disk, and keeps one topic at
-// its retention limit, so that a round pays for as much deletion and sorting as its records cause. The systems take turns in the rounds of
-// one load after the other. headline_loads.go has the loads, and headline_report.go the tables.
+// The headline: Kafka and StreamBus's flush policies in a steady state. Each system (headline_system.go) keeps one topic at its retention
+// limit, so that a round pays for as much deletion and sorting as its records cause. The systems take turns in the rounds of one load after
+// the other. headline_loads.go has the loads, and headline_report.go the tables.
 
 import (
 	"context"
@@ -12,10 +12,8 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/streambus/streambus/bench"
 	"github.com/streambus/streambus/bench/internal/kafkajars"
 )
 
@@ -41,6 +39,7 @@ type headlinePlan struct {
 	retention      int64
 	producer       []string // properties
 	availability   string   // binary
+	racks          int
 	nodeDirs       []string
 }
 
@@ -48,10 +47,11 @@ func (h *headlinePlan) addFlags() {
 	flag.StringVar(&h.loads, "headline", "", "measure these comma-separated loads in a steady state, of "+strings.Join(loadNames(), ", ")+"; default stands for "+defaultLoads)
 	flag.StringVar(&h.systems, "systems", strings.Join(publishedSystems, ","), "-headline: comma-separated, of kafka, never, adaptive, always")
 	flag.BoolVar(&h.noise, "noise", false, "-headline: add a second StreamBus under always, and report the difference as the noise")
-	flag.Int64Var(&h.retention, "retention", 384<<20, "-headline: the bytes that the topic of the Java clients retains")
+	flag.Int64Var(&h.retention, "retention", 256<<20, "-headline: the bytes that the topic of the Java clients retains")
 	flag.Func("producer", "-headline: a property `NAME=VALUE` of the Java producer; repeatable", appendAssignment(&h.producer))
 	flag.StringVar(&h.availability, "availability", "bin/availability", "-headline: the binary that measures the failover")
-	flag.Func("node-dir", "-headline: a `directory` for one system, instead of -dir; repeatable", func(dir string) error {
+	flag.IntVar(&h.racks, "racks", 3, "-headline: the racks, nodes and replicas of each system; with fewer than 3, adaptive behaves as always")
+	flag.Func("node-dir", "-headline: a `directory` for one rack, instead of -dir; repeatable", func(dir string) error {
 		h.nodeDirs = append(h.nodeDirs, dir)
 		return nil
 	})
@@ -80,69 +80,20 @@ func (h headlinePlan) choose(s settings) (loads []steadyLoad, systems []string, 
 	if h.noise {
 		systems = append(systems, onTwin)
 	}
-	if s.rounds < 1 || s.duration < time.Millisecond || h.retention < 1 || s.results == "" {
-		return nil, nil, errors.New("-headline needs -results, and positive values of -rounds, -duration and -retention")
+	if s.rounds < 1 || h.racks < 1 || s.duration < time.Millisecond || h.retention < 1 || s.results == "" {
+		return nil, nil, errors.New("-headline needs -results, and positive values of -rounds, -racks, -duration and -retention")
 	}
 	return slices.DeleteFunc(steadyLoads(), func(l steadyLoad) bool { return !slices.Contains(names, l.name) }), systems, nil
 }
 
 func (h headlinePlan) conditions(s settings) string {
 	s.dir = h.nodeDirs[0]
-	text := fmt.Sprintf("Medians of %s of %s beside Apache Kafka %s, with %d MiB retained in %d partitions.\n%s",
-		count(s.rounds, "round"), s.duration, kafkaVersion, h.retention>>20, stockPartitions, describeRun(s))
+	text := fmt.Sprintf("Medians of %s of %s beside Apache Kafka %s, on %s with as many racks and replicas, and %d MiB retained in %d partitions.\n%s",
+		count(s.rounds, "round"), s.duration, kafkaVersion, count(h.racks, "node"), h.retention>>20, stockPartitions, describeRun(s))
 	if len(h.producer) > 0 {
 		text += " The producer ran with `" + strings.Join(h.producer, " ") + "`."
 	}
 	return text
-}
-
-// system is a column of the headline.
-type system struct {
-	name     string
-	settings settings // with its binary, overrides and directory
-	node     *running // nil until a load needs it, and after a failure
-	topic    retainedTopic
-	warm     bool
-}
-
-func (y *system) policy() string {
-	return strings.TrimSuffix(strings.TrimPrefix(y.name, earlier), twinSuffix)
-}
-
-func (y *system) subject() subject {
-	if y.name == onKafka {
-		return measures[stockKafka]
-	}
-	return subject{command: streambusCommand("--set", promptRetention, "--set", "log.flush.policy="+y.policy())}
-}
-
-func (y *system) target() bench.Target { return y.node.target(y.topic.name, y.topic.partitions) }
-
-// prepare starts the node if necessary, and replaces its topic unless that is the given one.
-func (y *system) prepare(ctx context.Context, topic retainedTopic) (err error) {
-	if y.node == nil {
-		y.node, err = y.settings.startNew(ctx, y.subject())
-	}
-	if err != nil || topic == y.topic {
-		return err
-	}
-	if y.topic.name != "" {
-		err = bench.DeleteTopic(ctx, y.target())
-	}
-	if err != nil {
-		return err
-	}
-	y.topic = topic
-	_, err = y.node.load(ctx, topic.name, topic.partitions, topic.fill)
-	return err
-}
-
-func (y *system) stop(failed bool) (err error) {
-	if y.node != nil {
-		err = y.node.stop(failed)
-	}
-	*y = system{name: y.name, settings: y.settings}
-	return err
 }
 
 type headlineRun struct {
@@ -159,10 +110,10 @@ func (s settings) headline(ctx context.Context, h headlinePlan, p plan) (err err
 		return err
 	}
 	if len(h.nodeDirs) == 0 {
-		h.nodeDirs = slices.Repeat([]string{s.dir}, len(systems))
+		h.nodeDirs = slices.Repeat([]string{s.dir}, h.racks)
 	}
-	if len(h.nodeDirs) != len(systems) {
-		return fmt.Errorf("-node-dir must be given for none or for each of %s", strings.Join(systems, ", "))
+	if len(h.nodeDirs) != h.racks {
+		return errors.New("-node-dir must be given for each rack or for none")
 	}
 	// The binary is not installed, so that its memory is what `make run` shows.
 	s.subjects = []string{"streambus"}
@@ -179,10 +130,10 @@ func (s settings) headline(ctx context.Context, h headlinePlan, p plan) (err err
 	if err != nil {
 		return err
 	}
-	for i, name := range systems {
-		y := &system{name: name}
+	for _, name := range systems {
+		y := &system{name: name, disks: h.nodeDirs}
 		y.settings, _ = s.forSide(name)
-		y.settings.dir = h.nodeDirs[i]
+		y.settings.dir = h.nodeDirs[0]
 		u.all = append(u.all, y)
 	}
 	for _, l := range loads {
@@ -235,7 +186,10 @@ func (u *headlineRun) measureLoad(ctx context.Context, l steadyLoad) (err error)
 			if result.Failures[y.name] != "" || ctx.Err() != nil {
 				continue
 			}
-			u.logf("%s, round %d of %d: %s%s", l.name, i+1, rounds, y.name, y.describeNode())
+			u.logf("%s, round %d of %d: %s", l.name, i+1, rounds, y.name)
+			if l.traceable {
+				fmt.Fprintln(u.log, "  to trace it:", y.tailCommand())
+			}
 			v, cause := u.measureRound(ctx, l, y)
 			if cause == nil {
 				result.Rounds[y.name] = append(result.Rounds[y.name], v)
@@ -249,17 +203,7 @@ func (u *headlineRun) measureLoad(ctx context.Context, l steadyLoad) (err error)
 	return errors.Join(err, u.saved.save(u.results), result.check(l))
 }
 
-func (y *system) describeNode() string {
-	switch {
-	case y.node == nil:
-		return ""
-	case y.name == onKafka:
-		return fmt.Sprintf(", pid %d", y.node.pid())
-	}
-	return fmt.Sprintf(", pid %d, admin http://%s", y.node.pid(), y.node.place.address(2))
-}
-
-// prepareAll returns an error for each system. They have a disk each, so they are filled at the same time.
+// prepareAll returns an error for each system.
 func (u *headlineRun) prepareAll(ctx context.Context, l steadyLoad) []error {
 	errs := make([]error, len(u.all))
 	if l.ownCluster {
@@ -269,15 +213,9 @@ func (u *headlineRun) prepareAll(ctx context.Context, l steadyLoad) []error {
 	u.logf("%s: preparing the nodes", l.name)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	var topic retainedTopic
-	if l.topic != nil {
-		topic = l.topic(u.retention)
-	}
-	var preparing sync.WaitGroup
 	for i, y := range u.all {
-		preparing.Go(func() { errs[i] = y.prepare(ctx, topic) })
+		errs[i] = y.prepare(ctx, l.topic(u.retention))
 	}
-	preparing.Wait()
 	return errs
 }
 
@@ -312,7 +250,7 @@ func (u *headlineRun) measureRound(ctx context.Context, l steadyLoad, y *system)
 		u.meter.profiles = u.perfDir + "/" + l.name + "-" + y.name
 	}
 	defer func() { u.meter = meter{} }()
-	load := func() (values, error) { return l.run(ctx, u, y, u.duration) }
+	load := func() (values, error) { return l.run(ctx, u, y, u.duration/time.Duration(max(l.shortened, 1))) }
 	if l.turnsOver {
 		v, err = y.node.withBackgroundWork(ctx, y.topic.name, load)
 	} else {

@@ -34,21 +34,23 @@ type steadyRun func(context.Context, *headlineRun, *system, time.Duration) (valu
 
 type steadyLoad struct {
 	name       string
-	topic      func(retention int64) retainedTopic // nil: none
+	topic      func(retention int64) retainedTopic // nil with ownCluster
 	run        steadyRun
 	turnsOver  bool // it writes so much that retention and sorting must run in most rounds
+	traceable  bool // its latency is worth tracing
+	shortened  int  // divides the duration of its rounds
 	once       bool // it has one round and no warm-up
 	ownCluster bool // it runs without the systems' nodes
 }
 
-// steadyLoads returns the loads in the order in which they run. Idle memory needs new nodes. The waiting producer's many requests warm the
+// steadyLoads returns the loads in the order in which they run. The waiting producer's many requests warm the
 // JVMs up. The replay reads what the stream has left, and follows the other loads of its topic because it restarts StreamBus.
 func steadyLoads() []steadyLoad {
 	plain := stockTopic("none")
 	loads := []steadyLoad{
-		{name: "idle", run: runIdle, once: true},
-		{name: "wait", topic: plain, run: runProducer(stockWait, "linger.ms=0")},
-		{name: "latency", topic: plain, run: runProducer(stockPaced), turnsOver: true},
+		{name: "idle", run: runIdle, once: true, ownCluster: true},
+		{name: "wait", topic: plain, run: runProducer(stockWait, "linger.ms=0"), shortened: 3},
+		{name: "latency", topic: plain, run: runProducer(stockPaced), turnsOver: true, traceable: true},
 		{name: "stream", topic: plain, run: runProducer(stockStream), turnsOver: true},
 		{name: "consume", topic: plain, run: runConsumer},
 		{name: "replay", topic: plain, run: runColdReplay},
@@ -58,9 +60,9 @@ func steadyLoads() []steadyLoad {
 			steadyLoad{name: "stream-" + codec, topic: stockTopic(codec), run: runProducer(stockStream, "compression.type="+codec), turnsOver: true},
 			steadyLoad{name: "consume-" + codec, topic: stockTopic(codec), run: runConsumer})
 	}
-	fleet := retainedTopic{"fleet", fleetPartitions, 512 << 10, "none"} // a consumer that lags by 15 s would lose records
+	fleet := retainedTopic{"fleet", fleetPartitions, 512 << 10, "none", true} // a consumer that lags by 15 s would lose records
 	return append(loads,
-		steadyLoad{name: "fleet", topic: func(int64) retainedTopic { return fleet }, run: runSteadyFleet, turnsOver: true},
+		steadyLoad{name: "fleet", topic: func(int64) retainedTopic { return fleet }, run: runSteadyFleet, turnsOver: true, traceable: true},
 		steadyLoad{name: "failover", run: runFailover, once: true, ownCluster: true})
 }
 
@@ -76,11 +78,12 @@ type retainedTopic struct {
 	partitions int32
 	retained   int64  // bytes per partition
 	codec      string // of the records with which it is filled
+	oneLeader  bool   // for clients that connect to one broker
 }
 
 func stockTopic(codec string) func(int64) retainedTopic {
 	return func(retention int64) retainedTopic {
-		return retainedTopic{"events-" + codec, stockPartitions, retention / stockPartitions, codec}
+		return retainedTopic{"events-" + codec, stockPartitions, retention / stockPartitions, codec, false}
 	}
 }
 
@@ -98,12 +101,22 @@ func (s retainedTopic) fill(ctx context.Context, t bench.Target) (*bench.Result,
 	return bench.Produce(ctx, o)
 }
 
-func runIdle(ctx context.Context, _ *headlineRun, y *system, d time.Duration) (values, error) {
-	err := pause(ctx, min(d, 10*time.Second)-time.Since(y.node.started))
+// runIdle starts one empty node with the default properties, as `make run` does.
+func runIdle(ctx context.Context, _ *headlineRun, y *system, d time.Duration) (_ values, err error) {
+	alone := subjects[onKafka]
+	if y.name != onKafka {
+		alone = subject{command: streambusCommand("--set", "log.flush.policy="+y.policy())}
+	}
+	node, err := y.settings.startNew(ctx, alone)
 	if err != nil {
 		return nil, err
 	}
-	memory, err := bench.Memory(y.node.pid())
+	defer func() { err = errors.Join(err, node.stop(err != nil)) }()
+	err = pause(ctx, min(d, 5*time.Second))
+	if err != nil {
+		return nil, err
+	}
+	memory, err := bench.Memory(node.pid())
 	return values{residentMB: mb(memory.RSS)}, err
 }
 
@@ -120,8 +133,7 @@ func runProducer(load stockLoad, properties ...string) steadyRun {
 			if err != nil {
 				return err
 			}
-			memory, err := bench.Memory(y.node.pid())
-			v[residentMB] = mb(memory.RSS)
+			v[residentMB], err = y.meanResidentMB()
 			return err
 		}))
 		if err != nil {
@@ -161,13 +173,15 @@ func runColdReplay(ctx context.Context, u *headlineRun, y *system, d time.Durati
 		return nil, fmt.Errorf("restart: %w", err)
 	}
 	syscall.Sync()
-	err = dropCaches(filepath.Join(y.node.place.dir, "data"))
+	for _, n := range y.node.nodes() {
+		err = errors.Join(err, dropCaches(filepath.Join(n.place.dir, "data")))
+	}
 	if err != nil {
 		return nil, err
 	}
-	before, beforeErr := diskReadBytes(y.node.pid())
+	before, beforeErr := diskReadBytes(y.node.pids())
 	v, err = runConsumer(ctx, u, y, 0)
-	after, afterErr := diskReadBytes(y.node.pid())
+	after, afterErr := diskReadBytes(y.node.pids())
 	err = errors.Join(err, beforeErr, afterErr)
 	if err != nil {
 		return nil, err
@@ -179,37 +193,21 @@ func runColdReplay(ctx context.Context, u *headlineRun, y *system, d time.Durati
 	return v, nil
 }
 
-func diskReadBytes(pid int) (bytes int64, err error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
-	if err != nil {
-		return 0, err
+func diskReadBytes(pids []int) (total int64, _ error) {
+	for _, pid := range pids {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+		if err != nil {
+			return 0, err
+		}
+		_, rest, _ := strings.Cut(string(text), "read_bytes:")
+		var bytes int64
+		_, err = fmt.Sscan(rest, &bytes)
+		if err != nil {
+			return 0, err
+		}
+		total += bytes
 	}
-	_, rest, _ := strings.Cut(string(text), "read_bytes:")
-	_, err = fmt.Sscan(rest, &bytes)
-	return bytes, err
-}
-
-// restart shuts the node down, and returns when it serves its topic again and has nothing to sort.
-func (y *system) restart(ctx context.Context) error {
-	err := y.node.cmd.Process.Signal(syscall.SIGTERM)
-	if err != nil {
-		return err
-	}
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-y.node.ended:
-	}
-	err = y.node.exec(ctx, y.subject().command(y.settings, y.node.place))
-	if err != nil {
-		return err
-	}
-	return y.node.andSorting(ctx, func() error {
-		return until(ctx, func() (bool, error) {
-			_, err := y.node.offsets(ctx, y.topic.name)
-			return err == nil, nil
-		})
-	})()
+	return total, nil
 }
 
 // sortIdleTime is when an idle StreamBus has begun to sort the WAL files that were too few for a step. Only the fleet's many partitions
@@ -342,7 +340,12 @@ func (r *running) andSorting(ctx context.Context, load func() error) func() erro
 		if err := load(); err != nil || r.isKafka() {
 			return err
 		}
-		return r.awaitSorting(ctx)
+		for _, n := range r.nodes() {
+			if err := n.awaitSorting(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 }
 

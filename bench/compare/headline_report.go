@@ -38,9 +38,9 @@ var headlineRows = []headlineRow{
 	{"A producer that waits, records/s", "wait", recordsSec},
 	{"p99 at 10,000 records/s, ms", "latency", p99},
 	{"Cold replay, records/s", "replay", recordsSec},
-	{"CPU per record, µs", "stream", cpuRecord},
-	{"Memory when idle, MB", "idle", residentMB},
-	{"Memory under load, MB", "stream", residentMB},
+	{"CPU per record on all nodes, µs", "stream", cpuRecord},
+	{"Memory of an empty node, MB", "idle", residentMB},
+	{"Memory of a node under load, MB", "stream", residentMB},
 	{"Failover, s", "failover", failoverSeconds},
 }
 

@@ -137,7 +137,7 @@ func main() {
 	}
 }
 
-// runOnDisk runs this program again, with a new file system as its directory. For -headline that repeats until each system has one.
+// runOnDisk runs this program again, with a new file system as its directory. For -headline that repeats until each rack has one.
 func (s settings) runOnDisk(ctx context.Context, kind disk.Kind, h headlinePlan) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -151,11 +151,7 @@ func (s settings) runOnDisk(ctx context.Context, kind disk.Kind, h headlinePlan)
 	if h.loads == "" {
 		return kind.Run(ctx, s.dir, false, func(mountPoint string) []string { return append(command, "-disk=", "-dir="+mountPoint) })
 	}
-	_, systems, err := h.choose(s)
-	if err != nil {
-		return err
-	}
-	if len(h.nodeDirs)+1 >= len(systems) {
+	if len(h.nodeDirs)+1 >= h.racks {
 		command = append(command, "-disk=")
 	}
 	return kind.Run(ctx, s.dir, true, func(mountPoint string) []string { return append(command, "-node-dir="+mountPoint) })

@@ -201,7 +201,7 @@ func (s settings) start(ctx context.Context, name string) (*running, error) {
 		return nil, fmt.Errorf("unknown subject %q", name)
 	}
 	if isCluster {
-		return subject.startCluster(ctx, s)
+		return subject.startCluster(ctx, s, s.dir, s.dir, s.dir)
 	}
 	r, err := s.startNew(ctx, subject)
 	if err == nil && isSecure(name) {
