@@ -15,9 +15,6 @@ func startNode(ctx context.Context, cfg *config.Config, logger *slog.Logger) (se
 	if err != nil {
 		return nil, err
 	}
-	if err := env.ReleaseCode(); err != nil {
-		logger.Debug("cannot release memory used by startup code", "error", err)
-	}
 	go env.UseHugePages(ctx)
 	return n, nil
 }

@@ -42,9 +42,6 @@ func diskUsage(dir string) (free, total uint64, err error) {
 
 const setLock = syscall.F_SETLK
 
-// ReleaseCode does nothing on this system.
-func ReleaseCode() error { return nil }
-
 // UseHugePages does nothing on this system.
 func UseHugePages(context.Context) {}
 
