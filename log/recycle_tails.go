@@ -22,8 +22,9 @@ import (
 const (
 	// All tails together have at most the size of maxTailFiles files.
 	maxTailFiles = 3
-	// A tail below this fraction of a file is not worth keeping.
-	minTailFraction = 16
+	// A tail below this fraction of a file is not worth keeping. The next user's syncs wait for the journal in the trimmed part, so a larger
+	// fraction would decide the producers' p99.
+	minTailFraction = 256
 )
 
 // tail describes the bytes after the end of a sealed WAL file.
