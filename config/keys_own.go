@@ -79,7 +79,7 @@ var ownKeys = []Key{
 	{Name: "log.diskless.enable", Type: Boolean, Default: "false", Meaning: Own,
 		Doc: "Give diskless.enable=true to the topics that clients create, except internal and compacted ones. Existing topics do not change."},
 	{Name: "log.flush.pacing.enable", Type: Boolean, Default: "true", Meaning: Own,
-		Doc: "While the processors or the disk are near their limit, delay frequent small syncs by up to 1 ms, so that more requests share each."},
+		Doc: "Let a follower send its next fetch only after its sync, while the processors are near their limit or earlier fetches have returned nothing."},
 	{Name: "log.flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "adaptive", "interval", "never"}, Update: ClusterWide, Meaning: Own,
 		Doc: "Default of flush.policy, which decides whether acknowledgements wait for syncs."},
 	{Name: "log.format", Type: String, Default: "text", Valid: oneOf{"text", "json"}, Meaning: Own,

@@ -15,10 +15,17 @@ func TestTheSyncerDoesNotWaitForAppendsWhenASealWaitsForIt(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushAlways })
 		l := mustLog(t, e, topic(1, 0))
-		w.fault.Set(env.FaultHooks{SyncData: func(string) error { w.clock.Advance(3 * time.Millisecond); return nil }})
+		mustAppend(t, l, spec{})
+		synctest.Wait()
+		w.fault.Set(env.FaultHooks{SyncData: func(string) error { w.clock.Advance(time.Millisecond); return nil }})
 		flushedTo := func(end offset) func() bool { return func() bool { return l.Ends().Flushed >= end } }
-		first := mustAppend(t, l, spec{size: 2 * minGatherBytes})
+		for range minGatherAppends { // they share the sync of the next one
+			_, err := l.Append(Append{Data: spec{}.batch(t), Unawaited: true})
+			must(t, err)
+		}
+		first := mustAppend(t, l, spec{size: 8 << 10})
 		testwait.Idle(t, "the first is flushed", flushedTo(first.Last+1))
+		synctest.Wait()
 		timers := w.clock.Pending()
 		second := mustAppend(t, l, spec{size: 10}) // less than the last sync made durable: the syncer waits for more
 		testwait.Idle(t, "the syncer waits for more appends", func() bool { return w.clock.Pending() > timers })
@@ -29,5 +36,18 @@ func TestTheSyncerDoesNotWaitForAppendsWhenASealWaitsForIt(t *testing.T) {
 		go func() { sealed <- e.sealActive() }()
 		testwait.Idle(t, "the seal ends although no time passes", func() bool { return len(sealed) == 1 })
 		must(t, <-sealed)
+	})
+}
+
+// The clock advances only during a sync, so a syncer that waits for more appends never flushes.
+func TestTheSyncerDoesNotWaitAfterTheLargerBatchOfOneProducer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		l := mustLog(t, w.open(func(o *Options) { o.FlushPolicy = FlushAlways }), topic(1, 0))
+		w.fault.Set(env.FaultHooks{SyncData: func(string) error { w.clock.Advance(time.Millisecond); return nil }})
+		for _, size := range []int{16_000, 16_000, 15_000} {
+			appended := mustAppend(t, l, spec{size: size})
+			testwait.Idle(t, "the flush", func() bool { return l.Ends().Flushed > appended.Last })
+		}
 	})
 }

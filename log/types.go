@@ -117,8 +117,7 @@ type Options struct {
 	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
 	// An eighth of that number, and at least 32 files, stay open between reads.
 	MaxReadFiles int
-	// PaceSyncs delays frequent, small syncs by up to 1 ms if producers do not depend on them, while the disk or the
-	// processors are near their limit.
+	// Deprecated: PaceSyncs has no effect.
 	PaceSyncs bool
 	// CPUBusy reports whether the processors are near their limit. Background work then yields more. It is called at each
 	// MaintenanceInterval, and may be nil.

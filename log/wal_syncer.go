@@ -18,8 +18,7 @@ import (
 //
 // Each iteration of loop does the following:
 //
-//  1. It waits for a request, and then possibly a little longer so that more appends share the sync (gatherAppends,
-//     pace).
+//  1. It waits for a request, and then possibly a little longer so that more appends share the sync (gatherAppends).
 //  2. It writes the appends that Log.LeaveForSync has left in the queue.
 //  3. Under its lock, it takes the list of dirty logs and reads writer.publishedEnd as the target.
 //  4. It syncs the files without the lock (sync). A failed sync fails the engine and is never retried, because the
@@ -64,9 +63,8 @@ type syncer struct {
 	timer          env.Timer     // of requestWithin
 	due            time.Time     // when the timer fires
 	writeBackDue   atomic.Bool   // the timer of writeBackSoon is running
+	lastAppends    int64         // between the starts of the last two syncs
 	appendsBefore  int64         // the count of appends when the last sync began
-	pacer          pacer
-	hurry          chan struct{} // ends the wait of a paced sync
 	closed         bool
 }
 
@@ -81,7 +79,6 @@ type dirtyLog struct {
 func (s *syncer) init() {
 	s.idle.L, s.cond.L, s.done.L = &s.mu, &s.mu, &s.mu
 	s.dirtyListID = 1
-	s.hurry = make(chan struct{}, 1)
 }
 
 // syncedPosition returns the position up to which everything is durable.
@@ -142,38 +139,6 @@ func (s *syncer) signal() {
 		return
 	}
 	s.cond.Signal()
-	if s.pacer.paced && s.urgent() {
-		select {
-		case s.hurry <- struct{}{}:
-		default:
-		}
-	}
-}
-
-func (s *syncer) newAppends() int64 { return s.e.counts.appends.Load() - s.appendsBefore }
-
-// urgent reports whether the next sync must not be paced. The lock is held.
-func (s *syncer) urgent() bool {
-	return s.newAppends() >= maxPacedAppends || s.unsynced >= maxPacedBytes || s.waiters > 0 || s.closed || s.e.Failed() != nil
-}
-
-// pace waits for the pacer's delay, without waking up for each append. The lock is held. Like gatherAppends, it
-// requires the clock to advance.
-func (s *syncer) pace() {
-	delay := s.pacer.delay(s.e.env.Clock.Now())
-	if delay <= 0 {
-		return
-	}
-	timer := s.e.env.Clock.NewTimer(delay)
-	defer timer.Stop()
-	for due := false; !due && !s.urgent(); s.mu.Lock() {
-		s.mu.Unlock()
-		select {
-		case <-timer.C():
-			due = true
-		case <-s.hurry:
-		}
-	}
 }
 
 // writeBack makes the syncer start the kernel's write-back, or flush the ring. Neither makes data durable.
@@ -327,11 +292,7 @@ func (s *syncer) syncOnce(spare []dirtyLog) ([]dirtyLog, position) {
 		s.mu.Lock()
 		return spare, 0
 	}
-	if s.pacer.paced {
-		s.pace()
-	} else {
-		s.gatherAppends()
-	}
+	s.gatherAppends()
 	if s.mustWriteQueue {
 		s.mustWriteQueue = false
 		s.mu.Unlock()
@@ -344,25 +305,25 @@ func (s *syncer) syncOnce(spare []dirtyLog) ([]dirtyLog, position) {
 	logs, files := s.logs, slices.Clone(s.files)
 	s.logs = spare
 	s.dirtyListID++
-	appends, bytes, deferred := s.newAppends(), s.unsynced, s.deferred
+	bytes, deferred := s.unsynced, s.deferred
 	s.deferred = 0
-	s.appendsBefore += appends
+	s.lastAppends = s.e.counts.appends.Load() - s.appendsBefore
+	s.appendsBefore += s.lastAppends
 	target := position(s.e.write.publishedEnd.Load())
 	s.mu.Unlock()
 	if err := s.e.Syncs.syncAndMeasure(files); err != nil {
 		s.e.fail(err)
 		logs, target = nil, 0
 	} else {
-		s.completeSync(target, appends, bytes, deferred)
+		s.completeSync(target, bytes, deferred)
 	}
 	s.mu.Lock()
 	return logs, target
 }
 
 const (
-	// A sync of less than minGatherBytes has probably served a single producer, so waiting for more appends would not
-	// help.
-	minGatherBytes = 4 << 10
+	// A sync of fewer than minGatherAppends has served so few producers that the syncer would often wait in vain.
+	minGatherAppends = 8
 	// The time of a sync of more than maxGatherBytes is dominated by its data, so waiting for more appends would save
 	// nothing.
 	maxGatherBytes = 256 << 10
@@ -383,7 +344,7 @@ const (
 //
 //   - No FlushAlways data has arrived, so the sync was requested for another reason.
 //   - Enough bytes have arrived already.
-//   - Recent syncs were large (maxGatherBytes), served one producer (minGatherBytes) or were very fast (minGather).
+//   - Recent syncs were large (maxGatherBytes), served few producers (minGatherAppends) or were very fast (minGather).
 //   - A goroutine is blocked in wait, for example the sealer. Further appends may depend on its progress.
 //
 // A sync may therefore require the clock to advance. A test with a fake clock must advance it on a goroutine that does
@@ -392,7 +353,7 @@ func (s *syncer) gatherAppends() {
 	wait := min(s.lastTook, maxGather)
 	enough := (s.lastBytes[0] + s.lastBytes[1]) / 2
 	arrived := func() int64 { return s.unsynced + int64(s.e.queue.inlineBytes()) }
-	if n := arrived(); n == 0 || n >= enough || enough > maxGatherBytes || s.lastBytes[0] < minGatherBytes || wait < minGather {
+	if n := arrived(); n == 0 || n >= enough || enough > maxGatherBytes || s.lastAppends < minGatherAppends || wait < minGather {
 		return
 	}
 	// Each append wakes the syncer, which checks the condition and waits again. With those 64 producers that is 7%
@@ -438,7 +399,7 @@ func (s *syncer) sync(files []*file) error {
 
 // completeSync runs after a successful sync. It advances the durable position to target, and wakes the callers of wait.
 // bytes is how much data of logs with FlushAlways the sync has made durable, and deferred the same for flushDeferred.
-func (s *syncer) completeSync(target position, appends, bytes, deferred int64) {
+func (s *syncer) completeSync(target position, bytes, deferred int64) {
 	s.e.zeroer.observe(bytes, s.lastTook)
 	s.lastBytes = [2]int64{bytes, s.lastBytes[0]}
 	if bytes > 0 {
@@ -457,10 +418,6 @@ func (s *syncer) completeSync(target position, appends, bytes, deferred int64) {
 	s.files = slices.Delete(s.files, 0, n)
 	s.unsynced -= bytes
 	s.markDue = s.markDue || bytes > 0 || s.e.flushPolicy() != FlushNever
-	if s.e.opts.PaceSyncs {
-		s.pacer.cpuBusy = s.e.background.scheduler.CPUBusy()
-		s.pacer.observe(s.e.env.Clock.Now(), s.lastTook, appends, bytes, s.unsynced+int64(s.e.queue.inlineBytes()))
-	}
 	s.done.Broadcast()
 	s.mu.Unlock()
 	s.e.flow.synced(bytes+deferred, s.lastTook)

@@ -191,7 +191,6 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		PageCacheBytes:     b.system.PageCache(b.memory) / b.dirs,
 		FlushPolicy:        partition.FlushPolicy(c),
 		FileBytes:          c.Int64("log.wal.file.bytes"),
-		PaceSyncs:          c.Bool("log.flush.pacing.enable"),
 		CPUBusy:            new(env.CPULoad).Busy,
 		WALIO:              walIO[c.String("log.wal.io")],
 		RecentBytes:        b.memory.RecentData() / b.dirs,

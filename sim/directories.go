@@ -71,7 +71,7 @@ func (l *process) openDirectory(e env.Env, path string) (err error) {
 	l.dirs = append(l.dirs, d)
 	o := log.Options{
 		Directory: d.Directory, Env: e, FlushPolicy: s.plan.policy.flush(), FlushInterval: s.plan.flushInterval, FileBytes: s.plan.fileBytes,
-		WALIO: []log.WALIO{log.WALBuffered, log.WALDirect}[mix(s.plan.seed)>>l.n.id&1], RecentBytes: 64 << 10, PaceSyncs: true,
+		WALIO: []log.WALIO{log.WALBuffered, log.WALDirect}[mix(s.plan.seed)>>l.n.id&1], RecentBytes: 64 << 10,
 		CPUBusy:      func() bool { return true },
 		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), CleanInterval: 3 * time.Second, Events: log.Events{
 			Recovered:  func(r log.Recovery) { d.clean, d.cacheID = r.Clean, e.FS.CacheID(path) },

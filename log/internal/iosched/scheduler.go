@@ -66,9 +66,6 @@ func (s *Scheduler) Close() { close(s.closed) }
 // SetCPUBusy reports whether the processors are near their limit.
 func (s *Scheduler) SetCPUBusy(busy bool) { s.cpuBusy.Store(busy) }
 
-// CPUBusy returns the value of SetCPUBusy.
-func (s *Scheduler) CPUBusy() bool { return s.cpuBusy.Load() }
-
 // ObserveSync reports a completed sync of the WAL. Calls must not overlap.
 func (s *Scheduler) ObserveSync(took time.Duration) { s.feedback.observe(took) }
 
