@@ -60,7 +60,7 @@ func (c routineCluster) operations() []routineOperation {
 }
 
 // TestRoutineOperations runs applications with default settings through planned operations and pauses of the whole cluster,
-// and prints the table of bench/results.md. At full size, it runs all clients and more pauses. On Apache Kafka it only counts.
+// and prints their errors, duplicates and losses. At full size, it runs all clients and more pauses. On Apache Kafka it only counts.
 // ROUTINE_CLIENTS selects clients by a regular expression, because all of them and four Kafka brokers overload two cores.
 func TestRoutineOperations(t *testing.T) {
 	needJava(t)

@@ -22,7 +22,7 @@ import (
 
 const (
 	// promptRetention replaces the default of five minutes on both sides.
-	promptRetention = "log.retention.check.interval.ms=500"
+	promptRetention = "log.retention.check.interval.ms=2000"
 
 	residentMB      = "resident MB"
 	failoverSeconds = "seconds without writes"

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -120,8 +121,13 @@ func (g *goroutine) setStack(stack trace.Stack) {
 }
 
 // activities reads one node's execution trace.
-func activities(r io.Reader, awaitsSyncs bool) (found []activity, _ error) {
-	reader, err := trace.NewReader(r)
+func activities(file string, awaitsSyncs bool) (found []activity, _ error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	reader, err := trace.NewReader(f)
 	if err != nil {
 		return nil, err
 	}

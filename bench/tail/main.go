@@ -6,7 +6,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,7 +15,9 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -37,17 +38,27 @@ func main() {
 }
 
 func run(ports, admins []string, duration time.Duration, awaitsSyncs bool) error {
-	var capture bytes.Buffer
-	traces := make([]bytes.Buffer, len(admins))
+	// Growing buffers would compete with the nodes for the processors.
+	dir, err := os.MkdirTemp("", "streambus-tail-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	captureFile := filepath.Join(dir, "capture")
+	traceFile := func(node int) string { return filepath.Join(dir, strconv.Itoa(node)) }
 	var group errgroup.Group
-	group.Go(func() error { return capturePackets(&capture, ports, duration) })
+	group.Go(func() error { return capturePackets(captureFile, ports, duration) })
 	for i, address := range admins {
-		group.Go(func() error { return fetchTrace(&traces[i], address, duration+2*settleTime) })
+		group.Go(func() error { return fetchTrace(traceFile(i), address, duration+2*settleTime) })
 	}
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	requests, err := produceRequests(capture.Bytes(), ports)
+	capture, err := os.ReadFile(captureFile)
+	if err != nil {
+		return err
+	}
+	requests, err := produceRequests(capture, ports)
 	if err != nil {
 		return err
 	}
@@ -59,14 +70,14 @@ func run(ports, admins []string, duration time.Duration, awaitsSyncs bool) error
 	fmt.Printf("%d Produce requests, time in the broker: median %s, p99 %s, maximum %s\n",
 		len(requests), millis(requests[len(requests)/2].length()), millis(slowest[0].length()), millis(slowest[len(slowest)-1].length()))
 	var all []activity
-	for i := range traces {
-		found, err := activities(&traces[i], awaitsSyncs)
+	for i := range admins {
+		found, err := activities(traceFile(i), awaitsSyncs)
 		if err != nil {
 			return fmt.Errorf("trace of %s: %w", admins[i], err)
 		}
 		all = append(all, found...)
 	}
-	if len(traces) > 0 {
+	if len(admins) > 0 {
 		printShares(divide(slowest, all), len(slowest))
 	}
 	return nil
@@ -77,23 +88,28 @@ func millis(d time.Duration) string { return fmt.Sprintf("%.2f ms", d.Seconds()*
 // settleTime keeps the start and the end of the traces, which stop the world, out of the capture.
 const settleTime = 500 * time.Millisecond
 
-func capturePackets(w io.Writer, ports []string, duration time.Duration) error {
+func capturePackets(file string, ports []string, duration time.Duration) error {
+	out, err := os.Create(file)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
 	time.Sleep(settleTime)
 	ctx, cancel := context.WithTimeout(context.Background(), duration)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "tcpdump", "-i", "lo", "-s", "512", "-B", "65536", "--time-stamp-precision=nano", "-w", "-", "tcp port "+strings.Join(ports, " or "))
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	var messages strings.Builder
-	cmd.Stdout = w
+	cmd.Stdout = out
 	cmd.Stderr = &messages
-	err := cmd.Run()
+	err = cmd.Run()
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(messages.String(), "\n0 packets dropped by kernel") {
 		return fmt.Errorf("tcpdump failed or dropped packets: %v: %s", err, &messages)
 	}
 	return nil
 }
 
-func fetchTrace(w io.Writer, address string, duration time.Duration) error {
+func fetchTrace(file, address string, duration time.Duration) error {
 	resp, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/trace?seconds=%g", address, duration.Seconds()))
 	if err != nil {
 		return err
@@ -102,6 +118,10 @@ func fetchTrace(w io.Writer, address string, duration time.Duration) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("trace of %s: %s", address, resp.Status)
 	}
-	_, err = io.Copy(w, resp.Body)
-	return err
+	out, err := os.Create(file)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, resp.Body)
+	return errors.Join(err, out.Close())
 }
