@@ -89,14 +89,15 @@ func decide(r *request, waited bool) (*controller.Link, standby.Action) {
 }
 
 // awaitDecision is decide, but blocks the connection's reader during a switch. It returns Wait only if the connection is ending.
-func awaitDecision(r *request) (*controller.Link, standby.Action) {
+// outdated means that the image may not show yet that a switch has begun: partitions apply a change before the image advances.
+func awaitDecision(r *request, outdated bool) (*controller.Link, standby.Action) {
 	c, s := r.conn, r.conn.s
 	startWriter := func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.startWriterLocked()
 	}
-	if s.node.catchUp != nil && redirectLink(r, s.quorum.Image()) != nil && !standby.AlwaysServed(r.req) {
+	if s.node.catchUp != nil && (outdated || redirectLink(r, s.quorum.Image()) != nil && !standby.AlwaysServed(r.req)) {
 		startWriter()
 		s.node.catchUp(r.ctx) // the other cluster may learn before this node that this cluster has become active
 	}
@@ -118,7 +119,7 @@ func awaitDecision(r *request) (*controller.Link, standby.Action) {
 // enqueued the request, and false if the normal handler must run.
 func handledByStandby(r *request) bool {
 	c := r.conn
-	l, action := awaitDecision(r)
+	l, action := awaitDecision(r, false)
 	var closeErr error
 	switch {
 	case l == nil && c.forwarding != nil && !forwarding.IsReadLocally(r.req):

@@ -143,7 +143,7 @@ func retryAfterSwitch(p *produce, frame *frame) {
 	if links := p.image.Links(); len(links) != 1 || !links[0].Paired || isStandbyLocal(r) {
 		return
 	}
-	l, _ := awaitDecision(r)
+	l, _ := awaitDecision(r, true)
 	var result kmsg.Response
 	all := false
 	if standby.Relaying(p.s.env.Clock.Now(), l) {
