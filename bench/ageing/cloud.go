@@ -46,7 +46,7 @@ func (s settings) runOnCloudDisks(ctx context.Context, rows []row) error {
 	fmt.Print(header("Highest rate, MB/s", "Until on the disk", "Steady: bytes written", "Steady p99, ms", "Beside a rebuild", "Rebuild, MB/s"))
 	var failures []error
 	for _, w := range rows {
-		err := disk.Cloud.Run(ctx, s.dir, false, func(mountPoint string) []string {
+		err := disk.Cloud.Run(ctx, s.dir, func(mountPoint string) []string {
 			return slices.Concat([]string{self}, os.Args[1:], []string{"-cloud-mount=" + mountPoint, "-rows=" + w.name(), "-systems=" + w.system})
 		})
 		if ctx.Err() != nil {

@@ -31,7 +31,8 @@ func nodeProperties(id host, logDir string) string {
 	for _, h := range nodeHosts {
 		voters = append(voters, fmt.Sprintf("%d@%s", h, h.address(controllerPort)))
 	}
-	return fmt.Sprintf(`node.id=%d
+	return fmt.Sprintf(`node.id=%[1]d
+broker.rack=rack-%[1]d
 process.roles=broker,controller
 listeners=PLAINTEXT://%s,CONTROLLER://%s
 controller.listener.names=CONTROLLER

@@ -128,7 +128,9 @@ func (y *system) restart(ctx context.Context) error {
 			return ctx.Err()
 		case <-n.ended:
 		}
-		err = n.exec(ctx, y.subject().command(y.settings, n.place))
+		cmd := y.subject().command(y.settings, n.place)
+		cmd.Args = append(cmd.Args, "--set", "log.scrub.bytes.per.second=0") // a start begins a scrub, which would share the disks with other systems
+		err = n.exec(ctx, cmd)
 		if err != nil {
 			return err
 		}

@@ -149,12 +149,12 @@ func (s settings) runOnDisk(ctx context.Context, kind disk.Kind, h headlinePlan)
 	}
 	command = slices.Concat(command, os.Args[1:], []string{"-device=" + kind.Description()})
 	if h.loads == "" {
-		return kind.Run(ctx, s.dir, false, func(mountPoint string) []string { return append(command, "-disk=", "-dir="+mountPoint) })
+		return kind.Run(ctx, s.dir, func(mountPoint string) []string { return append(command, "-disk=", "-dir="+mountPoint) })
 	}
 	if len(h.nodeDirs)+1 >= h.racks {
 		command = append(command, "-disk=")
 	}
-	return kind.Run(ctx, s.dir, true, func(mountPoint string) []string { return append(command, "-node-dir="+mountPoint) })
+	return kind.Run(ctx, s.dir, func(mountPoint string) []string { return append(command, "-node-dir="+mountPoint) })
 }
 
 // run measures all subjects and writes the table.

@@ -28,7 +28,7 @@ func stockRows() []row {
 	return rows
 }
 
-// replicatedRow complements the headline, whose systems have one node.
+// replicatedRow complements the headline with compression.
 var replicatedRow = row{
 	name: "stock-x3-lz4", title: "Java producer, compression lz4, three nodes; only StreamBus syncs",
 	sides: [columns]string{ours: stockSide + threeNodes, theirs: stockKafka + threeNodes}, warmUps: 1, sharesWarmUp: true, metersItself: true,

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -67,7 +68,7 @@ func (g *goroutine) activity(running map[trace.GoID]*goroutine, awaitsSyncs bool
 	}
 	detail = strings.Join(g.stack[:min(len(g.stack), 3)], " < ")
 	switch {
-	case g.state == trace.GoSyscall && (g.in("log.(*writer).rotate") || g.in("log.preallocate")):
+	case (g.state == trace.GoSyscall || g.state == trace.GoWaiting) && (g.in("log.(*writer).rotate") || g.in("log.preallocate")):
 		return rotation, detail, true
 	case g.state == trace.GoSyscall && g.in("log.(*writer)"):
 		return writing, detail, true
@@ -81,6 +82,8 @@ func (g *goroutine) activity(running map[trace.GoID]*goroutine, awaitsSyncs bool
 		return locks, detail, g.locking
 	case g.state == trace.GoRunning:
 		return processing, g.root, true
+	case len(running) < runtime.GOMAXPROCS(0): // the node runs on this machine, so one of its processors was free
+		return scheduling, "", g.state == trace.GoRunnable
 	}
 	for _, other := range running {
 		if other.root == gcWorker {
@@ -157,7 +160,8 @@ func activities(file string, awaitsSyncs bool) (found []activity, _ error) {
 		case trace.EventRangeEnd:
 			name := e.Range().Name
 			from, begun := ranges[rangeKey{name, e.Range().Scope}]
-			if begun && (strings.HasPrefix(name, "stop-the-world") || name == "GC mark assist") {
+			assists := name == "GC mark assist" && all[e.Goroutine()] != nil && all[e.Goroutine()].foreground()
+			if begun && (strings.HasPrefix(name, "stop-the-world") || assists) {
 				found = append(found, activity{interval{from, now}, collection, name})
 			}
 		case trace.EventStateTransition:

@@ -54,9 +54,8 @@ exec "$@"
 `
 )
 
-// Run creates a file system below parent, and runs the command line that command returns for its mount point. A small cloud disk takes three
-// quarters of the memory.
-func (k Kind) Run(ctx context.Context, parent string, small bool, command func(mountPoint string) []string) (err error) {
+// Run creates a file system below parent, and runs the command line that command returns for its mount point.
+func (k Kind) Run(ctx context.Context, parent string, command func(mountPoint string) []string) (err error) {
 	if k != Journal && k != Cloud {
 		return fmt.Errorf("unknown disk %q (allowed: %s, %s)", k, Journal, Cloud)
 	}
@@ -80,11 +79,8 @@ func (k Kind) Run(ctx context.Context, parent string, small bool, command func(m
 	cmd := exec.CommandContext(ctx, "unshare", append(args, command(mountPoint)...)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	switch {
-	case k == Journal:
+	if k == Journal {
 		return cmd.Run()
-	case small:
-		return runWithServer(cmd, cloudBytes*3/4)
 	}
 	return runWithServer(cmd, cloudBytes)
 }
