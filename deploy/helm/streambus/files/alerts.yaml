@@ -185,7 +185,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Uploads and backups have stopped, because another cluster owns the timeline in the object store. If this cluster is a clone, run streambus cluster timeline fork. If it is the one to keep, run streambus cluster timeline take-over before the other one deletes its tiered records. Then restart the nodes one at a time"
+          summary: "Uploads and backups have stopped, because another cluster owns the timeline in the object store. If this cluster is a clone, run streambus cluster timeline fork. If it is the one to keep, run streambus cluster timeline take-over. Then restart the nodes one at a time"
       - alert: StreambusIdentityProviderUnavailable
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"identity_provider_unavailable\"}) > 0"
         for: 1m
