@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -22,12 +23,12 @@ func TestDivergedNodeRestartsAndQuarantinesTheLogsOfItsHistory(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		const diverged, restored, lagging = 1, 2, 3
-		lan := &network{owner: map[string]int{}, calls: map[*call]bool{}}
+		lan := faultynet.New(t, bubble.Net(t))
 		var nodes [4]*Node
 		disks := [4]*env.MemFS{nil, env.NewMem(), env.NewMem(), env.NewMem()}
 		start := func(id int) {
 			e := bubble.Env(t)
-			e.FS, e.Net = disks[id], nodeNetwork{e.Net, lan, id}
+			e.FS, e.Net = disks[id], lan.Host(int32(id), e.Net)
 			n, err := tryNodeIn(t, e, fmt.Sprintf("node.id=%d", id), fmt.Sprintf("cluster.listener=127.0.0.1:910%d", id),
 				"controller.quorum.voters=1@127.0.0.1:9101,2@127.0.0.1:9102,3@127.0.0.1:9103")
 			if err != nil {
@@ -75,11 +76,11 @@ func TestDivergedNodeRestartsAndQuarantinesTheLogsOfItsHistory(t *testing.T) {
 			return slices.Equal(partitionOf(img, "moved").Replicas, []int32{diverged}) && slices.Equal(partitionOf(img, "given").Replicas, []int32{restored})
 		})
 
-		lan.isolate(diverged)
+		lan.Isolate(diverged)
 		stopNode(t, nodes[restored])
 		disks[restored] = snapshot
 		startAll(restored, lagging)
-		lan.isolate(0)
+		lan.Heal()
 		if err := nodes[diverged].Wait(); !errors.Is(err, controller.ErrDiverged) || nodes[diverged].checkReadiness() == nil {
 			t.Fatalf("the node has ended with %v", err)
 		}

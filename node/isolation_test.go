@@ -4,11 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
-	"net"
-	"os"
 	"slices"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -20,95 +16,9 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/kafkaproto"
 )
-
-// network connects the nodes to each other. Clients bypass it.
-type network struct {
-	mu      sync.Mutex
-	alone   int  // the isolated node, or 0
-	rejects bool // its connections are refused, as by a proxy that is down, instead of timing out
-	owner   map[string]int
-	calls   map[*call]bool
-}
-
-// call is a connection from a node to an address.
-type call struct {
-	net.Conn
-	of *network
-	by int
-	to string
-}
-
-func (c *call) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.calls, c)
-	c.of.mu.Unlock()
-	return c.Conn.Close()
-}
-
-// nodeNetwork is one node's view of the network.
-type nodeNetwork struct {
-	env.Net
-	of *network
-	id int
-}
-
-func (p nodeNetwork) Listen(kind, address string) (net.Listener, error) {
-	l, err := p.Net.Listen(kind, address)
-	if err == nil {
-		p.of.mu.Lock()
-		p.of.owner[l.Addr().String()] = p.id
-		p.of.mu.Unlock()
-	}
-	return l, err
-}
-
-func (n *network) cut(by int, to string) bool {
-	return n.alone != 0 && (by == n.alone) != (n.owner[to] == n.alone)
-}
-
-func (p nodeNetwork) Dial(kind, address string, timeout time.Duration) (net.Conn, error) {
-	p.of.mu.Lock()
-	defer p.of.mu.Unlock()
-	if p.of.cut(p.id, address) && p.of.rejects {
-		return nil, &net.OpError{Op: "dial", Net: kind, Err: syscall.ECONNREFUSED}
-	}
-	if p.of.cut(p.id, address) {
-		return nil, &net.OpError{Op: "dial", Net: kind, Err: os.ErrDeadlineExceeded} // packets are dropped
-	}
-	c, err := p.Net.Dial(kind, address, timeout)
-	if err != nil {
-		return nil, err
-	}
-	made := &call{c, p.of, p.id, address}
-	p.of.calls[made] = true
-	return made, nil
-}
-
-// isolate disconnects a node from all others. 0 restores the network.
-func (n *network) isolate(id int) {
-	n.mu.Lock()
-	n.alone = id
-	var gone []*call
-	for c := range n.calls {
-		if n.cut(c.by, c.to) {
-			gone = append(gone, c)
-		}
-	}
-	n.mu.Unlock()
-	for _, c := range gone {
-		_ = c.Close()
-	}
-}
-
-// reject is isolate with refused connections.
-func (n *network) reject(id int) {
-	n.mu.Lock()
-	n.rejects = true
-	n.mu.Unlock()
-	n.isolate(id)
-}
 
 // rawBatch is one record as clients send it.
 func rawBatch(value string) []byte {
@@ -157,12 +67,12 @@ func writeErrorCode(t *testing.T, n *Node, topic string, acks int16) int16 {
 func TestIsolatedNodeRejectsWritesAndServesReads(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const session = 4 * time.Second // must not expire on the nodes that stay connected
-		lan := &network{owner: map[string]int{}, calls: map[*call]bool{}}
+		lan := faultynet.New(t, bubble.Net(t))
 		var nodes [4]*Node
 		join := "num.partitions=1"
 		for id := 1; id <= 3; id++ {
 			e := bubble.Env(t)
-			e.FS, e.Net = env.NewMem(), nodeNetwork{e.Net, lan, id}
+			e.FS, e.Net = env.NewMem(), lan.Host(int32(id), e.Net)
 			n, err := tryNodeIn(t, e, fmt.Sprintf("node.id=%d", id), join, fmt.Sprintf("broker.session.timeout.ms=%d", session.Milliseconds()))
 			if err != nil {
 				t.Fatal(err)
@@ -182,7 +92,7 @@ func TestIsolatedNodeRejectsWritesAndServesReads(t *testing.T) {
 		lone := nodes[partitionOf(nodes[1].quorum.Image(), "orders").Leader]
 		others := slices.DeleteFunc(slices.Clone(nodes[1:]), func(n *Node) bool { return n == lone })
 
-		lan.isolate(int(lone.settings.nodeID))
+		lan.Isolate(lone.settings.nodeID)
 		began := time.Now()
 		expectWriteRejected(t, lone, "orders", -1)
 		await(t, "another leader", others, func(img *controller.Image) bool {
@@ -205,7 +115,7 @@ func TestIsolatedNodeRejectsWritesAndServesReads(t *testing.T) {
 		}
 		produce(t, client(t, others[0], kgo.SeedBrokers(others[0].Addr(), others[1].Addr())), "orders", "three")
 
-		lan.isolate(0)
+		lan.Heal()
 		await(t, "all in sync again", nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").ISR) == 3 })
 		produce(t, all, "orders", "four")
 		if _, err := lone.quorum.Submit(t.Context(), controller.ElectLeaders{}); err != nil { // it is the preferred one

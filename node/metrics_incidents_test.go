@@ -146,7 +146,7 @@ func TestOneBrokerReportsTheClusterWithoutAController(t *testing.T) {
 			partitionSeries("kafka_topic_partition_leader", "orders"):         "1",
 			partitionSeries("kafka_topic_partition_current_offset", "orders"): "0",
 		}
-		lan.isolate(dedicatedController)
+		lan.Isolate(dedicatedController)
 		want["kafka_controller_kafkacontroller_activecontrollercount"] = "0 0 0"
 		want.settleOn(t, nodes[1:4]...)
 

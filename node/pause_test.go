@@ -96,7 +96,7 @@ func TestPauseDoesNotEndAControlledShutdown(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			clock := &pausingClock{Clock: env.System().Clock}
 			nodes, lan := startWithDedicatedControllerOn(t, clock)
-			lan.isolate(dedicatedController)
+			lan.Isolate(dedicatedController)
 			var gaveUp atomic.Bool
 			go nodes[1].session.keepAlive(t.Context(), time.Second, func() { gaveUp.Store(true) })
 			clock.pause(length)
@@ -117,7 +117,7 @@ func TestSuspendEndsTheLease(t *testing.T) {
 		clock := new(steppedclock.Clock)
 		nodes, lan := startWithDedicatedControllerOn(t, clock, "broker.fast.fencing.enable=false")
 		produce(t, client(t, nodes[1]), "orders", "one")
-		lan.isolate(1)
+		lan.Isolate(1)
 		if !nodes[1].quorum.Lease().After(clock.Now()) {
 			t.Fatal("the lease has ended before the suspend")
 		}
@@ -153,7 +153,7 @@ func TestClockStepFailsNoWriteAndKeepsLeaders(t *testing.T) {
 			t.Errorf("%+v has become %+v", before, after)
 		}
 
-		lan.isolate(dedicatedController) // only the followers can confirm the leader now
+		lan.Isolate(dedicatedController) // only the followers can confirm the leader now
 		time.Sleep(10 * time.Second)
 		writeAfterSteps(2 * time.Second)
 	})

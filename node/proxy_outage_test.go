@@ -21,14 +21,14 @@ func TestReplacedLeaderBehindAProxyAcceptsNoWrites(t *testing.T) {
 		produce(t, client(t, nodes[1]), "orders", "before")
 		time.Sleep(time.Second)
 
-		lan.reject(1)
+		lan.Reject(1)
 		await(t, "another leader", nodes[2:], func(img *controller.Image) bool { return partitionOf(img, "orders").Leader > 1 })
 		if nodes[1].manager.LeaseExpired() {
 			t.Fatal("the leader was replaced only after its lease")
 		}
 		expectWriteRejected(t, nodes[1], "orders", 1)
 
-		lan.isolate(0)
+		lan.Heal()
 		await(t, "all in sync again", nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").ISR) == 3 })
 		testwait.Until(t, "broker 1 has a lease again", func() bool { return nodes[1].quorum.Lease().After(time.Now()) })
 	})
@@ -40,7 +40,7 @@ func TestLeaderWhosePeersRejectConnectionsSendsItsClientsAway(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		nodes, lan := startWithDedicatedController(t)
-		lan.reject(1)
+		lan.Reject(1)
 		testwait.Until(t, "broker 1 is not ready", func() bool { return nodes[1].checkReadiness() != nil })
 		time.Sleep(time.Second)
 		conn, err := bubble.Dial(t, nodes[1].Addr())
@@ -87,7 +87,7 @@ func TestLeadersKeepServingWhenTheirControllerRejectsConnections(t *testing.T) {
 		producer := client(t, nodes[1], kgo.RecordRetries(0), kgo.DisableIdempotentWrite())
 		produce(t, producer, "orders", "before")
 		time.Sleep(time.Second)
-		lan.reject(dedicatedController)
+		lan.Reject(dedicatedController)
 		testwait.Until(t, "the lease is suspended", nodes[1].quorum.LeaseSuspended)
 		produce(t, producer, "orders", "after")
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -22,16 +23,16 @@ const dedicatedController = 4
 
 // startWithDedicatedController starts brokers 1 to 3 and a controller. Broker 1 leads the 8 partitions of "orders", which are enough for
 // its followers' fetch sessions to park the idle ones.
-func startWithDedicatedController(t *testing.T, brokerSettings ...string) (nodes [5]*Node, lan *network) {
+func startWithDedicatedController(t *testing.T, brokerSettings ...string) (nodes [5]*Node, lan *faultynet.Network) {
 	return startWithDedicatedControllerOn(t, env.System().Clock, brokerSettings...)
 }
 
-func startWithDedicatedControllerOn(t *testing.T, clock env.Clock, brokerSettings ...string) (nodes [5]*Node, lan *network) {
-	lan = &network{owner: map[string]int{}, calls: map[*call]bool{}}
+func startWithDedicatedControllerOn(t *testing.T, clock env.Clock, brokerSettings ...string) (nodes [5]*Node, lan *faultynet.Network) {
+	lan = faultynet.New(t, bubble.Net(t))
 	start := func(id int, settings ...string) {
 		e := bubble.Env(t)
 		e.Clock = clock
-		e.FS, e.Net = env.NewMem(), nodeNetwork{e.Net, lan, id}
+		e.FS, e.Net = env.NewMem(), lan.Host(int32(id), e.Net)
 		n, err := tryNodeIn(t, e, append(settings, fmt.Sprintf("node.id=%d", id), "broker.session.timeout.ms=4000", "min.insync.replicas=2",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0")...)
 		if err != nil {
@@ -44,7 +45,7 @@ func startWithDedicatedControllerOn(t *testing.T, clock env.Clock, brokerSetting
 	for id := 1; id <= 3; id++ {
 		start(id, slices.Concat(brokerSettings, []string{"process.roles=broker", "controller.quorum.bootstrap.servers=" + clusterAddr(t, nodes[dedicatedController])})...)
 	}
-	t.Cleanup(func() { lan.isolate(0) })
+	t.Cleanup(lan.Heal)
 	create, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "orders", -1, -1
 	for p := range int32(8) {
@@ -103,7 +104,7 @@ func TestClientsAreServedWithoutAController(t *testing.T) {
 		consume("before", 1)
 		await(t, "producer ids on all brokers", nodes[1:], func(img *controller.Image) bool { return img.NextProducerID() >= 3000 })
 
-		lan.isolate(dedicatedController)
+		lan.Isolate(dedicatedController)
 		for _, n := range nodes[1:4] {
 			testwait.Until(t, "the lease expires", n.manager.LeaseExpired)
 			testwait.Until(t, "the broker is ready", func() bool { return n.checkReadiness() == nil })
@@ -145,7 +146,7 @@ func TestIsolatedLeaderSendsItsClientsElsewhere(t *testing.T) {
 		produce(t, producer, "orders", "before")
 		awaitValue("before")
 
-		lan.isolate(1)
+		lan.Isolate(1)
 		produce(t, producer, "orders", "after") // waits at broker 1 at first
 		awaitValue("after")
 
@@ -164,7 +165,7 @@ func TestIsolatedLeaderSendsItsClientsElsewhere(t *testing.T) {
 			t.Errorf("health on broker 1 reports %v", checks)
 		}
 
-		lan.isolate(0)
+		lan.Heal()
 		testwait.Until(t, "broker 1 is ready again", func() bool { return nodes[1].checkReadiness() == nil })
 		if brokers, err := kadm.NewClient(client(t, nodes[1])).ListBrokers(t.Context()); err != nil || !slices.Contains(brokers.NodeIDs(), 1) {
 			t.Errorf("after its return, the brokers are %v: %v", brokers, err)
@@ -177,7 +178,7 @@ func TestIsolatedGatewayDisconnectsItsClients(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, lan := startWithDedicatedController(t, "listeners=PLAINTEXT://127.0.0.1:0,ONE://127.0.0.1:0", "advertised.listeners=ONE://"+frontAddress,
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:PLAINTEXT", "listener.name.one.gateway=true")
-		lan.isolate(2) // it leads nothing, so no Metadata response would end a connection
+		lan.Isolate(2) // it leads nothing, so no Metadata response would end a connection
 
 		for range 2 { // the second client has reconnected before the load balancer noticed
 			conn, err := bubble.Dial(t, nodes[2].clients[1].Addr().String())
@@ -220,7 +221,7 @@ func TestISROfOneServesWhileTheControllersHaveStopped(t *testing.T) {
 		if resp, err := create.RequestWith(t.Context(), client(t, nodes[1])); err != nil || resp.Topics[0].ErrorCode != 0 {
 			t.Fatal(resp, err)
 		}
-		lan.isolate(3)
+		lan.Isolate(3)
 		await(t, "an ISR of one", nodes[1:2], func(img *controller.Image) bool {
 			p := partitionOf(img, "pair")
 			return p != nil && p.Leader == 1 && len(p.ISR) == 1

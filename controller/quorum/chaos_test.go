@@ -8,7 +8,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -16,80 +15,25 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// partitionableNet is a node's network, which a test can disconnect: open connections break, and new ones fail in both
-// directions.
-type partitionableNet struct {
-	env.Net
-	mu    sync.Mutex
-	isCut bool
-	conns map[net.Conn]bool
-}
-
-func (c *partitionableNet) keep(conn net.Conn) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.isCut {
-		return errors.Join(syscall.EHOSTUNREACH, conn.Close())
-	}
-	c.conns[conn] = true
-	return nil
-}
-
-func (c *partitionableNet) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
-	conn, err := c.Net.Dial(network, address, timeout)
-	if err == nil {
-		err = c.keep(conn)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return conn, nil
-}
-
-func (c *partitionableNet) set(cut bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.isCut = cut
-	if cut {
-		for conn := range c.conns {
-			_ = conn.Close()
-		}
-		clear(c.conns)
-	}
-}
-
-// gate is a listener behind a partitionableNet.
-type gate struct {
-	net.Listener
-	net *partitionableNet
-}
-
-func (g gate) Accept() (net.Conn, error) {
-	for {
-		conn, err := g.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		if g.net.keep(conn) == nil {
-			return conn, nil
-		}
-	}
+// attach puts a node behind a network that the test can break.
+func attach(network *faultynet.Network, o *Options) {
+	o.Env.Net = network.Host(o.NodeID, o.Env.Net, o.Listener.Addr().String())
 }
 
 // member is a node of a chaos test.
 type member struct {
-	node *testNode
-	net  *partitionableNet
-	q    atomic.Pointer[Quorum] // closed while the node restarts
+	node    *testNode
+	network *faultynet.Network
+	q       atomic.Pointer[Quorum] // closed while the node restarts
 }
 
 func (m *member) open(t *testing.T, l net.Listener) {
-	m.net = &partitionableNet{Net: bubble.Net(t), conns: map[net.Conn]bool{}}
-	m.node.change = func(o *Options) { o.Env.Net = m.net }
-	q, err := Open(context.Background(), m.node.options(gate{l, m.net}))
+	m.node.change = func(o *Options) { attach(m.network, o) }
+	q, err := Open(context.Background(), m.node.options(l))
 	if err != nil {
 		t.Error(err)
 		return
@@ -100,11 +44,12 @@ func (m *member) open(t *testing.T, l net.Listener) {
 // crash simulates a power failure: the node is disconnected, so that nothing it does afterwards counts, and restarts
 // from its durable state.
 func (m *member) crash(t *testing.T, rng *rand.Rand) {
-	m.net.set(true)
+	m.network.Reject(m.node.id)
 	disk := m.node.fs.(*env.MemFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
 	address := m.q.Load().options.Advertise
 	_ = m.q.Load().Close()
 	m.node.fs = disk
+	m.network.Heal()
 	m.open(t, listenAt(t, address))
 }
 
@@ -171,9 +116,9 @@ func chaos(t *testing.T, seed uint64) {
 	for range 4 {
 		m := members[rng.IntN(3)]
 		if rng.IntN(3) == 0 {
-			m.net.set(true)
+			m.network.Isolate(m.node.id)
 			h.awaitAcks(t, 5) // the others continue meanwhile
-			m.net.set(false)
+			m.network.Heal()
 		} else {
 			m.crash(t, rng)
 		}
@@ -224,12 +169,13 @@ func openMembers(t *testing.T) []*member {
 		listeners = append(listeners, l)
 		voters = append(voters, Voter{NodeID: int32(i + 1), Address: l.Addr().String()})
 	}
+	network := faultynet.New(t, bubble.Net(t))
 	members := make([]*member, 3)
 	var opening sync.WaitGroup
 	for i, l := range listeners {
 		n := newTestNode(t, env.NewMem())
 		n.id, n.voters = int32(i+1), voters
-		members[i] = &member{node: n}
+		members[i] = &member{node: n, network: network}
 		opening.Go(func() { members[i].open(t, l) })
 	}
 	opening.Wait()

@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -120,27 +121,28 @@ func (c *lossyConn) Close() error {
 type lossyNode struct {
 	*Quorum
 	out *lossyNet
-	in  *partitionableNet
 }
 
 // lossyCluster changes a quorum's membership at random, and knows which role each node must end up with.
 type lossyCluster struct {
-	t     *testing.T
-	rng   *rand.Rand
-	nodes map[int32]*lossyNode
-	votes map[int32]bool
-	disks byte
+	t       *testing.T
+	network *faultynet.Network
+	rng     *rand.Rand
+	nodes   map[int32]*lossyNode
+	votes   map[int32]bool
+	disks   byte
 }
 
 // start opens a node with an empty disk. While cut is set, it can send requests but gets no log.
 func (c *lossyCluster) start(id int32, cut bool) *lossyNode {
-	n := &lossyNode{
-		out: &lossyNet{Net: bubble.Net(c.t), rng: rand.New(rand.NewPCG(c.rng.Uint64(), 0))},
-		in:  &partitionableNet{isCut: cut, conns: map[net.Conn]bool{}},
+	if cut {
+		c.network.Set(faultynet.Dropping, func(f faultynet.Flow) bool { return f.To == id && f.Dialer != id })
 	}
 	node := newTestNode(c.t, env.NewMem())
 	node.id = id
-	o := node.options(gate{bubble.Listen(c.t), n.in})
+	o := node.options(bubble.Listen(c.t))
+	attach(c.network, &o)
+	n := &lossyNode{out: &lossyNet{Net: o.Env.Net, rng: rand.New(rand.NewPCG(c.rng.Uint64(), 0))}}
 	c.disks++
 	o.DirectoryID[2] = c.disks
 	o.Env.Net = n.out
@@ -200,7 +202,7 @@ func (c *lossyCluster) join(id int32, interrupted bool) {
 		old.StepDown()
 		return c.leader() != old
 	})
-	n.in.set(false)
+	c.network.Heal()
 }
 
 // setVote promotes or demotes a node through a random one, and retries as an operator would. The leader may change meanwhile.
@@ -286,7 +288,7 @@ func TestMembershipConvergesDespiteLostAndDelayedResponses(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			bubble.Test(t, func(t *testing.T) {
-				c := &lossyCluster{t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: map[int32]*lossyNode{}, votes: map[int32]bool{}}
+				c := &lossyCluster{t: t, network: faultynet.New(t, bubble.Net(t)), rng: rand.New(rand.NewPCG(seed, 1)), nodes: map[int32]*lossyNode{}, votes: map[int32]bool{}}
 				for id := int32(1); id <= 4; id++ {
 					c.votes[id] = true
 					c.join(id, id > 2 && c.rng.IntN(3) == 0)

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -207,13 +206,9 @@ func TestDivergedVoterVotesButDoesNotControl(t *testing.T) {
 func TestNodeWithEntriesThatTheMajorityHasLostReloads(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
 		bubble.Run(t, fmt.Sprint("in a snapshot: ", snapshot), func(t *testing.T) {
-			nets := map[int32]*partitionableNet{}
-			var mu sync.Mutex
+			network := faultynet.New(t, bubble.Net(t))
 			followers, leader := openRestartingNodes(t, func(o *Options) {
-				mu.Lock()
-				defer mu.Unlock()
-				nets[o.NodeID] = &partitionableNet{Net: o.Env.Net, conns: map[net.Conn]bool{}}
-				o.Env.Net, o.Listener = nets[o.NodeID], gate{o.Listener, nets[o.NodeID]}
+				attach(network, o)
 				o.configureRaft = func(c *raft.Config) { c.TrailingLogs = 2 }
 			})
 			restored, lagging := followers[0], followers[1]
@@ -225,8 +220,7 @@ func TestNodeWithEntriesThatTheMajorityHasLostReloads(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			cut := nets[leader.id]
-			cut.set(true)
+			network.Isolate(leader.id)
 			restored.fs = disk
 			restored.restart()
 			lagging.restart()
@@ -236,7 +230,7 @@ func TestNodeWithEntriesThatTheMajorityHasLostReloads(t *testing.T) {
 			if now.Partitions[0].LeaderEpoch < was.Partitions[0].LeaderEpoch+100 || restored.q.Image().NextProducerID() < leader.q.Image().NextProducerID()+100_000 {
 				t.Error("the new history can reuse leader epochs or producer IDs of the lost one")
 			}
-			cut.set(false)
+			network.Heal()
 			leader.reload(restored.q)
 			if _, ok := leader.q.Image().Topic("lost1"); ok {
 				t.Error("the node still has a topic of the lost history")

@@ -2,15 +2,13 @@ package quorum
 
 import (
 	"context"
-	"net"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -71,13 +69,9 @@ func TestSplitVoteIsRepeatedWithoutATimeout(t *testing.T) {
 func TestSilentLeaderIsReplacedWithoutRaftsTimers(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		var networks [4]partitionableNet
+		network := faultynet.New(t, bubble.Net(t))
 		_, quorums := openThreeWith(t, func(o *Options) {
-			n := &networks[o.NodeID]
-			n.Net = o.Env.Net
-			n.conns = map[net.Conn]bool{}
-			o.Env.Net = n
-			o.Listener = gate{o.Listener, n}
+			attach(network, o)
 			o.Timeouts.Fetch = time.Second
 			o.configureRaft = func(c *raft.Config) {
 				c.HeartbeatTimeout = time.Hour
@@ -89,7 +83,7 @@ func TestSilentLeaderIsReplacedWithoutRaftsTimers(t *testing.T) {
 		for _, q := range quorums {
 			ready(t, q)
 		}
-		networks[first.options.NodeID].set(true)
+		network.Isolate(first.options.NodeID)
 		register(t, leaderOf(t, quorumsExcept(quorums, first)), 1)
 	})
 }
@@ -118,54 +112,15 @@ func TestLeaseEndsWithTheShortestSessionOfAnyVoter(t *testing.T) {
 	})
 }
 
-// slowNet delays everything that a node sends over the connections that it opens by one round trip.
-type slowNet struct {
-	env.Net
-	roundTrip *atomic.Int64
-}
-
-func (n slowNet) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
-	delay := time.Duration(n.roundTrip.Load())
-	time.Sleep(min(delay, timeout))
-	if delay >= timeout {
-		return nil, &net.OpError{Op: "dial", Err: context.DeadlineExceeded}
-	}
-	conn, err := n.Net.Dial(network, address, timeout)
-	if err != nil {
-		return nil, err
-	}
-	return &slowConn{Conn: conn, net: n}, nil
-}
-
-type slowConn struct {
-	net.Conn
-	net  slowNet
-	last atomic.Pointer[chan struct{}] // closed when the previous write is delivered
-}
-
-func (c *slowConn) Write(p []byte) (int, error) {
-	data := append([]byte(nil), p...)
-	delivered := make(chan struct{})
-	previous := c.last.Swap(&delivered)
-	time.AfterFunc(time.Duration(c.net.roundTrip.Load()), func() {
-		defer close(delivered)
-		if previous != nil {
-			<-*previous
-		}
-		_, _ = c.Conn.Write(data) // the reader meets the error
-	})
-	return len(p), nil
-}
-
 func TestQuorumWorksAtARoundTripTimeOfOneSecond(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for about 20 round trips")
 	}
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		var roundTrip atomic.Int64
-		roundTrip.Store(int64(time.Second))
-		_, quorums := openThreeWith(t, func(o *Options) { o.Env.Net = slowNet{o.Env.Net, &roundTrip} })
+		network := faultynet.New(t, bubble.Net(t))
+		network.SetRoundTrip(time.Second)
+		_, quorums := openThreeWith(t, func(o *Options) { attach(network, o) })
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		for _, q := range quorums {

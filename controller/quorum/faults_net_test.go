@@ -7,154 +7,80 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
-// route is the direction of traffic from one node to another.
-type route struct{ from, to int32 }
+// turbulence draws the random delays and duplicates of a seeded test. Together with the faults of the network, messages are reordered
+// between connections, lost with a connection, delivered after their sender has closed it, and repeated on a new one.
+type turbulence struct {
+	maxDelay time.Duration
 
-// routeFault is what a route does to its traffic.
-type routeFault int
-
-const (
-	routeOpen      routeFault = iota
-	routeHeld                 // packets are dropped, and the sender's kernel or a proxy delivers them later
-	routeRejecting            // connections are reset and refused
-)
-
-// faultyNetwork relays the connections between the nodes of a seeded test. Each connection keeps the order of its bytes,
-// as TCP does. Messages are reordered between connections, lost with a connection, delivered after their sender has
-// closed it, and repeated on a new one.
-type faultyNetwork struct {
-	inner env.Net
-	done  chan struct{}
-
-	mu        sync.Mutex
-	rng       *rand.Rand
-	nodes     map[string]int32 // by address
-	faults    map[route]routeFault
-	changed   chan struct{} // closed and replaced with each change of faults
-	relays    map[*relay]bool
-	maxDelay  time.Duration
-	turbulent bool // messages are also held back and duplicated at random
+	mu  sync.Mutex
+	rng *rand.Rand
+	on  bool // messages are also held back and duplicated at random
 }
 
-// relay is one connection.
-type relay struct {
-	route
-	client, server net.Conn
-}
-
-func (r *relay) reset() {
-	_ = r.client.Close()
-	_ = r.server.Close()
-}
-
-// hostNetwork is one node's view of the network.
-type hostNetwork struct {
+// repeatingNet is a node's network, which sends some of its requests again.
+type repeatingNet struct {
 	env.Net
-	network *faultyNetwork
-	id      int32
+	run *faultRun
+	id  int32
 }
 
-func (h hostNetwork) Dial(_, address string, timeout time.Duration) (net.Conn, error) {
-	n := h.network
-	r := &relay{route: route{h.id, n.nodes[address]}}
-	if !n.awaitRoute(r.route, time.After(timeout)) {
-		return nil, syscall.ETIMEDOUT
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.faults[r.route] == routeRejecting {
-		return nil, syscall.ECONNREFUSED
-	}
-	var err error
-	if r.server, err = n.inner.Dial("tcp", address, 0); err != nil {
+func (n repeatingNet) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
+	conn, err := n.Net.Dial(network, address, timeout)
+	if err != nil {
 		return nil, err
 	}
-	var conn net.Conn
-	conn, r.client = net.Pipe()
-	n.relays[r] = true
-	go n.pump(r, r.route, r.client, r.server, address)
-	go n.pump(r, route{r.to, r.from}, r.server, r.client, "")
-	return conn, nil
+	return &repeatingConn{Conn: conn, net: n, address: address}, nil
 }
 
-// awaitRoute waits while a route is held. It returns false after the timeout, which may be nil, or the end of the test.
-func (n *faultyNetwork) awaitRoute(r route, timeout <-chan time.Time) bool {
-	for {
-		n.mu.Lock()
-		held, changed := n.faults[r] == routeHeld, n.changed
-		n.mu.Unlock()
-		if !held {
-			return true
-		}
-		select {
-		case <-changed:
-			time.Sleep(n.duration(500 * time.Millisecond)) // each connection has its own retransmission timer
-		case <-timeout:
-			return false
-		case <-n.done:
-			return false
-		}
-	}
+// repeatingConn takes each write for one message.
+type repeatingConn struct {
+	net.Conn
+	net     repeatingNet
+	address string
+
+	mu       sync.Mutex
+	hello    []byte
+	snapshot []byte // the request whose snapshot follows in the next write
 }
 
-// pump relays one direction of a connection. If address is set, it repeats some of the messages there.
-func (n *faultyNetwork) pump(r *relay, direction route, from, to net.Conn, address string) {
-	type message struct {
-		data []byte
-		due  time.Time
+func (c *repeatingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		return n, err
 	}
-	queue := make(chan message, 256)
-	go func() {
-		defer close(queue)
-		var hello, previous []byte
-		for buf := make([]byte, 16<<10); ; {
-			size, err := from.Read(buf)
-			if err != nil {
-				return
-			}
-			data := slices.Clone(buf[:size])
-			queue <- message{data, time.Now().Add(n.delay())}
-			if hello == nil {
-				hello = data
-			} else if address != "" && (n.chance(0.01) || previous != nil && previous[0] == rpcInstallSnapshot) {
-				go n.repeat(direction, address, slices.Concat(hello, previous, data))
-			}
-			if previous = nil; hello[len(helloMagic)] == purposeRaft && data[0] == rpcInstallSnapshot {
-				previous = data // the snapshot follows in a write of its own
-			}
-		}
-	}()
-	for m := range queue {
-		time.Sleep(time.Until(m.due))
-		if n.awaitRoute(direction, nil) {
-			_, _ = to.Write(m.data) // after an error the queue must still be emptied
-		}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hello == nil {
+		c.hello = slices.Clone(p)
+	} else if c.snapshot != nil || c.net.run.turbulence.chance(0.01) {
+		go c.repeat(slices.Concat(c.hello, c.snapshot, p))
 	}
-	n.awaitRoute(direction, nil)
-	_ = to.Close()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.relays, r)
+	c.snapshot = nil
+	if c.hello[len(helloMagic)] == purposeRaft && p[0] == rpcInstallSnapshot {
+		c.snapshot = slices.Clone(p)
+	}
+	return n, nil
 }
 
 // rpcInstallSnapshot is the first byte of that request in Raft's protocol.
 const rpcInstallSnapshot = 2
 
 // repeat sends a hello and a request again, on a new connection and up to five seconds later.
-func (n *faultyNetwork) repeat(r route, address string, data []byte) {
-	time.Sleep(n.duration(5 * time.Second))
-	if !n.awaitRoute(r, nil) {
+func (c *repeatingConn) repeat(data []byte) {
+	r := c.net.run
+	time.Sleep(r.turbulence.duration(5 * time.Second))
+	if !r.network.AwaitPassage(c.net.id, c.address) {
 		return
 	}
-	conn, err := n.inner.Dial("tcp", address, 0)
+	conn, err := bubble.Dial(r.t, c.address)
 	if err != nil {
 		return
 	}
@@ -164,63 +90,43 @@ func (n *faultyNetwork) repeat(r route, address string, data []byte) {
 	_, _ = io.Copy(io.Discard, conn)
 }
 
-func (n *faultyNetwork) delay() time.Duration {
-	if n.chance(0.002) {
-		return n.duration(12 * time.Second) // can exceed the request timeout
+func (t *turbulence) delay() time.Duration {
+	if t.chance(0.002) {
+		return t.duration(12 * time.Second) // can exceed the request timeout
 	}
-	return n.duration(n.maxDelay)
+	return t.duration(t.maxDelay)
 }
 
 // chance returns true with a probability, and always false once the network is calm.
-func (n *faultyNetwork) chance(p float64) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.turbulent && n.rng.Float64() < p
+func (t *turbulence) chance(p float64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.on && t.rng.Float64() < p
 }
 
-func (n *faultyNetwork) duration(limit time.Duration) time.Duration {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return time.Duration(n.rng.Int64N(int64(limit)))
+func (t *turbulence) duration(limit time.Duration) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Duration(t.rng.Int64N(int64(limit)))
 }
 
-// set gives a fault to the routes that match. With reset, their connections end and lose the messages in flight.
-func (n *faultyNetwork) set(fault routeFault, reset bool, match func(route) bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, from := range n.nodes {
-		for _, to := range n.nodes {
-			if r := (route{from, to}); match(r) {
-				n.faults[r] = fault
-			}
-		}
-	}
-	for r := range n.relays {
-		if reset && (match(r.route) || match(route{r.to, r.from})) {
-			r.reset()
-		}
-	}
-	close(n.changed)
-	n.changed = make(chan struct{})
-}
-
-func (n *faultyNetwork) setTurbulent(on bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.turbulent = on
+func (t *turbulence) set(on bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.on = on
 }
 
 // preemptedTransport pauses Raft's goroutines at random, as a busy scheduler does. In virtual time they would otherwise never
 // be overtaken between two reads of Raft's state.
 type preemptedTransport struct {
 	*transport
-	network *faultyNetwork
+	turbulence *turbulence
 }
 
 // EncodePeer is called while Raft builds each request and response.
 func (p preemptedTransport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte {
-	if p.network.chance(0.03) {
-		time.Sleep(p.network.duration(300 * time.Millisecond))
+	if p.turbulence.chance(0.03) {
+		time.Sleep(p.turbulence.duration(300 * time.Millisecond))
 	}
 	return p.transport.EncodePeer(id, address)
 }
@@ -228,18 +134,18 @@ func (p preemptedTransport) EncodePeer(id raft.ServerID, address raft.ServerAddr
 // slowStore delays Raft's disk operations: writes take a moment, reads sometimes do, and the disk can stall.
 type slowStore struct {
 	raftStore
-	network      *faultyNetwork
+	turbulence   *turbulence
 	stalledUntil func() time.Time
 	off          *atomic.Bool // the host has lost power
 }
 
 func (s slowStore) sync() {
-	time.Sleep(max(s.network.duration(5*time.Millisecond), time.Until(s.stalledUntil())))
+	time.Sleep(max(s.turbulence.duration(5*time.Millisecond), time.Until(s.stalledUntil())))
 }
 
 func (s slowStore) GetLog(index uint64, l *raft.Log) error {
-	if s.network.chance(0.1) {
-		time.Sleep(s.network.duration(100 * time.Millisecond))
+	if s.turbulence.chance(0.1) {
+		time.Sleep(s.turbulence.duration(100 * time.Millisecond))
 	}
 	return s.raftStore.GetLog(index, l)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -42,10 +43,11 @@ func TestSeededFaults(t *testing.T) {
 
 // faultRun is one run of TestSeededFaults.
 type faultRun struct {
-	t       *testing.T
-	rng     *rand.Rand
-	network *faultyNetwork
-	hosts   []*faultHost
+	t          *testing.T
+	rng        *rand.Rand
+	network    *faultynet.Network
+	turbulence *turbulence
+	hosts      []*faultHost
 
 	mu        sync.Mutex
 	findings  []string
@@ -91,11 +93,13 @@ func agree[K, V comparable](r *faultRun, seen map[K]V, key K, value V) bool {
 func newFaultRun(t *testing.T, seed uint64) *faultRun {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	r := &faultRun{t: t, rng: rng, entries: map[logPosition]uint32{}, committed: map[uint64]uint64{}, images: map[uint64]uint64{}}
-	r.network = &faultyNetwork{
-		inner: bubble.Net(t), done: make(chan struct{}), rng: rand.New(rand.NewPCG(seed, 2)), nodes: map[string]int32{},
-		faults: map[route]routeFault{}, changed: make(chan struct{}), relays: map[*relay]bool{},
+	r.turbulence = &turbulence{
+		rng:      rand.New(rand.NewPCG(seed, 2)),
 		maxDelay: []time.Duration{time.Millisecond, 10 * time.Millisecond, 60 * time.Millisecond}[rng.IntN(3)],
 	}
+	r.network = faultynet.New(t, bubble.Net(t))
+	r.network.SetDelay(r.turbulence.delay)
+	r.network.SetRetransmission(func() time.Duration { return r.turbulence.duration(500 * time.Millisecond) })
 	return r
 }
 
@@ -103,7 +107,6 @@ func (r *faultRun) close() {
 	for _, h := range r.hosts {
 		r.powerOff(h)
 	}
-	close(r.network.done)
 }
 
 func runSeed(t *testing.T, seed uint64) (findings []string) {
@@ -127,11 +130,11 @@ func runSeed(t *testing.T, seed uint64) (findings []string) {
 		epoch := register(t, ready(t, h.q.Load()), 1)
 		brokers.Go(func() { h.sendHeartbeats(alive, epoch) })
 	}
-	r.network.setTurbulent(true)
+	r.turbulence.set(true)
 	for i := 0; i < 8 && !r.failed(); i++ {
 		r.injectFault()
 	}
-	r.network.setTurbulent(false)
+	r.turbulence.set(false)
 	stop()
 	background.Wait()
 	if !r.failed() {
@@ -151,23 +154,22 @@ func (r *faultRun) bootstrap(nodes int, change func(*Options)) {
 	for i := range listeners {
 		listeners[i] = bubble.Listen(r.t)
 		voters = append(voters, Voter{NodeID: int32(i + 1), Address: listeners[i].Addr().String()})
-		r.network.nodes[voters[i].Address] = voters[i].NodeID
 	}
 	var opening sync.WaitGroup
 	for _, v := range voters {
 		h := &faultHost{node: newTestNode(r.t, env.NewMem()), address: v.Address}
 		h.node.id, h.node.voters = v.NodeID, voters
 		h.node.change = func(o *Options) {
-			o.Env.Net = hostNetwork{o.Env.Net, r.network, v.NodeID}
+			o.Env.Net = repeatingNet{r.network.Host(v.NodeID, o.Env.Net, v.Address), r, v.NodeID}
 			o.Logger = o.Logger.With("host", v.NodeID)
 			o.OnFenced = func(err error) { r.report("node %d has stopped: %v", v.NodeID, err) }
 			o.OnFatal = o.OnFenced
 			off := new(atomic.Bool)
 			h.off = off
 			o.wrapStore = func(s raftStore) raftStore {
-				return slowStore{s, r.network, func() time.Time { return time.Unix(0, h.stalled.Load()) }, off}
+				return slowStore{s, r.turbulence, func() time.Time { return time.Unix(0, h.stalled.Load()) }, off}
 			}
-			o.wrapTransport = func(t *transport) raft.Transport { return preemptedTransport{t, r.network} }
+			o.wrapTransport = func(t *transport) raft.Transport { return preemptedTransport{t, r.turbulence} }
 			change(o)
 		}
 		r.hosts = append(r.hosts, h)
@@ -199,19 +201,17 @@ func (r *faultRun) powerOff(h *faultHost) {
 	if q == nil {
 		return
 	}
-	r.network.set(routeRejecting, true, touching(h))
+	r.network.Disconnect(faultynet.Rejecting, touching(h))
 	h.node.fs = h.node.fs.(*env.MemFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: r.rng.IntN(101), RNG: r.rng})
 	h.off.Store(true)
 	q.once.Do(func() { _ = q.close() })
 }
 
-func touching(h *faultHost) func(route) bool {
-	return func(r route) bool { return r.from == h.node.id || r.to == h.node.id }
-}
+func touching(h *faultHost) func(faultynet.Flow) bool { return faultynet.Touching(h.node.id) }
 
 // submit creates topics through a host until ctx ends.
 func (r *faultRun) submit(ctx context.Context, h *faultHost) {
-	for i := 0; env.Sleep(ctx, env.System().Clock, r.network.duration(600*time.Millisecond)); i++ {
+	for i := 0; env.Sleep(ctx, env.System().Clock, r.turbulence.duration(600*time.Millisecond)); i++ {
 		q := h.q.Load()
 		if q == nil {
 			continue
@@ -277,41 +277,44 @@ func (r *faultRun) injectFault() {
 				h = candidate
 			}
 		}
-		match := []func(route) bool{
+		match := []func(faultynet.Flow) bool{
 			touching(h), touching(h),
-			func(r route) bool { return r.from == h.node.id },
-			func(r route) bool { return r.to == h.node.id },
-			func(r route) bool { return touching(h)(r) && touching(other)(r) },
+			func(f faultynet.Flow) bool { return f.From == h.node.id },
+			func(f faultynet.Flow) bool { return f.To == h.node.id },
+			func(f faultynet.Flow) bool { return touching(h)(f) && touching(other)(f) },
 		}[r.rng.IntN(5)]
 		switch r.rng.IntN(9) {
 		case 0, 1:
-			r.network.set(routeHeld, false, match)
+			r.network.Set(faultynet.Dropping, match)
 		case 2, 3:
-			r.network.set(routeRejecting, true, match)
+			r.network.Disconnect(faultynet.Rejecting, match)
 		case 4:
 			h.stalled.Store(time.Now().Add(time.Duration(r.rng.IntN(4000)) * time.Millisecond).UnixNano())
 		case 5:
 			r.powerOff(h)
 			if r.rng.IntN(2) == 0 {
-				r.network.set(routeHeld, false, touching(h)) // a host without power refuses nothing
+				r.network.Set(faultynet.Dropping, touching(h)) // a host without power refuses nothing
 			}
 		case 6:
 			if q := h.q.Load(); q != nil {
 				q.StepDown()
 			}
 		default: // a voter takes the leader for dead, which learns of its successor late
-			r.network.set(routeHeld, false, touching(h))
+			r.network.Set(faultynet.Dropping, touching(h))
 			if q := other.q.Load(); q != nil {
 				q.transport.campaign(q.id)
 			}
 			r.observe(300 * time.Millisecond)
 			if h.q.Load() != nil {
-				r.network.set(routeOpen, false, touching(h))
+				r.network.Set(faultynet.None, touching(h))
 			}
 		}
 		r.observe([]time.Duration{300, 1200, 3000}[r.rng.IntN(3)] * time.Millisecond)
 	}
-	r.network.set(routeOpen, r.rng.IntN(4) == 0, func(route) bool { return true })
+	if r.rng.IntN(4) == 0 {
+		r.network.Disconnect(faultynet.None, faultynet.All)
+	}
+	r.network.Heal()
 	for _, h := range r.hosts {
 		if h.q.Load() == nil {
 			r.open(h, listenAt(r.t, h.address))

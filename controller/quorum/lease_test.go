@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 )
 
 // leasedCluster is a quorum of three with a registered broker on each node, behind a network that a test can break.
@@ -20,7 +21,7 @@ type leasedCluster struct {
 
 func openLeasedCluster(t *testing.T, noFastFencing bool) leasedCluster {
 	c := leasedCluster{faultRun: newFaultRun(t, 1), epochs: map[*faultHost]int64{}}
-	c.network.maxDelay = time.Millisecond
+	c.turbulence.maxDelay = time.Millisecond
 	c.bootstrap(3, func(o *Options) { o.NoFastFencing = noFastFencing })
 	t.Cleanup(c.close)
 	for _, h := range c.hosts {
@@ -54,7 +55,7 @@ func TestLeaseIsSuspendedBeforeARejectingBrokerIsFenced(t *testing.T) {
 		bubble.Run(t, role, func(t *testing.T) {
 			c := openLeasedCluster(t, false)
 			cut := map[string]*faultHost{"follower": c.follower, "controller": c.leader}[role]
-			c.network.set(routeRejecting, true, touching(cut))
+			c.network.Disconnect(faultynet.Rejecting, touching(cut))
 			synctest.Wait()
 			c.expectLease(cut, false)
 			awaitImage(t, c.other.q.Load(), "fencing", func(img *controller.Image) bool { return !img.Active(cut.node.id) })
@@ -63,7 +64,7 @@ func TestLeaseIsSuspendedBeforeARejectingBrokerIsFenced(t *testing.T) {
 			c.heartbeat(c.other)
 			c.expectLease(c.other, true)
 
-			c.network.set(routeOpen, false, touching(cut))
+			c.network.Set(faultynet.None, touching(cut))
 			time.Sleep(time.Second)
 			c.heartbeat(cut)
 			c.expectLease(cut, true)
@@ -84,7 +85,7 @@ func TestLeaseIgnoresTheConnectionToAnotherFollower(t *testing.T) {
 func TestWithoutFastFencingARejectingBrokerKeepsItsLease(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := openLeasedCluster(t, true)
-		c.network.set(routeRejecting, true, touching(c.follower))
+		c.network.Disconnect(faultynet.Rejecting, touching(c.follower))
 		time.Sleep(3 * time.Second)
 		c.expectLease(c.follower, true)
 		if !c.leader.q.Load().Image().Active(c.follower.node.id) {
@@ -98,7 +99,7 @@ func TestBrokerWhoseConnectionsAreResetKeepsItsSession(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := openLeasedCluster(t, false)
 		leader := c.leader.q.Load()
-		c.network.set(routeRejecting, false, touching(c.follower))
+		c.network.Set(faultynet.Rejecting, touching(c.follower))
 		for _, s := range leader.inbound.list() {
 			if s.caller.NodeID == c.follower.node.id {
 				_ = s.conn.SetReadDeadline(time.Now()) // like a reset, it ends the reading with another error than EOF
@@ -115,7 +116,7 @@ func TestNewControllerWaitsForTheSessionOfABrokerThatItCouldNotReach(t *testing.
 	bubble.Test(t, func(t *testing.T) {
 		c := openLeasedCluster(t, false)
 		b, next := c.follower, c.other
-		c.network.set(routeRejecting, true, func(r route) bool { return touching(b)(r) && touching(next)(r) })
+		c.network.Disconnect(faultynet.Rejecting, func(f faultynet.Flow) bool { return touching(b)(f) && touching(next)(f) })
 		time.Sleep(3 * time.Second)
 		c.heartbeat(b)
 		nq := next.q.Load()
@@ -137,9 +138,9 @@ func TestBrokerThatRenewsItsLeaseIsNotFencedLate(t *testing.T) {
 		c.leader.stalled.Store(time.Now().Add(time.Second).UnixNano())
 		go func() { _ = createTopic(leader, t.Context(), "slow") }()
 		synctest.Wait()
-		c.network.set(routeRejecting, true, func(r route) bool { return r == route{c.leader.node.id, c.follower.node.id} })
+		c.network.Disconnect(faultynet.Rejecting, func(f faultynet.Flow) bool { return f.From == c.leader.node.id && f.To == c.follower.node.id })
 		time.Sleep(300 * time.Millisecond)
-		c.network.set(routeOpen, false, touching(c.follower))
+		c.network.Set(faultynet.None, touching(c.follower))
 		c.heartbeat(c.follower)
 		time.Sleep(3 * time.Second)
 		if !leader.Image().Active(c.follower.node.id) {

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 )
 
 // hosts are the machines of a cluster whose plan has liveness operations: their network, disks and power.
 type hosts struct {
-	*network
+	*faultynet.Network
+	brokerAddrs []string
 	volumes     *volumes
 	disks       *disks
 	controllers []int32
@@ -22,10 +24,7 @@ type hosts struct {
 }
 
 func (r *run) newHosts(v *volumes, d *disks) *hosts {
-	n, err := newNetwork()
-	r.must("cluster starts", err)
-	r.t.Cleanup(func() { n.relay.Close() })
-	h := &hosts{network: n, volumes: v, disks: d, controllers: nodeIDs}
+	h := &hosts{Network: faultynet.New(r.t, env.System().Net), volumes: v, disks: d, controllers: nodeIDs}
 	if r.liveness.dedicatedControllers {
 		h.controllers = dedicatedControllerIDs
 	}
@@ -44,13 +43,29 @@ func (h *hosts) all() []int32 {
 // attach returns a context for embedded.Start.
 func (h *hosts) attach(ctx context.Context) context.Context {
 	ctx = env.WithDedicatedControllers(ctx, len(h.all())-len(nodeIDs))
-	ctx = env.WithNetWrapper(ctx, h.network.wrap)
+	ctx = env.WithNetWrapper(ctx, func(node int, inner env.Net) env.Net { return h.Host(int32(node), inner) })
 	return env.WithFSWrapper(ctx, func(node int, inner env.FS) env.FS {
 		fs := h.disks.wrap(node, h.volumes.wrap(node, inner))
 		h.disks[node].Load().Set(h.startHooks[node])
 		h.startHooks[node] = env.FaultHooks{}
 		return fs
 	})
+}
+
+// isReplication reports whether a flow's connection goes to a broker's listener, which serves replica fetches and transaction markers.
+// The cluster listener serves Raft and heartbeats.
+func (h *hosts) isReplication(f faultynet.Flow) bool {
+	return slices.Contains(h.brokerAddrs, f.Address)
+}
+
+// reachesBroker reports whether a node gets responses from a broker's listener.
+func (h *hosts) reachesBroker(from, to int32) bool {
+	return h.Reaches(faultynet.Flow{From: from, To: to, Dialer: from, Address: h.brokerAddrs[0]}) // faults depend only on the kind of listener
+}
+
+// reachesController reports whether a node gets responses from another's cluster listener.
+func (h *hosts) reachesController(from, to int32) bool {
+	return h.Reaches(faultynet.Flow{From: from, To: to, Dialer: from})
 }
 
 // reachesQuorum reports whether a broker can send heartbeats to a majority of the controllers.
@@ -72,7 +87,7 @@ func beforeSyncs(do func(name string)) env.FaultHooks {
 // refused, so only timeouts reveal the failure.
 func (r *run) powerOff(nodes ...int32) {
 	r.log.Info("power off", "nodes", nodes)
-	r.hosts.silence(nodes...)
+	r.hosts.PowerOff(nodes...)
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(r.node(id).Kill)
@@ -124,7 +139,7 @@ func (r *run) startUntil(node int32, step int) (crashed bool, err error) {
 		}
 		if left--; left == 0 {
 			// The process runs on until it notices the cancellation, but its later messages and writes are discarded.
-			r.hosts.silence(node)
+			r.hosts.PowerOff(node)
 			remains = r.copyDisks(node)
 			cancel()
 		}

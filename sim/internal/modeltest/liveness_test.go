@@ -118,7 +118,7 @@ func (r *run) beginPhase(c conditions) *phase {
 	}
 	ph := &phase{run: r, conditions: c, before: map[topicPartition]partitionState{}}
 	ph.noteStates()
-	r.hosts.setRoundTrip(time.Duration(c.RoundTripMs) * time.Millisecond)
+	r.hosts.SetRoundTrip(time.Duration(c.RoundTripMs) * time.Millisecond)
 	r.log.Info("liveness phase begins")
 	return ph
 }
@@ -135,9 +135,8 @@ func (ph *phase) noteStates() {
 // end lifts all faults.
 func (ph *phase) end() {
 	ph.log.Info("liveness phase ends")
-	ph.hosts.cut(nil)
-	ph.hosts.reject(0)
-	ph.hosts.setRoundTrip(0)
+	ph.hosts.Heal()
+	ph.hosts.SetRoundTrip(0)
 	for _, id := range ph.hosts.all() {
 		ph.disks[id].Load().Set(env.FaultHooks{})
 	}

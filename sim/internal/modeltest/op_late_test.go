@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/testing/faultynet"
 )
 
 // Requests between nodes that arrive after their sender has given up and retried, once or twice. The model does not change: a late
@@ -29,14 +31,14 @@ func (op *delayRequests) generate(g *generator) {
 func (op *delayRequests) apply(r *run) {
 	r.awaitBounce()
 	dialed := cutLinks{Listeners: op.Listeners, Drop: "dialed"}
-	late := r.hosts.bufferRequests(func(f flow) bool { return dialed.drops(op.Node, f) })
+	late := r.hosts.BufferRequests(func(f faultynet.Flow) bool { return dialed.drops(r.hosts, op.Node, f) })
 	done := make(chan error, 1)
 	r.bounce = done
 	go func() {
 		time.Sleep(time.Duration(op.ResetMs) * time.Millisecond)
-		late.resetSenders()
+		late.ResetSenders()
 		time.Sleep(time.Duration(op.DeliverMs) * time.Millisecond)
-		late.deliver(op.Twice)
+		late.Deliver(op.Twice)
 		done <- nil
 	}()
 }
@@ -78,16 +80,18 @@ func (op *delayMarker) apply(r *run) {
 	r.awaitTransactionComplete(tp)
 
 	write()
-	late := r.hosts.bufferRequests(func(f flow) bool { return f.from == coordinator && f.to == leader && f.replication })
+	late := r.hosts.BufferRequests(func(f faultynet.Flow) bool {
+		return f.From == coordinator && f.To == leader && r.hosts.isReplication(f)
+	})
 	r.endTransaction(tp, op.First)
-	if name := r.topic(spreadTopic).name; !late.await([]byte(name)) { // fetches have topic IDs
+	if name := r.topic(spreadTopic).name; !late.Await(*waitTimeout, []byte(name)) { // fetches have topic IDs
 		r.failf(lateCheck, "node %d has sent no marker for %s to node %d", coordinator, name, leader)
 	}
-	late.resetSenders()
+	late.ResetSenders()
 	r.awaitTransactionComplete(tp)
 
 	write()
-	late.deliver(op.Twice)
+	late.Deliver(op.Twice)
 	verify()
 	r.endTransaction(tp, op.Next)
 	verify()
@@ -130,7 +134,9 @@ func (op *delayCommand) apply(r *run) {
 	if deletes {
 		req = &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 1000, TopicNames: []string{t.name}}
 	}
-	late := r.hosts.bufferRequests(func(f flow) bool { return f.from == int32(via) && f.to == controller && !f.replication })
+	late := r.hosts.BufferRequests(func(f faultynet.Flow) bool {
+		return f.From == int32(via) && f.To == controller && !r.hosts.isReplication(f)
+	})
 	responded := make(chan struct{})
 	go func() {
 		defer close(responded)
@@ -138,13 +144,13 @@ func (op *delayCommand) apply(r *run) {
 		defer c.close()
 		_, _ = send[kmsg.Response](c, via, req) // whatever the outcome, the requests below supersede it
 	}()
-	if !late.await([]byte(t.name), t.id[:]) {
+	if !late.Await(*waitTimeout, []byte(t.name), t.id[:]) {
 		r.failf(lateCheck, "node %d has not forwarded %s to node %d", via, op.Request, controller)
 	}
 	if deletes && op.TimeOut {
 		<-responded
 	}
-	late.resetSenders()
+	late.ResetSenders()
 	<-responded
 
 	if deletes {
@@ -154,7 +160,7 @@ func (op *delayCommand) apply(r *run) {
 	want := map[string]string{property: "2000002"}
 	r.setConfigs(kmsg.ConfigResourceTypeTopic, t.name, want)
 	r.writePlain(t.partitions[0], "+", nil)
-	late.deliver(op.Twice)
+	late.Deliver(op.Twice)
 	ph.checkQuorum() // every broker has applied whatever the controller has decided before
 	r.checkTopicUnchanged(t, property, want[property])
 	r.verify(t.partitions[0], readOptions{})

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/faultynet"
 )
 
 // cutLinks cuts links between one node and all others. The node keeps running, and clients still reach it.
@@ -28,19 +30,19 @@ func (op *cutLinks) generate(g *generator) {
 	}
 }
 
-func (op *cutLinks) drops(node int32, f flow) bool {
-	if f.from != node && f.to != node || op.Listeners != "all" && f.replication != (op.Listeners == "broker") {
+func (op *cutLinks) drops(h *hosts, node int32, f faultynet.Flow) bool {
+	if f.From != node && f.To != node || op.Listeners != "all" && h.isReplication(f) != (op.Listeners == "broker") {
 		return false
 	}
 	switch op.Drop {
 	case "sent":
-		return f.from == node
+		return f.From == node
 	case "received":
-		return f.to == node
+		return f.To == node
 	case "dialed":
-		return f.dialer == node
+		return f.Dialer == node
 	case "accepted":
-		return f.dialer != node
+		return f.Dialer != node
 	}
 	return true
 }
@@ -49,7 +51,7 @@ func (op *cutLinks) apply(r *run) {
 	ph := r.beginPhase(op.conditions)
 	node := cmp.Or(op.Node, ph.activeController())
 	r.log.Info("cutting links", "node", node)
-	r.hosts.cut(func(f flow) bool { return op.drops(node, f) })
+	r.hosts.Set(faultynet.Dropping, func(f faultynet.Flow) bool { return op.drops(r.hosts, node, f) })
 	if op.Listeners != "broker" {
 		r.outside = []int32{node}
 	}
@@ -79,7 +81,7 @@ func (op *loseQuorum) apply(r *run) {
 	lost := without(dedicatedControllerIDs, int32(len(nodeIDs))+op.Spare)
 	switch {
 	case op.How == "cut" || !r.hosts.dedicated():
-		r.hosts.cut(func(f flow) bool { return !f.replication })
+		r.hosts.Set(faultynet.Dropping, func(f faultynet.Flow) bool { return !r.hosts.isReplication(f) })
 	case op.How == "kill":
 		for _, id := range lost {
 			r.node(id).Kill()

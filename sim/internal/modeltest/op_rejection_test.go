@@ -36,7 +36,7 @@ func (op *rejectConnections) apply(r *run) {
 	}
 	r.log.Info("refusing connections", "node", node)
 	began := time.Now()
-	r.hosts.reject(node)
+	r.hosts.Reject(node)
 	r.outside = []int32{node}
 	if r.liveness.noFastFencing {
 		ph.checkLeadersStay(began)
@@ -81,7 +81,7 @@ func (ph *phase) checkLeadersStay(began time.Time) {
 	session := ph.liveness.session
 	for ; time.Since(began) < session*2/3; time.Sleep(session / 50) {
 		if time.Since(began) > session/2 {
-			ph.hosts.reject(0)
+			ph.hosts.Heal()
 		}
 		for tp, before := range ph.before {
 			s, err := ph.partitionMetadata(anyBroker{}, tp)

@@ -90,7 +90,7 @@ func (r *run) startSite(name, dir string) *site {
 	r.must("cluster starts", err)
 	s := &site{client: newClient(cluster.Addrs()[:len(nodeIDs)]), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir, volumes: volumes}
 	if hosts != nil {
-		hosts.setBrokerAddrs(s.addrs)
+		hosts.brokerAddrs = s.addrs
 		s.hosts = hosts
 	}
 	s.overrides = overrides
