@@ -87,6 +87,14 @@ release-snapshot: bin/completion.bash ## Build the archives, packages and checks
 release: bin/completion.bash ## Build the tagged commit and upload it as a draft release (needs GITHUB_TOKEN)
 	$(GORELEASER) release --clean
 
+.PHONY: publish-images
+publish-images: image operator-image ## Push the images of this machine's architecture to REGISTRY=host/namespace
+	deploy/publish.sh images '$(ARCH)'
+
+.PHONY: publish
+publish: ## Tag the pushed images of ARCHES='amd64 arm64' as the release, and push the Helm chart to REGISTRY
+	deploy/publish.sh release $(or $(ARCHES),amd64 arm64)
+
 .PHONY: site
 site: $(if $(STREAMBUS_BIN),,build) bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 20; SITE_BASE=/path)
 	@rm -rf bin/site-tools/.vitepress && cp -R tools/site bin/site-tools/.vitepress
