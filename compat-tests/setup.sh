@@ -3,7 +3,7 @@
 #
 #   setup.sh gate    for `make test-gate`: kcat, a JDK, Maven, apt's package lists (the tests' real input), strace, systemd, Chromium,
 #                    Kerberos, slapd, Python and Node.js, the newest Java client, confluent-kafka and the Iceberg readers
-#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS, Samba, PostgreSQL, Keycloak, HAProxy, nginx and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
+#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, rpm, XFS, Samba, PostgreSQL, Keycloak, HAProxy, nginx and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
 #
 # Libraries go into the user's cache directory.
 # System packages are installed only as root on a Debian. What is missing afterwards is named, and the tests that need it
@@ -51,6 +51,7 @@ missing_tools() {
   [ -x /usr/sbin/nginx ] || echo nginx-light
   command -v cc >/dev/null || echo gcc libc6-dev
   command -v promtool >/dev/null || echo prometheus
+  command -v rpm >/dev/null || echo rpm
   command -v dockerd >/dev/null || echo docker.io
   command -v docker-compose >/dev/null || echo docker-compose
 }
