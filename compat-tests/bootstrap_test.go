@@ -68,7 +68,7 @@ func TestKafkaLogDirIsRejectedUnchanged(t *testing.T) {
 	}
 	b.exec()
 	select {
-	case <-b.exited:
+	case <-b.process.Exited():
 	case <-time.After(readyWithin):
 		t.Fatal("it runs")
 	}

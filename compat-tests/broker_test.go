@@ -3,6 +3,7 @@ package compat
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,12 +13,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // readyWithin bounds a start, or a start after a crash, on a busy machine. The tests of start-up time have bounds of
@@ -41,11 +43,7 @@ type broker struct {
 	kafka      []string // the command line of an Apache Kafka that runs in the place of the binary
 	env        []string // nil: the tests' own
 	logPath    string
-
-	mu     sync.Mutex
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when cmd has ended
-	err    error         // what Wait said
+	process    *launcher.Process // the latest; nil before the first start
 }
 
 // newBroker prepares a broker on an empty directory without starting it.
@@ -122,48 +120,19 @@ func (b *broker) exec() {
 	if b.namespace != "" {
 		args = append([]string{"ip", "netns", "exec", b.namespace}, args...) // which becomes the command: the pid is the broker's
 	}
-	log, err := os.OpenFile(b.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	defer log.Close()
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr, cmd.Env = dieWithParent(), b.env
-	if err := cmd.Start(); err != nil {
-		b.t.Fatalf("starting the broker: %v", err)
-	}
-	exited := make(chan struct{})
-	b.mu.Lock()
-	b.cmd, b.exited, b.err = cmd, exited, nil
-	b.mu.Unlock()
-	go func() {
-		err := cmd.Wait()
-		b.mu.Lock()
-		b.err = err
-		b.mu.Unlock()
-		close(exited)
-	}()
+	cmd.Env = b.env
+	b.process = launch(b.t, cmd, b.logPath)
 }
 
-// waitReady waits until the broker answers Kafka requests and, where it has one, its readiness page says so.
+// waitReady waits until the broker responds to Kafka requests and, where it has one, its readiness page says so.
 func (b *broker) waitReady(within time.Duration) {
 	b.t.Helper()
-	deadline := time.Now().Add(within)
-	for {
-		err := b.ready()
-		if err == nil {
-			return
-		}
-		select {
-		case <-b.exited:
-			b.t.Fatalf("the broker ended while starting: %v", b.err)
-		default:
-		}
-		if time.Now().After(deadline) {
-			b.t.Fatalf("the broker does not serve after %v: %v", within, err)
-		}
-		time.Sleep(5 * time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+	err := b.process.Await(ctx, b.ready)
+	if err != nil {
+		b.t.Fatalf("node %d: %v", b.id, err)
 	}
 }
 
@@ -206,7 +175,7 @@ func (b *broker) saysReady() error {
 // pid is the broker's process id, also when another program such as strace started it.
 func (b *broker) pid() int {
 	b.t.Helper()
-	pid := b.cmd.Process.Pid
+	pid := b.process.PID()
 	if len(b.wrap) == 0 {
 		return pid
 	}
@@ -224,10 +193,9 @@ func (b *broker) pid() int {
 // kill9 ends the process as a crash would and waits until it is gone.
 func (b *broker) kill9() {
 	b.t.Helper()
-	if err := b.cmd.Process.Kill(); err != nil {
+	if err := b.process.Stop(context.Background(), os.Kill); err != nil {
 		b.t.Fatalf("kill -9: %v", err)
 	}
-	<-b.exited
 }
 
 // stop asks the process to end and fails the test if it does not do so cleanly.
@@ -237,14 +205,12 @@ func (b *broker) stop() {
 		b.t.Fatalf("SIGTERM: %v", err)
 	}
 	select {
-	case <-b.exited:
+	case <-b.process.Exited():
 	case <-time.After(60 * time.Second):
 		b.t.Fatal("the broker did not end within 60 s of SIGTERM")
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.err != nil && !againstKafka && b.kafka == nil { // a JVM ends with 143
-		b.t.Errorf("the broker ended on SIGTERM with %v, want exit code 0", b.err)
+	if err := b.process.Wait(); err != nil && !againstKafka && b.kafka == nil { // a JVM ends with 143
+		b.t.Errorf("the broker ended on SIGTERM with %v, want exit code 0", err)
 	}
 }
 
@@ -269,30 +235,20 @@ func verifyDirectory(t testing.TB, dir string) {
 // alive fails the test if the process has ended.
 func (b *broker) alive() {
 	b.t.Helper()
-	select {
-	case <-b.exited:
-		b.t.Fatalf("the broker is gone: %v", b.err)
-	default:
+	if !b.process.Running() {
+		b.t.Fatalf("the broker is gone: %v", b.process.Wait())
 	}
 }
 
 func (b *broker) cleanup() {
-	b.mu.Lock()
-	cmd, exited := b.cmd, b.exited
-	b.mu.Unlock()
-	if cmd != nil {
-		select {
-		case <-exited:
-		default:
-			if b.t.Failed() && b.admin != "" {
-				b.t.Logf("what the broker counted of errors:\n%s", b.problems())
-			}
-			if len(b.wrap) > 0 {
-				syscall.Kill(b.pid(), syscall.SIGKILL)
-			}
-			cmd.Process.Kill()
-			<-exited
+	if b.process.Running() {
+		if b.t.Failed() && b.admin != "" {
+			b.t.Logf("what the broker counted of errors:\n%s", b.problems())
 		}
+		if len(b.wrap) > 0 {
+			syscall.Kill(b.pid(), syscall.SIGKILL)
+		}
+		b.process.Kill()
 	}
 	if b.t.Failed() {
 		b.t.Logf("end of the log of node %d:\n%s", b.id, tail(b.logPath, 60))

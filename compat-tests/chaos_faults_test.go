@@ -238,10 +238,8 @@ func (r *chaos) damageFound(b *broker) bool {
 // refuses waits until a node serves or has ended.
 func (r *chaos) refuses(b *broker) bool {
 	for end := time.Now().Add(readyWithin); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		select {
-		case <-b.exited:
+		if !b.process.Running() {
 			return true
-		default:
 		}
 		if b.ready() == nil {
 			return false

@@ -396,9 +396,9 @@ func stopThreads(t testing.TB, pid int) {
 // halt ends the process of a node without power.
 func (r *powerChaos) halt(id int32) {
 	b := r.c.node(id)
-	_ = b.cmd.Process.Kill() // cut has reported an earlier exit
+	_ = b.process.Signal(os.Kill) // cut has reported an earlier exit
 	r.disks[id-1].discardFlushes()
-	<-b.exited
+	<-b.process.Exited()
 }
 
 func (r *powerChaos) powerOn(id int32) {

@@ -234,10 +234,8 @@ func (r *chaos) heal() {
 		r.net.heal()
 	}
 	for _, b := range r.c.nodes {
-		select {
-		case <-b.exited:
+		if !b.process.Running() {
 			b.start()
-		default:
 		}
 	}
 }

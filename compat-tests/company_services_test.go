@@ -2,13 +2,13 @@ package compat
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // companyServices are OpenLDAP and an OpenID Connect provider on loopback. In both, alice is in the group billing. In LDAP, bob is too,
@@ -16,32 +16,10 @@ import (
 type companyServices struct {
 	dir, ca             string
 	ldap, ldaps, issuer string
-	slapd               *os.Process
+	slapd               *launcher.Process
 }
 
 const ldapManager = "cn=manager,dc=example,dc=com"
-
-func startService(t *testing.T, addr string, cmd *exec.Cmd) *os.Process {
-	t.Helper()
-	var output strings.Builder
-	cmd.Stderr = &output
-	cmd.SysProcAttr = dieWithParent()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-		if t.Failed() {
-			t.Logf("%s: %s", cmd.Path, &output)
-		}
-	})
-	eventually(t, cmd.Path+" listens", func() bool {
-		c, err := net.DialTimeout("tcp", addr, time.Second)
-		return err == nil && c.Close() == nil
-	})
-	return cmd.Process
-}
 
 func (s *companyServices) write(t *testing.T, name, text string) string {
 	t.Helper()

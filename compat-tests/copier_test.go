@@ -26,15 +26,15 @@ func TestCopierCopiesEachRecordOnce(t *testing.T) {
 		"--transactional-id", "copier", "--transaction-size", strconv.Itoa(len(lines)/200), "--transaction-timeout", "2000", "--enable-random-aborts", "--use-group-metadata"))
 	copier.ends = true
 	killInTurn(copier, b, kills, "output", newFeed(t, b, "input", lines, 2*kills))
-	<-copier.exited // it copies up to the end that it saw at its start
+	<-copier.process.Exited() // it copies up to the end that it saw at its start
 	copier.start()
 	select {
-	case <-copier.exited:
+	case <-copier.process.Exited():
 	case <-time.After(jvmWithin):
 		t.Fatal("the copier does not come to an end")
 	}
-	if code := copier.cmd.ProcessState.ExitCode(); code != 0 {
-		t.Errorf("the copier ends with %d", code)
+	if err := copier.process.Wait(); err != nil {
+		t.Errorf("the copier ends with %v", err)
 	}
 
 	holdsLinesOnce(t, b, "output", lines)

@@ -320,10 +320,8 @@ func (d *fullDisk) crash() {
 	if err := os.Remove(d.path("rest")); err != nil {
 		d.t.Fatal(err)
 	}
-	select {
-	case <-d.b.exited:
+	if !d.b.process.Running() {
 		d.b.exec()
-	default:
 	}
 	d.b.waitReady(readyWithin)
 	d.load.waitProgress(1000)
@@ -332,10 +330,8 @@ func (d *fullDisk) crash() {
 // serves waits until the broker serves or has ended, or some seconds have gone by.
 func (d *fullDisk) serves() bool {
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		select {
-		case <-d.b.exited:
+		if !d.b.process.Running() {
 			return false
-		default:
 		}
 		if d.b.ready() == nil {
 			return true

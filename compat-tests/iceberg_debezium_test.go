@@ -34,8 +34,8 @@ func TestIcebergTableFedByDebezium(t *testing.T) {
 	await := func(records int) {
 		eventuallyWithin(t, jvmWithin, fmt.Sprint("both tables have ", records, " rows"), func() bool {
 			for _, x := range []*icebergTopic{envelopes, unwrapped} {
-				if rejected := s.totals(t, x.debeziumTable()+"~dlq").Records; rejected > 0 || !worker.running() {
-					t.Fatalf("%s has %d dead letters; the worker runs: %v", x.name, rejected, worker.running())
+				if rejected := s.totals(t, x.debeziumTable()+"~dlq").Records; rejected > 0 || !worker.process.Running() {
+					t.Fatalf("%s has %d dead letters; the worker runs: %v", x.name, rejected, worker.process.Running())
 				}
 			}
 			return min(s.totals(t, envelopes.debeziumTable()).Records, s.totals(t, unwrapped.debeziumTable()).Records) >= records

@@ -245,11 +245,11 @@ func (s *site) glob(pattern string) []string {
 func (b *broker) endsByItself() error {
 	b.t.Helper()
 	select {
-	case <-b.exited:
+	case <-b.process.Exited():
 	case <-time.After(kafkaWithin):
 		b.t.Fatalf("node %d does not end", b.id)
 	}
-	return b.err
+	return b.process.Wait()
 }
 
 func noError(t testing.TB, err error) {

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // jvm is a Java program that is killed and started again. It ends with the test, by its process id.
@@ -22,8 +25,7 @@ type jvm struct {
 	name    string
 	args    []string
 	ends    bool // by itself, when nothing is left to do; then it is started again for more
-	cmd     *exec.Cmd
-	exited  chan struct{}
+	process *launcher.Process
 	logPath string // of all that it says, in all its lives
 }
 
@@ -32,9 +34,7 @@ func newJVM(t testing.TB, name string, args []string) *jvm {
 	t.Helper()
 	j := &jvm{t: t, name: name, args: args, logPath: filepath.Join(t.TempDir(), "jvm.log")}
 	t.Cleanup(func() {
-		if j.running() {
-			j.kill9()
-		}
+		j.process.Kill()
 		if t.Failed() {
 			t.Logf("end of what %s says:\n%s", j.name, tail(j.logPath, 60))
 		}
@@ -57,48 +57,16 @@ func withSource(t testing.TB, source string, command []string) []string {
 
 func (j *jvm) start() {
 	j.t.Helper()
-	log, err := os.OpenFile(j.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		j.t.Fatal(err)
-	}
-	defer log.Close()
-	cmd := exec.Command(j.args[0], j.args[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, dieWithParent()
-	if err := cmd.Start(); err != nil {
-		j.t.Fatal(err)
-	}
-	exited := make(chan struct{})
-	j.cmd, j.exited = cmd, exited
-	go func() {
-		cmd.Wait()
-		close(exited)
-	}()
-}
-
-func (j *jvm) running() bool {
-	if j.cmd == nil {
-		return false
-	}
-	select {
-	case <-j.exited:
-		return false
-	default:
-		return true
-	}
-}
-
-func (j *jvm) kill9() {
-	j.cmd.Process.Kill()
-	<-j.exited
+	j.process = launch(j.t, exec.Command(j.args[0], j.args[1:]...), j.logPath)
 }
 
 // end asks the program to end, and waits.
 func (j *jvm) end(within time.Duration) {
 	j.t.Helper()
-	j.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-j.exited:
-	case <-time.After(within):
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+	err := j.process.Stop(ctx, syscall.SIGTERM)
+	if errors.Is(err, context.DeadlineExceeded) {
 		j.t.Fatalf("%s did not end within %v of SIGTERM", j.name, within)
 	}
 }
@@ -127,17 +95,17 @@ func killInTurn(j *jvm, b *broker, kills int, out string, feed func(round int)) 
 		before := written()
 		feed(round)
 		eventually(j.t, fmt.Sprintf("%s writes in round %d", j.name, round), func() bool {
-			if j.cmd == nil || !j.running() && j.ends {
+			if j.process == nil || !j.process.Running() && j.ends {
 				j.start()
 			}
-			if !j.running() {
-				j.t.Fatalf("%s has ended by itself: %v", j.name, j.cmd.ProcessState)
+			if !j.process.Running() {
+				j.t.Fatalf("%s has ended by itself: %v", j.name, j.process.Wait())
 			}
 			return written() > before
 		})
 		time.Sleep(time.Duration(rand.IntN(100)) * time.Millisecond) // anywhere in a transaction
 		if round%2 == 0 {
-			j.kill9()
+			j.process.Kill()
 			j.start()
 		} else {
 			b.kill9()
@@ -173,8 +141,8 @@ func awaitCommitted(t testing.TB, b *broker, topic string, j *jvm, enough func(*
 			n++
 			done = done || enough(r)
 		})
-		if !done && (ctx.Err() != nil || !j.running()) {
-			t.Fatalf("%d records of %s are committed after %v, and some are missing; %s runs: %v", n, topic, jvmWithin, j.name, j.running())
+		if !done && (ctx.Err() != nil || !j.process.Running()) {
+			t.Fatalf("%d records of %s are committed after %v, and some are missing; %s runs: %v", n, topic, jvmWithin, j.name, j.process.Running())
 		}
 	}
 }

@@ -2,7 +2,6 @@ package compat
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -58,18 +57,7 @@ localhost = %[1]s
 	}
 	cmd := exec.Command("/usr/sbin/krb5kdc", "-n", "-r", homeRealm, "-r", foreignRealm)
 	cmd.Env = k.env
-	cmd.SysProcAttr = dieWithParent()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
-	eventually(t, "the KDC listens", func() bool {
-		c, err := net.DialTimeout("tcp", addr, time.Second)
-		return err == nil && c.Close() == nil
-	})
+	startService(t, addr, cmd)
 	return k
 }
 

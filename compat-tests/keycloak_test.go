@@ -2,6 +2,7 @@ package compat
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"html"
 	"io"
@@ -14,12 +15,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // keycloak is a Keycloak server on loopback with the realm of drivers/keycloak/realm.json, which follows the manual's steps.
 type keycloak struct {
 	home, addr, issuer string
-	process            *exec.Cmd
+	process            *launcher.Process
 }
 
 const keycloakSecret = "CLIENT_SECRET" // as in the manual
@@ -53,17 +56,10 @@ func (k *keycloak) importRealm(t *testing.T, console string) {
 }
 
 func (k *keycloak) start(t *testing.T) {
-	log, err := os.OpenFile(filepath.Join(k.home, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	noError(t, err)
-	defer log.Close()
 	cmd := exec.Command(filepath.Join(k.home, "bin/kc.sh"), "start", "--optimized", "--import-realm", "--cache=local", "--hostname=http://"+k.addr,
 		"--http-enabled=true", "--http-host=127.0.0.1", "--http-port="+portOf(k.addr))
 	cmd.Env = append(os.Environ(), "JAVA_OPTS_KC_HEAP=-Xmx768m", "JAVA_OPTS_APPEND=-XX:TieredStopAtLevel=1 -Djava.io.tmpdir="+k.home)
-	cmd.Stdout = log
-	cmd.Stderr = log
-	cmd.SysProcAttr = dieWithParent()
-	noError(t, cmd.Start())
-	k.process = cmd
+	k.process = launch(t, cmd, filepath.Join(k.home, "log"))
 	eventuallyWithin(t, 3*waitTimeout, "Keycloak serves the realm", func() bool {
 		response, err := http.Get(k.issuer + "/protocol/openid-connect/certs")
 		return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
@@ -72,10 +68,8 @@ func (k *keycloak) start(t *testing.T) {
 
 // stop is graceful, because the embedded database would lose its last changes.
 func (k *keycloak) stop() {
-	if k.process != nil {
-		k.process.Process.Signal(syscall.SIGTERM)
-		k.process.Wait()
-		k.process = nil
+	if k.process.Running() {
+		_ = k.process.Stop(context.Background(), syscall.SIGTERM) // it may have exited
 	}
 }
 

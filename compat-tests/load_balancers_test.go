@@ -54,11 +54,7 @@ func startLoadBalancer(t *testing.T, name, server string) string {
 	needTool(t, command[0])
 	address := freePorts(t, 1)[0]
 	noError(t, os.WriteFile(path, fmt.Appendf(nil, config, address, server), 0o600))
-	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
-	cmd.SysProcAttr = dieWithParent()
-	cmd.Stderr = t.Output()
-	noError(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the context has killed it
+	startService(t, address, exec.Command(command[0], command[1:]...))
 	eventually(t, name+" forwards requests", func() bool {
 		resp, err := http.Get("http://" + address)
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK

@@ -113,11 +113,11 @@ func (r *runbook) awaitFailure(message string, ids ...int32) {
 	r.t.Helper()
 	for _, id := range ids {
 		select {
-		case <-r.node(id).exited:
+		case <-r.node(id).process.Exited():
 		case <-time.After(waitTimeout):
 			r.t.Fatalf("node %d keeps running", id)
 		}
-		if r.node(id).err == nil || !strings.Contains(r.node(id).logText(), message) {
+		if r.node(id).process.Wait() == nil || !strings.Contains(r.node(id).logText(), message) {
 			r.t.Fatalf("node %d has not failed with %q", id, message)
 		}
 	}

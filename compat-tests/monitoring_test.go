@@ -46,13 +46,9 @@ func startPrometheus(t *testing.T, c *cluster) prometheus {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+addr, "--log.level=error")
+	cmd := exec.Command("prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+addr, "--log.level=error")
 	cmd.Dir = dir
-	cmd.Stderr = t.Output()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context kills it
+	startService(t, addr, cmd)
 	return prometheus(addr)
 }
 

@@ -1,8 +1,6 @@
 package compat
 
 import (
-	"bytes"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -58,19 +56,7 @@ func TestObjectStores(t *testing.T) {
 			server := exec.Command("sh", "-c", s.command)
 			server.Dir = dir
 			server.Env = append(os.Environ(), "PORT="+port, "DATA="+t.TempDir())
-			var said bytes.Buffer
-			server.Stdout, server.Stderr = &said, &said
-			if err := server.Start(); err != nil {
-				t.Fatal(err)
-			}
-			defer func() {
-				_ = server.Process.Kill()
-				_ = server.Wait()
-				if t.Failed() {
-					t.Logf("%s said: %s", s.name, lastBytes(said.Bytes(), 4000))
-				}
-			}()
-			listens(t, addr)
+			startService(t, addr, server)
 			test := exec.Command("go", "test", "-count=1", "-v", "-run=^TestConformance$", "./objstore")
 			test.Dir = ".."
 			test.Env = append(append(os.Environ(), s.env...), "OBJSTORE_CREATE=1", "OBJSTORE_URL="+strings.ReplaceAll(s.url, "PORT", port))
@@ -106,16 +92,4 @@ func (s *objectStore) installed(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return dir
-}
-
-// listens waits until a server takes connections.
-func listens(t *testing.T, addr string) {
-	t.Helper()
-	eventually(t, "a server at "+addr, func() bool {
-		c, err := net.Dial("tcp", addr)
-		if err == nil {
-			_ = c.Close()
-		}
-		return err == nil
-	})
 }

@@ -22,7 +22,7 @@ import (
 // listeningSockets returns the addresses of all TCP sockets that the node's process listens on, according to the kernel.
 func listeningSockets(t *testing.T, b *broker) (addresses []string) {
 	t.Helper()
-	proc := fmt.Sprintf("/proc/%d/", b.cmd.Process.Pid)
+	proc := fmt.Sprintf("/proc/%d/", b.process.PID())
 	descriptors, _ := filepath.Glob(proc + "fd/*")
 	owned := map[string]bool{}
 	for _, fd := range descriptors {

@@ -137,8 +137,7 @@ func (s *powerCutSite) runRound(round int) (lost []string) {
 		load.run(t, b, powerCutFileBytes, func() error { return nil })
 	}
 	load.run(t, b, 1+rand.IntN(6*powerCutFileBytes), s.disk.cutPower) // may outlast the spares, so that new files are cut too
-	_ = b.cmd.Process.Kill()                                          // it may have exited on the I/O errors
-	<-b.exited
+	b.process.Kill()                                                  // it may have exited on the I/O errors
 
 	s.disk.remount(t)
 	b.start()

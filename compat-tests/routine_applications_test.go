@@ -198,7 +198,7 @@ func (c routineCluster) streamsApplication(t *testing.T, args func() []string) r
 		start()
 	}
 	a.write = func(words []string) error {
-		if !app.running() {
+		if !app.process.Running() {
 			defer app.start()
 			return fmt.Errorf("the application has exited:\n%s", tail(app.logPath, 20))
 		}

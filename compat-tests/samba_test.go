@@ -15,6 +15,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 const (
@@ -29,7 +31,7 @@ const (
 // alice's userPrincipalName differs from her account name.
 type samba struct {
 	dir, namespace, host string
-	process              *os.Process
+	process              *launcher.Process
 }
 
 func (s *samba) path(name string) string { return filepath.Join(s.dir, name) }
@@ -172,7 +174,7 @@ func TestActiveDirectory(t *testing.T) {
 	})
 	t.Run("outage", func(t *testing.T) {
 		rideOutOutage(t, providerOutage{
-			node: b, listener: sasl, provider: s.host, stop: func() { noError(t, s.process.Kill()) }, start: func() { s.start(t) },
+			node: b, listener: sasl, provider: s.host, stop: func() { s.process.Kill() }, start: func() { s.start(t) },
 			login: map[string]string{"security.protocol": "sasl_plaintext", "sasl.mechanism": "PLAIN", "sasl.username": `EXAMPLE\alice`, "sasl.password": domainPassword},
 		})
 		if metric(t, b, `streambus_logins_total{listener="SASL_PLAINTEXT",mechanism="PLAIN",result="unavailable"}`) == 0 {

@@ -202,8 +202,7 @@ func (s *soak) down(rng *rand.Rand) {
 			s.t.Fatal(err)
 		}
 		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond) // anywhere in the shutdown
-		s.b.cmd.Process.Kill()                                     // if it is not gone already
-		<-s.b.exited
+		s.b.process.Kill()                                         // if it is not gone already
 	default:
 		s.b.kill9()
 	}

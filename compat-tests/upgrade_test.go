@@ -347,7 +347,7 @@ func refusesToStart(t *testing.T, b *broker, r earlierRelease) {
 	b.program = programOf(t, r.name)
 	b.exec()
 	select {
-	case <-b.exited:
+	case <-b.process.Exited():
 	case <-time.After(readyWithin):
 		t.Fatal("a program that can't read the metadata goes on")
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/bench/internal/kafkajars"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 const (
@@ -49,30 +49,13 @@ type broker struct {
 	address, controller string
 	metricsURL          string // empty for Kafka
 	args                []string
-	cmd                 *exec.Cmd
+	process             *launcher.Process
 	admin               *kadm.Client
-}
-
-// freeAddresses returns ports below the ephemeral range, so that no client takes one while a broker starts.
-func freeAddresses(n int) (addresses []string, err error) {
-	for range 100 {
-		var l net.Listener
-		l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", 10_000+rand.N(10_000)))
-		if err != nil {
-			continue
-		}
-		defer l.Close()
-		addresses = append(addresses, l.Addr().String())
-		if len(addresses) == n {
-			return addresses, nil
-		}
-	}
-	return nil, fmt.Errorf("find a free port: %w", err)
 }
 
 // startBroker starts a node that joins the leader's cluster or, if leader is nil, has its own.
 func (s settings) startBroker(ctx context.Context, system, dir, logDir string, leader *broker) (*broker, error) {
-	addresses, err := freeAddresses(3)
+	addresses, err := launcher.FreeAddresses(3)
 	if err != nil {
 		return nil, err
 	}
@@ -120,13 +103,12 @@ func (b *broker) start(ctx context.Context, flags ...string) error {
 	cmd := exec.Command(b.args[0], slices.Concat(b.args[1:], flags)...)
 	cmd.Stdout = os.Stderr
 	cmd.Stderr = os.Stderr
-	err = cmd.Start()
+	b.process, err = launcher.Start(cmd, os.DevNull)
 	if err != nil {
 		admin.Close()
 		return err
 	}
 	b.admin = admin
-	b.cmd = cmd
 	err = b.awaitLeaders(ctx)
 	if err != nil {
 		b.kill()
@@ -153,7 +135,10 @@ func (b *broker) dropCaches(ctx context.Context) error {
 		return nil
 	}
 	b.admin.Close()
-	err := errors.Join(b.cmd.Process.Signal(syscall.SIGTERM), b.cmd.Wait())
+	err := b.process.Stop(ctx, syscall.SIGTERM)
+	if err == nil {
+		err = b.process.Wait()
+	}
 	if err != nil {
 		return fmt.Errorf("stop the broker: %w", err)
 	}
@@ -177,8 +162,7 @@ func (s settings) formatKafka(ctx context.Context, config string, id int32) ([]s
 
 func (b *broker) kill() {
 	b.admin.Close()
-	_ = b.cmd.Process.Kill() // fails only if the process has exited
-	_ = b.cmd.Wait()
+	b.process.Kill()
 }
 
 // size returns the bytes that the topics retain, or all topics if none is given.

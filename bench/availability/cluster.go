@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // startTimeout limits the start and the controlled shutdown of a node. On a busy machine a JVM may need minutes.
@@ -19,7 +21,7 @@ type node struct {
 	syncs      syncGate
 	configFile string
 	logFile    string
-	process    *process // nil before the first start
+	process    *launcher.Process // nil before the first start
 }
 
 // cluster is three nodes of one system, each a broker and a controller.
@@ -63,13 +65,13 @@ func (c *cluster) format(id host) error {
 // start starts a node unless it is running. It does not wait for the node to serve.
 func (c *cluster) start(id host) (err error) {
 	n := c.nodes[id]
-	if !n.process.running() {
+	if !n.process.Running() {
 		n.process, err = n.syncs.startProcess(command(slices.Concat(atNodePriority, c.network.on(id, c.system.serve(n.configFile)...))...), n.logFile)
 	}
 	return err
 }
 
-func (c *cluster) kill(id host) { c.nodes[id].process.kill() }
+func (c *cluster) kill(id host) { c.nodes[id].process.Kill() }
 
 // awaitHealthy waits until every node reports three brokers, and a leader and a full ISR for every partition.
 // The timeout begins once all nodes accept connections.
@@ -85,7 +87,7 @@ func (c *cluster) await(timeout time.Duration, check func(host) error) error {
 	var exited error
 	err := retry(timeout, func() error {
 		for id, n := range c.nodes {
-			if !n.process.running() {
+			if !n.process.Running() {
 				exited = fmt.Errorf("node %d has exited, see %s", id, n.logFile)
 				return nil
 			}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 //go:embed Load.java
@@ -63,7 +65,7 @@ func (h *history) add(line string, now time.Time) error {
 
 // load is the JVM that runs Load.java.
 type load struct {
-	process  *process
+	process  *launcher.Process
 	commands io.Writer
 
 	mu      sync.Mutex
@@ -90,7 +92,7 @@ func startLoad(s settings, logFile string) (*load, error) {
 		return nil, err
 	}
 	l := &load{commands: commands}
-	if l.process, err = startProcess(cmd, logFile); err != nil {
+	if l.process, err = launcher.Start(cmd, logFile); err != nil {
 		return nil, err
 	}
 	go func() {

@@ -69,7 +69,7 @@ func (s settings) measureSystem(name string, n *network, saved results) error {
 	if err != nil {
 		return err
 	}
-	defer l.process.kill()
+	defer l.process.Kill()
 	var c *cluster
 	reusable := false
 	for _, r := range s.rows {

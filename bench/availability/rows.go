@@ -3,12 +3,16 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // row is one fault. Its victim is the node that is the active controller, the group's coordinator and the leader of two partitions.
@@ -148,10 +152,10 @@ func starveCPU(c *cluster, _ host) (fault, error) {
 	if err != nil {
 		return fault{}, err
 	}
-	spinner, err := startProcess(cmd, filepath.Join(c.dir, "spin.log"))
-	return fault{undo: spinner.kill, verify: func() error {
+	spinner, err := launcher.Start(cmd, filepath.Join(c.dir, "spin.log"))
+	return fault{undo: spinner.Kill, verify: func() error {
 		return retry(2*time.Second, func() error {
-			if n := runnableThreads(spinner.pid()); n < spinnerCount() {
+			if n := runnableThreads(spinner.PID()); n < spinnerCount() {
 				return fmt.Errorf("%d busy threads, want %d", n, spinnerCount())
 			}
 			return nil
@@ -185,7 +189,9 @@ func runnableThreads(pid int) (n int) {
 // restartInTurn stops each node with SIGTERM, starts it, and waits for full ISRs.
 func restartInTurn(c *cluster, victim host) (fault, error) {
 	for _, id := range append([]host{victim}, nodesExcept(victim)...) {
-		err := c.nodes[id].process.terminate(startTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+		err := c.nodes[id].process.Stop(ctx, syscall.SIGTERM)
+		cancel()
 		if err == nil {
 			err = c.start(id)
 		}

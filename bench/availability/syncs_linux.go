@@ -10,18 +10,20 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // startProcess starts a process whose syncs wait for the gate. A seccomp filter cannot be added to another process, so a thread
 // installs it for itself and then starts the child, which inherits it. The thread stays locked, and so exits with its goroutine.
-func (g *syncGate) startProcess(cmd *exec.Cmd, logFile string) (p *process, err error) {
+func (g *syncGate) startProcess(cmd *exec.Cmd, logFile string) (p *launcher.Process, err error) {
 	var listener *os.File
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		runtime.LockOSThread()
 		if listener, err = interceptSyncs(); err == nil {
-			p, err = startProcess(cmd, logFile)
+			p, err = launcher.Start(cmd, logFile)
 		}
 	}()
 	<-done

@@ -83,7 +83,7 @@ func (r *running) nodes() []*running { return append([]*running{r}, r.peers...) 
 
 func (r *running) pids() (pids []int) {
 	for _, n := range r.nodes() {
-		pids = append(pids, n.pid())
+		pids = append(pids, n.PID())
 	}
 	return pids
 }

@@ -59,7 +59,7 @@ func (c storeCluster) counters(ctx context.Context) (r clusterCounters, err erro
 	}
 	for _, node := range c.nodes() {
 		logs, logErr := node.metric(ctx, "streambus_log_written_bytes_total")
-		disk, diskErr := bench.Written(node.pid())
+		disk, diskErr := bench.Written(node.PID())
 		cache, cacheErr := diskBytes(filepath.Join(node.place.dir, "data", "cold", "diskless"))
 		if err := errors.Join(logErr, diskErr, cacheErr); err != nil {
 			return r, err

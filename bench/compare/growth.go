@@ -11,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -161,7 +162,7 @@ func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) 
 			return cost{}, err
 		}
 	}
-	pid := t.pid()
+	pid := t.PID()
 	before, err := bench.CPUTime(pid)
 	if err != nil {
 		return cost{}, err
@@ -171,8 +172,8 @@ func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) 
 		return cost{}, err
 	}
 	took := time.Since(began)
-	if t.pid() != pid {
-		before, took = 0, time.Since(t.started)
+	if t.PID() != pid {
+		before, took = 0, t.Age()
 		if err := pause(ctx, t.afterStart); err != nil {
 			return cost{}, err
 		}
@@ -207,7 +208,7 @@ func (r *running) memoryInUse(ctx context.Context) (int64, error) {
 	if heap["Alloc"] == 0 && page.StatusCode != http.StatusUnauthorized {
 		return 0, fmt.Errorf("no heap statistics in the response %q", page.Status)
 	}
-	memory, err := bench.Memory(r.pid())
+	memory, err := bench.Memory(r.PID())
 	return memory.Anonymous - (heap["Sys"] - heap["Released"] - heap["Alloc"]), err
 }
 
@@ -216,7 +217,7 @@ func (t *trial) settledCPU(ctx context.Context) (used time.Duration, err error) 
 	const look, tick = 100 * time.Millisecond, 10 * time.Millisecond
 	for range 300 {
 		before := used
-		if used, err = bench.CPUTime(t.pid()); err != nil || used-before <= tick {
+		if used, err = bench.CPUTime(t.PID()); err != nil || used-before <= tick {
 			break
 		}
 		if err = pause(ctx, look); err != nil {
@@ -254,10 +255,9 @@ func (t *trial) close() {
 // startAfterKill is a step of several causes.
 var startAfterKill = step{"start after kill -9", func(ctx context.Context, t *trial) error {
 	t.close()
-	if err := t.cmd.Process.Kill(); err != nil {
+	if err := t.Stop(ctx, os.Kill); err != nil {
 		return err
 	}
-	<-t.ended
 	if err := t.exec(ctx, t.restart()); err != nil {
 		return err
 	}

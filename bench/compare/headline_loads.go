@@ -116,7 +116,7 @@ func runIdle(ctx context.Context, _ *headlineRun, y *system, d time.Duration) (_
 	if err != nil {
 		return nil, err
 	}
-	memory, err := bench.Memory(node.pid())
+	memory, err := bench.Memory(node.PID())
 	return values{residentMB: mb(memory.RSS)}, err
 }
 
@@ -306,7 +306,7 @@ func (r *running) withBackgroundWork(ctx context.Context, topic string, load fun
 	return v, err
 }
 
-func (r *running) isKafka() bool { return r.cmd.Args[0] == "java" }
+func (r *running) isKafka() bool { return r.Args()[0] == "java" }
 
 // logOffsets are the log start offsets and the high watermarks of a topic, by partition.
 type logOffsets struct{ start, end map[int32]int64 }

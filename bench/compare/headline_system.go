@@ -119,14 +119,9 @@ func (y *system) createOnFirstNode(ctx context.Context) error {
 // restart restarts one node after the other, and returns when the preferred replicas lead again and nothing is left to sort.
 func (y *system) restart(ctx context.Context) error {
 	for _, n := range y.node.nodes() {
-		err := n.cmd.Process.Signal(syscall.SIGTERM)
+		err := n.Stop(ctx, syscall.SIGTERM)
 		if err != nil {
 			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-n.ended:
 		}
 		cmd := y.subject().command(y.settings, n.place)
 		cmd.Args = append(cmd.Args, "--set", "log.scrub.bytes.per.second=0") // a start begins a scrub, which would share the disks with other systems
@@ -175,7 +170,8 @@ func (y *system) stop(failed bool) (err error) {
 func (y *system) tailCommand() string {
 	var ports, admins []string
 	for _, n := range y.node.nodes() {
-		ports = append(ports, fmt.Sprint(n.place.ports[0]))
+		_, port, _ := strings.Cut(n.place.address(0), ":")
+		ports = append(ports, port)
 		admins = append(admins, n.place.address(2))
 	}
 	command := "bin/tail -ports " + strings.Join(ports, ",")

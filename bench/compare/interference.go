@@ -293,13 +293,8 @@ func (s *scene) observeWork(ctx context.Context, w work) (window observations, e
 // restartCold restarts the broker with further properties, and without its files in memory.
 func (s *scene) restartCold(ctx context.Context, properties ...string) error {
 	s.properties = append(s.properties, properties...)
-	if err := s.b.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := s.b.Stop(ctx, syscall.SIGTERM); err != nil {
 		return err
-	}
-	select {
-	case <-s.b.ended:
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 	if err := cmp.Or(emptyCache(s.b.place.dir), s.b.exec(ctx, s.command(withStore)(s.with, s.b.place))); err != nil {
 		return fmt.Errorf("restart: %w", err)

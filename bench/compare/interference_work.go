@@ -211,7 +211,7 @@ func (s *scene) sealedBytes(ctx context.Context) (float64, bool, error) {
 // freedBytes observes the decrease of the broker's disk use, including files that are unlinked and still open.
 func (s *scene) freedBytes(context.Context) (float64, bool, error) {
 	used, err := diskBytes(s.b.place.dir)
-	open, globErr := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.b.pid()))
+	open, globErr := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.b.PID()))
 	for _, name := range open {
 		var st syscall.Stat_t
 		if syscall.Stat(name, &st) == nil && st.Nlink == 0 { // a descriptor may have been closed
@@ -223,7 +223,7 @@ func (s *scene) freedBytes(context.Context) (float64, bool, error) {
 
 // bytesRead observes the broker's reads that reach the disk.
 func (s *scene) bytesRead(context.Context) (bytes float64, _ bool, err error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", s.b.pid()))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", s.b.PID()))
 	if err == nil {
 		_, rest, _ := strings.Cut(string(text), "read_bytes:")
 		_, err = fmt.Sscan(rest, &bytes)

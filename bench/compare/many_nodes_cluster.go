@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"runtime"
 	"slices"
@@ -26,8 +23,6 @@ const (
 	maxStarting     = 20 // processes that start at once
 	maxNodesPerCore = 20
 	metadataPoll    = 250 * time.Millisecond
-	// The nodes' ports are below the ephemeral range, so that no outgoing connection takes one during a restart.
-	firstPort, lastPort = 10000, 20000
 )
 
 // nodeCluster is a cluster in racks. Its first nodes are the voters, and the others only brokers.
@@ -50,21 +45,15 @@ func (c *nodeCluster) outside(nodes []*running) *running {
 }
 
 // place gives each of n nodes a directory and ports.
-func (c *nodeCluster) place(n int) (err error) {
+func (c *nodeCluster) place(n int) error {
 	c.stopped, c.warnings = map[*running]bool{}, map[string]int{}
-	port := firstPort + rand.IntN((lastPort-firstPort)/2)
 	var voters []string
 	for id := 1; id <= n; id++ {
-		p := place{nodeID: id}
-		for i := range p.ports {
-			if port, err = freePortAfter(port); err != nil {
-				return err
-			}
-			p.ports[i] = port
-		}
-		if p.dir, err = os.MkdirTemp(c.s.dir, "streambus-compare-"); err != nil {
+		p, err := newPlace(c.s.dir)
+		if err != nil {
 			return err
 		}
+		p.nodeID = id
 		if id <= voterCount {
 			voters = append(voters, fmt.Sprintf("%d@%s", id, p.address(1)))
 		}
@@ -76,15 +65,6 @@ func (c *nodeCluster) place(n int) (err error) {
 		node.place.voters = strings.Join(voters, ",")
 	}
 	return nil
-}
-
-func freePortAfter(port int) (int, error) {
-	for port++; port < lastPort; port++ {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			return port, l.Close()
-		}
-	}
-	return 0, fmt.Errorf("no free port below %d", lastPort)
 }
 
 // crowded reports whether the nodes saturate the machine when several of them start. They then wait for a processor for seconds, and
@@ -125,18 +105,18 @@ func (c *nodeCluster) start(ctx context.Context, nodes []*running) error {
 func (c *nodeCluster) stop(ctx context.Context, nodes []*running, signal syscall.Signal) error {
 	for _, node := range nodes {
 		c.stopped[node] = true
-		if err := node.cmd.Process.Signal(signal); err != nil {
+		if err := node.Signal(signal); err != nil {
 			return fmt.Errorf("node %d: %w", node.place.nodeID, err)
 		}
 	}
 	for _, node := range nodes {
 		select {
-		case <-node.ended:
+		case <-node.Exited():
 		case <-ctx.Done():
 			return fmt.Errorf("node %d does not exit: %w", node.place.nodeID, ctx.Err())
 		}
-		if signal == syscall.SIGTERM && !node.cmd.ProcessState.Success() {
-			return fmt.Errorf("shutdown of node %d: %s: %s", node.place.nodeID, node.cmd.ProcessState, logEnd(node))
+		if signal == syscall.SIGTERM && node.Wait() != nil {
+			return fmt.Errorf("shutdown of node %d: %w: %s", node.place.nodeID, node.Wait(), node.LogTail())
 		}
 	}
 	return c.await(ctx, c.outside(nodes), hasReplaced(nodes))
@@ -155,14 +135,12 @@ func (c *nodeCluster) restart(ctx context.Context, nodes []*running) error {
 func (c *nodeCluster) close() (err error) {
 	c.countWarnings(c.nodes)
 	for _, node := range c.nodes {
-		if node.cmd != nil {
-			_ = node.cmd.Process.Kill() // all at once, so that the others do not take over; it may have exited
+		if node.Running() {
+			_ = node.Signal(os.Kill) // all at once, so that the others do not take over; it may have exited
 		}
 	}
 	for _, node := range c.nodes {
-		if node.cmd != nil {
-			<-node.ended
-		}
+		node.Kill()
 		err = errors.Join(err, os.RemoveAll(node.place.dir))
 	}
 	for _, message := range slices.Sorted(maps.Keys(c.warnings)) {
@@ -182,13 +160,8 @@ func (c *nodeCluster) countWarnings(nodes []*running) {
 }
 
 func logOf(node *running) string {
-	text, _ := os.ReadFile(filepath.Join(node.place.dir, "log")) // missing if the node never started
+	text, _ := os.ReadFile(node.place.logFile()) // missing if the node never started
 	return string(text)
-}
-
-func logEnd(node *running) string {
-	text := logOf(node)
-	return text[max(0, len(text)-2000):]
 }
 
 // request sends a request to one node. It uses a new client, which has no stale connection.
@@ -227,12 +200,8 @@ func (c *nodeCluster) await(ctx context.Context, witness *running, conditions ..
 	var unmet error
 	for {
 		for _, node := range c.nodes {
-			select {
-			case <-node.ended:
-				if !c.stopped[node] {
-					return fmt.Errorf("node %d has exited: %s", node.place.nodeID, logEnd(node))
-				}
-			default:
+			if !c.stopped[node] && !node.Running() {
+				return fmt.Errorf("node %d has exited: %s", node.place.nodeID, node.LogTail())
 			}
 		}
 		resp, err := request(ctx, witness, kmsg.NewPtrMetadataRequest())

@@ -60,13 +60,13 @@ func (r *manyNodesRun) addCosts(ctx context.Context, phase string) error {
 	}
 	var cpu, memory, connections []float64
 	for i, node := range nodes {
-		process, err := bench.Memory(node.pid())
+		process, err := bench.Memory(node.PID())
 		if err != nil {
 			return err
 		}
 		cpu = append(cpu, 100*(after[i]-before[i]).Seconds()/took.Seconds())
 		memory = append(memory, float64(process.Anonymous)/1e6)
-		connections = append(connections, float64(countSockets(node.pid())))
+		connections = append(connections, float64(countSockets(node.PID())))
 	}
 	add := func(name, format string, values []float64) {
 		i := slices.Index(nodes, active)
@@ -84,7 +84,7 @@ func cpuTimes(nodes []*running) ([]time.Duration, error) {
 	times := make([]time.Duration, len(nodes))
 	for i, node := range nodes {
 		var err error
-		if times[i], err = cpuTime([]int{node.pid()}); err != nil {
+		if times[i], err = cpuTime([]int{node.PID()}); err != nil {
 			return nil, err
 		}
 	}

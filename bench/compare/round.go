@@ -46,15 +46,15 @@ func (s settings) round(ctx context.Context, name string) (r round, err error) {
 	if _, err := bench.Produce(ctx, bench.ProduceOptions{Target: target, BatchRecords: 1, Acks: -1, Records: 1}); err != nil {
 		return r, fmt.Errorf("first record: %w", err)
 	}
-	r.firstAck = time.Since(b.started)
+	r.firstAck = b.Age()
 	if r.idle, err = idleMemory(ctx, b); err != nil {
 		return r, err
 	}
-	target.PIDs, target.Partitions = []int{b.pid()}, partitions
+	target.PIDs, target.Partitions = []int{b.PID()}, partitions
 	if err := s.load(ctx, &r, target); err != nil {
 		return r, err
 	}
-	r.loaded, err = bench.Memory(b.pid())
+	r.loaded, err = bench.Memory(b.PID())
 	return r, err
 }
 
@@ -63,7 +63,7 @@ func idleMemory(ctx context.Context, b *running) (*bench.Process, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-time.After(settle):
-		return bench.Memory(b.pid())
+		return bench.Memory(b.PID())
 	}
 }
 

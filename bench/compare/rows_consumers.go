@@ -50,7 +50,7 @@ func stalledRound(consumers, fetches int) func(context.Context, *suite, string) 
 		if _, err := b.load(ctx, topic, partitions, write(batches, u.plan.size/60)); err != nil {
 			return nil, err
 		}
-		before, err := bench.Memory(b.pid())
+		before, err := bench.Memory(b.PID())
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +74,7 @@ func stalledRound(consumers, fetches int) func(context.Context, *suite, string) 
 		if _, err := b.load(ctx, topic, 0, readTopic); err != nil {
 			return nil, fmt.Errorf("healthy consumer: %w", err)
 		}
-		after, err := bench.Memory(b.pid())
+		after, err := bench.Memory(b.PID())
 		if err != nil {
 			return nil, err
 		}

@@ -64,7 +64,7 @@ func manyConnectionsRound(ctx context.Context, u *suite, side string) (values, e
 			switch _, recovered := v[recovery]; {
 			case p.WarmUp || recovered:
 			case resumed.IsZero():
-				pauseErr = pauseSyncs(ctx, s.b.cmd.Process.Pid)
+				pauseErr = pauseSyncs(ctx, s.b.PID())
 				resumed = time.Now()
 			case time.Since(resumed) >= time.Second && p.BytesSec >= 0.8*many.BytesSec:
 				v[recovery] = time.Since(resumed).Seconds()

@@ -61,7 +61,7 @@ func manyRound(ctx context.Context, u *suite, side string) (values, error) {
 		if err := pause(ctx, u.plan.rest); err != nil {
 			return nil, err
 		}
-		pid := u.pool[side].pid()
+		pid := u.pool[side].PID()
 		memory, err := bench.Memory(pid)
 		if err != nil {
 			return nil, err
@@ -99,14 +99,14 @@ func idleRound(ctx context.Context, u *suite, side string) (v values, err error)
 	_, err = b.load(ctx, "first", 1, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
 		return bench.Produce(ctx, bench.ProduceOptions{Target: t, BatchRecords: 1, Acks: -1, Records: 1})
 	})
-	took := time.Since(b.started)
+	took := b.Age()
 	if err == nil {
 		err = pause(ctx, u.plan.idle)
 	}
 	if err != nil {
 		return nil, err
 	}
-	memory, err := bench.Memory(b.pid())
+	memory, err := bench.Memory(b.PID())
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (u *suite) amplification(ctx context.Context, side string, partitions int32
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.stop(err != nil)); syscall.Sync() }()
-	before, err := bench.Written(b.pid())
+	before, err := bench.Written(b.PID())
 	if err != nil {
 		return nil, err
 	}
@@ -180,12 +180,12 @@ const quietBytes = 1 << 20
 
 // settled waits until a broker has written next to nothing for so long, and returns what it has written so far.
 func (r *running) settled(ctx context.Context, quiet time.Duration) (int64, error) {
-	last, err := bench.Written(r.pid())
+	last, err := bench.Written(r.PID())
 	for err == nil {
 		if err := pause(ctx, quiet); err != nil {
 			return 0, err
 		}
-		now, err := bench.Written(r.pid())
+		now, err := bench.Written(r.PID())
 		if err != nil || now-last <= quietBytes {
 			return now, err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/bench"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // subject is a broker with one set of settings.
@@ -30,15 +31,17 @@ type subject struct {
 
 // place has the directory and the ports of one run of a broker.
 type place struct {
-	dir   string
-	ports [4]int // clients, cluster, admin, a second one for clients
+	dir       string
+	addresses []string // clients, cluster, admin, a second one for clients
 
 	// In a cluster only.
 	nodeID int
 	voters string // controller.quorum.voters
 }
 
-func (p place) address(i int) string { return "127.0.0.1:" + strconv.Itoa(p.ports[i]) }
+func (p place) address(i int) string { return p.addresses[i] }
+
+func (p place) logFile() string { return filepath.Join(p.dir, "log") }
 
 // client connects to the broker of the place. The caller closes it.
 func (p place) client(options ...kgo.Opt) (*kgo.Client, error) {
@@ -185,12 +188,10 @@ func formatKafka(extra string, more ...string) func(context.Context, settings, p
 type running struct {
 	removedAt time.Time // when a round last deleted its topic
 
-	cmd     *exec.Cmd
-	place   place
-	started time.Time
-	ended   chan struct{} // closed when the process has ended
-	secured bench.Security
-	peers   []*running // the other nodes of its cluster
+	*launcher.Process // nil before the first start
+	place             place
+	secured           bench.Security
+	peers             []*running // the other nodes of its cluster
 }
 
 func (s settings) start(ctx context.Context, name string) (*running, error) {
@@ -238,65 +239,34 @@ func (subject subject) startAt(ctx context.Context, s settings, p place) (*runni
 	return r, nil
 }
 
-// exec starts the broker's process and waits until its port is open. After an error its place is gone.
+// exec starts the broker's process with a new log, and waits until its port is open. After an error its place is gone.
 func (r *running) exec(ctx context.Context, cmd *exec.Cmd) error {
-	log, err := os.Create(filepath.Join(r.place.dir, "log"))
+	_ = os.Remove(r.place.logFile()) // missing at the first start
+	process, err := launcher.Start(cmd, r.place.logFile())
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(r.place.dir))
 	}
-	defer log.Close()
-	cmd.Stdout, cmd.Stderr = log, log
-	started := time.Now()
-	if err := cmd.Start(); err != nil {
-		return errors.Join(err, os.RemoveAll(r.place.dir))
+	r.Process = process
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	err = r.Await(ctx, launcher.Listening(r.place.address(0)))
+	if err != nil {
+		return errors.Join(err, r.stop(r.Running())) // after an exit, the error has the log
 	}
-	ended := make(chan struct{})
-	r.cmd, r.started, r.ended = cmd, started, ended
-	go func() { _ = cmd.Wait(); close(ended) }()
-	return r.await(ctx)
+	return nil
 }
 
-func (r *running) pid() int { return r.cmd.Process.Pid }
-
-func newPlace(parent string) (place, error) {
-	var p place
-	var err error
-	if p.dir, err = os.MkdirTemp(parent, "streambus-compare-"); err != nil {
+func newPlace(parent string) (p place, err error) {
+	p.addresses, err = launcher.FreeAddresses(4)
+	if err != nil {
 		return p, err
 	}
-	for i := range p.ports {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return p, err
-		}
-		defer l.Close() // closed at the end, so that all ports differ
-		p.ports[i] = l.Addr().(*net.TCPAddr).Port
-	}
-	return p, nil
+	p.dir, err = os.MkdirTemp(parent, "streambus-compare-")
+	return p, err
 }
 
 // startTimeout limits the start of a broker. On a busy machine a JVM may need minutes; a process that ends is noticed at once.
 const startTimeout = 5 * time.Minute
-
-// await waits until the broker's port is open.
-func (r *running) await(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	for {
-		c, err := net.Dial("tcp", r.place.address(0))
-		if err == nil {
-			return c.Close()
-		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("does not respond: %w", err), r.stop(true))
-		case <-r.ended:
-			text, _ := os.ReadFile(filepath.Join(r.place.dir, "log"))
-			return errors.Join(fmt.Errorf("exited unexpectedly: %s", text), os.RemoveAll(r.place.dir))
-		case <-time.After(max(2*time.Millisecond, time.Since(r.started)/50)): // many nodes may be starting
-		}
-	}
-}
 
 // stop ends the broker and removes its data. If the run has failed, the error has the end of the broker's log.
 func (r *running) stop(failed bool) error {
@@ -304,10 +274,9 @@ func (r *running) stop(failed bool) error {
 	for _, peer := range r.peers {
 		err = errors.Join(err, peer.stop(failed))
 	}
-	_ = r.cmd.Process.Kill() // its data is removed, so a controlled shutdown would only take time
-	<-r.ended
-	if text, _ := os.ReadFile(filepath.Join(r.place.dir, "log")); failed && len(text) > 0 {
-		err = errors.Join(err, fmt.Errorf("its log ends with:\n%s", text[max(0, len(text)-2000):]))
+	r.Kill() // its data is removed, so a controlled shutdown would only take time
+	if log := r.LogTail(); failed && log != "" {
+		err = errors.Join(err, fmt.Errorf("its log ends with:\n%s", log))
 	}
 	return errors.Join(err, os.RemoveAll(r.place.dir))
 }

@@ -293,13 +293,11 @@ func (u *suite) warmKafka(ctx context.Context, r row) error {
 // broker is the subject's, started if it isn't up.
 func (u *suite) broker(ctx context.Context, side string) (*running, error) {
 	if b := u.pool[side]; b != nil {
-		select {
-		case <-b.ended:
-			delete(u.pool, side)
-			return nil, errors.Join(errors.New("exited unexpectedly"), b.stop(true))
-		default:
+		if b.Running() {
 			return b, nil
 		}
+		delete(u.pool, side)
+		return nil, errors.Join(errors.New("exited unexpectedly"), b.stop(true))
 	}
 	b, err := u.start(ctx, side)
 	if err != nil {

@@ -149,7 +149,7 @@ func (r *transferRun) onNode(ctx context.Context, work func(context.Context) err
 		if err := work(ctx); err != nil {
 			return 0, err
 		}
-		memory, err := bench.Memory(r.node.pid())
+		memory, err := bench.Memory(r.node.PID())
 		if err != nil {
 			return 0, err
 		}
@@ -252,8 +252,7 @@ func (r *transferRun) seekAndReplay(ctx context.Context) error {
 }
 
 func (r *transferRun) stopNode() {
-	_ = r.node.cmd.Process.Signal(os.Interrupt) // it may have exited
-	<-r.node.ended
+	_ = r.node.Stop(context.Background(), os.Interrupt) // it may have exited
 }
 
 func (r *transferRun) restartWithBackups(ctx context.Context) error {

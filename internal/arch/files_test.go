@@ -18,6 +18,7 @@ var directFileAccess = map[string]string{
 	"cmd":                          "the process reads its configuration before it has an Env",
 	"bench":                        "not part of the server",
 	"internal/testing/selecttests": "not part of the server",
+	"internal/testing/launcher":    "not part of the server",
 	"internal/testing/msktest":     "not part of the server",
 	"admin/api/generate":           "not part of the server",
 

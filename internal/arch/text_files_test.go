@@ -10,7 +10,7 @@ import (
 // rawReaders are the paths that may read a file without package textfile.
 var rawReaders = []string{
 	// Development tools and file system implementations.
-	"admin/api/generate/", "bench/", "embedded/storage.go", "internal/testing/selecttests/", "internal/env/", "sim/",
+	"admin/api/generate/", "bench/", "embedded/storage.go", "internal/testing/selecttests/", "internal/testing/launcher/", "internal/env/", "sim/",
 	// Files that a program writes.
 	"backup/image.go", "backup/restore_metadata.go", "cli/kerberos.go", "cmd/streambus/entrypoint.go", "cmd/streambus/internal/kube/",
 	"cmd/streambus/link_users.go", "controller/quorum/", "embedded/manifest.go", "internal/resources/", "log/", "internal/diskspace/", "node/internal/replicacheck/",
