@@ -128,7 +128,11 @@ func runProducer(load stockLoad, properties ...string) steadyRun {
 		if load == stockStream { // the others leave too little to delete to be worth the wait
 			idlePeriod = u.plan.idlePeriod()
 		}
-		used, err := u.meter.measure(ctx, "produce", y.node.pids(), idlePeriod, y.node.andSorting(ctx, func() (err error) {
+		finish := y.node.andSorting
+		if load == stockPaced {
+			finish = y.node.andIdleSorting
+		}
+		used, err := u.meter.measure(ctx, "produce", y.node.pids(), idlePeriod, finish(ctx, func() (err error) {
 			v, err = u.runStock(ctx, load, y.target(), d, append(properties, u.producer...)...)
 			if err != nil {
 				return err
@@ -210,10 +214,6 @@ func diskReadBytes(pids []int) (total int64, _ error) {
 	return total, nil
 }
 
-// sortIdleTime is when an idle StreamBus has begun to sort the WAL files that were too few for a step. Only the fleet's many partitions
-// leave such files, and their sorting must not fall into the next system's round.
-const sortIdleTime = 12 * time.Second
-
 func runSteadyFleet(ctx context.Context, u *headlineRun, y *system, d time.Duration) (values, error) {
 	offsets, err := y.node.offsets(ctx, y.topic.name)
 	if err != nil {
@@ -224,13 +224,7 @@ func runSteadyFleet(ctx context.Context, u *headlineRun, y *system, d time.Durat
 	var used usage
 	meter := u.meter.forFleet(ctx, y.target(), &used)
 	latencies, err := topic.Tail(ctx, u.fleetOptions(d), func(work func() error) error {
-		return meter(y.node.andSorting(ctx, func() error {
-			err := work()
-			if err != nil || y.name == onKafka {
-				return err
-			}
-			return pause(ctx, sortIdleTime)
-		}))
+		return meter(y.node.andIdleSorting(ctx, work))
 	})
 	if err != nil {
 		return nil, err
@@ -347,6 +341,20 @@ func (r *running) andSorting(ctx context.Context, load func() error) func() erro
 		}
 		return nil
 	}
+}
+
+// sortIdleTime is when an idle StreamBus has begun to sort the WAL files that were too few for a step.
+const sortIdleTime = 12 * time.Second
+
+// andIdleSorting also waits for that sorting. It runs at full speed on the shared disks, so it would decide the next system's p99.
+func (r *running) andIdleSorting(ctx context.Context, load func() error) func() error {
+	return r.andSorting(ctx, func() error {
+		err := load()
+		if err != nil || r.isKafka() {
+			return err
+		}
+		return pause(ctx, sortIdleTime)
+	})
 }
 
 func (r *running) awaitSorting(ctx context.Context) error {
