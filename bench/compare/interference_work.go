@@ -7,9 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -222,11 +220,7 @@ func (s *scene) freedBytes(context.Context) (float64, bool, error) {
 }
 
 // bytesRead observes the broker's reads that reach the disk.
-func (s *scene) bytesRead(context.Context) (bytes float64, _ bool, err error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", s.b.PID()))
-	if err == nil {
-		_, rest, _ := strings.Cut(string(text), "read_bytes:")
-		_, err = fmt.Sscan(rest, &bytes)
-	}
-	return bytes, false, err
+func (s *scene) bytesRead(context.Context) (float64, bool, error) {
+	bytes, err := diskReadBytes([]int{s.b.PID()})
+	return float64(bytes), false, err
 }

@@ -82,5 +82,5 @@ func (k Kind) Run(ctx context.Context, parent string, command func(mountPoint st
 	if k == Journal {
 		return cmd.Run()
 	}
-	return runWithServer(cmd, cloudBytes)
+	return runWithServer(cmd)
 }

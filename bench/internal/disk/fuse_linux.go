@@ -56,14 +56,14 @@ type server struct {
 
 // runWithServer runs a command that mounts descriptor 3, and serves the mount until it is gone. This process stays outside the command's
 // namespace: if it held the last reference to the mount, its exit would wait for its own replies.
-func runWithServer(cmd *exec.Cmd, size int) error {
+func runWithServer(cmd *exec.Cmd) error {
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open /dev/fuse: %w", err)
 	}
 	device := os.NewFile(uintptr(fd), "/dev/fuse")
 	defer device.Close()
-	data, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	data, err := unix.Mmap(-1, 0, cloudBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return fmt.Errorf("allocate the cloud disk: %w", err)
 	}

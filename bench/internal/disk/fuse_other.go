@@ -7,4 +7,4 @@ import (
 	"os/exec"
 )
 
-func runWithServer(*exec.Cmd, int) error { return errors.ErrUnsupported }
+func runWithServer(*exec.Cmd) error { return errors.ErrUnsupported }
