@@ -84,7 +84,7 @@ func (r *backMigration) createForwardingLink() {
 	mustAt(t, r.bus, "profile add here"+file)
 	r.profiles = " --profile " + routineUser + file
 	t.Log(mustAt(t, r.bus, "link create kafka --mode forwarding --from-profile link --profile here"+file))
-	for _, address := range r.bus.encrypted { // a node accepts no clients until it has reached Kafka
+	for _, address := range r.bus.encrypted { // each node learns Kafka's API versions for itself
 		client := r.client(&securedNodes{cluster: r.bus.cluster, encrypted: []string{address}})
 		eventuallySucceeds(t, func() error { return client.Ping(t.Context()) })
 	}

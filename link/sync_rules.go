@@ -170,6 +170,26 @@ func (s *source) syncRules(ctx context.Context) error {
 	return errors.Join(configsErr, err, s.storeSeen(ctx, seen))
 }
 
+// awaitACLs waits until the periodic syncRules, which starts whenever the link changes, has added the source's ACLs. A second writer
+// could drop a hash from controller.Link.Seen.
+func (s *source) awaitACLs(ctx context.Context) error {
+	if s.following() == nil || !s.copies("acls") {
+		return nil
+	}
+	missing, err := s.readACLs(ctx)
+	if err != nil {
+		return wrapError("warning: the source's ACLs may not be copied yet", err)
+	}
+	return s.retry(ctx, settleTimeout, func() error {
+		have := s.Quorum.Image().Rules()
+		missing = slices.DeleteFunc(missing, func(a security.ACL) bool { return have.Has(&a) })
+		if len(missing) > 0 {
+			return fmt.Errorf("warning: %d ACLs of the source are not copied yet: check `link describe` before clients connect", len(missing))
+		}
+		return nil
+	})
+}
+
 func sortedSet(hashes []int64) []int64 {
 	slices.Sort(hashes)
 	return slices.Compact(hashes)
