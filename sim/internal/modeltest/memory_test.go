@@ -11,12 +11,17 @@ const memoryCheck = "memory does not grow with history"
 
 const (
 	transactionsPerCycle = 24
-	maxCycles            = 32
+	maxCycles            = 256 // so many rounds that a buffer in use does not grow in all of them by chance
 	leakPerTransaction   = 8 // bytes
 )
 
 // partitionCode matches the functions that allocate per-partition state.
 var partitionCode = regexp.MustCompile(`^github\.com/streambus/streambus/(log|partition|replication)[./]`)
+
+// isOwner is false for the functions that allocate for their caller: those of the standard library, and those that grow its buffer.
+func isOwner(function string) bool {
+	return strings.HasPrefix(function, "github.com/") && !strings.HasPrefix(function, "github.com/streambus/streambus/log.(*Read).Append")
+}
 
 // verifyMemory checks that a partition's replicas keep no memory for deleted history. A cycle writes transactions and deletes them again.
 // Each round has twice as many cycles as the one before, so even a slice that grows by doubling grows in every round. Buffers and caches
@@ -55,7 +60,7 @@ func (r *run) verifyMemory() {
 	r.failf(memoryCheck, "live bytes by allocating function: %v", suspects)
 }
 
-// liveBytes returns the sampled live heap by allocating function. Allocations in the standard library count for its caller.
+// liveBytes returns the sampled live heap by the function that owns it.
 func liveBytes() map[string]int64 {
 	runtime.GC()
 	runtime.GC() // empties sync.Pools
@@ -69,7 +74,7 @@ func liveBytes() map[string]int64 {
 	for _, site := range profile[:n] {
 		frames := runtime.CallersFrames(site.Stack())
 		frame, more := frames.Next()
-		for more && !strings.HasPrefix(frame.Function, "github.com/") {
+		for more && !isOwner(frame.Function) {
 			frame, more = frames.Next()
 		}
 		if partitionCode.MatchString(frame.Function) {
