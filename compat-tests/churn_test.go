@@ -94,6 +94,7 @@ func TestGroupMembershipChurn(t *testing.T) {
 
 func (ch *churn) run() {
 	ch.t.Helper()
+	defer ch.closing.Wait() // also after a failure, so that the cleanup does not overlap the node's restart
 	ch.join(ch.size.members)
 	eventually(ch.t, "every partition has an owner", func() bool { return ch.owned() == ch.size.partitions })
 	pulse := startPulse(ch.t)

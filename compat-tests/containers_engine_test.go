@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // imageName is how the tests name the image. Some modules of testcontainers ask the tag which release of Confluent's image it is.
@@ -85,22 +87,15 @@ type engine struct{ t testing.TB }
 func startEngine(t *testing.T) *engine {
 	t.Helper()
 	dir := os.Getenv(engineFolder)
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
 	daemon := exec.Command("dockerd", "--iptables=false", "--ip-forward=false", "--ip=127.0.0.1", "--default-ulimit", "nofile=20000:20000", "--default-ulimit", "nproc=4096:4096",
 		"--data-root", filepath.Join(dir, "data"), "--exec-root", filepath.Join(dir, "exec"), "--pidfile", filepath.Join(dir, "pid"), "--host", os.Getenv("DOCKER_HOST"))
-	daemon.Stdout, daemon.Stderr = log, log
-	if err := daemon.Start(); err != nil {
-		t.Fatal(err)
-	}
+	p, err := launcher.Start(daemon, filepath.Join(dir, "log"))
+	noError(t, err)
 	t.Cleanup(func() {
-		_ = daemon.Process.Signal(syscall.SIGTERM)
-		_ = daemon.Wait()
+		_ = p.Signal(syscall.SIGTERM) // fails if it has exited
+		<-p.Exited()
 		if t.Failed() {
-			t.Logf("the engine says at last:\n%s", tail(log.Name(), 30))
+			t.Logf("end of the engine's log:\n%s", p.LogTail())
 		}
 	})
 	eventually(t, "the engine answers", func() bool { return exec.Command("docker", "version").Run() == nil })

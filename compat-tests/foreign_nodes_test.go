@@ -5,41 +5,38 @@ import (
 	"errors"
 	"net"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
-// refusedStart runs a node that must not come up, and gives what it said.
+// refusedStart runs a node that must fail to start, and returns the end of its log.
 func refusedStart(t *testing.T, flags ...string) string {
 	t.Helper()
 	ports := freePorts(t, 3)
 	args := append([]string{"serve", "--listen", ports[0], "--admin-listen", ports[1], "--cluster-listen", ports[2]}, flags...)
 	cmd := exec.Command(program, args...)
 	cmd.SysProcAttr = dieWithParent()
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	var err error
+	p, err := launcher.Start(cmd, filepath.Join(t.TempDir(), "log"))
+	noError(t, err)
+	defer p.Kill()
 	select {
-	case err = <-ended:
+	case <-p.Exited():
 	case <-time.After(readyWithin):
-		cmd.Process.Kill()
-		<-ended
-		t.Fatalf("it goes on with %v:\n%s", flags, out.String())
+		t.Fatalf("it keeps running with %v:\n%s", flags, p.LogTail())
 	}
+	err = p.Wait()
 	var failed *exec.ExitError
 	if !errors.As(err, &failed) || failed.ExitCode() != 1 {
 		t.Errorf("%v: ended with %v, want exit code 1", flags, err)
 	}
-	return out.String()
+	return p.LogTail()
 }
 
 // TestForeignNodesAreRejected starts nodes with the directory of another cluster or node. Each exits with code 1 and the reason, and the

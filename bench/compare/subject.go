@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/bench"
-
 	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
