@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Pushes the release in cmd/streambus/VERSION to REGISTRY, to which docker and helm must be logged in. Each step can be repeated.
+# Pushes the release in cmd/streambus/VERSION to REGISTRY, to which docker and helm must be logged in. Each step can be repeated,
+# and leaves a published image or chart of that version unchanged.
 #
 #   publish.sh check             only validates REGISTRY and CHART_REGISTRY
 #   publish.sh images ARCH       pushes the images that make has built on this machine, with the tag VERSION-ARCH
@@ -24,13 +25,26 @@ done
 [[ $charts != docker.io/*/* ]] || fail "Docker Hub has no nested namespaces: set CHART_REGISTRY to a second namespace"
 [ "$charts" != "$registry" ] || fail "the chart would replace the image of the same name: CHART_REGISTRY must differ from REGISTRY"
 
+# is_published NAME LOOKUP... fails if the lookup gives no answer. Some registries deny access to a repository that does not exist yet.
+is_published() {
+  local name=$1 answer status=0
+  shift
+  answer=$("$@" 2>&1) || status=$?
+  if [ "$status" = 0 ]; then
+    echo "$name is already published, and stays unchanged"
+    return 0
+  fi
+  grep -qiE 'no such manifest|(manifest|name) unknown|: not found|repository .* not found|artifact .* not found|denied|unauthorized' <<<"$answer" ||
+    fail "cannot tell whether $name is published: $answer"
+  return 1
+}
+
+has_image() { is_published "$registry/$1:$version" docker manifest inspect "$registry/$1:$version"; }
+
 push_images() {
   local arch=$1 image built
   for image in "${images[@]}"; do
-    if docker manifest inspect "$registry/$image:$version" >/dev/null 2>&1; then
-      echo "$registry/$image:$version is already published, and stays unchanged"
-      continue
-    fi
+    if has_image "$image"; then continue; fi
     built=$(docker image inspect --format '{{.Architecture}}' "streambus/$image:$version")
     [ "$built" = "$arch" ] || fail "the image $image is for $built: build it on an $arch machine"
     docker tag "streambus/$image:$version" "$registry/$image:$version-$arch"
@@ -44,6 +58,7 @@ combine() {
   shift
   for image in "${images[@]}"; do
     docker manifest rm "$registry/$image:$tag" >/dev/null 2>&1 || true # the local copy that a failed run has left
+    if [ "$tag" = "$version" ] && has_image "$image"; then continue; fi
     docker manifest create "$registry/$image:$tag" "${@/#/$registry/$image:$version-}"
     docker manifest push --purge "$registry/$image:$tag"
   done
@@ -51,6 +66,7 @@ combine() {
 
 push_chart() {
   local image
+  if is_published "the chart $version" helm show chart "oci://$charts/streambus" --version "$version"; then return; fi
   stage=$(mktemp -d)
   trap 'rm -rf "$stage"' EXIT
   cp -R deploy/helm/streambus "$stage"
