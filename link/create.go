@@ -85,7 +85,7 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 	if err := s.alter(ctx, controller.AlterLink{Link: *l}); err != nil {
 		return nil, err
 	}
-	notes = append(notes, lines(src.applyTopicsWith(ctx, p, src.awaitACLs))...)
+	notes = append(notes, lines(src.applyTopicsAndACLs(ctx, p, src.awaitACLs))...)
 	if r.DeleteMirrors {
 		err = wrapError("the link has the new settings, but keeps the excluded mirrors", src.deleteExcludedMirrors(ctx))
 	}

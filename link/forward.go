@@ -61,7 +61,7 @@ func newUpstream(s *Service) *upstream {
 		if err != nil {
 			return nil, err
 		}
-		return nil, s.mirrorTopics(ctx, p.topics)
+		return nil, s.mirrorProtectedTopics(ctx, p.topics)
 	})
 	return u
 }

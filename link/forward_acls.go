@@ -24,7 +24,7 @@ var (
 )
 
 func (s *source) checkEnforcesACLs(ctx context.Context) error {
-	if s.copies("acls") && s.Config.String("authorizer.class.name") != "" {
+	if s.enforcesACLs() {
 		return s.compareACLs(ctx)
 	}
 	req := &kmsg.DescribeACLsRequest{
@@ -39,7 +39,7 @@ func (s *source) checkEnforcesACLs(ctx context.Context) error {
 }
 
 func (s *source) compareACLs(ctx context.Context) error {
-	acls, err := s.readACLs(ctx)
+	acls, err := s.readACLs(ctx, nil)
 	image := s.Quorum.Image()
 	l := image.Link(s.opened.Name)
 	switch {
@@ -53,7 +53,7 @@ func (s *source) compareACLs(ctx context.Context) error {
 	differences := map[int64]bool{}
 	allowsByDefault := s.Config.Bool("allow.everyone.if.no.acl.found")
 	for i := range acls {
-		differences[hashOfACL(&acls[i])] = allowsByDefault || acls[i].Permission == kmsg.ACLPermissionTypeDeny
+		differences[hashOfACL(&acls[i])] = restricts(&acls[i], allowsByDefault)
 	}
 	for a := range image.Rules().All() {
 		hash := hashOfACL(a)

@@ -37,7 +37,7 @@ func TestPartialLinkGrantsAccessOnlyToMirrors(t *testing.T) {
 		{Resource: kmsg.ACLResourceTypeCluster, Name: security.TheCluster, Pattern: literal}:   "",
 	} {
 		var names []string
-		for _, local := range s.localACLs(a, []*controller.Topic{{Name: "eu.orders"}, {Name: "eu.users"}}) {
+		for _, local := range s.localACLs(a, []string{"eu.orders", "eu.users"}) {
 			if names = append(names, local.Name); local.Pattern != literal {
 				t.Errorf("%v becomes %v", &a, &local)
 			}

@@ -123,48 +123,6 @@ func TestStandbyExcludesTopicsAndKeepsACLs(t *testing.T) {
 	standby.accepts(deleteLink)
 }
 
-// A client that comes right after `link create` gets a fatal error without its ALLOW, and wrong access without its DENY.
-func TestNewLinkHasItsACLs(t *testing.T) {
-	t.Parallel()
-	users := make([]string, 3000)
-	for i := range users {
-		users[i] = fmt.Sprint("User:", i)
-	}
-	source := startWithAuthorizer(t)
-	source.createTopics(topic)
-	_, err := source.admin.CreateACLs(t.Context(),
-		kadm.NewACLs().Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Deny(users...).DenyHosts("*").Operations(kadm.OpRead))
-	must(t, err)
-	for _, c := range []struct{ mode, topics string }{{"standby", ""}, {"forwarding", ""}, {"readable", ""}, {"readable", topic}} {
-		t.Run(c.mode+c.topics, func(t *testing.T) {
-			target := startWithAuthorizer(t)
-			hasACLs := func() error {
-				found, err := target.admin.DescribeACLs(t.Context(),
-					kadm.NewACLs().Topics().ResourcePatternType(kadm.ACLPatternAny).Deny().DenyHosts().Operations(kadm.OpAny))
-				if err != nil {
-					return err
-				}
-				return equal(len(found[0].Described), len(users))
-			}
-			atFirstMirror := make(chan error, 1)
-			go func() {
-				for t.Context().Err() == nil {
-					resp, err := new(kmsg.MetadataRequest).RequestWith(t.Context(), target.local)
-					if err == nil && slices.ContainsFunc(resp.Topics, func(m kmsg.MetadataResponseTopic) bool { return *m.Topic == topic }) {
-						break
-					}
-				}
-				atFirstMirror <- hasACLs()
-			}()
-			target.accepts(cli.LinkRequest{Op: "create", Mode: c.mode, Source: source.access(), Settings: cli.LinkSettings{Topics: c.topics}})
-			must(t, hasACLs())
-			if err := <-atFirstMirror; err != nil && c.topics == "" { // a filtered link derives its ACLs from its mirrors
-				t.Errorf("ACLs when the mirror appeared: %v", err)
-			}
-		})
-	}
-}
-
 func TestDryRunListsAllObjections(t *testing.T) {
 	t.Parallel()
 	source := startWithAuthorizer(t)

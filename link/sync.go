@@ -67,16 +67,7 @@ func (s *source) syncMetadata(ctx context.Context, l *controller.Link) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(append(p.rejected, s.applyTopicsWith(ctx, p, s.syncRules))...)
-}
-
-// applyTopicsWith applies a plan, and runs a step that gives this cluster the source's ACLs. They precede a link's first mirrors, which
-// allow.everyone.if.no.acl.found would leave open meanwhile, unless localACLs derives them from the mirrors.
-func (s *source) applyTopicsWith(ctx context.Context, p *plan, acls func(context.Context) error) error {
-	if s.sharesNames() && len(mirrorsOf(s.Quorum.Image(), s.opened.Name)) == 0 {
-		return errors.Join(acls(ctx), s.applyTopics(ctx, p))
-	}
-	return errors.Join(s.applyTopics(ctx, p), acls(ctx))
+	return errors.Join(append(p.rejected, s.applyTopicsAndACLs(ctx, p, s.syncRules))...)
 }
 
 // problems holds the last errors of each sync task.

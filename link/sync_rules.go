@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -45,16 +46,21 @@ func (q quota) hash() int64 {
 
 func (s *source) readRules(ctx context.Context) (r rules, err error) {
 	var quotasErr error
-	if s.copies("acls") {
-		r.acls, err = s.readACLs(ctx)
-	}
-	if s.copies("quotas") {
-		r.quotas, quotasErr = s.readQuotas(ctx)
-	}
-	return r, errors.Join(wrapError("ACLs (or --skip acls)", err), wrapError("quotas (or --skip quotas)", quotasErr))
+	r.acls, err = s.readACLs(ctx, nil)
+	r.quotas, quotasErr = s.readQuotas(ctx)
+	return r, explainUnreadable(err, quotasErr)
 }
 
-func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) {
+// explainUnreadable joins the errors of readACLs and readQuotas.
+func explainUnreadable(acls, quotas error) error {
+	return errors.Join(wrapError("ACLs (or --skip acls)", acls), wrapError("quotas (or --skip quotas)", quotas))
+}
+
+// readACLs returns the ACLs that the link copies, for its mirrors and the planned ones.
+func (s *source) readACLs(ctx context.Context, planned []controller.MirrorTopic) (acls []security.ACL, err error) {
+	if !s.copies("acls") {
+		return nil, nil
+	}
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
@@ -62,7 +68,14 @@ func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) 
 	if err != nil || resp.ErrorCode == kafkaproto.ErrSecurityDisabled.Num {
 		return nil, err
 	}
-	mirrors := mirrorsOf(s.Quorum.Image(), s.opened.Name)
+	var mirrors []string
+	for _, t := range mirrorsOf(s.Quorum.Image(), s.opened.Name) {
+		mirrors = append(mirrors, t.Name)
+	}
+	for _, t := range planned {
+		mirrors = append(mirrors, t.Name)
+	}
+	mirrors = sortedSet(mirrors)
 	for _, r := range resp.Resources {
 		for _, a := range r.ACLs {
 			acls = append(acls, s.localACLs(security.ACL{
@@ -77,7 +90,7 @@ func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) 
 // localACLs translates an ACL of the source into ACLs for this cluster. A readable link with a filter or a prefix must
 // not grant access to anything else. A wildcard or prefixed topic ACL therefore becomes one literal ACL for each
 // matching mirror, and such a group ACL is omitted unless it is a DENY.
-func (s *settings) localACLs(a security.ACL, mirrors []*controller.Topic) (local []security.ACL) {
+func (s *settings) localACLs(a security.ACL, mirrors []string) (local []security.ACL) {
 	prefixed := a.Pattern == kmsg.ACLResourcePatternTypePrefixed
 	switch {
 	case s.sharesNames():
@@ -87,10 +100,10 @@ func (s *settings) localACLs(a security.ACL, mirrors []*controller.Topic) (local
 			return []security.ACL{a}
 		}
 	case a.Resource == kmsg.ACLResourceTypeTopic:
-		for _, t := range mirrors {
-			if name := s.sourceName(t.Name); a.MatchesAllNames() || name == a.Name || prefixed && strings.HasPrefix(name, a.Name) {
+		for _, mirror := range mirrors {
+			if name := s.sourceName(mirror); a.MatchesAllNames() || name == a.Name || prefixed && strings.HasPrefix(name, a.Name) {
 				one := a
-				one.Name, one.Pattern = t.Name, kmsg.ACLResourcePatternTypeLiteral
+				one.Name, one.Pattern = mirror, kmsg.ACLResourcePatternTypeLiteral
 				local = append(local, one)
 			}
 		}
@@ -98,7 +111,11 @@ func (s *settings) localACLs(a security.ACL, mirrors []*controller.Topic) (local
 	return local
 }
 
+// readQuotas returns the quotas that the link copies.
 func (s *source) readQuotas(ctx context.Context) (map[quota]float64, error) {
+	if !s.copies("quotas") {
+		return nil, nil
+	}
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, s)
 	if err != nil {
 		return nil, err
@@ -127,20 +144,24 @@ func (s *source) readQuotas(ctx context.Context) (map[quota]float64, error) {
 // controller.Link.Seen distinguishes the two kinds: it holds the hash of each rule that came from the source. A hash is
 // stored before its rule is added, and is removed after its rule is removed, so a crash never leaves a copied rule that
 // looks like a local one.
-func (s *source) syncRules(ctx context.Context) error {
+func (s *source) syncRules(ctx context.Context, planned []controller.MirrorTopic) error {
 	before := s.following()
-	r, err := s.readRules(ctx)
-	configs, configsErr := s.groupReader().readGroupConfigs(ctx) // a failure must not delay ACLs
+	acls, err := s.readACLs(ctx, planned)
+	quotas, quotasErr := s.readQuotas(ctx) // these two failures must not delay ACLs
+	configs, configsErr := s.groupReader().readGroupConfigs(ctx)
 	l := s.following()
 	if err != nil || l == nil || before == nil || l.Epoch != before.Epoch {
-		return err
+		return explainUnreadable(err, quotasErr)
 	}
 	var seen []int64
-	for i := range r.acls {
-		seen = append(seen, hashOfACL(&r.acls[i]))
+	for i := range acls {
+		seen = append(seen, hashOfACL(&acls[i]))
 	}
-	for q := range r.quotas {
+	for q := range quotas {
 		seen = append(seen, q.hash())
+	}
+	if quotasErr != nil { // unreadable quotas do not count as removed
+		seen = append(seen, s.copiedQuotas(l)...)
 	}
 	for group, set := range configs {
 		for key := range set {
@@ -161,22 +182,35 @@ func (s *source) syncRules(ctx context.Context) error {
 	if err := s.storeSeen(ctx, sortedSet(slices.Concat(seen, l.Seen))); err != nil {
 		return err
 	}
-	if err := errors.Join(s.applyACLs(ctx, r.acls, gone), s.applyQuotas(ctx, r.quotas, gone)); err != nil {
+	if err := errors.Join(s.applyACLs(ctx, acls, gone), s.applyQuotas(ctx, quotas, gone)); err != nil {
 		return err
 	}
 	if err = s.applyGroupConfigs(ctx, configs, gone); err != nil {
 		seen = sortedSet(slices.Concat(seen, knownConfigs))
 	}
-	return errors.Join(configsErr, err, s.storeSeen(ctx, seen))
+	return errors.Join(explainUnreadable(nil, quotasErr), configsErr, err, s.storeSeen(ctx, seen))
+}
+
+// copiedQuotas returns the hashes of this cluster's quotas that came from the source.
+func (s *source) copiedQuotas(l *controller.Link) (hashes []int64) {
+	for e, limits := range s.Quorum.Image().Quotas().All() {
+		for kind := range limits {
+			hash := quota{e, kind}.hash()
+			if _, copied := slices.BinarySearch(l.Seen, hash); copied {
+				hashes = append(hashes, hash)
+			}
+		}
+	}
+	return hashes
 }
 
 // awaitACLs waits until the periodic syncRules, which starts whenever the link changes, has added the source's ACLs. A second writer
 // could drop a hash from controller.Link.Seen.
-func (s *source) awaitACLs(ctx context.Context) error {
-	if s.following() == nil || !s.copies("acls") {
+func (s *source) awaitACLs(ctx context.Context, planned []controller.MirrorTopic) error {
+	if s.following() == nil {
 		return nil
 	}
-	missing, err := s.readACLs(ctx)
+	missing, err := s.readACLs(ctx, planned)
 	if err != nil {
 		return wrapError("warning: the source's ACLs may not be copied yet", err)
 	}
@@ -190,9 +224,9 @@ func (s *source) awaitACLs(ctx context.Context) error {
 	})
 }
 
-func sortedSet(hashes []int64) []int64 {
-	slices.Sort(hashes)
-	return slices.Compact(hashes)
+func sortedSet[T cmp.Ordered](values []T) []T {
+	slices.Sort(values)
+	return slices.Compact(values)
 }
 
 func (s *source) storeSeen(ctx context.Context, seen []int64) error {

@@ -45,6 +45,31 @@ func (q *aclQuorum) Submit(_ context.Context, c controller.Command) (_ any, err 
 	return results, err
 }
 
+func TestMissingRestrictions(t *testing.T) {
+	acl := func(resource kmsg.ACLResourceType, name string, pattern kmsg.ACLResourcePatternType, permission kmsg.ACLPermissionType) security.ACL {
+		return security.ACL{Resource: resource, Name: name, Pattern: pattern, Principal: "User:a", Host: "*", Operation: kmsg.ACLOperationRead, Permission: permission}
+	}
+	const onTopic, literal, prefixed = kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
+	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
+	for _, c := range []struct {
+		acl                   security.ACL
+		allowsByDefault, want bool
+	}{
+		{acl(onTopic, "payroll", literal, deny), false, true},
+		{acl(onTopic, "payroll", prefixed, deny), false, true},
+		{acl(onTopic, "pay", prefixed, deny), false, true},
+		{acl(onTopic, "*", literal, deny), false, true},
+		{acl(onTopic, "pay", literal, deny), false, false},
+		{acl(kmsg.ACLResourceTypeGroup, "payroll", literal, deny), false, false},
+		{acl(onTopic, "payroll", literal, allow), false, false},
+		{acl(onTopic, "payroll", literal, allow), true, true},
+	} {
+		if got := missingRestrictions([]security.ACL{c.acl}, &security.Rules{}, c.allowsByDefault)("payroll"); got != c.want {
+			t.Errorf("%s, allowed by default: %t: got %t", c.acl.String(), c.allowsByDefault, got)
+		}
+	}
+}
+
 func TestRejectedDenyHoldsBackWiderAccess(t *testing.T) {
 	acl := func(principal string, permission kmsg.ACLPermissionType) security.ACL {
 		return security.ACL{

@@ -199,7 +199,7 @@ func (s *source) planInternal(image *controller.Image, wanted []controller.Mirro
 }
 
 func (s *source) applyTopics(ctx context.Context, p *plan) error {
-	errs := []error{s.mirrorTopics(ctx, p.topics)}
+	errs := []error{s.mirrorProtectedTopics(ctx, p.topics)}
 	if s.following() == nil {
 		return errs[0]
 	}

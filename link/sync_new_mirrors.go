@@ -1,0 +1,90 @@
+package link
+
+// A mirror is not created before the source's ACLs that restrict access to it, because its records would be open meanwhile.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/security"
+)
+
+var errMirrorsWait = errors.New("new mirrors wait for the source's ACLs that restrict them: resolve the link's other problems")
+
+// applyTopicsAndACLs applies a plan, and calls acls, which gives this cluster the source's ACLs. Only the mirrors that need those wait for it.
+func (s *source) applyTopicsAndACLs(ctx context.Context, p *plan, acls func(context.Context, []controller.MirrorTopic) error) error {
+	topicsErr := s.applyTopics(ctx, p)
+	aclsErr := acls(ctx, p.topics)
+	if errors.Is(topicsErr, errMirrorsWait) {
+		topicsErr = s.applyTopics(ctx, p)
+	}
+	return errors.Join(topicsErr, aclsErr)
+}
+
+// mirrorProtectedTopics is mirrorTopics without the new mirrors that lack a restriction. It reports them with errMirrorsWait.
+func (s *source) mirrorProtectedTopics(ctx context.Context, topics []controller.MirrorTopic) error {
+	image := s.Quorum.Image()
+	isNew := func(m controller.MirrorTopic) bool {
+		t, exists := image.TopicByID(m.ID)
+		return !exists || t.MirroredBy() == ""
+	}
+	if !s.enforcesACLs() || !slices.ContainsFunc(topics, isNew) {
+		return s.mirrorTopics(ctx, topics)
+	}
+	allowsByDefault := s.Config.Bool("allow.everyone.if.no.acl.found")
+	acls, err := s.readACLs(ctx, topics) // syncRules reports the error
+	isOpen := missingRestrictions(acls, s.Quorum.Image().Rules(), allowsByDefault)
+	var ready []controller.MirrorTopic
+	var waiting []string
+	for _, m := range topics {
+		if isNew(m) && (isOpen(m.Name) || err != nil && allowsByDefault) {
+			waiting = append(waiting, m.Name)
+		} else {
+			ready = append(ready, m)
+		}
+	}
+	err = s.mirrorTopics(ctx, ready)
+	if len(waiting) > 0 {
+		err = errors.Join(fmt.Errorf("%w (%s)", errMirrorsWait, summary(firstLines(waiting))), err)
+	}
+	return err
+}
+
+// missingRestrictions returns a function that reports whether one of acls restricts a topic, and is not among the rules.
+func missingRestrictions(acls []security.ACL, rules *security.Rules, allowsByDefault bool) func(topic string) bool {
+	names, prefixes := map[string]bool{}, map[string]bool{}
+	for _, a := range acls {
+		switch {
+		case a.Resource != kmsg.ACLResourceTypeTopic, !restricts(&a, allowsByDefault), rules.Has(&a):
+		case a.MatchesAllNames():
+			prefixes[""] = true
+		case a.Pattern == kmsg.ACLResourcePatternTypePrefixed:
+			prefixes[a.Name] = true
+		default:
+			names[a.Name] = true
+		}
+	}
+	return func(topic string) bool {
+		for end := range len(topic) + 1 {
+			if prefixes[topic[:end]] {
+				return true
+			}
+		}
+		return names[topic]
+	}
+}
+
+// restricts reports whether an ACL can take access away. Any ACL ends the default of allow.everyone.if.no.acl.found for its resource.
+func restricts(a *security.ACL, allowsByDefault bool) bool {
+	return allowsByDefault || a.Permission == kmsg.ACLPermissionTypeDeny
+}
+
+// enforcesACLs reports whether this cluster copies the source's ACLs, and has an authorizer.
+func (s *source) enforcesACLs() bool {
+	return s.copies("acls") && s.Config.String("authorizer.class.name") != ""
+}
