@@ -12,7 +12,7 @@ const memoryCheck = "memory does not grow with history"
 const (
 	transactionsPerCycle = 24
 	maxCycles            = 256 // so many rounds that a buffer in use does not grow in all of them by chance
-	leakPerTransaction   = 8 // bytes
+	leakPerTransaction   = 8   // bytes
 )
 
 // partitionCode matches the functions that allocate per-partition state.
