@@ -114,7 +114,7 @@ func (h *history) displaced(r rank, p *piece) bool {
 	case !h.seen:
 		h.known = r.at < d.giveUp
 		return h.known || r.epoch < d.epoch
-	case !h.inChain(r) && (r.kind != kindCopyEnd || h.copyEnd != nil):
+	case !h.mayExtend(r):
 		return false
 	case r.epoch < d.skipped || p.Next < h.end && max(p.Next, h.start, h.begin) < h.from:
 		d.skipped = max(d.skipped, r.epoch)

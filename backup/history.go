@@ -50,6 +50,8 @@ type history struct {
 	seen, known bool                   // any piece; the oldest that is needed
 	epoch       kafkaproto.LeaderEpoch // of the newest piece
 	from        kafkaproto.Offset      // of the oldest piece so far
+	since       kafkaproto.Timestamp   // of that piece
+	mirroredAt  kafkaproto.Timestamp   // the oldest round so far with the generation of state
 
 	newest     kafkaproto.Timestamp // round of the newest piece
 	upTo       kafkaproto.Timestamp // the pieces have all records that were committed by then
@@ -58,7 +60,7 @@ type history struct {
 	state      piece                // the kindState piece beside it, if any
 	stateAt    kafkaproto.Timestamp
 	copyEnd    *rank          // up to here the records come from a periodic full copy
-	ignored    []rank         // in descending order; see outOfOrder and displaced
+	ignored    []rank         // in descending order; see outOfOrder, displaced and diverges
 	detour     *detour        // nil in the first attempt
 	final      finalRecords   // see findFinalRecords
 	manifest   *tier.Manifest // the tiered objects, without pages; nil: none
@@ -115,13 +117,36 @@ func (h *history) add(id kafkaproto.TopicPartition, r rank, p *piece, at kafkapr
 	case r.kind == kindState && !h.seen:
 		h.state = *p
 		h.stateAt = r.at
-	case r.kind == kindCopyEnd && h.copyEnd == nil:
-		h.copyEnd = &r
-		h.extend(id, r, p, at)
-	case h.inChain(r):
+		h.mirroredAt = r.at
+	case r.kind == kindState && p.From == h.state.From:
+		h.mirroredAt = r.at
+	case !h.mayExtend(r):
+	case h.replaced(r):
+		h.missing(id, max(h.start, h.begin), h.from)
+		h.known = true
+	case h.diverges(r, p):
+		h.ignored = append(h.ignored, r)
+	default:
 		h.extend(id, r, p, at)
 	}
 	return h.known
+}
+
+// mayExtend reports whether a piece is of a kind that the chain needs next.
+func (h *history) mayExtend(r rank) bool {
+	return h.inChain(r) || r.kind == kindCopyEnd && h.copyEnd == nil
+}
+
+// replaced reports whether a piece precedes the full copy on which the chain builds, which is therefore lost. Only the same leader of the
+// same mirror is certain to have the same records at the same offsets.
+func (h *history) replaced(r rank) bool {
+	return h.seen && r.at < h.since && (r.epoch != h.first.epoch || h.state.From != 0 && h.mirroredAt != r.at)
+}
+
+// diverges reports whether a former leader's piece is not the one from which its successor has continued. After an unclean election, both
+// may go on with different records.
+func (h *history) diverges(r rank, p *piece) bool {
+	return h.seen && r.epoch < h.first.epoch && (p.Next > h.from || r.kind == kindData && p.Since != h.since)
 }
 
 // outOfOrder reports whether a former leader's piece would be read after its successor's in the same round: a restore reads chunks in the order
@@ -140,6 +165,9 @@ func (h *history) inChain(r rank) bool {
 
 // extend prepends a piece to the chain.
 func (h *history) extend(id kafkaproto.TopicPartition, r rank, p *piece, at kafkaproto.Timestamp) {
+	if r.kind == kindCopyEnd {
+		h.copyEnd = new(r)
+	}
 	isNewest := !h.seen
 	if isNewest {
 		h.seen = true
@@ -164,6 +192,7 @@ func (h *history) extend(id kafkaproto.TopicPartition, r rank, p *piece, at kafk
 		h.missing(id, max(p.Next, h.start, h.begin), h.from)
 	}
 	h.first = r
+	h.since = p.Since
 	h.from = min(h.from, p.From)
 	h.known = p.Whole || h.from <= min(max(h.start, h.begin), h.end)
 }

@@ -36,7 +36,7 @@ func plainHistory(at kafkaproto.Timestamp, parts []placed) *history {
 	return h
 }
 
-// put is a piece: "TIME FROM-NEXT", and more words: whole, cut=N, tiered=N, start=N, epoch=N.
+// put is a piece: "TIME FROM-NEXT", and more words: whole, cut=N, tiered=N, start=N, epoch=N, since=N, generation=N (a state piece).
 func put(t *testing.T, text string) placed {
 	t.Helper()
 	p := placed{piece{Tiered: -1, Length: 1}, chunkID{}}
@@ -63,6 +63,11 @@ func put(t *testing.T, text string) placed {
 			p.Tiered = kafkaproto.Offset(n)
 		case "start":
 			p.Start = kafkaproto.Offset(n)
+		case "since":
+			p.Since = kafkaproto.Timestamp(n)
+		case "generation":
+			p.setKind(kindState)
+			p.From = kafkaproto.Offset(n)
 		case "epoch":
 			p.Epoch = kafkaproto.LeaderEpoch(n)
 		default:
@@ -73,6 +78,7 @@ func put(t *testing.T, text string) placed {
 }
 
 func TestALogIsPutTogetherFromItsParts(t *testing.T) {
+	const lostBeginning = "5-9: 5-9 !t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 0 to 4 are missing"
 	for _, c := range []struct{ name, parts, want string }{
 		{"one after the other", "10 0-5 whole; 20 5-9; 30 9-12", "0-12: 0-5 5-9 9-12"},
 		{"only what follows the last beginning", "10 0-5 whole; 20 0-9 whole; 30 9-12", "0-12: 0-9 9-12"},
@@ -91,6 +97,18 @@ func TestALogIsPutTogetherFromItsParts(t *testing.T) {
 		{"lost records have expired", "20 5-9 start=6", "5-9: 5-9"},
 		{"a hole", "10 0-5 whole; 20 6-9", "0-9: 0-5 6-9 !t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 5 to 5 are missing"},
 		{"the beginning is lost", "20 5-9", "5-9: 5-9 !t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 0 to 4 are missing"},
+		{"clean election", "10 0-5 whole since=10; 20 5-9 epoch=1 since=10", "0-9: 0-5 5-9"},
+		{"a hole at a clean election", "10 0-4 whole since=10; 30 5-9 epoch=1 since=10", "0-9: 0-4 5-9 !t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 4 to 4 are missing"},
+		{"election after a full copy", "10 4-5 since=5; 10 0-5 whole copy; 10 5-5 copied; 20 5-9 epoch=1 since=5", "0-9: 0-5 5-9"},
+		{"the same leader's full copy is lost", "10 0-5 whole since=10; 30 5-9 since=20", "0-9: 0-5 5-9"},
+		{"a new leader's full copy is lost", "10 0-7 whole since=10; 30 5-9 epoch=1 since=20", lostBeginning},
+		{"it ended where the old history did", "10 0-5 whole since=10; 30 5-9 epoch=1 since=20", lostBeginning},
+		{"its first chunk is lost", "10 0-5 whole copy; 10 5-5 copied; 20 5-9 epoch=1 since=20", lostBeginning},
+		{"a new mirror's full copy is lost", "10 0-5 whole since=10; 30 5-9 since=20; 30 0-9 generation=2", lostBeginning},
+		{"it had replaced a mirror", "10 0-5 whole since=10; 10 0-5 generation=1; 30 5-9 since=20; 30 0-9 generation=2", lostBeginning},
+		{"the same mirror's full copy is lost", "10 0-5 whole since=10; 10 0-5 generation=2; 30 5-9 since=20; 30 0-9 generation=2", "0-9: 0-5 5-9"},
+		{"former leader goes on", "10 0-5 whole since=10; 20 5-7 since=10; 20 5-9 epoch=1 node=1 since=10", "0-9: 0-5 5-9"},
+		{"former leader begins anew", "10 0-3 whole epoch=1 since=10; 15 3-5 epoch=1 since=10; 20 0-5 whole since=20; 30 5-9 epoch=1 since=10", "0-9: 0-3 3-5 5-9"},
 	} {
 		var parts []placed
 		for text := range strings.SplitSeq(c.parts, "; ") {
