@@ -60,7 +60,8 @@ type (
 		WallTime kafkaproto.Timestamp
 	}
 	// StoreTime gives the current time by the store's clock (store_time.go), and replaces Config.DeleteFrom with one by that clock.
-	StoreTime struct{ Now, DeleteFrom kafkaproto.Timestamp }
+	// WallTime is the same moment by the node's clock.
+	StoreTime struct{ Now, DeleteFrom, WallTime kafkaproto.Timestamp }
 	// Deleted is the result of Delete or DeleteDroppedPage.
 	Deleted struct{ Names []Name }
 	// Listed is the result of List. Names are the objects and pages below the log's prefix that are at least a day old

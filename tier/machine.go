@@ -546,11 +546,11 @@ func (m *Machine) delete(now kafkaproto.Timestamp) {
 	n := min(len(m.orphans), maxDeleteBatch)
 	names := slices.Clone(m.orphans[:n])
 	for i := 0; m.clock.known && i < m.dropsWritten-m.dropsDeleted && len(names) < maxDeleteBatch; i++ {
-		if due := max(after(m.manifest.Dropped[i].At, m.cfg.DeleteDelay), m.cfg.DeleteFrom); now < due {
+		d := m.manifest.Dropped[i]
+		if due := max(after(after(d.At, m.cfg.DeleteDelay), m.extraDelay(now, d)), m.cfg.DeleteFrom); now < due {
 			m.wakeAt(due)
 			break
 		}
-		d := m.manifest.Dropped[i]
 		if d.ListsDropped() {
 			if len(names) == 0 {
 				m.deleting = true

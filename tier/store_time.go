@@ -11,10 +11,13 @@ package tier
 //
 // When the offset changes, all times that the machine has measured move with it, so that no delay becomes shorter or longer. The
 // manifest is then written again, so that the same holds for the next leader. This matters for a directory, whose clock is a node's own.
+//
+// A new leader has measured nothing, so the wall clock must confirm the age of the objects that it inherits (extraDelay).
 
 import (
 	"time"
 
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -24,6 +27,7 @@ const clockTolerance = 10 * time.Second
 // storeClock is a Machine's knowledge of the store's clock.
 type storeClock struct {
 	offset time.Duration // from the time of Step
+	skew   time.Duration // by which it is ahead of the wall clock
 	known  bool
 	// inherited is the number of leading entries of Dropped that were read from the store. Their times do not depend on the guess.
 	inherited int
@@ -31,10 +35,11 @@ type storeClock struct {
 
 // setStoreTime applies a StoreTime, and returns the corrected now.
 func (m *Machine) setStoreTime(now kafkaproto.Timestamp, in StoreTime) kafkaproto.Timestamp {
-	if by := time.Duration(in.Now-now) * time.Millisecond; by.Abs() > clockTolerance {
-		m.shiftTimes(by)
+	if by := between(now, in.Now); by.Abs() > clockTolerance {
+		m.shiftTimes(now, by)
 		now = in.Now
 	}
+	m.clock.skew = between(in.WallTime, in.Now)
 	m.cfg.DeleteFrom = in.DeleteFrom
 	if !m.clock.known {
 		m.clock.known = true
@@ -43,20 +48,38 @@ func (m *Machine) setStoreTime(now kafkaproto.Timestamp, in StoreTime) kafkaprot
 	return now
 }
 
-func (m *Machine) shiftTimes(by time.Duration) {
+func between(from, to kafkaproto.Timestamp) time.Duration {
+	return time.Duration(to-from) * time.Millisecond
+}
+
+// extraDelay returns how much longer a dropped object stays, because the store's clock may have stepped forward before this leader began. It
+// ends when the leader has itself measured the longest delay.
+func (m *Machine) extraDelay(now kafkaproto.Timestamp, d Dropped) time.Duration {
+	longest := max(m.cfg.DeleteDelay, m.cfg.Quarantine)
+	unconfirmed := monotime.Unconfirmed(between(d.At, now), m.clock.skew, longest)
+	due := after(d.At, m.cfg.DeleteDelay)
+	return between(due, max(due, min(after(due, unconfirmed), after(m.startedAt, longest))))
+}
+
+func (m *Machine) shiftTimes(now kafkaproto.Timestamp, by time.Duration) {
+	if m.manifest != nil {
+		m.shiftDropped(now, by)
+	}
 	m.clock.offset += by
 	m.startedAt = after(m.startedAt, by)
 	m.lastWriteAt = after(m.lastWriteAt, by)
 	m.offered.Since = after(m.offered.Since, by)
-	if m.manifest == nil {
-		return
-	}
+}
+
+func (m *Machine) shiftDropped(now kafkaproto.Timestamp, by time.Duration) {
 	measured := m.manifest.Dropped
 	if !m.clock.known {
 		measured = measured[m.clock.inherited:]
 	}
-	for i := range measured {
-		measured[i].At = after(measured[i].At, by)
+	for i, d := range measured {
+		// A step back may correct the step that the extra delay allows for. The entry's time is then already right.
+		corrected := min(m.extraDelay(now, d), max(-by, 0))
+		measured[i].At = after(d.At, by+corrected)
 		m.dirty = true
 	}
 }

@@ -53,6 +53,16 @@ func convert(now, label time.Time, maxAhead time.Duration) time.Time {
 	return now.Add(min(label.Round(0).Sub(now), maxAhead))
 }
 
+// Unconfirmed returns the part of an age that a second clock does not confirm. The first clock has dated the event and measured the age, and
+// is now skew ahead of the second. If the event is more than maxAhead in the second clock's future, they have disagreed all along, and the
+// result is 0. So a lasting skew postpones work by a limited time, without any state that a restart would lose.
+func Unconfirmed(age, skew, maxAhead time.Duration) time.Duration {
+	if skew-age > maxAhead {
+		return 0
+	}
+	return max(skew, 0)
+}
+
 // Anchor converts a label that is read again and again, such as one in the metadata. It is safe for concurrent use.
 type Anchor struct {
 	mu        sync.Mutex

@@ -151,7 +151,7 @@ func (l *Lead) shareStoreTime(m *tier.Machine, view *tier.Manifest) bool {
 	switch {
 	case r.valid(now) && r != l.storeReading:
 		l.storeReading = r
-		l.step(m, tier.StoreTime{Now: r.at(now), DeleteFrom: c.deleteFrom(r.at(now))})
+		l.step(m, tier.StoreTime{Now: r.at(now), DeleteFrom: c.deleteFrom(r.at(now)), WallTime: c.wallTime()})
 	case !r.valid(now) && len(view.Dropped) > 0 && !l.readOnly.Load():
 		l.requestStoreTime()
 		return false

@@ -10,6 +10,9 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/steppedclock"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
@@ -25,10 +28,15 @@ func oneObjectWorld(t *testing.T, ownClock bool, change func(*Options)) (w *worl
 	}
 	w.change = change
 	w.begin()
+	return w, w.uploadOne()
+}
+
+// uploadOne fills a segment, and returns the name of its object.
+func (w *world) uploadOne() string {
 	w.log.SetConfig(keepLocal)
 	w.fill(segmentBytes + 100_000)
 	w.eventually("the first segment is uploaded", func() bool { return w.tieredEnd() > 0 })
-	return w, w.bucket.Names("")[0]
+	return w.bucket.Names("")[0]
 }
 
 func (w *world) restart() {
@@ -74,6 +82,75 @@ func TestClockStepsDoNotChangeTheDeleteDelay(t *testing.T) {
 					t.Errorf("the object was deleted after %v, want %v", took, delay)
 				}
 			})
+		})
+	}
+}
+
+func TestStepsOfTheStoreClockDoNotShortenTheDeleteDelay(t *testing.T) {
+	const delay = time.Minute
+	for name, s := range map[string]struct {
+		before, after time.Duration // steps of the store's clock, before and after the object is dropped
+		corrected     bool          // while a new leader runs
+	}{
+		"step":           {after: longStep},
+		"small step":     {after: delay / 2},
+		"corrected step": {after: longStep, corrected: true},
+		"always ahead":   {before: longStep},
+		"slightly ahead": {before: delay / 2, after: longStep},
+		"always behind":  {before: -longStep},
+	} {
+		bubble.Run(t, name, func(t *testing.T) {
+			w, storeClock := newWorld(t), new(steppedclock.Clock)
+			w.bucket = objstore.NewMem(storeClock)
+			w.begin()
+			object := w.uploadOne()
+			storeClock.Step(s.before)
+			w.restart()
+			must(t, w.log.AdvanceStart(w.tieredEnd()))
+			dropped := time.Now()
+			time.Sleep(10 * time.Second)
+			storeClock.Step(s.after)
+			if s.corrected {
+				w.restart()
+				time.Sleep(10 * time.Second)
+				storeClock.Step(-s.after)
+				w.c.storeClock.last.Store(nil) // as after storeTimeTTL
+				time.Sleep(10 * time.Second)
+			}
+			for w.bucket.Peek(object) != nil && time.Since(dropped) < 2*delay { // no leader lasts for a whole delay
+				w.restart()
+				time.Sleep(5 * time.Second)
+			}
+			if took := time.Since(dropped); took < delay || w.bucket.Peek(object) != nil {
+				t.Errorf("after %v, the object is deleted: %v", took, w.bucket.Peek(object) == nil)
+			}
+		})
+	}
+}
+
+func TestStepOfTheStoreClockDoesNotHastenTheSweep(t *testing.T) {
+	for name, before := range map[string]time.Duration{"correct before": 0, "always ahead": longStep} {
+		bubble.Run(t, name, func(t *testing.T) {
+			storeClock := new(steppedclock.Clock)
+			bucket := objstore.NewMem(storeClock)
+			o := Options{Env: env.System(), Store: bucket.Store("", objstore.Options{Env: env.System()}), ClusterID: "C"}
+			object := "C/" + tier.LogPrefix(logID) + tier.ManifestName
+			bucket.Poke(object, []byte("x"))
+			kept := func() bool {
+				must(t, Sweep(t.Context(), o, func(kafkaproto.TopicID) bool { return false }))
+				return bucket.Peek(object) != nil
+			}
+			storeClock.Step(before)
+			kept() // marks the topic
+			storeClock.Step(longStep - before)
+			time.Sleep(log.QuarantineTime - time.Hour)
+			if !kept() {
+				t.Fatal("the topic's objects are deleted during the quarantine")
+			}
+			time.Sleep(2 * time.Hour)
+			if kept() {
+				t.Error("the topic's objects outlast the quarantine")
+			}
 		})
 	}
 }

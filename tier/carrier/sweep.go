@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -47,6 +48,8 @@ func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) boo
 	prefix := c.lineage[0] + "/" + tier.LogFolder
 	age := func(o objstore.Object) time.Duration { return time.UnixMilli(int64(now)).Sub(o.Modified) }
 	minAge := max(log.QuarantineTime, c.o.Quarantine, c.o.DeleteDelay)
+	skew := time.Duration(now-c.wallTime()) * time.Millisecond
+	expired := func(o objstore.Object) bool { return age(o)-monotime.Unconfirmed(age(o), skew, minAge) >= minAge }
 	mayDelete := now >= c.deleteFrom(now)
 	unmarked := map[string]bool{} // missing topics
 	work := objstore.NewTransfers(ctx, 0)
@@ -65,7 +68,7 @@ func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) boo
 		switch missing := ok && !exists(id); {
 		case missing && name == goneName: // it is listed after the topic's partitions
 			delete(unmarked, topic)
-			if age(o) >= minAge && mayDelete {
+			if expired(o) && mayDelete {
 				work.Go(0, func(ctx context.Context) error { return c.deleteTopic(ctx, prefix+topic+"/") })
 			} else if inFuture {
 				work.Go(0, func(ctx context.Context) error { return c.markGone(ctx, o.Name, objstore.Any) })
@@ -74,7 +77,7 @@ func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) boo
 			unmarked[topic] = true
 		case name == goneName:
 			work.Go(0, func(ctx context.Context) error { return c.delete(ctx, o.Name) })
-		case path.Base(name) == tier.ManifestName && needsManifests(topic) && (age(o) >= minAge || inFuture):
+		case path.Base(name) == tier.ManifestName && needsManifests(topic) && (expired(o) || inFuture):
 			work.Go(0, func(ctx context.Context) error { return c.deleteDropped(ctx, o.Name, now) })
 		}
 	}
