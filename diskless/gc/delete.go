@@ -80,6 +80,7 @@ type deleter struct {
 type quarantine struct {
 	rewind kafkaproto.Timestamp
 	end    time.Time
+	skew   time.Duration // by which the store's clock was ahead of the node's
 }
 
 // running returns the time of a rewind if its quarantine has not ended, and otherwise 0. It finds the age of a rewind once, and takes the
@@ -93,7 +94,7 @@ func (d *deleter) running(ctx context.Context, q *quarantine, rewind kafkaproto.
 		}
 		at := time.UnixMilli(int64(rewind))
 		age := max(min(now.Sub(at), storeNow.Sub(at)), 0)
-		*q = quarantine{rewind, now.Add(d.o.Quarantine - age)}
+		*q = quarantine{rewind, now.Add(d.o.Quarantine - age), max(storeNow.Sub(now), 0)}
 	}
 	if now.Before(q.end) {
 		return rewind, nil
@@ -109,14 +110,15 @@ func (d *deleter) runningQuarantines(ctx context.Context, all controller.Rewinds
 	return running, err
 }
 
-// quarantined reports whether a rewind with a running quarantine keeps an object. It allows for a difference of one interval between the
-// clocks of the controller and the store. Unclean elections can recur without an operator, so one does not renew the quarantine of much
-// older objects.
+// quarantined reports whether a rewind with a running quarantine keeps an object. It allows for the measured skew and one more interval
+// between the clocks of the controller and the store. Unclean elections can recur without an operator, so one does not renew the quarantine
+// of much older objects.
 func (d *deleter) quarantined(running controller.Rewinds, written time.Time) bool {
-	keeps := func(rewind kafkaproto.Timestamp) bool {
-		return rewind != 0 && written.Before(time.UnixMilli(int64(rewind)).Add(d.o.Interval))
+	keeps := func(rewind kafkaproto.Timestamp, skew time.Duration) bool {
+		return rewind != 0 && written.Before(time.UnixMilli(int64(rewind)).Add(skew+d.o.Interval))
 	}
-	return keeps(running.Metadata) || keeps(running.DisklessLog) && time.UnixMilli(int64(running.DisklessLog)).Sub(written) < d.o.Quarantine
+	return keeps(running.Metadata, d.metadata.skew) ||
+		keeps(running.DisklessLog, d.election.skew) && time.UnixMilli(int64(running.DisklessLog)).Sub(written) < d.o.Quarantine
 }
 
 func (d *deleter) delete(ctx context.Context, request deletion) error {

@@ -17,14 +17,15 @@ import (
 const day = 24 * time.Hour
 
 type deleterTest struct {
-	t      *testing.T
-	clock  steppedclock.Clock
-	bucket *objstore.Mem
+	t                 *testing.T
+	clock, storeClock steppedclock.Clock
+	bucket            *objstore.Mem
 	deleter
 }
 
 func newDeleterTest(t *testing.T) *deleterTest {
-	d := &deleterTest{t: t, bucket: objstore.NewMem(env.System().Clock)}
+	d := &deleterTest{t: t}
+	d.bucket = objstore.NewMem(&d.storeClock)
 	store := d.bucket.Store("", objstore.Options{Env: env.System()})
 	d.o = &Options{Clock: &d.clock, Store: store, Root: "root", Interval: time.Minute, Quarantine: 7 * day}
 	d.advance = func() {}
@@ -65,6 +66,22 @@ func TestUncleanElectionKeepsOnlyTheObjectsOfThePrecedingQuarantineTime(t *testi
 			}
 		})
 	}
+}
+
+func TestRewindKeepsObjectsThatTheStoreHasDatedInTheFuture(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d := newDeleterTest(t)
+		d.storeClock.Step(400 * day)
+		d.put(1)
+		rewinds := controller.Rewinds{Metadata: kafkaproto.Timestamp(time.Now().UnixMilli())}
+		for _, kept := range []bool{true, false} {
+			d.run(2, rewinds)
+			if d.has(1) != kept {
+				t.Fatalf("the object is kept: %v, want %v", d.has(1), kept)
+			}
+			time.Sleep(d.o.Quarantine)
+		}
+	})
 }
 
 func TestOnlyTheFirstListingCoversAllDeletedEpochs(t *testing.T) {
