@@ -197,3 +197,19 @@ func TestOnlyCommittedTransactionsAreApplied(t *testing.T) {
 		PUT /v1/owner => 200
 		POST /subjects/new/versions {$long} => 200 "id":3,`)
 }
+
+func TestAdoptionIsRejectedDuringATransaction(t *testing.T) {
+	f := start(t, embedded.Options{Topics: map[string]int{schemasTopic: 1}}, kgo.TransactionalID("mirror"))
+	check(t, f.kafka.BeginTransaction())
+	check(t, f.write(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1} {"subject":"s","version":1,"id":7,$int}`))
+	f.run(`
+		PUT /v1/owner => 42205 transaction
+		PUT /v1/owner?force=true => 42205 transaction
+		GET /v1/owner => 200 external`)
+	check(t, f.kafka.EndTransaction(t.Context(), kgo.TryCommit))
+	testwait.Until(t, "the topic is adopted", func() bool {
+		status, _ := f.call("PUT /v1/owner")
+		return status == 200
+	})
+	f.run(`POST /subjects/new/versions {$long} => 200 "id":8,`)
+}

@@ -53,6 +53,7 @@ type response struct {
 	Next     position
 	Start    kafkaproto.Offset
 	High     kafkaproto.Offset // the last stable offset
+	OpenTxn  bool              // a transaction keeps High below the high watermark
 	Time     kafkaproto.Timestamp
 }
 
@@ -157,6 +158,7 @@ func (l *Leader) read(p *partition.Partition, req *request, resp *response) erro
 		return result.Err
 	}
 	defer result.Read.Release()
+	resp.OpenTxn = result.LastStable < result.HighWatermark
 	if resp.Batches, err = result.Read.AppendVerified(nil); err != nil {
 		return err
 	}

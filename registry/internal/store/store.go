@@ -73,11 +73,12 @@ type Store struct {
 
 // snapshot is the result of a catch-up. After a failure, it has the previous image.
 type snapshot struct {
-	image *state.Image
-	at    position
-	start kafkaproto.Offset    // the log start offset
-	time  kafkaproto.Timestamp // on the leader's clock
-	err   error
+	image   *state.Image
+	at      position
+	start   kafkaproto.Offset    // the log start offset
+	time    kafkaproto.Timestamp // on the leader's clock
+	openTxn bool                 // the log continues beyond at, so nothing can be appended there
+	err     error
 }
 
 // New returns an empty store that works until ctx ends.
@@ -203,6 +204,7 @@ func (s *Store) fetch(next snapshot) (snapshot, error) {
 		next.at = resp.Next
 		next.start = resp.Start
 		next.time = resp.Time
+		next.openTxn = resp.OpenTxn
 		if next.at.Offset >= resp.High {
 			return next, nil
 		}

@@ -34,6 +34,7 @@ var (
 	errOwner  = state.NotPermitted.With("The registry is read-only, because another registry owns %s: stop that one, then run `streambus schema adopt`.", topicconfig.Topic)
 	errMoving = state.Standby.With("The registry is read-only, because %s was released or came through a link: send changes to the registry "+
 		"that owns it. If none does, run `streambus schema adopt`.", topicconfig.Topic)
+	errOpenTxn = fmt.Errorf("a producer's transaction is open on %s: wait until it ends, or find it with `streambus txn list` and abort it", topicconfig.Topic)
 )
 
 // Ownership returns the state in the current cluster metadata.
@@ -131,6 +132,9 @@ func (s *Store) Adopt(ctx context.Context, force bool, describeInvalid func(*sta
 	image, err := s.Current(ctx)
 	if err != nil {
 		return err
+	}
+	if s.current.Load().openTxn && !ownershipOf(s.o.Controller.Image()).Mirror { // a commit would add schemas that nothing has checked
+		return state.NotPermitted.With("Nothing was changed, because %v.", errOpenTxn)
 	}
 	if image.CheckSchemas(ctx) != nil {
 		return state.Timeout.With("The broker is still parsing the stored schemas. Nothing was changed: try again.")

@@ -68,6 +68,9 @@ func (u *update) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if base.openTxn { // it has begun just before the adoption
+		return errOpenTxn
+	}
 	if _, err := u.call(ctx, request{Op: opTakeTurn, At: position{Topic: topic}}); err != nil {
 		return err
 	}
