@@ -31,5 +31,8 @@ func (s *Schema) Standard(data []byte) []byte {
 		return data
 	}
 	value, _ := CutLength(data)
+	if len(value) == 0 && s.Root().Logical == "decimal" { // a decimal is never empty, so a single zero byte is the number 0
+		value = data
+	}
 	return AddLength(value)
 }
