@@ -200,7 +200,7 @@ func (d *decision) checkConfigs(id ConfigResource, current, next map[string]stri
 		}
 		changed = append(changed, key)
 	}
-	gated := checkGatedConfigs(d.img.level(), id, addedConfigs(id.Kind, current, next))
+	gated := checkGatedConfigs(d.img.level(), id, current, next)
 	switch id.Kind {
 	case TopicConfig:
 		if err := validateTopicConfigs(changed, next); err != nil {

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"slices"
 	"testing"
 )
 
@@ -18,7 +17,7 @@ func TestDelayConfigsNeedFeatureLevelAndUserTopic(t *testing.T) {
 		{ConfigResource{GroupConfig, "g"}, "share.redelivery.backoff.max.ms", true},
 	} {
 		for level, want := range map[int16]bool{4: false, 5: c.allowed} {
-			if err := checkGatedConfigs(level, c.id, slices.Values([]string{c.key})); (err == nil) != want {
+			if err := checkGatedConfigs(level, c.id, nil, map[string]string{c.key: "1"}); (err == nil) != want {
 				t.Errorf("%s on %s at level %d: %v", c.key, c.id.Name, level, err)
 			}
 		}

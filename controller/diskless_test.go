@@ -11,12 +11,12 @@ import (
 
 func TestDisklessNeedsItsLevel(t *testing.T) {
 	t.Parallel()
-	keys := maps.Keys(map[string]string{config.DisklessKey: "true"})
+	configs := map[string]string{config.DisklessKey: "true"}
 	topic := ConfigResource{TopicConfig, "orders"}
-	if err := checkGatedConfigs(5, topic, keys); err == nil || !strings.Contains(err.Error(), "streambus feature upgrade streambus.version=6") {
+	if err := checkGatedConfigs(5, topic, nil, configs); err == nil || !strings.Contains(err.Error(), "streambus feature upgrade streambus.version=6") {
 		t.Errorf("at level 5: %v", err)
 	}
-	if err := checkGatedConfigs(6, topic, keys); err != nil {
+	if err := checkGatedConfigs(6, topic, nil, configs); err != nil {
 		t.Errorf("at level 6: %v", err)
 	}
 }

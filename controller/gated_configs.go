@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"iter"
 	"maps"
 	"slices"
 
@@ -57,10 +56,10 @@ var configLevels = map[ConfigKind]map[string]int16{
 		"iceberg.partition.by":                DeliveryDelayLevel,
 		"iceberg.retention.bytes":             DeliveryDelayLevel,
 		"iceberg.snapshot.retention.ms":       DeliveryDelayLevel,
-		"iceberg.table.name":                  DeliveryDelayLevel,
 		"diskless.enable":                     DisklessLevel,
 		"iceberg.json.max.columns":            6,
 		"iceberg.json.subject":                6,
+		"iceberg.table.name":                  6,
 		"iceberg.table.namespace":             6,
 		"message.validation":                  7,
 		"flush.policy":                        FlushPolicyLevel,
@@ -81,6 +80,15 @@ var configLevels = map[ConfigKind]map[string]int16{
 	},
 }
 
+// widenedConfigs has the topic configs that a later release has given more values. Below the level, only the original values are valid.
+var widenedConfigs = map[string]struct {
+	level    int16
+	original []string
+}{
+	"iceberg.mode":         {6, []string{"disabled", "key_value", "schema"}},
+	"iceberg.partition.by": {6, []string{"hour", "day", "month", "year", "none"}},
+}
+
 // gatedName returns the name under which configLevels lists a key, which may contain the name of a listener or user.
 func gatedName(kind ConfigKind, key string) string {
 	if k, ok := config.LookupDynamic(key); ok && kind == BrokerConfig {
@@ -89,27 +97,32 @@ func gatedName(kind ConfigKind, key string) string {
 	return key
 }
 
-// addedConfigs returns the keys of next for whose property the resource has no value yet. Only those are gated. Earlier releases have
-// gated fewer configs, and a stored one must remain changeable, for example to revoke a user's certificates.
-func addedConfigs(kind ConfigKind, current, next map[string]string) iter.Seq[string] {
-	stored := map[string]bool{}
-	for key := range current {
-		stored[gatedName(kind, key)] = true
+// requiredLevel returns the first level at which every release accepts the value of a key, and the setting that requires that level.
+func requiredLevel(kind ConfigKind, configs map[string]string, key string) (level int16, setting string) {
+	widened, ok := widenedConfigs[key]
+	if ok && kind == TopicConfig && !slices.Contains(widened.original, config.Canonical(configs, key)) {
+		return widened.level, key + "=" + configs[key]
 	}
-	added := maps.Clone(next)
-	maps.DeleteFunc(added, func(key, _ string) bool { return stored[gatedName(kind, key)] })
-	return maps.Keys(added)
+	return configLevels[kind][gatedName(kind, key)], key
 }
 
-// checkGatedConfigs checks that the cluster's level permits the keys, and that an internal topic gets none that would break it.
-func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) error {
+// checkGatedConfigs checks that the cluster's level permits the next configs, and that an internal topic gets none that would break it.
+//
+// A value passes if it needs no higher level than a current value of its property. Earlier releases have gated fewer configs, and a stored
+// one must remain changeable, for example to revoke a user's certificates.
+func checkGatedConfigs(level int16, id ConfigResource, current, next map[string]string) error {
 	internal := id.Kind == TopicConfig && (kafkaproto.InternalTopic(id.Name) || id.Name == topicconfig.Topic)
-	for _, key := range slices.Sorted(keys) {
-		if required := configLevels[id.Kind][gatedName(id.Kind, key)]; level < required {
+	storedLevels := map[string]int16{}
+	for key := range current {
+		storedLevels[gatedName(id.Kind, key)], _ = requiredLevel(id.Kind, current, key)
+	}
+	for _, key := range slices.Sorted(maps.Keys(next)) {
+		storedLevel, stored := storedLevels[gatedName(id.Kind, key)]
+		if required, setting := requiredLevel(id.Kind, next, key); required > max(level, storedLevel) {
 			return kafkaproto.ErrInvalidConfig.With("%[1]s requires %[2]s %[3]d, but the cluster is at %[4]d. When all nodes run a release "+
-				"that supports it, raise the level: streambus feature upgrade %[2]s=%[3]d", key, StreambusVersion, required, level)
+				"that supports it, raise the level: streambus feature upgrade %[2]s=%[3]d", setting, StreambusVersion, required, level)
 		}
-		if internal && onlyForUserTopics(key) {
+		if !stored && internal && onlyForUserTopics(key) {
 			return kafkaproto.ErrInvalidConfig.With("%s cannot be set on the internal topic %s.", key, id.Name)
 		}
 	}

@@ -2,8 +2,8 @@ package controller
 
 import (
 	"cmp"
+	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,7 +15,7 @@ import (
 func TestFlushPolicyNeedsItsLevel(t *testing.T) {
 	for _, topic := range []string{"t", kafkaproto.OffsetsTopic} {
 		for level, allowed := range map[int16]bool{7: false, 8: true} {
-			err := checkGatedConfigs(level, ConfigResource{TopicConfig, topic}, slices.Values([]string{"flush.policy"}))
+			err := checkGatedConfigs(level, ConfigResource{TopicConfig, topic}, nil, map[string]string{"flush.policy": "always"})
 			if (err == nil) != allowed {
 				t.Errorf("%s at level %d: %v", topic, level, err)
 			}
@@ -40,8 +40,12 @@ func TestDynamicConfigsNeedTheirLevels(t *testing.T) {
 			t.Fatalf("invalid level in %q", line)
 		}
 		key := fields[1]
+		value := ""
+		if widened, ok := widenedConfigs[key]; ok {
+			value = widened.original[0]
+		}
 		for level := range int16(newestLevel + 1) {
-			err := cmp.Or(checkGatedConfigs(level, ConfigResource{kinds[fields[2]], "1"}, slices.Values([]string{key})),
+			err := cmp.Or(checkGatedConfigs(level, ConfigResource{kinds[fields[2]], "1"}, nil, map[string]string{key: value}),
 				checkRegistryConfigs(level, "t", map[string]string{key: ""}))
 			if (err == nil) != (int(level) >= required) {
 				t.Errorf("%s needs level %d, but level %d returns %v", key, required, level, err)
@@ -79,6 +83,42 @@ func TestOnlyAddedBrokerConfigsAreGated(t *testing.T) {
 		}
 		if err := r.Replies[0].Value.([]ChangeConfigsResult)[0].Err; (err == nil) != step.accepted {
 			t.Errorf("changing %s returns %v, want accepted: %v", step.key, err, step.accepted)
+		}
+	}
+}
+
+func TestIcebergValuesNeedTheirLevel(t *testing.T) {
+	for _, c := range []struct {
+		key, stored, value string
+		level              int16
+	}{
+		{"iceberg.table.name", "", "orders", 6},
+		{"iceberg.mode", "", "schema", 5},
+		{"iceberg.mode", "", "json", 6},
+		{"iceberg.mode", "schema", " columns ", 6},
+		{"iceberg.mode", "disabled", "text", 6},
+		{"iceberg.mode", "json", "text", 5}, // an earlier release has accepted the stored value
+		{"iceberg.mode", "json", "disabled", 5},
+		{"iceberg.partition.by", "", "none", 5},
+		{"iceberg.partition.by", "day", " hour ", 5},
+		{"iceberg.partition.by", "day", "day, bucket(4, key)", 6},
+	} {
+		for _, level := range []int16{5, 6} {
+			t.Run(fmt.Sprint(c, level), func(t *testing.T) {
+				topic := ConfigResource{TopicConfig, "t"}
+				current := map[string]string{}
+				if c.stored != "" {
+					current[c.key] = c.stored
+				}
+				image, _, err := NewImage().Replay([]Event{&FeatureChanged{Name: StreambusVersion, Level: level}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				err = (&decision{img: image}).checkConfigs(topic, current, map[string]string{c.key: c.value})
+				if (err == nil) != (level >= c.level) {
+					t.Errorf("got %v", err)
+				}
+			})
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 func TestOnlyExistingIcebergNamesMayDifferInCase(t *testing.T) {
 	t.Parallel()
-	events := append(firstReleaseCluster(), &FeatureChanged{Name: StreambusVersion, Level: DeliveryDelayLevel, Epoch: 4})
+	events := append(firstReleaseCluster(), &FeatureChanged{Name: StreambusVersion, Level: 6, Epoch: 4})
 	for i, name := range []string{"orders", "Orders", "ORDERS"} {
 		id := kafkaproto.TopicID{byte(i + 1)}
 		events = append(events, &TopicCreated{Name: name, ID: id}, &PartitionChanged{Topic: id})

@@ -29,15 +29,6 @@ func checkRegistryConfigs(level int16, topic string, configs map[string]string) 
 	return nil
 }
 
-// checkNewRegistryConfigs is checkRegistryConfigs for a topic that has passed validateNewConfigs.
-func checkNewRegistryConfigs(level int16, t CreateTopic) error {
-	configs := make(map[string]string, len(t.Configs))
-	for key, value := range t.Configs {
-		configs[key] = *value
-	}
-	return checkRegistryConfigs(level, t.Name, configs)
-}
-
 // enablesRegistryRetention reports whether a change would disable compaction on the registry's topic. It also catches a
 // change that removes the owner config at the same time, as AlterConfigs does with all configs that it omits.
 func enablesRegistryRetention(t *Topic, current, next map[string]string) bool {

@@ -96,10 +96,14 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResu
 	if err := validateNewConfigs(t.Configs); err != nil {
 		return fail(err)
 	}
-	if err := checkGatedConfigs(b.img.level(), ConfigResource{TopicConfig, t.Name}, maps.Keys(t.Configs)); err != nil {
+	configs := map[string]string{}
+	for key, value := range t.Configs {
+		configs[key] = *value
+	}
+	if err := checkGatedConfigs(b.img.level(), ConfigResource{TopicConfig, t.Name}, nil, configs); err != nil {
 		return fail(err)
 	}
-	if err := checkNewRegistryConfigs(b.img.level(), t); err != nil {
+	if err := checkRegistryConfigs(b.img.level(), t.Name, configs); err != nil {
 		return fail(err)
 	}
 	replicas, err := b.assign(t)
@@ -108,10 +112,6 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResu
 	}
 	if _, taken := b.img.TopicByID(id); taken || id == (kafkaproto.TopicID{}) {
 		return fail(kafkaproto.ErrUnknownServerError.With("topic id %s can't be used", id))
-	}
-	configs := map[string]string{}
-	for key, value := range t.Configs {
-		configs[key] = *value
 	}
 	if err := checkDiskless(configs); err != nil {
 		return fail(err)
