@@ -83,7 +83,7 @@ func (b *replayBatch) add(ctx context.Context, letter *translate.DeadLetter) (er
 	convertible := !strings.Contains(letter.Reason, unparsableBatch)
 	for attempt := 1; ; attempt++ {
 		if b.out == nil {
-			if b.out, err = b.round.s.newTranslator(ctx, b.round.topic, &task{Layout: &b.layout}, nil); err != nil {
+			if b.out, err = b.round.s.newTranslator(ctx, b.round.topic, &task{Layout: &b.layout}, nil, nil); err != nil {
 				return err
 			}
 		}

@@ -50,7 +50,7 @@ func newReplayTestWith(t *testing.T, configs map[string]string) *replayTest {
 		r := x.newRound(c)
 		x.check(r.run(t.Context()))
 		x.layout = r.layout
-		out, err := c.s.newTranslator(t.Context(), x.topic, &task{Layout: &r.layout}, nil)
+		out, err := c.s.newTranslator(t.Context(), x.topic, &task{Layout: &r.layout}, nil, nil)
 		x.check(err)
 		for offset := 2 * file; offset < 2*file+2; offset++ {
 			reason := "an earlier cause"

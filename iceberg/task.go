@@ -113,7 +113,8 @@ func (s *Service) partition(t *topic, id int32) (*partition.Partition, error) {
 	return s.o.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(id)})
 }
 
-func (s *Service) newTranslator(ctx context.Context, t *topic, work *task, onReject func(reason string)) (*translate.Translator, error) {
+// newTranslator returns a translator for the records of the cursors, or for dead letters if there are none.
+func (s *Service) newTranslator(ctx context.Context, t *topic, work *task, cursors []*cursor, onReject func(reason string)) (*translate.Translator, error) {
 	return translate.New(ctx, translate.Options{
 		Topic: t.Name, Layout: *work.Layout, AwaitSchemas: work.AwaitSchemas, Registry: s.o.Registry, MemoryBytes: s.limits.translatorBytes(),
 		Put: func(deadLetters bool, content objstore.Content) (string, error) {
@@ -121,7 +122,7 @@ func (s *Service) newTranslator(ctx context.Context, t *topic, work *task, onRej
 			id.DeadLetters = deadLetters
 			return s.o.Warehouse.tables.PutData(ctx, id, content)
 		},
-		OnReject: onReject, MayUseSchema: s.o.MayUseSchema,
+		OnReject: onReject, MayUseSchema: s.o.MayUseSchema, ForeignIDs: s.checkSchemaIDs(t.Topic, cursors),
 	})
 }
 
@@ -135,7 +136,7 @@ func (s *Service) translate(ctx context.Context, t *topic, work *task, cursors [
 	}
 	defer s.limits.workers.release()
 	result.Reasons = reasonCounts{}
-	out, err := s.newTranslator(ctx, t, work, result.Reasons.counter())
+	out, err := s.newTranslator(ctx, t, work, cursors, result.Reasons.counter())
 	if err != nil {
 		return err
 	}

@@ -83,3 +83,20 @@ func TestNumericKeysCauseFewRequestsAndNoWait(t *testing.T) {
 	f.registerAs("orders-key", client.Avro, avroInt)
 	expect(t, errors.Is(f.open().Add(0, &kafkaproto.Record{Key: framed(9, "").Value}), ErrUnknownSchema), true)
 }
+
+func TestForeignSchemaIDsStopKeysAndValues(t *testing.T) {
+	f := newFlatFixture(t)
+	f.ForeignIDs = errors.New("foreign")
+	long := binary.BigEndian.AppendUint64(nil, 1<<24)
+	for _, r := range []*kafkaproto.Record{framed(1, "\x02"), {Key: framed(1, "\x02").Value}, {Key: long}} {
+		expect(t, errors.Is(f.open().Add(0, r), f.ForeignIDs), true)
+	}
+	expect(t, f.open().Add(0, &kafkaproto.Record{Key: []byte("text")}), nil)
+
+	f = newSubjectFixture(t)
+	f.register(client.Avro, record("Order", "id", avroInt))
+	f.ForeignIDs = errors.New("foreign")
+	f.add(&kafkaproto.Record{Key: long, Value: []byte(`{"id":7}`)})
+	_, rows := f.topLevel()
+	expect(t, rows, `{"id":7}`)
+}

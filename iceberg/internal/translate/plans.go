@@ -132,8 +132,11 @@ func (ps *plans) find(r *kafkaproto.Record) (*plan, []byte, error) {
 	return ps.planForRecord(r, client.Value, id, payload)
 }
 
-// planForRecord is planFor with the part's RawHeader.
+// planForRecord is planFor for an id that a producer has written, with the part's RawHeader.
 func (ps *plans) planForRecord(r *kafkaproto.Record, part client.Part, id client.ID, payload []byte) (*plan, []byte, error) {
+	if ps.options.ForeignIDs != nil && id.GUID == "" { // a GUID means the same in every registry
+		return nil, nil, ps.options.ForeignIDs
+	}
 	p, payload, err := ps.planFor(part, id, payload)
 	if err != nil || p.decoder == nil || !p.decoder.CutsLength {
 		return p, payload, err

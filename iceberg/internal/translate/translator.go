@@ -49,6 +49,8 @@ type Options struct {
 	MayUseSchema func(topic, guid, recordName string) bool
 	// AwaitSchemas makes a schema that the registry lacks an ErrUnknownSchema instead of a dead letter.
 	AwaitSchemas bool
+	// ForeignIDs, if set, is the error for a record with a numeric schema id, because another registry than Registry has assigned it.
+	ForeignIDs error
 	// OnReject receives the reason of each dead letter. It may be nil.
 	OnReject func(reason string)
 }
