@@ -23,6 +23,7 @@ for name in "$registry" "$charts"; do
   [[ $name =~ ^[a-z0-9-]+[.:][a-z0-9.:-]+(/[a-z0-9._-]+)+$ ]] || fail "invalid registry '$name': set REGISTRY to a form such as registry.example.com/team"
 done
 [[ $charts != docker.io/*/* ]] || fail "Docker Hub has no nested namespaces: set CHART_REGISTRY to a second namespace"
+[ "${charts%%/*}" = "${registry%%/*}" ] || fail "CHART_REGISTRY must be on the host of REGISTRY, whose login it uses"
 [ "$charts" != "$registry" ] || fail "the chart would replace the image of the same name: CHART_REGISTRY must differ from REGISTRY"
 
 # is_published NAME LOOKUP... fails if the lookup gives no answer. Some registries deny access to a repository that does not exist yet.
