@@ -41,7 +41,9 @@ func killAndCompare(t *testing.T, version string, rounds int) {
 		twin := prepareSite(t, version, 1)
 		twin.configure(1, twin.asKRaft("1@"+twin.bus.cluster)...)
 		runClient(t, "", "cp", "-a", s.dirs[0], s.dirs[1], twin.work)
+		twin.addProperties("advertised.listeners=PLAINTEXT://" + s.bus.addr) // an import keeps Kafka's addresses
 		twin.must("import server.properties")
+		twin.addProperties("advertised.listeners=PLAINTEXT://" + twin.bus.addr)
 		twin.bus.start()
 		startKafka(s)
 		view := func(b *broker) []string {
