@@ -3,12 +3,14 @@ package link_test
 // While a link forwards, its clients see the source's topics, users and failures.
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -252,6 +254,8 @@ type hangingProxy struct {
 	net.Listener
 	target string
 	hung   sync.RWMutex
+
+	rejectsConfigs atomic.Bool // DescribeConfigs closes the connection
 }
 
 func (p *hangingProxy) serve(client net.Conn) {
@@ -265,10 +269,15 @@ func (p *hangingProxy) serve(client net.Conn) {
 		_, _ = io.Copy(client, server)
 		_ = client.Close()
 	}()
-	buffer := make([]byte, 32<<10)
-	for n, err := client.Read(buffer); err == nil; n, err = client.Read(buffer) {
+	var head [6]byte // a request's size and API key
+	for _, err := io.ReadFull(client, head[:]); err == nil; _, err = io.ReadFull(client, head[:]) {
+		request := make([]byte, 4+binary.BigEndian.Uint32(head[:]))
+		_, err = io.ReadFull(client, request[copy(request, head[:]):])
+		if err != nil || p.rejectsConfigs.Load() && kmsg.Key(binary.BigEndian.Uint16(head[4:])) == kmsg.DescribeConfigs {
+			return
+		}
 		p.hung.RLock()
-		_, _ = server.Write(buffer[:n])
+		_, _ = server.Write(request)
 		p.hung.RUnlock()
 	}
 }

@@ -331,16 +331,17 @@ func TestReadableLinkDoesNotBeginToForward(t *testing.T) {
 
 func TestNodeForwardsNothingBeforeTheACLsAreCopied(t *testing.T) {
 	t.Parallel()
-	source := startWith(t, embedded.Options{Config: allowByDefault.Config, Topics: map[string]int{topic: 1}})
-	standby, _ := startForwarding(source, allowByDefault)
-	allow := func(op kadm.ACLOperation) {
-		_, err := source.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:*").Clusters().Operations(op).ResourcePatternType(kadm.ACLPatternLiteral))
+	source, proxies := startBehindProxies(t, embedded.Options{Nodes: 1, Config: allowByDefault.Config, Topics: map[string]int{topic: 1}}, "PLAINTEXT")
+	standby := startWith(t, allowByDefault)
+	standby.forwardTo(&cli.LinkAccess{Bootstrap: []string{proxies[0].Addr().String()}})
+	standby.whileDown(func() {
+		proxies[0].rejectsConfigs.Store(true) // so the link's sync fails before it reaches the ACLs
+		_, err := source.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:*").Clusters().Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral))
 		must(t, err)
-	}
-	standby.whileDown(func() { allow(kadm.OpAlter) }) // the link can no longer read the quotas, so its sync fails
+	})
 	must(t, equal(standby.connect().RoundTrip(&kmsg.EndTxnRequest{}, &kmsg.EndTxnResponse{}), rawconn.ErrClosed))
 	standby.awaitDescribed("not forwarded until the source's ACLs are copied")
-	allow(kadm.OpAll)
+	proxies[0].rejectsConfigs.Store(false)
 	testwait.NoError(t, func() error { return standby.connect().RoundTrip(&kmsg.EndTxnRequest{}, &kmsg.EndTxnResponse{}) })
 }
 
