@@ -260,7 +260,7 @@ func (u *upstream) CreateTopics(req *kmsg.CreateTopicsRequest) (resp *kmsg.Creat
 		if err != nil || req.ValidateOnly {
 			return err
 		}
-		return s.retry(ctx, settleTimeout, func() error {
+		return s.retry(ctx, metadataInterval+settleTimeout, func() error { // a mirror may wait for the next sync of ACLs
 			for _, t := range resp.Topics {
 				if t.ErrorCode == 0 && s.lacksMirror(t.Topic, t.TopicID) {
 					<-u.topics.reload()

@@ -36,31 +36,56 @@ func (s *source) mirrorProtectedTopics(ctx context.Context, topics []controller.
 	if !s.enforcesACLs() || !slices.ContainsFunc(topics, isNew) {
 		return s.mirrorTopics(ctx, topics)
 	}
-	allowsByDefault := s.Config.Bool("allow.everyone.if.no.acl.found")
-	acls, err := s.readACLs(ctx, topics) // syncRules reports the error
-	isOpen := missingRestrictions(acls, s.Quorum.Image().Rules(), allowsByDefault)
+	isOpen := s.openTopics(ctx, topics)
 	var ready []controller.MirrorTopic
 	var waiting []string
 	for _, m := range topics {
-		if isNew(m) && (isOpen(m.Name) || err != nil && allowsByDefault) {
+		if isNew(m) && isOpen(m.Name) {
 			waiting = append(waiting, m.Name)
 		} else {
 			ready = append(ready, m)
 		}
 	}
-	err = s.mirrorTopics(ctx, ready)
+	err := s.mirrorTopics(ctx, ready)
 	if len(waiting) > 0 {
 		err = errors.Join(fmt.Errorf("%w (%s)", errMirrorsWait, summary(firstLines(waiting))), err)
 	}
 	return err
 }
 
+// openTopics returns a function that reports whether a planned mirror may lack a restriction of the source.
+func (s *source) openTopics(ctx context.Context, planned []controller.MirrorTopic) func(topic string) bool {
+	acls, err := s.readACLs(ctx, planned) // syncRules reports the error
+	rules, allowsByDefault := s.Quorum.Image().Rules(), s.Config.Bool("allow.everyone.if.no.acl.found")
+	if err != nil {
+		return accessibleTopics(rules, allowsByDefault)
+	}
+	return missingRestrictions(acls, rules, allowsByDefault)
+}
+
+// accessibleTopics returns a function that reports whether the rules may give any client access to a topic.
+func accessibleTopics(rules *security.Rules, allowsByDefault bool) func(topic string) bool {
+	var allows []security.ACL
+	for a := range rules.All() {
+		if a.Permission == kmsg.ACLPermissionTypeAllow {
+			allows = append(allows, *a)
+		}
+	}
+	isAllowed := topicsOf(allows)
+	return func(topic string) bool { return allowsByDefault || isAllowed(topic) }
+}
+
 // missingRestrictions returns a function that reports whether one of acls restricts a topic, and is not among the rules.
 func missingRestrictions(acls []security.ACL, rules *security.Rules, allowsByDefault bool) func(topic string) bool {
+	return topicsOf(slices.DeleteFunc(slices.Clone(acls), func(a security.ACL) bool { return !restricts(&a, allowsByDefault) || rules.Has(&a) }))
+}
+
+// topicsOf returns a function that reports whether one of the ACLs applies to a topic.
+func topicsOf(acls []security.ACL) func(topic string) bool {
 	names, prefixes := map[string]bool{}, map[string]bool{}
 	for _, a := range acls {
 		switch {
-		case a.Resource != kmsg.ACLResourceTypeTopic, !restricts(&a, allowsByDefault), rules.Has(&a):
+		case a.Resource != kmsg.ACLResourceTypeTopic:
 		case a.MatchesAllNames():
 			prefixes[""] = true
 		case a.Pattern == kmsg.ACLResourcePatternTypePrefixed:

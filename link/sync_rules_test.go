@@ -70,6 +70,22 @@ func TestMissingRestrictions(t *testing.T) {
 	}
 }
 
+func TestAccessibleTopics(t *testing.T) {
+	acl := security.ACL{
+		Resource: kmsg.ACLResourceTypeTopic, Name: "pay", Pattern: kmsg.ACLResourcePatternTypePrefixed,
+		Principal: "User:a", Host: "*", Operation: kmsg.ACLOperationRead, Permission: kmsg.ACLPermissionTypeAllow,
+	}
+	deny := acl
+	deny.Name, deny.Permission = "order", kmsg.ACLPermissionTypeDeny
+	rules := new(security.Rules).With(&acl).With(&deny)
+	if isAccessible := accessibleTopics(rules, false); !isAccessible("payroll") || isAccessible("orders") {
+		t.Error("not exactly the topics with an ALLOW are accessible")
+	}
+	if !accessibleTopics(rules, true)("events") {
+		t.Error("a topic without ACLs is not accessible by default")
+	}
+}
+
 func TestRejectedDenyHoldsBackWiderAccess(t *testing.T) {
 	acl := func(principal string, permission kmsg.ACLPermissionType) security.ACL {
 		return security.ACL{
