@@ -45,7 +45,7 @@ type Link struct {
 type Origin struct {
 	Link     string             // if set, the topic is a mirror, which only this link writes to
 	SourceID kafkaproto.TopicID // the ID of the source topic
-	Via      []string           // the IDs of the clusters that its records have passed through
+	Via      []string           // the IDs of the clusters that its mirrored records have passed through; it outlasts a switch
 	// PromotedAt is the first leader epoch after a promotion. No coordinator will end the transactions that began in
 	// earlier epochs.
 	PromotedAt kafkaproto.LeaderEpoch

@@ -118,7 +118,7 @@ func (d *decision) transitionTopics(from LinkState, c *AlterLink) error {
 	case from == LinkFollowing && to == LinkPromoting:
 		return d.promoteLink(l)
 	case to == LinkLeading:
-		d.eachMirror(l, func(t *Topic) { d.setOrigin(t, Origin{}, 0) })
+		d.eachMirror(l, func(t *Topic) { d.setOrigin(t, Origin{Via: t.Origin.Via}, 0) })
 	case l.Paired && from == LinkLeading && to == LinkHolding:
 		for t := range d.img.Topics() {
 			if !t.KeepsLost() {
@@ -152,7 +152,7 @@ func (d *decision) promoteLink(l *Link) error {
 		if t.Name == kafkaproto.TransactionsTopic {
 			emitTopicDeleted(d, t)
 		} else {
-			d.setOrigin(t, Origin{PromotedAt: epoch}, epoch)
+			d.setOrigin(t, Origin{Via: t.Origin.Via, PromotedAt: epoch}, epoch)
 		}
 	})
 	return err

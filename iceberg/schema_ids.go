@@ -26,20 +26,21 @@ func (s *Service) checkSchemaIDs(t *controller.Topic, cursors []*cursor) error {
 		return nil
 	}
 	schemas, ok := s.o.Image().Topic(topicconfig.Topic)
-	linked := ok && schemas.Origin != nil
+	sameSource := ok && schemas.Origin != nil && comesFromSourceOf(schemas, t)
 	switch {
-	case t.MirroredBy() != "" && !(linked && mirrorsRegistryOf(schemas, t)):
+	case t.MirroredBy() != "" && (!sameSource || schemas.MirroredBy() == ""):
 		return errMirrorIDs
-	case !linked && slices.ContainsFunc(cursors, func(c *cursor) bool { return c.atMirroredRecord(t.Origin) }):
+	case !sameSource && slices.ContainsFunc(cursors, func(c *cursor) bool { return c.atMirroredRecord(t.Origin) }):
 		return errFormerMirrorIDs
 	}
 	return nil
 }
 
-// mirrorsRegistryOf reports whether _schemas is a mirror from the cluster to which the records of a mirror were produced.
-func mirrorsRegistryOf(schemas, mirror *controller.Topic) bool {
+// comesFromSourceOf reports whether _schemas was mirrored from the cluster to which the records of a mirror were produced. It is also true
+// if a release up to 0.7.0 has switched the mirror, which left no record of its source.
+func comesFromSourceOf(schemas, mirror *controller.Topic) bool {
 	upstream := len(schemas.Origin.Via) - len(mirror.Origin.Via) // that cluster may mirror _schemas itself
-	return schemas.MirroredBy() != "" && upstream >= 0 && slices.Equal(schemas.Origin.Via[upstream:], mirror.Origin.Via)
+	return upstream >= 0 && slices.Equal(schemas.Origin.Via[upstream:], mirror.Origin.Via)
 }
 
 // atMirroredRecord reports whether a link has copied the next record of a former mirror. Such a record has its source's leader epoch, and

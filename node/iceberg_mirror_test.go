@@ -69,14 +69,19 @@ func (w *icebergMirror) expectWaiting() {
 	w.awaitError(foreignSchemaIDs)
 }
 
-func TestIcebergMirrorWaitsUntilTheSourcesSchemasAreMirrored(t *testing.T) {
-	w := newIcebergMirror(t)
+// mirrorSchemas replaces the cluster's own registry with that of w.source.
+func (w *icebergMirror) mirrorSchemas() {
 	w.api().must("DELETE /schema-registry/v1/owner", "")
-	testwait.NoError(t, func() error {
-		_, err := kadm.NewClient(w.client).DeleteTopic(t.Context(), "_schemas")
+	testwait.NoError(w.T, func() error {
+		_, err := kadm.NewClient(w.client).DeleteTopic(w.Context(), "_schemas")
 		return err
 	})
 	w.link("_schemas")
+}
+
+func TestIcebergMirrorWaitsUntilTheSourcesSchemasAreMirrored(t *testing.T) {
+	w := newIcebergMirror(t)
+	w.mirrorSchemas()
 	w.expect("ab")
 }
 
@@ -91,6 +96,10 @@ func TestIcebergFormerMirrorDecodesOnlyItsOwnRecords(t *testing.T) {
 	for _, op := range []string{"promote", "switch"} {
 		t.Run(op, func(t *testing.T) {
 			w := newIcebergMirror(t)
+			w.source = &icebergTest{w.backupTest, t.TempDir()} // a third cluster, whose schemas do not help
+			w.source.startOn(env.NewMem(), withRegistry...)
+			w.source.register("other-value", "bytes")
+			w.mirrorSchemas()
 			testwait.NoError(t, func() error {
 				_, err := cli.AskLink(t.Context(), target(t, w.node), cli.LinkRequest{Op: op, Name: "orders", MaxLag: 1000, HoldMillis: 10_000, Force: true})
 				return err

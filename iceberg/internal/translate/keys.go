@@ -27,15 +27,15 @@ func (ps *plans) findKey(r *kafkaproto.Record) (*plan, []byte, error) {
 	if !ok || ps.unknownKeyIDs >= maxUnknownKeyIDs && ps.sources[sourceKey{client.Key, id}] == nil {
 		return nil, nil, nil
 	}
-	// Each long from 2^24 to 2^55 starts with a schema id, and its last three bytes are often a valid record of that schema.
-	mayBeLong := len(header) == 0 && len(r.Key) == longKeyBytes
-	if mayBeLong && ps.options.ForeignIDs != nil && ps.options.Layout.JSONSubject != "" { // numeric keys must not stop plain JSON
+	if len(header) == 0 && ps.options.ForeignIDs != nil && ps.options.Layout.JSONSubject != "" { // binary keys must not stop plain JSON
 		return nil, nil, nil
 	}
 	p, payload, err := ps.planForRecord(r, client.Key, id, payload)
 	if err != nil {
 		return nil, nil, err
 	}
+	// Each long from 2^24 to 2^55 starts with a schema id, and its last three bytes are often a valid record of that schema.
+	mayBeLong := len(header) == 0 && len(r.Key) == longKeyBytes
 	if errors.Is(p.rejection, ErrSchemaDenied) && len(ps.keyColumns) > 0 && !mayBeLong { // unlike a null, a dead letter can be replayed
 		return p, nil, nil
 	}

@@ -3,6 +3,7 @@ package translate
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -96,7 +97,7 @@ func TestForeignSchemaIDsStopKeysAndValues(t *testing.T) {
 	f = newSubjectFixture(t)
 	f.register(client.Avro, record("Order", "id", avroInt))
 	f.ForeignIDs = errors.New("foreign")
-	f.add(&kafkaproto.Record{Key: long, Value: []byte(`{"id":7}`)})
+	f.add(&kafkaproto.Record{Key: slices.Concat(long, long), Value: []byte(`{"id":7}`)}) // a UUID
 	_, rows := f.topLevel()
 	expect(t, rows, `{"id":7}`)
 }
