@@ -12,8 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
 // refusedStart runs a node that must fail to start, and returns the end of its log.
@@ -21,17 +19,14 @@ func refusedStart(t *testing.T, flags ...string) string {
 	t.Helper()
 	ports := freePorts(t, 3)
 	args := append([]string{"serve", "--listen", ports[0], "--admin-listen", ports[1], "--cluster-listen", ports[2]}, flags...)
-	cmd := exec.Command(program, args...)
-	cmd.SysProcAttr = dieWithParent()
-	p, err := launcher.Start(cmd, filepath.Join(t.TempDir(), "log"))
-	noError(t, err)
+	p := launch(t, exec.Command(program, args...), filepath.Join(t.TempDir(), "log"))
 	defer p.Kill()
 	select {
 	case <-p.Exited():
 	case <-time.After(readyWithin):
 		t.Fatalf("it keeps running with %v:\n%s", flags, p.LogTail())
 	}
-	err = p.Wait()
+	err := p.Wait()
 	var failed *exec.ExitError
 	if !errors.As(err, &failed) || failed.ExitCode() != 1 {
 		t.Errorf("%v: ended with %v, want exit code 1", flags, err)
