@@ -44,8 +44,6 @@ func azureClient(name string, options url.Values) (*container.Client, error) {
 	o := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: &http.Client{Transport: newTransport()},
 		Retry:     policy.RetryOptions{MaxRetries: -1}, // Store retries
-
-		PerCallPolicies: []policy.Policy{startFromPolicy{}},
 	}}
 	if s := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); s != "" && !options.Has("account") && !options.Has("endpoint") {
 		c, err := container.NewClientFromConnectionString(s, name, o)
@@ -148,8 +146,9 @@ func (a *azureStore) get(ctx context.Context, name string, from, length int64, i
 func (a *azureStore) list(ctx context.Context, at cursor) (page, error) {
 	pageSize := int32(maxPageSize)
 	o := &container.ListBlobsFlatOptions{Prefix: &at.prefix, MaxResults: &pageSize, Include: container.ListBlobsInclude{Metadata: true}}
+	o.ResponseFormat = container.StorageResponseFormatXML // azblob announces that its default will change
 	if at.after != "" {
-		ctx = context.WithValue(ctx, startFromPolicy{}, at.after)
+		o.StartFrom = &at.after
 	}
 	if at.token != "" {
 		o.Marker = &at.token
@@ -174,17 +173,6 @@ func (a *azureStore) list(ctx context.Context, at cursor) (page, error) {
 		result.next = at.resume(*resp.NextMarker)
 	}
 	return result, nil
-}
-
-// startFromPolicy adds the parameter startFrom, which it finds under its own key in the context, before the request is signed.
-// azblob 1.7.0 has the option StartFrom, but does not send it.
-type startFromPolicy struct{}
-
-func (key startFromPolicy) Do(r *policy.Request) (*http.Response, error) {
-	if name, ok := r.Raw().Context().Value(key).(string); ok {
-		r.Raw().URL.RawQuery += "&startFrom=" + url.QueryEscape(name)
-	}
-	return r.Next()
 }
 
 // isAzureDirectory recognizes the directories that an account with a hierarchical namespace lists as blobs.
