@@ -114,7 +114,7 @@ vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vul
 	$(GOVULNCHECK) ./...
 	$(GOVULNCHECK) -C operator ./...
 
-API_RELEASE := 89521f48
+API_RELEASE := 5a60110d
 
 # .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
 CHECK_TEST := go test -timeout=60m
