@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log"
 )
@@ -39,6 +41,8 @@ var releaseFixtures = []releaseFixture{
 	{"0.6.0", "5075914f", 7, []string{"plain", "tiered", "diskless"}},
 	// The plain topic has a flush.policy, and the store has the result of a deep verification.
 	{"0.7.0", "89521f48", 8, []string{"plain", "tiered", "diskless"}},
+	// The index has parity, and the store has the state of the backup's sweep.
+	{"0.8.0", "5a60110d", 8, []string{"plain", "tiered", "diskless"}},
 }
 
 // keepOffsets keeps the fixtures' committed offset from expiring.
@@ -80,6 +84,41 @@ func TestVerificationResultOfEarlierReleaseIsRead(t *testing.T) {
 	}
 }
 
+// Release 0.8.0 wrote the fixture, with one round after each of the records a to d. Its clock was six hours ahead for the second one.
+func TestBackupOfEarlierReleaseWithClockStepRestores(t *testing.T) {
+	b := newBackupTest(t)
+	b.check(os.CopyFS(b.dir, os.DirFS("testdata/steps-5a60110d")))
+	b.expectVerified()
+	b.expectBackup("plain", time.UnixMilli(1799101223000), "a")
+	b.expectBackup("plain", time.UnixMilli(1799101225000), "abc")
+	b.expectBackup("plain", time.Time{}, "abcd")
+}
+
+// Release 0.8.0 wrote the fixture: it copied a and b by a link, received c and d after the switch, and completed `link back`.
+func TestClusterThatHasGoneBackInEarlierReleaseStaysReadOnly(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) { // the link's source is then unreachable
+		disk := env.NewMem()
+		err := unpack(disk, "testdata/link-5a60110d.tar.gz")
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := startNode(t, disk)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		consumer := client(t, n, kgo.ConsumeTopics("plain"))
+		got := ""
+		for len(got) < 4 && ctx.Err() == nil {
+			consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got += string(r.Value) })
+		}
+		producer := client(t, n, kgo.RecordRetries(1), kgo.DisableIdempotentWrite())
+		err = producer.ProduceSync(ctx, &kgo.Record{Topic: "plain"}).FirstErr()
+		if got != "abcd" || !errors.Is(err, kerr.NotEnoughReplicas) {
+			t.Errorf("the topic has %q, and a write returns %v", got, err)
+		}
+	})
+}
+
 func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
 	withEachFixture(t, func(b *backupTest, f releaseFixture) {
 		disk := env.NewMem()
@@ -105,6 +144,16 @@ func TestSealedAndSortedFilesOfEarlierReleaseOpen(t *testing.T) {
 		logs = append(logs, fixtureLog{"small", int32(partition), start, 4000}, fixtureLog{"interleaved", int32(partition), 0, 16000})
 	}
 	expectLogsOfArchive(t, "files-89521f48", []string{"0000000002.wal.erased", "0000000003.sorted.erased", "0000000006.wal"}, logs)
+}
+
+// Release 0.8.0 wrote the fixture, with WAL files of 4 MiB. All records are in sorted files with trailers, and the index has parity.
+// The first 100 records of one partition are erased.
+func TestTrailersAndParityOfEarlierReleaseOpen(t *testing.T) {
+	logs := []fixtureLog{{"recent", 0, 0, 1000}}
+	for partition, start := range []int64{0, 100, 0, 0} {
+		logs = append(logs, fixtureLog{"small", int32(partition), start, 8000})
+	}
+	expectLogsOfArchive(t, "files-5a60110d", []string{"0000000003.sorted.erased", "0000000005.sorted", "0000000007.sorted"}, logs)
 }
 
 // fixtureLog is a partition that ends at offset 256. Each batch has one record, whose value is the log's name and the offset, padded with dots.
