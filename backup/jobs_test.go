@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/objstore"
@@ -54,6 +55,41 @@ func TestFailingJobsStallAndRecover(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBackupFallsBehindWhileItsRoundsGetLonger(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s := newPointStore(t)
+		s.store = s.bucket.Store("", objstore.Options{Env: env.System(), Attempts: 1, Patience: time.Hour})
+		w := s.startWriters(10*time.Second, time.Hour)[0].writer
+		var watcher jobs.Watcher
+		var seen []bool // the states of the finding, in order
+		watch := func(d time.Duration) {
+			for range d / (15 * time.Second) {
+				time.Sleep(15 * time.Second)
+				behind := len(watcher.Observe(time.Now(), w.ReportJobs)[0].Behind) > 0
+				seen = slices.Compact(append(seen, behind))
+			}
+		}
+		watch(5 * time.Minute)
+		began := time.Now()
+		s.bucket.SetFaults(func(call, name string) (f objstore.Fault) {
+			if call == "put" && strings.Contains(name, dataFolder) {
+				time.Sleep(time.Since(began) / 5)
+			}
+			return f
+		})
+		watch(20 * time.Minute)
+		if !slices.Equal(seen, []bool{false, true}) {
+			t.Errorf("with ever longer rounds, the states are %v", seen)
+		}
+		s.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{} })
+		watch(10 * time.Minute)
+		if !slices.Equal(seen, []bool{false, true, false}) {
+			t.Errorf("after the store's recovery, the states are %v", seen)
+		}
+	})
 }
 
 func TestNoJobStallsAfterClockSteps(t *testing.T) {

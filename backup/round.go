@@ -41,7 +41,7 @@ func (r *round) end() {
 	r.w.failedChunks = max(r.w.failedChunks, len(r.names))
 	if r.complete {
 		r.w.failedChunks = 0
-		r.w.progress.rounds.Add(1)
+		r.w.progress.completeRound(r.due)
 	}
 }
 

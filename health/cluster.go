@@ -149,6 +149,7 @@ type NodeStatus struct {
 	ReplicaFaults ReplicaFaults `json:"replicaFaults,omitzero"`
 
 	StalledJobs         []StalledJob       `json:"stalledJobs,omitempty"`
+	LaggingJobs         []LaggingJob       `json:"laggingJobs,omitempty"`
 	StalledReplicas     []PartitionIssue   `json:"stalledReplicas,omitempty"`
 	HangingTransactions []PartitionIssue   `json:"hangingTransactions,omitempty"`
 	TieredTopics        []TieredTopic      `json:"tieredTopics,omitempty"`
@@ -263,6 +264,8 @@ type Backup struct {
 	LastSuccess time.Time `json:"lastSuccess,omitzero"`
 	AgeMs       int64     `json:"ageMs"` // since LastSuccess, or else since the node started
 	Error       string    `json:"error,omitempty"`
+	// LateRoundMs is the duration of the last round, if that ended late and took longer than the interval. The next one may be late too.
+	LateRoundMs int64 `json:"lateRoundMs,omitempty"`
 	// LostFrom is the oldest restore point that needs an object whose loss the node has noticed within the last day.
 	LostFrom time.Time `json:"lostFrom,omitzero"`
 	// RestorePoint is set on the nodes that watch the whole backup.

@@ -258,6 +258,8 @@ func (fs *findings) checkLag(n *NodeStatus) {
 			fs.add(backupLate, n.object(), "no complete backup for %s: %s", age, b.Error)
 		case b.AgeMs-b.IntervalMs > MaxBackupDelay.Milliseconds():
 			fs.add(backupLate, n.object(), "no complete backup for %s", age)
+		case b.LateRoundMs > 0:
+			fs.add(backupLate, n.object(), "the last round ended late, after %s", (time.Duration(b.LateRoundMs) * time.Millisecond).Round(time.Second))
 		}
 	}
 }

@@ -97,6 +97,13 @@ func TestFindings(t *testing.T) {
 		"stalled jobs": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
 			n.StalledJobs = []StalledJob{{Job: "tier_manifest"}, {Job: "of a later release"}}
 		}, "warning", "upload_failing job_stalled", ""},
+		"jobs that fall behind": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
+			n.LaggingJobs = []LaggingJob{{Job: "backup"}, {Job: "link"}, {Job: "iceberg"}, {Job: "sorting"}, {Job: "of a later release"}}
+		}, "warning", "backup_late link_lagging iceberg_lag job_behind", ""},
+		"after a late round": {func(c *Cluster, n *NodeStatus, _ *Partition) {
+			backUpHourly(c)
+			n.Backup.LateRoundMs = 4000e3
+		}, "warning", "backup_late", ""},
 		"clone": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.ObjectStores.TimelineConflict = "stale" },
 			"critical", "timeline_conflict", ""},
 		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },

@@ -16,6 +16,7 @@ const slowFailureTime = 20 * time.Second
 // publishedStatus is the immutable outcome of a committer's last round.
 type publishedStatus struct {
 	icebergstatus.Topic
+	committed  int64 // the sum of the partitions' offsets
 	caughtUpAt time.Time
 	failedAt   time.Time // the first of the consecutive failed rounds
 	recent     *recentLetters
@@ -78,6 +79,7 @@ func (s *publishedStatus) setProgress(committed progress, results map[int32]part
 	s.Gaps = committed.Gaps
 	s.MissingOffsets = committed.MissingOffsets
 	s.Lag = 0
+	s.committed = 0
 	for i, at := range committed.Positions {
 		result := results[int32(i)]
 		end := int64(result.End)
@@ -87,6 +89,7 @@ func (s *publishedStatus) setProgress(committed progress, results map[int32]part
 		lag := max(end-max(int64(at.Offset), 0), 0)
 		s.Partitions[i] = icebergstatus.Partition{Partition: int32(i), Offset: int64(at.Offset), Lag: lag, Error: result.Error}
 		s.Lag += lag
+		s.committed += max(int64(at.Offset), 0)
 	}
 }
 

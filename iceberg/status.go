@@ -43,10 +43,11 @@ func (s *Service) ReportJobs(report func(jobs.Sample)) {
 		if c.queued.Load() { // a round that hangs is reported for its own table
 			c.meter.Advance()
 		}
-		t := c.topic.Load()
+		t, status := c.topic.Load(), c.status.Load()
 		report(c.meter.Sample(jobs.Sample{
-			Job: jobs.Iceberg, Scope: jobs.Scope{Topic: t.Name, Partition: jobs.AllPartitions}, Backlog: c.status.Load().Lag,
+			Job: jobs.Iceberg, Scope: jobs.Scope{Topic: t.Name, Partition: jobs.AllPartitions}, Backlog: status.Lag,
 			Delay: t.config.CommitInterval + roundTimeout,
+			Queue: jobs.Queue{Done: status.committed, Waiting: status.Lag, Due: status.Lag, Grace: t.config.CommitInterval},
 		}))
 	}
 }

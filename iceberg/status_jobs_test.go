@@ -35,3 +35,26 @@ func TestTableIsStalledOnlyIfItsOwnRoundIsOverdue(t *testing.T) {
 		}
 	})
 }
+
+func TestTableFallsBehindOnlyIfItsLagGrows(t *testing.T) {
+	const committedPerRound = 1000
+	for appendedPerRound, want := range map[int]int{500: 0, 2000: 1} {
+		s := &Service{committers: map[kafkaproto.TopicID]*committer{}}
+		c := &committer{s: s}
+		c.topic.Store(&topic{Topic: &controller.Topic{Name: "orders"}})
+		s.committers[kafkaproto.TopicID{1}] = c
+		var watcher jobs.Watcher
+		var behind []jobs.Lag
+		for round := range 20 {
+			committed := progress{Positions: make([]position, 1)}
+			committed.Positions[0].Offset = kafkaproto.Offset(round * committedPerRound)
+			status := new(publishedStatus)
+			status.setProgress(committed, map[int32]partitionResult{0: {End: kafkaproto.Offset(1e6 + round*appendedPerRound)}})
+			c.status.Store(status)
+			behind = watcher.Observe(time.Unix(60*int64(round), 0), s.ReportJobs)[0].Behind
+		}
+		if len(behind) != want {
+			t.Errorf("a backfill with %d new offsets per round: %+v", appendedPerRound, behind)
+		}
+	}
+}

@@ -25,8 +25,9 @@ import (
 // At any time a mirror is owned by one goroutine: that of the copier, of a fetcher, or of a verification.
 type copier struct {
 	*source
-	wake  chan struct{}
-	bytes atomic.Int64 // total bytes fetched
+	wake    chan struct{}
+	bytes   atomic.Int64 // total bytes fetched
+	offsets atomic.Int64 // total offsets copied
 
 	throttledAt atomic.Pointer[time.Time] // when the source last throttled a fetch
 

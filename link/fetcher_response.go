@@ -60,6 +60,7 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 	defer f.mu.Unlock()
 	m.completeAt = m.completeTime()
 	m.err, m.failures = nil, 0
+	f.offsets.Add(max(int64(m.from-m.copiedEnd), 0))
 	m.copiedEnd = m.from
 	m.setSourceEnd(resp.HighWatermark, f.now())
 	if m.caughtUp = m.from >= m.sourceEnd; m.caughtUp {

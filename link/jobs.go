@@ -8,7 +8,8 @@ import (
 )
 
 // ReportJobs is the service's jobs.Source. It reports the sync tasks of each link, and the mirrors that this node leads, whose backlog
-// is in offsets. A mirror always has work, because only a fetch shows whether the source has new records.
+// is in offsets. A mirror always has work, because only a fetch shows whether the source has new records. The mirrors share the link's
+// bandwidth, and one may wait while others catch up, so the link has one queue.
 func (s *Service) ReportJobs(report func(jobs.Sample)) {
 	image := s.Quorum.Image()
 	for _, l := range image.Links() {
@@ -23,11 +24,15 @@ func (s *Service) ReportJobs(report func(jobs.Sample)) {
 		if l.State != controller.LinkFollowing {
 			continue
 		}
+		queue := jobs.Queue{Done: r.copier.offsets.Load()}
 		s.forEachLedPartition(mirrorsOf(image, l.Name), func(_ *controller.Topic, at topicPartition, led partition.Mirror) {
 			sample := jobs.Sample{Job: jobs.Link, Scope: jobs.Scope{Link: l.Name, Topic: at.Topic, Partition: at.Partition}, Periodic: true}
 			r.copier.completeSample(led.P.ID(), led, &sample)
 			report(sample)
+			queue.Waiting += sample.Backlog
 		})
+		queue.Due = queue.Waiting
+		report(jobs.Sample{Job: jobs.Link, Scope: jobs.Scope{Link: l.Name}, Queue: queue})
 	}
 }
 

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
@@ -50,13 +51,23 @@ func (e *Engine) ReportJobs(report func(jobs.Sample)) {
 		m.cleaner.Advance()
 	}
 	report(m.reclamation.Sample(jobs.Sample{Job: jobs.Reclamation, Scope: scope, Backlog: stats.Backlog.Reclaim, Delay: maxStepTime}))
-	report(m.sorting.Sample(jobs.Sample{Job: jobs.Sorting, Scope: scope, Backlog: stats.Backlog.Sort, Delay: maxStepTime}))
+	report(m.sorting.Sample(jobs.Sample{Job: jobs.Sorting, Scope: scope, Backlog: stats.Backlog.Sort, Delay: maxStepTime, Queue: e.sortQueue(stats.Backlog.Sort)}))
 	report(m.cleaner.Sample(jobs.Sample{
 		Job: jobs.Cleaner, Scope: scope, Backlog: stats.Backlog.Clean, Delay: max(maxStepTime, e.rewrite.cleaner.interval()),
 	}))
 	if e.counts.scrubbing.Load() {
 		report(m.scrubber.Sample(jobs.Sample{Job: jobs.Scrubber, Scope: scope, Backlog: e.counts.unscrubbed.Load()}))
 	}
+}
+
+// sortGrace lets sorting yield to a burst of writes.
+const sortGrace = 4 * time.Minute
+
+// sortQueue counts an appended byte as done once it no longer waits, whether it was sorted, has expired or needed no sorting. The input of
+// one step is not due, because sorting collects it by design.
+func (e *Engine) sortQueue(backlog int64) jobs.Queue {
+	due := max(backlog-e.rewrite.sortInputs().sortBytes, 0)
+	return jobs.Queue{Done: e.counts.appendedBytes.Load() - due, Waiting: due, Due: due, Grace: sortGrace}
 }
 
 // awaitUnlinker unlinks files between two steps. After a large deletion that takes long, and holds up all jobs of the rewriter. They count

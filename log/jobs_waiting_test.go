@@ -64,3 +64,34 @@ func TestOnlyJobsThatWaitForTheUnlinkerAreExcused(t *testing.T) {
 		})
 	}
 }
+
+func TestSortingFallsBehindWhileItGetsNoTurn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(rewriting)
+		logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(1, 1))}
+		var watcher jobs.Watcher
+		// behindAfter reports whether sorting falls behind after some minutes of appends.
+		behindAfter := func(minutes int) bool {
+			var statuses []jobs.Status
+			for range 2 * minutes {
+				for i := range 60 {
+					mustAppend(t, logs[i%2], spec{size: 200})
+				}
+				w.advance(30 * time.Second)
+				statuses = watcher.Observe(w.clock.Now(), e.ReportJobs)
+			}
+			return slices.ContainsFunc(statuses, func(s jobs.Status) bool { return s.Job == jobs.Sorting && len(s.Behind) > 0 })
+		}
+		keepingUp := behindAfter(10)
+		e.rewrite.planning.Lock() // stops the rounds
+		early := behindAfter(4)
+		late := behindAfter(10)
+		e.rewrite.planning.Unlock()
+		resumed := behindAfter(3)
+		if keepingUp || early || !late || resumed {
+			t.Errorf("reported while it keeps up: %v; after 4 minutes: %v; after 14: %v; after it has resumed: %v", keepingUp, early, late, resumed)
+		}
+	})
+}

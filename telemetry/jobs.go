@@ -18,6 +18,8 @@ var (
 	jobBacklogDesc = desc("streambus_job_backlog", "Work that waits for a background job.", "name")
 	jobWaitingDesc = desc("streambus_job_waiting_seconds", "Longest time for which an instance of a job has had work and made no progress.", "name")
 	jobStalledDesc = desc("streambus_job_stalled", "Instances of a job that have had work and made no progress for too long.", "name")
+	jobAgeDesc     = desc("streambus_job_backlog_age_seconds", "Time for which the oldest due work of a job has waited.", "name")
+	jobBehindDesc  = desc("streambus_job_behind", "Instances of a job that fall ever further behind.", "name")
 )
 
 // Describe implements prometheus.Collector.
@@ -25,6 +27,8 @@ func (jobMetrics) Describe(ch chan<- *prometheus.Desc) {
 	ch <- jobBacklogDesc
 	ch <- jobWaitingDesc
 	ch <- jobStalledDesc
+	ch <- jobAgeDesc
+	ch <- jobBehindDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -33,5 +37,7 @@ func (j jobMetrics) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(jobBacklogDesc, prometheus.GaugeValue, float64(s.Backlog), string(s.Job))
 		ch <- prometheus.MustNewConstMetric(jobWaitingDesc, prometheus.GaugeValue, s.Waiting.Seconds(), string(s.Job))
 		ch <- prometheus.MustNewConstMetric(jobStalledDesc, prometheus.GaugeValue, float64(len(s.Stalled)), string(s.Job))
+		ch <- prometheus.MustNewConstMetric(jobAgeDesc, prometheus.GaugeValue, s.Age.Seconds(), string(s.Job))
+		ch <- prometheus.MustNewConstMetric(jobBehindDesc, prometheus.GaugeValue, float64(len(s.Behind)), string(s.Job))
 	}
 }

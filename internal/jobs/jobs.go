@@ -1,5 +1,6 @@
-// Package jobs is how background jobs report their progress, and the one rule that finds a job that has stopped: it has work, and has made
-// no progress for too long. The rule ignores errors, so it also finds a job that hangs, oversleeps or was never started.
+// Package jobs is how background jobs report their progress, and the one rule that finds a job that does not do its work. A job is
+// stalled if it has work, and has made no progress for too long. It falls behind if its oldest due work is too old, and the backlog
+// keeps growing (queue.go). The rule ignores errors, so it also finds a job that hangs, oversleeps or was never started.
 //
 // A subsystem implements Source. The node's monitor reads all sources at an interval, and gives the samples to a Watcher (watcher.go).
 // A job counts its progress with a Meter (meter.go), or with a Task (task.go) if its attempts run concurrently. Only the Watcher is told the time.
@@ -67,6 +68,8 @@ type Sample struct {
 	Periodic bool
 	// Delay is how long the job may go without progress by design: its interval, or the time for which it collects work.
 	Delay time.Duration
+	// Queue is set for a job that can fall behind. Where instances share their throughput, one sample has the queue of them all.
+	Queue Queue
 }
 
 // Source reports the jobs of a subsystem. It omits those that are disabled, or that another node runs. It must not wait for I/O, nor for

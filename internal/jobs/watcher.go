@@ -11,6 +11,7 @@ const Timeout = 5 * time.Minute
 // Watcher applies the rule to successive samples. The zero value is ready for use.
 type Watcher struct {
 	working map[instance]lastProgress
+	queues  map[instance]*queueHistory
 }
 
 type instance struct {
@@ -30,9 +31,18 @@ type Status struct {
 	// Waiting is the longest time for which an instance has had work and made no progress.
 	Waiting time.Duration
 	Stalled []Stall
+	// Age is that of the oldest due work in any Queue.
+	Age    time.Duration
+	Behind []Lag
 }
 
-// Stall is an instance that breaks the rule.
+// Lag is an instance that falls behind.
+type Lag struct {
+	Scope Scope
+	Age   time.Duration
+}
+
+// Stall is an instance that makes no progress.
 type Stall struct {
 	Scope   Scope
 	Backlog int64
@@ -42,15 +52,19 @@ type Stall struct {
 // Observe reads the source, and returns a Status for each job that it reports, in the order of All. now must be monotonic.
 func (w *Watcher) Observe(now time.Time, source Source) []Status {
 	working := map[instance]lastProgress{}
+	queues := map[instance]*queueHistory{}
 	statuses := make([]Status, len(All))
 	source(func(s Sample) {
 		status := &statuses[slices.Index(All, s.Job)]
 		status.Job = s.Job
 		status.Backlog += s.Backlog
+		id := instance{s.Job, s.Scope}
+		if s.Queue.Due > 0 {
+			queues[id] = w.observeQueue(now, id, s.Queue, status)
+		}
 		if s.Backlog <= 0 && !s.Periodic {
 			return
 		}
-		id := instance{s.Job, s.Scope}
 		last, ok := w.working[id]
 		if !ok || last.value != s.Progress {
 			last = lastProgress{s.Progress, now}
@@ -63,5 +77,19 @@ func (w *Watcher) Observe(now time.Time, source Source) []Status {
 		}
 	})
 	w.working = working
+	w.queues = queues
 	return slices.DeleteFunc(statuses, func(s Status) bool { return s.Job == "" })
+}
+
+func (w *Watcher) observeQueue(now time.Time, id instance, q Queue, status *Status) *queueHistory {
+	h := w.queues[id]
+	if h == nil {
+		h = &queueHistory{}
+	}
+	age := h.observe(now, q)
+	status.Age = max(status.Age, age)
+	if h.behind {
+		status.Behind = append(status.Behind, Lag{id.scope, age})
+	}
+	return h
 }

@@ -86,6 +86,8 @@ var metricAlerts = []Alert{
 		"The backup is behind. The health report and the node's log have the cause"},
 	{"JobStalled", health.Warning, "streambus_job_stalled > 0", time.Minute,
 		"A background job has work, but makes no progress. The label `name` identifies it, and `streambus cluster health` says what it works on"},
+	{"JobBehind", health.Warning, "streambus_job_behind > 0", 10 * time.Minute,
+		"A background job is too slow for the traffic. The label `name` identifies it, and `streambus cluster health` names the remedy"},
 	{"IcebergDeadLetters", health.Warning, "increase(streambus_iceberg_dead_letters_total[1h]) > 0", 0,
 		"Records could not be converted for an Iceberg table. The `reason` column of its dead-letter table has the cause"},
 	{"ShareBackoffFull", health.Warning, "streambus_share_backoff_paused_partitions > 0", 5 * time.Minute,

@@ -118,6 +118,7 @@ type Carrier struct {
 	storeClock                        storeClock
 	faults                            knownFaults
 	checks                            job // those of all logs before local retention
+	uploadedBytes                     atomic.Int64
 	copyThrottle, readThrottle        throttle
 	smoothThrottle, checksumThrottle  throttle
 	wrongStore                        atomic.Bool // result of the last checkStore

@@ -3,6 +3,9 @@ package carrier
 // Each log has four jobs, whose progress health watches (package jobs). Their backlogs come from the log, the manifest and the clock, so
 // they also show if reconcile or a timer has stopped. A reconcile that finds nothing due counts as progress, so a log that waits by design,
 // for a segment to close or for a delay to pass, is never stalled.
+//
+// All uploads share the workers and the store's bandwidth, and a quiet log completes one only rarely. So the node has one queue of
+// uploads, in bytes. It includes the open segments: many logs may close theirs together, and that must not look like growth.
 
 import (
 	"context"
@@ -30,6 +33,10 @@ type leadJobs struct {
 	manifest job // ends when the log has recorded the tiered end offset
 	sweep    job // retention, and the deletion of dropped objects and orphans
 	audit    job
+
+	slotsInUse  atomic.Bool  // a segment is due beyond the pending uploads
+	offsetBytes atomic.Int64 // mean size of the offsets that are not uploaded; 0: unknown
+	measuredAt  time.Time    // of offsetBytes; guarded by Lead.reconciling
 }
 
 func (j *job) advance() {
@@ -97,10 +104,49 @@ func (c *Carrier) ReportJobs(name func(kafkaproto.TopicID) string, report func(j
 	checks := c.checks.sample(jobs.Retention, jobs.Scope{Task: "verifying tiered objects"})
 	checks.Delay = throttled + c.smoothThrottle.longestWait() // a replacement is an upload
 	report(checks)
+	uploads := jobs.Queue{Done: c.uploadedBytes.Load()}
 	for _, l := range leads {
 		if id := l.src.Log().ID(); forgets[l.id] == nil {
 			l.reportJobs(jobs.Scope{Topic: name(id.Topic), Partition: int32(id.Partition)}, now, throttled, report)
+			l.addUploads(&uploads)
 		}
+	}
+	if uploads.Due > 0 {
+		report(jobs.Sample{Job: jobs.TierUpload, Queue: uploads})
+	}
+}
+
+// addUploads adds the log's estimated bytes to the queue.
+func (l *Lead) addUploads(q *jobs.Queue) {
+	if l.view.Load() == nil || l.readOnly.Load() || !l.settings.Load().Copy {
+		return
+	}
+	ends := l.src.Log().Ends()
+	uploaded, _ := l.positions()
+	from, dueEnd := max(uploaded, ends.Start), min(l.next(), ends.Written)
+	if l.jobs.slotsInUse.Load() {
+		dueEnd = ends.Written
+	}
+	size := l.jobs.offsetBytes.Load()
+	q.Waiting += max(int64(ends.Written-from), 0) * size
+	q.Due += max(int64(dueEnd-from), 0) * size
+}
+
+// measureInterval is how often a log with pending uploads measures the size of its offsets. That reads the index.
+const measureInterval = time.Minute
+
+// measureOffsets updates offsetBytes. l.reconciling is held.
+func (l *Lead) measureOffsets() {
+	now := l.c.o.Env.Clock.Now()
+	if (l.jobs.offsetBytes.Load() > 0 && l.jobs.upload.pending.Load() == 0) || now.Sub(l.jobs.measuredAt) < measureInterval {
+		return
+	}
+	ends := l.src.Log().Ends()
+	uploaded, _ := l.positions()
+	from := max(uploaded, ends.Local)
+	if from < ends.Written {
+		l.jobs.measuredAt = now
+		l.jobs.offsetBytes.Store(max(l.untieredBytes(from)/int64(ends.Written-from), 1))
 	}
 }
 

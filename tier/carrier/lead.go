@@ -411,18 +411,19 @@ func (l *Lead) reconcile() {
 		})
 		l.expireUntiered(m, retention)
 	}
-	l.offerDue(m, s)
+	l.jobs.slotsInUse.Store(l.offerDue(m, s))
 	l.countWaiting()
+	l.measureOffsets()
 }
 
-// offerDue offers the segments that are due for upload. l.reconciling is held.
-func (l *Lead) offerDue(m *tier.Machine, s *Settings) {
+// offerDue offers the segments that are due for upload, and reports whether one has to wait for a slot. l.reconciling is held.
+func (l *Lead) offerDue(m *tier.Machine, s *Settings) (slotsInUse bool) {
 	for s.Copy && l.ctx.Err() == nil {
 		next := l.next()
 		stable := l.src.Stable()
 		if stable <= next || stable == l.idleStable && (l.idleUntil == 0 || l.c.wallTime() < l.idleUntil) {
 			l.jobs.upload.idlePass()
-			return
+			return false
 		}
 		end, later, err := l.dueRange(next, stable, s)
 		if end <= next {
@@ -430,13 +431,14 @@ func (l *Lead) offerDue(m *tier.Machine, s *Settings) {
 			if err == nil {
 				l.jobs.upload.idlePass()
 			}
-			return
+			return false
 		}
 		l.step(m, tier.Offer{First: next, Next: end, Bytes: 1, Since: l.c.now(), Wanted: true})
 		if l.next() == next {
-			return // all upload slots are in use
+			return true
 		}
 	}
+	return false
 }
 
 // next returns the first offset of the next object.

@@ -137,6 +137,7 @@ func (l *Lead) upload(ctx context.Context, a tier.PutObject) (tier.Input, error)
 	}
 	if err == nil {
 		l.jobs.upload.advance()
+		l.c.uploadedBytes.Add(int64(o.Size))
 		l.src.Traffic().CopiedBytes.Add(uint64(o.Size))
 		if l.c.o.Events.Uploaded != nil {
 			l.c.o.Events.Uploaded(lg.ID(), int64(o.Size))

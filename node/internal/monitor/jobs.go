@@ -45,6 +45,15 @@ func stalledJobs(statuses []jobs.Status) (stalled []health.StalledJob) {
 	return stalled
 }
 
+func laggingJobs(statuses []jobs.Status) (lagging []health.LaggingJob) {
+	for _, status := range statuses {
+		for _, lag := range status.Behind {
+			lagging = append(lagging, health.LaggingJob{Job: string(status.Job), Object: objectOf(lag.Scope), Age: lag.Age})
+		}
+	}
+	return lagging
+}
+
 func objectOf(scope jobs.Scope) health.Object {
 	o := health.Object{Detail: scope.Task}
 	switch {

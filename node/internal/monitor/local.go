@@ -129,7 +129,7 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		next.Done(at, bytes)
 		l.backupMu.Lock()
 		defer l.backupMu.Unlock()
-		l.backup = health.Backup{LastSuccess: at} // with its monotonic reading
+		l.backup = health.Backup{LastSuccess: at, LateRoundMs: l.lateRound(at).Milliseconds()} // at has a monotonic reading
 		if l.firstRound.IsZero() {
 			l.firstRound = at
 		}
@@ -154,6 +154,21 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		l.pointCause = cause
 	}
 	return events
+}
+
+// lateRound returns the duration of the round that was due at a time and ends now, if the backup has been late and the round slow. Otherwise
+// backup_late would clear at the end of each such round. backupMu is held.
+func (l *Local) lateRound(due time.Time) time.Duration {
+	s := l.sources.Load()
+	if s == nil {
+		return 0
+	}
+	now, interval := s.Env.Clock.Now(), s.Config.Duration("backup.interval.ms")
+	took := now.Sub(due)
+	if took <= interval || now.Sub(cmp.Or(l.backup.LastSuccess, l.started))-interval <= health.MaxBackupDelay {
+		return 0
+	}
+	return took
 }
 
 // Status returns a status that is collected after the call.
@@ -223,7 +238,9 @@ func (l *Local) collect() {
 	status.ControllerRole = slices.Contains(s.Config.List("process.roles"), "controller")
 	status.CanGoBack = s.CanGoBack != nil && s.CanGoBack()
 	status.Backup = l.backupStatus(s)
-	status.StalledJobs = stalledJobs(l.jobs.sample(s))
+	jobStatuses := l.jobs.sample(s)
+	status.StalledJobs = stalledJobs(jobStatuses)
+	status.LaggingJobs = laggingJobs(jobStatuses)
 	status.OverdueDeletions = map[string]int{}
 	for i := range s.Dirs {
 		s.addDisk(&status, &s.Dirs[i])

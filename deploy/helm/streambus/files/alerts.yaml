@@ -98,6 +98,13 @@ groups:
           severity: warning
         annotations:
           summary: "A background job has work, but makes no progress. The label name identifies it, and streambus cluster health says what it works on"
+      - alert: StreambusJobBehind
+        expr: "streambus_job_behind > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A background job is too slow for the traffic. The label name identifies it, and streambus cluster health names the remedy"
       - alert: StreambusIcebergDeadLetters
         expr: "increase(streambus_iceberg_dead_letters_total[1h]) > 0"
         labels:
