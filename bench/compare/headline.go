@@ -1,8 +1,10 @@
 package main
 
-// The headline: Kafka and StreamBus's flush policies in a steady state. Each system (headline_system.go) keeps one topic at its retention
-// limit, so that a round pays for as much deletion and sorting as its records cause. The systems take turns in the rounds of one load after
-// the other. headline_loads.go has the loads, and headline_report.go the tables.
+// The headline: StreamBus's flush policies and Kafka, with all records kept. A round writes a new topic, and ends when the nodes have finished
+// the work that its records cause. The disks hold only one round, so the systems run one after the other, each with all its loads.
+//
+// Read headline_system.go (the clusters) next, then headline_loads.go, headline_costs.go (what a round measures), headline_sustained.go,
+// headline_warm_up.go, headline_results.go (the saved rounds) and headline_report.go (the tables).
 
 import (
 	"context"
@@ -14,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/bench/internal/container"
+	"github.com/streambus/streambus/bench/internal/disk"
 	"github.com/streambus/streambus/bench/internal/kafkajars"
 )
 
@@ -29,25 +33,31 @@ const (
 	onTwin = onAlways + twinSuffix
 )
 
-var publishedSystems = []string{onKafka, onAdaptive, onAlways}
+var publishedSystems = []string{onAlways, onAdaptive, onKafka}
 
-const defaultLoads = "idle,wait,latency,stream,replay,failover"
+const defaultLoads = "idle,wait,latency,sustained,stream,sustained-large,stream-large,replay,failover"
 
 type headlinePlan struct {
-	loads, systems string // comma-separated
-	noise          bool
-	retention      int64
-	producer       []string // properties
-	availability   string   // binary
-	racks          int
-	nodeDirs       []string
+	loads, systems  string // comma-separated
+	noise           bool
+	streamBytes     int64
+	containerMiB    int64
+	lag, maxWarmUp  time.Duration
+	producer, kafka []string // properties
+	availability    string   // binary
+	racks           int
+	nodeDirs        []string
 }
 
 func (h *headlinePlan) addFlags() {
-	flag.StringVar(&h.loads, "headline", "", "measure these comma-separated loads in a steady state, of "+strings.Join(loadNames(), ", ")+"; default stands for "+defaultLoads)
-	flag.StringVar(&h.systems, "systems", strings.Join(publishedSystems, ","), "-headline: comma-separated, of kafka, never, adaptive, always")
+	flag.StringVar(&h.loads, "headline", "", "measure these comma-separated loads with all their costs, of "+strings.Join(loadNames(), ", ")+"; default stands for "+defaultLoads)
+	flag.StringVar(&h.systems, "systems", "kafka,always,adaptive", "-headline: comma-separated, of kafka, never, adaptive, always")
 	flag.BoolVar(&h.noise, "noise", false, "-headline: add a second StreamBus under always, and report the difference as the noise")
-	flag.Int64Var(&h.retention, "retention", 256<<20, "-headline: the bytes that the topic of the Java clients retains")
+	flag.Int64Var(&h.streamBytes, "stream-bytes", 1e9, "-headline: the bytes that end a round of stream before -duration; twice as many end one of sustained")
+	flag.Int64Var(&h.containerMiB, "container", 4096, "-headline: the memory limit of each node in MiB, which needs root; 0: none")
+	flag.DurationVar(&h.lag, "lag", time.Minute, "-headline: how long latency is measured before a consumer starts at the beginning")
+	flag.DurationVar(&h.maxWarmUp, "max-warm-up", 3*time.Minute, "-headline: when a warm-up ends although a JVM is still compiling")
+	flag.Func("kafka-set", "-headline: a property `NAME=VALUE` of Kafka; repeatable", appendAssignment(&h.kafka))
 	flag.Func("producer", "-headline: a property `NAME=VALUE` of the Java producer; repeatable", appendAssignment(&h.producer))
 	flag.StringVar(&h.availability, "availability", "bin/availability", "-headline: the binary that measures the failover")
 	flag.IntVar(&h.racks, "racks", 3, "-headline: the racks, nodes and replicas of each system; with fewer than 3, adaptive behaves as always")
@@ -58,7 +68,7 @@ func (h *headlinePlan) addFlags() {
 }
 
 // choose returns the loads in the order in which they run, and the systems.
-func (h headlinePlan) choose(s settings) (loads []steadyLoad, systems []string, err error) {
+func (h headlinePlan) choose(s settings) (loads []headlineLoad, systems []string, err error) {
 	names := strings.Split(strings.ReplaceAll(h.loads, "default", defaultLoads), ",")
 	for _, name := range names {
 		if !slices.Contains(loadNames(), name) {
@@ -80,18 +90,34 @@ func (h headlinePlan) choose(s settings) (loads []steadyLoad, systems []string, 
 	if h.noise {
 		systems = append(systems, onTwin)
 	}
-	if s.rounds < 1 || h.racks < 1 || s.duration < time.Millisecond || h.retention < 1 || s.results == "" {
-		return nil, nil, errors.New("-headline needs -results, and positive values of -rounds, -racks, -duration and -retention")
+	if s.rounds < 1 || h.racks < 1 || min(s.duration, h.lag) < time.Millisecond || h.streamBytes < 1e6 || h.containerMiB < 0 || s.results == "" {
+		return nil, nil, errors.New("-headline needs -results, positive values of -rounds, -racks, -duration and -lag, and a megabyte of -stream-bytes")
 	}
-	return slices.DeleteFunc(steadyLoads(), func(l steadyLoad) bool { return !slices.Contains(names, l.name) }), systems, nil
+	loads = slices.DeleteFunc(headlineLoads(), func(l headlineLoad) bool { return !slices.Contains(names, l.name) })
+	for _, l := range loads {
+		if l.large && !s.onCloudDisk() {
+			return nil, nil, fmt.Errorf("the load %s needs -disk=cloud", l.name)
+		}
+	}
+	return loads, systems, nil
 }
 
+func (s settings) onCloudDisk() bool { return s.device == disk.Cloud.Description() }
+
+// conditions describes everything that two rounds must share to be in one table.
 func (h headlinePlan) conditions(s settings) string {
 	s.dir = h.nodeDirs[0]
-	text := fmt.Sprintf("Medians of %s of %s beside Apache Kafka %s, on %s with as many racks and replicas, and %d MiB retained in %d partitions.\n%s",
-		count(s.rounds, "round"), s.duration, kafkaVersion, count(h.racks, "node"), h.retention>>20, stockPartitions, describeRun(s))
+	limit := "no memory limit"
+	if h.containerMiB > 0 {
+		limit = fmt.Sprintf("a memory limit of %d MiB each", h.containerMiB)
+	}
+	text := fmt.Sprintf("Apache Kafka %s and StreamBus have %s with as many racks and replicas, and %s. A stream writes %.0f MB to %d partitions, in at most %s. The consumer lags by %s.\n%s",
+		kafkaVersion, count(h.racks, "node"), limit, mb(h.streamBytes), stockPartitions, s.duration, h.lag, describeRun(s))
 	if len(h.producer) > 0 {
 		text += " The producer ran with `" + strings.Join(h.producer, " ") + "`."
+	}
+	if len(h.kafka) > 0 {
+		text += " Kafka ran with `" + strings.Join(h.kafka, " ") + "`."
 	}
 	return text
 }
@@ -99,11 +125,10 @@ func (h headlinePlan) conditions(s settings) string {
 type headlineRun struct {
 	suite
 	headlinePlan
-	all   []*system
 	saved *headlineResults
 }
 
-// headline measures the plan's loads, saves each round in -results, and writes the table.
+// headline measures the rounds that -results lacks, saves each there, and writes the table.
 func (s settings) headline(ctx context.Context, h headlinePlan, p plan) (err error) {
 	loads, systems, err := h.choose(s)
 	if err != nil {
@@ -122,7 +147,7 @@ func (s settings) headline(ctx context.Context, h headlinePlan, p plan) (err err
 		return err
 	}
 	u := &headlineRun{suite: suite{settings: s, plan: p}, headlinePlan: h}
-	u.saved, err = resumeHeadline(s.results, h.conditions(s), systems)
+	u.saved, err = resumeHeadline(s.results, h.conditions(s))
 	if err != nil {
 		return err
 	}
@@ -130,132 +155,141 @@ func (s settings) headline(ctx context.Context, h headlinePlan, p plan) (err err
 	if err != nil {
 		return err
 	}
+	racks, err := h.newRacks()
+	defer func() {
+		for _, r := range racks {
+			err = errors.Join(err, r.container.Remove())
+		}
+	}()
+	if err != nil {
+		return err
+	}
+	touchFreeMemory(int64(h.racks) * 3 * h.streamBytes)
 	for _, name := range systems {
-		y := &system{name: name, disks: h.nodeDirs}
+		y := &system{name: name, racks: racks, kafkaProperties: h.kafka}
 		y.settings, _ = s.forSide(name)
 		y.settings.dir = h.nodeDirs[0]
-		u.all = append(u.all, y)
+		err = errors.Join(err, u.measureSystem(ctx, y, loads))
 	}
-	for _, l := range loads {
-		if ctx.Err() == nil {
-			err = errors.Join(err, u.measureLoad(ctx, l))
-		}
-	}
-	return errors.Join(err, ctx.Err(), u.stopAll(), s.write(func(w io.Writer) error {
+	return errors.Join(err, ctx.Err(), u.endAll(false), s.write(func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "%s\n%s\nSaved in %s.\n", u.saved.method(), u.saved.allFigures(), s.results)
 		return err
 	}))
 }
 
-func (u *headlineRun) stopAll() (err error) {
-	for _, y := range u.all {
-		err = errors.Join(err, y.stop(false))
+// newRacks also returns those that it created before an error.
+func (h headlinePlan) newRacks() (racks []rack, err error) {
+	for _, dir := range h.nodeDirs {
+		r := rack{dir: dir}
+		if h.containerMiB > 0 {
+			r.container, err = container.New(h.containerMiB << 20)
+		}
+		if err != nil {
+			return racks, fmt.Errorf("create a memory cgroup (run as root, or with -container=0): %w", err)
+		}
+		racks = append(racks, r)
 	}
-	return errors.Join(err, u.endAll(false))
+	return racks, nil
 }
 
 func (u *headlineRun) logf(format string, args ...any) {
 	fmt.Fprintln(u.log, time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// measureLoad runs the rounds of a load. A system that fails skips the remaining ones, and gets a new node for the next load.
-func (u *headlineRun) measureLoad(ctx context.Context, l steadyLoad) (err error) {
-	result := &loadResult{Rounds: map[string][]values{}, Failures: map[string]string{}}
-	u.saved.Loads[l.name] = result
-	fail := func(y *system, cause error) {
-		if cause != nil {
-			result.Failures[y.name] = cause.Error()
-			u.logf("%s FAILED on %s: %v", l.name, y.name, errors.Join(cause, y.stop(true)))
+// measureSystem runs a system's missing rounds, and stops it.
+func (u *headlineRun) measureSystem(ctx context.Context, y *system, loads []headlineLoad) error {
+	build, err := y.build()
+	if err != nil || ctx.Err() != nil {
+		return err
+	}
+	replaced := u.saved.setBuild(y.name, build)
+	if replaced {
+		u.logf("%s: the binary has changed, so its saved rounds are discarded", y.name)
+	}
+	for _, l := range loads {
+		if !l.omitsBaseline || !strings.HasPrefix(y.name, earlier) {
+			err = errors.Join(err, u.measureLoad(ctx, l, y))
 		}
 	}
-	for i, cause := range u.prepareAll(ctx, l) {
-		fail(u.all[i], cause)
-	}
+	return errors.Join(err, y.stop(false))
+}
+
+// measureLoad saves each round as it ends. A failure skips the remaining ones, and the next load gets a new cluster.
+func (u *headlineRun) measureLoad(ctx context.Context, l headlineLoad, y *system) error {
+	result := u.saved.load(l.name)
 	rounds := u.settings.rounds
-	if l.once {
+	if l.ownCluster {
 		rounds = 1
 	}
-	for i, y := range u.all {
-		if !l.once && result.Failures[y.name] == "" {
-			fail(y, u.warm(ctx, l, y, i == 0))
+	for len(result.Rounds[y.name]) < rounds && ctx.Err() == nil {
+		delete(result.Failures, y.name)
+		var v values
+		err := u.prepare(ctx, l, y)
+		if err == nil {
+			u.logf("%s, round %d of %d: %s", l.name, len(result.Rounds[y.name])+1, rounds, y.name)
+			v, err = u.measureRound(ctx, l, y)
+		}
+		if ctx.Err() != nil {
+			break // an interruption is not the system's failure
+		}
+		if err != nil {
+			result.Failures[y.name] = err.Error()
+			err = fmt.Errorf("%s failed on %s: %w", l.name, y.name, err)
+			u.logf("%v", errors.Join(err, y.stop(true)))
+			return errors.Join(err, u.saved.save(u.results))
+		}
+		fmt.Fprintln(u.log, " ", showFigures(v))
+		result.Rounds[y.name] = append(result.Rounds[y.name], v)
+		err = u.saved.save(u.results)
+		if err != nil {
+			return err
 		}
 	}
-	order := slices.Clone(u.all)
-	for i := range rounds {
-		for _, y := range order {
-			if result.Failures[y.name] != "" || ctx.Err() != nil {
-				continue
-			}
-			u.logf("%s, round %d of %d: %s", l.name, i+1, rounds, y.name)
-			if l.traceable {
-				fmt.Fprintln(u.log, "  to trace it:", y.tailCommand())
-			}
-			v, cause := u.measureRound(ctx, l, y)
-			if cause == nil {
-				result.Rounds[y.name] = append(result.Rounds[y.name], v)
-				fmt.Fprintln(u.log, " ", showFigures(v))
-			}
-			fail(y, cause)
-			err = errors.Join(err, u.saved.save(u.results))
+	return nil
+}
+
+// prepare gives a load its volume and a warm cluster, or else an idle machine.
+func (u *headlineRun) prepare(ctx context.Context, l headlineLoad, y *system) (err error) {
+	if u.onCloudDisk() {
+		y.volume = disk.Small
+		if l.large {
+			y.volume = disk.Large
 		}
-		slices.Reverse(order)
+		for _, r := range y.racks {
+			err = errors.Join(err, y.volume.Apply(r.dir))
+		}
 	}
-	return errors.Join(err, u.saved.save(u.results), result.check(l))
-}
-
-// prepareAll returns an error for each system.
-func (u *headlineRun) prepareAll(ctx context.Context, l steadyLoad) []error {
-	errs := make([]error, len(u.all))
-	if l.ownCluster {
-		errs[0] = u.stopAll()
-		return errs
-	}
-	u.logf("%s: preparing the nodes", l.name)
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	for i, y := range u.all {
-		errs[i] = y.prepare(ctx, l.topic(u.retention))
-	}
-	return errs
-}
-
-// warm runs a load without measuring it. A JVM gets the long warm-up, or a third of it after an earlier load. That is Kafka, and the
-// client, which warms up on the first system.
-func (u *headlineRun) warm(ctx context.Context, l steadyLoad, y *system, isFirst bool) error {
-	d := u.warmUp
-	if (isFirst || y.name == onKafka) && y.warm {
-		d = u.plan.kafkaWarmUp / 3
-	} else if isFirst || y.name == onKafka {
-		d = u.plan.kafkaWarmUp
-	}
-	y.warm = true
-	if d <= 0 {
+	switch {
+	case err != nil:
+		return err
+	case l.ownCluster:
+		return y.stop(false)
+	case y.node != nil:
 		return nil
 	}
-	u.logf("%s: warming up %s for %s", l.name, y.name, d)
-	ctx, cancel := context.WithTimeout(ctx, d+roundGrace)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout+u.maxWarmUp+roundGrace)
 	defer cancel()
-	_, err := l.run(ctx, u, y, d)
-	return err
+	u.logf("starting %s", y.name)
+	err = y.start(ctx)
+	if err != nil {
+		return err
+	}
+	return u.warmUpSystem(ctx, y)
 }
 
 // roundGrace is how much longer than its load a round may take.
-const roundGrace = 3 * time.Minute
+const roundGrace = 5 * time.Minute
 
-func (u *headlineRun) measureRound(ctx context.Context, l steadyLoad, y *system) (v values, err error) {
-	ctx, cancel := context.WithTimeout(ctx, u.duration+roundGrace)
+func (u *headlineRun) measureRound(ctx context.Context, l headlineLoad, y *system) (values, error) {
+	ctx, cancel := context.WithTimeout(ctx, u.duration+u.lag+roundGrace)
 	defer cancel()
 	u.meter = meter{enabled: true, log: u.log}
 	if u.perfDir != "" && y.name != onKafka {
 		u.meter.profiles = u.perfDir + "/" + l.name + "-" + y.name
 	}
-	defer func() { u.meter = meter{} }()
-	load := func() (values, error) { return l.run(ctx, u, y, u.duration/time.Duration(max(l.shortened, 1))) }
-	if l.turnsOver {
-		v, err = y.node.withBackgroundWork(ctx, y.topic.name, load)
-	} else {
-		v, err = load()
+	if l.traceable {
+		fmt.Fprintln(u.log, "  to trace it:", y.tailCommand())
 	}
-	delete(v, recordCount)
+	v, err := l.run(ctx, u, y)
 	return v, errors.Join(err, ctx.Err())
 }

@@ -1,10 +1,9 @@
 package main
 
-// The saved results of a headline run, and the tables that are generated from them.
+// The tables that are generated from a headline run.
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,127 +19,62 @@ import (
 )
 
 const (
-	readmePath  = "README.md"
-	manualPath  = "docs/benchmarks.md"
-	resultsFile = "headline.json"
+	readmePath = "README.md"
+	manualPath = "docs/benchmarks.md"
 
 	headlineBegin = "<!-- begin: make bench-headline -->\n"
 	headlineEnd   = "<!-- end: make bench-headline -->\n"
-
-	minHeadlineRounds = 5
 )
 
 // headlineRow is a row of the published tables.
 type headlineRow struct{ title, load, figure string }
 
-var headlineRows = []headlineRow{
-	{"Sustained rate, records/s", "stream", recordsSec},
+// readmeRows name the volumes by the bandwidth of disk.Small and disk.Large.
+var readmeRows = []headlineRow{
+	{"Sustained rate at 125 MB/s, records/s", "sustained", recordsSec},
+	{"Sustained rate at 500 MB/s, records/s", "sustained-large", recordsSec},
+	{"Peak rate at 125 MB/s, records/s", "stream", recordsSec},
+	{"CPU per record on all nodes, µs", "stream", cpuRecord},
+	{"Bytes written and read per byte", "stream", diskTraffic},
 	{"A producer that waits, records/s", "wait", recordsSec},
 	{"p99 at 10,000 records/s, ms", "latency", p99},
 	{"Cold replay, records/s", "replay", recordsSec},
-	{"CPU per record on all nodes, µs", "stream", cpuRecord},
 	{"Memory of an empty node, MB", "idle", residentMB},
 	{"Memory of a node under load, MB", "stream", residentMB},
-	{"Failover, s", "failover", failoverSeconds},
+	{"Failover after `kill -9`, s", "failover", failoverSeconds},
 }
 
-type headlineResults struct {
-	Conditions string
-	SyncMillis float64
-	Systems    []string
-	Loads      map[string]*loadResult
-}
-
-// loadResult has the rounds and the error of each system.
-type loadResult struct {
-	Rounds   map[string][]values
-	Failures map[string]string
-}
-
-func loadHeadline(dir string) (*headlineResults, error) {
-	text, err := os.ReadFile(filepath.Join(dir, resultsFile))
-	if err != nil {
-		return nil, err
-	}
-	r := new(headlineResults)
-	return r, json.Unmarshal(text, r)
-}
-
-// resumeHeadline returns the results that dir already has, so that a run can repeat or add single loads.
-func resumeHeadline(dir, conditions string, systems []string) (*headlineResults, error) {
-	r, err := loadHeadline(dir)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return &headlineResults{Conditions: conditions, Systems: systems, Loads: map[string]*loadResult{}}, nil
-	case err != nil:
-		return nil, fmt.Errorf("read the results in %s: %w", dir, err)
-	case r.Conditions != conditions:
-		return nil, fmt.Errorf("%s has results from different conditions; choose another directory:\n%s", dir, r.Conditions)
-	}
-	for _, name := range systems {
-		if !slices.Contains(r.Systems, name) {
-			r.Systems = append(r.Systems, name)
-		}
-	}
-	return r, nil
-}
-
-func (r *headlineResults) save(dir string) error {
-	text, err := json.MarshalIndent(r, "", " ")
-	if err != nil {
-		return err
-	}
-	file := filepath.Join(dir, resultsFile)
-	err = errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(file+".tmp", text, 0o644))
-	if err != nil {
-		return err
-	}
-	return os.Rename(file+".tmp", file)
-}
-
-func (r *loadResult) series(system, figure string) (rounds []float64) {
-	if r == nil {
-		return nil
-	}
-	for _, v := range r.Rounds[system] {
-		x, ok := v[figure]
-		if ok {
-			rounds = append(rounds, x)
-		}
-	}
-	return rounds
-}
-
-func (r *headlineResults) series(row headlineRow, system string) []float64 {
-	return r.Loads[row.load].series(system, row.figure)
-}
+// headlineRows are the rows of the manual.
+var headlineRows = append(slices.Clip(readmeRows), []headlineRow{
+	{"After the peak at 125 MB/s: time to finish, s", "stream", finishSeconds},
+	{"Bytes read per byte at that peak", "stream", diskRead},
+	{"Highest disk use per byte at that peak", "stream", peakDiskUse},
+	{"Peak rate at 500 MB/s, records/s", "stream-large", recordsSec},
+	{"After the peak at 500 MB/s: time to finish, s", "stream-large", finishSeconds},
+	{"CPU per record, peak at 500 MB/s, µs", "stream-large", cpuRecord},
+	{"CPU per record, sustained at 125 MB/s, µs", "sustained", cpuRecord},
+	{"CPU per record, sustained at 500 MB/s, µs", "sustained-large", cpuRecord},
+	{"CPU per record at 10,000 records/s, µs", "latency", cpuRecord},
+	{"p99 beside a lagging consumer, ms", "latency", laggingP99},
+	{"That consumer's time in `poll` per record, µs", "latency", laggingPoll},
+	{"Bytes read from disk per byte that it consumes", "latency", laggingReads},
+}...)
 
 func medianOf(rounds []float64) float64 { return bench.QuartilesOf(rounds).Median }
 
-// check returns the failures of a load. It is one if most rounds lacked the background work of a steady state.
-func (r *loadResult) check(l steadyLoad) (err error) {
-	for _, system := range slices.Sorted(maps.Keys(r.Failures)) {
-		err = errors.Join(err, fmt.Errorf("%s failed on %s: %s", l.name, system, r.Failures[system]))
-	}
-	for _, system := range slices.Sorted(maps.Keys(r.Rounds)) {
-		for figure, job := range map[string]string{deletedShare: "retention", sortedShare: "sorting"} {
-			rounds := r.series(system, figure)
-			if len(rounds) > 0 && medianOf(rounds) <= 0 {
-				err = errors.Join(err, fmt.Errorf("%s did not run in most rounds of %s on %s: raise -duration", job, l.name, system))
-			}
-		}
-	}
-	return err
-}
-
-// twoDigits rounds to two significant digits.
-func twoDigits(x float64) string {
-	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(x, 'e', 1, 64), 64)
-	if rounded >= 10 || rounded <= 0 {
+// significant rounds to a number of significant digits.
+func significant(x float64, digits int) string {
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(x, 'e', digits-1, 64), 64)
+	if rounded >= math.Pow10(digits-1) || rounded <= 0 {
 		return thousands(rounded)
 	}
-	return strconv.FormatFloat(rounded, 'f', 1-int(math.Floor(math.Log10(rounded)+1e-9)), 64)
+	return strconv.FormatFloat(rounded, 'f', digits-1-int(math.Floor(math.Log10(rounded)+1e-9)), 64)
 }
+
+// twoDigits is the precision of the published figures. Less than a thousandth is noise in all their units.
+func twoDigits(x float64) string { return significant(math.Round(x*1000)/1000, 2) }
+
+func threeDigits(x float64) string { return significant(x, 3) }
 
 func showFigures(v values) string {
 	var parts []string
@@ -150,14 +84,14 @@ func showFigures(v values) string {
 	return strings.Join(parts, ", ")
 }
 
-func withRange(rounds []float64) string {
+func withRange(rounds []float64, format func(float64) string) string {
 	switch len(rounds) {
 	case 0:
 		return "-"
 	case 1:
-		return twoDigits(rounds[0])
+		return format(rounds[0])
 	}
-	return fmt.Sprintf("%s (%s to %s)", twoDigits(medianOf(rounds)), twoDigits(slices.Min(rounds)), twoDigits(slices.Max(rounds)))
+	return fmt.Sprintf("%s (%s to %s)", format(medianOf(rounds)), format(slices.Min(rounds)), format(slices.Max(rounds)))
 }
 
 // percentApart is the difference of two figures, relative to their mean.
@@ -209,22 +143,31 @@ func (r *headlineResults) method() string {
 	return fmt.Sprintf("%s A sync takes %s ms.\n", r.Conditions, twoDigits(r.SyncMillis))
 }
 
+// systems returns the default policy first, and each baseline after its system.
+func (r *headlineResults) systems() (names []string) {
+	for _, name := range []string{onAlways, onTwin, onAdaptive, onNever, onKafka} {
+		names = append(names, name, earlier+name)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return r.Builds[name] == "" })
+}
+
 // allFigures is the table that a run prints. It has each figure's ratio to Kafka's.
 func (r *headlineResults) allFigures() string {
-	text := tableHead(r.Systems, "Noise")
+	text := tableHead(r.systems(), "Noise")
 	for _, load := range loadNames() {
 		figures := values{}
 		for _, rounds := range cmp.Or(r.Loads[load], &loadResult{}).Rounds {
 			maps.Copy(figures, rounds[0])
 		}
+		delete(figures, recordCount)
 		for _, figure := range slices.Sorted(maps.Keys(figures)) {
 			row := headlineRow{load + ": " + figure, load, figure}
 			kafka := medianOf(r.series(row, onKafka))
 			cells := []string{row.title}
-			for _, system := range r.Systems {
+			for _, system := range r.systems() {
 				rounds := r.series(row, system)
-				cell := withRange(rounds)
-				if kafka > 0 && system != onKafka && len(rounds) > 0 {
+				cell := withRange(rounds, threeDigits)
+				if kafka >= 0.01 && system != onKafka && len(rounds) > 0 {
 					cell += fmt.Sprintf(", %.2fx", medianOf(rounds)/kafka)
 				}
 				cells = append(cells, cell)
@@ -243,25 +186,85 @@ func (r *headlineResults) noiseCell(row headlineRow, manual string) string {
 	return n.String()
 }
 
-// checkComplete returns an error unless each published cell has its rounds.
-func (r *headlineResults) checkComplete() (err error) {
-	for _, l := range steadyLoads() {
-		if !slices.ContainsFunc(headlineRows, func(row headlineRow) bool { return row.load == l.name }) {
-			continue
-		}
-		result := cmp.Or(r.Loads[l.name], &loadResult{})
-		err = errors.Join(err, result.check(l))
-		needed := minHeadlineRounds
-		if l.once {
-			needed = 1
-		}
+// checkComplete returns an error unless each published cell has a figure, and no failure.
+func (r *headlineResults) checkComplete() error {
+	problems := map[string]bool{}
+	for _, row := range headlineRows {
 		for _, system := range publishedSystems {
-			if len(result.Rounds[system]) < needed {
-				err = errors.Join(err, fmt.Errorf("%s needs %s on %s", l.name, count(needed, "round"), system))
+			failure := r.load(row.load).Failures[system]
+			if failure != "" {
+				problems[fmt.Sprintf("%s failed on %s: %s", row.load, system, failure)] = true
+			} else if len(r.series(row, system)) == 0 {
+				problems[fmt.Sprintf("%s needs a round on %s", row.load, system)] = true
 			}
 		}
 	}
-	return err
+	if len(problems) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(slices.Sorted(maps.Keys(problems)), "\n"))
+}
+
+// fewestRounds ignores the loads that always have one.
+func (r *headlineResults) fewestRounds() int {
+	fewest := math.MaxInt
+	for _, l := range headlineLoads() {
+		published := slices.ContainsFunc(headlineRows, func(row headlineRow) bool { return row.load == l.name })
+		for _, system := range publishedSystems {
+			if published && !l.ownCluster {
+				fewest = min(fewest, len(r.load(l.name).Rounds[system]))
+			}
+		}
+	}
+	return fewest
+}
+
+// readmeTable has the medians, and the best of each row in bold.
+func (r *headlineResults) readmeTable() string {
+	text := tableHead(publishedSystems)
+	for _, row := range readmeRows {
+		var medians []float64
+		for _, system := range publishedSystems {
+			medians = append(medians, medianOf(r.series(row, system)))
+		}
+		best := slices.Min(medians)
+		if row.figure == recordsSec {
+			best = slices.Max(medians)
+		}
+		cells := []string{row.title}
+		for _, median := range medians {
+			cell := twoDigits(median)
+			if cell == twoDigits(best) {
+				cell = "**" + cell + "**"
+			}
+			cells = append(cells, cell)
+		}
+		text += tableLine(cells...)
+	}
+	return text
+}
+
+// manualTable has the ranges, and the noise if this run or the present manual knows it.
+func (r *headlineResults) manualTable(manual string) string {
+	hasNoise := slices.ContainsFunc(headlineRows, func(row headlineRow) bool {
+		_, known := noiseOf(row, manual, r)
+		return known
+	})
+	text := tableHead(publishedSystems)
+	if hasNoise {
+		text = tableHead(publishedSystems, "Noise")
+	}
+	for _, row := range headlineRows {
+		cells := []string{row.title}
+		for _, system := range publishedSystems {
+			cells = append(cells, withRange(r.series(row, system), twoDigits))
+		}
+		if hasNoise {
+			cells = append(cells, r.noiseCell(row, manual))
+		}
+		text += tableLine(cells...)
+	}
+	return text
 }
 
 // publishHeadline rewrites the generated tables of a checkout. Incomplete results change nothing.
@@ -275,18 +278,8 @@ func publishHeadline(checkout, results string) error {
 	if err != nil {
 		return err
 	}
-	short := tableHead(publishedSystems)
-	long := r.method() + "\n" + tableHead(publishedSystems, "Noise")
-	for _, row := range headlineRows {
-		medians, ranges := []string{row.title}, []string{row.title}
-		for _, system := range publishedSystems {
-			medians = append(medians, twoDigits(medianOf(r.series(row, system))))
-			ranges = append(ranges, withRange(r.series(row, system)))
-		}
-		short += tableLine(medians...)
-		long += tableLine(append(ranges, r.noiseCell(row, string(manual)))...)
-	}
-	return replaceSections(checkout, map[string]string{readmePath: short, manualPath: long})
+	long := fmt.Sprintf("Each load had at least %s. %s\n%s", count(r.fewestRounds(), "round"), r.method(), r.manualTable(string(manual)))
+	return replaceSections(checkout, map[string]string{readmePath: r.readmeTable(), manualPath: long})
 }
 
 // replaceSections rewrites the generated part of each page. If a page lacks it, none changes.

@@ -1,34 +1,75 @@
 package main
 
-// A system of the headline is a cluster with one node in each rack. The nodes of a rack share its disk, but only one system works at a time.
+// A system of the headline is a cluster with one node in each rack.
 
 import (
 	"context"
-	"errors"
+	"crypto/sha256"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/bench"
+	"github.com/streambus/streambus/bench/internal/container"
+	"github.com/streambus/streambus/bench/internal/disk"
 )
 
-// nodeMemory equals Kafka's heap. The default budget assumes that a node has the machine to itself.
-const nodeMemory = "node.memory.bytes=1073741824"
+// kafkaTuning lets the kernel size the socket buffers, as it does for StreamBus. Kafka's defaults are fixed at 100 KB or less.
+const kafkaTuning = "socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\n"
+
+// kafkaTuningOptions give the heap huge pages. The compiler threads stay, because their CPU time would vanish with them.
+var kafkaTuningOptions = []string{"-XX:+UseTransparentHugePages", "-XX:-UseDynamicNumberOfCompilerThreads"}
+
+// rack has the disk and the memory of one node. The systems use it in turn.
+type rack struct {
+	dir       string
+	container *container.Container // nil without a limit
+}
 
 // system is a column of the headline.
 type system struct {
-	name     string
-	settings settings // with its binary and overrides
-	disks    []string // a directory for each rack
-	node     *running // the first one; nil until a load needs it, and after a failure
-	topic    retainedTopic
-	warm     bool
+	name            string
+	settings        settings // with its binary and overrides
+	kafkaProperties []string
+	racks           []rack
+	volume          disk.Volume // zero unless the disks are simulated
+	node            *running    // the first one; nil until a load needs it, and after a failure
+	topic           roundTopic
+}
+
+// roundTopic is the only topic of a system. It has the default configuration, so it keeps all records.
+type roundTopic struct {
+	number     int // 0 before the first
+	partitions int32
+	codec      string // set once a stream has filled it
+	records    float64
+}
+
+func (t roundTopic) name() string { return fmt.Sprint("events-", t.number) }
+
+// build identifies the program that the system runs.
+func (y *system) build() (string, error) {
+	if y.name == onKafka {
+		return kafkaVersion, nil
+	}
+	binary, err := os.ReadFile(y.settings.streambus)
+	return fmt.Sprintf("%x", sha256.Sum256(binary)), err
+}
+
+func (y *system) dirs() (dirs []string) {
+	for _, r := range y.racks {
+		dirs = append(dirs, r.dir)
+	}
+	return dirs
 }
 
 func (y *system) policy() string {
@@ -43,49 +84,69 @@ listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,REPLICAT
 inter.broker.listener.name=REPLICATION
 broker.rack=rack-%[4]d
 min.insync.replicas=%[5]d
-%[6]s
-`, p.address(0), p.address(1), p.address(3), p.nodeID, len(y.disks)/2+1, promptRetention)
+`, p.address(0), p.address(1), p.address(3), p.nodeID, len(y.racks)/2+1)
 }
 
-func (y *system) subject() subject {
+func (y *system) writeProperties(ctx context.Context, s settings, p place) error {
+	if y.name != onKafka {
+		return writeProperties(p, y.properties(p))
+	}
+	return formatKafka(y.properties(p)+promptDeletion+kafkaTuning+strings.Join(y.kafkaProperties, "\n"))(ctx, s, p)
+}
+
+// command starts a node in its rack's container, from which StreamBus derives its memory budget.
+func (y *system) command(s settings, p place) *exec.Cmd {
+	cmd := s.overrides.command(s.streambus, []string{
+		"serve", "--config", properties(p), "--admin-listen", p.address(2), "--log-level", "warn", "--set", "log.flush.policy=" + y.policy(),
+	})
 	if y.name == onKafka {
-		return subject{command: kafkaCommand, prepare: func(ctx context.Context, s settings, p place) error {
-			return formatKafka(y.properties(p)+promptDeletion)(ctx, s, p)
-		}}
+		cmd = kafkaCommand(s, p)
+		cmd.Args = slices.Insert(cmd.Args, 1, kafkaTuningOptions...)
 	}
-	return subject{
-		prepare: func(_ context.Context, _ settings, p place) error {
-			return writeProperties(p, y.properties(p)+nodeMemory)
-		},
-		command: func(s settings, p place) *exec.Cmd {
-			return s.overrides.command(s.streambus, []string{
-				"serve", "--config", properties(p), "--admin-listen", p.address(2), "--log-level", "warn", "--set", "log.flush.policy=" + y.policy(),
-			})
-		},
-	}
+	return y.racks[p.nodeID-1].container.Wrap(cmd)
 }
 
-func (y *system) target() bench.Target { return y.node.target(y.topic.name, y.topic.partitions) }
+func (y *system) start(ctx context.Context) (err error) {
+	y.node, err = subject{prepare: y.writeProperties, command: y.command}.startCluster(ctx, y.settings, y.dirs()...)
+	return err
+}
 
-// prepare starts the cluster if necessary, and replaces its topic unless that is the given one.
-func (y *system) prepare(ctx context.Context, topic retainedTopic) (err error) {
-	if y.node == nil {
-		y.node, err = y.subject().startCluster(ctx, y.settings, y.disks...)
-	}
-	if err != nil || topic == y.topic {
+func (y *system) target() bench.Target { return y.node.target(y.topic.name(), y.topic.partitions) }
+
+// replaceTopic gives the system an empty topic, and returns when the nodes are idle. With oneLeader, the first node leads all partitions.
+func (y *system) replaceTopic(ctx context.Context, partitions int32, oneLeader bool) error {
+	const idlePeriod = 500 * time.Millisecond
+	_, err := usageOf(ctx, y.node.pids(), idlePeriod, func() (err error) {
+		if y.topic.number > 0 {
+			err = y.deleteTopic(ctx)
+		}
+		y.topic = roundTopic{number: y.topic.number + 1, partitions: partitions}
+		if err == nil && oneLeader {
+			err = y.createOnFirstNode(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		_, err = y.node.load(ctx, y.topic.name(), partitions, createTopic)
 		return err
+	})
+	return err
+}
+
+// deleteTopic returns when the nodes have freed the topic's space.
+func (y *system) deleteTopic(ctx context.Context) error {
+	const maxLeftBytes = 300 << 20 // StreamBus keeps its open WAL file and its reserve
+	err := bench.DeleteTopic(ctx, y.target())
+	for _, n := range y.node.nodes() {
+		if err != nil {
+			return err
+		}
+		err = until(ctx, func() (bool, error) {
+			kafkaDirs, _ := filepath.Glob(filepath.Join(n.place.dir, "data", y.topic.name()+"-*")) // the pattern is valid
+			left, err := diskBytes(n.place.dir)
+			return left <= maxLeftBytes && len(kafkaDirs) == 0, err
+		})
 	}
-	if y.topic.name != "" {
-		err = bench.DeleteTopic(ctx, y.target())
-	}
-	y.topic = topic
-	if err == nil && topic.oneLeader {
-		err = y.createOnFirstNode(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	_, err = y.node.load(ctx, topic.name, topic.partitions, topic.fill)
 	return err
 }
 
@@ -100,12 +161,9 @@ func (y *system) createOnFirstNode(ctx context.Context) error {
 	for _, n := range y.node.nodes() {
 		replicas = append(replicas, int32(n.place.nodeID))
 	}
-	t := kmsg.CreateTopicsRequestTopic{Topic: y.topic.name, NumPartitions: -1, ReplicationFactor: -1}
+	t := kmsg.CreateTopicsRequestTopic{Topic: y.topic.name(), NumPartitions: -1, ReplicationFactor: -1}
 	for p := range y.topic.partitions {
 		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas})
-	}
-	for name, value := range retentionConfigs(y.topic.retained) {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = append(req.Topics, t)
@@ -123,8 +181,8 @@ func (y *system) restart(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		cmd := y.subject().command(y.settings, n.place)
-		cmd.Args = append(cmd.Args, "--set", "log.scrub.bytes.per.second=0") // a start begins a scrub, which would share the disks with other systems
+		cmd := y.command(y.settings, n.place)
+		cmd.Args = append(cmd.Args, "--set", "log.scrub.bytes.per.second=0") // a start begins a scrub, which would fill the page cache
 		err = n.exec(ctx, cmd)
 		if err != nil {
 			return err
@@ -134,7 +192,7 @@ func (y *system) restart(ctx context.Context) error {
 			return err
 		}
 	}
-	return y.node.andSorting(ctx, func() error { return nil })()
+	return y.awaitSorting(ctx)
 }
 
 // awaitPreferredLeaders holds elections until a node reports full ISRs with their preferred leaders.
@@ -145,7 +203,7 @@ func (y *system) awaitPreferredLeaders(ctx context.Context, n *running) error {
 	}
 	defer client.Close()
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &y.topic.name}}
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(y.topic.name())}}
 	return until(ctx, func() (bool, error) {
 		_, _ = kadm.NewClient(client).ElectLeaders(ctx, kadm.ElectPreferredReplica, nil) // the metadata shows the result
 		resp, err := req.RequestWith(ctx, client.SeedBrokers()[0])
@@ -162,7 +220,8 @@ func (y *system) stop(failed bool) (err error) {
 	if y.node != nil {
 		err = y.node.stop(failed)
 	}
-	*y = system{name: y.name, settings: y.settings, disks: y.disks}
+	y.node = nil
+	y.topic = roundTopic{}
 	return err
 }
 
@@ -184,12 +243,4 @@ func (y *system) tailCommand() string {
 	return command + " -admin " + strings.Join(admins, ",")
 }
 
-// meanResidentMB returns the resident memory of a node.
-func (y *system) meanResidentMB() (mean float64, err error) {
-	for _, pid := range y.node.pids() {
-		memory, memoryErr := bench.Memory(pid)
-		err = errors.Join(err, memoryErr)
-		mean += mb(memory.RSS) / float64(len(y.disks))
-	}
-	return mean, err
-}
+func (r *running) isKafka() bool { return slices.Contains(r.Args(), "kafka.Kafka") }

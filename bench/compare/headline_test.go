@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,15 +29,18 @@ func newCheckout(t *testing.T) string {
 
 // madeUpRun has these rounds of each system for all figures.
 func madeUpRun(rounds map[string][]float64) *headlineResults {
-	r := &headlineResults{Conditions: "conditions", SyncMillis: 1, Loads: map[string]*loadResult{}}
+	r := &headlineResults{Conditions: "conditions", SyncMillis: 1, Builds: map[string]string{}, Loads: map[string]*loadResult{}}
 	for _, row := range headlineRows {
-		result := &loadResult{Rounds: map[string][]values{}}
+		result := r.load(row.load)
 		for system, series := range rounds {
-			for _, x := range series {
-				result.Rounds[system] = append(result.Rounds[system], values{recordsSec: x, p99: x, cpuRecord: x, residentMB: x, failoverSeconds: x})
+			r.Builds[system] = "first"
+			for i, x := range series {
+				if i == len(result.Rounds[system]) {
+					result.Rounds[system] = append(result.Rounds[system], values{})
+				}
+				result.Rounds[system][i][row.figure] = x
 			}
 		}
-		r.Loads[row.load] = result
 	}
 	return r
 }
@@ -57,7 +63,7 @@ func readPage(checkout, page string) string {
 }
 
 func TestTwoDigits(t *testing.T) {
-	for x, want := range map[float64]string{256904: "260,000", 99.6: "100", 12.4: "12", 9.96: "10", 3: "3.0", 0.996: "1.0", 0.1: "0.10", 0.0432: "0.043", 0: "0"} {
+	for x, want := range map[float64]string{256904: "260,000", 99.6: "100", 12.4: "12", 9.96: "10", 3: "3.0", 0.996: "1.0", 0.1: "0.10", 0.0432: "0.043", 0.00002: "0", 0: "0"} {
 		if got := twoDigits(x); got != want {
 			t.Errorf("%g: got %s, want %s", x, got, want)
 		}
@@ -72,8 +78,8 @@ func TestNoiseOutlastsTheRunThatMeasuredIt(t *testing.T) {
 	later[onAdaptive] = slices.Repeat([]float64{6}, 5)
 	first, second := savedRun(t, madeUpRun(withTwin)), savedRun(t, madeUpRun(later))
 	for _, step := range []struct{ run, readme, manual string }{
-		{first, "| Failover, s | 1,200 | 2.0 | 95 |\n" + headlineEnd + "after\n", "| 1,200 (1,000 to 1,900) | 2.0 (2.0 to 2.0) | 95 (80 to 95) | 10% (40%) |\n"},
-		{second, "| Failover, s | 1,500 | 6.0 | 95 |\n", "| 6.0 (6.0 to 6.0) | 95 (80 to 95) | 10% (40%) |\n"},
+		{first, "| Failover after `kill -9`, s | 95 | **2.0** | 1,200 |\n" + headlineEnd + "after\n", "| 95 (80 to 95) | 2.0 (2.0 to 2.0) | 1,200 (1,000 to 1,900) | 10% (40%) |\n"},
+		{second, "| Cold replay, records/s | 95 | 6.0 | **1,500** |\n", "| 6.0 (6.0 to 6.0) | 1,500 (1,500 to 1,500) | 10% (40%) |\n"},
 	} {
 		if err := publishHeadline(checkout, step.run); err != nil {
 			t.Fatal(err)
@@ -86,7 +92,7 @@ func TestNoiseOutlastsTheRunThatMeasuredIt(t *testing.T) {
 		}
 	}
 	var diff strings.Builder
-	const want = "| 1,200, 1,500: 19.5% * | 2.0, 6.0: 100.0% ** | 95, 95: 0.0% | 10% (40%) |"
+	const want = "| 95, 95: 0.0% | 2.0, 6.0: 100.0% ** | 1,200, 1,500: 19.5% * | 10% (40%) |"
 	if err := diffHeadlines(&diff, checkout, first, second); err != nil || !strings.Contains(diff.String(), want) {
 		t.Errorf("%v; no %q in\n%s", err, want, &diff)
 	}
@@ -94,10 +100,8 @@ func TestNoiseOutlastsTheRunThatMeasuredIt(t *testing.T) {
 
 func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
 	for want, spoil := range map[string]func(*loadResult){
-		"stream needs 5 rounds on kafka": func(r *loadResult) { r.Rounds[onKafka] = r.Rounds[onKafka][:4] },
-		"stream failed on always":        func(r *loadResult) { r.Failures = map[string]string{onAlways: "timeout"} },
-		"retention did not run":          func(r *loadResult) { r.Rounds[onKafka][0][deletedShare] = 0 },
-		"sorting did not run":            func(r *loadResult) { r.Rounds[onAlways][0][sortedShare] = 0 },
+		"stream needs a round on kafka": func(r *loadResult) { delete(r.Rounds, onKafka) },
+		"stream failed on always":       func(r *loadResult) { r.Failures = map[string]string{onAlways: "timeout"} },
 	} {
 		checkout, r := newCheckout(t), madeUpRun(completeRounds())
 		spoil(r.Loads["stream"])
@@ -112,33 +116,99 @@ func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
 
 func TestRunsUnderDifferentConditionsAreNotMixed(t *testing.T) {
 	dir := savedRun(t, madeUpRun(completeRounds()))
-	if r, err := resumeHeadline(dir, "conditions", nil); err != nil || r.Loads["stream"] == nil {
+	if r, err := resumeHeadline(dir, "conditions"); err != nil || r.Loads["stream"] == nil {
 		t.Errorf("got %v, %v", r, err)
 	}
-	if _, err := resumeHeadline(dir, "another disk", nil); err == nil {
+	if _, err := resumeHeadline(dir, "another disk"); err == nil {
 		t.Error("the results were resumed")
 	}
 }
 
-func TestSystemsAlternateAndFailAlone(t *testing.T) {
-	u := &headlineRun{
-		suite: suite{settings: settings{log: io.Discard, rounds: 3, results: t.TempDir()}},
-		all:   []*system{{name: "a"}, {name: "b"}, {name: "c"}}, saved: &headlineResults{Loads: map[string]*loadResult{}},
-	}
-	order := ""
-	err := u.measureLoad(t.Context(), steadyLoad{name: "x", ownCluster: true, run: func(_ context.Context, _ *headlineRun, y *system, _ time.Duration) (values, error) {
-		order += y.name
-		if order == "abccb" {
-			return nil, errors.New("broken")
+func TestARunMeasuresOnlyWhatIsMissing(t *testing.T) {
+	dir := t.TempDir()
+	binary := filepath.Join(dir, "streambus")
+	for i, step := range []struct{ build, fails, interrupts, ran, err string }{
+		{build: "first", fails: "a", interrupts: "c", ran: "abc", err: "a failed on always: broken"},
+		{build: "first", ran: "acd"},
+		{build: "first", ran: ""},
+		{build: "second", ran: "abcd"},
+	} {
+		saved, err := resumeHeadline(dir, "conditions")
+		err = errors.Join(err, os.WriteFile(binary, []byte(step.build), 0o600))
+		if err != nil {
+			t.Fatal(err)
 		}
-		return values{p99: 1}, nil
-	}})
-	if err == nil || err.Error() != "x failed on b: broken" || order != "abc"+"cba"+"ac" {
-		t.Errorf("got %v after %s", err, order)
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		ran := ""
+		var loads []headlineLoad
+		for _, name := range []string{"a", "b", "c", "d"} {
+			loads = append(loads, headlineLoad{name: name, ownCluster: true, run: func(context.Context, *headlineRun, *system) (values, error) {
+				ran += name
+				if name == step.interrupts {
+					interrupt()
+				}
+				if name == step.fails {
+					return nil, errors.New("broken")
+				}
+				return values{p99: 1}, nil
+			}})
+		}
+		u := &headlineRun{suite: suite{settings: settings{log: io.Discard, rounds: 3, results: dir}}, saved: saved}
+		err = u.measureSystem(ctx, &system{name: onAlways, settings: settings{streambus: binary}}, loads)
+		if ran != step.ran || fmt.Sprint(err) != cmp.Or(step.err, "<nil>") {
+			t.Errorf("run %d measured %q, want %q: %v", i, ran, step.ran, err)
+		}
+		if step.err == "" && len(saved.load("a").Failures) > 0 {
+			t.Errorf("run %d kept the failure", i)
+		}
 	}
-	saved, err := loadHeadline(u.results)
-	if err != nil || len(saved.Loads["x"].Rounds["c"]) != 3 || len(saved.Loads["x"].Rounds["b"]) != 1 {
-		t.Errorf("got %+v, %v", saved, err)
+}
+
+// The simulated node sorts at a fixed rate in whole files, and has no capacity for that beyond what the producer leaves of the disk.
+func TestSustainedRateIsThatOfTheSlowestStage(t *testing.T) {
+	const fileBytes, step = 50e6, 10 * time.Millisecond
+	for name, tc := range map[string]struct{ producer, sorting, disk, want float64 }{
+		"producer":              {producer: 70e6, sorting: 200e6, disk: 500e6, want: 70e6},
+		"sorting":               {producer: 150e6, sorting: 60e6, disk: 500e6, want: 60e6},
+		"sorting, by a little":  {producer: 66e6, sorting: 60e6, disk: 500e6, want: 60e6},
+		"disk":                  {producer: 90e6, sorting: 200e6, disk: 125e6, want: 62.5e6},
+		"disk, fully saturated": {producer: 125e6, sorting: 200e6, disk: 125e6, want: 62.5e6},
+	} {
+		var samples []backlogSample
+		var appended, sorted float64
+		limit := math.Inf(1)
+		for now := step; now <= 30*time.Second; now += step {
+			rate := min(tc.producer, limit)
+			appended += rate * step.Seconds()
+			sealed := appended - math.Mod(appended, fileBytes)
+			sorted = min(sorted+min(tc.sorting, tc.disk-rate)*step.Seconds(), sealed)
+			if now%backlogInterval == 0 {
+				backlog := sealed - (sorted - math.Mod(sorted, fileBytes))
+				samples = append(samples, backlogSample{now.Seconds(), appended, backlog, backlog})
+				limit = producerLimit(samples)
+			}
+		}
+		got, err := sustainedRate(samples)
+		if err != nil || math.Abs(got/tc.want-1) > 0.04 {
+			t.Errorf("limited by the %s: got %.1f MB/s, want %.1f: %v", name, got/1e6, tc.want/1e6, err)
+		}
+	}
+	_, err := sustainedRate(make([]backlogSample, 3))
+	if err == nil {
+		t.Error("three samples gave a rate")
+	}
+}
+
+func TestOnlyCompilerThreadsCountAsCompiling(t *testing.T) {
+	const rest = " S 1 1 1 0 -1 64 9 0 0 0 120 30 0 0 20 0 70 0"
+	for stat, want := range map[string]time.Duration{
+		"71 (C2 CompilerThre)" + rest: 1500 * time.Millisecond, "72 (C1 CompilerThre)" + rest: 1500 * time.Millisecond, "73 (data-plane-kafk)" + rest: 0, "": 0,
+	} {
+		got := compilerThreadTime(stat)
+		if got != want {
+			t.Errorf("%q: got %s, want %s", stat, got, want)
+		}
 	}
 }
 

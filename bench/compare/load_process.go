@@ -8,7 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 
+	"github.com/streambus/streambus/bench/internal/child"
 	"github.com/streambus/streambus/bench/internal/kafkajars"
 )
 
@@ -41,7 +43,7 @@ func (s *settings) startJavaLoad(ctx context.Context, name string, code []byte, 
 		err = os.WriteFile(source, code, 0o600)
 	}
 	if err == nil {
-		err = j.cmd.Start()
+		err = child.Start(j.cmd, syscall.SIGKILL, j.cmd.Start)
 	}
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))

@@ -10,12 +10,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/bench"
+	"github.com/streambus/streambus/bench/internal/child"
 	"github.com/streambus/streambus/internal/testing/launcher"
 )
 
@@ -94,7 +96,11 @@ var measures = map[string]subject{
 	theirSecure:    {title: "Apache Kafka " + kafkaVersion + " with TLS and logins", command: kafkaCommand, prepare: formatSecureKafka},
 }
 
-const promptDeletion = "log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"
+const (
+	promptDeletion = "log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"
+	// promptRetention replaces the default of five minutes.
+	promptRetention = "log.retention.check.interval.ms=2000"
+)
 
 func subjectOf(name string) (subject, bool) {
 	for _, known := range []map[string]subject{subjects, measures} {
@@ -241,7 +247,11 @@ func (subject subject) startAt(ctx context.Context, s settings, p place) (*runni
 // exec starts the broker's process with a new log, and waits until its port is open. After an error its place is gone.
 func (r *running) exec(ctx context.Context, cmd *exec.Cmd) error {
 	_ = os.Remove(r.place.logFile()) // missing at the first start
-	process, err := launcher.Start(cmd, r.place.logFile())
+	var process *launcher.Process
+	err := child.Start(cmd, syscall.SIGKILL, func() (err error) {
+		process, err = launcher.Start(cmd, r.place.logFile())
+		return err
+	})
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(r.place.dir))
 	}

@@ -445,9 +445,12 @@ func (u *suite) remove(ctx context.Context, side, topic string) error {
 }
 
 // diskBytes is what the files below dir take on disk. Files that go meanwhile don't count, nor those that StreamBus keeps to write them again.
-func diskBytes(dir string) (sum int64, err error) {
+func diskBytes(dir string) (int64, error) { return allocatedBytes(dir, ".spare") }
+
+// allocatedBytes is the disk space of the files below dir, except for those with the given extensions.
+func allocatedBytes(dir string, except ...string) (sum int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(d.Name()) == ".spare" {
+		if err != nil || slices.Contains(except, filepath.Ext(d.Name())) {
 			return ignoreGone(err)
 		}
 		info, err := d.Info()

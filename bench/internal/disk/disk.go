@@ -1,7 +1,8 @@
 // Package disk runs a command on a file system of its own: ext4 with a journal, on a loop device. The mounts are in the command's private
 // mount namespace, so the kernel releases them and the device when its processes have exited. It needs Linux and root.
 //
-// bench/compare runs itself with it. Read disk.go first, then queue.go (the cloud disk's timing) and fuse_linux.go (its server).
+// bench/compare runs itself with it. Read disk.go first, then volume.go and queue.go (the cloud disk's limits and timing)
+// and fuse_linux.go (its server). traffic.go has the counters of any block device.
 package disk
 
 import (
@@ -13,6 +14,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"syscall"
+
+	"github.com/streambus/streambus/bench/internal/child"
 )
 
 // Kind is the device below the file system.
@@ -28,12 +31,15 @@ const (
 const (
 	journalBytes = 24 << 30
 	cloudBytes   = 4 << 30
+
+	// imageName is the file below the loop device. It lies beside the mount point.
+	imageName = "image"
 )
 
 // Description names the device for a report.
 func (k Kind) Description() string {
 	if k == Cloud {
-		return fmt.Sprintf("a simulated cloud disk (%s, %d IOPS, %d MB/s)", cloudLatency, cloudIOPS, cloudBytesPerSecond/1_000_000)
+		return fmt.Sprintf("a simulated cloud disk (%s, %s)", cloudLatency, Small)
 	}
 	return "a loop device"
 }
@@ -67,7 +73,7 @@ func (k Kind) Run(ctx context.Context, parent string, command func(mountPoint st
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	image, mountPoint := filepath.Join(dir, "image"), filepath.Join(dir, "mount")
+	image, mountPoint := filepath.Join(dir, imageName), filepath.Join(dir, "mount")
 	if err := errors.Join(os.Mkdir(mountPoint, 0o755), os.WriteFile(image, nil, 0o600), os.Truncate(image, journalBytes)); err != nil {
 		return err
 	}
@@ -80,7 +86,7 @@ func (k Kind) Run(ctx context.Context, parent string, command func(mountPoint st
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if k == Journal {
-		return cmd.Run()
+		return child.Run(cmd)
 	}
 	return runWithServer(cmd)
 }
