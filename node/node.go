@@ -23,6 +23,7 @@ import (
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/multiplex"
 	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/node/internal/datadirs"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
@@ -43,7 +44,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Variables supplies OpenTelemetry's environment variables. Nil selects those of the process.
 	Variables interface{ Getenv(name string) string }
-	// SetMemoryLimit lets the node set the Go runtime's memory limit from its budget. Leave it false if the process does other work.
+	// SetMemoryLimit lets the node set the Go runtime's memory limit from its budget, and adjust GOGC. Leave it false if the process does other
+	// work.
 	SetMemoryLimit bool
 	// Version is the release that the node logs and reports. Empty selects the version of this Go module.
 	Version string
@@ -159,6 +161,9 @@ func start(ctx context.Context, o Options) (*Node, error) {
 		}
 	}}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
+	if o.SetMemoryLimit {
+		n.running.Go(func() { resources.PaceCollector(n.ctx, o.Env.Clock, set.budget.runtimeLimit(o.Config)) })
+	}
 	n.gatewayStreams = multiplex.NewPool(o.Env.Clock, func(id int32) (net.Conn, error) {
 		return n.quorum.CallBroker(id, extension.GatewayStreams.Name, clusterDialTimeout)
 	})
