@@ -15,6 +15,8 @@ import (
 const (
 	// maxSorted is the maximum size of a sorted file. Positions in it have 32 bits.
 	maxSorted = 3 << 30
+	// recentWindowBytes is the window for sources that are in memory. It fits into the processor's cache.
+	recentWindowBytes = 1 << 20
 	// A job with a rate limit pauses once it has processed burstBytes, and they are worth minPause.
 	burstBytes = 256 << 10
 	minPause   = 2 * time.Millisecond
@@ -31,6 +33,7 @@ type job struct {
 	unpaced    int64     // bytes since the last pause for a rate limit
 	window     readWindow
 	loader     frameLoader
+	output     outputBuffers
 }
 
 func newJob(e *Engine, kind jobKind, background bool) *job {
@@ -45,6 +48,9 @@ func newJob(e *Engine, kind jobKind, background bool) *job {
 	case kind.sorts():
 		j.window.limit /= 4
 		j.sorting, task = newSortPace(e)
+	}
+	if kind == jobSort {
+		j.window.limit = min(j.window.limit, recentWindowBytes)
 	}
 	j.worker = task.NewWorker()
 	return j
@@ -204,7 +210,7 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 	for i := range tasks {
 		table[i] = tasks[i].sortedRun
 	}
-	w, err := createSorted(j, table, j.spaceClass(tasks[0].class))
+	w, err := createSorted(j, table, j.spaceClass(tasks[0].class), !j.e.rewrite.cache.keeps(j.kind, &tasks[0], bytes))
 	if w == nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (w *fileEraser) apply(ranges erasedRanges, change func(erasedRange) error) 
 					return
 				}
 			}
-			err = env.WriteOut(w.handle) // see sortedWriter.write
+			err = env.WriteOut(w.handle) // see sorted_output.go
 		})
 		if err := errors.Join(err, w.usable()); err != nil {
 			return err

@@ -38,6 +38,8 @@ type file struct {
 	table *fileTable
 	// direct is set before the file has readers, if this process writes it with direct I/O (wal_io.go).
 	direct *ring.File
+	// sortedAt is counters.writtenBytes when this process began to sort records into the file, or 0. It is set as early.
+	sortedAt int64
 
 	// refs is 0 while the file is closed. Otherwise it counts the references, and one of the table. It changes from and to 0 only
 	// under fileTable.mu, so a reader that raises it from any other value needs no lock.

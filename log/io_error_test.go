@@ -54,7 +54,9 @@ func testIOErrors(t *testing.T, mode WALIO) {
 	}
 	selected := ioSelection(t)
 	if mode == WALDirect { // which treats other files no differently
-		maps.DeleteFunc(counter.counts, func(site ioSite, _ int) bool { return !strings.HasPrefix(site.file, "wal") })
+		maps.DeleteFunc(counter.counts, func(site ioSite, _ int) bool {
+			return !strings.HasPrefix(site.file, "wal") && !strings.HasPrefix(site.file, "sorted")
+		})
 	}
 	cases := ioCases(counter.counts)
 	var ran, triggered atomic.Int64

@@ -52,6 +52,7 @@ type step struct {
 	smallHoles bool
 	// For sorting: more files would not have been taken, and no later step could take more bytes.
 	complete, final bool
+	cramped         bool // memory has ended the step before its runs were long
 }
 
 func (s *step) add(f *fileInfo) {
@@ -145,7 +146,7 @@ func (p *picker) pick() step {
 			}
 		}
 		s.kind = cmp.Or(s.kind, kind)
-		if len(s.files) > 0 && (p.cached == 0 || p.cacheBytes == 0 || p.cached+s.cachedBytes() <= p.cacheBytes) { // see copy_load.go
+		if len(s.files) > 0 && (p.cached == 0 || p.cacheBytes == 0 || p.cached+s.cachedBytes() <= max(p.cacheBytes, p.freeCacheBytes)) { // see copy_load.go
 			return s
 		}
 	}

@@ -24,7 +24,7 @@ import (
 // (unlink.go). Compaction by key has its own workers (cleaner.go), because a pass over a large log takes long.
 //
 // Normally one step runs at a time. A step of sorting can be slow, so one of each other kind may start beside it (lanes).
-// When copying falls behind, the I/O scheduler admits more, up to Options.CopyJobs.
+// When copying falls behind, or the input of sorting is about to leave the memory, more are admitted, up to Options.CopyJobs.
 // A round is the time from the start of a step until no step runs. One goroutine picks all steps of a round, and each
 // step is planned, copied and installed on a goroutine of its own. The invariants:
 //
@@ -42,7 +42,7 @@ import (
 //     So no step holds a copy of records that a cleaner removes. A round ends soon when a cleaner waits.
 //   - Disk space. A step is picked only if it fits beside the whole output of the running ones, so none can leave
 //     another half done. When space is low, it is picked only if no other runs, except for sorting.
-//   - Memory. Each step has one copy buffer, and the input of all steps fits into Options.PageCacheBytes.
+//   - Memory. Each step has one copy buffer, and the input of all steps fits into the page cache.
 //   - Shutdown. A step stops at its next frame and removes its files, unless they are valid already. A round ends only
 //     when all its steps have, and Engine.Close waits for that before it stops the writer and the sealer.
 
@@ -62,12 +62,14 @@ type rewriter struct {
 	e       *Engine
 	cleaner cleaner
 	faults  readFaults
+	cache   copyCache
 	stop    chan struct{}
 	workers sync.WaitGroup
 
 	enableErasure sync.Once
 	configured    atomic.Bool // a log has received its configuration
 	survey        survey
+	checks        checkInterval // used by the goroutine of run
 
 	compacting fifolock.Mutex // held while the index is compacted
 	installing fifolock.Mutex // held while sorted files are checked and installed
@@ -81,6 +83,7 @@ type rewriter struct {
 func (c *rewriter) init() {
 	c.stop = make(chan struct{})
 	c.faults.init(c.e)
+	c.cache.init(c.e)
 	c.survey.e = c.e
 	c.cleaner.e = c.e
 	c.cleaner.claimed = map[tp]offset{}
@@ -100,9 +103,9 @@ func (c *rewriter) run() {
 			return
 		case <-timer.C():
 		}
+		var err error
 		for more := true; more && c.e.usable() == nil; {
 			c.startPeriodic()
-			var err error
 			more, err = c.round(true)
 			if more && err == nil {
 				err = c.awaitUnlinker()
@@ -110,7 +113,7 @@ func (c *rewriter) run() {
 			c.report("reclaim space or sort records", err)
 			more = more && err == nil
 		}
-		timer.Reset(c.e.opts.MaintenanceInterval)
+		timer.Reset(c.checks.next(c.e, err))
 	}
 }
 
@@ -223,7 +226,7 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 		if len(running) == 0 {
 			return false, err
 		}
-		r := c.await(results, background)
+		r := c.await(results, background, err)
 		lasting = lasting || r.step == nil
 		running = slices.DeleteFunc(running, func(s *step) bool { return s == r.step })
 		err = errors.Join(err, r.err)
@@ -265,12 +268,12 @@ type stepResult struct {
 	err  error
 }
 
-// await returns the next result. In the background it returns none after a maintenance interval, because other work may be due by then.
-func (c *rewriter) await(results <-chan stepResult, background bool) (r stepResult) {
+// await returns the next result. In the background it returns none after at most a maintenance interval, because other work may be due by then.
+func (c *rewriter) await(results <-chan stepResult, background bool, failure error) (r stepResult) {
 	if !background {
 		return <-results
 	}
-	timer := c.e.env.Clock.NewTimer(c.e.opts.MaintenanceInterval)
+	timer := c.e.env.Clock.NewTimer(c.checks.next(c.e, failure))
 	defer timer.Stop()
 	select {
 	case r = <-results:
@@ -306,13 +309,15 @@ func (c *rewriter) excluded(running []*step, lasting bool) map[jobKind]bool {
 	excluded := map[jobKind]bool{}
 	ending := len(running) > 0 && c.planningWaiters.Load() > 0
 	sorting := slices.ContainsFunc(running, func(s *step) bool { return s.kind.sorts() })
+	leaving := sorting && !c.e.background.scheduler.CPUBusy() && c.inputIsLeaving(running)
 	for _, kind := range schedule {
 		task := c.e.background.copying
 		if kind.sorts() {
 			task = c.e.background.sorting
 		}
 		inLane := slices.ContainsFunc(running, func(s *step) bool { return s.kind == kind || !s.kind.sorts() && !kind.sorts() })
-		admitted := lasting && !inLane || len(running) < c.e.opts.CopyJobs && task.Admits(len(running))
+		behind := task.Admits(len(running)) || (kind == jobSort && leaving)
+		admitted := (lasting && !inLane) || (len(running) < c.e.opts.CopyJobs && behind)
 		excluded[kind] = !admitted || ending && (kind.sorts() || !sorting)
 	}
 	return excluded
@@ -360,10 +365,12 @@ func (c *rewriter) perform(s *step, background bool) error {
 	if err != nil {
 		return err
 	}
+	j := newJob(c.e, s.kind, background)
 	if s.kind == jobSort {
 		c.prepareJournal(s)
+		j.sorting.finishWithin(s.bytes, c.headroom(s.files[0]))
 	}
-	err = newJob(c.e, s.kind, background).copy(plan.tasks)
+	err = j.copy(plan.tasks)
 	if err == nil {
 		err = c.e.seal.settle(plan.settled)
 	}
@@ -407,8 +414,9 @@ func (c *rewriter) resumeAll() {
 	c.e.seal.catalog.resume(until)
 }
 
-// measureExcess lets a running step speed up if dead bytes accumulate meanwhile.
+// measureExcess is called at each maintenance. It lets a running step speed up if dead bytes accumulate meanwhile.
 func (c *rewriter) measureExcess() {
+	c.cache.update()
 	p := c.picker()
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()

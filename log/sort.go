@@ -51,6 +51,12 @@ func (m fileLimits) longBytes() int64 { return m.runBytes / 8 * 5 }
 // targetBytes is the mean size of the runs for which a step waits. Logs with a third of the average traffic then get long runs too.
 func (m fileLimits) targetBytes() int64 { return 2 * m.runBytes }
 
+// sufficientBytes replaces targetBytes where memory is scarce. Nearly all bytes then still end in long runs.
+func (m fileLimits) sufficientBytes() int64 { return m.targetBytes() / 4 * 3 }
+
+// tolerableBytes replaces longBytes in a step that lacks memory even for that. Another copy would cost more than the shorter reads do.
+func (m fileLimits) tolerableBytes() int64 { return m.runBytes / 8 * 3 }
+
 // runShape measures the contiguous parts of a run.
 type runShape struct{ bytes, parts, end int64 }
 

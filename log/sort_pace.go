@@ -4,9 +4,11 @@ package log
 // meanwhile. So a step has two speeds:
 //
 //   - While the disk is saturated, it does not start, or is suspended.
-//   - Otherwise it copies a little faster than producers write, in small pieces. Its input is then still in memory, and a backlog shrinks.
+//   - Otherwise it copies a little faster than producers write, so that a backlog shrinks, and fast enough to finish while its input is
+//     still in memory. Its writes grow only as far as that needs (iosched/writes.go).
 
 import (
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/log/internal/iosched"
@@ -16,6 +18,11 @@ const (
 	// sortedPerAppended is the lowest rate of a step, relative to that of appends. It has no pauses once it is maxSortDeficit behind.
 	sortedPerAppended = 1.5
 	maxSortDeficit    = 16 << 20
+	// maxSortedPerAppended is the rate of a step whose input is about to leave the memory.
+	maxSortedPerAppended = 4
+	// Under load, the rewriter looks for a step checksPerFile times for each WAL file, and at most maxChecks times in a maintenance interval.
+	checksPerFile = 8
+	maxChecks     = 16
 	// A suspended step checks the disk at this interval. It continues after maxSuspension, because it keeps other jobs from its files.
 	suspensionInterval = 100 * time.Millisecond
 	maxSuspension      = 5 * time.Minute
@@ -38,14 +45,15 @@ func (b *background) sortingBlocks() bool {
 // sortPace belongs to the goroutine of a step.
 type sortPace struct {
 	e         *Engine
-	appended  int64 // counters.appendedBytes at the last call of advance
+	ratio     float64 // to the rate of appends
+	appended  int64   // counters.appendedBytes at the last call of advance
 	deficit   int64
 	unchecked int64
 	suspended time.Duration
 }
 
 func newSortPace(e *Engine) (*sortPace, *iosched.Task) {
-	p := &sortPace{e: e, appended: e.counts.appendedBytes.Load()}
+	p := &sortPace{e: e, ratio: sortedPerAppended, appended: e.counts.appendedBytes.Load()}
 	return p, e.background.scheduler.NewSteadyTask(func() float64 {
 		switch {
 		case e.background.waiters.Load() > 0:
@@ -53,8 +61,15 @@ func newSortPace(e *Engine) (*sortPace, *iosched.Task) {
 		case e.background.sortingBlocks():
 			return 1
 		}
-		return float64(p.deficit) / maxSortDeficit
+		return min(float64(p.deficit)/maxSortDeficit, 1)
 	})
+}
+
+// finishWithin raises the rate so that bytes are copied before producers have written headroom, unless it is too late for that.
+func (p *sortPace) finishWithin(bytes, headroom int64) {
+	if headroom > 0 {
+		p.ratio = min(max(float64(bytes+maxSortDeficit)/float64(headroom), sortedPerAppended), maxSortedPerAppended)
+	}
 }
 
 // advance counts copied bytes, and waits while the step is suspended.
@@ -65,7 +80,7 @@ func (p *sortPace) advance(bytes int64, w *iosched.Worker) {
 	}
 	e := p.e
 	appended := e.counts.appendedBytes.Load()
-	p.deficit = min(max(p.deficit+int64(sortedPerAppended*float64(appended-p.appended))-p.unchecked, 0), maxSortDeficit)
+	p.deficit = min(max(p.deficit+int64(p.ratio*float64(appended-p.appended))-p.unchecked, 0), 2*maxSortDeficit)
 	p.appended = appended
 	p.unchecked = 0
 	for e.background.sortingYields() && p.suspended < maxSuspension && !e.background.sortingBlocks() && e.usable() == nil {
@@ -74,21 +89,88 @@ func (p *sortPace) advance(bytes int64, w *iosched.Worker) {
 	}
 }
 
+// checkInterval is how long the rewriter waits before it looks for work. At a high rate, the input of a step would leave the memory within a
+// maintenance interval.
+type checkInterval struct {
+	shortened time.Duration // 0 at a low rate
+	at        time.Time     // of the last measurement
+	written   int64         // counters.writtenBytes at that time
+}
+
+// next returns the interval. After a failure it is not shortened.
+func (c *checkInterval) next(e *Engine, failure error) time.Duration {
+	now, written, longest := e.env.Clock.Now(), e.counts.writtenBytes.Load(), e.opts.MaintenanceInterval
+	elapsed := now.Sub(c.at)
+	if elapsed >= longest/maxChecks {
+		checks := float64(written-c.written) / float64(e.opts.FileBytes) * checksPerFile
+		*c = checkInterval{at: now, written: written}
+		if float64(elapsed) < checks*float64(longest) {
+			c.shortened = max(time.Duration(float64(elapsed)/checks), longest/maxChecks)
+		}
+	}
+	if failure != nil || c.shortened == 0 {
+		return longest
+	}
+	return c.shortened
+}
+
+// recentBytes returns how much of the newest WAL data is in memory, or 0 if that is unknown.
+func (c *rewriter) recentBytes() int64 {
+	if c.e.write.io.direct.Load() {
+		return c.e.opts.RecentBytes
+	}
+	return c.cache.bytes()
+}
+
+// headroom returns how much producers can write before the start of a WAL file leaves the memory. It is at most 0 if that is past or unknown.
+func (c *rewriter) headroom(f *fileInfo) int64 {
+	if !f.sealedByProcess() {
+		return 0
+	}
+	return c.recentBytes() - (c.e.counts.writtenBytes.Load() - f.sealedAt + f.end)
+}
+
+// inputIsLeaving reports whether a file that no step has taken has spent half of its time in memory.
+func (c *rewriter) inputIsLeaving(running []*step) bool {
+	p := picker{catalog: &c.e.seal.catalog, sortInputs: c.sortInputs()}
+	c.e.seal.mu.Lock()
+	defer c.e.seal.mu.Unlock()
+	all, old := p.levelZero()
+	for f := range p.catalog.files(all[len(old):]) {
+		taken := slices.ContainsFunc(running, func(s *step) bool { return s.takes(f.id) })
+		if !taken {
+			return c.headroom(f) < c.recentBytes()/2 && c.recentBytes() > 0
+		}
+	}
+	return false
+}
+
+func (s *step) takes(id uint32) bool {
+	return slices.ContainsFunc(s.files, func(f *fileInfo) bool { return f.id == id })
+}
+
+// maxStepBytes returns the largest input of a step of level 0 if memory is plentiful.
+func (c *rewriter) maxStepBytes() int64 {
+	o := &c.e.opts
+	return max(sortStepFiles*o.SortedFileBytes, sortStepWALFiles*min(o.FileBytes, o.SortedFileBytes))
+}
+
 // sortInputs must be called without sealer.mu.
 func (c *rewriter) sortInputs() sortInputs {
 	e := c.e
 	in := sortInputs{
-		sortBytes: max(sortStepFiles*e.opts.SortedFileBytes, sortStepWALFiles*min(e.opts.FileBytes, e.opts.SortedFileBytes)),
-		idle:      e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
-		suspended: e.background.sortingYields() || e.disk.outOfSpace() || !c.isConfigured(),
+		sortBytes:      c.maxStepBytes(),
+		freeCacheBytes: c.cache.bytes(),
+		idle:           e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
+		suspended:      e.background.sortingYields() || e.disk.outOfSpace() || !c.isConfigured(),
 	}
-	memory := e.opts.PageCacheBytes
-	if memory > 0 {
-		in.sortBytes = min(in.sortBytes, memory/2) // see copy_load.go
+	in.stretchedBytes = in.sortBytes
+	if e.opts.PageCacheBytes > 0 { // half is left for the appends during the step; see also copy_load.go
+		in.sortBytes = min(in.sortBytes, e.opts.PageCacheBytes/2)
+		in.stretchedBytes = min(in.stretchedBytes, in.freeCacheBytes/2)
 	}
-	if e.write.io.direct.Load() {
-		memory = e.opts.RecentBytes
-	}
+	in.shortOfMemory = in.stretchedBytes < c.maxStepBytes()
+	memory := c.recentBytes()
 	if memory > 0 {
 		in.recentAfter = max(e.counts.writtenBytes.Load()-memory, 0)
 	}

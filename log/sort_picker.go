@@ -22,11 +22,15 @@ const (
 
 // sortInputs are the picker's inputs for sorting.
 type sortInputs struct {
-	sortBytes   int64 // maximum input of a step of level 0
-	ampleBytes  int64 // the same, if its runs are long enough or few of its bytes are copied
-	recentAfter int64 // files whose sealedAt is above it are probably in memory
-	idle        bool  // producers have stopped, or a caller waits for the job
-	suspended   bool  // no step may start
+	// The limits of the input of a step of level 0, in ascending order.
+	ampleBytes     int64 // if its runs are long enough, or few of its bytes are copied
+	sortBytes      int64 // if its runs need no second copy; the page cache is sure to hold it
+	stretchedBytes int64 // otherwise; the page cache holds it now
+	shortOfMemory  bool  // more memory would raise stretchedBytes
+	freeCacheBytes int64
+	recentAfter    int64 // files whose sealedAt is above it are probably in memory
+	idle           bool  // producers have stopped, or a caller waits for the job
+	suspended      bool  // no step may start
 }
 
 // sort takes the WAL files that are still in memory, and any older ones that are too few for a step of their own.
@@ -82,7 +86,10 @@ func (p *picker) gather(files iter.Seq[*fileInfo]) (s step) {
 		long := unsorted >= logs*p.catalog.limits.targetBytes()
 		if f.sort.level == 0 {
 			large := s.input >= max(p.fileBytes/4*3, p.catalog.live/stepsPerDirectory)
-			s.complete = long && large || (long || 2*unsorted < s.bytes) && p.fills(&s, p.ampleBytes) || p.fills(&s, p.sortBytes)
+			copiedOnce := unsorted >= logs*p.catalog.limits.sufficientBytes()
+			enough := (long && large) || ((long || 2*unsorted < s.bytes) && p.fills(&s, p.ampleBytes)) || (copiedOnce && p.fills(&s, p.sortBytes))
+			s.complete = enough || p.fills(&s, max(p.sortBytes, p.stretchedBytes))
+			s.cramped = s.complete && !enough && p.shortOfMemory
 		} else {
 			s.final = s.bytes >= mergeWindows*p.sortBytes
 			s.complete = long || s.final

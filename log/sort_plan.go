@@ -107,6 +107,9 @@ func (s *step) markQuiet(runs []sourceRun, limits fileLimits) {
 		bytes[runs[i].log] += runs[i].bytes
 	}
 	level, below := s.quietLevel(), limits.longBytes()
+	if s.cramped {
+		below = limits.tolerableBytes()
+	}
 	if s.final { // the next level gains nothing unless it is much smaller
 		below = min(below, s.bytes/int64(max(len(bytes), 1))/finalShrink)
 	}

@@ -421,7 +421,7 @@ func TestTheQuietestLogsAreMergedAmongManyOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newSortRun(t)
 		r.e.opts.PageCacheBytes = 2 * sortFileBytes
-		r.logs = createLogs(t, r.e, 2, 100)
+		r.logs = createLogs(t, r.e, 2, 200)
 		quiet := mustLog(t, r.e, topic(3, 0))
 		for range 8 {
 			r.append(quiet, 10)

@@ -4,28 +4,17 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
-	"path/filepath"
 
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/iosched"
 )
 
 // A sorted file holds records that a rewrite has copied from several files. The records of each log are contiguous, in
 // frames like those of the WAL. The file starts with a table of its runs. See docs/format/sorted.md for the format, and
 // sorted_commit.go for how the file enters the index.
 
-const (
-	// sortedFrameBytes is the largest size to which batches are joined into one frame, which has one entry in the index.
-	sortedFrameBytes = 64 << 10
-	// sortedSyncBytes is how much is written between two syncs, so that the last one is short even where env.WriteOut does nothing.
-	// The disk's free space is checked as often.
-	sortedSyncBytes = 16 << 20
-)
+// sortedFrameBytes is the largest size to which batches are joined into one frame, which has one entry in the index.
+const sortedFrameBytes = 64 << 10
 
 // sortedRun is a row of a sorted file's table. It asserts that this file has all of the log's records at the offsets
 // from first to last, as of the WAL file sourceWAL (runOrigin).
@@ -100,221 +89,12 @@ func (f *sortedFile) sourceWAL() (newest uint32) {
 	return newest
 }
 
-// sortedWriter writes a sorted file. The caller adds the batches of one run after the other, in the order of the table, and calls
-// endRun after each run.
-type sortedWriter struct {
-	e        *Engine
-	worker   *iosched.Worker
-	cause    writeCause
-	out      sortedFile
-	handle   env.File
-	salt     uint64
-	floor    int64 // free space that must be left
-	run      int
-	head     format.FrameHeader // of the open frame, to which add adds; length 0 if there is none
-	raw      []byte             // bytes of the open frame: header and batches
-	buf      []byte             // closed frames that are not written yet
-	pos      int64              // where buf belongs in the file
-	unsynced int64              // written since the last sync
-}
-
-// createSorted creates the file and writes its table.
-func createSorted(j *job, table []sortedRun, class diskspace.Class) (*sortedWriter, error) {
-	e := j.e
-	id, err := e.write.nextFileNumber()
-	if err != nil {
-		return nil, err
-	}
-	directory := e.opts.Directory.ID()
-	w := &sortedWriter{
-		e:      e,
-		worker: j.worker,
-		cause:  jobCauses[j.kind],
-		floor:  e.Disk().floor(class),
-		out:    sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, format.FileSorted)},
-		salt:   format.SaltOf(directory, id),
-	}
-	w.handle, err = e.opts.Space.FS(class).Create(w.out.file.path)
-	if err != nil {
-		e.files.forget(id)
-		return nil, err
-	}
-	header := format.FileHeader{Kind: format.FileSorted, ID: id, Directory: directory, Created: e.env.Clock.Now().UnixMilli()}
-	w.buf = append(w.buf, header.Encode()...)
-	var body []byte
-	for i := range table {
-		body = table[i].append(body)
-	}
-	return w, w.addControlFrame(body)
-}
-
-// addControlFrame requires that no frame is open.
-func (w *sortedWriter) addControlFrame(payload []byte) error {
-	w.head = format.FrameHeader{Kind: format.FrameControl, Epoch: -1, MaxTime: -1, Length: uint32(len(payload))}
-	w.raw = append(make([]byte, format.FrameHeaderLen), payload...)
-	return w.closeFrame()
-}
-
-// remove closes and removes an unfinished file.
-func (w *sortedWriter) remove() error {
-	return errors.Join(w.handle.Close(), w.e.files.unlink(w.out.id))
-}
-
-// add adds a batch to the run. from is the header of the frame that it was read from. The bytes are copied.
-func (w *sortedWriter) add(b kafkaproto.Batch, from *format.FrameHeader) error {
-	if w.head.Length > 0 && int(w.head.Length)+len(b) > sortedFrameBytes {
-		if err := w.closeFrame(); err != nil {
-			return err
-		}
-	}
-	h := &w.head
-	if h.Length == 0 {
-		*h = format.FrameHeader{Kind: format.FrameData, Log: w.out.table[w.run].log, First: b.BaseOffset(), MaxTime: writtenAt(0)}
-		w.raw = append(w.raw[:0], make([]byte, format.FrameHeaderLen)...)
-	}
-	w.raw = append(w.raw, b...)
-	h.Length += uint32(len(b))
-	h.Batches++
-	h.Last, h.Epoch = b.LastOffset(), int32(b.PartitionLeaderEpoch())
-	t := int64(b.MaxTimestamp())
-	if t < 0 {
-		t = writtenAt(millis(from.MaxTime))
-	}
-	h.MaxTime = max(h.MaxTime, t)
-	h.Sequence = max(h.Sequence, from.Sequence)
-	return nil
-}
-
-// endRun ends the current run. Later batches belong to the next one.
-func (w *sortedWriter) endRun() error {
-	err := w.closeFrame()
-	w.run++
-	return err
-}
-
-// size returns the length of the file including everything that was added.
-func (w *sortedWriter) size() int64 { return w.pos + int64(len(w.buf)) + int64(len(w.raw)) }
-
-// closeFrame completes the open frame, and writes the closed frames if there are enough of them.
-func (w *sortedWriter) closeFrame() error {
-	h := &w.head
-	if h.Length == 0 && h.Kind == format.FrameData || len(w.raw) == 0 {
-		return nil
-	}
-	off := w.pos + int64(len(w.buf))
-	h.At = format.At(w.out.id, off)
-	h.Encode(w.raw)
-	crc := format.FrameChecksum(w.salt, w.raw)
-	if h.Kind == format.FrameControl {
-		crc = crc32.Update(crc, format.CRCTable, w.raw[format.FrameHeaderLen:])
-	} else {
-		for rest := w.raw[format.FrameHeaderLen:]; len(rest) > 0; {
-			b, tail, err := kafkaproto.NextBatch(rest)
-			if err != nil {
-				return err
-			}
-			crc = crc32.Update(crc, format.CRCTable, b[:kafkaproto.PrefixLen])
-			rest = tail
-		}
-		w.out.entries[w.run] = append(w.out.entries[w.run], entryOf(h))
-	}
-	binary.BigEndian.PutUint32(w.raw[format.CRCOffset:], crc)
-	w.buf = append(w.buf, w.raw...)
-	w.buf = append(w.buf, zeros[:format.AlignUp(int64(len(w.buf)))-int64(len(w.buf))]...)
-	*h, w.raw = format.FrameHeader{}, w.raw[:0]
-	return w.writePieces()
-}
-
-// writePieces writes as many whole pieces as buf holds.
-func (w *sortedWriter) writePieces() error {
-	rest := w.buf
-	for len(rest) >= iosched.MinPieceBytes {
-		piece := w.worker.PieceBytes()
-		if len(rest) < piece {
-			break
-		}
-		if err := w.write(rest[:piece]); err != nil {
-			return err
-		}
-		rest = rest[piece:]
-	}
-	if len(rest) < len(w.buf) {
-		w.buf = w.buf[:copy(w.buf, rest)]
-	}
-	return nil
-}
-
 // entryOf returns the index entry of a data frame.
 func entryOf(h *format.FrameHeader) entry {
 	return entry{
 		base: h.First, last: h.Last, maxTime: h.MaxTime, file: h.At.File(),
 		pos: uint32(h.At.Offset() + format.FrameHeaderLen), length: h.Length, epoch: h.Epoch,
 	}
-}
-
-// write writes the next piece of the file to the device. If it stayed in the page cache, the next sync would write many
-// pieces at once, and the WAL's syncs would wait behind them.
-func (w *sortedWriter) write(piece []byte) (err error) {
-	if len(piece) == 0 {
-		return nil
-	}
-	w.worker.Do(func() {
-		if _, err = w.handle.WriteVAt([][]byte{piece}, w.pos); err == nil {
-			err = env.WriteOut(w.handle)
-		}
-	})
-	if err != nil {
-		return w.writeError("write", err)
-	}
-	w.e.counts.written[w.cause].Add(int64(len(piece)))
-	w.pos += int64(len(piece))
-	w.unsynced += int64(len(piece))
-	if w.unsynced < sortedSyncBytes {
-		return nil
-	}
-	if w.e.disk.check(); w.e.disk.free.Load() < w.floor {
-		return asStorageError(ErrFull)
-	}
-	return w.sync()
-}
-
-func (w *sortedWriter) sync() (err error) {
-	w.unsynced = 0
-	if w.worker.Do(func() { err = w.handle.SyncData() }); err != nil {
-		return w.writeError("sync", err)
-	}
-	return nil
-}
-
-// writeError adds the file's name to an error. Any error except a full disk fails the engine, because other writes
-// cannot be trusted either.
-func (w *sortedWriter) writeError(operation string, err error) error {
-	err = fmt.Errorf("%s %s: %w", operation, w.out.file.path, err)
-	if !env.IsNoSpace(err) {
-		w.e.fail(err)
-	}
-	return err
-}
-
-// finish writes the trailer, and makes the file and its directory entry durable.
-func (w *sortedWriter) finish() (*sortedFile, error) {
-	w.out.end = w.size()
-	err := w.addControlFrame(w.out.encodeTrailer())
-	if err == nil {
-		err = w.write(w.buf)
-	}
-	if err == nil {
-		err = w.sync()
-	}
-	if err == nil {
-		if err = w.e.fs.SyncDir(filepath.Dir(w.out.file.path)); err != nil {
-			err = w.writeError("sync the directory of", err)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &w.out, w.handle.Close()
 }
 
 // loadSorted reads a sorted file's table and builds the entries of its frames. It returns corruption as a

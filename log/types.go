@@ -97,11 +97,15 @@ type Options struct {
 	ExpiryDelay time.Duration
 	// QuarantineTime is how long a quarantined log is kept (7 days).
 	QuarantineTime time.Duration
-	// CopyBufferBytes is the read buffer of each copy job (32 MiB). Sorting and each cleaner thread use a quarter of that.
+	// CopyBufferBytes is the buffer of each copy job (32 MiB). Sorting and each cleaner thread read into a quarter of that. A write takes
+	// at most a quarter too.
 	CopyBufferBytes int64
 	// PageCacheBytes is the page cache that the directory can count on. It limits the input of a sorting step, and of parallel steps.
 	// Zero means unknown.
 	PageCacheBytes int64
+	// FreePageCache returns the page cache that the directory can use now. A sorting step exceeds PageCacheBytes up to that, if this saves another
+	// copy. It is called at each MaintenanceInterval, and may be nil.
+	FreePageCache func() int64
 	// IndexCacheBytes is the size of the index's block cache (4 MiB), and IndexOpenFiles the limit of its file descriptors (48).
 	IndexCacheBytes int64
 	IndexOpenFiles  int
@@ -122,7 +126,7 @@ type Options struct {
 	// CPUBusy reports whether the processors are near their limit. Background work then yields more. It is called at each
 	// MaintenanceInterval, and may be nil.
 	CPUBusy func() bool
-	// WALIO selects direct or buffered writes.
+	// WALIO selects direct or buffered writes. With WALBuffered, sorted files are buffered too.
 	WALIO WALIO
 	// RecentBytes limits the recent WAL data that is served from this process's memory. Zero means none, or 256 MiB with WALDirect.
 	RecentBytes int64

@@ -31,7 +31,7 @@ func fillForSorting(t *testing.T, e *Engine, key string, step offset) *Log {
 func loseRun(t *testing.T, e *Engine) (lost run) {
 	t.Helper()
 	j, tasks := planStep(t, e)
-	w, err := createSorted(newJob(e, jobReclaim, false), []sortedRun{tasks[0].sortedRun}, 0)
+	w, err := createSorted(newJob(e, jobReclaim, false), []sortedRun{tasks[0].sortedRun}, 0, false)
 	must(t, err)
 	f, err := w.finish()
 	must(t, err)

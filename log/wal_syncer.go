@@ -404,6 +404,7 @@ func (s *syncer) completeSync(target position, bytes, deferred int64) {
 	s.lastBytes = [2]int64{bytes, s.lastBytes[0]}
 	if bytes > 0 {
 		s.meanBytes.Store((3*s.meanBytes.Load() + bytes) / 4)
+		s.e.background.scheduler.WAL.NoteAwaited()
 	}
 	s.mu.Lock()
 	for s.active > 1 {

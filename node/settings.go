@@ -189,6 +189,7 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		CopyBufferBytes:    b.memory.CopyBuffer(b.dirs),
 		CopyJobs:           b.memory.CopyJobs(runtime.GOMAXPROCS(0), b.dirs),
 		PageCacheBytes:     b.system.PageCache(b.memory) / b.dirs,
+		FreePageCache:      func() int64 { return b.system.FreePageCache() / b.dirs },
 		FlushPolicy:        partition.FlushPolicy(c),
 		FileBytes:          c.Int64("log.wal.file.bytes"),
 		CPUBusy:            new(env.CPULoad).Busy,

@@ -1,6 +1,7 @@
 // Package resources divides a node's memory, file descriptors and processors among its components. docs/sizing.md describes the result
 // for operators. Package node derives the budget at startup and passes the shares on; each component enforces its own share. Start with
-// memory.go, then descriptors.go and cpu.go. semaphore.go divides a number of slots among principals or hosts.
+// memory.go, then descriptors.go and cpu.go. semaphore.go divides a number of slots among principals or hosts, and collector.go paces the
+// garbage collector.
 package resources
 
 import (
@@ -147,6 +148,31 @@ var commandTransfers = sync.OnceValue(func() int64 {
 func (l Limits) PageCache(budget Memory) int64 {
 	available := cmp.Or(l.Cgroup, l.Machine)
 	return max(available-int64(budget), available/4)
+}
+
+// FreePageCache returns the memory that the page cache can use now, or 0 if that is unknown. The budget is only a limit, so that is usually
+// much more than PageCache. An eighth is left for the kernel, sockets and the program's code.
+func (l Limits) FreePageCache() int64 { return l.freePageCache(os.DirFS("/")) }
+
+func (l Limits) freePageCache(root fs.FS) int64 {
+	free := readKiB(root, "proc/meminfo", "MemAvailable:") / 8 * 7
+	if l.Cgroup == 0 {
+		return free
+	}
+	used := readKiB(root, "proc/self/status", "RssAnon:")
+	if used == 0 {
+		return 0
+	}
+	return max(min(free, l.Cgroup/8*7-used), 0)
+}
+
+// readKiB returns a field of a file in /proc in bytes, or 0.
+func readKiB(root fs.FS, name, field string) int64 {
+	data, _ := fs.ReadFile(root, name)
+	_, text, _ := strings.Cut(string(data), field)
+	text, _, _ = strings.Cut(text, "kB")
+	n, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+	return n << 10
 }
 
 // cgroupLimit returns the lowest memory limit of the process's cgroup and its ancestors, or 0. Missing directories are skipped: a

@@ -141,3 +141,29 @@ func TestComputeLimitsConcurrency(t *testing.T) {
 	}
 	all.Wait()
 }
+
+func TestFreePageCache(t *testing.T) {
+	t.Parallel()
+	system := func(available, status string) fstest.MapFS {
+		return fstest.MapFS{
+			"proc/meminfo":     {Data: []byte("MemFree:  1 kB\nMemAvailable:   " + available + " kB\nCached: 2 kB\n")},
+			"proc/self/status": {Data: []byte(status)},
+		}
+	}
+	const status = "VmRSS:\t  150 kB\nRssAnon:\t  100 kB\nRssFile:\t  50 kB\n"
+	for name, c := range map[string]struct {
+		cgroupKiB, wantKiB int64
+		root               fstest.MapFS
+	}{
+		"machine":             {0, 7000, system("8000", status)},
+		"container":           {800, 600, system("8000", status)},
+		"on a full machine":   {800, 70, system("80", status)},
+		"full container":      {80, 0, system("8000", status)},
+		"unknown process":     {800, 0, system("8000", "")},
+		"no proc file system": {800, 0, nil},
+	} {
+		if got := (Limits{Cgroup: c.cgroupKiB << 10}).freePageCache(c.root); got != c.wantKiB<<10 {
+			t.Errorf("%s: got %d KiB, want %d", name, got>>10, c.wantKiB)
+		}
+	}
+}

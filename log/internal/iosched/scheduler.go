@@ -13,7 +13,8 @@
 // Tasks take turns by reserving time in a shared timetable, not by holding a lock. Their slices may therefore overlap a
 // little, but a task that blocks, for example on a bad sector, delays no other.
 //
-// Reads that a client waits for are not a task, and have a queue of their own (reads.go).
+// The writes of a copy grow with the device's latency (writes.go). Reads that a client waits for are not a task, and have a queue
+// of their own (reads.go).
 package iosched
 
 import (
@@ -44,6 +45,7 @@ type Scheduler struct {
 	cpuBusy  atomic.Bool
 	paused   atomic.Int64 // total time in pauses
 	feedback feedback
+	writes   writeMeter
 
 	mu           sync.Mutex
 	next         time.Time // end of the last reservation
@@ -65,6 +67,9 @@ func (s *Scheduler) Close() { close(s.closed) }
 
 // SetCPUBusy reports whether the processors are near their limit.
 func (s *Scheduler) SetCPUBusy(busy bool) { s.cpuBusy.Store(busy) }
+
+// CPUBusy returns the last value of SetCPUBusy.
+func (s *Scheduler) CPUBusy() bool { return s.cpuBusy.Load() }
 
 // ObserveSync reports a completed sync of the WAL. Calls must not overlap.
 func (s *Scheduler) ObserveSync(took time.Duration) { s.feedback.observe(took) }

@@ -23,7 +23,7 @@ func (s *Scheduler) NewTask(pressure func() float64) *Task {
 }
 
 // NewSteadyTask returns a task for work that accompanies every append. Its pressure shortens the pauses, but below 1 its pieces are only
-// about as large as the syncs, because they would raise the producers' tail latency all the time.
+// about as large as the syncs, because they would raise the producers' tail latency all the time. Only its Writer may exceed that.
 func (s *Scheduler) NewSteadyTask(pressure func() float64) *Task {
 	return &Task{s: s, pressure: pressure, steady: true}
 }

@@ -17,6 +17,8 @@ const (
 	shareTime      = time.Second
 	// latencyCreep is the inverse of the rate at which the estimate of the latency may rise with each sync.
 	latencyCreep = 256
+	// awaitedTime is how long after such a sync producers count as waiting for syncs.
+	awaitedTime = time.Second
 )
 
 // WAL measures how much of the disk the producers need.
@@ -34,6 +36,7 @@ type WAL struct {
 	latency time.Duration // close to the shortest recent small sync, because longer ones may have waited for reads
 	share   float64       // moving average
 	updated time.Time     // of share
+	awaited time.Time     // end of the last sync that an append has waited for
 }
 
 // Begin reports the start of a sync or a write-back. They must not overlap.
@@ -63,6 +66,20 @@ func (w *WAL) End() {
 		close(w.ended)
 		w.ended = nil
 	}
+}
+
+// NoteAwaited reports that appends were waiting for the sync that has just ended.
+func (w *WAL) NoteAwaited() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.awaited = w.updated
+}
+
+func (w *WAL) isAwaited() bool {
+	now := w.clock.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return now.Sub(w.awaited) < awaitedTime
 }
 
 // shortest updates an estimate of the shortest recent time, which is 0 before the first sample.
