@@ -250,9 +250,7 @@ func (s *applyStep) newSettings(name string) *topicSettings {
 	if settings.log.Compact {
 		settings.log.Replicas = replicaChecker{s.m}
 	}
-	if settings.iceberg && !settings.log.Tiered { // local retention loses no record
-		settings.log.Hold = cleanupHold{s.m}
-	}
+	s.m.holdCleanup(settings)
 	if settings.log.Tiered && s.m.carrier != nil {
 		settings.log.Store = storeChecker{s.m}
 	}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"math"
 	"sync/atomic"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -55,15 +56,33 @@ func (h *TableHold) firstHeld(l *log.Log) kafkaproto.Offset {
 	return held.offset
 }
 
+// holdCleanup makes a topic's retention wait for its Iceberg table, and for the backup (backup_hold.go).
+func (m *Manager) holdCleanup(t *topicSettings) {
+	table := t.iceberg && !t.log.Tiered // local retention loses no record
+	if table || m.backupInterval > 0 {
+		t.log.Hold = cleanupHold{m, table}
+	}
+	if m.backupInterval > 0 && !t.iceberg {
+		t.log.HoldBytes = math.MaxInt64 // the backup's hold is limited by time
+	}
+}
+
 // cleanupHold implements log.CleanupHold.
-type cleanupHold struct{ m *Manager }
+type cleanupHold struct {
+	m     *Manager
+	table bool
+}
 
 func (h cleanupHold) HeldFrom(id kafkaproto.TopicPartition) kafkaproto.Offset {
 	p, err := h.m.Partition(id)
 	if err != nil {
 		return 0
 	}
-	return p.Hold.firstHeld(p.log())
+	from := p.backupRetentionLimit()
+	if h.table {
+		from = min(from, p.Hold.firstHeld(p.log()))
+	}
+	return from
 }
 
 // HeldFrom implements carrier.HeldSource.

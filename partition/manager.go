@@ -139,6 +139,9 @@ type Manager struct {
 
 	referencing referencingTopics
 
+	backupInterval time.Duration              // 0 without backups
+	backupHold     atomic.Pointer[BackupHold] // nil between rounds
+
 	// Produce and fetch requests read image and lookup without a lock. The other readers of topics hold mu or applyMu.
 	mu     sync.RWMutex // held, with applyMu, to change the next three fields; no callback runs under it
 	image  atomic.Pointer[controller.Image]
@@ -166,6 +169,9 @@ func NewManager(o Options) *Manager {
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
 	m.diverged = o.Diverged
+	if o.Config.Bool("backup.enable") {
+		m.backupInterval = o.Config.Duration("backup.interval.ms")
+	}
 	m.carrier = o.Carrier
 	m.diskless = o.Diskless
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config, o.CPUBusy)

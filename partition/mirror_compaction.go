@@ -1,10 +1,6 @@
 package partition
 
-import (
-	"math"
-
-	"github.com/streambus/streambus/kafkaproto"
-)
+import "github.com/streambus/streambus/kafkaproto"
 
 // CompactionGrant allows a replica of a mirror to compact the records that it had at one point in time. Configs reach a
 // mirror later than records, so it could otherwise compact records that were written after the source disabled
@@ -43,7 +39,7 @@ func (c replicaChecker) CompactionLimit(id kafkaproto.TopicPartition) kafkaproto
 	case !t.log.Compact: // the cleaner has read the previous config
 		return 0
 	case t.needsCompactionGrant():
-		return kafkaproto.Offset(p.compactable.Load())
+		return min(kafkaproto.Offset(p.compactable.Load()), p.backupCompactionLimit())
 	}
-	return math.MaxInt64
+	return p.backupCompactionLimit()
 }

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"sort"
 	"time"
 
@@ -235,7 +236,8 @@ func (p *Partition) endOfEpoch(requested kafkaproto.LeaderEpoch) replication.Epo
 // DeleteRecords advances the leader's log start offset to upTo, or to the high watermark if upTo is -1, and returns
 // that offset. Followers advance theirs with their next fetch, so the deletion is final only when LowWatermark has
 // reached that offset. An offset below the log start offset changes nothing. The error is OFFSET_OUT_OF_RANGE above the
-// high watermark, and POLICY_VIOLATION for a mirror or a topic whose cleanup.policy is only compact.
+// high watermark, and POLICY_VIOLATION for a mirror or a topic whose cleanup.policy is only compact. With backups, it
+// may block for some seconds (backup_hold.go).
 func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	if v.err != nil {
@@ -256,8 +258,15 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 	if upTo < 0 || upTo > v.high {
 		return kafkaproto.NoOffset, kafkaproto.ErrOffsetOutOfRange.With("offset %d is beyond the high watermark %d", upTo, v.high)
 	}
+	if upTo > p.log().Ends().Start {
+		p.awaitBackup()
+	}
 	p.roleMu.RLock() // so that a move does not replace the log meanwhile
 	defer p.roleMu.RUnlock()
+	epoch, err := p.Epoch()
+	if err != nil || epoch != v.metadataLeader.epoch { // the leader has changed during a wait
+		return kafkaproto.NoOffset, cmp.Or(err, errNotLeader)
+	}
 	if upTo > p.log().Ends().Start {
 		if err := p.log().AdvanceStart(upTo); err != nil {
 			return kafkaproto.NoOffset, p.readError(err)

@@ -42,6 +42,7 @@ type Partition struct {
 	verifications   verifications
 	Gate            DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
 	Hold            TableHold    // keeps records until the Iceberg table has them (hold.go)
+	backup          backupState
 
 	roleMu sync.RWMutex
 

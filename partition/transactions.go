@@ -304,10 +304,16 @@ type Marker struct {
 	// coordinator of an earlier release, or by an operator who aborts a hanging transaction.
 	Conditional bool
 	Token       uint64 // 0 if the coordinator has none
+	// DecidedAt is when the coordinator decided the transaction, or 0. Under version 1, a restore from a backup matches markers with
+	// decisions by their times, so a leader whose clock is a little behind must not date the marker earlier.
+	DecidedAt kafkaproto.Timestamp
 }
 
 // Batch encodes the marker.
 func (m *Marker) Batch(now kafkaproto.Timestamp) kafkaproto.Batch {
+	if m.DecidedAt > now && m.DecidedAt-now <= kafkaproto.Timestamp(maxClockSkew.Milliseconds()) {
+		now = m.DecidedAt
+	}
 	kind := kafkaproto.ControlAbort
 	if m.Commit {
 		kind = kafkaproto.ControlCommit

@@ -100,6 +100,8 @@ type Marker struct {
 	// Token is the partition leader's name for the transaction, or 0 if the coordinator does not know it. Under version 1, it
 	// keeps a delayed marker from ending the producer's next transaction (partition/marker_tokens.go).
 	Token uint64
+	// DecidedAt is the time of the Prepare record under version 1, and 0 otherwise; see partition.Marker.
+	DecidedAt kafkaproto.Timestamp
 
 	decision uint64 // transaction.decision
 }

@@ -35,10 +35,14 @@ func (m *Machine) sendMarkers(t *transaction) {
 
 func (m *Machine) sendMarker(t *transaction, to machine.Place) {
 	t.pendingMarkers[to] = markerInFlight
-	m.res.Sends = append(m.res.Sends, machine.Send{To: to, Message: Marker{
+	marker := Marker{
 		TransactionalID: t.id, Producer: t.producer, Commit: t.isCommit(), CoordinatorEpoch: m.epoch, Version: t.version,
 		Token: t.tokens[to], decision: t.decision,
-	}})
+	}
+	if t.version < 2 {
+		marker.DecidedAt = t.updatedAt
+	}
+	m.res.Sends = append(m.res.Sends, machine.Send{To: to, Message: marker})
 }
 
 func (t *transaction) setToken(p machine.Place, token uint64) {

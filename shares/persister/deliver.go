@@ -21,8 +21,8 @@ func (p *Persister) Deliver(sends []machine.Send, inline bool, done func(i int, 
 					input = shares.Delete{Key: key}
 				}
 				p.Ask(key, input, func(_ any, err error) { done(i, nil, err) })
-			case shares.Prune:
-				done(i, nil, p.prune(send.To, m))
+			case shares.Prune: // it may wait for a round of the backup
+				p.Clock.AfterFunc(0, func() { done(i, nil, p.prune(send.To, m)) })
 			}
 		}
 	}

@@ -71,7 +71,7 @@ func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, re
 			m := sends[i].Message.(txns.Marker)
 			c.writeMarker(sends[i].To, partition.Marker{
 				ProducerID: kafkaproto.ProducerID(m.Producer.ID), ProducerEpoch: kafkaproto.ProducerEpoch(m.Producer.Epoch), Commit: m.Commit,
-				CoordinatorEpoch: m.CoordinatorEpoch, Version: m.Version, Conditional: true, Token: m.Token,
+				CoordinatorEpoch: m.CoordinatorEpoch, Version: m.Version, Conditional: true, Token: m.Token, DecidedAt: m.DecidedAt,
 			}, len(local) <= maxInlineMarkers, report(i))
 		}
 	}
@@ -145,6 +145,7 @@ func markersRequest(markers []marker) *kmsg.WriteTxnMarkersRequest {
 				ProducerID: m.Producer.ID, ProducerEpoch: m.Producer.Epoch, Committed: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
 				TransactionVersion: int8(m.Version),
 			})
+			setDecidedAt(&req.Markers[len(req.Markers)-1].UnknownTags, m.DecidedAt)
 		}
 		entry := &req.Markers[len(req.Markers)-1]
 		if n := len(entry.Topics); n == 0 || entry.Topics[n-1].Topic != m.at.Topic {

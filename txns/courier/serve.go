@@ -28,7 +28,7 @@ func (c *Courier) WriteMarkers(req *kmsg.WriteTxnMarkersRequest, done func(*kmsg
 			for j, p := range t.Partitions {
 				marker := partition.Marker{
 					ProducerID: kafkaproto.ProducerID(m.ProducerID), ProducerEpoch: kafkaproto.ProducerEpoch(m.ProducerEpoch), Commit: m.Committed,
-					CoordinatorEpoch: m.CoordinatorEpoch, Version: int16(m.TransactionVersion),
+					CoordinatorEpoch: m.CoordinatorEpoch, Version: int16(m.TransactionVersion), DecidedAt: decidedAt(&m.UnknownTags),
 				}
 				marker.Token, marker.Conditional = tokenAt(&t.UnknownTags, j)
 				results = append(results, &markerResult{marker: marker, at: machine.Place{Topic: t.Topic, Partition: p}})
