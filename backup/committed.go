@@ -137,7 +137,7 @@ func (r *committedReader) finish(o *outcomes) error {
 	for i := len(r.waiting) - 1; i >= 0; i-- { // a producer's last batch has its current epoch
 		if w := r.waiting[i]; w.state == open {
 			id := w.ProducerID()
-			d := o.decision(r.log.place(), id, w.ProducerEpoch(), r.log.lastMarker(o, id, r.log.upTo))
+			d := o.decision(r.log.place(), id, w.ProducerEpoch(), r.log.lastMarkers(o, id, r.log.upTo))
 			r.end(id, d != nil && d.commit && !r.log.mirrored(w.Batch))
 		}
 	}

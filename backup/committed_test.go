@@ -18,7 +18,7 @@ func readCommitted(t *testing.T, o *outcomes, link string, batches []kafkaproto.
 		b.SetPartitionLeaderEpoch(0)
 		data = append(data, b...)
 	}
-	l := &restoredLog{history: &history{topic: "t", end: 100, upTo: restoredAt}, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
+	l := &restoredLog{history: &history{topic: "t", end: 100, upTo: restoredAt}, markers: map[kafkaproto.ProducerID]markerTimes{}}
 	l.origin.Link = link
 	r := committedReader{log: l, cut: newOutcomes(restoredAt), emit: func(r kafkaproto.Record) error {
 		got += string(r.Value)
@@ -81,7 +81,7 @@ func TestOldDecisionWithoutMarkerStillCommits(t *testing.T) {
 	if got := readCommitted(t, o, "", []kafkaproto.Batch{transactional("a", 3)}); got != "a" {
 		t.Errorf("the restored topic has %q", got)
 	}
-	if o.marker(place{"t", 0}, log.ProducerState{ID: 7, Epoch: 3}, 0) != nil {
+	if o.marker(place{"t", 0}, log.ProducerState{ID: 7, Epoch: 3}, nil) != nil {
 		t.Error("the restore of a cluster writes a marker, although the coordinator will send one")
 	}
 }

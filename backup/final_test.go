@@ -19,13 +19,14 @@ import (
 type transactionStore struct {
 	*pointStore
 	next     map[kafkaproto.TopicID]kafkaproto.Offset
-	metadata kafkaproto.Timestamp
+	metadata kafkaproto.Timestamp // of the first round
+	latest   kafkaproto.Timestamp // of the current metadata
 }
 
 var dataTopic, stateTopic = kafkaproto.TopicID{1}, kafkaproto.TopicID{2}
 
 func newTransactionStore(t *testing.T, at kafkaproto.Timestamp) *transactionStore {
-	s := &transactionStore{pointStore: newPointStore(t), next: map[kafkaproto.TopicID]kafkaproto.Offset{}, metadata: at}
+	s := &transactionStore{pointStore: newPointStore(t), next: map[kafkaproto.TopicID]kafkaproto.Offset{}, metadata: at, latest: at}
 	partition := controller.Partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}
 	image, _, err := controller.NewImage().Replay([]controller.Event{
 		&controller.ClusterCreated{ClusterID: "C"}, &controller.BrokerRegistered{Broker: controller.Broker{ID: 1, Epoch: 1}},
@@ -57,7 +58,7 @@ func (s *transactionStore) add(at kafkaproto.Timestamp, logs map[kafkaproto.Topi
 		p.Sum = crc32.Checksum(chunk.data[p.Position:], castagnoli)
 		chunk.pieces = append(chunk.pieces, p)
 	}
-	chunk.pieces = append(chunk.pieces, roundSummary{metadata: s.metadata, oldest: s.metadata}.piece())
+	chunk.pieces = append(chunk.pieces, roundSummary{metadata: s.latest, oldest: s.metadata}.piece())
 	data, err := chunk.bytes(nil)
 	s.check(err)
 	s.bucket.Poke(chunkName("C", at, 1, 0, true), data)

@@ -57,6 +57,8 @@ type history struct {
 	upTo       kafkaproto.Timestamp // the pieces have all records that were committed by then
 	node       int32                // that wrote it
 	incomplete bool                 // that node could not read the log to its end
+	removed    bool                 // because cleanup had not waited for it
+	deposed    bool                 // an older piece has a higher leader epoch
 	state      piece                // the kindState piece beside it, if any
 	stateAt    kafkaproto.Timestamp
 	copyEnd    *rank          // up to here the records come from a periodic full copy
@@ -69,7 +71,7 @@ type history struct {
 // current tells whether the pieces are as new as the metadata. Each leader has a piece of its log in its first round. If there is none, the log had just got
 // another leader, and neither has put what is new: it would end before the others.
 func (h *history) current(p *controller.Partition) bool {
-	return p.Leader == controller.NoLeader || h.seen && h.epoch >= p.LeaderEpoch
+	return (p.Leader == controller.NoLeader && !h.deposed) || (h.seen && h.epoch >= p.LeaderEpoch)
 }
 
 // mismatch returns how the pieces disagree with the metadata, or "".
@@ -78,8 +80,12 @@ func (h *history) mismatch(id kafkaproto.TopicPartition, image *controller.Image
 	switch {
 	case !h.seen, h.state.From != 0 && uint64(h.state.From) != image.Generation(id.Topic):
 		return "not in the backup; the partition had no leader, or was new"
+	case h.removed:
+		return "compaction or DeleteRecords removed records before the round had read them"
 	case h.incomplete:
 		return fmt.Sprintf("records from offset %d on are missing: its leader could not read them", h.end)
+	case !h.current(p) && h.deposed:
+		return "its newest records are from a leader that had been replaced"
 	case !h.current(p):
 		return fmt.Sprintf("records from offset %d on may be missing: its new leader had not backed it up yet", h.end)
 	case h.tiered && config.Canonical(image.Config(controller.TopicConfig, h.topic), "remote.storage.enable") == "false":
@@ -109,11 +115,13 @@ func collect(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestam
 
 // add takes in a piece that is older than those before. It returns true if no older one is needed.
 func (h *history) add(id kafkaproto.TopicPartition, r rank, p *piece, at kafkaproto.Timestamp) bool {
+	h.deposed = h.deposed || (h.seen && r.epoch > h.epoch)
 	switch {
 	case h.outOfOrder(r), h.displaced(r, p):
 		h.ignored = append(h.ignored, r)
 	case r.kind == kindIncomplete && !h.seen:
 		h.incomplete = true
+		h.removed = p.Whole
 	case r.kind == kindState && !h.seen:
 		h.state = *p
 		h.stateAt = r.at
@@ -143,9 +151,12 @@ func (h *history) replaced(r rank) bool {
 	return h.seen && r.at < h.since && (r.epoch != h.first.epoch || h.state.From != 0 && h.mirroredAt != r.at)
 }
 
-// diverges reports whether a former leader's piece is not the one from which its successor has continued. After an unclean election, both
-// may go on with different records.
+// diverges reports whether a piece is not the one from which a successor has continued, or precedes that of a former leader. After an unclean
+// election, both leaders may go on with different records.
 func (h *history) diverges(r rank, p *piece) bool {
+	if h.seen && r.epoch > h.first.epoch {
+		return true
+	}
 	return h.seen && r.epoch < h.first.epoch && (p.Next > h.from || r.kind == kindData && p.Since != h.since)
 }
 
@@ -197,9 +208,7 @@ func (h *history) extend(id kafkaproto.TopicPartition, r rank, p *piece, at kafk
 	h.known = p.Whole || h.from <= min(max(h.start, h.begin), h.end)
 }
 
-func (h *history) name(id kafkaproto.TopicPartition) string {
-	return fmt.Sprintf("%s-%d (%s)", h.topic, id.Partition, id.Topic)
-}
+func (h *history) name(id kafkaproto.TopicPartition) string { return logName(h.topic, id) }
 
 // missing records a gap, unless the range is empty.
 func (h *history) missing(id kafkaproto.TopicPartition, from, to kafkaproto.Offset) {

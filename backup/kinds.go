@@ -18,7 +18,7 @@ const (
 	kindCopy                   // records of a periodic full copy, which may span rounds
 	kindCopyEnd                // that copy has caught up, and replaces all data pieces up to this round
 	kindState                  // From: generation; Cut: epoch of the last record; Since: round in which its data is the pinned manifest
-	kindIncomplete             // the log could not be read up to Next
+	kindIncomplete             // the log could not be read up to Next; Whole: because cleanup had not waited
 	kindSummary                // a roundSummary; it belongs to no log
 )
 
@@ -40,10 +40,12 @@ type roundSummary struct {
 	oldest    kafkaproto.Timestamp // of the oldest round that a restore to this one reads
 	retention kafkaproto.Timestamp // backup.retention.ms
 	label     kafkaproto.Timestamp // 0 if it equals the round's number
+	held      bool                 // cleanup has waited for the round, or the round has a kindIncomplete piece; see partition.BackupHold
 }
 
 func (s roundSummary) piece() piece {
 	p := piece{Since: s.metadata, From: kafkaproto.Offset(s.oldest), Next: kafkaproto.Offset(s.retention), Cut: kafkaproto.Offset(s.label)}
+	p.Whole = s.held
 	p.setKind(kindSummary)
 	return p
 }
@@ -57,13 +59,16 @@ func (c *Catalog) summaryAt(ctx context.Context, at kafkaproto.Timestamp) (s rou
 func (c *Catalog) summaryOf(ctx context.Context, at kafkaproto.Timestamp, ends []chunkID) (s roundSummary, ok bool, err error) {
 	tables, err := c.tables(ctx, ends)
 	s.oldest = at
+	s.held = true
 	ok = true
 	for _, t := range tables {
 		if len(t.pieces) == 0 || t.pieces[len(t.pieces)-1].kind() != kindSummary {
+			s.held = false
 			ok = false
 			continue
 		}
 		p := t.pieces[len(t.pieces)-1]
+		s.held = s.held && p.Whole
 		s.metadata = max(s.metadata, p.Since)
 		s.oldest = min(s.oldest, kafkaproto.Timestamp(p.From))
 		s.retention = max(s.retention, kafkaproto.Timestamp(p.Next))

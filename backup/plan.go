@@ -22,10 +22,14 @@ func gapsError(gaps []string) error {
 // plan says where every record of a restore point is. Restores and Verify share it, so they agree on what is missing.
 type plan struct {
 	Point
-	logs map[kafkaproto.TopicPartition]*history
-	gaps []string // data that the store has lost
+	wants func(*controller.Topic) bool
+	logs  map[kafkaproto.TopicPartition]*history
+	gaps  []string // data that the store has lost
 	// unsettled lists mismatches between logs and metadata, such as a leader change during the round. An earlier point may have none.
 	unsettled []string
+	inexact   []string // the gaps that addInexact has found
+	// tornAfter is the last round of a log that lacks part of a later transaction, or 0.
+	tornAfter kafkaproto.Timestamp
 }
 
 func allTopics(*controller.Topic) bool { return true }
@@ -56,7 +60,7 @@ func (c *Catalog) settled(ctx context.Context, p Point, wants func(*controller.T
 
 // plan plans exactly one point.
 func (c *Catalog) plan(ctx context.Context, p Point, wants func(*controller.Topic) bool) (*plan, error) {
-	pl := &plan{Point: p, logs: map[kafkaproto.TopicPartition]*history{}}
+	pl := &plan{Point: p, wants: wants, logs: map[kafkaproto.TopicPartition]*history{}}
 	for t := range p.image.Topics() {
 		for i := 0; wants(t) && i < len(t.Partitions); i++ {
 			pl.logs[kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(i)}] = &history{topic: t.Name}

@@ -102,6 +102,8 @@ func (c *Catalog) defectOfRounds(ctx context.Context, at kafkaproto.Timestamp) (
 		switch n := len(t.pieces); {
 		case t.err != nil:
 			return fmt.Sprintf("the round of node %d is corrupt, or has another key", chunks[i].node), nil
+		case slices.ContainsFunc(t.pieces, func(p piece) bool { return p.kind() == kindIncomplete && p.Whole }):
+			return fmt.Sprintf("the rounds of broker %d take longer than compaction and DeleteRecords wait", chunks[i].node), nil
 		case slices.ContainsFunc(t.pieces, func(p piece) bool { return p.kind() == kindIncomplete }):
 			return fmt.Sprintf("broker %d cannot read all its partitions", chunks[i].node), nil
 		case chunks[i].last: // a release without summaries may have written the metadata

@@ -84,8 +84,8 @@ type restoredLog struct {
 	next    kafkaproto.Offset
 	begun   bool
 	origin  controller.Origin
-	commits *commits                                       // of __consumer_offsets
-	markers map[kafkaproto.ProducerID]kafkaproto.Timestamp // the last ones
+	commits *commits // of __consumer_offsets
+	markers map[kafkaproto.ProducerID]markerTimes
 	// untiered has the objects that are yet to be appended; see cutTier and stageUntiered.
 	untiered tier.Manifest
 	// resumedAt is where an earlier run has stopped, or 0.
@@ -109,7 +109,7 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	if d.Retired && o.Warn != nil {
 		o.Warn("the restored cluster will delete this backup: " + retiredHint(d.ID))
 	}
-	pl, err := c.settled(ctx, p, allTopics)
+	pl, err := c.planRestore(ctx, p, allTopics)
 	if err != nil {
 		return Restored{}, err
 	}
@@ -119,7 +119,7 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 		outcomes: newOutcomes(p.label()), found: Restored{At: p.At, Gaps: pl.gaps, IcebergTopics: icebergTopics(p.image), Heartbeat: d.Heartbeat},
 	}
 	if len(pl.gaps) > 0 && !o.AcceptGaps {
-		return r.found, gapsError(pl.gaps)
+		return r.found, c.rejectGaps(ctx, pl, pl.gaps)
 	}
 	if o.Planned != nil && (earlier == nil || earlier.At.Equal(p.At)) { // begin rejects another point
 		o.Planned(p.At)
@@ -367,7 +367,7 @@ func (r *restore) addLog(l *log.Log) {
 }
 
 func newRestoredLog(id kafkaproto.TopicPartition, h *history, image *controller.Image) *restoredLog {
-	l := &restoredLog{history: h, id: id, next: h.begin, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
+	l := &restoredLog{history: h, id: id, next: h.begin, markers: map[kafkaproto.ProducerID]markerTimes{}}
 	if t, _ := image.TopicByID(id.Topic); t.Origin != nil {
 		l.origin = *t.Origin
 	}
@@ -435,13 +435,20 @@ func (l *restoredLog) mirrored(b kafkaproto.Batch) bool {
 
 func (l *restoredLog) place() place { return place{l.topic, int32(l.id.Partition)} }
 
-// lastMarker returns the time of a producer's last marker in the log, which is complete up to the time now. If that marker may be tiered or
-// deleted, the coordinator's records stand in for it.
-func (l *restoredLog) lastMarker(o *outcomes, id kafkaproto.ProducerID, now kafkaproto.Timestamp) kafkaproto.Timestamp {
-	if at, ok := l.markers[id]; ok || o == nil || l.begin == 0 {
-		return at
+// lastMarkers returns a producer's last markers in the log, which is complete up to the time now. The last one may have been tiered, deleted
+// or compacted away, so a later decision that was complete by then stands in for it.
+func (l *restoredLog) lastMarkers(o *outcomes, id kafkaproto.ProducerID, now kafkaproto.Timestamp) markerTimes {
+	if o == nil {
+		return l.markers[id]
 	}
-	return o.lastCompleted(int64(id), now)
+	if len(l.markers[id]) > 0 || l.begin == 0 {
+		now -= skewMillis // only compaction can have removed it, which keeps recent markers
+	}
+	completed := o.lastCompleted(int64(id), now)
+	if completed > l.markers[id].last() {
+		return markerTimes{completed}
+	}
+	return l.markers[id]
 }
 
 // correctMarker applies outcomes.correct to the log's next batch, if that is a marker of this cluster's coordinators.
@@ -450,10 +457,10 @@ func (l *restoredLog) correctMarker(o *outcomes, b kafkaproto.Batch) error {
 		return nil
 	}
 	var err error
-	if !l.final.contains(b) {
-		err = o.correct(l.place(), b, l.lastMarker(o, b.ProducerID(), b.MaxTimestamp()))
+	if o != nil && l.inDoubt(o, b) {
+		err = o.correct(l.place(), b, l.lastMarkers(o, b.ProducerID(), b.MaxTimestamp()))
 	}
-	l.markers[b.ProducerID()] = b.MaxTimestamp()
+	l.markers[b.ProducerID()] = l.markers[b.ProducerID()].add(b.MaxTimestamp())
 	return err
 }
 

@@ -74,7 +74,7 @@ func (r *restore) lastBatches(l *restoredLog, producers []log.ProducerState, epo
 		if p.TxnStart < 0 {
 			continue
 		}
-		if m := r.outcomes.marker(l.place(), p, l.lastMarker(r.outcomes, p.ID, l.upTo)); m != nil {
+		if m := r.outcomes.marker(l.place(), p, l.lastMarkers(r.outcomes, p.ID, l.upTo)); m != nil {
 			if err := add(m); err != nil {
 				return nil, err
 			}

@@ -93,7 +93,7 @@ func findUnfinished(o Target) (*Unfinished, error) {
 
 // hashPlan returns Unfinished.Plan. A release that changes the order or the content of the appends must raise the version.
 func (r *restore) hashPlan() string {
-	const version = 1
+	const version = 2
 	sum := sha256.New()
 	fmt.Fprintln(sum, version, r.c.root, r.at, r.o.NodeID, len(r.o.Dirs), r.image.LastIndex(), r.found.Gaps)
 	for _, id := range slices.SortedFunc(maps.Keys(r.logs), kafkaproto.TopicPartition.Compare) {

@@ -31,7 +31,7 @@ func TestAddedMarkerKeepsTheEndOfItsLog(t *testing.T) {
 	t.Parallel()
 	for end, want := range map[kafkaproto.Offset][]kafkaproto.Offset{10: {10}, 20: {10, 19}} { // the second has an accepted gap
 		r := &restore{outcomes: newOutcomes(0)}
-		l := &restoredLog{history: &history{end: end}, next: 10, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
+		l := &restoredLog{history: &history{end: end}, next: 10, markers: map[kafkaproto.ProducerID]markerTimes{}}
 		batches, err := r.lastBatches(l, []log.ProducerState{{ID: 7, TxnStart: 5}}, 1)
 		var got []kafkaproto.Offset
 		for _, b := range batches {

@@ -129,7 +129,7 @@ func (l *restoredLog) cutTier(scan *transactionScan) {
 	}
 	for _, m := range scan.markers {
 		if m.offset < l.next {
-			l.markers[m.producer] = m.at
+			l.markers[m.producer] = l.markers[m.producer].add(m.at)
 		}
 	}
 }

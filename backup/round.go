@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/partition"
 )
 
 // round collects the pieces that one node uploads for one restore point.
@@ -23,6 +24,7 @@ type round struct {
 	ctx       context.Context
 	at        kafkaproto.Timestamp // its number
 	due       time.Time
+	hold      *partition.BackupHold // nil on a node without partitions
 	positions map[kafkaproto.TopicPartition]position
 	chunk     builder
 	uploads   uploads
@@ -70,6 +72,7 @@ func (l led) overtaken(next kafkaproto.Offset, seen kafkaproto.Timestamp) bool {
 var (
 	errOvertaken = errors.New("compaction has overtaken the backup; the next round copies the whole partition")
 	errRead      = errors.New("read failed")
+	errRemoved   = errors.New("the round is late, and compaction or DeleteRecords has not waited for it; the next round makes a restore point")
 )
 
 // addAll calls add for each log. The records of diskless logs may have to come from the store, so their first reads run ahead, and fill the cache.
@@ -80,6 +83,9 @@ func (r *round) addAll(all []led) error {
 		add := func() error {
 			if err := r.add(l); err != nil {
 				return fmt.Errorf("%s-%d: %w", l.p.TopicName(), l.p.ID().Partition, err)
+			}
+			if pos := r.positions[l.p.ID()]; !r.refreshes(l.p.ID(), pos) {
+				r.hold.Release(l.p, pos.next)
 			}
 			return nil
 		}
@@ -116,12 +122,16 @@ func (r *round) add(l *led) error {
 	p := l.piece(kindData, pos.next)
 	p.Whole = whole
 	p.Since = pos.whole
+	start := l.Start
 	err := r.copy(l, &p, newCutter(r.w.label, l.p.TopicName()), nil)
 	if err != nil && !errors.Is(err, errRead) {
 		return err
 	}
 	if !whole && l.overtaken(pos.next, pos.seen) { // while it was being read
 		return errOvertaken
+	}
+	if err == nil && r.lostRecords(l, start) {
+		err = errRemoved
 	}
 	pos.next = p.Next
 	r.addState(l, &pos)
@@ -141,8 +151,17 @@ func (r *round) add(l *led) error {
 	return nil
 }
 
+// lostRecords reports whether a copy that began with the log start offset start lacks records that the round's restore point needs. Those that
+// retention has removed do not count: a restored cluster would delete them at once.
+func (r *round) lostRecords(l *led, start kafkaproto.Offset) bool {
+	compacted, deleted := r.hold.Overridden(l.p)
+	return compacted || (deleted && l.Start != start)
+}
+
 func (r *round) addIncomplete(l *led, err error) {
-	r.addPiece(l.piece(kindIncomplete, l.High), len(r.chunk.data))
+	p := l.piece(kindIncomplete, l.High)
+	p.Whole = errors.Is(err, errRemoved)
+	r.addPiece(p, len(r.chunk.data))
 	if now, lost := l.p.Span(); lost == nil && now.Epoch == l.Epoch {
 		r.failures = errors.Join(r.failures, fmt.Errorf("%s-%d: %w", l.p.TopicName(), l.p.ID().Partition, err))
 	}
@@ -179,16 +198,24 @@ func (r *round) refresh(all []led) error {
 		for i := range all {
 			id := all[i].p.ID()
 			pos := r.positions[id]
-			if pos.told != r.at || pos.whole == r.at || (pos.copyBegan != 0) != inProgress || !r.w.copyIsDue(id, pos.whole, r.at) || spent() {
+			if !r.refreshes(id, pos) || (r.w.at[id].copyBegan != 0) != inProgress {
 				continue
 			}
-			if err := r.refreshLog(all[i], &pos, spent); err != nil {
-				return err
+			if !spent() {
+				if err := r.refreshLog(all[i], &pos, spent); err != nil {
+					return err
+				}
+				r.positions[id] = pos
 			}
-			r.positions[id] = pos
+			r.hold.Release(all[i].p, pos.next)
 		}
 	}
 	return nil
+}
+
+// refreshes reports whether the round may advance a log's periodic full copy.
+func (r *round) refreshes(id kafkaproto.TopicPartition, pos position) bool {
+	return pos.told == r.at && pos.whole != r.at && r.w.copyIsDue(id, pos.whole, r.at)
 }
 
 func (r *round) refreshLog(l led, pos *position, spent func() bool) error {
@@ -203,6 +230,7 @@ func (r *round) refreshLog(l led, pos *position, spent func() bool) error {
 	}
 	p := l.piece(kindCopy, pos.copyNext)
 	p.Whole = restart
+	start := l.Start
 	err := r.copy(&l, &p, nil, spent)
 	if errors.Is(err, errRead) || !restart && l.overtaken(pos.copyNext, pos.copyBegan) && err == nil {
 		if err != nil {
@@ -214,7 +242,7 @@ func (r *round) refreshLog(l led, pos *position, spent func() bool) error {
 		return nil
 	}
 	pos.copyNext = p.Next
-	if err == nil && p.Next >= l.High {
+	if err == nil && p.Next >= l.High && !r.lostRecords(&l, start) { // else the copy serves only later points
 		end := l.piece(kindCopyEnd, p.Next)
 		end.Cut = pos.cut
 		r.addPiece(end, len(r.chunk.data))
@@ -322,6 +350,7 @@ func (r *round) finish(metadata kafkaproto.Timestamp) error {
 		}
 	}
 	s := roundSummary{metadata: metadata, oldest: r.at, retention: millis(r.w.o.Keep)}
+	s.held = r.hold == nil || r.hold.Effective()
 	if r.w.label != r.at {
 		s.label = r.w.label
 	}

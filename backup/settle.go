@@ -48,9 +48,8 @@ type outcome struct {
 	completed, previous kafkaproto.Timestamp
 }
 
-// follows reports whether a decision is later than that of a marker. A marker often has the same timestamp as its own decision.
-func (d outcome) follows(marker kafkaproto.Timestamp) bool {
-	return d.at > marker || d.at == marker && d.previous >= marker
+func (d *outcome) completedBefore(t kafkaproto.Timestamp) bool {
+	return d.completed != 0 && d.completed < t
 }
 
 // remembered is how long before the restore a completed decision may matter. One that is still its producer's last record matters at any
@@ -63,38 +62,47 @@ func newOutcomes(at kafkaproto.Timestamp) *outcomes {
 
 // addAll takes in the batches of a partition of __transaction_state below an offset.
 func (o *outcomes) addAll(from kafkaproto.TopicPartition, data []byte, end kafkaproto.Offset) error {
+	return eachTxnRecord(data, end, func(r kafkaproto.Record, id string, v *kmsg.TxnMetadataValue) { o.add(from, r, id, v) })
+}
+
+// eachTxnRecord decodes the batches of __transaction_state below an offset. The value of a tombstone is nil.
+func eachTxnRecord(data []byte, end kafkaproto.Offset, visit func(r kafkaproto.Record, id string, v *kmsg.TxnMetadataValue)) error {
+	decode := func(r kafkaproto.Record) error {
+		if len(r.Key) < 2 || binary.BigEndian.Uint16(r.Key) != 0 {
+			return nil
+		}
+		var key kmsg.TxnMetadataKey
+		var v *kmsg.TxnMetadataValue
+		err := key.ReadFrom(r.Key)
+		if err == nil && r.Value != nil {
+			v = new(kmsg.TxnMetadataValue)
+			err = v.ReadFrom(r.Value)
+		}
+		if err == nil {
+			visit(r, key.TransactionalID, v)
+		}
+		return err
+	}
 	for len(data) > 0 {
 		b, rest, err := kafkaproto.NextBatch(data)
+		if err == nil && b.BaseOffset() < end && !b.IsControl() {
+			err = kafkaproto.Records(b, decode)
+		}
 		if err != nil {
 			return err
-		}
-		if b.BaseOffset() < end && !b.IsControl() {
-			if err := kafkaproto.Records(b, func(r kafkaproto.Record) error { return o.add(from, r) }); err != nil {
-				return err
-			}
 		}
 		data = rest
 	}
 	return nil
 }
 
-func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) error {
-	var key kmsg.TxnMetadataKey
-	if len(r.Key) < 2 || binary.BigEndian.Uint16(r.Key) != 0 {
-		return nil
+func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record, id string, v *kmsg.TxnMetadataValue) {
+	if v == nil {
+		delete(o.latest, id)
+		return
 	}
-	if err := key.ReadFrom(r.Key); err != nil {
-		return err
-	}
-	if r.Value == nil {
-		delete(o.latest, key.TransactionalID)
-		return nil
-	}
-	v := new(kmsg.TxnMetadataValue)
-	if err := v.ReadFrom(r.Value); err != nil {
-		return err
-	}
-	o.latest[key.TransactionalID], o.ids[v.ProducerID] = &txnState{v, from}, key.TransactionalID
+	o.latest[id] = &txnState{v, from}
+	o.ids[v.ProducerID] = id
 	if all := o.decided[v.ProducerID]; len(all) > 0 && all[len(all)-1].at < o.at-millis(remembered) {
 		o.decided[v.ProducerID] = all[:len(all)-1]
 	}
@@ -113,7 +121,6 @@ func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) erro
 			at: kafkaproto.Timestamp(v.LastUpdateTimestamp), places: placesOf(v), previous: previous,
 		})
 	}
-	return nil
 }
 
 // forgetLaterThan drops a producer's decisions whose timestamps exceed that of its next record, because the clock was set back between them.
@@ -139,24 +146,26 @@ func placesOf(v *kmsg.TxnMetadataValue) map[place]bool {
 }
 
 // inDoubt reports whether a marker's decision may lie beyond the cut of __transaction_state.
-func (o *outcomes) inDoubt(marker kafkaproto.Batch) bool {
-	return marker.MaxTimestamp() > o.at-2*skewMillis
+func (o *outcomes) inDoubt(marker kafkaproto.Batch) bool { return markerInDoubt(marker, o.at) }
+
+func markerInDoubt(marker kafkaproto.Batch, point kafkaproto.Timestamp) bool {
+	return marker.MaxTimestamp() > point-2*skewMillis
 }
 
 // lastCompleted returns the time of a producer's last decision whose markers were certainly written before a time, or 0. With version 1 of
 // transactions the epoch does not change, so such a decision would otherwise count for a later transaction.
 func (o *outcomes) lastCompleted(producer int64, before kafkaproto.Timestamp) kafkaproto.Timestamp {
 	for _, d := range slices.Backward(o.decided[producer]) {
-		if d.completed != 0 && d.completed+skewMillis < before {
+		if d.completedBefore(before - skewMillis) {
 			return d.at
 		}
 	}
 	return 0
 }
 
-// correct turns a marker into an abort if nothing says that its transaction was committed. after is the time of the producer's marker before. Without
+// correct turns a marker into an abort if nothing says that its transaction was committed. after has the producer's earlier markers. Without
 // outcomes all markers are right.
-func (o *outcomes) correct(where place, marker kafkaproto.Batch, after kafkaproto.Timestamp) error {
+func (o *outcomes) correct(where place, marker kafkaproto.Batch, after markerTimes) error {
 	if o == nil {
 		return nil
 	}
@@ -165,10 +174,11 @@ func (o *outcomes) correct(where place, marker kafkaproto.Batch, after kafkaprot
 		return err
 	}
 	epoch := int16(marker.ProducerEpoch())
-	if slices.ContainsFunc(o.decided[int64(marker.ProducerID())], func(d outcome) bool {
-		return d.commit && d.epoch == epoch && d.places[where] && (d.raises || d.follows(after))
-	}) {
-		return nil
+	all := o.decided[int64(marker.ProducerID())]
+	for i, d := range slices.Backward(all) {
+		if d.commit && d.epoch == epoch && (d.raises || after.precede(all, i, where)) && d.places[where] {
+			return nil
+		}
 	}
 	abort := kafkaproto.ControlBatch(kafkaproto.ControlAbort, marker.ProducerID(), marker.ProducerEpoch(), coordinator, marker.MaxTimestamp())
 	abort.SetBaseOffset(marker.BaseOffset())
@@ -177,21 +187,21 @@ func (o *outcomes) correct(where place, marker kafkaproto.Batch, after kafkaprot
 	return nil
 }
 
-// decision returns the decision about a transaction that is open in a partition, or nil. epoch is that of its records, and after is the time
-// of the producer's last marker there.
-func (o *outcomes) decision(where place, producer kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch, after kafkaproto.Timestamp) *outcome {
+// decision returns the decision about a transaction that is open in a partition, or nil. epoch is that of its records, and after has the
+// producer's markers there.
+func (o *outcomes) decision(where place, producer kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch, after markerTimes) *outcome {
 	all := o.decided[int64(producer)]
 	for i, d := range all {
-		if d.places[where] && (d.raises && d.epoch == int16(epoch)+1 || !d.raises && d.epoch == int16(epoch) && d.follows(after)) {
+		if d.places[where] && ((d.raises && d.epoch == int16(epoch)+1) || (!d.raises && d.epoch == int16(epoch) && after.precede(all, i, where))) {
 			return &all[i]
 		}
 	}
 	return nil
 }
 
-// marker returns the marker that a partition lacks for a transaction that is open there, nil if its coordinator will send one. after is the time of the
-// producer's last marker there.
-func (o *outcomes) marker(where place, p log.ProducerState, after kafkaproto.Timestamp) kafkaproto.Batch {
+// marker returns the marker that a partition lacks for a transaction that is open there, nil if its coordinator will send one. after has the
+// producer's markers there.
+func (o *outcomes) marker(where place, p log.ProducerState, after markerTimes) kafkaproto.Batch {
 	id, epoch := int64(p.ID), int16(p.Epoch)
 	now := o.latest[o.ids[id]]
 	current := now != nil && now.ProducerID == id

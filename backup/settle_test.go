@@ -67,7 +67,7 @@ func TestOpenTransactionsGetTheMarkerThatTheirCoordinatorHasDecided(t *testing.T
 			}
 		}
 		got := "none"
-		if m := o.marker(place{"t", 0}, log.ProducerState{ID: 7, Epoch: kafkaproto.ProducerEpoch(c.epoch), TxnStart: 5, CoordinatorEpoch: 2}, 0); m != nil {
+		if m := o.marker(place{"t", 0}, log.ProducerState{ID: 7, Epoch: kafkaproto.ProducerEpoch(c.epoch), TxnStart: 5, CoordinatorEpoch: 2}, nil); m != nil {
 			kind, _, err := m.ControlType()
 			if err != nil {
 				t.Fatal(err)
@@ -111,7 +111,7 @@ func TestMarkersThatNobodyHasDecidedAreTakenBack(t *testing.T) {
 		b := kafkaproto.ControlBatch(kafkaproto.ControlCommit, c.pid, c.epoch, 3, c.at)
 		b.SetBaseOffset(11)
 		b.SetPartitionLeaderEpoch(4)
-		if err := o.correct(place{"t", c.partition}, b, c.after); err != nil {
+		if err := o.correct(place{"t", c.partition}, b, markerTimes{c.after}); err != nil {
 			t.Fatal(err)
 		}
 		kind, coordinator, err := b.ControlType()
@@ -194,7 +194,7 @@ func TestDecisionFromAClockThatWasAheadDoesNotCommitOpenTransaction(t *testing.T
 			t.Fatal(err)
 		}
 	}
-	if d := o.decision(place{"t", 0}, 7, 3, corrected+1); d != nil {
+	if d := o.decision(place{"t", 0}, 7, 3, markerTimes{corrected + 1}); d != nil {
 		t.Errorf("the open transaction has the decision %+v", d)
 	}
 }
@@ -209,7 +209,7 @@ func TestEarlierDecisionDoesNotCommitOpenTransaction(t *testing.T) {
 	}
 	l := &restoredLog{history: &history{topic: "t", begin: 5}}
 	for upTo, wantMarker := range map[kafkaproto.Timestamp]bool{restoredAt: false, restoredAt - 10_000: true} {
-		if m := o.marker(l.place(), log.ProducerState{ID: 7, Epoch: 3, TxnStart: 5}, l.lastMarker(o, 7, upTo)); (m != nil) != wantMarker {
+		if m := o.marker(l.place(), log.ProducerState{ID: 7, Epoch: 3, TxnStart: 5}, l.lastMarkers(o, 7, upTo)); (m != nil) != wantMarker {
 			t.Errorf("a log that ends at time %d gets a marker: %v", upTo, m != nil)
 		}
 	}

@@ -66,7 +66,7 @@ func PlanTopics(ctx context.Context, topics ...*Topic) error {
 		t.At = pl.At
 		t.Gaps = slices.DeleteFunc(slices.Clone(pl.gaps), func(gap string) bool {
 			return slices.ContainsFunc(topics, func(other *Topic) bool {
-				return other.found.ID != t.found.ID && strings.Contains(gap, other.found.ID.String()) // see history.name
+				return other.found.ID != t.found.ID && strings.Contains(gap, other.found.ID.String()) // see logName
 			})
 		})
 		if _, ok := pl.image.TopicByID(t.found.ID); !ok {
@@ -77,7 +77,7 @@ func PlanTopics(ctx context.Context, topics ...*Topic) error {
 		}
 	}
 	if len(rejected) > 0 {
-		return gapsError(slices.Compact(slices.Sorted(slices.Values(rejected))))
+		return topics[0].c.rejectGaps(ctx, pl, slices.Compact(slices.Sorted(slices.Values(rejected))))
 	}
 	for _, t := range topics {
 		t.plan = pl

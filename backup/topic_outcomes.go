@@ -14,11 +14,11 @@ import (
 // planWithOutcomes plans some topics together with __transaction_state. If only that topic is incomplete, and none of their transactions
 // depends on it, it is left out: it must neither fail their restore nor move it to an earlier point.
 func (c *Catalog) planWithOutcomes(ctx context.Context, p Point, wants func(*controller.Topic) bool) (*plan, error) {
-	all, err := c.settled(ctx, p, func(t *controller.Topic) bool { return wants(t) || t.Name == kafkaproto.TransactionsTopic })
+	all, err := c.planRestore(ctx, p, func(t *controller.Topic) bool { return wants(t) || t.Name == kafkaproto.TransactionsTopic })
 	if err != nil || len(all.gaps) == 0 && all.At.Equal(p.At) {
 		return all, err
 	}
-	alone, err := c.settled(ctx, p, wants)
+	alone, err := c.planRestore(ctx, p, wants)
 	if err != nil || alone.At.Equal(all.At) && slices.Equal(alone.gaps, all.gaps) {
 		return all, err
 	}

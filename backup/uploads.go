@@ -95,7 +95,7 @@ func (r *round) startUpload(name string, data object) error {
 func (r *round) putUntilStored(ctx context.Context, name string, data object) error {
 	for {
 		err := r.w.put(ctx, name, data)
-		if err == nil || errors.Is(err, errNameTaken) || !env.Sleep(ctx, r.w.o.Env.Clock, r.w.o.Interval) {
+		if err == nil || errors.Is(err, errNameTaken) || !env.Sleep(ctx, r.w.o.Env.Clock, r.w.o.Interval/10) {
 			return err
 		}
 		r.w.failed(err)

@@ -53,7 +53,8 @@ type verification struct {
 
 	mu     sync.Mutex
 	found  Verified
-	oldest Point // that is retained; zero if there is none
+	oldest Point                         // that is retained; zero if there is none
+	unheld map[kafkaproto.Timestamp]bool // the rounds without roundSummary.held
 	// unrestorable says why the timeline has no restore point, unless the cause is missing or corrupt data.
 	unrestorable []string
 	// noKey and wrongKey are set if an object could not be decrypted. The second can also be corruption.
@@ -148,7 +149,7 @@ func (c *Catalog) Verify(ctx context.Context, deep bool, read func(bytes int64))
 }
 
 func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64)) *verification {
-	v := &verification{c: c, ctx: objstore.Bulk(ctx), deep: deep, read: read}
+	v := &verification{c: c, ctx: objstore.Bulk(ctx), deep: deep, read: read, unheld: map[kafkaproto.Timestamp]bool{}}
 	if err := v.plans(); errors.Is(err, ErrNoBackup) {
 		v.unrestorable = []string{err.Error()}
 	} else if err != nil && !v.lacksKey(err) {
@@ -178,6 +179,10 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 		if _, err := c.image(ctx, at); err != nil && !v.lacksKey(err) {
 			v.problem("%v", err)
 		}
+	}
+	err := v.checkUnheldPoints()
+	if err != nil {
+		v.problem("%v", err)
 	}
 	slices.SortFunc(v.found.Problems, cmp.Compare)
 	v.found.Problems = slices.Compact(v.found.Problems)
@@ -239,6 +244,9 @@ func (v *verification) chunk(id chunkID) error {
 	v.read(id.size)
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if n := len(pieces); id.last && (n == 0 || pieces[n-1].kind() != kindSummary || !pieces[n-1].Whole) {
+		v.unheld[id.at] = true
+	}
 	v.found.Chunks, v.found.Bytes = v.found.Chunks+1, v.found.Bytes+id.size
 	return nil
 }
@@ -288,7 +296,7 @@ func (v *verification) plans() error {
 		return err
 	}
 	v.oldest = points[0]
-	last, err := c.settled(v.ctx, newest, allTopics)
+	last, err := c.planRestore(v.ctx, newest, allTopics)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
@@ -75,6 +76,8 @@ type Writer struct {
 	floor kafkaproto.Timestamp // the next round needs a higher number
 	first kafkaproto.Timestamp // see sweepStart
 
+	behindSince time.Time // when the first round was due that is not in the store; zero if the last one is
+
 	audits       auditor
 	progress     progress
 	failedChunks int        // the most chunks that a round has stored and then failed, since the last complete one
@@ -115,10 +118,11 @@ func (w *Writer) Run(ctx context.Context) {
 	sweeps.Go(func() { w.runSweeps(ctx) })
 	defer sweeps.Wait()
 	defer w.audits.wait()
-	var took time.Duration
+	// A single long round, or one that fails, has probably waited for the store, and says nothing about the next one.
+	var lastStored, usual time.Duration
 	for {
 		now := w.o.Env.Clock.Now()
-		next := w.next(now, took)
+		next := w.next(now, usual)
 		wait := next.Sub(now.Round(0))
 		w.progress.roundDelay.Store(int64(wait))
 		if !env.Sleep(ctx, w.o.Env.Clock, wait) {
@@ -126,10 +130,19 @@ func (w *Writer) Run(ctx context.Context) {
 		}
 		due := now.Add(wait) // next with a monotonic reading
 		w.progress.began.Store(&due)
+		if w.behindSince.IsZero() {
+			w.behindSince = due
+		}
 		if err := w.round(ctx, due); err != nil && ctx.Err() == nil {
 			w.failed(err)
 		}
-		took = w.o.Env.Clock.Now().Sub(due)
+		took := w.o.Env.Clock.Now().Sub(due)
+		stored := time.Duration(0)
+		if w.behindSince.IsZero() {
+			stored = took
+		}
+		usual = min(stored, lastStored)
+		lastStored = stored
 		w.progress.lastTook.Store(int64(took))
 		w.progress.began.Store(nil)
 	}
@@ -138,7 +151,7 @@ func (w *Writer) Run(ctx context.Context) {
 // maxStep is how many intervals lie between two rounds at most that a node tries to keep up with.
 const maxStep = 16
 
-// next returns when the next round begins. A node whose last one took longer than an interval leaves some out, to be in time for those at which all nodes
+// next returns when the next round begins. A node whose rounds take longer than an interval leaves some out, to be in time for those at which all nodes
 // meet: a cluster can only be restored to a moment for which each has a round.
 func (w *Writer) next(now time.Time, took time.Duration) time.Time {
 	step := w.o.Interval
@@ -167,6 +180,19 @@ type led struct {
 	steps clockSteps // of the round
 }
 
+// ledLogs returns the logs that this node leads, and releases the others.
+func ledLogs(hold *partition.BackupHold) (all []led) {
+	for _, p := range hold.Partitions() {
+		s, err := p.Span()
+		if err != nil {
+			hold.Release(p, 0)
+			continue
+		}
+		all = append(all, led{p: p, Span: s})
+	}
+	return all
+}
+
 // round puts what is new since the last one.
 func (w *Writer) round(ctx context.Context, due time.Time) error {
 	w.label = kafkaproto.Timestamp(due.UnixMilli())
@@ -176,12 +202,11 @@ func (w *Writer) round(ctx context.Context, due time.Time) error {
 	}
 	image := w.o.Image()
 	var all []led
+	var hold *partition.BackupHold
 	if w.o.Partitions != nil {
-		for _, p := range w.o.Partitions.Partitions() {
-			if s, err := p.Span(); err == nil {
-				all = append(all, led{p: p, Span: s})
-			}
-		}
+		hold = w.o.Partitions.HoldForBackup(due, w.behindSince.Add(health.MaxBackupDelay))
+		defer hold.End()
+		all = ledLogs(hold)
 	}
 	w.root = timeline.Root(image.ClusterID(), image.Timeline().ID)
 	if err := w.checkLast(ctx); err != nil {
@@ -198,7 +223,7 @@ func (w *Writer) round(ctx context.Context, due time.Time) error {
 	if err := w.findPositions(ctx, all, at); err != nil {
 		return err
 	}
-	r := round{w: w, ctx: ctx, at: at, due: due, positions: make(map[kafkaproto.TopicPartition]position, len(all))}
+	r := round{w: w, ctx: ctx, at: at, due: due, hold: hold, positions: make(map[kafkaproto.TopicPartition]position, len(all))}
 	defer r.end()
 	for w.id == 0 {
 		w.id = w.o.Env.Rand.Uint64()
@@ -224,6 +249,7 @@ func (w *Writer) round(ctx context.Context, due time.Time) error {
 	}
 	w.at = r.positions
 	w.last = at
+	w.behindSince = time.Time{}
 	w.lastHash = r.hash
 	w.lastBytes = r.bytes
 	w.written = r.names

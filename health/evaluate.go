@@ -253,11 +253,15 @@ func (fs *findings) checkLag(n *NodeStatus) {
 	}
 	if b := n.Backup; b != nil {
 		age := (time.Duration(b.AgeMs) * time.Millisecond).Round(time.Second)
+		const holdEnded = "compaction, retention and DeleteRecords no longer wait for it"
+		overdue := b.AgeMs-b.IntervalMs > MaxBackupDelay.Milliseconds()
 		switch {
+		case b.Error != "" && overdue:
+			fs.add(backupLate, n.object(), "no complete backup for %s: %s; %s", age, b.Error, holdEnded)
 		case b.Error != "":
-			fs.add(backupLate, n.object(), "no complete backup for %s: %s", age, b.Error)
-		case b.AgeMs-b.IntervalMs > MaxBackupDelay.Milliseconds():
-			fs.add(backupLate, n.object(), "no complete backup for %s", age)
+			fs.add(backupLate, n.object(), "no complete backup for %s: %s; compaction and retention wait for it for up to %s", age, b.Error, MaxBackupDelay)
+		case overdue:
+			fs.add(backupLate, n.object(), "no complete backup for %s; %s", age, holdEnded)
 		case b.LateRoundMs > 0:
 			fs.add(backupLate, n.object(), "the last round ended late, after %s", (time.Duration(b.LateRoundMs) * time.Millisecond).Round(time.Second))
 		}

@@ -71,6 +71,7 @@ func TestBackupOvertakenByCompaction(t *testing.T) {
 			aborted, err := l.Aborted(0, l.Ends().Written)
 			return err == nil && len(aborted) == 0
 		})
+		time.Sleep(2 * time.Minute) // without backup.enable, a round right after the compaction has a gap
 		round()
 
 		catalog, err := backup.Open(ctx, store, n.quorum.Image().ClusterID(), nil)

@@ -403,8 +403,10 @@ func TestLongRoundSurvivesRetentionAndOutage(t *testing.T) {
 	b.useMemory().SetFaults(func(call, name string) (f objstore.Fault) {
 		if call == "put" && strings.Contains(name, "/data/") {
 			switch puts++; puts {
-			case 1:
-				b.deleteRecords("t", 20)
+			case 1: // as retention does on a full disk
+				p := leader(b, b.node, "t", 0)
+				l, _ := p.Dir().Engine.Log(p.ID())
+				b.check(l.AdvanceStart(20))
 			case 2:
 				f.Status = 503
 			}
