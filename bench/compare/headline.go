@@ -164,7 +164,6 @@ func (s settings) headline(ctx context.Context, h headlinePlan, p plan) (err err
 	if err != nil {
 		return err
 	}
-	touchFreeMemory(int64(h.racks) * 3 * h.streamBytes)
 	for _, name := range systems {
 		y := &system{name: name, racks: racks, kafkaProperties: h.kafka}
 		y.settings, _ = s.forSide(name)
@@ -270,6 +269,7 @@ func (u *headlineRun) prepare(ctx context.Context, l headlineLoad, y *system) (e
 	ctx, cancel := context.WithTimeout(ctx, startTimeout+u.maxWarmUp+roundGrace)
 	defer cancel()
 	u.logf("starting %s", y.name)
+	y.releasePages = keepPagesPresent(int64(len(y.racks)) * 2 * u.streamBytes) // the page cache of the longest round
 	err = y.start(ctx)
 	if err != nil {
 		return err

@@ -44,6 +44,7 @@ type system struct {
 	volume          disk.Volume // zero unless the disks are simulated
 	node            *running    // the first one; nil until a load needs it, and after a failure
 	topic           roundTopic
+	releasePages    func() // of keepPagesPresent; nil while the system is stopped
 }
 
 // roundTopic is the only topic of a system. It has the default configuration, so it keeps all records.
@@ -220,7 +221,11 @@ func (y *system) stop(failed bool) (err error) {
 	if y.node != nil {
 		err = y.node.stop(failed)
 	}
+	if y.releasePages != nil {
+		y.releasePages()
+	}
 	y.node = nil
+	y.releasePages = nil
 	y.topic = roundTopic{}
 	return err
 }

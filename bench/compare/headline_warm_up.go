@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -79,22 +78,4 @@ func compilerThreadTime(stat string) time.Duration {
 	var user, system int64
 	_, _ = fmt.Sscan(fields[userField]+" "+fields[systemField], &user, &system)
 	return time.Duration(user+system) * tick
-}
-
-// touchFreeMemory writes to up to the given bytes of free memory, and frees them again. A hypervisor may provide a page only at its first
-// use, which would make the page cache of the first system several times as expensive as that of the others.
-func touchFreeMemory(bytes int64) {
-	text, _ := os.ReadFile("/proc/meminfo") // without it nothing is touched
-	_, rest, _ := strings.Cut(string(text), "MemFree:")
-	var freeKB int64
-	_, _ = fmt.Sscan(rest, &freeKB)
-	const margin = 1 << 30
-	memory, err := syscall.Mmap(-1, 0, int(min(bytes, freeKB<<10-margin)), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_PRIVATE|syscall.MAP_ANON)
-	if err != nil {
-		return // too little is free
-	}
-	for i := 0; i < len(memory); i += os.Getpagesize() {
-		memory[i] = 1
-	}
-	_ = syscall.Munmap(memory)
 }

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package main
+
+func keepPagesPresent(int64) (release func()) { return func() {} }
