@@ -102,6 +102,12 @@ var (
 		"Start or repair the target broker, or choose other replicas with `streambus partition move`", "ReassignmentStalled"}
 	diskFilling = &Check{"disk_filling", Warning, "Disks are almost full",
 		"Add space, move replicas with `streambus cluster balance`, or lower retention, which deletes older records", "DiskAlmostFull"}
+	filesCorrupt = &Check{"files_corrupt", Warning, "Data files are corrupt, and an index rebuild could stop at them",
+		"Check the disk. The node replaces each file with a copy of its records, which needs free space. If the finding stays, the node's log names " +
+			"a read error, or a partition that it cannot copy: move that replica to another broker, or delete the records with `streambus topic delete-records`", "FilesCorrupt"}
+	filesSetAside = &Check{"files_set_aside", Warning, "A node could not use some data files when it started, and has kept them",
+		"Check whether records are missing with `streambus cluster verify`, and restore any from a backup. " +
+			"Then delete `set-aside` in the log directory; no restart is needed", "FilesSetAside"}
 	compactionBacklog = &Check{"compaction_backlog", Warning, "Compaction is not keeping up",
 		"Add space, or raise `log.cleaner.io.max.bytes.per.second` and `log.cleaner.threads`. Check the node's log for errors", "CompactionBacklog"}
 	transactionHanging = &Check{"transaction_hanging", Warning, "Hanging transactions block read_committed consumers",
@@ -189,6 +195,7 @@ var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, recordsCorrupt,
 	indexCorrupt, tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
+	filesCorrupt, filesSetAside,
 	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkGoingBack, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled, jobBehind,

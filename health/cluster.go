@@ -162,6 +162,10 @@ type NodeStatus struct {
 	UnknownGroupUsers   []string           `json:"unknownGroupUsers,omitempty"` // principals that were denied only for their unknown groups
 	Diskless            Diskless           `json:"diskless,omitzero"`
 	LimitUsage          map[string]float64 `json:"limitUsage,omitempty"` // fractions, by limit
+
+	CorruptFiles  map[string][]string `json:"corruptFiles,omitempty"`  // by log directory
+	SetAsideFiles map[string][]string `json:"setAsideFiles,omitempty"` // by log directory
+
 	// MarshalJSON adds the fields of SchemaRegistry and ObjectStores.
 	SchemaRegistry SchemaRegistry `json:"-"`
 	ObjectStores   ObjectStores   `json:"-"`

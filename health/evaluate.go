@@ -192,6 +192,12 @@ func (fs *findings) checkDisks(n *NodeStatus) {
 		if slices.Contains(n.CorruptIndexes, d.Path) {
 			fs.add(indexCorrupt, dir, "it covers %d MB of records", d.LogBytes/1e6)
 		}
+		if files := n.CorruptFiles[d.Path]; len(files) > 0 {
+			fs.add(filesCorrupt, dir, "%s", nameFiles(files))
+		}
+		if files := n.SetAsideFiles[d.Path]; len(files) > 0 {
+			fs.add(filesSetAside, dir, "%s", nameFiles(files))
+		}
 		if slices.Contains(n.LateScrubs, d.Path) {
 			fs.add(scrubLate, dir, "%d MB to read", d.LogBytes/1e6)
 		}

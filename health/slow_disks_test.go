@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -57,6 +58,17 @@ func TestLateScrubIsReported(t *testing.T) {
 	c.Nodes[0].LateScrubs = []string{"/data"}
 	if r := Evaluate(c, Options{}); !r.Healthy || checksOf(r.Findings) != "scrub_late" {
 		t.Errorf("%s with %q", r.Status, checksOf(r.Findings))
+	}
+}
+
+func TestCorruptAndSetAsideFilesAreReported(t *testing.T) {
+	c := healthyCluster()
+	c.Nodes[0].Disks = []Disk{{Path: "/data", State: DiskOK}}
+	c.Nodes[0].CorruptFiles = map[string][]string{"/data": {"1.wal", "2.wal", "3.sorted", "4.sorted", "5.wal"}}
+	c.Nodes[0].SetAsideFiles = map[string][]string{"/data": {"6.sorted"}}
+	r := Evaluate(c, Options{})
+	if r.Healthy || checksOf(r.Findings) != "files_corrupt files_set_aside" || !strings.Contains(fmt.Sprint(r.Findings), "3.sorted and 2 more") {
+		t.Errorf("%s with %+v", r.Status, r.Findings)
 	}
 }
 

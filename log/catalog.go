@@ -29,6 +29,7 @@ type catalog struct {
 	expiring  fileQueue // likewise, but deferred; ranked by sortAt
 	small     fileQueue // settled, and worth copying only together with others
 	scattered fileQueue // see survey.go
+	corrupt   fileQueue // see corrupt_files.go
 	postponed fileQueue // ranked by retryAt
 	// A file with enough dead bytes is in one of these. It counts as expired if all its removed records have merely expired.
 	eraseDeleted deadQueue // in order
@@ -239,6 +240,9 @@ func (c *catalog) account(id uint32, sign int64) {
 		c.waitingDead += sign * dead
 	}
 	c.present.change(sign, 0, id)
+	if f.corrupt {
+		c.corrupt.change(sign, 0, id)
+	}
 	if f.live == 0 {
 		c.empty.change(sign, 0, id)
 		return

@@ -155,7 +155,15 @@ func (j *job) verified(f *windowFrame, h *format.FrameHeader) (payload []byte, e
 	}
 	defer j.e.files.release(source)
 	*h, payload, err = source.frame(&f.entry)
-	return payload, err
+	if !errors.Is(err, ErrCorrupt) {
+		return payload, err
+	}
+	var proven bool
+	*h, payload, proven = source.provenPayload(&f.entry)
+	if !proven {
+		return nil, err
+	}
+	return payload, nil
 }
 
 // sourceOf returns the source that an entry belongs to, nil if the entry is not part of the plan.

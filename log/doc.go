@@ -6,7 +6,7 @@
 //   - The state of each partition's log: producers, leader epochs and aborted transactions.
 //
 // Batches are never decompressed or re-encoded when they are written or read. The index is derived from the files
-// alone, so it can be rebuilt if it is lost.
+// alone, and is rebuilt if it is lost or disagrees with them.
 //
 // The package does not know which broker leads a partition or what is committed, opens no socket and reads no
 // configuration. Package partition calls it, and package node maps the configuration to Options.
@@ -37,6 +37,8 @@
 //	checkpoint      A control record with the whole state of one log, written before older files are unlinked.
 //	roster          A control record that lists all existing logs, for the same purpose.
 //	incarnation     Distinguishes a log from a deleted one with the same ID.
+//	corrupt file    A file with corruption in any part. Its live records are copied, so that it can be unlinked (corrupt_files.go).
+//	set aside       To move a file out of the WAL, because it is unusable but not provably dead (replay_obsolete.go).
 //	hole            Of a log: offsets whose records were lost to corruption. A gap is offsets without records, as after compaction.
 //
 // # The end of a log
@@ -77,8 +79,8 @@
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
 //	Rewriting       picker, rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file and its commit)
 //	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
-//	Startup         recover, replay*, incarnations, index_rebuild, doubt
-//	Corruption      check, read_errors, index_repair, scrub, holes, verify*, dump
+//	Startup         recover, replay*, incarnations, index_agreement, index_rebuild, doubt
+//	Corruption      check, read_errors, index_repair, scrub*, corrupt_files, holes, verify*, dump
 //	Tiered storage  tiered*, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //

@@ -90,8 +90,8 @@ func DumpWAL(fs env.FS, path string, from int64, limit int) (*WALDump, error) {
 	}
 	defer s.close()
 	d := &WALDump{File: path, Size: s.size, Created: s.header.Created, Directory: hex.EncodeToString(directory[:]), Frames: []WALFrame{}}
-	if s.firstErr != nil {
-		d.Header = s.firstErr.Error()
+	if err := s.startErr(); err != nil {
+		d.Header = err.Error()
 	}
 	return d, d.read(s, max(format.AlignUp(from), format.FileHeaderLen), limit)
 }

@@ -56,17 +56,19 @@ type Engine struct {
 	highWatermarks  highWatermarkQueue
 	indexCorruption indexCorruption
 	tables          indexTables
+	failedChecks    failedChecks
 
-	failure    atomic.Pointer[error]
-	failedNow  chan struct{} // closed when the engine has failed
-	closed     atomic.Bool
-	recovery   Recovery
-	emptyIndex bool     // recovery started with an index that has no sealed file, or resumes such a recovery
-	resumed    *groupID // in that second case, the last group that the index has
-	counts     counters
-	meters     meters
-	tuned      tuning
-	wg         sync.WaitGroup
+	failure     atomic.Pointer[error]
+	failedNow   chan struct{} // closed when the engine has failed
+	closed      atomic.Bool
+	hasSetAside atomic.Bool // see FileFaults
+	recovery    Recovery
+	emptyIndex  bool     // recovery started with an index that has no sealed file, or resumes such a recovery
+	resumed     *groupID // in that second case, the last group that the index has
+	counts      counters
+	meters      meters
+	tuned       tuning
+	wg          sync.WaitGroup
 }
 
 type counters struct {

@@ -72,17 +72,6 @@ func (c *rewriter) disableErasure(reason error) {
 	}
 }
 
-// purge starts the deletion deadline of a file. If it cannot be erased, its live records are then copied.
-func (s *sealer) purge(id uint32) error {
-	return s.runJob(func() error {
-		b := s.newChange()
-		if info := b.info(id); info != nil {
-			b.startDeadline(info)
-		}
-		return b.commit()
-	})
-}
-
 func (s *sealer) setErasure(enabled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -207,6 +207,14 @@ type engineState struct {
 	hasDeltas bool
 }
 
+// durable returns a position below which the index knows the WAL to be durable. It names the newest file only after a sync of its first frame.
+func (s *engineState) durable() position {
+	if s.newest == 0 {
+		return 0
+	}
+	return format.At(s.newest, format.FileHeaderLen+format.FrameHeaderLen)
+}
+
 func (s *engineState) encode() []byte {
 	b := binary.AppendUvarint(nil, s.version)
 	b = append(b, s.directory[:]...)

@@ -27,6 +27,7 @@ type fileStats struct {
 	unerasedAt    uint32 // when the first of those expired since the last erasure; 0: none has
 	erasure       erasureStats
 	sort          sortState
+	corrupt       bool // see corrupt_files.go
 
 	// The remaining fields are not stored.
 	scattered bool  // see survey.go
@@ -47,7 +48,7 @@ func (s *fileStats) encode() []byte {
 	b := binary.AppendUvarint(nil, uint64(s.frames))
 	b = binary.AppendUvarint(b, uint64(s.payload))
 	b = binary.AppendUvarint(b, uint64(s.deletedAt))
-	if !s.onlyExpired() && s.erasure.live == 0 && s.sort == (sortState{}) {
+	if !s.onlyExpired() && s.erasure.live == 0 && s.sort == (sortState{}) && !s.corrupt {
 		return b
 	}
 	b = binary.AppendUvarint(b, uint64(s.expiredTopics))
@@ -55,7 +56,11 @@ func (s *fileStats) encode() []byte {
 		b = binary.AppendUvarint(b, uint64(v))
 	}
 	b = append(b, flagByte(s.erasure.hasRemnants), flagByte(s.sort.settled), s.sort.level, byte(s.sort.class))
-	return binary.AppendUvarint(b, uint64(s.sort.logs))
+	b = binary.AppendUvarint(b, uint64(s.sort.logs))
+	if s.corrupt {
+		b = append(b, 1)
+	}
+	return b
 }
 
 func flagByte(set bool) byte {
@@ -81,6 +86,7 @@ func (s *fileStats) decode(v []byte) error {
 	if len(r.Rest) > 0 {
 		s.sort = sortState{settled: r.Byte() == 1, level: r.Byte(), class: retentionClass(r.Byte()), logs: int(r.Uint())}
 	}
+	s.corrupt = len(r.Rest) > 0 && r.Byte() == 1
 	if r.Bad {
 		return indexkey.ErrMalformed
 	}

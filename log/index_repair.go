@@ -307,23 +307,25 @@ func (t *indexTables) giveUp(path string, cause error) {
 	t.e.scheduleRebuild(fmt.Errorf("%s: %w", filepath.Base(path), cause))
 }
 
-// scrub checks each table on the disk. It calls pace with the bytes that it has read, and ends if that returns false.
-func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (more bool) {
+// scrub checks each table on the disk. It calls pace with the bytes that it has read, and ends if that returns false. It returns the names of
+// the tables that it could neither check nor repair.
+func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (failed []string, more bool) {
 	tables, err := t.e.index.db.Tables()
 	if err != nil {
-		return false // the engine is closed or has failed
+		return nil, false // the engine is closed or has failed
 	}
 	for _, name := range tables {
 		path := filepath.Join(t.dir, name)
 		size, err := t.scrubTable(path, w)
 		if ignoreMissing(err) != nil {
 			t.e.reportRetriable("check "+path, err)
+			failed = append(failed, name)
 		}
 		if !pace(int64(size)) {
-			return false
+			return nil, false
 		}
 	}
-	return true
+	return failed, true
 }
 
 // scrubTable uses Pebble's checksums to decide whether a table or its parity is wrong.

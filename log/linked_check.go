@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"math/bits"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -282,23 +283,35 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 		}
 		return nil
 	}}}
+	if s.e.linked.state(id) == linkDead {
+		return true, nil
+	}
+	err = s.checkLinked(c, id)
+	s.files++
+	if stopped := errors.Is(err, errStop); stopped || errors.Is(err, errUnlinked) {
+		return !stopped, nil
+	}
+	if isUnreadable(err) {
+		s.watchFailed(filepath.Join(linkedDir, format.FileLinked.Name(id)), func(w *iosched.Worker) error {
+			return s.checkLinked(linkCheck{s.e, readPace{worker: w, after: func(int64) error { return s.e.usable() }}}, id)
+		})
+	}
+	return true, s.reportUnreadable(id, 0, int64(s.e.linked.file(id).length), err)
+}
+
+func (s *scrubber) checkLinked(c linkCheck, id uint32) (err error) {
 	var corrupt []*CorruptionError
 	switch s.e.linked.state(id) {
 	case linkDead:
-		return true, nil
 	case linkChecked:
 		corrupt, err = c.recheck(id, 0, int(s.e.linked.file(id).length))
 	default:
 		corrupt, err = c.firstCheck(id)
 	}
-	s.files++
 	if len(corrupt) > 0 {
 		s.o.Damaged(corrupt[0].Log, corrupt[0].First)
 	}
-	if stopped := errors.Is(err, errStop); stopped || errors.Is(err, errUnlinked) {
-		return !stopped, nil
-	}
-	return true, s.reportUnreadable(id, 0, int64(s.e.linked.file(id).length), err)
+	return err
 }
 
 // checkLinkedAt is Log.CheckAt within one linked file. It also returns how many bytes count as checked.

@@ -321,8 +321,12 @@ func (p *picker) expiredExcess() int64 {
 	return c.copyExpired.dead - c.live*maxExpiredPercent/100 - p.fileBytes
 }
 
-// purge takes the files whose deletion deadline is nearest, as far as they need the same job.
-func (p *picker) purge() (s step) {
+// purge takes a corrupt file, or else the files whose deletion deadline is nearest, as far as they need the same job.
+func (p *picker) purge() step {
+	s := p.replaceCorrupt()
+	if len(s.files) > 0 {
+		return s
+	}
 	c := p.catalog
 	var erasable []*fileInfo
 	for f := range c.files(c.deleted[:c.deleted.countUpTo(p.purgeBefore)]) {

@@ -47,10 +47,18 @@ func (e *Engine) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted, table: table}
+	loss := newAcceptedLoss(e)
+	state, err = e.checkIndex(state, ids, sorted, loss)
+	if err != nil {
+		return err
+	}
+	r := &replay{
+		e: e, state: state, sortedIDs: sorted, table: table, loss: loss,
+		unlinking: map[uint32]bool{}, unusable: map[uint32]bool{}, corruptFrames: map[tp][]hole{},
+	}
 	r.progress = replayProgress{reported: began, interrupted: ctx.Err}
-	r.loss.init(e)
 	e.seal.sealed, e.seal.storedNewest = state.sealed, state.newest
+	r.durable = state.durable()
 	r.lastSequence, r.maxSequence = state.sequence, state.sequence
 	if err := r.run(ids); err != nil {
 		return err
@@ -80,6 +88,7 @@ func (e *Engine) recover(ctx context.Context) error {
 	if erased {
 		e.EnableErasure()
 	}
+	e.refreshSetAside()
 	e.recovery.Logs = len(e.logs)
 	e.recovery.Took = e.env.Clock.Now().Sub(began)
 	if e.opts.Events.Recovered != nil {
@@ -138,11 +147,37 @@ func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
 	if !errors.Is(err, errIndexLost) {
 		return state, err
 	}
+	return e.replaceIndex(err, ids, sorted)
+}
+
+// checkIndex replaces an index that disagrees with the files (index_agreement.go). A resumed rebuild has its own check.
+func (e *Engine) checkIndex(state engineState, ids, sorted []uint32, loss *acceptedLoss) (engineState, error) {
+	if e.resumed != nil {
+		return state, nil
+	}
+	c := indexComparison{
+		fs: e.fs, dir: e.files.dir, directory: e.opts.Directory.ID(), wal: ids, sorted: sorted, state: state, infos: e.seal.catalog.infos,
+		skippedFrames: e.opts.Directory.LostRecords(),
+	}
+	d, err := c.run()
+	if err != nil || d.reason == nil {
+		return state, err
+	}
+	if d.lost != nil {
+		if err := loss.acceptLostEnd(d.lost); err != nil {
+			return state, fmt.Errorf("%w (or the index is not that of these files: then remove %s)", err, filepath.Join(e.dir, indexDir))
+		}
+	}
+	return e.replaceIndex(d.reason, ids, sorted)
+}
+
+// replaceIndex opens an empty index in place of the current one.
+func (e *Engine) replaceIndex(reason error, ids, sorted []uint32) (engineState, error) {
 	if e.index != nil {
 		_ = e.index.close()
 		e.index = nil
 	}
-	if err := e.rebuildIndex(err); err != nil {
+	if err := e.rebuildIndex(reason); err != nil {
 		return engineState{}, err
 	}
 	return e.tryIndex(ids, sorted)
@@ -196,14 +231,14 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 	if err := state.decode(v); err != nil {
 		return state, err
 	}
+	if state.directory != e.opts.Directory.ID() && state.version <= importedIndexVersion {
+		return state, errOtherDirectory
+	}
 	if state.version > e.opts.Directory.indexVersion() {
 		return state, fmt.Errorf("%w: index version %d", ErrNewerFormat, state.version)
 	}
 	if state.version < e.opts.Directory.indexVersion() {
 		return state, fmt.Errorf("%w: it has the older version %d", errIndexLost, state.version)
-	}
-	if state.directory != e.opts.Directory.ID() {
-		return state, errOtherDirectory
 	}
 	if state.sealed == 0 && e.opts.Directory.Imported() && e.resumed == nil {
 		return state, errors.New("the index build was interrupted") // replay.insertTable needs an empty one
@@ -311,6 +346,10 @@ func (e *Engine) loadHoles() error {
 // That commits the outcome of the recovery. Only then does it remove the obsolete files.
 func (r *replay) startNewFile(ids []uint32) error {
 	e, w := r.e, &r.e.write
+	dead, err := r.sortOutFiles(ids)
+	if err != nil {
+		return err
+	}
 	w.stopped = make(chan struct{})
 	last := max(r.state.sealed, r.highestListed, uint32(len(e.linked.files)))
 	for _, all := range [][]uint32{ids, r.sortedIDs} {
@@ -339,10 +378,15 @@ func (r *replay) startNewFile(ids []uint32) error {
 	if err := r.storeNewestFile(f.id); err != nil {
 		return err
 	}
-	return r.removeObsoleteFiles(ids)
+	for _, path := range dead {
+		if err := e.fs.Remove(path); err != nil {
+			return err
+		}
+	}
+	return r.deleteUncreated()
 }
 
-// storeNewestFile stores the number of the new file in the index. This must be durable before removeObsoleteFiles
+// storeNewestFile stores the number of the new file in the index. This must be durable before startNewFile
 // removes the file that the index has named so far, or the next startup would report that one as missing. The state is
 // read again because the replay may have sealed files.
 func (r *replay) storeNewestFile(id uint32) error {
@@ -351,23 +395,6 @@ func (r *replay) storeNewestFile(id uint32) error {
 		return err
 	}
 	return r.e.seal.storeNewestFile(state, id)
-}
-
-// removeObsoleteFiles unlinks the files that the replay did not register: those after the end of the WAL, and those
-// that were about to be unlinked.
-func (r *replay) removeObsoleteFiles(ids []uint32) error {
-	known := r.e.files.ids()
-	for kind, existing := range [...][]uint32{format.FileWAL: ids, format.FileSorted: r.sortedIDs} {
-		for _, id := range existing {
-			if _, ok := slices.BinarySearch(known, id); ok {
-				continue
-			}
-			if err := r.e.fs.Remove(r.e.filePath(format.FileKind(kind), id)); err != nil {
-				return err
-			}
-		}
-	}
-	return r.deleteUncreated()
 }
 
 // deleteUncreated deletes the logs for which the replay found batches, but neither a creation record nor a checkpoint.

@@ -2,7 +2,6 @@ package log
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -17,8 +16,8 @@ import (
 // Replay: recovering the logs from unsealed WAL files at startup
 //
 // The index covers everything up to the last sealed WAL file. Replay reads the later WAL files and applies their frames
-// in the order in which they were written, with the same functions as the writer (publish.go). If the index was lost,
-// no file counts as sealed, and the replay of all files rebuilds it. The steps, in run:
+// in the order in which they were written, with the same functions as the writer (publish.go). If the index was lost, or
+// disagrees with the files (index_agreement.go), no file counts as sealed, and the replay of all files rebuilds it. The steps, in run:
 //
 //  1. open makes the files durable and selects those that belong to the WAL: the newest file with an intact first
 //     frame, and the files that this frame lists. They are called the chain.
@@ -31,13 +30,15 @@ import (
 //  4. reportCorruption decides whether the invalid data found on the way is a torn tail or corruption. Corruption fails
 //     the startup, unless Options.AcceptCorruption is set (replay_corruption.go).
 //  5. startNewFile (recover.go) creates a new WAL file. Its first frame records where the WAL ended, so later startups
-//     also ignore everything after that position. Recovery thus needs to overwrite nothing.
+//     also ignore everything after that position. Recovery thus needs to overwrite nothing. It removes the files that the WAL
+//     proves to be dead, and sets aside any others that it cannot use (replay_obsolete.go).
 //
 // Torn tail or corruption
 //
 // Unsynced writes can reach the disk in any order, so a crash may leave intact frames after an invalid one. Their
 // presence alone does not prove corruption. Instead, each frame header carries the position up to which the WAL was
-// durable when the frame was written (format.FrameHeader.Synced). Let D be the largest such position in any intact frame.
+// durable when the frame was written (format.FrameHeader.Synced). Let D be the largest such position in any intact frame,
+// or the start of the newest file that the index names.
 //
 //   - Invalid data at or above D is a torn tail: nothing shows that it was ever synced. The WAL ends there. Intact
 //     frames after it are discarded too, because they may depend on the missing ones.
@@ -77,6 +78,7 @@ type replay struct {
 	invalid          []*CorruptionError
 	stopped          bool             // invalid data was found: later frames are read, but not applied
 	listed           []format.FileEnd // the files that the newest intact file lists
+	newestIntact     uint32           // that file
 	highestListed    uint32           // the largest number in listed
 	missingChecked   uint32           // checkMissingBefore has checked the files below this number
 	unlinking        map[uint32]bool  // files that were about to be unlinked; see isUnlinking
@@ -97,12 +99,15 @@ type replay struct {
 	heldEntries int                                      // in toInsert
 	inserted    groupID                                  // the last group that is in the index or in batch
 	batch       runBatch
-	cleaned     map[tp]extent // for each log, a range with all runs that were compacted by key
+	cleaned     map[tp]extent          // for each log, a range with all runs that were compacted by key
+	derived     map[uint32][]sortedRun // see replay_table.go; it does not change once files are loaded
+	unusable    map[uint32]bool        // valid files that could not be loaded
 
 	// See replay_holes.go.
-	claims map[tp][]extent
+	claims        map[tp][]extent
+	corruptFrames map[tp][]hole
 
-	loss acceptedLoss // see replay_corruption.go
+	loss *acceptedLoss // see replay_corruption.go
 
 	// See replay_linked.go.
 	table        *linkTable // nil unless the directory was imported
@@ -139,7 +144,7 @@ func (r *replay) run(ids []uint32) error {
 	}
 	r.end = format.At(r.state.sealed, r.state.end)
 	unsealed := r.skipSealed()
-	r.loading = prefetch(r.e, r.toLoad, func(f pendingFile) readSortedFile { return readSorted(r.e, f.listed()) })
+	r.loading = prefetch(r.e, r.toLoad, func(f pendingFile) readSortedFile { return r.readSorted(f.listed()) })
 	defer r.loading.close()
 	verified := prefetch(r.e, unsealed, r.verifyFrames)
 	defer verified.close()
@@ -230,7 +235,9 @@ func (r *replay) open(ids []uint32) error {
 			return err
 		}
 	}
-	r.chooseFiles(all)
+	if err := r.chooseFiles(all); err != nil {
+		return err
+	}
 	r.sealEach = len(r.chain) > 4
 	return nil
 }
@@ -264,7 +271,7 @@ func (r *replay) makeDurable(path string) error {
 //
 // Each first frame also names the preceding file. Following those links backwards would not work, because it would end
 // at the first file whose own first frame is corrupt.
-func (r *replay) chooseFiles(all []*scanner) {
+func (r *replay) chooseFiles(all []*scanner) error {
 	r.ends = map[uint32]int64{}
 	var newest *scanner
 	for _, s := range all {
@@ -273,6 +280,7 @@ func (r *replay) chooseFiles(all []*scanner) {
 		}
 	}
 	if newest != nil {
+		r.newestIntact = newest.id
 		for _, f := range r.listed {
 			r.ends[f.ID] = int64(f.End)
 			r.highestListed = max(r.highestListed, f.ID)
@@ -281,14 +289,10 @@ func (r *replay) chooseFiles(all []*scanner) {
 	for _, s := range all {
 		_, named := r.ends[s.id]
 		switch {
-		case len(all) == 1 && s.id == r.state.newest && r.state.sealed > 0 && r.e.opts.AcceptCorruption:
-			// A file with a corrupt first frame is normally unusable, because that frame records where the preceding
-			// file ends. But the index has that end if this is the only unsealed file and the preceding one is sealed.
-			// It also proves that the file belongs to the WAL, by naming it as the newest. So if corruption is
-			// accepted, the later frames can be replayed.
-			r.chain = append(r.chain, s)
 		case newest == nil || s.id > newest.id:
-			r.torn = append(r.torn, s)
+			if err := r.addTorn(s); err != nil {
+				return err
+			}
 		case named || s == newest:
 			r.chain = append(r.chain, s)
 		}
@@ -303,6 +307,19 @@ func (r *replay) chooseFiles(all []*scanner) {
 			r.rebuild = r.rebuild || prev > r.state.sealed && !r.inChain(prev)
 		}
 	}
+	return nil
+}
+
+// addTorn adds a file that has no intact first frame, and is newer than all that have one. If it is known to have been durable, that frame is
+// corrupt. With accepted corruption only the frame is given up, and the file continues the chain.
+func (r *replay) addTorn(s *scanner) error {
+	durable, err := r.shouldSkipIn(s)
+	if durable && len(r.torn) == 0 {
+		r.chain = append(r.chain, s)
+	} else {
+		r.torn = append(r.torn, s)
+	}
+	return err
 }
 
 // validEnd returns where the valid part of a file of the chain ends. Any later bytes were discarded by an earlier
@@ -318,7 +335,7 @@ func (r *replay) validEnd(s *scanner) int64 {
 // index rebuild needs this; otherwise such files are sealed and not in the chain.
 //
 // These files had no live records. But the sorted file that replaced their records may have been unlinked already, so
-// replaying them could restore records that compaction has removed. removeObsoleteFiles unlinks them later.
+// replaying them could restore records that compaction has removed. startNewFile unlinks them later.
 func (r *replay) excludeUnlinking() error {
 	if r.state.sealed > 0 || r.neverSorted() {
 		return nil
@@ -343,7 +360,7 @@ func (r *replay) excludeUnlinking() error {
 // noteUnlink adds the file of an unlink record to a set, and ignores other records.
 func noteUnlink(c *format.Control, into map[uint32]bool) {
 	if c.Kind == format.CtlUnlink {
-		into[binary.BigEndian.Uint32(c.Body)] = true
+		into[c.Unlinked()] = true
 	}
 }
 
@@ -671,7 +688,7 @@ func (r *replay) reportCorruption() error {
 	var corruption []*CorruptionError
 	var errs []error
 	for _, d := range r.invalid {
-		if _, kind, _ := parseFileName(filepath.Base(d.File)); kind == format.FileWAL && r.positionOf(d) >= r.durable {
+		if _, kind, _ := parseFileName(filepath.Base(d.File)); kind == format.FileWAL && positionOf(d) >= r.durable {
 			continue // a torn tail; sorted files have none, because they are durable before the WAL names them
 		}
 		if r.e.opts.Events.Corruption != nil {
@@ -687,7 +704,7 @@ func (r *replay) reportCorruption() error {
 	return errors.Join(errs...)
 }
 
-func (r *replay) positionOf(d *CorruptionError) position {
+func positionOf(d *CorruptionError) position {
 	id, _, _ := parseFileName(filepath.Base(d.File))
 	return format.At(id, d.Position)
 }

@@ -45,11 +45,12 @@ type acceptedLoss struct {
 	withHoles    map[tp]bool        // the logs that received a hole in the current file
 }
 
-func (a *acceptedLoss) init(e *Engine) {
-	*a = acceptedLoss{e: e, onlyReplicas: map[tp]bool{}, lastFrames: map[tp]position{}, withHoles: map[tp]bool{}}
+func newAcceptedLoss(e *Engine) *acceptedLoss {
+	a := &acceptedLoss{e: e, onlyReplicas: map[tp]bool{}, lastFrames: map[tp]position{}, withHoles: map[tp]bool{}}
 	for _, id := range e.opts.OnlyReplicas {
 		a.onlyReplicas[id] = true
 	}
+	return a
 }
 
 // skipUnknown records that frames of any log may be missing at p.
@@ -72,6 +73,18 @@ func (a *acceptedLoss) accept(c *CorruptionError) error {
 		return c
 	}
 	return a.record()
+}
+
+// acceptLostEnd reports that the WAL ends earlier than the index knows, and returns that as an error unless it is accepted.
+func (a *acceptedLoss) acceptLostEnd(c *CorruptionError) error {
+	if report := a.e.opts.Events.Corruption; report != nil {
+		report(c)
+	}
+	if !a.e.opts.AcceptCorruption {
+		return c
+	}
+	a.skipUnknown(positionOf(c))
+	return a.accept(c)
 }
 
 // noteInvalid records invalid data, which reportCorruption later classifies as a torn tail or as corruption.
@@ -149,6 +162,16 @@ func (r *replay) shouldSkip(p position) (bool, error) {
 	return r.durable > p, nil
 }
 
+// shouldSkipIn is shouldSkip for the first frame of a file that is not in the chain yet.
+func (r *replay) shouldSkipIn(s *scanner) (bool, error) {
+	if !r.e.opts.AcceptCorruption {
+		return false, nil
+	}
+	start := format.At(s.id, 0)
+	err := r.scanFrames(s, 0, func() bool { return r.durable <= start })
+	return r.durable > start, err
+}
+
 // scanFrames reads the intact frames after from while more returns true. It applies none of them, but updates D and
 // maxSequence.
 func (r *replay) scanFrames(s *scanner, from int64, more func() bool) (err error) {
@@ -176,11 +199,7 @@ func (r *replay) scanFrames(s *scanner, from int64, more func() bool) (err error
 func (r *replay) scanTornFile(s *scanner) error {
 	r.e.recovery.Files++
 	r.stopped = true
-	cause := s.firstErr
-	if cause == nil {
-		cause = format.ErrFileHeader
-	}
-	c := &CorruptionError{File: s.path, Detail: cause.Error()}
+	c := &CorruptionError{File: s.path, Detail: s.startErr().Error()}
 	r.noteInvalid(c)
 	if err := r.scanFrames(s, 0, func() bool { return true }); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -104,6 +105,38 @@ func (r *replay) noteClaim(x extent) {
 	r.claims[x.log] = append(claims, x)
 }
 
+// noteRun records what an inserted run accounts for. Its corrupt frames become holes only at the end, because they may be dead: a later
+// file may have the same offsets.
+func (r *replay) noteRun(f *sortedFile, run int) {
+	r.noteClaim(f.claim(run))
+	t := &f.table[run]
+	for _, lost := range f.holes {
+		h := lost.hole
+		if lost.log != t.log || h.first < t.first || h.last > t.last {
+			continue
+		}
+		h.kind = format.FileSorted
+		r.corruptFrames[t.log] = append(r.corruptFrames[t.log], h)
+		var rest []extent
+		for _, x := range r.claims[t.log] {
+			rest = append(rest, extent{t.log, x.first, min(x.last, h.first-1)}, extent{t.log, max(x.first, h.last+1), x.last})
+		}
+		if rest != nil {
+			r.claims[t.log] = slices.DeleteFunc(rest, func(x extent) bool { return x.first > x.last })
+		}
+	}
+}
+
+// corruptFrameIn returns a corrupt range of a sorted file that has some of the offsets.
+func (r *replay) corruptFrameIn(x extent) (hole, bool) {
+	for _, h := range r.corruptFrames[x.log] {
+		if h.first <= x.last && h.last >= x.first {
+			return h, true
+		}
+	}
+	return hole{}, false
+}
+
 // truncateClaims drops the claims at or above an offset. They would hide the loss of records that reuse these offsets.
 func (r *replay) truncateClaims(id tp, to offset) {
 	claims := r.claims[id]
@@ -125,11 +158,16 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 	change := r.e.seal.newChange()
 	for _, l := range r.e.all() {
 		i := slices.IndexFunc(corruption, func(c *CorruptionError) bool { return c.Known && c.Log == l.id })
-		at := r.positionOf(corruption[max(i, 0)]) // one corrupt range can span frames of several logs
+		at := positionOf(corruption[max(i, 0)]) // one corrupt range can span frames of several logs
 		l.mu.Lock()
 		lost, err := r.lostOffsets(l)
 		for _, x := range lost {
-			h := hole{first: x.first, last: x.last, file: at.File(), pos: at.Offset()}
+			h, found := r.corruptFrameIn(x)
+			if !found {
+				h = hole{file: at.File(), pos: at.Offset()}
+			}
+			h.first = x.first
+			h.last = x.last
 			l.addHole(h)
 			change.set(indexkey.OfOffset(nil, indexkey.Hole, l.id, h.last), h.encode())
 		}
@@ -150,7 +188,9 @@ func (r *replay) lostOffsets(l *Log) (lost []extent, err error) {
 	wasLinked := false
 	add := func(e *entry) (bool, error) {
 		linked := r.e.linked.has(e.file) // Kafka's cleaner leaves gaps around its segments
-		if last := &known[len(known)-1]; e.base <= last.last+1 || linked || wasLinked {
+		last := &known[len(known)-1]
+		_, corrupt := r.corruptFrameIn(extent{l.id, last.last + 1, e.base - 1})
+		if e.base <= last.last+1 || ((linked || wasLinked) && !corrupt) {
 			last.last = max(last.last, e.last)
 		} else {
 			known = append(known, extent{l.id, e.base, e.last})

@@ -48,10 +48,10 @@ func (r *replay) insertGroup(f *sortedFile, runs []int, before uint32) error {
 			return err
 		}
 		for _, i := range ofLog {
-			if err := r.extendLog(f, &f.table[i], before); err != nil {
+			if err := r.extendLog(&f.table[i], before); err != nil {
 				return err
 			}
-			r.noteClaim(f.claim(i))
+			r.noteRun(f, i)
 			r.batch.entries += 1 + len(f.entries[i])
 		}
 	}

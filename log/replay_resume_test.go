@@ -54,10 +54,10 @@ func TestTrailerEqualsFrames(t *testing.T) {
 			}
 			files++
 			listed, path := format.FileEnd{ID: info.id, End: uint32(info.end)}, e.filePath(info.kind, info.id)
-			want, err := loadSorted(e, listed, func(c *CorruptionError) { t.Error(c) })
+			want, err := loadSorted(e, listed, nil, func(c *CorruptionError) { t.Error(c) })
 			must(t, err)
 			for _, hasTrailer := range []bool{true, false} {
-				got, err := loadSorted(e, listed, nil)
+				got, err := loadSorted(e, listed, nil, nil)
 				must(t, err)
 				if got.hasTrailer != hasTrailer || fmt.Sprint(got.entries, got.erased) != fmt.Sprint(want.entries, want.erased) {
 					t.Errorf("%s:\n got %+v\nwant %+v", path, got, want)
@@ -320,7 +320,7 @@ func TestRebuildKeepsTheRecordOfCorruption(t *testing.T) {
 		original, _ := randomDirectory(t, 0)
 		w := original.crashed(true)
 		e := w.open(manual)
-		r := &replay{e: e, rebuild: true}
+		r := &replay{e: e, rebuild: true, loss: newAcceptedLoss(e)}
 		must(t, r.markIncomplete())
 		e.scheduleRebuild(indexkey.ErrMalformed) // as a compaction does
 		must(t, errors.Join(r.markIncomplete(), r.unmarkIncomplete()))

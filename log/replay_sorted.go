@@ -69,6 +69,7 @@ func (r *replay) openSorted() error {
 	if err != nil {
 		return err
 	}
+	var withoutTable []format.FileEnd
 	tables := prefetch(r.e, listed, r.readTable)
 	defer tables.close()
 	for _, c := range listed {
@@ -88,19 +89,36 @@ func (r *replay) openSorted() error {
 		r.e.files.list(c.ID, c.End)
 		r.rebuild = true
 		r.sealEach = true
-		r.noteCleaned(table)
-		next, found := r.nextGroup(c.ID, table)
-		switch {
-		case found:
-			r.toLoad = append(r.toLoad, pendingFile{next: next, end: c.End})
-		case table == nil: // it is loaded first, which reports the error
-			r.toLoad = append(r.toLoad, pendingFile{next: groupID{file: c.ID}, end: c.End})
-		default:
-			r.progress.done++
+		if table == nil {
+			withoutTable = append(withoutTable, c)
+		} else {
+			r.planLoad(c, table)
 		}
 	}
+	if r.e.opts.AcceptCorruption {
+		if err := r.deriveTables(listed, withoutTable); err != nil {
+			return err
+		}
+	}
+	for _, c := range withoutTable {
+		r.planLoad(c, r.derived[c.ID])
+	}
 	slices.SortFunc(r.toLoad, pendingFile.compare)
-	return nil
+	return r.checkUnlisted()
+}
+
+// planLoad adds a valid sorted file to toLoad, unless the index has all its runs.
+func (r *replay) planLoad(c format.FileEnd, table []sortedRun) {
+	r.noteCleaned(table)
+	next, found := r.nextGroup(c.ID, table)
+	switch {
+	case found:
+		r.toLoad = append(r.toLoad, pendingFile{next: next, end: c.End})
+	case table == nil: // it is loaded first, which reports the error
+		r.toLoad = append(r.toLoad, pendingFile{next: groupID{file: c.ID}, end: c.End})
+	default:
+		r.progress.done++
+	}
 }
 
 // readTable returns the table of a sorted file, or nil if it is unreadable. Any goroutine may call it.
@@ -110,6 +128,9 @@ func (r *replay) readTable(c format.FileEnd) []sortedRun {
 		return nil
 	}
 	defer s.close()
+	if s.restoreTable(int64(c.End)) != nil {
+		return nil
+	}
 	return s.table
 }
 
@@ -183,18 +204,20 @@ func (r *replay) neverSorted() bool {
 
 // readSortedFile is the result of readSorted.
 type readSortedFile struct {
+	id      uint32
 	file    *sortedFile
 	skipped []*CorruptionError
 	err     error
 }
 
 // readSorted reads a valid sorted file. Any goroutine may call it.
-func readSorted(e *Engine, c format.FileEnd) (read readSortedFile) {
+func (r *replay) readSorted(c format.FileEnd) readSortedFile {
+	read := readSortedFile{id: c.ID}
 	var accept func(*CorruptionError)
-	if e.opts.AcceptCorruption {
+	if r.e.opts.AcceptCorruption {
 		accept = func(c *CorruptionError) { read.skipped = append(read.skipped, c) }
 	}
-	read.file, read.err = loadSorted(e, c, accept)
+	read.file, read.err = loadSorted(r.e, c, r.derived[c.ID], accept)
 	return read
 }
 
@@ -205,6 +228,7 @@ func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
 	var corrupt *CorruptionError
 	if errors.As(err, &corrupt) {
 		r.invalid = append(r.invalid, corrupt)
+		r.unusable[read.id] = true
 		if r.e.opts.AcceptCorruption {
 			return nil, r.loss.accept(corrupt)
 		}
@@ -214,6 +238,12 @@ func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.derived[f.id] != nil && len(read.skipped) > 0 { // the lost frames may belong to any log
+		if err := r.loss.accept(&CorruptionError{File: read.skipped[0].File, Detail: read.skipped[0].Detail}); err != nil {
+			return nil, err
+		}
+	}
+	f.corrupt = f.corrupt || len(read.skipped) > 0
 	for _, lost := range f.holes { // the file's table identifies their logs
 		c := &CorruptionError{
 			File: r.e.filePath(format.FileSorted, f.id), Position: lost.hole.pos, Known: true, Log: lost.log, First: lost.hole.first, Last: lost.hole.last,
@@ -253,7 +283,7 @@ func (r *replay) dequeue() (*sortedFile, error) {
 	r.toInsert[0] = pendingFile{}
 	r.toInsert = r.toInsert[1:]
 	if p.file == nil {
-		return loadSorted(r.e, p.listed(), nil)
+		return loadSorted(r.e, p.listed(), nil, nil)
 	}
 	r.heldEntries -= p.file.countEntries()
 	return p.file, nil
@@ -283,8 +313,13 @@ func (r *replay) applySorted(c format.FileEnd) error {
 	if _, exists := slices.BinarySearch(r.sortedIDs, c.ID); !exists {
 		return nil
 	}
-	f, err := r.addSorted(readSorted(r.e, c))
-	if err != nil || f == nil {
+	read := r.readSorted(c)
+	if errors.Is(read.err, ErrCorrupt) || len(read.skipped) > 0 { // the index still has the originals, so nothing is lost without the copy
+		r.unusable[c.ID] = true
+		return nil
+	}
+	f, err := r.addSorted(read)
+	if err != nil {
 		return err
 	}
 	return r.e.seal.commit(f)
@@ -373,7 +408,7 @@ func (r *replay) dropRevivedAborted() error {
 // extendLog raises the log end offset to the end of a sorted run, if it is lower. The log's other state, such as
 // producers and leader epochs, comes from the WAL files that the run was copied from, or from the checkpoint that was
 // written before they were unlinked.
-func (r *replay) extendLog(f *sortedFile, t *sortedRun, before uint32) error {
+func (r *replay) extendLog(t *sortedRun, before uint32) error {
 	l := r.e.lookup(t.log)
 	if l == nil {
 		l = r.e.addLog(t.log)
@@ -386,11 +421,5 @@ func (r *replay) extendLog(f *sortedFile, t *sortedRun, before uint32) error {
 	l.touch(before)
 	l.written = max(l.written, t.last+1)
 	l.next, l.sealed = l.written, l.written
-	for _, lost := range f.holes {
-		if lost.log == t.log && lost.hole.first >= t.first && lost.hole.last <= t.last {
-			l.addHole(lost.hole)
-			r.e.seal.noteHole(before, l.id, lost.hole)
-		}
-	}
 	return nil
 }

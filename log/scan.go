@@ -2,6 +2,7 @@ package log
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -28,8 +29,9 @@ type scanner struct {
 	size   int64
 	header format.FileHeader
 	salt   uint64
-	// first is the first record of a WAL file. It is nil if the header or the first frame is invalid, and firstErr then
-	// holds the cause.
+	// headerErr is set if the header is invalid. The frames do not depend on it, because their checksums name the directory and the file.
+	headerErr error
+	// first is the first record of a WAL file. It is nil if the first frame is invalid, and firstErr then holds the cause.
 	first    *format.WALEnd
 	firstErr error
 	sorted   []format.FileEnd // the valid sorted files, which the first frame of a WAL file lists
@@ -47,7 +49,7 @@ type scanner struct {
 }
 
 // openScanner opens a file and reads its header and its first frame. open is env.FS.Open or OpenDisk. An invalid header
-// or frame is not returned as an error, but recorded in firstErr.
+// or frame is not returned as an error, but recorded in the scanner.
 func openScanner(open func(string) (env.File, error), path string, directory [16]byte) (*scanner, error) {
 	id, kind, ok := parseFileName(filepath.Base(path))
 	if !ok {
@@ -81,12 +83,22 @@ func (s *scanner) readErasures() (err error) {
 	return err
 }
 
-// checkErasures checks the erasure list against the index.
-func (s *scanner) checkErasures(stats erasureStats) *CorruptionError {
-	if s.erasedErr == nil && s.erased.ranges.bytes() >= stats.listed {
-		return nil
+// checkStructure checks the parts of a file that are not among its frames: the header, the erasure list and the trailer. info is zero for a
+// file that is not in the index.
+func (s *scanner) checkStructure(info *fileInfo) (found []*CorruptionError, err error) {
+	if s.erasedErr != nil || s.erased.ranges.bytes() < info.erasure.listed {
+		found = append(found, &CorruptionError{File: s.path + erasedSuffix, Detail: errErasureList.Error()})
 	}
-	return &CorruptionError{File: s.path + erasedSuffix, Detail: errErasureList.Error()}
+	if err := s.startErr(); err != nil {
+		found = append(found, s.corruptionAt(0, err))
+	}
+	if s.kind == format.FileSorted {
+		_, _, err = s.trailer(info.end)
+	}
+	if errors.Is(err, errTrailer) {
+		return append(found, s.corruptionAt(info.end, err)), nil
+	}
+	return found, err
 }
 
 func (s *scanner) readFirst() error {
@@ -94,11 +106,12 @@ func (s *scanner) readFirst() error {
 	if err != nil {
 		return err
 	}
-	if err := s.header.Decode(s.kind, b); err != nil {
-		return err
+	s.headerErr = s.header.Decode(s.kind, b)
+	if errors.Is(s.headerErr, ErrNewerFormat) {
+		return s.headerErr
 	}
-	if s.header.ID != s.id {
-		return format.ErrFramePosition
+	if s.headerErr == nil && s.header.ID != s.id {
+		s.headerErr = format.ErrFramePosition
 	}
 	h, payload, err := s.frame(format.FileHeaderLen)
 	if err != nil {
@@ -131,6 +144,9 @@ func (s *scanner) readFirst() error {
 	}
 	return nil
 }
+
+// startErr returns why the header or the first frame is invalid, or nil.
+func (s *scanner) startErr() error { return cmp.Or(s.headerErr, s.firstErr) }
 
 func (s *scanner) close() { _ = s.handle.Close() }
 
@@ -252,6 +268,24 @@ func (s *scanner) resync(off, limit int64) (int64, error) {
 		off = candidate&^(format.FrameAlign-1) + format.FrameAlign
 	}
 	return limit, nil
+}
+
+// eachIntact calls each for the intact frames and erased ranges from off up to limit, and skips everything else.
+func (s *scanner) eachIntact(off, limit int64, each func(h *format.FrameHeader, payload []byte) error) error {
+	for limit = min(limit, s.size); off < limit; {
+		h, payload, err := s.frame(off)
+		switch {
+		case err == nil:
+			err = each(&h, payload)
+			off += h.Span()
+		case !isIO(err):
+			off, err = s.resync(off, limit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // corruptionAt describes the invalid frame at off. It takes the log and the offsets from the frame's header, which may

@@ -117,7 +117,7 @@ func (s *scrubber) wait(d time.Duration) bool {
 // all files are eventually read even if the process never runs long enough for a whole pass.
 func (s *scrubber) pass() bool {
 	read, more := s.firstChecks()
-	if !more || !s.e.tables.scrub(s.worker, s.keepPace) {
+	if !more || !s.indexTables() {
 		return false
 	}
 	infos := slices.DeleteFunc(s.e.seal.sealedFiles(true), func(f fileInfo) bool { return read[f.id] })
@@ -127,6 +127,9 @@ func (s *scrubber) pass() bool {
 	}
 	for _, info := range infos {
 		more, err := s.file(info)
+		if more && info.kind != format.FileLinked && isUnreadable(err) {
+			more, err = s.confirmUnreadable(info)
+		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a file that was unlinked meanwhile has no live records
 			s.e.reportRetriable("read "+info.name()+" again", err)
 		}
@@ -137,41 +140,82 @@ func (s *scrubber) pass() bool {
 	return true
 }
 
-// file reads one file. more is false if the engine is closed or fails meanwhile.
+func (s *scrubber) indexTables() (more bool) {
+	t := &s.e.tables
+	failed, more := t.scrub(s.worker, s.keepPace)
+	for _, name := range failed {
+		s.watchFailed(filepath.Join(indexDir, name), func(w *iosched.Worker) error {
+			_, err := t.scrubTable(filepath.Join(t.dir, name), w)
+			return err
+		})
+	}
+	return more
+}
+
+// file checks one file, and marks it as corrupt or intact (corrupt_files.go). more is false if the engine is closed or fails meanwhile.
 func (s *scrubber) file(info fileInfo) (more bool, err error) {
 	if info.kind == format.FileLinked {
 		return s.linkedFile(info.id)
 	}
-	f, err := s.e.files.acquire(info.id) // a reference, so that the file is not reused during the read
-	if errors.Is(err, errUnlinked) {
-		return true, nil
+	corrupt, err := s.readFile(info)
+	if errors.Is(err, errStop) || errors.Is(err, errUnlinked) {
+		return !errors.Is(err, errStop), nil
 	}
+	s.files++
+	if corrupt != info.corrupt && (corrupt || err == nil) { // only a complete read clears the mark
+		err = errors.Join(err, s.e.seal.setCorrupt(info.id, corrupt))
+	}
+	return true, err
+}
+
+func isUnreadable(err error) bool { return isDataLoss(err) || errors.Is(err, fs.ErrPermission) }
+
+// confirmUnreadable marks a file as corrupt if it fails again after a pause. A short outage must not cause a copy.
+func (s *scrubber) confirmUnreadable(info fileInfo) (more bool, err error) {
+	if !s.pause(confirmDelay) {
+		return false, nil
+	}
+	s.files--
+	more, err = s.file(info)
+	if isUnreadable(err) && !info.corrupt {
+		err = errors.Join(err, s.e.seal.setCorrupt(info.id, true))
+	}
+	return more, err
+}
+
+// readFile reports whether any part of a file is corrupt.
+func (s *scrubber) readFile(info fileInfo) (corrupt bool, err error) {
+	f, err := s.e.files.acquire(info.id) // a reference, so that the file is not reused during the read
 	if err != nil {
-		return true, s.reportUnreadable(info.id, 0, info.end, err)
+		return false, s.reportUnreadable(info.id, 0, info.end, err)
 	}
 	defer s.e.files.release(f)
 	r, err := openScanner(s.open, s.e.filePath(info.kind, info.id), s.e.opts.Directory.ID())
-	if err != nil {
-		return true, s.reportUnreadable(info.id, 0, info.end, err)
+	if err == nil {
+		defer r.close()
 	}
-	defer r.close()
 	if f.unlinked.Load() { // its erasure list may have been removed before the scanner read it
-		return true, nil
+		return false, errUnlinked
 	}
-	s.files++
+	if err != nil {
+		return false, s.reportUnreadable(info.id, 0, info.end, err)
+	}
 	if r.size < info.end {
 		f.readFailed(r.size, info.end-r.size, io.ErrUnexpectedEOF)
 	}
-	if r.firstErr != nil {
-		s.noteCorruption(r.corruptionAt(0, r.firstErr), 0)
+	found, err := r.checkStructure(&info)
+	for _, c := range found {
+		s.report(c)
 	}
-	if corrupt := r.checkErasures(info.erasure); corrupt != nil {
-		s.report(corrupt)
-		if err := s.e.seal.purge(info.id); err != nil { // a rebuild of the index would take the holes for lost records
-			return true, err
-		}
+	if err != nil {
+		return len(found) > 0, err
 	}
-	for off := int64(format.FileHeaderLen); off < info.end; {
+	corrupt, err = s.readFrames(f, r, info.end)
+	return corrupt || len(found) > 0, err
+}
+
+func (s *scrubber) readFrames(f *file, r *scanner, end int64) (corrupt bool, err error) {
+	for off := int64(format.FileHeaderLen); off < end; {
 		h, _, err := r.frame(off)
 		next := off + h.Span()
 		if err == nil && h.Kind == format.FrameErased {
@@ -179,29 +223,30 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 			continue
 		}
 		if err != nil && isIO(err) {
-			return true, s.reportUnreadable(info.id, off, info.end, err)
+			return corrupt, s.reportUnreadable(f.id, off, end, err)
 		}
 		if err != nil {
-			corrupt, frameEnd := r.corruptionAt(off, err), next
-			if next, err = r.resync(off, min(info.end, r.size)); err != nil {
-				return true, s.reportUnreadable(info.id, off, info.end, err)
+			corrupt = true
+			c, frameEnd := r.corruptionAt(off, err), next
+			if next, err = r.resync(off, min(end, r.size)); err != nil {
+				return true, s.reportUnreadable(f.id, off, end, err)
 			}
 			if next >= r.size {
-				next = info.end
+				next = end
 			}
-			s.noteCorruption(corrupt, next)
-			if !corrupt.Known || next != frameEnd {
+			s.noteCorruption(c, next)
+			if !c.Known || next != frameEnd {
 				// The range may cover frames of any log. The readChecker finds them in the index.
-				s.dropCache(info.id)
-				f.readFailed(off, next-off, corrupt)
+				s.dropCache(f.id)
+				f.readFailed(off, next-off, c)
 			}
 		}
 		if !s.keepPace(next - off) {
-			return false, nil
+			return corrupt, errStop
 		}
 		off = next
 	}
-	return true, nil
+	return corrupt, nil
 }
 
 func (s *scrubber) open(path string) (env.File, error) { return openUncached(s.e.fs, path, s.worker) }
@@ -267,7 +312,7 @@ func (s *scrubber) noteCorruption(c *CorruptionError, end int64) {
 		}
 	}
 	if live {
-		s.report(c) // only the frame header is corrupt: the records are readable, but an index rebuild would lose them
+		s.report(c) // only the frame header is corrupt: the records are readable, and are copied if they can be verified
 	}
 }
 

@@ -79,12 +79,15 @@ type sortedFile struct {
 	erased      int64
 	erasedTails map[int]bool // only if its frames were read
 	hasTrailer  bool         // they were not
+	corrupt     bool         // see corrupt_files.go
 }
 
 // sourceWAL returns the newest source WAL file of the file's runs.
-func (f *sortedFile) sourceWAL() (newest uint32) {
-	for i := range f.table {
-		newest = max(newest, f.table[i].sourceWAL)
+func (f *sortedFile) sourceWAL() uint32 { return newestSource(f.table) }
+
+func newestSource(table []sortedRun) (newest uint32) {
+	for i := range table {
+		newest = max(newest, table[i].sourceWAL)
 	}
 	return newest
 }
@@ -102,7 +105,9 @@ func entryOf(h *format.FrameHeader) entry {
 // are added to the file's holes.
 //
 // Otherwise it reads no frames if the file has a trailer. Their corruption is then left to reads and the scrubber, as with an intact index.
-func loadSorted(e *Engine, listed format.FileEnd, accept func(*CorruptionError)) (*sortedFile, error) {
+//
+// derived replaces a table that is lost (replay_table.go). It requires accept, and may be nil.
+func loadSorted(e *Engine, listed format.FileEnd, derived []sortedRun, accept func(*CorruptionError)) (*sortedFile, error) {
 	path := e.filePath(format.FileSorted, listed.ID)
 	s, err := openScanner(e.fs.Open, path, e.opts.Directory.ID())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -112,13 +117,20 @@ func loadSorted(e *Engine, listed format.FileEnd, accept func(*CorruptionError))
 		return nil, err
 	}
 	defer s.close()
-	if s.firstErr != nil {
-		return nil, s.corruptionAt(0, s.firstErr)
+	f := &sortedFile{id: listed.ID, end: int64(listed.End), corrupt: s.startErr() != nil || s.erasedErr != nil}
+	if err := s.restoreTable(f.end); err != nil {
+		return nil, err
 	}
-	if s.size < int64(listed.End) {
+	switch {
+	case s.table == nil && derived != nil:
+		s.table = derived
+		s.firstEnd = format.FileHeaderLen // so that readFrames reports the first frame
+	case s.table == nil && s.firstErr != nil:
+		return nil, s.corruptionAt(0, s.firstErr)
+	case s.size < f.end && accept == nil:
 		return nil, s.corruptionAt(s.size, errFileShort)
 	}
-	f := &sortedFile{id: listed.ID, end: int64(listed.End), table: s.table}
+	f.table = s.table
 	if accept == nil {
 		f.entries, err = s.readTrailer(f.end)
 	}
@@ -127,6 +139,9 @@ func loadSorted(e *Engine, listed format.FileEnd, accept func(*CorruptionError))
 		f.hasTrailer = true
 	} else if err == nil {
 		err = f.readFrames(s, accept)
+	}
+	if err == nil && len(f.holes) > 0 && derived == nil {
+		err = f.narrowHoles(s)
 	}
 	if err != nil {
 		return nil, err
@@ -182,8 +197,11 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 			if corruptFrom < 0 {
 				corruptFrom = off
 			}
-			if off, err = s.resync(off, f.end); err != nil {
+			if off, err = s.resync(off, min(f.end, s.size)); err != nil {
 				return err
+			}
+			if off >= s.size {
+				off = f.end
 			}
 			continue
 		default:

@@ -124,6 +124,7 @@ func (b *indexChange) addSortedFile(f *sortedFile) {
 	}
 	b.infos[f.id] = &fileInfo{id: f.id, kind: format.FileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
 	b.infos[f.id].sort = f.sort
+	b.infos[f.id].corrupt = f.corrupt
 }
 
 // byLog divides indexes of the file's table into those of each log.

@@ -1,10 +1,11 @@
 package log
 
-// The trailer of a sorted file lists its frames, so that recovery need not read them. It lies after the file's recorded end, where earlier
-// releases do not look. It is only a shortcut: a file without an intact one is read in full. See docs/format/sorted.md.
+// The trailer of a sorted file lists its frames, so that recovery need not read them, and repeats its table. It lies after the file's recorded
+// end, where earlier releases do not look. A file without an intact one is read in full. See docs/format/sorted.md.
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/varint"
@@ -27,31 +28,85 @@ func (f *sortedFile) encodeTrailer() []byte {
 			maxTime = e.maxTime
 		}
 	}
-	return format.AppendControl(nil, format.CtlFrames, tp{}, b)
+	b = format.AppendControl(nil, format.CtlFrames, tp{}, b)
+	for i := range f.table {
+		b = f.table[i].append(b)
+	}
+	return b
 }
 
-// readTrailer returns the entries of a sorted file's runs, except for erased frames. It returns nil if the file has no usable trailer.
-func (s *scanner) readTrailer(end int64) ([][]entry, error) {
-	if s.size <= end || s.erasedErr != nil {
-		return nil, nil
+var errTrailer = errors.New("corrupt trailer")
+
+// trailer returns the list of frames and the copy of the table. Either is empty if the file was written without it.
+func (s *scanner) trailer(end int64) (frames, table []byte, err error) {
+	if s.size <= end {
+		return nil, nil, nil
 	}
 	s.sparse = true
 	defer func() { s.sparse = false }()
 	if _, err := s.bytes(end, int(min(s.size-end, scanWindow))); err != nil { // one read for the header and the payload
-		return nil, err
+		return nil, nil, err
 	}
 	h, payload, err := s.frame(end)
 	if isIO(err) {
-		return nil, err
+		return nil, nil, err
 	}
 	if err != nil || h.Kind != format.FrameControl {
-		return nil, nil
+		return nil, nil, errTrailer
 	}
-	c, _, err := format.NextControl(payload)
+	c, table, err := format.NextControl(payload)
 	if err != nil || c.Kind != format.CtlFrames {
+		return nil, nil, errTrailer
+	}
+	return c.Body, table, nil
+}
+
+// restoreTable takes the table from the trailer if the first frame is invalid. s.table stays nil if there is no intact copy.
+func (s *scanner) restoreTable(end int64) error {
+	if s.firstErr == nil {
+		return nil
+	}
+	_, table, err := s.trailer(end)
+	if isIO(err) {
+		return err
+	}
+	s.table, _ = decodeTable(table)
+	s.firstEnd = format.AlignUp(format.FileHeaderLen + format.FrameHeaderLen + int64(len(table)))
+	return nil
+}
+
+// readTrailer returns the entries of a sorted file's runs, except for erased frames. It returns nil if the file has no usable trailer.
+//
+// If the erasure list is invalid, the entries include the erased frames. Those are dead, so the replay removes them again.
+func (s *scanner) readTrailer(end int64) ([][]entry, error) {
+	frames, _, err := s.trailer(end)
+	if isIO(err) {
+		return nil, err
+	}
+	if len(frames) == 0 {
 		return nil, nil
 	}
-	return s.decodeTrailer(c.Body, end), nil
+	return s.decodeTrailer(frames, end), nil
+}
+
+// narrowHoles limits the holes that readFrames has found to the offsets of the corrupt frames, if the trailer has those.
+func (f *sortedFile) narrowHoles(s *scanner) error {
+	listed, err := s.readTrailer(f.end)
+	if listed == nil {
+		return err
+	}
+	f.holes = nil
+	for i, entries := range listed {
+		intact := f.entries[i]
+		for _, e := range entries {
+			if len(intact) > 0 && intact[0].pos == e.pos {
+				intact = intact[1:]
+				continue
+			}
+			f.holes = append(f.holes, logHole{f.table[i].log, hole{first: e.base, last: e.last, file: f.id, pos: int64(e.pos) - format.FrameHeaderLen}})
+		}
+	}
+	return nil
 }
 
 // decodeTrailer returns nil unless the frames agree with the table, and fill the file up to end.

@@ -136,7 +136,7 @@ func (u *unlinker) describe(ids []uint32) deadFiles {
 		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them
 		files[i] = deadFile{
 			id: id, sourceWAL: f.sourceWAL, gain: max(f.allocated(), minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
-			due: overdue || unknown || low && (hadRecords || e.Full()) || f.kind == format.FileLinked,
+			due: overdue || unknown || f.corrupt || low && (hadRecords || e.Full()) || f.kind == format.FileLinked,
 		}
 	}
 	slices.SortFunc(files, func(a, b deadFile) int { return cmp.Or(cmp.Compare(a.sourceWAL, b.sourceWAL), cmp.Compare(a.id, b.id)) })

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -44,7 +45,7 @@ type Digest struct {
 }
 
 // Verify checks a directory that no broker is using, without modifying it. It reads every frame and batch of every
-// file, and compares every index entry with its frame. It also looks for gaps in the offsets of each log
+// file, checks that the index is not outdated, and compares every index entry with its frame. It also looks for gaps in the offsets of each log
 // (verify_gaps.go). Corruption is part of the report. An error means that something could not be read; for a directory
 // in use it wraps ErrLocked.
 func Verify(f env.FS, dir string) (Report, error) {
@@ -65,7 +66,7 @@ type verifier struct {
 	dir    string
 	report Report
 	frames map[position]verified // data frames by where their payload begins
-	infos  map[uint32]fileInfo
+	infos  map[uint32]*fileInfo
 	claims map[tp]sortedClaims
 	state  engineState
 	linked linkedFiles
@@ -76,6 +77,8 @@ type verifier struct {
 	rebuilding bool
 	gaps       map[tp]*gapFinder
 	holes      map[tp][]hole // nil until a gapFinder needs them
+	// skippedFrames is Directory.LostRecords.
+	skippedFrames bool
 	// open is the file that was read last for the digests.
 	open     env.File
 	openFile uint32
@@ -104,6 +107,7 @@ func (v *verifier) run() error {
 			v.problem(fmt.Errorf("log %s may have lost records to corruption, and stays offline: restore the directory, or start once with "+
 				"--set unsafe.accept.corruption=true", id))
 		}
+		v.skippedFrames = (&Directory{meta: m}).LostRecords()
 		if v.directory = m.directory; m.imported {
 			if _, err := v.linked.load(v.fs, v.dir, v.directory); err != nil {
 				v.problem(err)
@@ -117,28 +121,97 @@ func (v *verifier) run() error {
 	if err != nil {
 		return err
 	}
+	if err := v.setAside(); err != nil {
+		return err
+	}
+	_, err = v.fs.Size(filepath.Join(v.dir, rebuildMarker))
+	v.rebuilding = err == nil
 	x, err := v.openIndex()
-	if err != nil {
-		v.problem(err)
-	} else {
+	if err == nil {
 		defer func() { _ = x.close() }()
+		err = v.compareIndex(ids)
+	}
+	usable := err == nil
+	if !usable {
+		v.problem(err)
+		v.state = engineState{}
+		v.infos = v.listedSorted(ids)
 	}
 	if err := v.files(ids); err != nil {
 		return err
 	}
-	if err := v.sorted(); err != nil {
+	if err := v.sorted(); err != nil || !usable {
 		return err
 	}
-	if x == nil {
-		return nil
-	}
 	defer v.closeFile()
-	_, err = v.fs.Size(filepath.Join(v.dir, rebuildMarker))
-	v.rebuilding = err == nil
 	if err := v.entries(x); err != nil {
 		v.problem(fmt.Errorf("%w: %w", errIndexLost, err))
 	}
 	return nil
+}
+
+func (v *verifier) setAside() error {
+	names, err := listSetAside(v.fs.List, v.dir)
+	for _, name := range names {
+		v.problem(fmt.Errorf("%s was set aside by a recovery, and may hold records: remove it when you no longer need it", filepath.Join(v.dir, setAsideDir, name)))
+	}
+	return err
+}
+
+// compareIndex returns an error if the index disagrees with the files, and so says nothing about them.
+func (v *verifier) compareIndex(ids []uint32) error {
+	const rebuilt = "%w; the next start rebuilds it"
+	if v.state != (engineState{}) && v.directory != [16]byte{} && v.state.directory != v.directory {
+		return fmt.Errorf(rebuilt, errOtherDirectory)
+	}
+	if v.rebuilding {
+		return nil
+	}
+	c, err := v.comparison(ids)
+	if err != nil {
+		return err
+	}
+	d, err := c.run()
+	if err != nil {
+		return err
+	}
+	if d.lost != nil {
+		v.problem(d.lost)
+		return d.reason
+	}
+	if d.reason != nil {
+		return fmt.Errorf(rebuilt, d.reason)
+	}
+	behind, err := c.missesStartup()
+	if behind {
+		v.problem(errors.New("the index is outdated: it is older than the last start; the next start updates it from the WAL"))
+	}
+	return err
+}
+
+func (v *verifier) comparison(ids []uint32) (*indexComparison, error) {
+	dir := filepath.Join(v.dir, walDir)
+	sorted, err := listFiles(v.fs, dir, format.FileSorted)
+	return &indexComparison{
+		fs: v.fs, dir: dir, directory: v.directory, wal: ids, sorted: sorted, state: v.state, infos: v.infos, skippedFrames: v.skippedFrames,
+	}, err
+}
+
+// listedSorted describes the valid sorted files without the index. Those that have no unlink record count as live.
+func (v *verifier) listedSorted(ids []uint32) map[uint32]*fileInfo {
+	c, err := v.comparison(ids)
+	var files []format.FileEnd
+	if err == nil {
+		files, err = c.validSorted()
+	}
+	if err != nil {
+		v.problem(err)
+	}
+	infos := map[uint32]*fileInfo{}
+	for _, f := range files {
+		infos[f.ID] = &fileInfo{id: f.ID, kind: format.FileSorted, end: int64(f.End), live: 1}
+	}
+	return infos
 }
 
 func (v *verifier) openIndex() (*index, error) {
@@ -149,14 +222,14 @@ func (v *verifier) openIndex() (*index, error) {
 	if err != nil {
 		return nil, err
 	}
-	v.infos = map[uint32]fileInfo{}
+	v.infos = map[uint32]*fileInfo{}
 	err = x.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, val []byte) (bool, error) {
 		var f fileInfo
 		err := f.decode(k, val)
 		if stats, getErr := x.get(indexkey.OfFile(indexkey.Stats, f.id)); stats != nil || getErr != nil {
 			err = errors.Join(err, getErr, f.fileStats.decode(stats))
 		}
-		v.infos[f.id] = f
+		v.infos[f.id] = &f
 		return true, err
 	})
 	if err == nil {
@@ -177,7 +250,7 @@ func (v *verifier) openIndex() (*index, error) {
 // files reads the WAL files. Sealed files must be intact up to their end. In the others, invalid data is corruption
 // only below the position that is known to be durable, and a torn tail otherwise.
 func (v *verifier) files(ids []uint32) error {
-	var durable position
+	durable := v.state.durable()
 	var open []*CorruptionError
 	newest, ends := v.listed(ids)
 	for _, id := range ids {
@@ -221,9 +294,8 @@ func (v *verifier) files(ids []uint32) error {
 	if newest := v.state.newest; newest > 0 && !slices.Contains(ids, newest) {
 		v.problem(&CorruptionError{File: v.path(newest), Detail: errFileGone.Error()})
 	}
-	r := replay{}
 	for _, c := range open {
-		if r.positionOf(c) < durable {
+		if positionOf(c) < durable {
 			v.problem(c)
 		} else if v.report.Torn == "" && !c.blank {
 			v.report.Torn = fmt.Sprintf("%s at %d", c.File, c.Position)
@@ -263,9 +335,11 @@ func (v *verifier) sorted() error {
 }
 
 func (v *verifier) path(id uint32) string {
-	info := v.infos[id] // an unknown file is treated as a WAL file
-	return filepath.Join(v.dir, walDir, info.kind.Name(id))
+	return filepath.Join(v.dir, walDir, v.info(id).kind.Name(id))
 }
+
+// info treats an unknown file as a WAL file.
+func (v *verifier) info(id uint32) *fileInfo { return cmp.Or(v.infos[id], &fileInfo{}) }
 
 // listed returns the newest WAL file with an intact first frame, and the ends of the files that this frame lists. After
 // its end, a file may have bytes of a write that failed on a full disk.
@@ -295,11 +369,16 @@ func (v *verifier) listed(ids []uint32) (newest uint32, ends map[uint32]int64) {
 func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*CorruptionError) {
 	v.report.Files++
 	v.report.Bytes += limit
-	if s.firstErr != nil {
-		bad = append(bad, s.corruptionAt(0, s.firstErr))
+	found, err := s.checkStructure(v.info(s.id))
+	if err != nil {
+		v.problem(fmt.Errorf("read %s: %w", s.path, err))
 	}
-	if err := s.checkErasures(v.infos[s.id].erasure); err != nil {
-		v.problem(err)
+	for _, c := range found {
+		if c.File == s.path {
+			bad = append(bad, c)
+		} else { // an erasure list has no torn tail
+			v.problem(c)
+		}
 	}
 	line := 0 // of a sorted file's table
 	ends := map[extent]bool{}

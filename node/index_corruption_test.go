@@ -85,3 +85,32 @@ func TestCorruptIndexIsRepairedOrHandsOver(t *testing.T) {
 		await(t, "no mark is left", c.nodes[1:], func(img *controller.Image) bool { return !controller.SlowReplicas{Image: img}.Exist() })
 	})
 }
+
+func TestCorruptAndSetAsideFilesAreInHealthUntilTheyAreGone(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c, onCall := startHealthCluster(t, "log.scrub.interval.ms=1000")
+		s := &stallCluster{t: t, nodes: c.nodes}
+		s.createTopic("orders", 2, 1, 3)
+		s.write(c.nodes[1], "orders", "before")
+		disk, dir := c.disks[2], c.nodes[2].dirs[0].path
+		stopNode(t, c.nodes[2])
+		aside, wal := filepath.Join(dir, "set-aside"), filepath.Join(dir, "wal", "0000000001.wal")
+		if err := errors.Join(disk.MkdirAll(aside), disk.WriteFileAtomic(filepath.Join(aside, "0000000007.sorted"), nil)); err != nil {
+			t.Fatal(err)
+		}
+		flipFirstBit(t, disk, wal)
+		c.start(2)
+		s.nodes = c.nodes
+		onCall.finds("files_set_aside data")
+		testwait.Until(t, "the corrupt file is replaced", func() bool {
+			_, err := disk.Size(wal)
+			return err != nil
+		})
+		if err := disk.RemoveAll(aside); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitValues(2, "orders", "before")
+		onCall.clears()
+	})
+}

@@ -18,7 +18,8 @@ func newVerify(a *app) *cobra.Command {
 		Use:   "verify DIR|URL",
 		Short: "Check an offline data directory or an object store for corruption",
 		Long: `Verifies the checksums, record order and index of a data directory, without modifying it. The exit code is 1 if there
-are problems. An incomplete write at the end of the log is not corruption; it is truncated at the next startup.
+are problems, which include an outdated index. An incomplete write at the end of the log is not corruption;
+it is truncated at the next startup.
 
 A gap in the offsets of a partition is a problem if the directory shows that records were lost. Gaps that compaction on
 another node could explain are only counted; --gaps lists them.

@@ -120,6 +120,9 @@ func (c *Control) Sorted() FileEnd {
 	return FileEnd{binary.BigEndian.Uint32(c.Body), binary.BigEndian.Uint32(c.Body[4:])}
 }
 
+// Unlinked returns the file of a CtlUnlink record.
+func (c *Control) Unlinked() uint32 { return binary.BigEndian.Uint32(c.Body) }
+
 type EndReason uint8
 
 const (

@@ -365,6 +365,9 @@ func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {
 	if stats.IndexCorrupt {
 		status.CorruptIndexes = append(status.CorruptIndexes, d.Path)
 	}
+	faults := dir.Engine.FileFaults()
+	status.CorruptFiles = withFiles(status.CorruptFiles, d.Path, faults.Corrupt)
+	status.SetAsideFiles = withFiles(status.SetAsideFiles, d.Path, faults.SetAside)
 	if stats.ScrubLate {
 		status.LateScrubs = append(status.LateScrubs, d.Path)
 	}
@@ -378,6 +381,18 @@ func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {
 		d.State = health.DiskFilling
 	}
 	status.Disks = append(status.Disks, d)
+}
+
+// withFiles adds the files of a directory, unless there are none.
+func withFiles(all map[string][]string, dir string, files []string) map[string][]string {
+	if len(files) == 0 {
+		return all
+	}
+	if all == nil {
+		all = map[string][]string{}
+	}
+	all[dir] = files
+	return all
 }
 
 // addMetadataDisk lists a separate metadata.log.dir only while it is filling, because its space is not available to logs.

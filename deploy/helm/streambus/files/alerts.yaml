@@ -263,6 +263,20 @@ groups:
           severity: warning
         annotations:
           summary: "Compaction is not keeping up. Add space, or raise log.cleaner.io.max.bytes.per.second and log.cleaner.threads. Check the node's log for errors"
+      - alert: StreambusFilesCorrupt
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"files_corrupt\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Data files are corrupt, and an index rebuild could stop at them. Check the disk. The node replaces each file with a copy of its records, which needs free space. If the finding stays, the node's log names a read error, or a partition that it cannot copy: move that replica to another broker, or delete the records with streambus topic delete-records"
+      - alert: StreambusFilesSetAside
+        expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"files_set_aside\"}) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node could not use some data files when it started, and has kept them. Check whether records are missing with streambus cluster verify, and restore any from a backup. Then delete set-aside in the log directory; no restart is needed"
       - alert: StreambusTransactionHanging
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"transaction_hanging\"}) > 0"
         for: 10m

@@ -1,0 +1,134 @@
+package log
+
+// Corrupt files
+//
+// Corruption outside the live records costs nothing while the index is intact, but a rebuild would stop at it. That covers a file's header,
+// its control frames, table, trailer and erasure list, frame headers and dead frames. One rule handles all of them, and the corrupt records
+// that remain after a replica has fetched them again: the file is marked as corrupt in the index, and the rewriter copies its live
+// records before those of any other file. Unlinking it then rewrites the state that it held. The mark ends with the file, or when the
+// scrubber finds it intact.
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
+)
+
+// FileFaults lists the files of a directory that need attention.
+type FileFaults struct {
+	// Corrupt are the corrupt or unreadable files that are not replaced yet. Their paths are relative to the directory. A file is omitted while its copy
+	// waits for a hole to be repaired or deleted; see Log.Holes.
+	Corrupt []string
+	// SetAside are the names in the subdirectory set-aside. A recovery could neither use these files nor prove that they are obsolete.
+	SetAside []string
+}
+
+// FileFaults returns the current faults. It accesses the disk only if there are any.
+func (e *Engine) FileFaults() (faults FileFaults) {
+	if e.hasSetAside.Load() {
+		faults.SetAside = e.refreshSetAside()
+	}
+	faults.Corrupt = e.failedChecks.names()
+	files := e.seal.corruptFiles()
+	waiting := e.waitingForHoles(files)
+	for _, id := range slices.Sorted(maps.Keys(files)) {
+		if !waiting[id] {
+			faults.Corrupt = append(faults.Corrupt, filepath.Join(walDir, files[id].name()))
+		}
+	}
+	return faults
+}
+
+// waitingForHoles returns those files that cannot be copied because they have records in or next to a hole of a log that is in use.
+func (e *Engine) waitingForHoles(files map[uint32]*fileInfo) map[uint32]bool {
+	if len(files) == 0 {
+		return nil
+	}
+	logs := map[tp]sourceLog{}
+	for _, id := range e.Logs() {
+		if l := e.rewrite.sourceLog(id); len(l.holes) > 0 {
+			logs[id] = l
+		}
+	}
+	if len(logs) == 0 {
+		return nil
+	}
+	runs, _ := e.index.runsIn(files) // after an error the files are reported
+	waiting := map[uint32]bool{}
+	for i := range runs {
+		if l, ok := logs[runs[i].log]; ok && !l.movable(&runs[i]) {
+			waiting[runs[i].file] = true
+		}
+	}
+	return waiting
+}
+
+// refreshSetAside lists the files that are set aside. If that fails, it returns the directory itself.
+func (e *Engine) refreshSetAside() []string {
+	names, err := listSetAside(e.fs.List, e.dir)
+	if err != nil {
+		names = []string{setAsideDir}
+	}
+	e.hasSetAside.Store(len(names) > 0)
+	return names
+}
+
+func (s *sealer) corruptFiles() map[uint32]*fileInfo {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	files := map[uint32]*fileInfo{}
+	for f := range s.catalog.files(s.catalog.corrupt) {
+		files[f.id] = f
+	}
+	return files
+}
+
+// setCorrupt sets or clears the mark of a file. It changes the catalog first, so that it has an effect on a full disk too.
+func (s *sealer) setCorrupt(id uint32, corrupt bool) error {
+	return s.runJob(func() error {
+		s.mu.Lock()
+		s.catalog.modify([]uint32{id}, func(f *fileInfo) { f.corrupt = corrupt })
+		s.mu.Unlock()
+		b := s.newChange()
+		if b.info(id) == nil {
+			return nil
+		}
+		return b.commit()
+	})
+}
+
+// replaceCorrupt takes one corrupt file, so that a file which cannot be copied holds up no other.
+func (p *picker) replaceCorrupt() (s step) {
+	for f := range p.catalog.files(p.catalog.corrupt) {
+		_, postponed := p.catalog.retryAt[f.id]
+		if f.live > 0 && !postponed {
+			p.extend(&s, f)
+		}
+		if len(s.files) > 0 {
+			break
+		}
+	}
+	return s
+}
+
+// provenPayload reads the batches of an entry whose frame is corrupt, and returns them with a substitute for its header. It fails unless the
+// index and the batches' own CRCs prove every byte: the offsets must be consecutive, and all batches must have the entry's leader epoch.
+func (f *file) provenPayload(e *entry) (h format.FrameHeader, payload []byte, ok bool) {
+	payload = make([]byte, e.length)
+	if readFull(f.handle, payload, int64(e.pos)) != nil {
+		return h, nil, false
+	}
+	next := e.base
+	for rest := payload; len(rest) > 0; {
+		b, tail, err := kafkaproto.NextBatch(rest)
+		if err != nil || b.Magic() != 2 || b.CheckCRC() != nil || b.BaseOffset() != next || int32(b.PartitionLeaderEpoch()) != e.epoch {
+			return h, nil, false
+		}
+		next = b.NextOffset()
+		rest = tail
+	}
+	return format.FrameHeader{MaxTime: e.maxTime}, payload, next == e.last+1
+}

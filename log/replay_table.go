@@ -1,0 +1,100 @@
+package log
+
+// How a rebuild replaces the lost table of a sorted file
+//
+// The trailer has a copy of the table. If that is corrupt too, or the file is from release 0.8.0 or earlier, the operator must accept the
+// corruption. The intact frames then yield a table that states only what they prove:
+//
+//   - A run is a series of frames without an offset between them. So it claims no unused offsets. Those become holes, unless an older file
+//     still has records there that were compacted or truncated, which then return.
+//   - It is not compacted by key, so the log is compacted again.
+//   - Its incarnation is the sequence of its frames, which is at least that of their log's creation, and below that of any later one.
+//   - Its source WAL file only has to order it among the other records of its log (replay_sorted.go). The sequence places it between two of
+//     the remaining WAL files. Within that range it follows every run that begins at or below its end, because the source WAL files of a
+//     log never decrease with the offsets. If such a run overlaps it, the newer sorted file wins, as it always does for equal sources.
+
+import (
+	"errors"
+	"math"
+
+	"github.com/streambus/streambus/log/internal/format"
+)
+
+// derivedRun is a row of a derived table, whose source WAL file must stay below before.
+type derivedRun struct {
+	*sortedRun
+	before uint32
+}
+
+// deriveTables sets replay.derived for those of the valid sorted files that have no table.
+func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
+	r.derived = map[uint32][]sortedRun{}
+	byLog := map[tp][]derivedRun{}
+	for _, f := range withoutTable {
+		table, err := r.tableOfFrames(f)
+		if err != nil {
+			return err
+		}
+		r.derived[f.ID] = table
+		for i := range table {
+			run := derivedRun{sortedRun: &table[i]}
+			run.sourceWAL, run.before = r.filesAround(run.incarnation)
+			byLog[run.log] = append(byLog[run.log], run)
+		}
+	}
+	if len(byLog) == 0 {
+		return nil
+	}
+	tables := prefetch(r.e, valid, r.readTable)
+	defer tables.close()
+	for range valid {
+		for _, other := range tables.next() {
+			for _, run := range byLog[other.log] {
+				if other.first <= run.last && other.sourceWAL < run.before {
+					run.sourceWAL = max(run.sourceWAL, other.sourceWAL)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// tableOfFrames returns the runs of a file's intact frames, without their source WAL files.
+func (r *replay) tableOfFrames(f format.FileEnd) (table []sortedRun, err error) {
+	s, err := openScanner(r.e.fs.Open, r.e.filePath(format.FileSorted, f.ID), r.e.opts.Directory.ID())
+	if err != nil {
+		return nil, ignoreMissing(err)
+	}
+	defer s.close()
+	if err := s.restoreTable(int64(f.End)); err != nil || s.table != nil { // the first read has merely failed
+		return nil, err
+	}
+	err = s.eachIntact(format.FileHeaderLen, int64(f.End), func(h *format.FrameHeader, _ []byte) error {
+		if h.Kind != format.FrameData {
+			return nil
+		}
+		n := len(table)
+		if n == 0 || table[n-1].log != h.Log || table[n-1].last+1 != h.First {
+			table = append(table, sortedRun{log: h.Log, first: h.First, incarnation: importedIncarnation})
+			n++
+		}
+		table[n-1].last = h.Last
+		table[n-1].incarnation = max(table[n-1].incarnation, h.Sequence)
+		return nil
+	})
+	return table, errors.Join(err, r.progress.interrupted())
+}
+
+// filesAround returns the last file of the chain that begins before the frame with a sequence number, or 0, and the file after that.
+func (r *replay) filesAround(sequence uint64) (last, next uint32) {
+	for _, s := range r.chain {
+		if s.first == nil {
+			continue
+		}
+		if s.first.Sequence+1 >= sequence { // the file's first frame has no records
+			return last, s.id
+		}
+		last = s.id
+	}
+	return last, math.MaxUint32
+}
