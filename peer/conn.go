@@ -16,8 +16,8 @@ import (
 )
 
 // readBuffer is the size of the buffer that small responses are read through. Larger ones are read directly into their
-// frame.
-const readBuffer = 16 << 10
+// frame. It holds a fetch response with one full batch of the Java producer's default size, 16 KiB, so that takes one read.
+const readBuffer = 20 << 10
 
 // A caller writes its request inline, on its own goroutine, if at most inlineCalls calls are in flight, including its
 // own, and none of their requests is larger than inlineBytes. That much fits into the socket buffer, so the write does
