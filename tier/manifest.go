@@ -50,7 +50,7 @@ type PageRef struct {
 	Head    uint32               // size of its first object
 }
 
-// Dropped is an object or page that has not been part of the log since the time At, by the store's clock. It is deleted after
+// Dropped is an object or page that has not been part of the log since the time At (store_time.go). It is deleted after
 // Config.DeleteDelay. To quarantine an object, At is set to a future time, which every release respects.
 type Dropped struct {
 	Object

@@ -4,15 +4,16 @@ package tier
 //
 //   - The time of Step is monotonic, and measures all intervals.
 //   - Retention compares the records' timestamps with the wall clock, as in Kafka (Retain.WallTime).
-//   - Dropped.At must mean the same to the next leader, whose wall clock may be wrong. It is by the store's clock, which all leaders share.
+//   - Dropped.At must mean the same to the next leader, whose wall clock may be wrong. It is by the store's clock, which all leaders share,
+//     unless the wall clock is later: an early date would shorten the delay once the store's clock is corrected.
 //
-// The machine adds an offset to the time of Step, and so works in the store's time. That is only a guess until the first StoreTime, and
-// nothing depends on the age of a dropped object until then.
+// The machine adds an offset to the time of Step, and so works in the later of those two times. That is only a guess until the first
+// StoreTime, and nothing depends on the age of a dropped object until then.
 //
 // When the offset changes, all times that the machine has measured move with it, so that no delay becomes shorter or longer. The
 // manifest is then written again, so that the same holds for the next leader. This matters for a directory, whose clock is a node's own.
 //
-// A new leader has measured nothing, so the wall clock must confirm the age of the objects that it inherits (extraDelay).
+// A new leader has measured nothing, so the other clock must confirm the age of the objects that it inherits (extraDelay).
 
 import (
 	"time"
@@ -27,20 +28,26 @@ const clockTolerance = 10 * time.Second
 // storeClock is a Machine's knowledge of the store's clock.
 type storeClock struct {
 	offset time.Duration // from the time of Step
-	skew   time.Duration // by which it is ahead of the wall clock
-	known  bool
+	// skew is the least difference from the wall clock that this leader has seen. A step that it has watched needs no confirmation.
+	skew  time.Duration
+	known bool
 	// inherited is the number of leading entries of Dropped that were read from the store. Their times do not depend on the guess.
 	inherited int
 }
 
 // setStoreTime applies a StoreTime, and returns the corrected now.
 func (m *Machine) setStoreTime(now kafkaproto.Timestamp, in StoreTime) kafkaproto.Timestamp {
-	if by := between(now, in.Now); by.Abs() > clockTolerance {
+	later := max(in.Now, in.WallTime)
+	by := between(now, later)
+	if by.Abs() > clockTolerance {
 		m.shiftTimes(now, by)
-		now = in.Now
+		now = later
 	}
-	m.clock.skew = between(in.WallTime, in.Now)
-	m.cfg.DeleteFrom = in.DeleteFrom
+	skew := between(in.WallTime, in.Now).Abs()
+	if !m.clock.known || skew < m.clock.skew {
+		m.clock.skew = skew
+	}
+	m.cfg.DeleteFrom = in.DeleteFrom + (later - in.Now)
 	if !m.clock.known {
 		m.clock.known = true
 		m.limitQuarantine(now)
@@ -52,7 +59,7 @@ func between(from, to kafkaproto.Timestamp) time.Duration {
 	return time.Duration(to-from) * time.Millisecond
 }
 
-// extraDelay returns how much longer a dropped object stays, because the store's clock may have stepped forward before this leader began. It
+// extraDelay returns how much longer a dropped object stays, because the later clock may have stepped forward before this leader began. It
 // ends when the leader has itself measured the longest delay.
 func (m *Machine) extraDelay(now kafkaproto.Timestamp, d Dropped) time.Duration {
 	longest := max(m.cfg.DeleteDelay, m.cfg.Quarantine)

@@ -1,7 +1,7 @@
 package carrier
 
 // The times of a Carrier are those of tier/store_time.go: monotonic for intervals, the wall clock for the timestamps of records, and the
-// store's clock for the age of dropped objects.
+// later of that and the store's clock for the age of dropped objects.
 
 import (
 	"context"

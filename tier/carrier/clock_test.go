@@ -86,18 +86,35 @@ func TestClockStepsDoNotChangeTheDeleteDelay(t *testing.T) {
 	}
 }
 
+func TestCorrectedClockStepDoesNotProlongTheDeleteDelay(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, object := oneObjectWorld(t, true, func(o *Options) { o.Quarantine = log.QuarantineTime })
+		must(t, w.log.AdvanceStart(w.tieredEnd()))
+		for _, step := range []time.Duration{6 * time.Hour, -6 * time.Hour} {
+			time.Sleep(10 * time.Second)
+			w.clock.step(step)
+		}
+		time.Sleep(w.c.o.DeleteDelay)
+		if w.bucket.Peek(object) != nil {
+			t.Error("the object outlasts the delay")
+		}
+	})
+}
+
 func TestStepsOfTheStoreClockDoNotShortenTheDeleteDelay(t *testing.T) {
 	const delay = time.Minute
 	for name, s := range map[string]struct {
 		before, after time.Duration // steps of the store's clock, before and after the object is dropped
 		corrected     bool          // while a new leader runs
 	}{
-		"step":           {after: longStep},
-		"small step":     {after: delay / 2},
-		"corrected step": {after: longStep, corrected: true},
-		"always ahead":   {before: longStep},
-		"slightly ahead": {before: delay / 2, after: longStep},
-		"always behind":  {before: -longStep},
+		"step":            {after: longStep},
+		"small step":      {after: delay / 2},
+		"corrected step":  {after: longStep, corrected: true},
+		"always ahead":    {before: longStep},
+		"slightly ahead":  {before: delay / 2, after: longStep},
+		"always behind":   {before: -longStep},
+		"behind at first": {before: -3 * delay, after: 3 * delay},
+		"slightly behind": {before: -delay / 2, after: delay / 2},
 	} {
 		bubble.Run(t, name, func(t *testing.T) {
 			w, storeClock := newWorld(t), new(steppedclock.Clock)
