@@ -18,6 +18,8 @@ const (
 	markInterval = time.Minute
 	// markerLifetime lets a stale cluster restart, and ends the wait for one that has been discarded.
 	markerLifetime = time.Hour
+	// forgottenAge is the age from which a marker that a node has never seen delays nothing. Otherwise it would after every restart.
+	forgottenAge = 24 * time.Hour
 	// deletionLease is how long one listing of the markers decides.
 	deletionLease = 15 * time.Second
 	// deniedPeriod is how long health shows a denied deletion.
@@ -31,6 +33,9 @@ type conflicts struct {
 	mu       sync.Mutex
 	listedAt time.Time
 	recent   string // the name of a marker, or ""
+
+	modified  time.Time // of the newest marker in the last listing, by the store's clock
+	changedAt time.Time // when this node first saw that value
 }
 
 // markerName is the same on all nodes of a stale cluster, because such a cluster issues no token.
@@ -70,7 +75,8 @@ func (g *Guard) PermitDeletion(ctx context.Context) error {
 	return nil
 }
 
-// recentMarker uses only the store's clock: the owner has rewritten the token within advanceInterval.
+// recentMarker needs both the store's clock and the monotonic one to show that a marker has expired, because the former may step. The token
+// shows the store's time: the owner has rewritten it within advanceInterval.
 func (g *Guard) recentMarker(ctx context.Context) (string, error) {
 	var token, newest objstore.Object
 	for o, err := range g.o.Store.List(ctx, g.object) {
@@ -83,10 +89,24 @@ func (g *Guard) recentMarker(ctx context.Context) (string, error) {
 			newest = o
 		}
 	}
-	if token.Modified.Sub(newest.Modified) > markerLifetime {
+	age := token.Modified.Sub(newest.Modified)
+	unchanged := g.conflicts.unchangedFor(newest.Modified, age, g.o.Env.Clock.Now())
+	if min(age, unchanged) > markerLifetime {
 		return "", nil
 	}
 	return newest.Name, nil
+}
+
+// unchangedFor records a listing of the newest marker, whose age is by the store's clock, and returns the time since its last change.
+func (c *conflicts) unchangedFor(modified time.Time, age time.Duration, now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	forgotten := c.listedAt.IsZero() && min(age, now.Sub(modified)) > forgottenAge
+	if !modified.Equal(c.modified) && !forgotten {
+		c.changedAt = now
+	}
+	c.modified = modified
+	return now.Sub(c.changedAt)
 }
 
 // DeletionsWait returns the marker for which a deletion has recently been denied, or "".

@@ -20,7 +20,7 @@ import (
 // cluster is a metadata quorum. A node's image lags until it submits a command.
 type cluster struct {
 	*testing.T
-	clock   *env.FakeClock
+	clock   *storeClock
 	bucket  *objstore.Mem
 	machine *controller.Machine
 	fault   func() (applied bool, err error)
@@ -29,11 +29,20 @@ type cluster struct {
 	noHistory bool // its controller records no token history, like release 0.4.0
 }
 
+// storeClock is the store's clock. The nodes use the embedded one.
+type storeClock struct {
+	*env.FakeClock
+	ahead time.Duration
+}
+
+func (c *storeClock) Now() time.Time { return c.FakeClock.Now().Add(c.ahead) }
+
 func noFault() (bool, error) { return true, nil }
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{T: t, clock: env.NewFakeClock(time.Unix(1e9, 0))}
+	c := &cluster{T: t, clock: &storeClock{FakeClock: env.NewFakeClock(time.Unix(1e9, 0))}}
 	c.bucket = objstore.NewMem(c.clock)
+	c.bucket.SetNetwork(0, 0)
 	image, _, err := controller.NewImage().Replay([]controller.Event{&controller.ClusterCreated{ClusterID: "C"}})
 	c.check(err)
 	return c.from(image)
@@ -60,7 +69,7 @@ func (c *cluster) recovered() *cluster {
 
 func (c *cluster) start() *Guard {
 	e := env.System()
-	e.Clock = c.clock
+	e.Clock = c.clock.FakeClock
 	image := c.machine.Image()
 	g := New(c.Context(), Options{
 		Env: e, Logger: slog.New(slog.DiscardHandler), Store: c.bucket.Store("", objstore.Options{Env: e, Attempts: 1}),
@@ -203,6 +212,41 @@ func TestOwnerDeletesNothingThatAStaleClusterMayNeed(t *testing.T) {
 	c.check(err)
 	c.run(deletionLease, clone, stale)
 	expectDeletions(true, "after its fork")
+}
+
+func TestStepOfTheStoreClockDoesNotEndTheWaitForAStaleCluster(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, s := range []struct {
+		before, step time.Duration
+		seen         bool // the owner has listed the marker before the step
+	}{
+		{0, 2 * time.Hour, true}, {0, 2 * time.Hour, false}, {0, 400 * day, false}, {-2 * time.Hour, 2 * time.Hour, false}, {-400 * day, 400 * day, true},
+	} {
+		c := newCluster(t)
+		c.clock.ahead = s.before
+		original := c.clone()
+		clone, stale := c.start(), original.start()
+		c.run(2*markInterval, clone, stale)
+		if s.seen && clone.PermitDeletion(t.Context()) == nil {
+			t.Fatalf("%+v: the marker is ignored", s)
+		}
+		c.clock.ahead += s.step
+		c.run(markerLifetime/2, clone) // the original restarts
+		if clone.PermitDeletion(t.Context()) == nil {
+			t.Errorf("%+v: deletions are permitted after the step", s)
+		}
+		c.run(markerLifetime+time.Minute, clone)
+		c.check(clone.PermitDeletion(t.Context()))
+	}
+}
+
+func TestForgottenMarkerDelaysNoDeletionAfterARestart(t *testing.T) {
+	c := newCluster(t)
+	original := c.clone()
+	clone, stale := c.start(), original.start()
+	c.run(2*markInterval, clone, stale)
+	c.run(forgottenAge+time.Hour, clone)
+	c.check(c.start().PermitDeletion(t.Context()))
 }
 
 // Requests fail, lose their response or arrive late, while nodes crash, shut down, and move one by one to a copy of the store.
