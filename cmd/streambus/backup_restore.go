@@ -114,6 +114,9 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	} else {
 		result, err = r.restoreNode(ctx, args[0], catalog, point, cfg, dirs)
 	}
+	if result != nil && errors.Is(err, cli.ErrConfigsNotApplied) {
+		err = errors.Join(err, cli.Print(r.a.out, f, result))
+	}
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}

@@ -43,6 +43,37 @@ func TestRestoreSeveralTopicsToOnePoint(t *testing.T) {
 	}
 }
 
+func TestRestoreReportsWhichConfigsTheClusterRejects(t *testing.T) {
+	url := "file://" + t.TempDir()
+	source := "--bootstrap=" + broker(t, "", "backup.enable=true", "backup.interval.ms=5000", "remote.log.storage.url="+url,
+		"remote.log.storage.system.enable=true", "schema.registry.listener=127.0.0.1:0")
+	target := "--bootstrap=" + broker(t, "")
+	for _, c := range [][2]string{{"validated", "confluent.value.schema.validation=true"}, {"tiered", "remote.storage.enable=true"}} {
+		must(t, "", "topic", "create", c[0], source)
+		must(t, "a\n", "produce", c[0], source)
+		must(t, "", "config", "set", "topic", c[0], c[1], source)
+	}
+	must(t, "", "topic", "create", "last", source)
+	testwait.Until(t, "a restore point has all topics", func() bool {
+		code, _, _ := call(t, "", "backup", "restore", url, target, "--topic=last", "--dry-run")
+		return code == exitClean
+	})
+
+	code, out, stderr := call(t, "", "backup", "restore", url, target, "--topic=tiered:local")
+	if code != exitClean || !strings.Contains(out, "1 records") || !strings.Contains(stderr, "warning: topic local keeps its records on the brokers' disks") {
+		t.Errorf("a tiered topic: exit code %d: %s%s", code, out, stderr)
+	}
+	code, out, stderr = call(t, "", "backup", "restore", url, target, "--topic=validated", "--topic=tiered")
+	if code == exitClean || strings.Count(out, "1 records") != 2 || strings.Contains(stderr, "delete it") ||
+		!strings.Contains(stderr, "confluent.value.schema.validation=true") || !strings.Contains(stderr, "schema.registry.listener") {
+		t.Errorf("a validated topic: exit code %d: %s%s", code, out, stderr)
+	}
+	code, _, stderr = call(t, "", "backup", "restore", url, target, "--topic=tiered")
+	if code == exitClean || !strings.Contains(stderr, "interrupted restore") {
+		t.Errorf("an existing topic: exit code %d: %s", code, stderr)
+	}
+}
+
 func TestRestoreNoticesAnotherStore(t *testing.T) {
 	t.Parallel()
 	for configured, want := range map[string]bool{"": false, "s3://copy/p/?region=x": false, "s3://copy/q": true, "s3://first/p": true} {

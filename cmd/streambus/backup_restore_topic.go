@@ -22,7 +22,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// restoreTopics writes the records of each --topic into a new topic. The result is a list only if there are several.
+// restoreTopics writes the records of each --topic into a new topic. The result is a list only if there are several. It comes with
+// an error if the topics have their records, but not all their configs.
 func (r *restoring) restoreTopics(ctx context.Context, catalog *backup.Catalog, point backup.Point) (cli.Printable, error) {
 	var topics []*backup.Topic
 	var results restoredTopics
@@ -51,6 +52,7 @@ func (r *restoring) restoreTopics(ctx context.Context, catalog *backup.Catalog, 
 		return nil, err
 	}
 	var finished []string
+	var configErrors error
 	for i, topic := range topics {
 		results[i].At = topic.At
 		results[i].Gaps = append([]string{}, topic.Gaps...)
@@ -58,19 +60,23 @@ func (r *restoring) restoreTopics(ctx context.Context, catalog *backup.Catalog, 
 			continue
 		}
 		err := r.writeTopic(ctx, topic, results[i], bar.Add)
+		if errors.Is(err, cli.ErrConfigsNotApplied) {
+			configErrors = errors.Join(configErrors, err)
+			err = nil
+		}
 		if err != nil && len(finished) > 0 {
 			err = fmt.Errorf("%w; already restored: %s. Restore the others with --to %s",
 				err, strings.Join(finished, ", "), topic.At.UTC().Format(time.RFC3339Nano))
 		}
 		if err != nil {
-			return nil, err
+			return nil, errors.Join(err, configErrors)
 		}
 		finished = append(finished, results[i].As)
 	}
 	if len(results) == 1 {
-		return results[0], nil
+		return results[0], configErrors
 	}
-	return results, nil
+	return results, configErrors
 }
 
 // writeTopic creates the topic result.As, fills it, and completes result.
@@ -86,21 +92,34 @@ func (r *restoring) writeTopic(ctx context.Context, topic *backup.Topic, result 
 	}
 	maps.DeleteFunc(topic.Configs, func(key, _ string) bool { return config.IsIcebergKey(key) })
 	w, err := cli.CreateAndFillReplicated(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
-	if errors.Is(err, kerr.InvalidReplicationFactor) {
+	switch {
+	case errors.Is(err, kerr.InvalidReplicationFactor):
 		return fmt.Errorf("%w (the original had %d replicas; see --replication-factor)", err, topic.Replicas)
-	} else if err != nil {
+	case errors.Is(err, kerr.TopicAlreadyExists):
+		return fmt.Errorf("%w (choose another name with --topic %s:NEW; if an interrupted restore has left the topic, delete it)", err, result.Topic)
+	case err != nil:
 		return err
+	}
+	for _, warning := range w.Warnings() {
+		fmt.Fprintln(r.a.err, "warning:", warning)
 	}
 	err = topic.Read(ctx, env.System(), dir, func(partition int32, rec kafkaproto.Record) error {
 		progress(int64(len(rec.Key) + len(rec.Value)))
 		return w.Write(ctx, copyRecord(partition, rec))
 	})
-	if err = errors.Join(err, w.Close(ctx)); err != nil {
-		return fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", name, err)
-	}
+	err = closeFiller(ctx, w, name, err)
 	result.Records, result.Bytes = w.Written()
 	result.Gaps = append([]string{}, topic.Gaps...)
-	return nil
+	return err
+}
+
+// closeFiller ends a copy whose reading has returned readErr. The error is cli.ErrConfigsNotApplied only if the topic has all records.
+func closeFiller(ctx context.Context, w *cli.Filler, topic string, readErr error) error {
+	err := w.Close(ctx)
+	if readErr == nil && (err == nil || errors.Is(err, cli.ErrConfigsNotApplied)) {
+		return err
+	}
+	return fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", topic, cmp.Or(readErr, err))
 }
 
 func copyRecord(partition int32, rec kafkaproto.Record) cli.CopiedRecord {

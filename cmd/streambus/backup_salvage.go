@@ -106,16 +106,17 @@ func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original c
 		bar.Add(int64(len(rec.Key) + len(rec.Value)))
 		return w.Write(ctx, copyRecord(partition, rec))
 	})
-	if err = errors.Join(err, w.Close(ctx)); err != nil {
-		return nil, fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", name, err)
+	err = closeFiller(ctx, w, name, err)
+	if err != nil && !errors.Is(err, cli.ErrConfigsNotApplied) {
+		return nil, err
 	}
 	result.Records, result.Bytes = w.Written()
 	for _, object := range *salvage.corrupt {
 		fmt.Fprintln(a.err, "warning: cannot read the corrupt object", object)
 	}
 	if len(*salvage.corrupt)+salvage.unsearched > 0 {
-		err = fmt.Errorf("topic %s may lack records: %d objects are corrupt, and %d are WAL objects of releases before 0.7.0, which name no topics; "+
-			"restore the rest from a backup", name, len(*salvage.corrupt), salvage.unsearched)
+		err = errors.Join(err, fmt.Errorf("topic %s may lack records: %d objects are corrupt, and %d are WAL objects of releases before 0.7.0, which name no topics; "+
+			"restore the rest from a backup", name, len(*salvage.corrupt), salvage.unsearched))
 	}
 	return result, err
 }
