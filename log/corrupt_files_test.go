@@ -312,8 +312,8 @@ func TestOnlyLastingReadErrorsMarkAFile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for failures, want := range map[int]int{1: 0, 2: 1} {
-			w, e, file := sortedDirectory(t)
-			e = w.open(manual)
+			w, _, file := sortedDirectory(t)
+			e := w.open(manual)
 			left := failures
 			w.fault.Set(env.FaultHooks{ReadAt: func(path string, _ int64) error {
 				if !strings.HasSuffix(path, file.name()) || left == 0 {

@@ -367,8 +367,10 @@ func TestShortReadInRecoveryIsNoTornTail(t *testing.T) {
 		want := contents(t, e)
 		w = w.crashed(false)
 		var once sync.Once
-		w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) (err error) {
-			once.Do(func() { err = io.EOF })
+		w.fault.Set(env.FaultHooks{ReadAt: func(path string, _ int64) (err error) {
+			if fileClass(path) == "wal" {
+				once.Do(func() { err = io.EOF })
+			}
 			return err
 		}})
 		if _, _, err := w.tryOpen(manual); err == nil || errors.Is(err, ErrCorrupt) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/parity"
 )
 
 // dirCopy has the contents of a directory's files, by name.
@@ -94,36 +95,23 @@ func randomHistory(t *testing.T, seed uint64) (h history) {
 	return h
 }
 
-// mustServeAll starts the engine, and again if it finds the index corrupt while it reads. It then lets it remove files, and checks that
-// those which remain suffice for a rebuild.
+// mustServeAll starts the engine and lets it remove files. It then checks that those which remain suffice for a rebuild.
 func mustServeAll(t *testing.T, what string, w *world, want map[tp]string) (rebuilt bool) {
 	t.Helper()
-	open := func() *Engine {
-		e, _, err := w.tryOpen(func(o *Options) {
-			manual(o)
-			o.Events.Corruption = func(c *CorruptionError) { t.Errorf("%s: a data file is blamed: %v", what, c) }
-		})
-		if err != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
-		rebuilt = rebuilt || e.Recovery().Rebuilt
-		return e
+	e, _, err := w.tryOpen(func(o *Options) {
+		manual(o)
+		o.Events.Corruption = func(c *CorruptionError) { t.Errorf("%s: a data file is blamed: %v", what, c) }
+	})
+	if err != nil {
+		t.Fatalf("%s: %v", what, err)
 	}
-	e := open()
-	_ = retryRepaired(func() error { _, err := describeLogs(e); return err })
-	_ = e.Compact()
-	if e.Stats().IndexCorrupt {
-		_ = e.Close()
-		must(t, e.opts.Directory.Close())
-		e = open()
-	}
-	must(t, retryRepaired(e.unlink.run))
+	rebuilt = e.Recovery().Rebuilt
+	must(t, errors.Join(retryRepaired(e.Compact), retryRepaired(e.unlink.run)))
 	wantLogs(t, what, e, want)
 	if d := e.FileFaults(); len(d.Corrupt)+len(d.SetAside) > 0 {
 		t.Errorf("%s: %+v", what, d)
 	}
-	_ = e.Close() // its seal may be the first to meet corruption
-	must(t, e.opts.Directory.Close())
+	closeEngine(t, e)
 	e = w.crashed(true).open(manual)
 	wantLogs(t, what+", after a rebuild", e, want)
 	closeEngine(t, e)
@@ -225,6 +213,19 @@ func TestCorruptionOfEachKindOfIndexFileLosesNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStartRebuildsASmallIndexWhoseEntriesAreCorrupt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, path, want := largeTable(t)
+		files := copyDir(w, indexDir)
+		table := files[filepath.Base(path)]
+		clear(table[len(table)/8 : len(table)/8+9*parity.PageBytes])
+		if !mustServeAll(t, "zeroed entries", w.with(indexDir, files), want) {
+			t.Error("the index was not rebuilt")
+		}
+	})
 }
 
 // Pebble takes zeros at the end of its MANIFEST for a torn write, and opens the state before them. Here that precedes the commit of a

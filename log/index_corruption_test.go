@@ -171,7 +171,7 @@ func TestFlippedIndexBitsWithoutParityLeadToRebuild(t *testing.T) {
 				when := fmt.Sprintf("bit %d of %s", bit, path)
 				w := original.crashed(false)
 				flipBit(w, path, bit)
-				e := w.open(nil)
+				e := w.open(func(o *Options) { o.verifiedIndexBytes = 1 })
 				w.advance(time.Second) // finds it without a read
 				if !e.Recovery().Rebuilt {
 					got, err := describeLogs(e)

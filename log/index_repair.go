@@ -18,6 +18,7 @@ package log
 // act on a damaged block, because Pebble fails every read of it.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -36,6 +37,8 @@ const (
 	paritySuffix = ".parity"
 	// maxProtectedAtClose limits how many bytes of tables a shutdown reads.
 	maxProtectedAtClose = 64 << 20
+	// maxVerifiedAtStart is the size up to which a startup verifies the tables. A larger index is left to the scrubber, which begins with it.
+	maxVerifiedAtStart = 16 << 20
 	// With more unreadable pages in one table, it is the disk that has failed. Each may take seconds.
 	maxBadPages = 64
 )
@@ -305,6 +308,40 @@ func (t *indexTables) giveUp(path string, cause error) {
 	t.lost[path] = true
 	t.mu.Unlock()
 	t.e.scheduleRebuild(fmt.Errorf("%s: %w", filepath.Base(path), cause))
+}
+
+// verifySmall returns errIndexLost if the index is small, and has a table that its parity cannot restore. The rebuild is then short, and
+// spares the operator a second restart. Read errors are no evidence against a table.
+func (t *indexTables) verifySmall() error {
+	tables, _ := t.e.index.db.Tables()
+	total := int64(0)
+	for _, name := range tables {
+		size, _ := t.e.fs.Size(filepath.Join(t.dir, name))
+		total += size
+		if total > cmp.Or(t.e.opts.verifiedIndexBytes, maxVerifiedAtStart) {
+			return nil
+		}
+	}
+	for _, name := range tables {
+		path := filepath.Join(t.dir, name)
+		table, err := readWhole(t.e.fs.Open, path, nil, readFromStart)
+		if err != nil {
+			continue
+		}
+		corrupt := t.e.index.db.VerifyTable(table)
+		if !errors.Is(corrupt, pebbledb.ErrCorrupt) {
+			continue
+		}
+		encoded, err := readParity(t.e.fs.Open, path, nil)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		pages, _ := parity.Restore(table, encoded)
+		if len(pages) == 0 {
+			return fmt.Errorf("%w: %s: %w", errIndexLost, name, corrupt)
+		}
+	}
+	return nil
 }
 
 // scrub checks each table on the disk. It calls pace with the bytes that it has read, and ends if that returns false. It returns the names of

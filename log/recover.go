@@ -144,6 +144,9 @@ func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
 		return engineState{}, err
 	}
 	state, err := e.tryIndex(ids, sorted)
+	if err == nil {
+		err = e.tables.verifySmall()
+	}
 	if !errors.Is(err, errIndexLost) {
 		return state, err
 	}

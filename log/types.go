@@ -136,7 +136,8 @@ type Options struct {
 	// From then on reads and writes fail.
 	OnFailed func(error)
 
-	indexLimits indexLimits
+	indexLimits        indexLimits
+	verifiedIndexBytes int64 // replaces maxVerifiedAtStart in tests
 }
 
 // Events holds the callbacks for events in the engine. Each may be nil. They must not block or call the engine.
