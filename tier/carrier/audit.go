@@ -114,7 +114,7 @@ func (l *Lead) auditDropped(ctx context.Context, dropped []tier.Dropped, fault e
 	if err != nil {
 		return err
 	}
-	storeNow = max(storeNow, l.c.wallTime()) // like the times of the entries
+	storeNow = l.c.latestDate(storeNow)
 	now := l.c.o.Env.Clock.Now()
 	var kept time.Duration
 	if l.c.o.BackedUp {

@@ -60,6 +60,7 @@ func (r *clockReading) valid(now time.Time) bool {
 // storeClock caches the reading of the store's clock. That takes three requests, so it happens only while a log has dropped objects.
 type storeClock struct {
 	last      atomic.Pointer[clockReading]
+	previous  atomic.Pointer[clockReading] // the one that last has replaced
 	requested atomic.Bool
 
 	reading fifolock.Mutex // held during the requests; guards name
@@ -82,9 +83,22 @@ func (c *Carrier) storeTime(ctx context.Context) (kafkaproto.Timestamp, error) {
 		if err != nil {
 			return 0, fmt.Errorf("read the store's clock: %w", err)
 		}
+		s.previous.Store(s.last.Load())
 		s.last.Store(r)
 	}
 	return s.last.Load().at(c.o.Env.Clock.Now()), nil
+}
+
+// latestDate returns the latest time by which a stored manifest may date a drop that happens now. A machine follows a step back of a clock
+// only with its next write, so the previous reading counts too.
+func (c *Carrier) latestDate(storeNow kafkaproto.Timestamp) kafkaproto.Timestamp {
+	latest := max(storeNow, c.wallTime())
+	r := c.storeClock.previous.Load()
+	if r == nil {
+		return latest
+	}
+	now, wall := c.o.Env.Clock.Now(), clockReading{shown: r.instant, instant: r.instant}
+	return max(latest, r.at(now), wall.at(now))
 }
 
 // readStoreClock writes and lists a temporary object. If the wall clock agrees with its time, that is used, because it is more precise.

@@ -226,6 +226,23 @@ func TestOnlyDeletionsFailIfTheStoreDeniesThem(t *testing.T) {
 	})
 }
 
+func TestAuditAllowsForAManifestFromBeforeAStepBack(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, object := oneObjectWorld(t, true, func(o *Options) {
+			o.AuditInterval = 24 * time.Hour
+			o.BackedUp = true
+			o.Events.LostDropped = func(time.Time) { t.Error("an object that was due for deletion is reported as lost") }
+		})
+		w.clock.step(6 * time.Hour)
+		must(t, w.log.AdvanceStart(w.tieredEnd()))
+		time.Sleep(20 * time.Second)
+		dropped := w.lead.view.Load().Dropped
+		w.eventually("the object is deleted", func() bool { return len(dropped) > 0 && w.bucket.Peek(object) == nil })
+		w.clock.step(-6 * time.Hour)
+		must(t, w.lead.auditDropped(t.Context(), dropped, nil, nil))
+	})
+}
+
 func TestAuditAllowsForASmallClockSkew(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w, object := oneObjectWorld(t, true, func(o *Options) {
