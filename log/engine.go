@@ -57,6 +57,7 @@ type Engine struct {
 	indexCorruption indexCorruption
 	tables          indexTables
 	failedChecks    failedChecks
+	unreadable      unreadableBlocks // see replay_unreadable.go
 
 	failure     atomic.Pointer[error]
 	failedNow   chan struct{} // closed when the engine has failed

@@ -42,7 +42,7 @@ type disagreement struct {
 
 // indexComparison compares an index with the files of its directory. It changes nothing.
 type indexComparison struct {
-	fs          env.FS
+	openFile    func(string) (env.File, error)
 	dir         string // of the WAL
 	directory   [16]byte
 	wal, sorted []uint32 // the files that exist
@@ -93,7 +93,7 @@ func (c *indexComparison) run() (d disagreement, err error) {
 }
 
 func (c *indexComparison) open(kind format.FileKind, id uint32) (*scanner, error) {
-	return openScanner(c.fs.Open, filepath.Join(c.dir, kind.Name(id)), c.directory)
+	return openScanner(c.openFile, filepath.Join(c.dir, kind.Name(id)), c.directory)
 }
 
 func (c *indexComparison) exists(kind format.FileKind, id uint32) bool {

@@ -159,7 +159,7 @@ func (e *Engine) checkIndex(state engineState, ids, sorted []uint32, loss *accep
 		return state, nil
 	}
 	c := indexComparison{
-		fs: e.fs, dir: e.files.dir, directory: e.opts.Directory.ID(), wal: ids, sorted: sorted, state: state, infos: e.seal.catalog.infos,
+		openFile: e.openForRecovery, dir: e.files.dir, directory: e.opts.Directory.ID(), wal: ids, sorted: sorted, state: state, infos: e.seal.catalog.infos,
 		skippedFrames: e.opts.Directory.LostRecords(),
 	}
 	d, err := c.run()

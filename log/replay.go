@@ -215,7 +215,7 @@ func (r *replay) open(ids []uint32) error {
 		if err := r.makeDurable(path); err != nil {
 			return err
 		}
-		s, err := openScanner(r.e.fs.Open, path, r.e.opts.Directory.ID())
+		s, err := openScanner(r.e.openForRecovery, path, r.e.opts.Directory.ID())
 		if err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 // Every decision here discards data permanently, because the next seal or the next WAL file records it. So three rules
 // apply:
 //
-//   - Only bytes that were read are evidence. A read error fails the startup, which can be retried.
+//   - Only bytes that were read are evidence. A read error fails the startup, which can be retried (but see replay_unreadable.go).
 //   - A corrupt range is attributed to one log only if the frame's checksum verifies its header. One bad sector covers
 //     frames of many logs, and a flipped bit in a header names the wrong log.
 //   - Each range is decided when the replay reaches it. The error of an earlier startup without AcceptCorruption is not
@@ -179,6 +179,7 @@ func (r *replay) scanFrames(s *scanner, from int64, more func() bool) (err error
 		return err
 	}
 	defer s.close()
+	defer r.countUnreadableAsDurable()
 	for more() {
 		if from, err = s.resync(from, s.size); err != nil || from >= s.size {
 			return err

@@ -123,7 +123,7 @@ func (r *replay) planLoad(c format.FileEnd, table []sortedRun) {
 
 // readTable returns the table of a sorted file, or nil if it is unreadable. Any goroutine may call it.
 func (r *replay) readTable(c format.FileEnd) []sortedRun {
-	s, err := openScanner(r.e.fs.Open, r.e.filePath(format.FileSorted, c.ID), r.e.opts.Directory.ID())
+	s, err := openScanner(r.e.openForRecovery, r.e.filePath(format.FileSorted, c.ID), r.e.opts.Directory.ID())
 	if err != nil {
 		return nil
 	}

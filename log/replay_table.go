@@ -61,7 +61,7 @@ func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
 
 // tableOfFrames returns the runs of a file's intact frames, without their source WAL files.
 func (r *replay) tableOfFrames(f format.FileEnd) (table []sortedRun, err error) {
-	s, err := openScanner(r.e.fs.Open, r.e.filePath(format.FileSorted, f.ID), r.e.opts.Directory.ID())
+	s, err := openScanner(r.e.openForRecovery, r.e.filePath(format.FileSorted, f.ID), r.e.opts.Directory.ID())
 	if err != nil {
 		return nil, ignoreMissing(err)
 	}

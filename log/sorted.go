@@ -109,7 +109,7 @@ func entryOf(h *format.FrameHeader) entry {
 // derived replaces a table that is lost (replay_table.go). It requires accept, and may be nil.
 func loadSorted(e *Engine, listed format.FileEnd, derived []sortedRun, accept func(*CorruptionError)) (*sortedFile, error) {
 	path := e.filePath(format.FileSorted, listed.ID)
-	s, err := openScanner(e.fs.Open, path, e.opts.Directory.ID())
+	s, err := openScanner(e.openForRecovery, path, e.opts.Directory.ID())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &CorruptionError{File: path, Detail: errFileGone.Error()}
 	}

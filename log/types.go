@@ -111,6 +111,7 @@ type Options struct {
 	IndexOpenFiles  int
 	// AcceptCorruption opens a directory even if synced frames are corrupt. Their logs get a hole, where reads fail
 	// with ErrCorrupt, or end early if they have no later frame. Directory.LostRecords reports that this has happened.
+	// Unless Refetch is set, blocks that the disk cannot read count as corrupt too.
 	AcceptCorruption bool
 	// OnlyReplicas limits AcceptCorruption: these logs have no other copy. Open fails if one of them is known to be corrupt, or if a
 	// lost file may have held its records. After a corrupt range of unknown logs, Directory.InDoubt lists those that may be incomplete.

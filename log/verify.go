@@ -193,7 +193,7 @@ func (v *verifier) comparison(ids []uint32) (*indexComparison, error) {
 	dir := filepath.Join(v.dir, walDir)
 	sorted, err := listFiles(v.fs, dir, format.FileSorted)
 	return &indexComparison{
-		fs: v.fs, dir: dir, directory: v.directory, wal: ids, sorted: sorted, state: v.state, infos: v.infos, skippedFrames: v.skippedFrames,
+		openFile: v.fs.Open, dir: dir, directory: v.directory, wal: ids, sorted: sorted, state: v.state, infos: v.infos, skippedFrames: v.skippedFrames,
 	}, err
 }
 
