@@ -61,9 +61,10 @@ func (j *job) pace(bytes int64) error {
 	if err := j.e.usable(); err != nil {
 		return err
 	}
-	j.worker.Yield()
 	if j.sorting != nil {
 		j.sorting.advance(bytes, j.worker)
+	} else {
+		j.worker.Yield()
 	}
 	if j.unpaced += bytes; j.unpaced < burstBytes {
 		return nil

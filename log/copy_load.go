@@ -21,7 +21,7 @@ import (
 // So the two concerns are separated. Reads span only as many gaps as a budget allows, the smallest first, which bounds
 // the bytes read. And where the job is going to make many small reads, it first has the kernel prefetch that block of
 // the file, once for all windows. The disk then sees each block once, as a large read, provided that the page cache can
-// hold the input (Options.PageCacheBytes).
+// hold the input (sortInputs).
 
 const (
 	// maxReadGap is the largest gap between two frames that is read over instead of starting another read.
@@ -101,13 +101,18 @@ func (j *job) loadFile(locations []frameLocation, gapLimit position) error {
 	}
 	defer j.e.files.release(source)
 	scattered := j.isScattered(locations, gapLimit)
+	scheduled := env.File(iosched.File{File: source.handle, Runner: j.worker})
 	for len(locations) > 0 {
 		r := j.window.nextRead(locations, gapLimit)
 		locations = locations[len(r.locations):]
+		file := scheduled
 		if scattered {
 			j.loader.prefetch(source.handle, &r, j.worker)
+			if r.end-r.begin <= iosched.MinPieceBytes {
+				file = source.handle // it only copies from memory, which pace accounts for
+			}
 		}
-		j.loader.read(iosched.File{File: source.handle, Runner: j.worker}, &r, &j.window)
+		j.loader.read(file, &r, &j.window)
 		if err := j.pace(r.bytes / 2); err != nil {
 			return err
 		}

@@ -69,6 +69,7 @@ type rewriter struct {
 	enableErasure sync.Once
 	configured    atomic.Bool // a log has received its configuration
 	survey        survey
+	sortDeficit   atomic.Int64  // of the last step of sorting, with which the next one continues; 0 once none is due
 	checks        checkInterval // used by the goroutine of run
 
 	compacting fifolock.Mutex // held while the index is compacted
@@ -334,6 +335,9 @@ func (c *rewriter) next(running []*step, excluded map[jobKind]bool) (*step, erro
 	b, appended := &c.e.background, c.e.counts.appendedBytes.Load()
 	s, reclaim, sort := c.pick(excluded, running...)
 	reclaims := slices.ContainsFunc(running, (*step).reclaims)
+	if sort == 0 {
+		c.sortDeficit.Store(0)
+	}
 	switch {
 	case s.kind != jobNone:
 		b.copyGrowth.observe(reclaim, appended)

@@ -23,6 +23,9 @@ const (
 	// Under load, the rewriter looks for a step checksPerFile times for each WAL file, and at most maxChecks times in a maintenance interval.
 	checksPerFile = 8
 	maxChecks     = 16
+	// A step yields after either amount. Reading the clock for each small frame would cost as much as copying it.
+	bytesPerYield  = 16 << 10
+	framesPerYield = 16
 	// A suspended step checks the disk at this interval. It continues after maxSuspension, because it keeps other jobs from its files.
 	suspensionInterval = 100 * time.Millisecond
 	maxSuspension      = 5 * time.Minute
@@ -49,11 +52,12 @@ type sortPace struct {
 	appended  int64   // counters.appendedBytes at the last call of advance
 	deficit   int64
 	unchecked int64
+	unyielded int64
 	suspended time.Duration
 }
 
 func newSortPace(e *Engine) (*sortPace, *iosched.Task) {
-	p := &sortPace{e: e, ratio: sortedPerAppended, appended: e.counts.appendedBytes.Load()}
+	p := &sortPace{e: e, ratio: sortedPerAppended, appended: e.counts.appendedBytes.Load(), deficit: e.rewrite.sortDeficit.Load()}
 	return p, e.background.scheduler.NewSteadyTask(func() float64 {
 		switch {
 		case e.background.waiters.Load() > 0:
@@ -72,8 +76,13 @@ func (p *sortPace) finishWithin(bytes, headroom int64) {
 	}
 }
 
-// advance counts copied bytes, and waits while the step is suspended.
+// advance counts copied bytes, yields, and waits while the step is suspended.
 func (p *sortPace) advance(bytes int64, w *iosched.Worker) {
+	p.unyielded += max(bytes, bytesPerYield/framesPerYield)
+	if p.unyielded >= bytesPerYield {
+		p.unyielded = 0
+		w.Yield()
+	}
 	p.unchecked += bytes
 	if p.unchecked < iosched.MinPieceBytes {
 		return
@@ -81,6 +90,7 @@ func (p *sortPace) advance(bytes int64, w *iosched.Worker) {
 	e := p.e
 	appended := e.counts.appendedBytes.Load()
 	p.deficit = min(max(p.deficit+int64(p.ratio*float64(appended-p.appended))-p.unchecked, 0), 2*maxSortDeficit)
+	e.rewrite.sortDeficit.Store(p.deficit)
 	p.appended = appended
 	p.unchecked = 0
 	for e.background.sortingYields() && p.suspended < maxSuspension && !e.background.sortingBlocks() && e.usable() == nil {
@@ -162,6 +172,7 @@ func (c *rewriter) sortInputs() sortInputs {
 		sortBytes:      c.maxStepBytes(),
 		freeCacheBytes: c.cache.bytes(),
 		idle:           e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
+		behind:         c.sortDeficit.Load() >= maxSortDeficit,
 		suspended:      e.background.sortingYields() || e.disk.outOfSpace() || !c.isConfigured(),
 	}
 	in.stretchedBytes = in.sortBytes

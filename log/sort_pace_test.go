@@ -86,3 +86,25 @@ func TestTheRewriterLooksForWorkAsOftenAsFilesFill(t *testing.T) {
 		}
 	})
 }
+
+func TestStepsAreLargerOnlyWhileSortingIsBehind(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newSortRun(t)
+		c := &r.e.rewrite
+		for range backlogFiles + 2 {
+			r.fillFile(4 * smallBatch)
+		}
+		usual, _, _ := c.pick(nil)
+		c.sortDeficit.Store(2 * maxSortDeficit)
+		behind, _, _ := c.pick(nil)
+		if len(usual.files) != 1 || len(behind.files) < backlogFiles-1 || len(behind.files) > backlogFiles || !behind.complete {
+			t.Errorf("a step takes %d files, and %d when sorting is behind", len(usual.files), len(behind.files))
+		}
+		r.work()
+		if deficit := c.sortDeficit.Load(); deficit != 0 || r.copiedShare() < 0.9 {
+			t.Errorf("%.2f of the records are sorted, and the next step starts with a deficit of %d", r.copiedShare(), deficit)
+		}
+		r.checkRecovery()
+	})
+}

@@ -14,6 +14,8 @@ const (
 	stepsPerDirectory = 256
 	// mergeWindows is the size of the largest step above level 0, in steps of level 0. Its input need not fit into memory.
 	mergeWindows = 4
+	// While sorting is behind, a step takes up to this many waiting WAL files. It writes nothing while it waits for the syncs of its commit.
+	backlogFiles = 4
 	// A step that could wait for more files does not start with less than this fraction of a WAL file.
 	minEarlyFraction = 16
 	// It does not wait if that would keep this fraction of the directory from being freed after a deletion.
@@ -30,6 +32,7 @@ type sortInputs struct {
 	freeCacheBytes int64
 	recentAfter    int64 // files whose sealedAt is above it are probably in memory
 	idle           bool  // producers have stopped, or a caller waits for the job
+	behind         bool  // the last step was slower than the producers require
 	suspended      bool  // no step may start
 }
 
@@ -76,6 +79,13 @@ func (p *picker) gather(files iter.Seq[*fileInfo]) (s step) {
 		if p.busy[f.id] {
 			continue
 		}
+		if s.complete { // and takes further files only to commit less often
+			if !p.alsoTakes(&s, f) {
+				break
+			}
+			s.add(f)
+			continue
+		}
 		if s.bytes+f.live > p.sortSpace/2 {
 			s.complete = len(s.files) > 0 && f.sort.level == 0
 			break
@@ -95,11 +105,14 @@ func (p *picker) gather(files iter.Seq[*fileInfo]) (s step) {
 			s.complete = long || s.final
 		}
 		s.complete = s.complete || len(s.files) == maxStepFiles
-		if s.complete {
-			break
-		}
 	}
 	return s
+}
+
+// alsoTakes reports whether a complete step takes another file.
+func (p *picker) alsoTakes(s *step, f *fileInfo) bool {
+	return p.behind && f.sort.level == 0 && len(s.files) < maxStepFiles && s.bytes+f.live <= p.sortSpace/2 &&
+		s.input+f.allocated() <= min(p.ampleBytes, backlogFiles*p.fileBytes)
 }
 
 // fills reports whether another WAL file would take the input of a step beyond a limit.
