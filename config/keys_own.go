@@ -99,7 +99,7 @@ var ownKeys = []Key{
 	{Name: "log.wal.file.bytes", Type: Long, Default: "134217728", Valid: atLeast(1 << 20), Meaning: Own,
 		Doc: "Size of a write-ahead log file, capped at 1 GiB. On disks below 10 GiB, the default size is lowered to a quarter of the default reserve."},
 	{Name: "log.wal.io", Type: String, Default: "auto", Valid: oneOf{"auto", "direct", "buffered"}, Meaning: Own,
-		Doc: "How the write-ahead log is written: with O_DIRECT, through the page cache, or (auto) directly under load where that saves CPU."},
+		Doc: "How the write-ahead log is written: with O_DIRECT, through the page cache, or (auto) directly under load where that saves CPU. With buffered, sorted files go through the page cache too."},
 	{Name: "log.wal.recycle.bytes", Type: Long, Default: "1073741824", Valid: atLeast(0), Meaning: Own,
 		Doc: "Maximum bytes of obsolete write-ahead log files kept for reuse (at most 16 files) while the disk has free space. 0: none."},
 	{Name: "metrics.series.max", Type: Int, Default: "50000", Valid: atLeast(2000), Meaning: Own,

@@ -77,7 +77,7 @@
 //	Files           control (record bodies), position, scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
-//	Rewriting       picker, rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file and its commit)
+//	Rewriting       picker, rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file, its writing and its commit)
 //	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_agreement, index_rebuild, doubt
 //	Corruption      check, read_errors, index_repair, scrub*, corrupt_files, holes, verify*, dump
