@@ -26,8 +26,8 @@ import (
 
 func handleDeleteRecords(s *Server, r *request) {
 	req := r.req.(*kmsg.DeleteRecordsRequest)
-	d := &delayedDelete{s: s, r: r, resp: kmsg.NewPtrDeleteRecordsResponse()}
-	d.deadline = s.env.Clock.Now().Add(time.Duration(max(req.TimeoutMillis, 0)) * time.Millisecond)
+	d := &delayedDelete{s: s, r: r, resp: kmsg.NewPtrDeleteRecordsResponse(), arrived: s.env.Clock.Now()}
+	d.deadline = d.arrived.Add(time.Duration(max(req.TimeoutMillis, 0)) * time.Millisecond)
 	image := s.quorum.Image()
 	d.resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
 	for i := range req.Topics {
@@ -49,6 +49,7 @@ type delayedDelete struct {
 	s        *Server
 	r        *request
 	resp     *kmsg.DeleteRecordsResponse
+	arrived  time.Time
 	deadline time.Time
 
 	mu        sync.Mutex // serializes the checks, and guards the fields below
@@ -77,7 +78,7 @@ func (d *delayedDelete) delete(image *controller.Image, key partitionKey, upTo k
 		err = kafkaproto.ErrInvalidTopicException
 	}
 	if err == nil {
-		upTo, err = part.DeleteRecords(upTo)
+		upTo, err = part.DeleteRequestedAt(upTo, d.arrived)
 	}
 	if err != nil {
 		out.ErrorCode = kafkaproto.Code(err)

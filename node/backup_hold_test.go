@@ -138,6 +138,46 @@ func TestDeleteRecordsWaitsForARoundOnlyBriefly(t *testing.T) {
 	})
 }
 
+// Rounds read the logs after 8.5 s, when the next one is about to be due.
+func TestPartitionsOfADeleteRecordsShareItsWait(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		b := startHeldBackup(t)
+		offsets := kadm.Offsets{}
+		for _, topic := range []string{"a", "b", "c"} {
+			b.create(topic, nil)
+			produce(b, b.client, topic, "x")
+			offsets.AddOffset(topic, 0, 1, -1)
+		}
+		due := b.beforeRound()
+		b.delayRound(due, 8500*time.Millisecond)
+		_, err := kadm.NewClient(b.client).DeleteRecords(t.Context(), offsets)
+		b.check(err)
+		if waited := time.Since(due); waited < 8*time.Second || waited >= heldInterval {
+			t.Errorf("the deletion has waited for %s", waited)
+		}
+	})
+}
+
+// A round's goroutine may begin some milliseconds after it is due.
+func TestDeleteRecordsLetsADueRoundBegin(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		b := &backupTest{T: t}
+		b.node = startNode(t, env.NewMem(), "backup.enable=true", "remote.log.storage.url=file://"+t.TempDir())
+		b.client = client(t, b.node)
+		produce(b, b.client, "t", "a", "b")
+		due := time.Now().Truncate(heldInterval).Add(2 * heldInterval)
+		for i, after := range []time.Duration{5 * time.Millisecond, 5 * time.Second} {
+			time.Sleep(time.Until(due.Add(after)))
+			b.deleteRecords("t", int64(i+1))
+			if got, want := time.Since(due), max(after, 500*time.Millisecond); got != want {
+				t.Errorf("a deletion %s after the round was due ends after %s, want %s", after, got, want)
+			}
+		}
+	})
+}
+
 func TestCompactionAndRetentionWaitForARoundForFiveMinutes(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

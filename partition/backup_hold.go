@@ -31,6 +31,8 @@ const (
 	deletionLead = 2 * maxClockSkew
 	// compactionLag is the age from which a restore needs no decision of a transaction, with a margin.
 	compactionLag = 4 * maxClockSkew
+	// roundStartTime is how long after it is due a round certainly has its hold.
+	roundStartTime = 500 * time.Millisecond
 	// maxDeletionWait is how long after a round was due DeleteRecords waits for it. Clients time out after 15 to 60 seconds.
 	maxDeletionWait = 10 * time.Second
 
@@ -183,21 +185,21 @@ func (p *Partition) backupRetentionLimit() kafkaproto.Offset {
 }
 
 // awaitBackup delays a deletion until no restore point can have it without the writes that preceded its request.
-func (p *Partition) awaitBackup() {
+func (p *Partition) awaitBackup(requested time.Time) {
 	m := p.manager
 	if m.backupInterval == 0 {
 		return
 	}
-	now := m.now()
-	untilRound := now.Truncate(m.backupInterval).Add(m.backupInterval).Sub(now.Round(0))
-	if untilRound <= deletionLead { // by the end of this sleep, that round has its hold
-		env.Sleep(m.ctx, m.env.Clock, untilRound+maxClockSkew/2)
+	due := requested.Add(deletionLead).Truncate(m.backupInterval)
+	holding := requested.Add(due.Sub(requested.Round(0)) + roundStartTime) // with a monotonic reading
+	if wait := holding.Sub(m.now()); wait > 0 {
+		env.Sleep(m.ctx, m.env.Clock, wait)
 	}
 	b := &p.backup
 	b.mu.Lock()
 	b.deletes = true
 	h := p.unreleasedHold()
-	if h == nil {
+	if h == nil || h.due.Sub(requested) > deletionLead {
 		b.mu.Unlock()
 		return
 	}
@@ -207,7 +209,7 @@ func (p *Partition) awaitBackup() {
 	released := b.waiting
 	b.mu.Unlock()
 
-	now = m.now()
+	now := m.now()
 	timer := m.env.Clock.NewTimer(max(min(h.due.Add(maxDeletionWait).Sub(now), h.expires.Sub(now)), 0))
 	defer timer.Stop()
 	select {

@@ -56,7 +56,7 @@ func (h *TableHold) firstHeld(l *log.Log) kafkaproto.Offset {
 	return held.offset
 }
 
-// holdCleanup makes a topic's retention wait for its Iceberg table, and for the backup (backup_hold.go).
+// holdCleanup makes a topic's retention wait for its Iceberg table, or else for the backup (backup_hold.go).
 func (m *Manager) holdCleanup(t *topicSettings) {
 	table := t.iceberg && !t.log.Tiered // local retention loses no record
 	if table || m.backupInterval > 0 {
@@ -78,11 +78,10 @@ func (h cleanupHold) HeldFrom(id kafkaproto.TopicPartition) kafkaproto.Offset {
 	if err != nil {
 		return 0
 	}
-	from := p.backupRetentionLimit()
-	if h.table {
-		from = min(from, p.Hold.firstHeld(p.log()))
+	if h.table { // with a lower offset, the log could exceed HoldBytes, and lose the table's hold
+		return p.Hold.firstHeld(p.log())
 	}
-	return from
+	return p.backupRetentionLimit()
 }
 
 // HeldFrom implements carrier.HeldSource.

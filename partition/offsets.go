@@ -239,6 +239,11 @@ func (p *Partition) endOfEpoch(requested kafkaproto.LeaderEpoch) replication.Epo
 // high watermark, and POLICY_VIOLATION for a mirror or a topic whose cleanup.policy is only compact. With backups, it
 // may block for some seconds (backup_hold.go).
 func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
+	return p.DeleteRequestedAt(upTo, p.manager.now())
+}
+
+// DeleteRequestedAt is DeleteRecords for a request that has arrived earlier. All its partitions share one wait for the backup.
+func (p *Partition) DeleteRequestedAt(upTo kafkaproto.Offset, requested time.Time) (kafkaproto.Offset, error) {
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	if v.err != nil {
 		return kafkaproto.NoOffset, v.err
@@ -259,7 +264,7 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 		return kafkaproto.NoOffset, kafkaproto.ErrOffsetOutOfRange.With("offset %d is beyond the high watermark %d", upTo, v.high)
 	}
 	if upTo > p.log().Ends().Start {
-		p.awaitBackup()
+		p.awaitBackup(requested)
 	}
 	p.roleMu.RLock() // so that a move does not replace the log meanwhile
 	defer p.roleMu.RUnlock()
