@@ -6,7 +6,7 @@ package backup
 //
 // A round does not say how far compaction had got, but its records do. Missing offsets show that compaction has run. A key that occurs for
 // the second time shows that it has ended before that record, because it would have removed the first. The point is exact if that record
-// is not later than the first one in doubt.
+// is not later than the first one in doubt. A log without transactions has none in doubt, and is reported only if its last offsets are missing.
 
 import (
 	"context"
@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	compactedEarly = "compaction removed records before the round had read them, so transactions may be partial, or groups behind their output"
+	compactedEarly = "compaction removed records before the round had read them, so transactions may be partial, and keys or group offsets outdated"
 	prunedEarly    = "its start was deleted just before the round, so share groups may lose their positions"
 )
 
@@ -36,7 +36,6 @@ func (c *Catalog) removedEarly(ctx context.Context, p Point, wants func(*control
 	if err != nil {
 		return nil, err
 	}
-	_, transactions := p.image.Topic(kafkaproto.TransactionsTopic)
 	scans := map[kafkaproto.TopicPartition]*compactionScan{}
 	shares := map[kafkaproto.TopicPartition]*piece{}
 	for id, span := range spansOf(tables) {
@@ -44,10 +43,10 @@ func (c *Catalog) removedEarly(ctx context.Context, p Point, wants func(*control
 		switch {
 		case !ok || !wants(t):
 		case t.Name == kafkaproto.ShareGroupsTopic:
-			if span.Start > 0 && span.Cut < span.Next {
+			if span.Start > 0 && (span.Cut < span.Next || span.Whole) { // a deletion during the round makes the piece whole
 				shares[id] = &span
 			}
-		case transactions && isCompacted(p.image, t) && span.From < span.Next:
+		case isCompacted(p.image, t) && span.From < span.Next:
 			scans[id] = newCompactionScan(t.Name, span, p.label())
 		}
 	}
@@ -73,7 +72,7 @@ func (c *Catalog) removedEarly(ctx context.Context, p Point, wants func(*control
 	return gaps, err
 }
 
-// isCompacted reports whether a topic is compacted, and has transactions of its own cluster if any.
+// isCompacted reports whether a topic is compacted, and no mirror, whose source's compaction leaves gaps too.
 func isCompacted(image *controller.Image, t *controller.Topic) bool {
 	if t.Origin != nil && t.Origin.Link != "" {
 		return false
@@ -93,6 +92,7 @@ func spansOf(tables []table) map[kafkaproto.TopicPartition]piece {
 		}
 		if ok && earlier.Epoch == p.Epoch {
 			p.From = min(p.From, earlier.From)
+			p.Whole = p.Whole || earlier.Whole
 		}
 		into[p.log()] = p
 	}
@@ -215,7 +215,7 @@ func (s *compactionScan) noteDoubt(b kafkaproto.Batch) {
 
 func (s *compactionScan) exact() bool {
 	if s.next < s.span.Next { // compaction has passed the high watermark
-		return s.topic != kafkaproto.TransactionsTopic && !s.active && len(s.open) == 0
+		return false
 	}
 	if !s.compacted || (!s.active && len(s.open) == 0) {
 		return true

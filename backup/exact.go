@@ -37,15 +37,12 @@ func (c *Catalog) addInexact(ctx context.Context, pl *plan) error {
 // maxNeighbours is the number of rounds among which nearestExact looks.
 const maxNeighbours = 120
 
-// nearestExact returns the restore point without gaps that is closest to a plan's, or false if there is none nearby.
+// nearestExact returns the last restore point without gaps before a plan's, or false if there is none nearby. A later one may follow the
+// accident that the user wants to undo.
 func (c *Catalog) nearestExact(ctx context.Context, pl *plan) (Point, bool, error) {
-	rounds := slices.DeleteFunc(slices.Clone(c.times), func(at kafkaproto.Timestamp) bool {
-		return at == pl.round || (pl.tornAfter != 0 && at > pl.tornAfter)
-	})
-	distance := func(at kafkaproto.Timestamp) kafkaproto.Timestamp { return max(at-pl.round, pl.round-at) }
-	slices.SortStableFunc(rounds, func(a, b kafkaproto.Timestamp) int { return cmp.Compare(distance(a), distance(b)) })
+	end, _ := slices.BinarySearch(c.times, cmp.Or(pl.tornAfter, pl.round-1)+1)
 	plans := 0
-	for _, at := range rounds[:min(len(rounds), maxNeighbours)] {
+	for _, at := range slices.Backward(c.times[max(end-maxNeighbours, 0):end]) {
 		p, err := c.lastPoint(ctx, []kafkaproto.Timestamp{at})
 		if isNoBackup(err) || unreadable(err) {
 			continue
@@ -57,7 +54,7 @@ func (c *Catalog) nearestExact(ctx context.Context, pl *plan) (Point, bool, erro
 		if err != nil {
 			return Point{}, false, err
 		}
-		if len(removed) > 0 {
+		if len(removed) > 0 || !hasWantedTopics(p, pl) {
 			continue
 		}
 		other, err := c.plan(ctx, p, pl.wants)
@@ -78,13 +75,24 @@ func (c *Catalog) nearestExact(ctx context.Context, pl *plan) (Point, bool, erro
 	return Point{}, false, nil
 }
 
+// hasWantedTopics reports whether a point has the topics that a restore names. That of a cluster names none.
+func hasWantedTopics(p Point, pl *plan) bool {
+	for _, id := range pl.named {
+		_, ok := p.image.TopicByID(id)
+		if !ok {
+			return false
+		}
+	}
+	return true
+}
+
 // rejectGaps returns the error for some gaps of a plan.
 func (c *Catalog) rejectGaps(ctx context.Context, pl *plan, gaps []string) error {
 	if len(pl.inexact) == 0 {
 		return gapsError(gaps)
 	}
 	nearest, found, err := c.nearestExact(ctx, pl)
-	advice := "no restore point nearby is exact"
+	advice := "no earlier restore point nearby is exact"
 	switch {
 	case err != nil:
 		advice = "the search for an exact restore point failed: " + err.Error()

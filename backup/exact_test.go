@@ -37,6 +37,25 @@ func TestMarkersOfOneMillisecondAreCounted(t *testing.T) {
 	}
 }
 
+// Compaction has added a delete horizon, which makes the marker longer.
+func TestCompactedMarkerIsTakenBackInPlace(t *testing.T) {
+	commit := kafkaproto.ControlBatch(kafkaproto.ControlCommit, 7, 3, 0, restoredAt)
+	marker, err := commit.AppendFiltered(nil, []bool{true}, restoredAt+86_400_000)
+	if err != nil || len(marker) == len(commit) {
+		t.Fatalf("the marker has %d bytes: %v", len(marker), err)
+	}
+	err = newOutcomes(restoredAt).correct(place{"t", 0}, marker, nil)
+	whole, parseErr := kafkaproto.SingleBatch(marker)
+	err = errors.Join(err, parseErr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	kind, _, err := whole.ControlType()
+	if err != nil || kind != kafkaproto.ControlAbort || whole.CheckCRC() != nil {
+		t.Errorf("the marker is of type %d: %v, %v", kind, err, whole.CheckCRC())
+	}
+}
+
 func TestScanFindsCompactionThatMayHavePassedTheCut(t *testing.T) {
 	// A word is a batch: a key in a transaction, a marker that is old (.) or in doubt (?), or a removed batch (_).
 	for log, exact := range map[string]bool{
@@ -48,6 +67,7 @@ func TestScanFindsCompactionThatMayHavePassedTheCut(t *testing.T) {
 		"a . a . _ . a ?": true,
 		"a . a . _ . b ?": false, // the repetition precedes the removal
 		"_ . a . a . _":   false,
+		"_":               false, // also without a transaction
 	} {
 		words := strings.Fields(log)
 		s := newCompactionScan("t", piece{Next: kafkaproto.Offset(len(words))}, restoredAt)

@@ -80,7 +80,8 @@ func (c *Catalog) tornByLeaderless(ctx context.Context, pl *plan) (gaps []string
 	return gaps, err
 }
 
-var errFoundAll = errors.New("all logs have a gap")
+// errFoundAll ends the search, and cancels its downloads.
+var errFoundAll = fmt.Errorf("all logs have a gap: %w", context.Canceled)
 
 // chunksAfter returns the chunks up to a point that are within lastDecision of one of some rounds.
 func (c *Catalog) chunksAfter(rounds []kafkaproto.Timestamp, point kafkaproto.Timestamp) (chunks []chunkID) {

@@ -23,6 +23,7 @@ func gapsError(gaps []string) error {
 type plan struct {
 	Point
 	wants func(*controller.Topic) bool
+	named []kafkaproto.TopicID // the topics of PlanTopics
 	logs  map[kafkaproto.TopicPartition]*history
 	gaps  []string // data that the store has lost
 	// unsettled lists mismatches between logs and metadata, such as a leader change during the round. An earlier point may have none.

@@ -169,7 +169,7 @@ func (o *outcomes) correct(where place, marker kafkaproto.Batch, after markerTim
 	if o == nil {
 		return nil
 	}
-	kind, coordinator, err := marker.ControlType()
+	kind, _, err := marker.ControlType()
 	if err != nil || kind != kafkaproto.ControlCommit || !o.inDoubt(marker) {
 		return err
 	}
@@ -180,11 +180,7 @@ func (o *outcomes) correct(where place, marker kafkaproto.Batch, after markerTim
 			return nil
 		}
 	}
-	abort := kafkaproto.ControlBatch(kafkaproto.ControlAbort, marker.ProducerID(), marker.ProducerEpoch(), coordinator, marker.MaxTimestamp())
-	abort.SetBaseOffset(marker.BaseOffset())
-	abort.SetPartitionLeaderEpoch(marker.PartitionLeaderEpoch())
-	copy(marker, abort) // markers are of one size
-	return nil
+	return marker.SetControlType(kafkaproto.ControlAbort)
 }
 
 // decision returns the decision about a transaction that is open in a partition, or nil. epoch is that of its records, and after has the

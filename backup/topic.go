@@ -63,6 +63,7 @@ func PlanTopics(ctx context.Context, topics ...*Topic) error {
 	}
 	var rejected []string
 	for _, t := range topics {
+		pl.named = append(pl.named, t.found.ID)
 		t.At = pl.At
 		t.Gaps = slices.DeleteFunc(slices.Clone(pl.gaps), func(gap string) bool {
 			return slices.ContainsFunc(topics, func(other *Topic) bool {

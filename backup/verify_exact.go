@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/resources"
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -30,11 +29,6 @@ func (v *verification) checkUnheldPoints() error {
 	for _, at := range slices.Backward(slices.Sorted(maps.Keys(v.unheld))) {
 		image, err := c.image(v.ctx, at)
 		if err != nil || !v.retains(chunkID{at: at}) || c.missingRounds(at, image) != "" { // verify reports the error
-			continue
-		}
-		_, transactions := image.Topic(kafkaproto.TransactionsTopic)
-		_, shares := image.Topic(kafkaproto.ShareGroupsTopic)
-		if !transactions && !shares {
 			continue
 		}
 		if read > shallowScanBytes && !v.deep {
@@ -64,7 +58,7 @@ func (v *verification) checkUnheldPoints() error {
 	}
 	if unchecked > 0 {
 		v.found.Warnings = append(v.found.Warnings,
-			fmt.Sprintf("%s: %d restore points of release 0.8.0 or earlier were not checked for partial transactions: pass --deep", c.root, unchecked))
+			fmt.Sprintf("%s: %d restore points of release 0.8.0 or earlier were not checked for removed records: pass --deep", c.root, unchecked))
 	}
 	return err
 }

@@ -42,7 +42,7 @@ func (b Batch) ControlType() (t ControlType, coordinatorEpoch int32, err error) 
 		return ControlUnknown, -1, nil
 	}
 	var raw rawRecord
-	if !b.IsControl() || b.Codec() != CodecNone || !parseRecord(b.RecordBytes(), &raw) || len(raw.key) < 4 {
+	if !b.parseControl(&raw) {
 		return ControlUnknown, -1, ErrCorruptMessage.With("%w", errControlBatch)
 	}
 	switch t = ControlType(binary.BigEndian.Uint16(raw.key[2:])); t {
@@ -54,4 +54,19 @@ func (b Batch) ControlType() (t ControlType, coordinatorEpoch int32, err error) 
 		return ControlUnknown, -1, ErrCorruptMessage.With("%w", errControlBatch)
 	}
 	return t, int32(binary.BigEndian.Uint32(raw.value[2:])), nil
+}
+
+// SetControlType changes the type of a marker in place, and updates its CRC.
+func (b Batch) SetControlType(t ControlType) error {
+	var raw rawRecord
+	if !b.parseControl(&raw) {
+		return ErrCorruptMessage.With("%w", errControlBatch)
+	}
+	binary.BigEndian.PutUint16(raw.key[2:], uint16(t))
+	b.stampCRC()
+	return nil
+}
+
+func (b Batch) parseControl(raw *rawRecord) bool {
+	return b.IsControl() && b.Codec() == CodecNone && parseRecord(b.RecordBytes(), raw) && len(raw.key) >= 4
 }
