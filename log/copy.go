@@ -47,7 +47,7 @@ func newJob(e *Engine, kind jobKind, background bool) *job {
 		task = e.background.cleaning
 	case kind.sorts():
 		j.window.limit /= 4
-		j.sorting, task = newSortPace(e)
+		j.sorting, task = newSortPace(e, kind)
 	}
 	if kind == jobSort {
 		j.window.limit = min(j.window.limit, recentWindowBytes)
@@ -211,7 +211,7 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 	for i := range tasks {
 		table[i] = tasks[i].sortedRun
 	}
-	w, err := createSorted(j, table, j.spaceClass(tasks[0].class), !j.e.rewrite.cache.keeps(j.kind, &tasks[0], bytes))
+	w, err := createSorted(j, table, j.spaceClass(tasks[0].class), !j.e.rewrite.cache.keeps(j.kind, tasks, bytes))
 	if w == nil {
 		return nil, err
 	}

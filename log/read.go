@@ -181,6 +181,9 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 	if r.From < l.start || r.From > l.written {
 		return kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s is outside the range %d to %d", r.From, l.id, l.start, l.written)
 	}
+	if r.Consumer {
+		l.consumed = lastConsumed{r.From, l.e.rewrite.cache.tick.Load() + 1}
+	}
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,
 		truncations: l.truncations, changes: l.e.index.changes.Load(), holes: l.rare().holes, remainingBytes: r.MaxBytes,

@@ -9,6 +9,7 @@ package log
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/log/internal/iosched"
@@ -51,13 +52,18 @@ type sortPace struct {
 	ratio     float64 // to the rate of appends
 	appended  int64   // counters.appendedBytes at the last call of advance
 	deficit   int64
+	carried   *atomic.Int64 // the deficit with which the next step continues
 	unchecked int64
 	unyielded int64
 	suspended time.Duration
 }
 
-func newSortPace(e *Engine) (*sortPace, *iosched.Task) {
-	p := &sortPace{e: e, ratio: sortedPerAppended, appended: e.counts.appendedBytes.Load(), deficit: e.rewrite.sortDeficit.Load()}
+func newSortPace(e *Engine, kind jobKind) (*sortPace, *iosched.Task) {
+	p := &sortPace{e: e, ratio: sortedPerAppended, appended: e.counts.appendedBytes.Load(), carried: new(atomic.Int64)}
+	if kind == jobSort { // a slow merge must not make the next step of level 0 hurry
+		p.carried = &e.rewrite.sortDeficit
+	}
+	p.deficit = p.carried.Load()
 	return p, e.background.scheduler.NewSteadyTask(func() float64 {
 		switch {
 		case e.background.waiters.Load() > 0:
@@ -90,7 +96,7 @@ func (p *sortPace) advance(bytes int64, w *iosched.Worker) {
 	e := p.e
 	appended := e.counts.appendedBytes.Load()
 	p.deficit = min(max(p.deficit+int64(p.ratio*float64(appended-p.appended))-p.unchecked, 0), 2*maxSortDeficit)
-	e.rewrite.sortDeficit.Store(p.deficit)
+	p.carried.Store(p.deficit)
 	p.appended = appended
 	p.unchecked = 0
 	for e.background.sortingYields() && p.suspended < maxSuspension && !e.background.sortingBlocks() && e.usable() == nil {

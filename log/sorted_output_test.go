@@ -258,6 +258,28 @@ func TestShutdownWaitsForTheWriteInFlight(t *testing.T) {
 	})
 }
 
+func TestCopiesAreCachedForAConsumerThatHasPaused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newOutputRun(t)
+		want := func(when string, cached bool) {
+			t.Helper()
+			if got := r.cachedShare(); (got > 0.5) != cached {
+				t.Errorf("%s: %.2f of the copy was cached", when, got)
+			}
+		}
+		for _, l := range r.logs {
+			out, err := l.Read(ReadRequest{UpTo: 1 << 60, MaxBytes: 1, Consumer: true})
+			must(t, err)
+			out.Release()
+		}
+		want("with a consumer that has reached the records", false)
+		want("after it has stopped", true)
+		r.e.rewrite.cache.tick.Add(int64(bufferedHold/r.e.opts.MaintenanceInterval) + 1)
+		want("long after that", false)
+	})
+}
+
 func TestCopiesAreCachedOnlyWhileReadersLag(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -301,6 +301,8 @@ type ReadRequest struct {
 	MaxSpans int
 	// Deferrable allows an empty, Limited result at Options.MaxReadFiles even with MinOneBatch. The caller retries later.
 	Deferrable bool
+	// Consumer marks the read of a consumer. If it stops, the engine keeps the log's next records in the page cache for a while.
+	Consumer bool
 }
 
 // Read is a part of a log, as spans of files. Their bytes do not change until Release.

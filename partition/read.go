@@ -194,7 +194,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 	}
 	request := log.ReadRequest{
 		From: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Cursor: r.Cursor,
-		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable,
+		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable, Consumer: r.ReplicaID < 0,
 	}
 	var read *log.Read
 	var err error
