@@ -47,7 +47,7 @@ type Log struct {
 	changes       changes
 	retentionSkip retentionSkip
 	expiry        expiryState
-	consumed      lastConsumed
+	readers       readerState
 	rareState     *rareState // nil for nearly all logs
 
 	// If dirtyListID equals syncer.dirtyListID, the log is at dirtyIndex in syncer.logs. The syncer's lock guards both.

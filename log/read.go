@@ -182,7 +182,8 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 		return kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s is outside the range %d to %d", r.From, l.id, l.start, l.written)
 	}
 	if r.Consumer {
-		l.consumed = lastConsumed{r.From, l.e.rewrite.cache.tick.Load() + 1}
+		l.readers.consumedFrom = r.From
+		l.readers.consumedTick = l.e.rewrite.cache.tick.Load() + 1
 	}
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,
@@ -352,6 +353,9 @@ func (c *collector) add(e *entry, begin, end int64, next offset) error {
 		return err
 	}
 	n := int(end - begin)
+	if f.sortedAt > 0 {
+		c.l.e.rewrite.cache.noteRead(c.l, f, end-begin)
+	}
 	source := f.spanSource(begin, end)
 	if err := source.probe(begin, n); err != nil {
 		return err

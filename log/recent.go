@@ -66,9 +66,6 @@ func (f *file) spanSource(begin, end int64) *spanFile {
 		}
 		f.table.recent.diskReads.Add(end - begin)
 	}
-	if f.sortedAt > 0 {
-		f.table.background.e.rewrite.cache.noteRead(f, end-begin)
-	}
 	return &f.spans
 }
 

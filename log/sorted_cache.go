@@ -3,26 +3,48 @@ package log
 // Which copies are written through the page cache. Consumers that keep up have read the records from the WAL before they are sorted, so
 // most copies are not read for a long time, or never. The exceptions:
 //
-//   - Readers lag. They show that by reading copies that are so new that the page cache could still hold them.
+//   - Readers of the log lag. They show that by reading copies that are so new that the page cache could still hold them. Each such byte
+//     counts for one byte of the log's next copies, so a single replay has a bounded effect, and none on other logs.
 //   - Consumers have paused or are slow: they have read a log recently, but none of the records that are being copied.
 //   - A job will read the copy: that of a compacted log, or a quiet log's if memory lasts until it is merged.
 //   - The operator has chosen WALBuffered, or the file system does not suit direct writes.
 
 import (
-	"sync"
+	"math"
 	"sync/atomic"
-	"time"
 
 	"github.com/streambus/streambus/internal/env"
 )
 
-// cachedPerRead is how many bytes are cached for each byte that lagging readers have read. Readers of a smaller share use the disk.
-const cachedPerRead = 16
+// A file is cached if readers await at least one byte in cachedPerAwaited. Readers of a smaller share use the disk.
+const cachedPerAwaited = 16
 
-// lastConsumed is where and when a consumer last read a log.
-type lastConsumed struct {
-	from offset
-	tick int64 // copyCache.tick plus 1; 0 if no consumer has
+// readerState is what a log's reads say about its next copy.
+type readerState struct {
+	consumedFrom offset       // where a consumer last read; guarded by Log.mu
+	consumedTick int32        // copyCache.tick plus 1 at that time, or 0 if no consumer has read; guarded by Log.mu
+	lagBytes     atomic.Int32 // read from recent copies, and not yet counted for a new one
+}
+
+// takeLag removes up to limit from lagBytes, and returns how much that was.
+func (s *readerState) takeLag(limit int64) int64 {
+	for {
+		lag := s.lagBytes.Load()
+		taken := min(int64(lag), limit)
+		if s.lagBytes.CompareAndSwap(lag, lag-int32(taken)) {
+			return taken
+		}
+	}
+}
+
+// addLag raises lagBytes by bytes, up to limit.
+func (s *readerState) addLag(bytes, limit int64) {
+	for {
+		lag := s.lagBytes.Load()
+		if s.lagBytes.CompareAndSwap(lag, int32(min(int64(lag)+bytes, limit, math.MaxInt32))) {
+			return
+		}
+	}
 }
 
 // copyCache decides whether copies are cached, and knows how much page cache there is.
@@ -30,12 +52,7 @@ type copyCache struct {
 	e           *Engine
 	suitsDirect bool
 	measured    atomic.Int64 // Options.FreePageCache, as of the last maintenance
-	read        atomic.Int64 // bytes of recent copies, since the last maintenance
-	tick        atomic.Int64 // counts maintenances; it spares reads the clock
-
-	mu       sync.Mutex
-	credit   int64 // bytes to cache
-	lastRead time.Time
+	tick        atomic.Int32 // counts maintenances; it spares reads the clock
 }
 
 func (c *copyCache) init(e *Engine) {
@@ -46,11 +63,11 @@ func (c *copyCache) init(e *Engine) {
 // bytes returns the page cache that the directory can use now, or 0 if that is unknown.
 func (c *copyCache) bytes() int64 { return max(c.e.opts.PageCacheBytes, c.measured.Load()) }
 
-// noteRead counts a read of a file that sorting has written.
-func (c *copyCache) noteRead(f *file, bytes int64) {
+// noteRead counts a read of l from a file that sorting has written.
+func (c *copyCache) noteRead(l *Log, f *file, bytes int64) {
 	memory := c.bytes()
 	if memory == 0 || c.e.counts.writtenBytes.Load()-f.sortedAt < memory {
-		c.read.Add(bytes)
+		l.readers.addLag(bytes, max(memory, sortStepFiles*c.e.opts.SortedFileBytes))
 	}
 }
 
@@ -61,32 +78,24 @@ func (c *copyCache) update() {
 	if measure != nil && (c.e.maintenance.idleTime() == 0 || c.measured.Load() == 0) {
 		c.measured.Store(measure())
 	}
-	now, read := c.e.env.Clock.Now(), c.read.Swap(0)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if read > 0 {
-		c.credit += cachedPerRead * read
-		c.lastRead = now
-	} else if now.Sub(c.lastRead) >= bufferedHold {
-		c.credit = 0
-	}
-	c.credit = min(c.credit, max(c.bytes(), sortStepFiles*c.e.opts.SortedFileBytes))
 }
 
-// awaitedBytes returns the size of the tasks whose logs have a recent consumer that has not reached them.
-func (c *copyCache) awaitedBytes(tasks []copyTask) (bytes int64) {
-	oldest := max(c.tick.Load()-int64(bufferedHold/c.e.opts.MaintenanceInterval), 0)
+// takeAwaited returns how many bytes of the tasks are likely to be read soon, and uses up the lag that says so.
+func (c *copyCache) takeAwaited(tasks []copyTask) (bytes int64) {
+	oldest := max(int64(c.tick.Load())-int64(bufferedHold/c.e.opts.MaintenanceInterval), 0)
 	for i := range tasks {
-		l := c.e.lookup(tasks[i].log)
+		task := &tasks[i]
+		l := c.e.lookup(task.log)
 		if l == nil {
 			continue
 		}
+		awaited := l.readers.takeLag(task.bytes)
 		l.mu.Lock()
-		consumed := l.consumed
-		l.mu.Unlock()
-		if consumed.tick > oldest && consumed.from < tasks[i].first {
-			bytes += tasks[i].bytes
+		if int64(l.readers.consumedTick) > oldest && l.readers.consumedFrom < task.first {
+			awaited = task.bytes
 		}
+		l.mu.Unlock()
+		bytes += awaited
 	}
 	return bytes
 }
@@ -101,12 +110,6 @@ func (c *copyCache) keeps(kind jobKind, tasks []copyTask, bytes int64) bool {
 		return true
 	case !kind.sorts():
 		return false
-	case cachedPerRead*c.awaitedBytes(tasks) >= bytes:
-		return true
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	lagging := c.credit >= bytes
-	c.credit = max(c.credit-bytes, 0)
-	return lagging
+	return cachedPerAwaited*c.takeAwaited(tasks) >= bytes
 }

@@ -275,7 +275,7 @@ func TestCopiesAreCachedForAConsumerThatHasPaused(t *testing.T) {
 		}
 		want("with a consumer that has reached the records", false)
 		want("after it has stopped", true)
-		r.e.rewrite.cache.tick.Add(int64(bufferedHold/r.e.opts.MaintenanceInterval) + 1)
+		r.e.rewrite.cache.tick.Add(int32(bufferedHold/r.e.opts.MaintenanceInterval) + 1)
 		want("long after that", false)
 	})
 }
@@ -305,10 +305,22 @@ func TestCopiesAreCachedOnlyWhileReadersLag(t *testing.T) {
 		want("with a reader that keeps up", false)
 		read(newest, outputFileBytes)
 		want("with a reader that lags", true)
+		want("while its reads still count", true)
+		for range 3 {
+			r.cachedShare()
+		}
+		want("after as much has been sorted as it has read", false)
+		newest = r.logs[0].Ends().Next
+		r.cachedShare()
 		read(newest, outputFileBytes)
-		r.e.rewrite.measureExcess()
-		r.clock.Advance(bufferedHold)
-		want("long after that", false)
+		lagging := r.logs
+		r.logs = createLogs(t, r.e, 3, 4)
+		want("with a reader that lags in another topic", false)
+		r.logs = lagging
+		want("in its own topic", true)
+		for range 5 {
+			r.cachedShare()
+		}
 		read(0, outputFileBytes/8)
 		want("with a reader of records that no page cache could hold", false)
 		for _, l := range r.logs {
