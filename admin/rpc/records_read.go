@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
+	"connectrpc.com/connect/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -72,6 +74,7 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 		decode := s.s.NewDecoder(ctx)
 		r.decode = func(key bool) ([][]byte, error) { return decode(r.current, key) }
 	}
+	r.setWarningHeader()
 	var partitions int32
 	r.topicChecksum, partitions, err = identifyTopic(ctx, req.Topic)
 	if err != nil {
@@ -222,6 +225,14 @@ func (r *readStream) Record(record *kgo.Record) error {
 	return nil
 }
 
+// setWarningHeader passes the filter's warning to clients that get no progress messages.
+func (r *readStream) setWarningHeader() {
+	info, ok := connect.CallInfoForServerContext(r.ctx)
+	if warning := r.filter.Warning(); ok && warning != "" {
+		info.ResponseHeader().Set("Warning", "299 - "+strconv.QuoteToASCII("filter: "+warning))
+	}
+}
+
 // RecordDecoder returns the JSON renderings of a record's key or value, or none if it has no schema.
 type RecordDecoder func(r *kgo.Record, key bool) ([][]byte, error)
 
@@ -314,6 +325,9 @@ func (r *readStream) sendProgress(done bool) error {
 	}
 	if r.unstable > 0 {
 		progress.UnstableOffsets = new(r.unstable)
+	}
+	if warning := r.filter.Warning(); warning != "" {
+		progress.FilterWarning = &warning
 	}
 	if r.undecoded > 0 {
 		progress.Undecoded = new(r.undecoded)

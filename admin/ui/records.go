@@ -106,7 +106,7 @@ func partitionChoices(t *v1.TopicDescription) []string {
 func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 	section := v.add("")
 	section.Form = &form{To: topicPage(request.Topic, ""), Button: "Apply", Fields: []field{
-		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "e.g. paid key:42 value.total>100"},
+		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "e.g. paid key=42 value.total>100"},
 		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short", Calendar: true},
 		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short", Calendar: true},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
@@ -117,6 +117,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
 		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
+		"`key=42` matches the key 42, and `key.id=42` compares a field of the key. Both also match records that contain the term as text; `key==42` and `key.id==42` do not.",
 		"From and To accept an offset, a timestamp such as `2026-01-31 12:00` (UTC unless it has a zone), or an age such as `15m` or `7d`. From also accepts `earliest`, or `-10` for the last ten records of each partition. Without a time in To, records with older timestamps may follow From.",
 		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`. For a dot within a name, write `service\\.name`, here and in a filter.",
 		"`read_committed` omits aborted transactions, and ends at the first open one. An export does the same, unless you include uncommitted records.",

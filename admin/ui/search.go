@@ -63,6 +63,7 @@ type search struct {
 	undecoded   int64
 	decodeError string
 	gap         *v1.SkippedOffsets // the first
+	misread     string             // see ReadProgress.FilterWarning
 }
 
 // counts are the totals of a search, which the script passes from each request to the next.
@@ -77,9 +78,13 @@ func (s *search) total(before counts) counts {
 	return counts{before.Looked + scanned, before.Found + s.found, before.Undecoded + s.undecoded}
 }
 
-// warning is empty if this request has read all of its offsets, and decoded all the records that its filter needed.
+// warning is empty if this request has read all of its offsets, decoded all the records that its filter needed, and taken no
+// apparent condition as text.
 func (s *search) warning(before int64) string {
 	var sentences []string
+	if s.misread != "" {
+		sentences = append(sentences, "Filter: "+s.misread+".")
+	}
 	if s.gap != nil {
 		sentences = append(sentences, "Topic "+s.gap.Message+".")
 	}
@@ -140,6 +145,7 @@ func (s *search) applyProgress(p *v1.ReadProgress) {
 	s.cursor = p.Cursor
 	s.undecoded = p.GetUndecoded()
 	s.decodeError = p.GetDecodeError()
+	s.misread = p.GetFilterWarning()
 	s.gap = cmp.Or(s.gap, p.Skipped)
 	if s.initial == nil {
 		s.initial = maps.Clone(left)

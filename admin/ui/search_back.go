@@ -107,6 +107,7 @@ func (s *search) mergeWindow(part *search, window ranges) {
 	s.found += part.found
 	s.undecoded += part.undecoded
 	s.decodeError = cmp.Or(s.decodeError, part.decodeError)
+	s.misread = cmp.Or(part.misread, s.misread)
 	s.gap = cmp.Or(s.gap, part.gap)
 	for p, span := range window {
 		s.scanned += span.End - span.Start

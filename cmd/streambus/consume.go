@@ -42,6 +42,10 @@ value.FIELD>10 (also : = < <= >=). It decodes keys and values that have a schema
 searches the stored bytes, continues, and exits with 1. OR between two terms separates alternatives: "a b OR c"
 matches both a and b, or else c.
 
+key:42 matches keys that contain 42. key=42 matches the key 42, and key.FIELD=42 compares a field of the key. These two
+also match records that contain the term as text, with a warning; key==42 and key.FIELD==42 do not. Any other term that
+looks like a condition, such as status=paid, is searched as text, with a warning unless it is in double quotes.
+
 Placeholders for --format:
   %s value      %S its length (-1: null)   %R its length as 4 bytes
   %k key        %K its length (-1: null)   %h headers, name=value,...

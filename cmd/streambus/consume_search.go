@@ -72,6 +72,14 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 	if err != nil {
 		return usage(c, err)
 	}
+	warned := ""
+	warn := func() {
+		if warning := filter.Warning(); warning != warned {
+			warned = warning
+			fmt.Fprintln(a.err, "warning: --filter:", cli.EscapeControl(warning))
+		}
+	}
+	warn()
 	registry, err := s.registry.connect(c, a.target())
 	if err != nil {
 		return err
@@ -89,6 +97,7 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 		if ctx.Err() != nil {
 			return false
 		}
+		warn()
 		if err != nil {
 			if s.undecoded++; s.undecoded == 1 {
 				s.firstErr = fmt.Errorf("partition %d, offset %d: %w", r.Partition, r.Offset, err)

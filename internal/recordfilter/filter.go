@@ -1,5 +1,6 @@
 // Package recordfilter is the record search language of the console, the admin API and `consume --filter`. It knows no schema format:
-// the caller supplies a Decoder. filter.go parses a filter, match.go evaluates it, and field.go compares JSON fields.
+// the caller supplies a Decoder. filter.go parses a filter, match.go evaluates it, field.go compares JSON fields, key.go has the conditions
+// on keys, and warning.go finds the terms that only look like conditions.
 package recordfilter
 
 import (
@@ -8,21 +9,26 @@ import (
 	"strings"
 )
 
-// Filter is a list of alternatives, each a list of conditions that must all hold. An empty Filter matches every record.
+// Filter is a list of alternatives, each a list of conditions that must all hold. An empty Filter matches every record. A Filter
+// serves one search, and is not safe for concurrent use.
 type Filter [][]condition
 
 type condition struct {
 	not bool
-	in  string // "", key, value, header or field
+	in  string // "", key, value, header, field, whole key or key field
 	of  string // name of the header, or path of the field
 	op  string // of a field: ":" contains, or = < > <= >=
 	to  string
+
+	quoted  string  // to as it was typed, in a condition on the whole key
+	orText  string  // a search term that satisfies a condition on the key too; see key.go
+	warning *string // see Filter.Warning
 }
 
 // maxConditions limits what one record costs.
 const maxConditions = 32
 
-// Parse reads words such as: paid key:42 header.trace:ab1 value.total>100 -test "two words".
+// Parse reads words such as: paid key=42 key.id>7 header.trace:ab1 value.total>100 -test "two words".
 // Between two terms, an unquoted OR separates alternatives, and an unquoted AND has no effect. Elsewhere they are search terms.
 func Parse(text string) (Filter, error) {
 	words, err := splitWords(text)
@@ -44,7 +50,7 @@ func Parse(text string) (Filter, error) {
 		if conditions++; conditions > maxConditions {
 			return nil, fmt.Errorf("filter: more than %d conditions", maxConditions)
 		}
-		c, err := parseCondition(strings.ReplaceAll(w, `"`, ""))
+		c, err := parseWord(w)
 		if err != nil {
 			return nil, err
 		}
@@ -86,6 +92,24 @@ func splitWords(text string) (words []string, err error) {
 		words = append(words, string(word))
 	}
 	return words, nil
+}
+
+func unquote(word string) string { return strings.ReplaceAll(word, `"`, "") }
+
+// isPhrase reports whether one pair of quotes encloses a whole term.
+func isPhrase(term string) bool { return term == `"`+unquote(term)+`"` }
+
+// parseWord reads a word that still has its quotes.
+func parseWord(word string) (condition, error) {
+	term, not := strings.CutPrefix(word, "-")
+	if c, ok := parseKeyCondition(term); ok {
+		c.not = not
+		c.warning = new("")
+		return c, nil
+	}
+	c, err := parseCondition(unquote(word))
+	c.warning = new(textWarning(c, term))
+	return c, err
 }
 
 func parseCondition(word string) (condition, error) {

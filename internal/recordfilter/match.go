@@ -25,7 +25,11 @@ type header = struct {
 // A shorter term would match encoded numbers by chance.
 const minStoredTerm = 4
 
-var errBinary = errors.New("the value is binary and has no schema id, so its fields cannot be compared")
+var (
+	errBinary      = errors.New("the value is binary and has no schema id, so its fields cannot be compared")
+	errBinaryKey   = errors.New("the key is binary and has no schema id, so its fields cannot be compared")
+	errNumberedKey = errors.New("the key has no schema id, so its fields have numbers instead of names")
+)
 
 // ErrNumberedFields accompanies a Decoder's rendering of Protobuf without a schema. Only a condition on a named field reports it.
 var ErrNumberedFields = errors.New("the value has no schema id, so its fields have numbers instead of names")
@@ -74,6 +78,8 @@ func evaluate[H ~header](c condition, headers []H, key, value *part) (bool, erro
 		return value.contains(term)
 	case "header":
 		return slices.ContainsFunc(headers, func(h H) bool { return header(h).Key == c.of && bytes.Contains(header(h).Value, term) }), nil
+	case "whole key", "key field":
+		return evaluateKey(c, headers, key, value)
 	case "field":
 		field, err := value.field(c.of)
 		return c.compare(field), err
@@ -152,7 +158,7 @@ func (p *part) field(path string) (any, error) {
 		}
 	}
 	if p.numbered && strings.Trim(path, "0123456789.") != "" {
-		return nil, ErrNumberedFields
+		return nil, p.choose(errNumberedKey, ErrNumberedFields)
 	}
 	if len(p.decoded) > 0 || p.err != nil {
 		return nil, p.err
@@ -160,9 +166,16 @@ func (p *part) field(path string) (any, error) {
 	p.plain.text = p.stored
 	field := p.plain.field(path)
 	if field == nil && p.plain.tree == nil && isBinary(p.stored) {
-		return nil, errBinary
+		return nil, p.choose(errBinaryKey, errBinary)
 	}
 	return field, nil
+}
+
+func (p *part) choose(ofKey, ofValue error) error {
+	if p.isKey {
+		return ofKey
+	}
+	return ofValue
 }
 
 func isBinary(data []byte) bool {

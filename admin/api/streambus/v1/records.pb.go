@@ -204,6 +204,7 @@ type ReadRequest struct {
 	// Omit records of transactions that are open or were aborted.
 	ReadCommitted bool `protobuf:"varint,6,opt,name=read_committed,json=readCommitted,proto3" json:"read_committed,omitempty"`
 	// Conditions that must all match: text, -text, key:text, value:text, header.NAME:text, value.FIELD:text, value.FIELD>10 (also <, >=, <=, =).
+	// key==text matches a whole key, and key.FIELD==text a field of it. With = or another operator, these also match records that contain the term as text.
 	// OR between two conditions separates alternatives.
 	// Keys and values with a schema id are decoded for the comparison, and returned as stored.
 	Filter string `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
@@ -415,7 +416,9 @@ type ReadProgress struct {
 	// With read_committed and progress: the offsets that are not read because an open transaction precedes them.
 	UnstableOffsets *int64 `protobuf:"varint,10,opt,name=unstable_offsets,json=unstableOffsets,proto3,oneof" json:"unstable_offsets,omitempty"`
 	// Offsets are missing from this stream, or from one that it resumes.
-	Incomplete    *bool `protobuf:"varint,11,opt,name=incomplete,proto3,oneof" json:"incomplete,omitempty"`
+	Incomplete *bool `protobuf:"varint,11,opt,name=incomplete,proto3,oneof" json:"incomplete,omitempty"`
+	// Names the terms of the filter that look like conditions, but are taken as text. The response header Warning has those that are known before the search.
+	FilterWarning *string `protobuf:"bytes,12,opt,name=filter_warning,json=filterWarning,proto3,oneof" json:"filter_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +528,13 @@ func (x *ReadProgress) GetIncomplete() bool {
 		return *x.Incomplete
 	}
 	return false
+}
+
+func (x *ReadProgress) GetFilterWarning() string {
+	if x != nil && x.FilterWarning != nil {
+		return *x.FilterWarning
+	}
+	return ""
 }
 
 // SkippedOffsets reports that a partition continues at another offset than the expected one.
@@ -1719,7 +1729,7 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\bprogress\x18\f \x01(\bR\bprogress\"t\n" +
 	"\fReadResponse\x12,\n" +
 	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\x126\n" +
-	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\xce\x03\n" +
+	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\x8d\x04\n" +
 	"\fReadProgress\x12\x16\n" +
 	"\x06looked\x18\x01 \x01(\x03R\x06looked\x12\x14\n" +
 	"\x05found\x18\x02 \x01(\x03R\x05found\x12\x12\n" +
@@ -1734,12 +1744,14 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	" \x01(\x03H\x02R\x0funstableOffsets\x88\x01\x01\x12#\n" +
 	"\n" +
 	"incomplete\x18\v \x01(\bH\x03R\n" +
-	"incomplete\x88\x01\x01B\f\n" +
+	"incomplete\x88\x01\x01\x12*\n" +
+	"\x0efilter_warning\x18\f \x01(\tH\x04R\rfilterWarning\x88\x01\x01B\f\n" +
 	"\n" +
 	"_undecodedB\x0f\n" +
 	"\r_decode_errorB\x13\n" +
 	"\x11_unstable_offsetsB\r\n" +
-	"\v_incomplete\"\x9a\x01\n" +
+	"\v_incompleteB\x11\n" +
+	"\x0f_filter_warning\"\x9a\x01\n" +
 	"\x0eSkippedOffsets\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
