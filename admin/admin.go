@@ -1,8 +1,8 @@
 // Package admin is the HTTP server of a node: probes, metrics, profiles, and the admin API over gRPC, gRPC-Web, Connect and JSON. It makes no
 // authorization decisions. Package node starts it and supplies the health and authentication functions.
 //
-// Read this file first, then guard.go, which authenticates requests. rpc/ implements the API, rest/ maps it to URLs, and api/ defines its
-// messages. ui/ is the console, schemas/ decodes records, and proxy/ is the REST proxy. nodes.go serves requests from other nodes.
+// Read this file first, then guard.go and browsers.go, which authenticate requests and check their origin. rpc/ implements the API, rest/ maps it to URLs,
+// and api/ defines its messages. ui/ is the console, schemas/ decodes records, and proxy/ is the REST proxy. nodes.go serves requests from other nodes.
 //
 // Private subpackages:
 //   - internal/budget limits connections, requests, time and memory, and shares them fairly among principals.
@@ -149,9 +149,9 @@ func New(o Options) *Server {
 		o.Schemas = schemas.NewBuiltIn(registry)
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /metrics", withAuthorization(&o, o.MayScrape, o.Metrics.ServeHTTP))
+	mux.HandleFunc("GET /metrics", withAuthorization(&o, nil, o.MayScrape, o.Metrics.ServeHTTP))
 	addProbes(mux, &o)
-	mux.HandleFunc("GET "+profiles.Prefix, withAuthorization(&o, o.MayProfile, profiles.Serve))
+	mux.HandleFunc("GET "+profiles.Prefix, withAuthorization(&o, profiles.ChangesState, o.MayProfile, profiles.Serve))
 	var ledger *plans.Ledger
 	if o.API != nil {
 		ledger = plans.New(o.API.NodeClient())
@@ -161,7 +161,9 @@ func New(o Options) *Server {
 		calls := http.NewServeMux()
 		calls.Handle("/v1/", rest.New(o.API.Server))
 		connecthttp.Mount(calls, o.API.Server, callOptions...)
-		g := allowOrigins(o.AllowedOrigins, newGuard(&o, o.Login, calls))
+		guarded := newGuard(&o, o.Login, calls)
+		guarded.changesState = collectsBundle
+		g := allowOrigins(o.AllowedOrigins, guarded)
 		mux.Handle("/v1/", g)
 		for spec := range o.API.Specs() {
 			mux.Handle(spec.Procedure, withGRPCWeb(g, spec.StreamType == connect.StreamTypeBidi))
@@ -188,7 +190,9 @@ func New(o Options) *Server {
 		if o.RESTLogin == nil {
 			o.RESTLogin = o.Login
 		}
-		s.proxyHTTP = newHTTP(o, newConfluentGuard(&o, o.RESTLogin, s.proxy))
+		g := newConfluentGuard(&o, o.RESTLogin, s.proxy)
+		g.changesState = usesConsumer
+		s.proxyHTTP = newHTTP(o, g)
 		protect(s.proxyHTTP)
 	}
 	if registry != nil {
@@ -235,13 +239,20 @@ func withoutProxyBuffering(next http.Handler) http.Handler {
 	})
 }
 
-// withAuthorization returns a handler that authorizes each request first.
-func withAuthorization(o *Options, authorize func(*http.Request) error, handler http.HandlerFunc) http.HandlerFunc {
+// withAuthorization returns the handler of an endpoint for scrapers. changesState and authorize may be nil.
+func withAuthorization(o *Options, changesState func(*http.Request) bool, authorize func(*http.Request) error, handler http.HandlerFunc) http.HandlerFunc {
 	handler = withWorkSlot(handler)
-	if authorize == nil {
-		return handler
-	}
+	g := newGuard(o, nil, nil)
+	g.changesState = changesState
 	return func(w http.ResponseWriter, r *http.Request) {
+		if err := g.checkBrowser(r); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		if authorize == nil {
+			handler(w, r)
+			return
+		}
 		err := authorize(r)
 		if err == nil {
 			if err := admitCaller(o.Login, r); err != nil {

@@ -26,10 +26,19 @@ type guard struct {
 	next       http.Handler
 	// hostOptional admits a request without a Host header. Browsers always send one.
 	hostOptional bool
+	// changesState selects the requests that are checked like writes even if their method is GET or HEAD. It may be nil.
+	changesState func(*http.Request) bool
 }
 
 func newGuard(o *Options, login func(*http.Request) (rpc.User, error), next http.Handler) *guard {
-	return &guard{login: login, knownHost: o.KnownHost, onRejected: o.Refused, challenge: o.challenge, next: next}
+	g := &guard{login: login, knownHost: o.KnownHost, onRejected: o.Refused, challenge: o.challenge, next: next}
+	if g.knownHost == nil {
+		g.knownHost = func(string) bool { return false }
+	}
+	if g.onRejected == nil {
+		g.onRejected = func(string) {}
+	}
+	return g
 }
 
 // newConfluentGuard is newGuard for the schema registry and the REST proxy, whose load balancers check them with HTTP/1.0 and no Host.
@@ -89,11 +98,23 @@ func (g *guard) checkOrigin(r *http.Request) error {
 		g.onRejected("host")
 		return ErrRefused("the Host header " + name + " is not allowed: add it to admin.hosts, or use an IP address")
 	}
-	if err := g.origins.Check(r); err != nil {
+	err := g.origins.Check(r)
+	if g.changesState != nil && g.changesState(r) {
+		err = checkAsWrite(&g.origins, r)
+	}
+	if err != nil {
 		g.onRejected("origin")
 		return ErrRefused("cross-origin write rejected: " + err.Error())
 	}
 	return nil
+}
+
+// checkBrowser is checkOrigin for the endpoints of scrapers, which reach a node under any name that their service discovery knows.
+func (g *guard) checkBrowser(r *http.Request) error {
+	if !isBrowser(r) && r.Header.Get("Origin") == "" {
+		return nil
+	}
+	return g.checkOrigin(r)
 }
 
 func hostName(host string) string {

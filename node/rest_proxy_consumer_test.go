@@ -608,3 +608,17 @@ func TestRESTProxyCommitOfUnknownDialectSkipsNothing(t *testing.T) {
 		})
 	}
 }
+
+// A request that cannot deliver records to the application must not move its consumer.
+func TestRESTProxyRejectsPollsThatLoseRecords(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startRESTProxy(t)
+		u.must("POST /topics/readings", `{"records":[{"value":1}]}`)
+		instance := u.assignedConsumer("json", "readings")
+		u.expect("HEAD "+instance+"/records?timeout=5000", "", 405, "")
+		u.with("Sec-Fetch-Site", "cross-site").expect("GET "+instance+"/records?timeout=5000", "", 403, "cross-origin")
+		if got := u.receive(instance); !strings.Contains(got, `"offset":0`) {
+			t.Errorf("the application received %s", got)
+		}
+	})
+}

@@ -54,6 +54,7 @@ func New(api *rpc.Server) *Server {
 	const instance = "/consumers/{group}/instances/{instance}"
 	s.route("DELETE "+instance, withoutBody(s.withConsumer((*consumer).delete)))
 	s.route("GET "+instance+"/records", withoutBody(s.withConsumer((*consumer).records)), "timeout", "max_bytes")
+	s.mux.HandleFunc("HEAD "+instance+"/records", s.serveUnknown) // as a poll, it would take records and return none
 	s.route("GET "+instance+"/subscription", withoutBody(s.withConsumer((*consumer).subscription)))
 	s.route("POST "+instance+"/subscription", s.withConsumer((*consumer).subscribe))
 	s.route("DELETE "+instance+"/subscription", withoutBody(s.withConsumer((*consumer).unsubscribe)))

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/descriptorpb"
+
 	"github.com/streambus/streambus/admin/rpc"
 )
 
@@ -67,6 +69,20 @@ func TestRoutesRejectUnauthenticatedRequests(t *testing.T) {
 		h.ServeHTTP(w, httptest.NewRequest(r.method, regexp.MustCompile(`{\w+}`).ReplaceAllString(r.path, "x"), strings.NewReader("")))
 		if w.Code != 401 || !strings.Contains(w.Body.String(), "SASL_AUTHENTICATION_FAILED") {
 			t.Errorf("%s %s: %d %s", r.method, r.path, w.Code, w.Body)
+		}
+	}
+}
+
+// Pages of other origins may send a GET, over REST and over Connect, which accepts it for methods that declare no side effects.
+func TestOnlyMethodsWithoutSideEffectsUseGET(t *testing.T) {
+	safe := map[string]bool{}
+	for spec := range rpc.New(rpc.Options{}).Specs() {
+		options, _ := descriptor(spec).Options().(*descriptorpb.MethodOptions)
+		safe[spec.Procedure] = options.GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS
+	}
+	for _, r := range routes {
+		if (r.method == "GET") != safe[r.procedure()] {
+			t.Errorf("%s %s: NO_SIDE_EFFECTS is %v", r.method, r.path, safe[r.procedure()])
 		}
 	}
 }

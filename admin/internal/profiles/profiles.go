@@ -28,6 +28,13 @@ const Prefix = "/debug/pprof/"
 
 const plainText = "text/plain; charset=utf-8"
 
+// ChangesState reports whether a request starts a profiler or a garbage collection.
+func ChangesState(r *http.Request) bool {
+	name := strings.TrimPrefix(r.URL.Path, Prefix)
+	query := r.URL.Query()
+	return name == "profile" || name == "trace" || query.Has("seconds") || query.Has("gc")
+}
+
 // Serve handles a GET request for a path under Prefix.
 func Serve(w http.ResponseWriter, r *http.Request) {
 	seconds := cmp.Or(r.FormValue("seconds"), "0")
