@@ -48,7 +48,7 @@ func startConsole(t *testing.T) (b *broker, browser context.Context) {
 	return b, startBrowser(t)
 }
 
-func startBrowser(t *testing.T) context.Context {
+func startBrowser(t *testing.T, extra ...chromedp.ExecAllocatorOption) context.Context {
 	// The browser's children outlive it for a moment, and write to the profile while that is removed.
 	profile := t.TempDir()
 	var browser *exec.Cmd
@@ -65,7 +65,7 @@ func startBrowser(t *testing.T) context.Context {
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.NoSandbox, chromedp.UserDataDir(profile), inOwnGroup,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1360, 900),
 		chromedp.WSURLReadTimeout(waitTimeout))
-	ctx, cancel := chromedp.NewExecAllocator(t.Context(), options...)
+	ctx, cancel := chromedp.NewExecAllocator(t.Context(), append(options, extra...)...)
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	t.Cleanup(cancel)

@@ -1,5 +1,5 @@
 // The console works without JavaScript. This file adds streaming search, live tail, expandable records, live filters, automatic refresh,
-// chart tooltips, keyboard shortcuts and copying. Record contents arrive as HTML that the server has escaped.
+// local time, chart tooltips, keyboard shortcuts and copying. Record contents arrive as HTML that the server has escaped.
 "use strict";
 
 const maxRows = 500;
@@ -384,7 +384,76 @@ async function refresh() {
 setInterval(refresh, refreshInterval);
 document.addEventListener("visibilitychange", refresh);
 
-const clock = (date) => date.toISOString().slice(11, 19) + " UTC";
+// The server writes times in UTC. If the user prefers, the script shows them in the browser's zone, with the offset that applies to each.
+let localTime = false;
+const localTimeKey = "streambus.localTime";
+
+// offsetOf returns the offset of the shown zone at a date, such as +05:30.
+function offsetOf(date) {
+  const minutes = Math.round(-date.getTimezoneOffset());
+  const twoDigits = (n) => String(Math.floor(n)).padStart(2, "0");
+  return (minutes < 0 ? "-" : "+") + twoDigits(Math.abs(minutes) / 60) + ":" + twoDigits(Math.abs(minutes) % 60);
+}
+
+// wallTime returns a date in the shown zone, as 2026-01-31 12:00:00.000.
+function wallTime(date) {
+  const shift = localTime ? Math.round(-date.getTimezoneOffset()) * 60000 : 0;
+  return new Date(date.getTime() + shift).toISOString().slice(0, -1).replace("T", " ");
+}
+
+const zoneName = (date) => (localTime ? "UTC" + offsetOf(date) : "UTC");
+const clock = (date) => wallTime(date).slice(11, 19) + " " + zoneName(date);
+
+// showTimes writes the times and the charts' axes within an element in the shown zone.
+function showTimes(root) {
+  for (const time of all("time", root)) {
+    time.dataset.utc ??= time.textContent;
+    const date = new Date(time.dataset.utc.replace(" ", "T"));
+    time.textContent = localTime && !Number.isNaN(date.getTime()) ? wallTime(date) + offsetOf(date) : time.dataset.utc;
+  }
+  for (const plot of all(".plot", root)) {
+    const length = (plot.dataset.values.split("|").length - 1) * plot.dataset.step;
+    all(".x-axis span", plot.parentElement).forEach((label, i, labels) => {
+      const date = new Date(Number(plot.dataset.begin) + (length * i) / (labels.length - 1));
+      const digits = label.textContent.split(" ")[0].length;
+      label.textContent = wallTime(date).slice(11, 11 + digits) + (i === labels.length - 1 ? " " + zoneName(date) : "");
+    });
+  }
+}
+
+// Searches and refreshes add rows and sections.
+const addedTimes = new MutationObserver((changes) => {
+  changes.flatMap((change) => Array.from(change.addedNodes)).filter((node) => node instanceof Element).forEach(showTimes);
+});
+
+function setLocalTime(on) {
+  localTime = on;
+  document.body.classList.toggle("local-time", on);
+  all("[data-zone]").forEach((button) => {
+    button.ariaPressed = String(on);
+    button.lastElementChild.textContent = on ? "on" : "off";
+  });
+  all(".calendar").forEach((picker) => { picker.ariaLabel = on ? "Local date and time" : "Date and time in UTC"; });
+  showTimes(document);
+  addedTimes.disconnect();
+  if (on) {
+    addedTimes.observe(document.querySelector("main"), { childList: true, subtree: true });
+  }
+}
+
+// withStorage returns null if the browser denies storage. The choice then lasts for one page.
+function withStorage(use) {
+  try {
+    return use(localStorage);
+  } catch {
+    return null;
+  }
+}
+
+all("[data-zone]").forEach((button) => button.addEventListener("click", () => {
+  setLocalTime(!localTime);
+  withStorage((storage) => storage.setItem(localTimeKey, localTime));
+}));
 
 // showTooltip shows one sample of a chart. choose gets the current and the last index, and returns the new one.
 function showTooltip(plot, choose) {
@@ -426,7 +495,7 @@ document.addEventListener("keydown", (event) => {
 function addCalendar(input) {
   const picker = make("input", "", { type: "datetime-local", className: "calendar", ariaLabel: "Date and time in UTC", tabIndex: -1 });
   picker.addEventListener("click", () => picker.showPicker());
-  picker.addEventListener("input", () => { input.value = picker.value && picker.value + ":00Z"; });
+  picker.addEventListener("input", () => { input.value = picker.value && picker.value + ":00" + (localTime ? offsetOf(new Date(picker.value)) : "Z"); });
   input.after(picker);
 }
 all("[data-calendar]").forEach(addCalendar);
@@ -448,9 +517,29 @@ document.addEventListener("submit", (event) => {
   }
 });
 
+// showExamples hides the examples of the formats that are not selected.
+function showExamples(root) {
+  all(".example", root).forEach((example) => {
+    example.hidden = example.closest("form").elements[example.dataset.field + "_format"].value !== example.dataset.format;
+  });
+}
+document.addEventListener("change", (event) => event.target.form && showExamples(event.target.form));
+
+// useExample replaces the text of a field in a way that the user can undo.
+function useExample(example) {
+  const input = example.closest("form").elements[example.dataset.field];
+  input.focus();
+  input.select();
+  if (!document.execCommand("insertText", false, example.querySelector("pre").textContent)) {
+    input.value = example.querySelector("pre").textContent;
+  }
+  example.open = false;
+}
+
 // enhance adds to new parts of a page what needs a script.
 function enhance(root) {
-  all("[data-copy], [data-jump]", root).forEach((button) => { button.hidden = false; });
+  all("[data-copy], [data-jump], [data-zone], [data-example]", root).forEach((button) => { button.hidden = false; });
+  showExamples(root);
   all(".search:not([data-on])", root).forEach((box) => {
     box.dataset.on = "";
     search(box);
@@ -556,7 +645,7 @@ document.addEventListener("keydown", (event) => {
 
 document.addEventListener("click", (event) => {
   const value = event.target.closest("td.value");
-  const target = event.target.closest("[data-open], [data-copy], [data-jump]") ||
+  const target = event.target.closest("[data-open], [data-copy], [data-jump], [data-example]") ||
     (value && getSelection().isCollapsed && value.parentElement.querySelector("[data-open]"));
   if (!target || event.ctrlKey || event.metaKey || event.shiftKey) {
     return;
@@ -566,6 +655,8 @@ document.addEventListener("click", (event) => {
     open(target);
   } else if (target.dataset.copy !== undefined) {
     copy(target);
+  } else if (target.dataset.example !== undefined) {
+    useExample(target.closest(".example"));
   } else {
     jump();
   }
@@ -578,6 +669,9 @@ document.addEventListener("input", (event) => {
 });
 
 enhance(document);
+if (withStorage((storage) => storage.getItem(localTimeKey)) === "true") {
+  setLocalTime(true);
+}
 // On a phone, the menu and the tabs scroll sideways.
 all("nav [aria-current]").forEach((link) => {
   link.parentElement.scrollLeft = link.offsetLeft - (link.parentElement.clientWidth - link.offsetWidth) / 2;

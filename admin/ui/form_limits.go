@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/streambus/streambus/admin/internal/budget"
 )
@@ -34,7 +35,8 @@ func measureForm(route string, fields url.Values) (size, count int, err error) {
 		for _, value := range values {
 			count++
 			size += len(name) + len(value)
-			if route == "POST /topics/{topic}" && (name == "key" || name == "value") || name == ticketField && len(value) <= maxTicketBytes {
+			part := strings.TrimSuffix(name, storedSuffix)
+			if (route == "POST /topics/{topic}" && (part == "key" || part == "value")) || (name == ticketField && len(value) <= maxTicketBytes) {
 				continue
 			}
 			limit := budget.MaxStringBytes

@@ -120,7 +120,7 @@ type form struct {
 type field struct {
 	Name, Label, Value string
 	Kind               string            // text, search, number, password, datetime-local, area, choice, choices (several), check, hidden
-	Class              string            // grow, short, tall (an area) or empty
+	Class              string            // grow, short, format, tall or json (an area), or empty
 	Live               bool              // a script shows results while the user types
 	Choices            []string          // the options, or the suggestions for a text
 	Labels             map[string]string // of the options that do not show their values
@@ -128,7 +128,8 @@ type field struct {
 	Calendar           bool              // a script adds a date picker to the text
 	Hint               string
 	Checked, Required  bool
-	Complete           string // the autocomplete attribute
+	Complete           string    // the autocomplete attribute
+	Examples           []example // shown below the input
 }
 
 // Selected reports whether an option is selected.
@@ -166,6 +167,7 @@ type table struct {
 type cell struct {
 	Text, To string
 	Opens    bool   // a script shows the page that To names below the row
+	Time     bool   // Text is in timeFormat, and a script may show it in the browser's zone
 	Class    string // number, code, good, bad, or empty
 	Check    string // the name of a checkbox, whose value is Text
 	Detail   string // shown when the cell is opened

@@ -13,7 +13,10 @@ import (
 
 // recordDetail is the detail view of one record. The script also shows it below the record's row.
 type recordDetail struct {
-	About      []link // metadata and links
+	Position   link
+	Time       string // in timeFormat
+	TimeType   string
+	About      []link // other metadata, and links
 	Key, Value []bytesView
 	Headers    [][2]string
 	Copies     []copyButton
@@ -67,9 +70,10 @@ func record(v *visit) error {
 		}
 		shown.Headers = append(shown.Headers, [2]string{readable(truncateUTF8(h.Key, longValue)), readable(truncateUTF8(h.Value, longValue))})
 	}
+	shown.Position = link{fmt.Sprintf("%d:%d", partition, offset), recordPage(name, int32(partition), offset)}
+	shown.Time = time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat)
+	shown.TimeType = r.GetTimestampType()
 	shown.About = []link{
-		{fmt.Sprintf("%d:%d", partition, offset), recordPage(name, int32(partition), offset)},
-		{time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat) + " " + r.GetTimestampType(), ""},
 		{"key " + sizeOf(r.Key) + ", value " + sizeOf(r.Value), ""},
 		{"Surrounding records", buildURL(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-%d", partition, max(offset-pageSize/2, 0), offset+pageSize/2))},
 	}

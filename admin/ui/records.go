@@ -44,10 +44,6 @@ func records(v *visit) error {
 	if may.with(name, "DELETE") {
 		v.Delete = link{"Delete records or topic…", topicPage(name, "/delete")}
 	}
-	if may.with(name, "WRITE") {
-		v.include(v.produceEditor("Produce record", t, nil))
-	}
-	v.recordsForm(request, partitions)
 	if err == nil {
 		s.selectable = may.withAnyTopic("WRITE")
 		timeout := initialSearchTimeout
@@ -56,12 +52,16 @@ func records(v *visit) error {
 		}
 		err = v.run(s, t, timeout)
 	}
+	if may.with(name, "WRITE") {
+		v.include(v.newRecordEditor(t, s.records))
+	}
+	v.recordsForm(request, partitions)
 	if err != nil {
 		return err
 	}
 	found := v.add("")
 	found.Search = v.searchStatus(s, t, request)
-	found.Table = &table{Class: "records", Head: head("", "Timestamp (UTC)", "Partition:offset", "Key"), Keep: true, Empty: emptyResultText(v.r.Form, t, may)}
+	found.Table = &table{Class: "records", Head: head("", "Timestamp", "Partition:offset", "Key"), Keep: true, Empty: emptyResultText(v.r.Form, t, may)}
 	found.Table.Head = append(found.Table.Head, s.columns.headings()...)
 	var problem error
 	if found.Table.Rows, problem = s.rows(v.r.Context()); problem != nil {
@@ -214,7 +214,7 @@ func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
 			checkbox = cell{Check: "record", Text: position}
 		}
 		cells := []cell{
-			checkbox, {Text: time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat), Class: "time"},
+			checkbox, {Text: time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat), Class: "time", Time: true},
 			{Text: position, To: recordPage(r.Topic, r.GetPartition(), r.GetOffset()), Opens: true, Class: "place"}, {Text: brief(r.Key, key), Class: "code"}, {Text: text, Class: "code value"},
 		}
 		if r.Key == nil {

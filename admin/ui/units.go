@@ -16,7 +16,7 @@ func timestamp(t *timestamppb.Timestamp) cell {
 	if t == nil {
 		return text("–")
 	}
-	return cell{Text: t.AsTime().Format(timeFormat), Class: "moment"}
+	return cell{Text: t.AsTime().Format(timeFormat), Class: "moment", Time: true}
 }
 
 // grouped formats a number with thousands separators.
