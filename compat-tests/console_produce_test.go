@@ -45,6 +45,7 @@ func TestConsoleProducesWithSchemas(t *testing.T) {
 		browse(t, browser, replaceIn("value", "LOST", "NEW"), activate(produceButton), shows("Surrounding records"),
 			b.consolePage("/topics/"+topic+"?filter=key.order_id%3D"+id), shows("matched 1\n"), activate("[data-open]"), activate(".opened .folded > summary"),
 			pageSatisfies(`document.querySelector(".opened [name=value]").value.includes("`+id+`")`),
+			activate(`[aria-label="Select all"]`), pageSatisfies(`!document.querySelector(".opened [name=null]").checked`),
 			b.consolePage("/topics/"+topic+"/records/0/1"), activate(".folded > summary"), fieldHas("value", id))
 		auditPage(t, browser, script, "/copy-"+topic)
 		browse(t, browser, replaceIn("value", "NEW", "PAID"), activate(produceButton), shows("0:2"))

@@ -545,7 +545,7 @@ function enhance(root) {
     search(box);
   });
   all("thead tr > td:first-child:empty", root).forEach((cell) => {
-    const boxes = () => all("tbody input[type=checkbox]", cell.closest("table"));
+    const boxes = () => all("tbody td > input[type=checkbox]", cell.closest("table"));
     if (boxes().length > 0) {
       const every = make("input", "", { type: "checkbox", ariaLabel: "Select all" });
       every.addEventListener("change", () => boxes().forEach((box) => { box.checked = every.checked; }));
