@@ -54,7 +54,8 @@ func TestSortedFilesReachTheDiskInPieces(t *testing.T) {
 				if strings.HasSuffix(name, ".sorted") {
 					dirty += length
 					maxDirty = max(maxDirty, dirty)
-					time.Sleep(time.Millisecond)
+					// On a disk of unlimited bandwidth, pieces of any size would be right.
+					time.Sleep(time.Millisecond * time.Duration(max(length/iosched.MinPieceBytes, 1)))
 				}
 				return length, nil
 			},
