@@ -59,7 +59,7 @@ func (l *Log) cancelCreation() {
 	l.mu.Lock()
 	created := l.created
 	if !created {
-		l.dead = ErrClosed
+		l.dead = true
 	}
 	l.mu.Unlock()
 	if !created {
@@ -109,7 +109,7 @@ func (e *Engine) DeleteLogs(ids ...kafkaproto.TopicPartition) error {
 			continue
 		}
 		l.mu.Lock()
-		if l.dead == nil && !l.deleting {
+		if !l.dead && !l.deleting {
 			l.deleting = true
 			dying = append(dying, l)
 			offsets = append(offsets, [2]offset{l.start, l.next})

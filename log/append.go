@@ -65,7 +65,7 @@ func (l *Log) Refused(records []byte) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead != nil || l.load() != nil {
+	if l.dead || l.load() != nil {
 		return
 	}
 	if p := l.state.producers().Assigned(b.ProducerID()); p != nil && p.Known() {

@@ -123,7 +123,7 @@ func (x logEntry) isOutdated() bool {
 // isLive reports whether the log still has records in the entry. The lock is held.
 func (x logEntry) isLive() (bool, error) {
 	l := x.l
-	if l.dead != nil || x.last < l.start {
+	if l.dead || x.last < l.start {
 		return false, nil
 	}
 	now, ok, err := l.find(max(x.base, l.start))

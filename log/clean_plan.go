@@ -109,7 +109,7 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time, exact bool) (*dirtyPart, erro
 	}
 	d := &dirtyPart{l: l, truncations: l.truncations, exact: exact}
 	d.cfg, d.incarnation, d.start = *l.cfg, l.incarnation, l.start
-	usable := l.dead == nil && !l.deleting && l.created && l.rare().quarantined == 0 && len(l.rare().holes) == 0
+	usable := !l.dead && !l.deleting && l.created && l.rare().quarantined == 0 && len(l.rare().holes) == 0
 	high, sealed, end := l.high, l.sealed, l.written
 	if usable && len(l.unsealed.entries) > 0 {
 		d.waiting = l.rolledBytes(now)

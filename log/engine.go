@@ -242,7 +242,7 @@ func (e *Engine) Close() error {
 func (e *Engine) closeLogs() {
 	for _, l := range e.all() {
 		l.mu.Lock()
-		l.dead = ErrClosed
+		l.dead = true
 		l.mu.Unlock()
 	}
 }
@@ -352,7 +352,7 @@ func (e *Engine) Log(id kafkaproto.TopicPartition) (*Log, bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead != nil || l.deleting || l.rare().quarantined != 0 || !l.created {
+	if l.dead || l.deleting || l.rare().quarantined != 0 || !l.created {
 		return nil, false
 	}
 	return l, true
@@ -363,7 +363,7 @@ func (e *Engine) Logs() []kafkaproto.TopicPartition {
 	var ids []tp
 	for _, l := range e.all() {
 		l.mu.Lock()
-		if l.dead == nil && !l.deleting && l.rare().quarantined == 0 && l.created {
+		if !l.dead && !l.deleting && l.rare().quarantined == 0 && l.created {
 			ids = append(ids, l.id)
 		}
 		l.mu.Unlock()
@@ -375,7 +375,7 @@ func (e *Engine) Logs() []kafkaproto.TopicPartition {
 func QuarantinedLogs(e *Engine) (logs []*Log) {
 	for _, l := range e.all() {
 		l.mu.Lock()
-		if l.dead == nil && !l.deleting && l.rare().quarantined != 0 {
+		if !l.dead && !l.deleting && l.rare().quarantined != 0 {
 			logs = append(logs, l)
 		}
 		l.mu.Unlock()

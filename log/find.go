@@ -83,7 +83,7 @@ func (s *timeSearch) retry(l *Log, err error) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.start > s.from || l.dead != nil
+	return l.start > s.from || l.dead
 }
 
 // candidates calls fn, in offset order, with the entries that may hold a record with a timestamp of min or later, until

@@ -63,7 +63,7 @@ func (s *sealer) storeFirstSegments(walks []*retention) error {
 		for _, r := range walks {
 			l := r.l
 			l.mu.Lock()
-			unchanged := l.dead == nil && l.truncations == r.truncations && l.cfg == r.cfg
+			unchanged := !l.dead && l.truncations == r.truncations && l.cfg == r.cfg
 			l.mu.Unlock()
 			if unchanged && s.e.index.summaries.of(l.id) != nil {
 				b.summaries.firstSegments[l.id] = r.first

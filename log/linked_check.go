@@ -200,7 +200,7 @@ func (c linkCheck) makeHole(p *linkedChunk) (bool, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead != nil {
+	if l.dead {
 		return false, c.e.usable()
 	}
 	p.base = max(p.base, l.start)

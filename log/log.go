@@ -33,7 +33,11 @@ type Log struct {
 	offsets
 
 	incarnation uint64
-	dead        error // set once the log is deleted or closed
+	dead        bool // set once the log is deleted or closed
+
+	// When and where a consumer last read; see sorted_cache.go.
+	consumedTick int32 // copyCache.tick plus 1; 0 if no consumer has read
+	consumedFrom offset
 
 	// Offsets below sealed are looked up in the index, and the others in unsealed. The first entry of unsealed cannot
 	// replace sealed as that boundary: after a truncation and an offset gap it is higher, and the index still has the
@@ -47,7 +51,6 @@ type Log struct {
 	changes       changes
 	retentionSkip retentionSkip
 	expiry        expiryState
-	readers       readerState
 	rareState     *rareState // nil for nearly all logs
 
 	// If dirtyListID equals syncer.dirtyListID, the log is at dirtyIndex in syncer.logs. The syncer's lock guards both.
@@ -80,6 +83,7 @@ type rareState struct {
 	tiered        *Tiered                                  // nil unless an object store has part of the log; replaced, never modified
 	quarantined   int64                                    // since when, in ms since 1970; 0 if not quarantined
 	quarantinedAt monotime.Instant                         // the same, for the end of the quarantine
+	lagBytes      int64                                    // read from recent copies, and not yet counted for a new one; see sorted_cache.go
 }
 
 var noRareState rareState
@@ -198,7 +202,7 @@ func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 	if l.state != nil {
 		l.state.table.DropReplicated(hw)
 	}
-	note := !l.highQueued && l.dead == nil
+	note := !l.highQueued && !l.dead
 	l.highQueued = true
 	l.mu.Unlock()
 	if note {
@@ -228,8 +232,11 @@ func (l *Log) usable() error {
 	if err := l.e.Failed(); err != nil {
 		return err
 	}
-	if l.dead != nil {
-		return asStorageError(fmt.Errorf("log %s: %w", l.id, l.dead))
+	if l.dead && l.deleting {
+		return asStorageError(fmt.Errorf("log %s: %w: it was deleted", l.id, ErrClosed))
+	}
+	if l.dead {
+		return asStorageError(fmt.Errorf("log %s: %w", l.id, ErrClosed))
 	}
 	if l.deleting {
 		return asStorageError(fmt.Errorf("log %s: %w: it is being deleted", l.id, ErrClosed))
@@ -273,7 +280,7 @@ func (h *highWatermarkQueue) take(dst []byte) []byte {
 	h.mu.Unlock()
 	for _, l := range logs {
 		l.mu.Lock()
-		hw, known := l.high, l.dead == nil && !l.deleting && l.created
+		hw, known := l.high, !l.dead && !l.deleting && l.created
 		l.highQueued = false
 		l.mu.Unlock()
 		if known {

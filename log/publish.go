@@ -46,7 +46,7 @@ func (l *Log) touch(id uint32) {
 // advances the written offset, and updates the leader epochs and the producers. payloads is the frame's payload, split
 // at batch boundaries. The lock is held.
 func (l *Log) publish(h *format.FrameHeader, payloads [][]byte) error {
-	if l.dead != nil {
+	if l.dead {
 		return nil // deleted or closed; a closed log recovers the frame at the next startup
 	}
 	if err := l.load(); err != nil {
@@ -306,7 +306,7 @@ func (l *Log) applyDelete() {
 	if l.start > 0 && l.start >= l.written {
 		l.e.unlink.noteEndOfDelay(l)
 	}
-	l.dead = fmt.Errorf("%w: it was deleted", ErrClosed)
+	l.dead = true
 	l.wakeDrained()
 	l.unsealed, l.state = unsealed{}, &logState{}
 	l.changes.deleted = true

@@ -182,8 +182,8 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 		return kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s is outside the range %d to %d", r.From, l.id, l.start, l.written)
 	}
 	if r.Consumer {
-		l.readers.consumedFrom = r.From
-		l.readers.consumedTick = l.e.rewrite.cache.tick.Load() + 1
+		l.consumedFrom = r.From
+		l.consumedTick = l.e.rewrite.cache.tick.Load() + 1
 	}
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,

@@ -380,7 +380,7 @@ func (c *LogConfig) exceeded(age, following int64) bool {
 func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead != nil || l.deleting || !l.created {
+	if l.dead || l.deleting || !l.created {
 		return nil, false
 	}
 	if l.rare().quarantined != 0 {
@@ -431,7 +431,7 @@ func (r *retention) end() offset {
 	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.start != r.logStart || l.cfg != r.cfg || l.truncations != r.truncations || l.dead != nil || l.deleting {
+	if l.start != r.logStart || l.cfg != r.cfg || l.truncations != r.truncations || l.dead || l.deleting {
 		return -1
 	}
 	if r.start > l.start {

@@ -99,7 +99,7 @@ func (c *rewriter) sourceLog(id tp) sourceLog {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	holes := slices.DeleteFunc(slices.Clone(l.rare().holes), func(h hole) bool { return h.last < l.start })
-	return sourceLog{l, l.cfg, l.incarnation, l.dead == nil && l.created, holes}
+	return sourceLog{l, l.cfg, l.incarnation, !l.dead && l.created, holes}
 }
 
 // movable reports whether a run may be copied. Runs next to a hole may not: their copy would claim the hole's offsets,

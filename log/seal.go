@@ -130,7 +130,7 @@ func (s *sealer) deletionsIn(id uint32) int {
 func (s *sealer) capture(l *Log) {
 	id := l.touched
 	c := &capture{log: l, changes: l.changes, start: l.start, prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
-	if l.dead == nil {
+	if !l.dead {
 		m := l.meta()
 		c.meta = m.encode()
 		if l.changes.retention {

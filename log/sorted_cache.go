@@ -10,7 +10,6 @@ package log
 //   - The operator has chosen WALBuffered, or the file system does not suit direct writes.
 
 import (
-	"math"
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
@@ -18,34 +17,6 @@ import (
 
 // A file is cached if readers await at least one byte in cachedPerAwaited. Readers of a smaller share use the disk.
 const cachedPerAwaited = 16
-
-// readerState is what a log's reads say about its next copy.
-type readerState struct {
-	consumedFrom offset       // where a consumer last read; guarded by Log.mu
-	consumedTick int32        // copyCache.tick plus 1 at that time, or 0 if no consumer has read; guarded by Log.mu
-	lagBytes     atomic.Int32 // read from recent copies, and not yet counted for a new one
-}
-
-// takeLag removes up to limit from lagBytes, and returns how much that was.
-func (s *readerState) takeLag(limit int64) int64 {
-	for {
-		lag := s.lagBytes.Load()
-		taken := min(int64(lag), limit)
-		if s.lagBytes.CompareAndSwap(lag, lag-int32(taken)) {
-			return taken
-		}
-	}
-}
-
-// addLag raises lagBytes by bytes, up to limit.
-func (s *readerState) addLag(bytes, limit int64) {
-	for {
-		lag := s.lagBytes.Load()
-		if s.lagBytes.CompareAndSwap(lag, int32(min(int64(lag)+bytes, limit, math.MaxInt32))) {
-			return
-		}
-	}
-}
 
 // copyCache decides whether copies are cached, and knows how much page cache there is.
 type copyCache struct {
@@ -63,11 +34,14 @@ func (c *copyCache) init(e *Engine) {
 // bytes returns the page cache that the directory can use now, or 0 if that is unknown.
 func (c *copyCache) bytes() int64 { return max(c.e.opts.PageCacheBytes, c.measured.Load()) }
 
-// noteRead counts a read of l from a file that sorting has written.
+// noteRead counts a read of l from a file that sorting has written. The log's lock is not held.
 func (c *copyCache) noteRead(l *Log, f *file, bytes int64) {
 	memory := c.bytes()
 	if memory == 0 || c.e.counts.writtenBytes.Load()-f.sortedAt < memory {
-		l.readers.addLag(bytes, max(memory, sortStepFiles*c.e.opts.SortedFileBytes))
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		rare := l.mutableRare()
+		rare.lagBytes = min(rare.lagBytes+bytes, max(memory, sortStepFiles*c.e.opts.SortedFileBytes))
 	}
 }
 
@@ -89,9 +63,12 @@ func (c *copyCache) takeAwaited(tasks []copyTask) (bytes int64) {
 		if l == nil {
 			continue
 		}
-		awaited := l.readers.takeLag(task.bytes)
 		l.mu.Lock()
-		if int64(l.readers.consumedTick) > oldest && l.readers.consumedFrom < task.first {
+		awaited := min(l.rare().lagBytes, task.bytes)
+		if awaited > 0 {
+			l.mutableRare().lagBytes -= awaited
+		}
+		if int64(l.consumedTick) > oldest && l.consumedFrom < task.first {
 			awaited = task.bytes
 		}
 		l.mu.Unlock()

@@ -130,7 +130,7 @@ func IsAborted(b kafkaproto.Batch, aborted []AbortedTxn) bool {
 func (l *Log) expireIdleProducers(now time.Time, short bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead != nil || l.deleting || l.state == nil || l.state.producers().Size() == 0 {
+	if l.dead || l.deleting || l.state == nil || l.state.producers().Size() == 0 {
 		return
 	}
 	if l.state.table.ExpireIdle(now, min(l.high, l.written), short) {

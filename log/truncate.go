@@ -195,7 +195,7 @@ func (l *Log) drain(mustDrain func() bool) error {
 
 // wakeDrained wakes the callers of drain if all appends are written. The lock is held.
 func (l *Log) wakeDrained() {
-	if r := l.rare(); r.drained != nil && (l.next == l.written || l.dead != nil) {
+	if r := l.rare(); r.drained != nil && (l.next == l.written || l.dead) {
 		close(r.drained)
 		r.drained = nil
 	}

@@ -377,7 +377,7 @@ func (e *Engine) roster() []byte {
 	var body []byte
 	for _, l := range e.all() {
 		l.mu.Lock()
-		if l.dead == nil && l.created {
+		if !l.dead && l.created {
 			body = format.AppendRoster(body, l.id)
 		}
 		l.mu.Unlock()
@@ -405,7 +405,7 @@ func appendCheckpoint(body []byte, l *Log) []byte {
 func (l *Log) checkpointNow() (checkpoint, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead != nil || !l.created {
+	if l.dead || !l.created {
 		return checkpoint{}, false
 	}
 	if l.load() != nil { // the engine has failed, so no file is unlinked without the checkpoint

@@ -147,7 +147,7 @@ func (u *unlinker) describe(ids []uint32) deadFiles {
 func (u *unlinker) dependents(files deadFiles) (logs []*Log) {
 	for _, l := range u.e.all() {
 		l.mu.Lock()
-		if l.dead == nil && l.created && files.anyWithin(l.checkpoint, l.since.lastChange) {
+		if !l.dead && l.created && files.anyWithin(l.checkpoint, l.since.lastChange) {
 			logs = append(logs, l)
 		}
 		l.mu.Unlock()

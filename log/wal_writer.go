@@ -597,7 +597,7 @@ func (w *writer) publishControl(l *Log) {
 	if !w.io.inRing {
 		l.ringStart = nothingInRing // after a truncation, the pending sync no longer moves the log's positions
 	}
-	end, truncations, dead := l.written, l.truncations, l.dead != nil
+	end, truncations, dead := l.written, l.truncations, l.dead
 	w.wantSync = w.wantSync || l.policy.syncsControls()
 	listener := l.listener
 	l.mu.Unlock()
