@@ -97,6 +97,7 @@ type producePartition struct {
 	key        partitionKey
 	out        *kafkaproto.ProduceResponsePartition
 	err        error
+	failed     atomic.Bool            // err is set; unlike err, the handler may read it while the append is in progress
 	leaderHint partition.AppendResult // only LeaderID and LeaderEpoch are set; see addLeaders
 }
 
@@ -154,7 +155,7 @@ func handleProduce(s *Server, r *request) {
 	if req.Acks == 0 {
 		delay := r.recordUsage(security.ProducerByteRate, float64(r.bytesIn+p.referencedBytes))
 		if delay > 0 { // as in Kafka, request_percentage does not throttle acks=0
-			r.conn.mute(delay)
+			r.muteFor(security.ProducerByteRate, delay)
 		}
 		p.finishAcksZero()
 		return
@@ -328,7 +329,11 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 		p.s.partitions.AwaitResumed(p.r.conn.ctx)
 	}
 	p.appending = records
+	batch := describeBatch(p.req, records, req.Reference)
 	part.Append(req)
+	if !pp.failed.Load() { // a partition rejects invalid records before Append returns
+		p.r.client.Wrote(part.TopicName(), batch)
+	}
 }
 
 // batchesVerification reports whether the partitions' transaction verifications (KIP-890) are collected, and sent to
@@ -359,6 +364,7 @@ func (pp *producePartition) done(result partition.AppendResult) {
 // fail stores an append error in the partition's response entry, translated for the client's version.
 func (pp *producePartition) fail(result *partition.AppendResult) {
 	p, out := pp.p, pp.out
+	pp.failed.Store(true)
 	err := explainMirror(p.r, result.Err)
 	if p.req.TransactionID != nil {
 		err = verificationError(err, p.protocol())
@@ -370,6 +376,7 @@ func (pp *producePartition) fail(result *partition.AppendResult) {
 		p.s.memory.responses.filesNeeded.Store(true)
 	}
 	out.ErrorCode = p.errorCode(err)
+	p.r.traceRejectedBatch(pp.key, err)
 	// Only these errors have a message, as in Kafka.
 	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 || errors.Is(err, kafkaproto.ErrPolicyViolation) || storeFailed {
 		out.ErrorMessage = kafkaproto.Message(err)

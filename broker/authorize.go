@@ -168,6 +168,7 @@ func (r *request) authorize(need permission, resource string) error {
 	}
 	err := errorFor(need)
 	r.noteDenied(need, resource, err)
+	r.traceDenial(need, resource, err)
 	return err
 }
 

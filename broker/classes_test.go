@@ -63,7 +63,7 @@ func TestLightProducerOvertakesAFloodOfTheSamePrincipal(t *testing.T) {
 var shareRows = map[string]string{
 	"ClientResponses": "Responses to clients", "ReplicaResponses": "Responses to followers", "Cleaner": "Log cleaner", "IndexCache": "Index cache",
 	"CopyBuffer": "Reclamation and sorting", "RecentData": "Recent WAL data", "TierCache": "Indexes of tiered data", "Iceberg": "Iceberg topics",
-	"Diskless": "Diskless topics", "TierChunks": "Downloaded tiered records", "Backup": "Backup uploads",
+	"Diskless": "Diskless topics", "TierChunks": "Downloaded tiered records", "Backup": "Backup uploads", "ClientList": "List of clients",
 }
 
 // otherMethods are divided among the request classes, or are no shares.

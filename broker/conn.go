@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -85,6 +86,8 @@ type conn struct {
 	sendingSince monotime.Atomic // last progress of the current write; 0 if there is none
 	mutedUntil   monotime.Atomic // end of quota throttling; see quota.go
 
+	tracking      tracking
+	loggedID      atomic.Pointer[string] // clientID, for other goroutines
 	memory        connMemory
 	receivedFrame bool // a complete frame has arrived, so the peer speaks the Kafka protocol
 }
@@ -177,9 +180,12 @@ func (c *conn) serve() {
 func (c *conn) readEnded(err error) {
 	if l := c.sasl.exchange; l != nil && l.started { // some clients disconnect when their OAuth token is rejected
 		c.noteAuthentication(l.mechanism.Name, errAuthAbandoned)
+		if l.mechanism.Name == "OAUTHBEARER" { // it has a second step only after a rejection
+			c.traceConnection(kafkaproto.ErrSaslAuthenticationFailed.Name, "its OAUTHBEARER token was rejected")
+		}
 	}
 	if _, invalid := errors.AsType[*kafkaproto.FrameSizeError](err); invalid {
-		c.drain(err)
+		c.reject(c.explainFrameSize(err))
 	}
 	c.mu.Lock()
 	draining, closed := c.draining, c.closed
@@ -191,8 +197,19 @@ func (c *conn) readEnded(err error) {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, net.ErrClosed):
 		c.close(errPeerClosed)
 	default:
+		if _, mismatch := errors.AsType[unauthenticatedError](err); mismatch {
+			c.traceConnection(clientlist.ConnectionClosed, err.Error())
+		}
 		c.close(err)
 	}
+}
+
+// explainFrameSize adds the property that limits the size of the connection's requests.
+func (c *conn) explainFrameSize(err error) error {
+	if c.in.bytesLimit < c.s.limits.frameBytes {
+		return fmt.Errorf("%w (sasl.server.max.receive.size)", err)
+	}
+	return fmt.Errorf("%w (socket.request.max.bytes)", err)
 }
 
 var errPeerClosed = errors.New("closed by the client")
@@ -381,6 +398,7 @@ func (c *conn) finish() {
 	c.forwarding.Close()
 	c.s.clientMetrics.Remove(c.metricsClient)
 	c.s.sharing.disconnected(c)
+	c.tracking.client.Detach(!c.forwarded, c.instant())
 	c.s.removeConn(c)
 }
 

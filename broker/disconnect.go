@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/extension/clientlist"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // drainTimeout limits how long a client can keep a draining connection open. Server.Drain has its own limit.
@@ -147,9 +150,11 @@ func (c *conn) logClose(reason error) {
 	if c.authDeadline.Load() != 0 { // an unauthenticated client could flood the log
 		unauthenticated = true
 	}
-	if unauthenticated && !c.s.logLimiter.mayLog(logKey(c.ip, reason), c.s.env.Clock.Now()) {
+	_, oversized := errors.AsType[*kafkaproto.FrameSizeError](reason)
+	acksZeroFailed := errors.Is(reason, kafkaproto.ErrNetworkException)
+	if (unauthenticated || oversized || acksZeroFailed) && !c.s.logLimiter.mayLog(logKey(c.ip, reason), c.s.env.Clock.Now()) {
 		return
 	}
 	c.s.log.Warn("connection closed", "peer", c.remote, "listener", c.listener, "client", c.software,
-		"reason", reason.Error())
+		"clientId", clientlist.Name(textOf(c.loggedID.Load())), "reason", reason.Error())
 }

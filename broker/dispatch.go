@@ -47,12 +47,15 @@ func (c *conn) dispatch(f *frame) bool {
 	// response needs only the first minHeaderBytes.
 	if err != nil && (served || len(f.buf) < minHeaderBytes) {
 		f.release()
-		c.drain(fmt.Errorf("bad request header: %w", err))
+		c.reject(fmt.Errorf("bad request header: %w", err))
 		return false
 	}
 	previous := c.lastRequest
 	c.lastRequest = now
-	c.clientID = header.ClientID
+	if c.clientID != header.ClientID {
+		c.clientID = header.ClientID
+		c.loggedID.Store(header.ClientID)
+	}
 	c.usesLeaders = c.usesLeaders || header.Key == kmsg.Produce.Int16() || header.Key == kmsg.Fetch.Int16()
 	c.noteTransactionStep(kmsg.Key(header.Key))
 	var subject *subject
@@ -65,6 +68,9 @@ func (c *conn) dispatch(f *frame) bool {
 		r.trace = &Trace{}
 	}
 	r.api = entry
+	if !isHandshake(header.Key) {
+		r.client = c.track(r, instant)
+	}
 	if !served {
 		return c.unsupported(r, body)
 	}
@@ -79,7 +85,7 @@ func (c *conn) dispatch(f *frame) bool {
 		handling.Release()
 		c.memory.release(r)
 		r.releaseFrame()
-		c.drain(fmt.Errorf("cannot decode %s v%d: %w", r.api.name, header.Version, err))
+		c.reject(fmt.Errorf("cannot decode %s v%d: %w", r.api.name, header.Version, err))
 		return false
 	}
 	if c.forwarded { // a gateway cancels a delayed fetch by sending its next request
@@ -109,6 +115,9 @@ func (c *conn) dispatch(f *frame) bool {
 	}
 	c.enqueue(r)
 	if c.handle(r, image) {
+		if isHandshake(header.Key) {
+			c.trackHandshake(r, instant)
+		}
 		return true
 	}
 	if c.sasl.failed != nil {
@@ -174,7 +183,7 @@ func (c *conn) unsupported(r *request, body []byte) bool {
 	resp, respVersion := unsupportedResponse(key, version, body)
 	if resp == nil {
 		r.releaseFrame()
-		c.drain(fmt.Errorf("%w %d (version %d)", errUnknownAPI, key, version))
+		c.reject(fmt.Errorf("%w %d (version %d)", errUnknownAPI, key, version))
 		return false
 	}
 	c.s.log.Debug("unsupported request", "key", key, "version", version, "peer", c.remote)

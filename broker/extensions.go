@@ -56,6 +56,8 @@ func (s *Server) handlerOf(call *extension.Call) callHandler {
 		return func(s *Server, r *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return elector{server: s, request: r}.preview(body)
 		}
+	case call == extension.Clients:
+		return serveClients
 	case call == extension.PossibleLosses:
 		return servePossibleLosses
 	case call == extension.SyncLatency && s.partitions != nil:

@@ -53,6 +53,7 @@ func (f *fetch) respondError(err error) {
 // belong to the response until it has been sent. respond also releases the session to the client's next fetch, so the
 // caller must not use it afterwards.
 func (f *fetch) respond(mayBlock bool) {
+	f.noteTopics()
 	bytes := f.bytesRead()
 	if f.throttled(bytes) {
 		return
@@ -210,10 +211,14 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	if n > 0 {
 		b.withData = append(b.withData, p)
 		b.bytes += n
+		if client := b.f.r.client; client != nil {
+			client.Read(p.part.TopicName(), n)
+		}
 	}
 	if b.mustInclude(p, &result, &out, n, err) {
 		if err != nil { // a small request can get an error for each partition of a large session
 			b.f.r.chargeResponse(partitionCost / 4)
+			b.f.traceError(p.key, err)
 		}
 		out.ErrorCode = b.f.errorCode(err)
 		b.addLeader(&out, p, &result, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/broker/internal/connlimit"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/certs"
@@ -86,6 +87,7 @@ func (c *conn) start() {
 	s.mu.Unlock()
 	if rejection != "" {
 		s.log.Warn("connection rejected", "peer", c.remote, "listener", c.listener, "reason", rejection)
+		c.traceConnection(clientlist.ConnectionRejected, rejection)
 		if s.events.ConnectionRefused != nil {
 			s.events.ConnectionRefused(c.listener, rejection)
 		}
@@ -172,6 +174,7 @@ func (s *Server) sweep() {
 	pressure := s.memory.responses.takePressure() || s.memory.handlersWait() || s.lowOnSpace()
 	handedOver := takeHandover(s.quorum)
 	instant := monotime.Of(now)
+	s.clients.Sweep(instant)
 	s.mu.Lock()
 	for c := range s.conns {
 		if err := c.overdue(instant, s.limits.idle); err != nil {

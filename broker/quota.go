@@ -56,11 +56,28 @@ func (r *request) timeDelay() time.Duration {
 // throttle mutes the connection for the longer of delay and the request_percentage throttle time. It returns the value
 // for throttle_time_ms.
 func (r *request) throttle(delay time.Duration) int32 {
-	if delay = max(delay, r.timeDelay()); delay <= 0 {
+	timeDelay := r.timeDelay()
+	switch {
+	case timeDelay > max(delay, 0):
+		delay = timeDelay
+		r.muteFor(security.RequestPercentage, delay)
+	case delay > 0:
+		r.muteFor(volumeQuota(kmsg.Key(r.header.Key)), delay)
+	default:
 		return 0
 	}
-	r.conn.mute(delay)
 	return int32(delay.Milliseconds())
+}
+
+// volumeQuota returns the quota other than request_percentage that can throttle an API.
+func volumeQuota(key kmsg.Key) security.QuotaKind {
+	switch key {
+	case kmsg.Produce:
+		return security.ProducerByteRate
+	case kmsg.Fetch, kmsg.ShareFetch:
+		return security.ConsumerByteRate
+	}
+	return security.ControllerMutationRate
 }
 
 // limitsFetches reports whether any quota exists that can throttle a fetch.
@@ -98,11 +115,16 @@ func (r *request) recordMutations(partitions int, strictSince int16) error {
 	return nil
 }
 
-// mute stops reading from the connection for at least d.
-func (c *conn) mute(d time.Duration) {
+// mute stops reading from the connection for at least d. It returns by how much that extends the connection's pause.
+func (c *conn) mute(d time.Duration) time.Duration {
 	until := c.instant().Add(d)
-	for was := c.mutedUntil.Load(); was < until && !c.mutedUntil.CompareAndSwap(was, until); was = c.mutedUntil.Load() {
+	for was := c.mutedUntil.Load(); was < until; was = c.mutedUntil.Load() {
+		swapped := c.mutedUntil.CompareAndSwap(was, until)
+		if swapped {
+			return min(until.Sub(was), d)
+		}
 	}
+	return 0
 }
 
 // awaitUnmuted writes the responses that are ready, and then blocks the reader while the connection is muted. It

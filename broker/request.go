@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clients"
 	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
@@ -24,6 +25,7 @@ type request struct {
 	conn         *conn
 	principal    *security.Principal
 	subject      *subject        // the client's ACL state; nil without an authorizer
+	client       *clients.Client // nil for a handshake, and for the cluster's own requests
 	ctx          context.Context // cancelled when the connection closes
 	received     time.Time
 	frame        atomic.Pointer[frame]     // nil once releaseFrame was called
@@ -62,6 +64,7 @@ func (r *request) reply(resp kmsg.Response) {
 	resp.SetVersion(r.header.Version)
 	r.setThrottle(resp)
 	r.noteChange(resp)
+	r.traceResponse(resp)
 	r.replyBody(resp)
 }
 

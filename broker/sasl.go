@@ -97,14 +97,14 @@ func (c *conn) checkAuthenticated(f *frame) (pass, keepOpen bool) {
 	}
 	f.release()
 	if !c.sasl.required {
-		c.drain(errSessionExpired)
+		c.reject(errSessionExpired)
 		return false, false
 	}
 	what := "an invalid request"
 	if entry := c.s.api(key); entry != nil {
 		what = entry.name
 	}
-	c.drain(unauthenticatedError{fmt.Errorf("the client sent %s before SASL authentication: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
+	c.reject(unauthenticatedError{fmt.Errorf("the client sent %s before SASL authentication: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
 	return false, false
 }
 
@@ -204,6 +204,7 @@ func (c *conn) failSASL(err error) (text string) {
 		name = c.sasl.exchange.mechanism.Name
 	}
 	c.noteSASL(name, err)
+	c.traceLogin(name, err)
 	text = security.LoginErrorText(err, name, c.sasl.mechanism != nil)
 	c.sasl.exchange = nil
 	c.sasl.failed = unauthenticatedError{fmt.Errorf("SASL authentication failed: %w", err)}

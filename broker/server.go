@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/broker/internal/clientquota"
+	"github.com/streambus/streambus/broker/internal/clients"
 	"github.com/streambus/streambus/broker/internal/connlimit"
 	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/broker/internal/taskpool"
@@ -134,6 +135,8 @@ type Options struct {
 	// DeniedForUnknownGroups is told of an operation that is denied only because the client's groups are incomplete. It must not block, and
 	// may be nil.
 	DeniedForUnknownGroups func(who security.Principal, operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string)
+	// Peer returns a connection to another broker, for the list of clients. It may be nil if there are no other brokers.
+	Peer func(node int32) kmsg.Requestor
 	// authorizer replaces the configured authorizer in tests.
 	authorizer authorizer
 }
@@ -171,6 +174,7 @@ type Server struct {
 	sharing       shareServer
 	producerIDs   producerIDs
 	clientMetrics *clientmetrics.Manager
+	clients       clientDirectory
 	creations     internalCreations
 	tasks         taskpool.Pool
 	// rebalanceTasks writes JoinGroup and SyncGroup responses. A rebalance can complete thousands at once, and produce
@@ -261,6 +265,7 @@ func NewServer(o Options) *Server {
 		limits:          readLimits(o.Config, budget),
 		rebalanceTasks:  taskpool.Pool{Background: true},
 		clientMetrics:   clientmetrics.NewManager(),
+		clients:         clientDirectory{Table: clients.NewTable(budget.ClientList()), peer: o.Peer, merging: make(chan struct{}, maxClientLists)},
 		connections: connections{
 			listeners:   map[net.Listener]struct{}{},
 			conns:       map[*conn]struct{}{},

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"time"
+
 	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -91,12 +93,13 @@ type fetchSession struct {
 	partitions      map[partitionKey]*sessionPartition
 	first           *sessionPartition
 	last            *sessionPartition
-	hasRead         bool     // a fetch has read the partitions
-	fullFetches     uint32   // counts the full fetch requests
-	loan            log.Loan // files that sockets may still read for responses to a follower; see fetch.lend
-	waits           uint32   // counts the fetches that have waited
-	backlogged      int      // partitions whose last read reached its limit of spans
-	sentRecords     bool     // the last response had records
+	hasRead         bool      // a fetch has read the partitions
+	fullFetches     uint32    // counts the full fetch requests
+	loan            log.Loan  // files that sockets may still read for responses to a follower; see fetch.lend
+	waits           uint32    // counts the fetches that have waited
+	backlogged      int       // partitions whose last read reached its limit of spans
+	sentRecords     bool      // the last response had records
+	topicsNoted     time.Time // see fetch.noteTopics
 	parking         parking
 	footprint       footprint
 }
@@ -125,6 +128,7 @@ func (f *fetchSession) put(key partitionKey) *sessionPartition {
 	p := &sessionPartition{key: key, knownHighWatermark: kafkaproto.AnyHighWatermark}
 	p.forgetSent()
 	f.partitions[key] = p
+	f.topicsNoted = time.Time{}
 	f.footprint.add(key, len(f.partitions))
 	f.link(p)
 	return p

@@ -193,6 +193,9 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		}
 		got, err := f.s.deliveries.Take(f.keyOf(tp), parts[i], &o, &wanted)
 		parts[i].CountFetch(got.Bytes, false, err != nil)
+		if err == nil {
+			f.r.client.Read(parts[i].TopicName(), got.Bytes)
+		}
 		if err != nil || len(got.Taken) > 0 {
 			f.results = append(f.results, shareResult{tp: tp, Got: got, err: err})
 			urgent = true

@@ -167,6 +167,7 @@ func retryAfterSwitch(p *produce, frame *frame) {
 		case p.image.Standby() == nil:
 			*out = kafkaproto.NewProduceResponsePartition(out.Partition)
 			p.pending.Add(1)
+			b.part.failed.Store(false)
 			p.appendPartition(b.part, b.records, frame, false)
 		}
 	}

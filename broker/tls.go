@@ -67,7 +67,7 @@ func (c *conn) handshake() bool {
 		name, err := c.options.nameOf(presented[0])
 		if err != nil {
 			c.noteAuthentication(certificateMechanism, security.WithUser(err, presented[0].Subject.String()))
-			c.close(unauthenticatedError{err})
+			c.readEnded(unauthenticatedError{err})
 			return false
 		}
 		user := security.User(name)

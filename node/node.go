@@ -459,7 +459,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchImportRollback().handleRequest, Listeners: n.listenerSecurity.options, CheckListeners: n.listenerSecurity.check,
 		NodeLogin: n.secret.saslMechanism(), AnyoneMayBeANode: n.secret.optional, Audit: n.listenerSecurity.audit, Schemas: schemas,
 		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.stores.iceberg.Status, IcebergTables: n.stores.iceberg, Keys: n.listenerSecurity.keyRefresher(n),
-		CheckFeatures: n.checkFeatureUpdates, DeniedForUnknownGroups: n.noteUnknownGroups,
+		CheckFeatures: n.checkFeatureUpdates, DeniedForUnknownGroups: n.noteUnknownGroups, Peer: n.statusPeer,
 	})
 	n.running.Go(n.session.run)
 	n.startLinks(ctx, links)

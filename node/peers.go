@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/peer"
@@ -31,6 +33,9 @@ func (n *Node) openPeers() {
 		FastFencing: n.settings.fastFencing, Await: n.quorum.Await,
 	})
 }
+
+// statusPeer implements broker.Options.Peer.
+func (n *Node) statusPeer(id int32) kmsg.Requestor { return n.peers.Requestor(id, peer.HealthLane) }
 
 // brokerAddress returns the address of a broker's inter-broker listener.
 //

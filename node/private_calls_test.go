@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/extension/consistency"
 	"github.com/streambus/streambus/internal/extension/keyrefresh"
 	"github.com/streambus/streambus/internal/extension/losses"
@@ -39,6 +40,10 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 		kmsg.ACLOperationDescribe:        health.Request{},
 		kmsg.ACLOperationDescribeConfigs: health.Request{Production: true},
 		kmsg.ACLOperationClusterAction:   health.Request{Local: true},
+	},
+	extension.Clients: {
+		kmsg.ACLOperationDescribe:      clientlist.Request{},
+		kmsg.ACLOperationClusterAction: clientlist.Request{Local: true},
 	},
 	extension.ImportBack: {kmsg.ACLOperationAlterConfigs: extension.Raw(cli.AskPlan)},
 	extension.Verify: {

@@ -20,7 +20,7 @@ const (
 	FetchLane                       // Fetch of followers; the first of 2 * num.replica.fetchers lanes
 )
 
-// HealthLane carries the health status of brokers. New lanes go below LagLane, because the values above are part of the Go API.
+// HealthLane carries the health status and the clients of brokers. New lanes go below LagLane, because the values above are part of the Go API.
 const HealthLane = LagLane - 1
 
 // VerifyLane carries the replica consistency check, whose requests read from disk.

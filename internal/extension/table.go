@@ -8,7 +8,7 @@
 // Tags and names never change, because nodes of two releases talk to each other during an upgrade. Read table.go first, then call.go.
 // late.go has the rule for a late copy of every other request between nodes. docs/HACKING.md explains how to add a call.
 //
-// The subpackages have the messages of features: aclexplain, backoffpage, consistency, electionpreview, handover, icebergstatus,
+// The subpackages have the messages of features: aclexplain, backoffpage, clientlist, consistency, electionpreview, handover, icebergstatus,
 // keyrefresh and losses.
 package extension
 
@@ -42,7 +42,7 @@ type Call struct {
 // Calls lists every call.
 var Calls = []*Call{
 	Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, IcebergAlter, IcebergTakeOver,
-	ElectionPreview, SyncLatency, RefreshKeys, PossibleLosses,
+	ElectionPreview, SyncLatency, RefreshKeys, PossibleLosses, Clients,
 }
 
 var (
@@ -60,6 +60,13 @@ var (
 		Name: "health", API: kmsg.DescribeCluster, Tag: 10060, MaxRequestBytes: 4096,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("the broker reports no health status: it is Apache Kafka or an older release"),
+		Late:           readOnly,
+	}
+	// Clients carries a clientlist.Request. A local one comes from another broker. It is not filtered by ACLs, so it needs CLUSTER_ACTION.
+	Clients = &Call{
+		Name: "clients", API: kmsg.DescribeCluster, Tag: 10228, MaxRequestBytes: 8192,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationClusterAction},
+		ErrUnsupported: errors.New("the brokers do not track their clients: they run Apache Kafka or an older release"),
 		Late:           readOnly,
 	}
 	// ImportBack carries one word (cli/import_back_wire.go). Its results name topics, ACLs and users.

@@ -54,6 +54,9 @@ func (m Memory) ClientResponses() int64 { return int64(m) / 8 }
 // ReplicaResponses is the share of unsent responses to followers.
 func (m Memory) ReplicaResponses() int64 { return int64(m) / 32 }
 
+// ClientList is the share of what `streambus client` shows beyond the basics of each connection: further topics, and clients that have left.
+func (m Memory) ClientList() int64 { return min(int64(m)/64, 32<<20) }
+
 // Cleaner is the share of the log cleaner's key maps in all log directories.
 func (m Memory) Cleaner() int64 { return int64(m) / 8 }
 
