@@ -71,13 +71,13 @@ func (e *listenerSecurity) httpAuthenticators(n *Node, access *httpAccess, sessi
 			}
 			e.audit.Note(event)
 		}}
+		o.Logger = n.log
 		if l.Name == config.AdminHTTP {
 			o.Sessions = sessions
 			o.Signer = &adminauth.CatalogSigner{
 				Image: n.quorum.Image, Submit: n.quorum.Submit, Credential: e.saslBuilder.CurrentCredential,
 				Failed: func(err error) { n.metrics.Retrying("iceberg_catalog", err) },
 			}
-			o.Logger = n.log
 			if o.Console, err = e.saslBuilder.ConsoleClient(l, n.http.admin.Addr()); err != nil {
 				return nil, err
 			}

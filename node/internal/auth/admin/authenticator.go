@@ -52,6 +52,12 @@ type Authenticator struct {
 
 const auditInterval = 10 * time.Minute
 
+// failureLogInterval is the minimum time between two log lines about failed authentications from one address.
+const failureLogInterval = 10 * time.Second
+
+// maxLoggedBytes limits a text in such a line, which may quote the request.
+const maxLoggedBytes = 255
+
 // UnverifiedDetail marks the audit event of a credential that was neither accepted nor rejected.
 const UnverifiedDetail = "identity provider unavailable"
 
@@ -168,7 +174,7 @@ func (a *Authenticator) report(r *http.Request, login *security.Login, err error
 	// The path is cloned, because the audit log retains the event and the path shares its memory with the query.
 	event := audit.Event{Event: audit.LoggedIn, Host: from.String(), Listener: strings.ToUpper(a.o.Listener), API: strings.Clone(r.URL.Path)}
 	if err == nil {
-		if a.auditDue(security.Client{Principal: login.Principal, Groups: login.Groups, Address: from}) {
+		if a.auditDue(security.Client{Principal: login.Principal, Groups: login.Groups, Address: from}, auditInterval) {
 			event.Principal = login.Principal.String()
 			event.Groups = login.Groups.String()
 			a.o.Audit(event)
@@ -187,14 +193,21 @@ func (a *Authenticator) report(r *http.Request, login *security.Login, err error
 		err = security.ErrProviderUnavailable // without the cause, which has internal addresses
 	}
 	a.o.Audit(event)
+	if !unverified && a.o.Logger != nil {
+		due := a.auditDue(security.Client{Address: from}, failureLogInterval)
+		if due {
+			a.o.Logger.Warn("HTTP authentication failed", "peer", event.Host, "listener", event.Listener,
+				"user", audit.Truncate(event.User, maxLoggedBytes), "reason", audit.Truncate(event.Reason, maxLoggedBytes))
+		}
+	}
 	return err
 }
 
-func (a *Authenticator) auditDue(client security.Client) bool {
+func (a *Authenticator) auditDue(client security.Client, interval time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.o.Now()
-	if last, ok := a.audited[client]; ok && now.Sub(last) < auditInterval {
+	if last, ok := a.audited[client]; ok && now.Sub(last) < interval {
 		return false
 	}
 	if len(a.audited) >= maxEntries {
