@@ -22,6 +22,7 @@ var readOnlyCommands = []string{
 	"kubernetes node-label", "link describe", "partition describe", "partition list", "partition producers", "profile list", "profile show",
 	"quota list", "schema check", "schema get", "schema list", "telemetry alerts", "telemetry dashboard", "token list", "topic describe",
 	"topic list", "txn describe", "txn find-hanging", "txn list", "user list", "verify", "version", "group waiting", "topic waiting",
+	"client describe", "client list",
 }
 
 // credentialFlags may be empty in every command. They select nothing, and an empty value overrides the profile's.

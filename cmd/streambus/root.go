@@ -122,7 +122,7 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
 	root.SetErr(a.err)
 	root.SetFlagErrorFunc(explainFlagError)
 	addSection(root, "server", "Server:", newServe(a), newEntrypoint(a))
-	addSection(root, "data", "Topics, records and consumers:", newTopic(a), newPartition(a), newProduce(a), newConsume(a), newGroup(a), newTxn(a), newSchema(a),
+	addSection(root, "data", "Topics, records and consumers:", newTopic(a), newPartition(a), newProduce(a), newConsume(a), newGroup(a), newClient(a), newTxn(a), newSchema(a),
 		newIceberg(a.stdio, a.target, a.topicNames(true), a.answer))
 	addSection(root, "cluster", "Cluster administration:", newCluster(a), newConfig(a), newFeature(a), newQuota(a))
 	addSection(root, "security", "Security:", newACL(a), newUser(a), newToken(a), newCert(a))

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/clientlist"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// ListClientsOptions selects clients. An empty filter selects all.
+type ListClientsOptions struct {
+	ID        *string // the client id, which may be empty
+	Topic     string  // also limits the byte rates to this topic
+	Host      string  // an IP address
+	Principal string  // User:NAME or NAME
+	ByHost    bool    // add up the clients of each host
+	Order     string  // rate (the default), requests, connections, errors or id
+	Limit     int     // return only the first clients; 0: all
+}
+
+// ListClients returns the clients of all brokers. If the list is incomplete, other than by Limit, it also returns an error that joins the
+// reasons. Apache Kafka does not support it.
+func ListClients(ctx context.Context, t Target, o ListClientsOptions) (Printable, error) {
+	list, err := listClients(ctx, t, o)
+	if list == nil {
+		return nil, err
+	}
+	return list, err
+}
+
+// DescribeClients is ListClients for one client id, with a table that has all details. It returns an error if no client matches.
+func DescribeClients(ctx context.Context, t Target, id string, o ListClientsOptions) (Printable, error) {
+	o.ID = &id
+	list, err := listClients(ctx, t, o)
+	switch {
+	case list == nil:
+		return nil, err
+	case len(list.Clients) == 0:
+		return nil, errors.Join(err, fmt.Errorf("no matching client with the id %.255q has been seen in the last %.0f minutes", id, clientlist.Retention.Minutes()))
+	}
+	return (*clientDetails)(list), err
+}
+
+type clientList struct {
+	Clients   []clientlist.Client `json:"clients"`
+	Truncated bool                `json:"truncated"`
+
+	byHost bool
+}
+
+func listClients(ctx context.Context, t Target, o ListClientsOptions) (*clientList, error) {
+	req := clientlist.Request{ID: o.ID, Topic: o.Topic, Host: o.Host, Principal: o.Principal, ByHost: o.ByHost, Order: o.Order, Limit: o.Limit}
+	if err := req.Normalize(); err != nil {
+		return nil, &UsageError{err}
+	}
+	client, done, err := t.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	resp, err := requestClients(ctx, client, req)
+	if err != nil {
+		return nil, fmt.Errorf("list clients: %w", err)
+	}
+	var errs []error
+	for _, gap := range resp.Gaps {
+		err := fmt.Errorf("clients of broker %d are missing: %s", gap.Node, gap.Reason)
+		if gap.Unavailable {
+			err = unavailableError{err}
+		}
+		errs = append(errs, err)
+	}
+	if resp.Truncated && len(resp.Clients) != o.Limit {
+		errs = append(errs, fmt.Errorf("the list is truncated after %d clients: filter it, or add up the clients by host", len(resp.Clients)))
+	}
+	return &clientList{Clients: resp.Clients, Truncated: resp.Truncated, byHost: o.ByHost}, errors.Join(errs...)
+}
+
+// unavailableError has the code BROKER_NOT_AVAILABLE for the admin API, without that code's text.
+type unavailableError struct{ error }
+
+func (unavailableError) Unwrap() error { return kafkaproto.ErrBrokerNotAvailable }
+
+// requestClients sends the request to any broker. During a rolling upgrade, it looks for one that supports it.
+func requestClients(ctx context.Context, client *kgo.Client, req clientlist.Request) (resp clientlist.Response, err error) {
+	err = extension.Clients.Do(ctx, client, req, &resp)
+	if !errors.Is(err, extension.Clients.ErrUnsupported) {
+		return resp, err
+	}
+	if len(client.DiscoveredBrokers()) == 0 {
+		_, _ = client.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}) // after a failure, err stands
+	}
+	for _, broker := range client.DiscoveredBrokers() {
+		other := extension.Clients.Do(ctx, broker, req, &resp)
+		if code, _ := extension.BrokerError(other); other == nil || code != nil {
+			return resp, other
+		}
+	}
+	return resp, err
+}
