@@ -173,7 +173,7 @@ func TestConsoleShowsAndAbortsTransactions(t *testing.T) {
 		u.expect("GET /topics/orders/producers?partition=x", "", 400, "is not a valid partition number")
 		u.expect("GET /topics/orders/producers?partition=7", "", 400, "topic orders has no partition 7")
 		u.must("POST /v1/topics", `{"topic":"quiet"}`)
-		u.expect("GET /topics/quiet/producers", "", 200, "No active producers")
+		u.expect("GET /topics/quiet/producers", "", 200, "No producer IDs")
 		u.expect("GET /transactions/abort?id=billing-1", "", 200, "State: Ongoing")
 		u.expect("GET /v1/transactions/billing-1", "", 200, `"state":"Ongoing"`)
 		status, response := u.confirm("/transactions/abort", "id", "billing-1")

@@ -82,6 +82,8 @@ var routes = []route{
 	{"GET", "/v1/quotas", "Access.ListQuotas", noBody, ""},
 	{"PATCH", "/v1/quotas", "Access.AlterQuotas", jsonBody, ""},
 
+	{"GET", "/v1/clients", "Client.ListClients", noBody, ""},
+
 	{"GET", "/v1/transactions", "Transaction.ListTransactions", noBody, ""},
 	{"GET", "/v1/transactions/{transactionalIds}", "Transaction.DescribeTransactions", noBody, ""},
 	{"GET", "/v1/transactions:hanging", "Transaction.FindHangingTransactions", noBody, ""},

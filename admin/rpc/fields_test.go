@@ -11,6 +11,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
@@ -33,7 +34,7 @@ func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 		{cli.AbortedTransaction{}, &v1.AbortTransactionResponse{}}, {cli.TerminatedTransaction{}, &v1.TerminatedTransaction{}},
 		{icebergstatus.Topic{}, &v1.IcebergTopic{}}, {cli.NewIcebergTableResult{}, &v1.CreateIcebergTableResponse{}},
 		{cli.IcebergReplay{}, &v1.ReplayIcebergDeadLettersResponse{}}, {icebergstatus.TakenOver{}, &v1.TakeOverIcebergTableResponse{}},
-		{cli.WaitingPage{}, &v1.WaitingPage{}},
+		{cli.WaitingPage{}, &v1.WaitingPage{}}, {clientlist.Client{}, &v1.Client{}},
 	} {
 		checkFields(t, reflect.TypeOf(c.result), c.response.ProtoReflect().Descriptor())
 	}

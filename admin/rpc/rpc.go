@@ -106,6 +106,7 @@ func New(o Options) *Server {
 	v1.RegisterRecordServiceHandler(s.Server, recordService{s})
 	v1.RegisterCursorServiceHandler(s.Server, recordService{s})
 	v1.RegisterGroupServiceHandler(s.Server, groupService{s})
+	v1.RegisterClientServiceHandler(s.Server, clientService{})
 	v1.RegisterConfigServiceHandler(s.Server, configService{s})
 	v1.RegisterAccessServiceHandler(s.Server, accessService{s})
 	v1.RegisterTransactionServiceHandler(s.Server, transactionService{s})

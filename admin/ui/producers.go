@@ -6,14 +6,12 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// topicProducers shows the producer state on the leaders of a topic's partitions.
-func topicProducers(v *visit) error {
-	name, partition := v.topic(), v.get("partition")
-	if _, err := v.describeTopic(name); err != nil {
-		return err
-	}
-	request, selection := &v1.ListProducersRequest{Topic: name}, name
-	v.add("").Form = &form{To: topicPage(name, "/producers"), Button: "Apply", Fields: []field{
+// producerIDs adds the producer state on the leaders of a topic's partitions to a page.
+func (v *visit) producerIDs(name string) error {
+	partition := v.get("partition")
+	request := &v1.ListProducersRequest{Topic: name}
+	list := v.add("Idempotent and transactional producers")
+	list.Form = &form{To: topicPage(name, "/clients"), Button: "Apply", Fields: []field{
 		{Name: "partition", Label: "Partition", Kind: "number", Class: "short", Value: partition, Hint: "all"},
 	}}
 	if partition != "" {
@@ -21,18 +19,21 @@ func topicProducers(v *visit) error {
 		if err != nil || n < 0 {
 			return invalid("partition: %.40q is not a valid partition number", partition)
 		}
-		request.Partitions, selection = []int32{int32(n)}, name+":"+partition
+		request.Partitions = []int32{int32(n)}
 	}
-	v.Command, v.Curl = command("partition", "producers", positional(selection)), v.shell.curl("/v1/topics"+segment(name)+"/producers", "partitions", partition)
 	found, err := invoke[*v1.ListProducersResponse](v, v1.TopicServiceListProducersProcedure, request)
+	if denied(err) {
+		list.Form = nil
+		list.addLine("empty", link{"Listing producer IDs needs the READ permission on the topic.", ""})
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	v.errors(found.Errors)
-	list := v.add("")
 	list.Table = &table{
 		Head:  head("Partition#", "Producer ID#", "Epoch#", "Last sequence#", "Last timestamp", "Transaction start offset#"),
-		Empty: "No active producers. Only idempotent and transactional producers are listed, until producer.id.expiration.ms after their last write.",
+		Empty: "No producer IDs. Only idempotent and transactional producers have one, until producer.id.expiration.ms after their last write.",
 	}
 	for _, p := range currentPage(v, list.Table, found.Producers) {
 		open := optional(p.TransactionStart)

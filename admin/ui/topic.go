@@ -21,7 +21,7 @@ func (v *visit) topic() string {
 	v.Title = name
 	v.Parent = link{"Topics", "/topics"}
 	v.Tabs = []link{
-		{"Records", topicPage(name, "")}, {"Partitions", topicPage(name, "/partitions")}, {"Producers", topicPage(name, "/producers")},
+		{"Records", topicPage(name, "")}, {"Partitions", topicPage(name, "/partitions")}, {"Clients", topicPage(name, "/clients")},
 		{"Consumer groups", topicPage(name, "/groups")}, {"Configs", topicPage(name, "/configs")},
 	}
 	if v.Registry != nil {

@@ -29,7 +29,8 @@ var views = map[string]view{
 	"POST /topics/{topic}/delete":                      change(deleteRecords),
 	"GET /topics/{topic}/partitions":                   partitions,
 	"POST /topics/{topic}/partitions":                  change(addPartitions),
-	"GET /topics/{topic}/producers":                    topicProducers,
+	"GET /topics/{topic}/clients":                      topicClients,
+	"GET /topics/{topic}/producers":                    topicClients, // its address in earlier releases
 	"GET /topics/{topic}/waiting":                      topicWaiting,
 	"GET /topics/{topic}/groups":                       topicGroups,
 	"GET /topics/{topic}/configs":                      topicConfigs,
@@ -41,6 +42,9 @@ var views = map[string]view{
 	"GET /group/waiting": groupWaiting,
 	"POST /group:reset":  change(resetGroup),
 	"POST /group:delete": change(deleteGroup),
+
+	"GET /clients": clients,
+	"GET /client":  clientDetail,
 
 	"GET /schemas":        subjects,
 	"GET /schema":         subject,
@@ -100,6 +104,7 @@ func (p *page) Menu() []entry {
 		{"Overview", "/", "M2 2h5v6H2zM9 2h5v4H9zM2 10h5v4H2zM9 8h5v6H9z"},
 		{"Topics", "/topics", "M2 4l6-2 6 2-6 2zM2 8l6 2 6-2M2 12l6 2 6-2"},
 		{"Consumer groups", "/groups", "M6 7a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5zM1.500 14v-2a3 3 0 0 1 3-3h3a3 3 0 0 1 3 3v2M11 2.500a2.500 2.500 0 0 1 0 4.500M12 9.200a3 3 0 0 1 2.500 3V14"},
+		{"Clients", "/clients", "M2 3h12v8H2zM8 11v3M5 14h6"},
 		{"Schemas", "/schemas", "M6 2C2 2 6 8 2 8c4 0 0 6 4 6M10 2c4 0 0 6 4 6-4 0 0 6-4 6"},
 		{"Transactions", "/transactions", "M2 5h11l-3-3M14 11H3l3 3"},
 		{"Nodes", "/brokers", "M2 2h12v5H2zM2 9h12v5H2zM4.500 4.500h1M4.500 11.500h1"},

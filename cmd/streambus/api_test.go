@@ -67,6 +67,8 @@ var reads = []struct {
 	{v1.AccessServiceListUsersProcedure, `{}`, "users", "users", "user list", "SCRAM-SHA-512"},
 	{v1.AccessServiceListOperationsProcedure, `{"topics":["orders"]}`, "operations?topics=orders", "topics", "", "ALTER_CONFIGS"},
 	{v1.AccessServiceListQuotasProcedure, `{}`, "quotas", "quotas", "quota list", "producer_byte_rate"},
+	// The rates of a client would change between two reads.
+	{v1.ClientServiceListClientsProcedure, `{"principal":"absent"}`, "clients?principal=absent", "clients", "", ""},
 	{v1.TransactionServiceListTransactionsProcedure, `{}`, "transactions", "transactions", "txn list", "Ongoing"},
 	{v1.TransactionServiceDescribeTransactionsProcedure, `{"transactionalIds":["payments"]}`, "transactions/payments", "transactions", "txn describe payments", "orders"},
 	{v1.TransactionServiceFindHangingTransactionsProcedure, `{"partitions":["orders"]}`, "transactions:hanging?partitions=orders", "transactions", "txn find-hanging orders", ""},
