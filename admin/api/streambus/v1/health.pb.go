@@ -801,7 +801,9 @@ type BackupStatus struct {
 	// Set on the active controller and on the live broker with the lowest id.
 	RestorePoint *RestorePointStatus `protobuf:"bytes,5,opt,name=restore_point,json=restorePoint,proto3" json:"restore_point,omitempty"`
 	// The oldest restore point that needs an object whose loss the node has noticed within the last day.
-	LostFrom      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=lost_from,json=lostFrom,proto3" json:"lost_from,omitempty"`
+	LostFrom *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=lost_from,json=lostFrom,proto3" json:"lost_from,omitempty"`
+	// The duration of the last round, if that ended late and took longer than the interval.
+	LateRoundMs   int64 `protobuf:"varint,7,opt,name=late_round_ms,json=lateRoundMs,proto3" json:"late_round_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -876,6 +878,13 @@ func (x *BackupStatus) GetLostFrom() *timestamppb.Timestamp {
 		return x.LostFrom
 	}
 	return nil
+}
+
+func (x *BackupStatus) GetLateRoundMs() int64 {
+	if x != nil {
+		return x.LateRoundMs
+	}
+	return 0
 }
 
 // RestorePointStatus describes the newest time to which the whole cluster can be restored.
@@ -1438,7 +1447,7 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x13ListenerCertificate\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xaa\x02\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xce\x02\n" +
 	"\fBackupStatus\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12=\n" +
@@ -1446,7 +1455,8 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x19\n" +
 	"\x05error\x18\x04 \x01(\tH\x00R\x05error\x88\x01\x01\x12E\n" +
 	"\rrestore_point\x18\x05 \x01(\v2 .streambus.v1.RestorePointStatusR\frestorePoint\x127\n" +
-	"\tlost_from\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostFromB\b\n" +
+	"\tlost_from\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostFrom\x12\"\n" +
+	"\rlate_round_ms\x18\a \x01(\x03R\vlateRoundMsB\b\n" +
 	"\x06_error\"n\n" +
 	"\x12RestorePointStatus\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x1c\n" +
