@@ -97,11 +97,21 @@ func (r *recorder) topics(now time.Time) map[string]*topicSample {
 	topics, before := make(map[string]*topicSample, len(all)), make(map[string]partition.TopicTraffic, len(all))
 	for _, t := range all {
 		s := &topicSample{}
-		if old, ok := r.before[t.Topic]; ok && old.BytesIn <= t.BytesIn && old.BytesOut <= t.BytesOut && seconds > 0 {
+		old := r.before[t.Topic] // counters start at zero, with the node or with the topic's first replica on it
+		if old.MessagesIn > t.MessagesIn || old.BytesIn > t.BytesIn || old.BytesOut > t.BytesOut {
+			old = partition.TopicTraffic{} // the topic was created again
+		}
+		if seconds > 0 {
 			s.recordsIn = float64(t.MessagesIn-old.MessagesIn) / seconds
 			s.bytesIn, s.bytesOut = float64(t.BytesIn-old.BytesIn)/seconds, float64(t.BytesOut-old.BytesOut)/seconds
 		}
 		topics[t.Topic], before[t.Topic] = s, t
+	}
+	image := r.bounds.image()
+	for name, t := range r.before {
+		if _, exists := image.Topic(name); exists && topics[name] == nil { // its counters continue if a replica returns to this node
+			before[name] = t
+		}
 	}
 	r.before, r.last = before, now
 	logs, _ := r.sizes.measure()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/telemetry/tracing"
 )
 
@@ -105,6 +106,23 @@ func TestTheHistoryHasRatesAndLag(t *testing.T) {
 		names := m.History().Names(key.metric)
 		if len(names) == 0 || names[0] != key.of && names[len(names)-1] != key.of {
 			t.Errorf("%s is kept of %q, not of %q", key.metric, names, key.of)
+		}
+	}
+}
+
+func TestFirstSampleOfATopicHasItsTraffic(t *testing.T) {
+	r, now := busy(t).recorder, time.Now()
+	r.last = now
+	for i, step := range []struct {
+		bytes uint64 // 0: the node has no replica
+		want  float64
+	}{{500, 100}, {600, 20}, {0, 0}, {650, 10}, {25, 5}} { // the last is a new topic with the same name
+		r.traffic = func() []partition.TopicTraffic {
+			return []partition.TopicTraffic{{Topic: "orders", BytesIn: step.bytes}}[:min(step.bytes, 1)]
+		}
+		now = now.Add(5 * time.Second)
+		if got := r.topics(now)["orders"]; step.bytes > 0 && got.bytesIn != step.want {
+			t.Errorf("step %d: %v bytes per second, want %v", i, got.bytesIn, step.want)
 		}
 	}
 }

@@ -206,11 +206,11 @@ func (m *Metrics) Watch(s Source) {
 		m.traffic, exporter.bounds = s.Replicas.TopicTraffic, s.Replicas.Bounds
 		sizes, lag := &logSizes{partitions: partitions, budget: sizesBudget}, &groupLag{sample: s.Lag, now: time.Now, maxGroups: s.MostSeries / seriesPerGroup}
 		m.series = append(m.series, &topicTraffic{traffic: m.traffic, other: monotonicTotal{exists: exists}}, sizes, lag, m.clients)
-		m.recorder = &recorder{store: m.history, sizes: sizes, bounds: exporter, lag: lag, traffic: m.traffic}
+		m.recorder = &recorder{store: m.history, sizes: sizes, bounds: exporter, lag: lag, traffic: m.traffic, last: time.Now()}
 	}
 }
 
-// seriesPerGroup divides MostSeries to give the maximum number of groups. Each group has seven or more series.
+// seriesPerGroup divides MostSeries to give the maximum number of groups. Each group has nine or more series.
 const seriesPerGroup = 20
 
 func bit(b bool) float64 {
