@@ -30,6 +30,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
@@ -68,6 +69,7 @@ type offsetListing struct {
 	backoffRanges    int                   // in the response so far
 	lookups          *objstore.Transfers   // nil until one may wait for the object store
 	deadline         time.Time             // of all such lookups
+	client           int64                 // the key of the client; 0 until it is needed
 }
 
 // alreadyListed reports whether a duplicate partition is already in the response. If not, it records that the caller is
@@ -175,34 +177,61 @@ func (l *offsetListing) response(part *partition.Partition, p *kmsg.ListOffsetsR
 			l.addBackoffs(part, p, &out)
 		}
 	}
+	if err == nil {
+		l.noteLookup(part, p)
+	}
 	return out
+}
+
+// noteLookup records a lookup that may be a consumer's auto.offset.reset.
+func (l *offsetListing) noteLookup(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition) {
+	earliest := p.Timestamp == partition.EarliestTimestamp
+	if l.req.ReplicaID >= 0 || p.UnknownTags.Len() > 0 || (!earliest && p.Timestamp != partition.LatestTimestamp) {
+		return
+	}
+	if l.client == 0 {
+		client := diagnosis.NewMember("", textOf(l.r.header.ClientID), memberHost(l.r.conn.ip))
+		l.client = client.Key()
+	}
+	part.NoteLookup(l.client, earliest)
 }
 
 // maxUnread limits the number of groups whose lag one request can query per partition.
 const maxUnread = 10_000
 
-// addUnread serves kafkaproto.TagUnreadFrom. For each offset in the query, it adds the number and the age of the
-// records between that offset and the end of the partition.
+// addUnread serves kafkaproto.TagUnreadFrom and kafkaproto.TagBacklog. For each offset in the query, it describes the records between
+// that offset and the end of the partition.
 func addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
-	var requested []int64
+	var requested, clients []int64
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == kafkaproto.TagUnreadFrom {
+		switch tag {
+		case kafkaproto.TagUnreadFrom:
 			requested = kafkaproto.Int64s(value)
+		case kafkaproto.TagBacklog:
+			clients = kafkaproto.Int64s(value)
 		}
 	})
 	if len(requested) == 0 || len(requested) > 2*maxUnread {
 		return
 	}
+	withBacklog := 2*len(clients) == len(requested)
 	result := make([]byte, 0, 8*len(requested))
-	for ; len(requested) > 1; requested = requested[2:] {
-		unread := partition.Unread{Records: -1, Since: kafkaproto.NoTimestamp}
-		if requested[1] != out.Offset {
-			// A consumer that is stuck at an unreadable record must still show its lag, and its fetches report the error.
-			unread, _ = part.FindUnread(kafkaproto.Offset(requested[0]), kafkaproto.Offset(out.Offset))
+	var backlogs []byte
+	for i := range len(requested) / 2 {
+		unread, backlog := partition.Unread{Records: -1, Since: kafkaproto.NoTimestamp}, diagnosis.Log{}
+		if requested[2*i+1] != out.Offset {
+			unread, backlog = part.FindBacklog(kafkaproto.Offset(requested[2*i]), kafkaproto.Offset(out.Offset))
 		}
 		result = kafkaproto.AppendInt64s(result, unread.Records, int64(unread.Since))
+		if withBacklog {
+			backlog.FromStart = part.StartsAtEarliest(clients[i])
+			backlogs = kafkaproto.AppendInt64s(backlogs, backlog.Ints()...)
+		}
 	}
 	out.UnknownTags.Set(kafkaproto.TagUnread, result)
+	if withBacklog {
+		out.UnknownTags.Set(kafkaproto.TagBacklog, backlogs)
+	}
 }
 
 // resolve validates the lookup of one partition.

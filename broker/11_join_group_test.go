@@ -41,7 +41,9 @@ func TestJoinGroupFieldsByVersion(t *testing.T) {
 			if v >= 8 {
 				want.Reason = "why not"
 			}
-			if got := lastInput(); !reflect.DeepEqual(got, want) {
+			got := lastInput()
+			want.Connection = got.(classic.JoinGroup).Connection
+			if !reflect.DeepEqual(got, want) || !strings.HasPrefix(want.Connection, "127.0.0.1:") {
 				t.Errorf("version %d:\ngot  %+v\nwant %+v", v, got, want)
 			}
 			if resp.ErrorCode != 0 || resp.Generation != 3 || *resp.Protocol != "range" || resp.LeaderID != "m" || resp.MemberID != "m" ||

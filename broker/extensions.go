@@ -34,6 +34,10 @@ func (s *Server) handlerOf(call *extension.Call) callHandler {
 		return serveLinks
 	case call == extension.Health && s.node.health != nil:
 		return serveHealth
+	case call == extension.GroupDiagnosis && s.node.diagnoses != nil:
+		return serveGroupDiagnosis
+	case call == extension.CoordinatorDiagnosis && s.node.diagnoses != nil:
+		return serveCoordinatorDiagnosis
 	case call == extension.IcebergStatus && s.node.icebergStatus != nil:
 		return s.node.icebergStatus.serve
 	case call == extension.IcebergAlter && s.node.icebergTables != nil:

@@ -92,6 +92,8 @@ type Options struct {
 	Links Links
 	// Health serves health requests. It may be nil.
 	Health healthMonitor
+	// Diagnoses serves the diagnoses of groups. It may be nil.
+	Diagnoses groupDiagnoses
 	// ReplicaCheck serves the replica consistency check. It may be nil.
 	ReplicaCheck replicaCheck
 	// Keys serves `streambus cluster refresh-keys`. It may be nil.
@@ -197,6 +199,7 @@ type nodeHooks struct {
 	health       healthMonitor
 	schemas      topicconfig.Validator
 
+	diagnoses     groupDiagnoses
 	replicaCheck  replicaCheck
 	icebergStatus icebergStatus
 	icebergTables icebergTables
@@ -253,7 +256,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, o.IcebergTables, o.Keys, newGatewayEviction(o.Health), o.CheckFeatures}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeHooks{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.Diagnoses, o.ReplicaCheck, o.IcebergStatus, o.IcebergTables, o.Keys, newGatewayEviction(o.Health), o.CheckFeatures}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		links:           o.Links,
 		listenerOptions: o.Listeners,

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/diagnosis"
 )
 
 // GroupView selects what describe shows of a group.
@@ -48,6 +51,8 @@ type GroupDescription struct {
 	TotalLag     *int64           `json:"totalLag,omitempty"` // of the partitions whose lag is known
 	// UncountedPartitions is the number of Partitions that TotalLag omits, because they have no committed offset or no end offset.
 	UncountedPartitions int `json:"uncountedPartitions,omitempty"`
+	// Diagnosis says whether and why the group is behind. Only the view of offsets has it, without CountOffsets.
+	Diagnosis *diagnosis.Diagnosis `json:"diagnosis,omitempty"`
 
 	view            GroupView
 	assignmentEpoch *int32
@@ -143,6 +148,11 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 		}
 	}
 	if o.View == GroupOffsets {
+		var diagnoses map[string]*diagnosis.Diagnosis
+		var diagnosing sync.WaitGroup // concurrently, because a silent leader uses up ctx
+		if !o.CountOffsets {
+			diagnosing.Go(func() { diagnoses = diagnoseGroups(ctx, client, distinct(names)) })
+		}
 		err = errors.Join(err, addLag(ctx, admin, list, o))
 		if o.Topic != "" {
 			list = list.filterByTopic(o.Topic)
@@ -152,7 +162,9 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 			clearWaitingLag(ctx, client, list)
 			addBackoffs(ctx, client, list)
 		}
+		diagnosing.Wait()
 		for i := range list {
+			list[i].Diagnosis = diagnoses[list[i].Group]
 			list[i].UncountedPartitions = list[i].uncounted()
 		}
 	}

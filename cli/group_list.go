@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/diagnosis"
 )
 
 // ListGroupsOptions selects the groups to list. The brokers apply both filters.
@@ -39,6 +41,8 @@ type GroupSummary struct {
 	Members             *int   `json:"members,omitempty"`
 	Lag                 *int64 `json:"lag,omitempty"`
 	UncountedPartitions int    `json:"uncountedPartitions,omitempty"` // not in Lag: they have no committed offset or no leader
+
+	Diagnosis *diagnosis.Diagnosis `json:"diagnosis,omitempty"`
 }
 
 // GroupList is sorted by name.
@@ -46,13 +50,13 @@ type GroupList []GroupSummary
 
 // WriteTable prints one line for each group.
 func (l GroupList) WriteTable(w io.Writer) error {
-	t := NewTableWriter(w, "GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR", "LAG")
+	t := NewTableWriter(w, "GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR", "LAG", "DIAGNOSIS")
 	for _, g := range l {
 		lag := orMinus(g.Lag)
 		if g.Lag != nil && g.UncountedPartitions > 0 {
 			lag += "+"
 		}
-		t.Row(g.Group, orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), g.Coordinator, lag)
+		t.Row(g.Group, orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), g.Coordinator, lag, diagnosisCell(g.Diagnosis))
 	}
 	return t.Flush()
 }

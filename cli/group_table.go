@@ -21,7 +21,10 @@ func (d *GroupDescription) writeTable(w io.Writer) error {
 	if d.view == GroupMembers {
 		return d.writeMembers(w)
 	}
-	return d.writeOffsets(w)
+	if err := d.writeOffsets(w); err != nil {
+		return err
+	}
+	return d.writeDiagnosis(w)
 }
 
 func (l GroupDescriptions) writeStates(w io.Writer) error {

@@ -66,6 +66,7 @@ func TestLagIsLogEndMinusCommittedOffset(t *testing.T) {
 	orders  1          4          7        3    -       -     -
 	pay     0          3          3        0    -       -     -
 	total lag 9
+	diagnosis: unknown: the broker is Apache Kafka or an older release
 	`)
 	list, err = DescribeGroups(t.Context(), target, DescribeGroupsOptions{All: true, View: GroupState})
 	if err != nil || len(list) != 1 || list[0].Members != nil || list[0].Partitions != nil {
@@ -95,10 +96,11 @@ func TestLagNamesPartitionsWithoutACommittedOffset(t *testing.T) {
 	orders  1          3          10       7    -       -     -
 	total lag 7
 	the total excludes 1 of 2 partitions that have no committed offset or no end offset
+	diagnosis: unknown: the broker is Apache Kafka or an older release
 	`)
 	summaries := GroupList{{Group: "g"}, {Group: "h"}}
 	summaries.AddDetails(t.Context(), target)
-	if got := table(t, summaries); !strings.Contains(got, " 7+\n") || !strings.HasSuffix(got, " 2\n") {
+	if got := table(t, summaries); !strings.Contains(got, " 7+   unknown: the broker is Apache Kafka") || !strings.Contains(got, " 2    unknown") {
 		t.Errorf("want the lags 7+ and 2:\n%s", got)
 	}
 	o.CountOffsets = true

@@ -130,7 +130,7 @@ func selectedConfigs(ctx context.Context, broker kmsg.Requestor, topics []string
 	return configs, first
 }
 
-// AddDetails fills in the member count and lag of the groups.
+// AddDetails fills in the member count, lag and diagnosis of the groups.
 func (l GroupList) AddDetails(ctx context.Context, t Target) {
 	if len(l) == 0 {
 		return
@@ -146,6 +146,7 @@ func (l GroupList) AddDetails(ctx context.Context, t Target) {
 	for _, d := range described {
 		row := rows[d.Group]
 		row.Members = &d.MemberCount
+		row.Diagnosis = d.Diagnosis
 		row.UncountedPartitions = d.UncountedPartitions
 		if row.UncountedPartitions < len(d.Partitions) {
 			row.Lag = d.TotalLag

@@ -153,7 +153,7 @@ func TestConsoleHidesUnauthorizedActions(t *testing.T) {
 		"reader": {"/group:reset"},
 		"writer": {"/topics/__consumer_offsets/replay", "/topics/__transaction_state/replay", "/topics/orders", "/topics/orders/replay", "/topics/unseen-topic/replay"},
 		"admin": {
-			"/access", "/access/quotas", "/access/remove", "/access/users", "/access/users/remove", "/brokers/1/drain", "/configs", "/diagnostics/bundle", "/diagnostics/log", "/group:delete", "/group:reset",
+			"/access", "/access/quotas", "/access/remove", "/access/users", "/access/users/remove", "/brokers/1/drain", "/configs", "/diagnostics/bundle", "/diagnostics/log", "/group:delete", "/group:delete-offsets", "/group:reset",
 			"/topics", "/topics/__consumer_offsets/replay", "/topics/__transaction_state/replay",
 			"/topics/orders", "/topics/orders/delete", "/topics/orders/partitions", "/topics/orders/replay",
 			"/topics/unseen-topic", "/topics/unseen-topic/delete", "/topics/unseen-topic/partitions", "/topics/unseen-topic/replay",

@@ -90,7 +90,7 @@ func TestConsoleNumbersMatchCLI(t *testing.T) {
 		State       string
 		Partitions  []struct{ Partition, Committed, LogEnd, Lag int64 }
 	}](b, "group", "describe", "billing")
-	if got := b.rows("/groups", "billing"); len(got) != 1 || got[0][2] != group.State || got[0][3] != fmt.Sprint(group.MemberCount) || got[0][5] != fmt.Sprint(group.TotalLag) {
+	if got := b.rows("/groups", "billing"); len(got) != 1 || got[0][3] != group.State || got[0][4] != fmt.Sprint(group.MemberCount) || got[0][6] != fmt.Sprint(group.TotalLag) {
 		t.Errorf("Groups has %q, and the command %+v", got, group)
 	}
 	got := b.rows("/group?name=billing", "orders")

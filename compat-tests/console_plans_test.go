@@ -77,6 +77,8 @@ var consoleChanges = []consoleChange{
 		state: "/v1/groups/NAME", text: `"committed":1`, count: 1, stale: []string{commitOffset2}, onTopic: true},
 	{route: "/group:delete", setup: []string{commitOffset0}, page: "/group?name=NAME", action: "/group:delete",
 		state: "/v1/groups", text: `"NAME"`, stale: []string{commitOffset2}, onTopic: true},
+	{route: "/group:delete-offsets", setup: []string{commitOffset0}, page: "/group?name=NAME", action: "/group:delete-offsets", fields: "topic=NAME",
+		state: "/v1/groups/NAME", text: `"committed":0`, stale: []string{commitOffset2}, onTopic: true},
 	{route: "/schemas", setup: []string{registerInt}, page: "/schemas:new?subject=NAME", action: "/schemas", fields: `schema="double"`,
 		state: "/schema-registry/subjects/NAME/versions/latest", text: "double", count: 1, stale: []string{registerLong}},
 	{route: "/schema:config", setup: []string{registerInt}, page: "/schema?subject=NAME", action: "/schema:config", fields: "level=NONE",
@@ -305,7 +307,7 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 	if got := count(); got != want {
 		t.Errorf("%s has %s %d times, want %d", change.state, change.text, got, want)
 	}
-	if !applies && !change.final && (change.route != "/group:delete" || disturbance == "stale page") { // a group can end with its topic
+	if !applies && !change.final && (!strings.HasPrefix(change.route, "/group:delete") || disturbance == "stale page") { // a group can end with its topic
 		page = c.submit(t, `window.form = document.querySelector("[name=ticket]").form; `+singleClick)
 		if strings.Contains(page, "Not applied") {
 			t.Errorf("the new preview cannot be confirmed: %s", page)

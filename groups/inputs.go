@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/groups/share"
 	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/groups/topics"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -146,12 +147,13 @@ type ListedGroup struct {
 // by group ID.
 type Overview struct{}
 
-// GroupOverview is a group with its member count and committed offsets. It omits the pending offsets of open
+// GroupOverview is a group with its members and committed offsets. It omits the pending offsets of open
 // transactions.
 type GroupOverview struct {
 	ListedGroup
-	Members int
-	Topics  []TopicPositions // sorted by name
+	Members    int
+	Topics     []TopicPositions // sorted by name
+	Membership diagnosis.Membership
 }
 
 // TopicPositions are the committed offsets of a topic.
@@ -159,12 +161,14 @@ type TopicPositions struct {
 	Topic      string
 	TopicID    kafkaproto.TopicID // zero if unknown
 	Partitions []Position         // sorted by partition
+	Subscribed bool               // a member is, or may be, subscribed to the topic
 }
 
 // Position is the committed offset of one partition.
 type Position struct {
-	Partition kafkaproto.PartitionID
-	Offset    kafkaproto.Offset
+	Partition  kafkaproto.PartitionID
+	Offset     kafkaproto.Offset
+	CommitTime kafkaproto.Timestamp
 }
 
 // TopicsDeleted notifies the machine that topics were deleted, so that it deletes their committed offsets. It has no

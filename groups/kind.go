@@ -1,6 +1,9 @@
 package groups
 
 import (
+	"time"
+
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -20,6 +23,8 @@ type kind interface {
 	ProtocolType() string
 	// MemberCount returns the number of members.
 	MemberCount() int
+	// Observe returns the members, their partitions and their recent departures.
+	Observe(now time.Time) diagnosis.Membership
 
 	// Replay applies any record of the group except the tombstone that deletes it. live is true if a Step of this
 	// machine has just produced the record, and false while the log is being loaded.

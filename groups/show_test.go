@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/groups/consumer"
 	"github.com/streambus/streambus/groups/share"
 	"github.com/streambus/streambus/groups/streams"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -215,6 +216,14 @@ func showReply(r machine.Reply) string {
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
 					out += fmt.Sprintf(" %s/%d=%d", t.Topic, p.Partition, p.Offset)
+				}
+			}
+			for _, mb := range g.Membership.Members {
+				out += fmt.Sprintf(" %s:%v", mb.ID, mb.Assigned)
+			}
+			for _, l := range []diagnosis.Loop{g.Membership.Failures, g.Membership.Restarts} {
+				if l.Count > 0 {
+					out += fmt.Sprintf("\n    %dx %s", l.Count, l.Departure.String())
 				}
 			}
 		}

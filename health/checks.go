@@ -120,8 +120,9 @@ var (
 		"Make applications reuse their producers, groups and consumers. For Kafka clients, raise `node.memory.bytes`, delete unused groups, " +
 			"or lower `producer.id.expiration.ms` or `transactional.id.expiration.ms`. Spread HTTP clients over more nodes. " +
 			"For schemas, raise `schema.registry.max.total.bytes`", "ClientLimitNear"}
-	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
-		"Find the stuck or slow consumers with `streambus group describe GROUP`; fix them or add more", "GroupBehind"}
+	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are stuck, falling behind or rebalancing repeatedly",
+		"`streambus group describe GROUP` names the member and the record. Fix a consumer that is stuck or keeps leaving. " +
+			"If the group falls behind, speed its consumers up or add more", "GroupBehind"}
 	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing or stalled", repairObjectStore, "StoreFails"}
 	backupLate    = &Check{"backup_late", Warning, "Backups are late or failing", repairObjectStore, "BackupLate"}
 	linkLagging   = &Check{"link_lagging", Warning, "Cluster links are lagging or stalled",
@@ -162,6 +163,8 @@ var (
 		"Until retention or `streambus topic delete-records` removes these offsets, the partitions cannot be compacted, moved or given more replicas", ""}
 	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
 		"Start the consumers, or delete an abandoned group and its offsets with `streambus group delete GROUP`", ""}
+	groupOffsetsUnused = &Check{"group_offsets_unused", Info, "Groups have offsets of topics that they no longer read",
+		"If no consumer will return to the topic, run `streambus group delete-offsets GROUP --topic TOPIC`", ""}
 	upgradeUnfinished = &Check{"upgrade_unfinished", Info, "An upgrade is unfinished",
 		"Run the same release on all nodes, then raise the levels with `streambus feature upgrade`", ""}
 	singleReplica = &Check{"single_replica", Info, "Topics have a single replica",
@@ -200,7 +203,7 @@ var ClusterChecks = []*Check{
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled, jobBehind,
 	notChecked,
-	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, upgradeUnfinished, identityRulesDiffer,
+	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, groupOffsetsUnused, upgradeUnfinished, identityRulesDiffer,
 	groupsUnknown, deletionsWait, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 

@@ -284,14 +284,6 @@ type Tiering struct {
 	FailingPartitions int   `json:"failingPartitions"`
 }
 
-// GroupLag is a group with unread records.
-type GroupLag struct {
-	Name    string        `json:"name"`
-	Members int           `json:"members"`
-	Records int64         `json:"records"`
-	Age     time.Duration `json:"age"` // of the oldest unread record
-}
-
 // Link sums up the mirrored partitions of a link that a node leads.
 type Link struct {
 	Name     string        `json:"name"`

@@ -22,6 +22,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkCertificates(n, c.Now)
 		fs.checkIdentityProviders(n)
 		fs.checkDiskless(n)
+		fs.checkGroups(n)
 		fs.checkLag(n)
 		fs.addIssues(recordsCorrupt, n, n.ReplicaFaults.Corrupt)
 		fs.addIssues(recordsLost, n, n.ReplicaFaults.Lost)
@@ -239,15 +240,6 @@ func (fs *findings) checkCertificates(n *NodeStatus, now time.Time) {
 }
 
 func (fs *findings) checkLag(n *NodeStatus) {
-	for _, g := range n.Groups {
-		check := groupLagging
-		if g.Members == 0 {
-			check = groupInactive
-		}
-		if g.Age > MaxGroupLag {
-			fs.add(check, Object{Kind: KindGroup, Name: g.Name}, "lag %d, oldest unread record is %s old", g.Records, g.Age.Round(time.Second))
-		}
-	}
 	for _, l := range n.Links {
 		if l.GoingBack {
 			fs.add(linkGoingBack, Object{Kind: KindLink, Name: l.Name}, "records and offset commits are rejected")

@@ -93,6 +93,10 @@ const (
 	TagUnread     = 10000
 )
 
+// TagBacklog accompanies TagUnreadFrom. In the request, it has for each pair the key of the member's client, or 0. In the response, it
+// has for each pair the integers of a diagnosis.Log. If the log end offset is unchanged, only its FromStart is valid.
+const TagBacklog = 10240
+
 // Int64s reads a tagged field that is a list of integers; nil if it is none.
 func Int64s(field []byte) []int64 {
 	if len(field)%8 != 0 {

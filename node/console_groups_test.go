@@ -36,7 +36,7 @@ func TestConsoleShowsMembersOfEachProtocol(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t, "group.consumer.min.heartbeat.interval.ms=1", "group.consumer.heartbeat.interval.ms=50", "group.consumer.assignment.interval.ms=0")
 		createOrders(t, n)
-		const stable = `<span class="badge good">Stable</span>`
+		const stable = ">Stable<"
 		for group, option := range map[string]kgo.Opt{"classic": kgo.ConsumerGroup("classic"), "consumer": kgo.ConsumerGroup("consumer"), "share": kgo.ShareGroup("share")} {
 			options := []kgo.Opt{option, kgo.ConsumeTopics("orders")}
 			if group == "consumer" {
@@ -47,7 +47,7 @@ func TestConsoleShowsMembersOfEachProtocol(t *testing.T) {
 				_, page := u.call("GET /group?name="+group, "")
 				return strings.Contains(page, "<dt>Type</dt><dd>"+group+"<") && strings.Contains(page, stable) && strings.Contains(page, "orders: 0")
 			})
-			u.expect("GET /groups?type="+group, "", 200, ">"+group+"</a></td><td>"+group+"</td><td>"+stable+"</td><td class=\"number\">1</td>")
+			u.expect("GET /groups?type="+group, "", 200, ">"+group+`</a></td><td><span class="badge good">Current</span></td><td>`+group+`</td><td>Stable</td><td class="number">1</td>`)
 			u.expect("GET /group?name="+group, "", 200, "Reset offsets")
 		}
 	})

@@ -78,7 +78,7 @@ func (n *Node) startMonitoring(links *link.Service, replicaCheck *replicacheck.S
 	n.metrics.WatchJobs(n.monitor.Local.Jobs)
 	if n.settings.broker {
 		s.Links = links.Figures
-		s.Lag = n.lagSampler()
+		s.Lag = n.lag
 		s.Iceberg = n.stores.iceberg.LocalStatus
 		s.Diskless = n.disklessHealth
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -214,7 +215,9 @@ func TestHealthOfLaggingGroup(t *testing.T) {
 		o.probes("/v1/groups?orderBy=-lag", true, `"members":0,"lag":1`)
 		o.probes("/v1/topics?orderBy=-sizeBytes", true, `"sizeBytes":68,"retentionMs":604800000,"retentionBytes":-1,"cleanupPolicy":"delete"`)
 		consumer := client(t, n, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
-		o.finds("group_lagging billing: lag 1")
+		o.clears("group_inactive")
+		time.Sleep(90 * time.Second)
+		o.finds("group_lagging billing: stuck")
 		o.probes("/v1/health?ignore=group_lagging", true, `"healthy":true`)
 		o.check(consumer.CommitRecords(t.Context(), consumer.PollFetches(t.Context()).Records()...))
 		o.clears("group_inactive")
@@ -260,6 +263,16 @@ func TestHealthRespectsACLs(t *testing.T) {
 		}
 		admin.must("POST /v1/acls", `{"groups":["billing"],"allowPrincipals":["bob"],"operations":["describe"]}`)
 		bob.finds("group_inactive billing")
+		admin.must("POST /v1/topics", `{"topic":"other"}`)
+		consumer, err := admin.target.Connect(t.Context(), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("other"))
+		o.check(err)
+		t.Cleanup(consumer.Close)
+		admin.finds("group_offsets_unused billing: orders")
+		var resp diagnosis.Response
+		o.check(extension.GroupDiagnosis.Do(t.Context(), bobClient, diagnosis.Request{Groups: []string{"billing", "hidden"}}, &resp))
+		if d := resp.Diagnoses; d[0].State != diagnosis.UnusedOffsets || len(d[0].UnusedTopics) > 0 || !strings.Contains(d[1].Summary, "not authorized") {
+			t.Errorf("without DESCRIBE on the topic: %+v; on the group: %+v", d[0], d[1])
+		}
 	})
 }
 

@@ -33,6 +33,7 @@ import (
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/shard"
 	"github.com/streambus/streambus/telemetry"
+	"github.com/streambus/streambus/telemetry/lag"
 	"github.com/streambus/streambus/telemetry/recent"
 	"github.com/streambus/streambus/txns/courier"
 )
@@ -84,6 +85,7 @@ type Node struct {
 	markerSender     *courier.Courier
 	server           *broker.Server
 	monitor          *monitor.Monitor
+	lag              *lag.Sampler // nil on a dedicated controller
 	lost             dataLoss
 	kafka            kafkaMigration
 	session          brokerSession
@@ -452,10 +454,11 @@ func (n *Node) serve(ctx context.Context) error {
 	if n.stores.remoteLogs != nil {
 		n.running.Go(n.protectQuarantined)
 	}
+	n.lag = n.lagSampler()
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.layout.Metadata.Directory.ClusterID, ForkTimeline: n.stores.forkTimeline,
 		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.markerSender, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
-		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
+		Events: events, Logger: n.log, Links: links, Health: n.monitor, Diagnoses: n.lag, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: n.watchImportRollback().handleRequest, Listeners: n.listenerSecurity.options, CheckListeners: n.listenerSecurity.check,
 		NodeLogin: n.secret.saslMechanism(), AnyoneMayBeANode: n.secret.optional, Audit: n.listenerSecurity.audit, Schemas: schemas,
 		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.stores.iceberg.Status, IcebergTables: n.stores.iceberg, Keys: n.listenerSecurity.keyRefresher(n),

@@ -58,6 +58,8 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 		kmsg.ACLOperationDescribe: losses.Request{},
 		kmsg.ACLOperationAlter:    losses.Request{Dismiss: true},
 	},
+	extension.CoordinatorDiagnosis: {kmsg.ACLOperationClusterAction: struct{}{}},
+
 	extension.IcebergTakeOver: {kmsg.ACLOperationAlter: struct{}{}},
 	extension.ExplainACL:      {kmsg.ACLOperationDescribe: struct{}{}},
 	extension.ForkTimeline:    {kmsg.ACLOperationAlter: cli.ForkTimelineOptions{}},

@@ -5,52 +5,47 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/telemetry/history"
 	"github.com/streambus/streambus/telemetry/lag"
 )
 
-// startSampling periodically samples the metrics that a scrape cannot compute on demand: the lag of the groups that
-// this node coordinates, rates, and the metric history. It returns a function that returns the latest lag sample.
-// Without an admin listener the samples could not be read, so none are taken.
+// startSampling periodically samples what a request cannot compute on demand: the lag and the diagnosis of the groups that this node
+// coordinates, rates, and the metric history. It returns a function that returns the latest lag sample.
 func (n *Node) startSampling() func() *lag.Sample {
-	sample, last := func(context.Context) {}, func() *lag.Sample { return &lag.Sample{} }
-	if n.settings.broker {
-		// Metrics need every group that can be sampled, whereas a health check reports a coordinator's failure.
-		s := n.lagSampler(func(o *lag.Options) { o.Coordinator = n.groups.Submit })
-		sample, last = s.Take, s.Last
-	}
-	if n.http.admin == nil {
-		return last
+	if n.lag != nil {
+		n.running.Go(func() { n.lag.Run(n.ctx, history.Step, n.recordMetrics) })
+		return n.lag.Last
 	}
 	n.running.Go(func() {
-		timer := n.o.Env.Clock.NewTimer(history.Step)
-		defer timer.Stop()
-		for {
-			select {
-			case <-n.ctx.Done():
-				return
-			case <-timer.C():
-			}
-			sample(n.ctx)
-			n.metrics.Record()
-			timer.Reset(history.Step)
+		for env.Sleep(n.ctx, n.o.Env.Clock, history.Step) {
+			n.recordMetrics()
 		}
 	})
-	return last
+	return func() *lag.Sample { return &lag.Sample{} }
 }
 
-func (n *Node) lagSampler(options ...func(*lag.Options)) *lag.Sampler {
-	o := lag.Options{
+func (n *Node) recordMetrics() {
+	if n.http.admin != nil { // otherwise the history could not be read
+		n.metrics.Record()
+	}
+}
+
+// diagnosisShare divides the memory budget to give the limit for the diagnoses of groups.
+const diagnosisShare = 16
+
+func (n *Node) lagSampler() *lag.Sampler {
+	return lag.New(lag.Options{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: n.quorum.Image, Groups: n.groups.Each, Partition: n.manager.Partition,
+		Coordinator: n.groups.Submit, Shares: n.groups.state.Ask, MemoryBytes: int64(n.settings.budget.memory) / diagnosisShare,
 		Ask: func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
+			if req.Key() != int16(kmsg.ListOffsets) { // the other node may first take a sample, which must not queue behind such requests
+				return n.peers.Do(ctx, node, peer.HealthLane, req)
+			}
 			return n.peers.Do(ctx, node, peer.LagLane, req)
 		},
-	}
-	for _, set := range options {
-		set(&o)
-	}
-	return lag.New(o)
+	})
 }
 
 // brokerPing returns a function that sends another broker a request without any effect, and waits for the response.

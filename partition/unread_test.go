@@ -3,6 +3,7 @@ package partition
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -40,6 +41,71 @@ func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 		}
 		if got, err := p.FindUnread(1, 9); err != nil || got != (Unread{8, -1}) {
 			t.Errorf("from before the start of an empty log: %+v, %v", got, err)
+		}
+	})
+}
+
+func TestBacklogBeginsAfterAbortedRecords(t *testing.T) {
+	for _, batches := range []int{1, 3 * unreadWindows} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startNode(t, "never")
+			n.withVerifier(acceptAllVerifier{})
+			p := n.one("t")
+			for i := range batches {
+				n.send(p, 1, build(producer(9, 0, int32(i), true), string(make([]byte, unreadWindow)))).waitOK()
+			}
+			end := int64(batches)
+			if _, l := p.FindBacklog(0, kafkaproto.Offset(end)); l.Next != 0 || l.Stable != 0 {
+				t.Errorf("%d open batches: %+v", batches, l)
+			}
+			n.marker(p, 9, 0, false)
+			end++
+			if u, l := p.FindBacklog(0, kafkaproto.Offset(end)); l.Next != end || l.Stable != end || u.Since != -1 || (u.Records == 0) != (batches == 1) {
+				t.Errorf("%d aborted batches: %+v, %+v", batches, u, l)
+			}
+			n.send(p, 1, batch("a")).waitOK()
+			if _, l := p.FindBacklog(0, kafkaproto.Offset(end+1)); l.Next != end {
+				t.Errorf("a record after %d aborted batches: %+v", batches, l)
+			}
+		})
+	}
+}
+
+func TestRetentionIsNearInItsLastTenth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "never")
+		p := n.one("t")
+		n.send(p, 1, batch("a")).waitOK()
+		settings := *p.topic.Load()
+		settings.config.CleanupDelete, settings.config.Retention, settings.config.RetentionBytes = true, 10*time.Hour, p.Size()
+		p.topic.Store(&settings)
+		for _, c := range []struct {
+			age, left time.Duration
+			following float64
+			near      bool
+		}{{8 * time.Hour, 0, 0.5, false}, {9 * time.Hour, time.Hour, 0.5, true}, {11 * time.Hour, 0, 0.5, true}, {0, 0, 0.95, true}} {
+			left, near := p.retentionLeft(kafkaproto.Timestamp(p.manager.now().Add(-c.age).UnixMilli()), c.following)
+			if left.Round(time.Second) != c.left || near != c.near {
+				t.Errorf("%+v: got %s, %v", c, left, near)
+			}
+		}
+	})
+}
+
+func TestOnlyALookupOfTheEarliestOffsetAloneShowsTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startNode(t, "never").one("t")
+		for client := range int64(2 * maxLookups) {
+			p.NoteLookup(100+client, true)
+		}
+		p.NoteLookup(1, true)
+		p.NoteLookup(3, false)
+		p.NoteLookup(5, false)
+		p.NoteLookup(5, true)
+		for client, want := range map[int64]bool{0: false, 1: true, 3: false, 5: false, 7: false, 100: false, 140: true} {
+			if p.StartsAtEarliest(client) != want {
+				t.Errorf("client %d: want %v", client, want)
+			}
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/telemetry/lag"
 )
 
@@ -22,11 +23,15 @@ const otherGroups = "(other)"
 var (
 	groupMembers = family{name: "streambus_group_members", kind: "gauge", help: "Members of a group.", labels: []string{"group"}}
 	groupRecords = family{name: "streambus_group_lag_records", kind: "gauge", labels: []string{"group", "topic"},
-		help: "Consumer lag of a group on a topic, in records, excluding transaction markers and partitions without a committed offset."}
+		help: "Consumer lag of a group on a topic, in records, excluding transaction markers, aborted records and partitions without a committed offset."}
 	groupSeconds = family{name: "streambus_group_lag_seconds", kind: "gauge", labels: []string{"group", "topic"},
 		help: "Age of the oldest record of a topic that a group has not read yet, in partitions with a committed offset."}
 	groupUncommitted = family{name: "streambus_group_uncommitted_partitions", kind: "gauge", labels: []string{"group", "topic"},
 		help: "Partitions of a topic that a group's lag omits, because they have no committed offset."}
+	groupDiagnosis = family{name: "streambus_group_diagnosis", kind: "gauge", labels: []string{"group", "state", "severity"},
+		help: "1 for the diagnosis of a group. The severity is warning if the group needs action, and otherwise none."}
+	groupRebalances = family{name: "streambus_group_rebalances_total", kind: "counter", labels: []string{"group"},
+		help: "Rebalances of a group: its generation or group epoch."}
 
 	exporterMembers = family{name: "kafka_consumergroup_members", kind: "gauge", help: "Members of a group.", labels: []string{"consumergroup"}}
 	exporterOffset  = family{name: "kafka_consumergroup_current_offset", kind: "gauge", help: "Committed offset of a group in a partition.",
@@ -41,7 +46,7 @@ var (
 
 func (*groupLag) families() []*family {
 	return []*family{
-		&groupMembers, &groupRecords, &groupSeconds, &groupUncommitted,
+		&groupMembers, &groupRecords, &groupSeconds, &groupUncommitted, &groupDiagnosis, &groupRebalances,
 		&exporterMembers, &exporterOffset, &exporterLag, &exporterOffsetSum, &exporterLagSum,
 	}
 }
@@ -51,7 +56,7 @@ func (g *groupLag) read() reading {
 	s, now := g.sample(), g.now()
 	for i := range s.Groups {
 		from := &s.Groups[i]
-		of := groupRow{name: from.Name, members: from.Members, topics: make([]topicLag, len(from.Topics))}
+		of := groupRow{name: from.Name, members: from.Members, diagnosis: from.Diagnosis, rebalances: from.Rebalances, topics: make([]topicLag, len(from.Topics))}
 		for j := range from.Topics {
 			t := &from.Topics[j]
 			row := topicLag{topic: t.Name, partitions: t.Partitions, uncommitted: t.Uncommitted}
@@ -75,7 +80,12 @@ type groupRow struct {
 	topics  []topicLag
 	behind  time.Duration
 	records int64
+
+	diagnosis  *diagnosis.Diagnosis // nil in a sum
+	rebalances int32
 }
+
+func (g *groupRow) warns() bool { return g.diagnosis != nil && g.diagnosis.Warning }
 
 // topicLag is a group's lag on a topic.
 type topicLag struct {
@@ -92,10 +102,10 @@ func (t *topicLag) add(o *topicLag) {
 	t.uncommitted += o.uncommitted
 }
 
-// sumOthers keeps the maxGroups groups with the largest lag, and aggregates the rest into one.
+// sumOthers keeps maxGroups groups, those with a warning and then those with the largest lag, and aggregates the rest into one.
 func (r *lagReading) sumOthers(maxGroups int) {
 	slices.SortStableFunc(r.groups, func(a, b groupRow) int {
-		return cmp.Or(cmp.Compare(b.behind, a.behind), cmp.Compare(b.records, a.records))
+		return cmp.Or(cmp.Compare(bit(b.warns()), bit(a.warns())), cmp.Compare(b.behind, a.behind), cmp.Compare(b.records, a.records))
 	})
 	others, sum := groupRow{name: otherGroups}, topicLag{topic: otherTopics}
 	for _, g := range r.groups[maxGroups:] {
@@ -110,7 +120,7 @@ func (r *lagReading) sumOthers(maxGroups int) {
 
 func (r *lagReading) countSeries(add func(string, int)) {
 	for i := range r.groups {
-		add("", 2+7) // and the sum of topics without series of their own
+		add("", 4+7) // and the sum of topics without series of their own
 		for j := range r.groups[i].topics {
 			t := &r.groups[i].topics[j]
 			add(t.topic, 5+2*len(t.partitions))
@@ -129,7 +139,22 @@ func (r *lagReading) write(dst []byte, own *selection) []byte {
 	}
 	count := func(i int) (float64, bool) { return float64(r.groups[i].members), true }
 	dst = exported.write(members.write(dst, &groupMembers, count), &exporterMembers, count)
-	return r.writePartitions(r.writeTopics(dst, own), own)
+	dst = members.write(dst, &groupRebalances, func(i int) (float64, bool) { return float64(r.groups[i].rebalances), r.groups[i].diagnosis != nil })
+	return r.writePartitions(r.writeTopics(r.writeDiagnoses(dst), own), own)
+}
+
+func (r *lagReading) writeDiagnoses(dst []byte) []byte {
+	var labels rows
+	for i := range r.groups {
+		g, severity := &r.groups[i], "none"
+		if g.warns() {
+			severity = "warning"
+		}
+		if g.diagnosis != nil {
+			labels.add(groupDiagnosis.labels, g.name, string(g.diagnosis.State), severity)
+		}
+	}
+	return labels.write(dst, &groupDiagnosis, func(int) (float64, bool) { return 1, true })
 }
 
 func (r *lagReading) writeTopics(dst []byte, own *selection) []byte {
@@ -159,7 +184,9 @@ func (r *lagReading) writeTopics(dst []byte, own *selection) []byte {
 	dst = labels.write(dst, &groupSeconds, func(i int) (float64, bool) { return of[i].behind.Seconds(), of[i].known })
 	dst = labels.write(dst, &groupUncommitted, func(i int) (float64, bool) { return float64(of[i].uncommitted), true })
 	dst = exported.write(dst, &exporterLagSum, records)
-	return exported.write(dst, &exporterOffsetSum, func(i int) (float64, bool) { return float64(of[i].committed), true })
+	return exported.write(dst, &exporterOffsetSum, func(i int) (float64, bool) {
+		return float64(of[i].committed), of[i].known || len(of[i].partitions) > 0 || of[i].committed > 0
+	})
 }
 
 func (r *lagReading) writePartitions(dst []byte, own *selection) []byte {

@@ -10,7 +10,7 @@
 // Subpackages:
 //   - catalog defines the metrics, from which the reference, the dashboard and the alerts are generated.
 //   - history keeps one day of metrics in memory, and recent the latest log lines.
-//   - lag samples the consumer lag of the groups that this node coordinates.
+//   - lag samples the consumer lag and the diagnosis of the groups that this node coordinates.
 //   - tracing exports request spans to a collector.
 package telemetry
 

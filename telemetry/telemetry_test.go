@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
@@ -53,7 +54,7 @@ func (fakeReplicas) Bounds(id kafkaproto.TopicPartition) (partition.Bounds, bool
 
 // behind has a group that has read one partition to its end, and is 7 records behind in another one.
 func behind() *lag.Sample {
-	return &lag.Sample{Groups: []lag.Group{{Name: "billing", Members: 2, Topics: []lag.Topic{{Name: "orders", Partitions: []lag.Partition{
+	return &lag.Sample{Groups: []lag.Group{{Name: "billing", Members: 2, Rebalances: 4, Diagnosis: &diagnosis.Diagnosis{State: diagnosis.Stuck, Warning: true}, Topics: []lag.Topic{{Name: "orders", Partitions: []lag.Partition{
 		{ID: 0, Committed: 25, End: 25, Since: -1}, {ID: 1, Committed: 3, End: 10, Records: 7, Since: kafkaproto.Timestamp(time.Now().Add(-time.Minute).UnixMilli())},
 	}}}}}}
 }
@@ -138,6 +139,7 @@ func TestGroupsAndTopicsShowUnderTheNamesOfKafkaExporter(t *testing.T) {
 	expect(t, text,
 		`streambus_group_members{group="billing"} 2`, `streambus_group_lag_records{group="billing",topic="orders"} 7`,
 		`streambus_group_lag_seconds{group="billing",topic="orders"} 60.`,
+		`streambus_group_diagnosis{group="billing",state="stuck",severity="warning"} 1`, `streambus_group_rebalances_total{group="billing"} 4`,
 		`kafka_brokers 1`, `kafka_broker_info{id="1",address="a:9092"} 1`, `kafka_topic_partitions{topic="orders"} 3`,
 		`kafka_topic_partition_current_offset{topic="orders",partition="0"} 25`, `kafka_topic_partition_oldest_offset{topic="orders",partition="0"} 5`,
 		`kafka_topic_partition_leader{topic="orders",partition="0"} 1`, `kafka_topic_partition_leader_is_preferred{topic="orders",partition="0"} 1`,

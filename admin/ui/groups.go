@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/health"
 )
 
 // groups shows a page of groups of all kinds.
@@ -32,7 +31,7 @@ func groups(v *visit) error {
 	}
 	v.errors(found.Errors)
 	list := v.add("")
-	list.Table = &table{Class: "groups", Head: head("Group", "Type", "State", "Members#", "Coordinator#", "Lag#", "Time lag#", "Lag (1h)#"), Empty: "No groups found."}
+	list.Table = &table{Class: "groups", Head: head("Group", "Diagnosis", "Type", "State", "Members#", "Coordinator#", "Lag#", "Time lag#", "Lag (1h)#"), Empty: "No groups found."}
 	v.sortable(list.Table, "group", map[string]string{"Group": "group", "Type": "type", "State": "state", "Members": "-members", "Coordinator": "coordinator", "Lag": "-lag"})
 	lines := sparklinesOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: namesOf(found.Groups)})
 	for _, g := range found.Groups {
@@ -40,8 +39,8 @@ func groups(v *visit) error {
 		if g.Members != nil {
 			members = number(*g.Members)
 		}
-		list.Table.addRow(cell{Text: exactName(g.Group), To: groupPage(g.Group)}, text(g.Type), stateBadge(g.State), members, node(g.Coordinator),
-			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(lines[seriesName{"lag.seconds", g.Group}], int(g.GetUncountedPartitions())),
+		list.Table.addRow(cell{Text: exactName(g.Group), To: groupPage(g.Group)}, diagnosisBadge(g.Diagnosis), text(g.Type), text(g.State), members, node(g.Coordinator),
+			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(lines[seriesName{"lag.seconds", g.Group}], g),
 			cell{Plot: lines[seriesName{"lag.records", g.Group}], Class: "number"})
 	}
 	v.paginate(list.Table, found.NextPageToken)
@@ -70,19 +69,19 @@ func totalLag(g *v1.GroupDescription) cell {
 	return lagCell(g.TotalLag, uncounted)
 }
 
-// timeLag highlights a lag beyond the threshold of the health check. Like lagCell, it marks a lower bound.
-func timeLag(seconds *plot, uncounted int) cell {
-	c := numeric(seconds.current("lag.seconds"))
-	if uncounted > 0 && seconds != nil && !math.IsNaN(seconds.last) {
-		c.Text = "≥ " + c.Text
+// timeLag is unknown if the lag is. Like lagCell, it marks a lower bound.
+func timeLag(seconds *plot, g *v1.Group) cell {
+	if g.Lag == nil {
+		return optional(nil)
 	}
-	if seconds != nil && seconds.last > health.MaxGroupLag.Seconds() {
-		c.Badge = warn
+	c := numeric(seconds.current("lag.seconds"))
+	if g.GetUncountedPartitions() > 0 && seconds != nil && !math.IsNaN(seconds.last) {
+		c.Text = "≥ " + c.Text
 	}
 	return c
 }
 
-// group shows the members of a group and its offsets, and the forms that reset and delete it.
+// group shows the diagnosis, members and offsets of a group, and the forms that reset and delete it.
 func group(v *visit) error {
 	name := v.exact("name")
 	v.Title = exactName(name)
@@ -96,8 +95,11 @@ func group(v *visit) error {
 	if g == nil {
 		return nil // the page shows the errors
 	}
+	may := v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}})
+	mayDeleteOffsets := may.withGroup(name, "DELETE") && may.withAnyTopic("READ")
+	v.include(diagnosisPart(g, mayDeleteOffsets))
 	v.add("").Stats = []stat{
-		{"State", stateBadge(g.State)}, {"Total lag", totalLag(g)}, {"Members", number(g.MemberCount)}, {"Type", text(g.Type)},
+		{"State", text(g.State)}, {"Total lag", totalLag(g)}, {"Members", number(g.MemberCount)}, {"Type", text(g.Type)},
 		{"Assignor", orDash(g.GetAssignor())}, {"Coordinator", node(g.GetCoordinator().GetId())},
 	}
 	if history := chartsOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: []string{name}}, nil); history != nil {
@@ -129,11 +131,13 @@ func group(v *visit) error {
 		})
 	}
 	v.refreshAll()
-	may := v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}})
 	if may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
 		reset.addLine("faint", link{"Stop the consumers first.", ""})
 		reset.Form = v.resetForm(name, g)
+	}
+	if form := deleteOffsetsForm(g); form != nil && mayDeleteOffsets {
+		v.add("Delete offsets of a topic").Form = form
 	}
 	if may.withGroup(name, "DELETE") {
 		deletion := namedForm("/group:delete", name, "Delete group…")

@@ -43,6 +43,9 @@ var views = map[string]view{
 	"POST /group:reset":  change(resetGroup),
 	"POST /group:delete": change(deleteGroup),
 
+	"GET /group:delete-offsets":  change(deleteOffsets),
+	"POST /group:delete-offsets": change(deleteOffsets),
+
 	"GET /clients": clients,
 	"GET /client":  clientDetail,
 

@@ -348,6 +348,9 @@ func steadyJSON(t *testing.T, text []byte, field string) string {
 func withValue(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
+		if d, ok := v["diagnosis"].(map[string]any); ok { // it changes as records wait
+			v["diagnosis"] = d["state"] != nil
+		}
 		for k, x := range v {
 			if v[k] = withValue(x); v[k] == nil || slices.Contains(moving, k) {
 				delete(v, k)

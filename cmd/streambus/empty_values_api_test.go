@@ -158,7 +158,7 @@ func TestEmptyValuesSelectNothingInTheConsole(t *testing.T) {
 	for _, form := range []string{
 		"/access?" + acl + "carol", "/access/remove?" + acl + "alice", "/access/users/remove?user=bob",
 		"/configs?kind=broker&name=1&key=log.retention.ms&unset=true", "/diagnostics/log?node=1&level=WARN",
-		"/group:delete?name=obsolete", "/group:reset?name=billing&topics=orders:0&to=earliest",
+		"/group:delete?name=obsolete", "/group:reset?name=billing&topics=orders:0&to=earliest", "/group:delete-offsets?name=billing&topic=orders",
 		"/topics/orders/partitions?count=3", "/topics:delete?topic=obsolete",
 	} {
 		path, query, _ := strings.Cut(form, "?")

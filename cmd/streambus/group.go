@@ -27,7 +27,7 @@ func newGroupList(a *app) *cobra.Command {
 	var o cli.ListGroupsOptions
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List groups",
+		Short: "List groups with their lag and diagnosis",
 		Example: `  streambus group list
   streambus group list --state stable,preparingrebalance
   streambus group list --type consumer -o json`,
@@ -53,7 +53,10 @@ func newGroupDescribe(a *app) *cobra.Command {
 		Use:   "describe GROUP...",
 		Short: "Show offsets, consumer lag, members or state of groups",
 		Long: `Shows the committed offset, end offset (high watermark) and lag of each partition that is assigned or has a committed
-offset. A dash means no value.`,
+offset. A dash means no value.
+
+The diagnosis below the table says whether the group is current, catching up, falling behind, stuck or rebalancing
+repeatedly. For a stuck partition, it names the member and prints the command that shows the record.`,
 		Example: `  streambus group describe billing
   streambus group describe --all --state
   streambus group describe billing --members -o json`,

@@ -3,6 +3,7 @@ package classic
 import (
 	"time"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -21,6 +22,7 @@ type Group struct {
 	joinDeadline machine.Session             // when the join phase ends
 	syncDeadline machine.Session             // when members that have not sent SyncGroup are removed
 	initial      initialRebalance
+	churn        diagnosis.Churn
 }
 
 // initialRebalance is the join phase of a previously empty group (KIP-134). It lasts group.initial.rebalance.delay.ms,

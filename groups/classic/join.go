@@ -3,6 +3,7 @@ package classic
 import (
 	"strings"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -159,6 +160,7 @@ func (g *Group) addMember(s *machine.Step, t machine.Ticket, in *JoinGroup, id s
 	g.dropPending(s, id)
 	mb := newMember(in, id)
 	mb.isNew = true
+	mb.stay = g.churn.Join(s.Now, in.Connection)
 	if g.state == preparingRebalance && g.previous == empty {
 		g.initial.joined = true
 	}
@@ -196,6 +198,10 @@ func (g *Group) rejoin(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	reason := rebalanceReason{member: mb.id, text: "member rejoined with a different subscription", client: in.Reason}
 	if mb.hasSameProtocols(in.Protocols) {
 		reason.text = "leader rejoined"
+	}
+	if g.state == stable {
+		g.noteDeparture(s, mb, diagnosis.Rejoined, in.Reason)
+		mb.stay = g.churn.Join(s.Now, in.Connection)
 	}
 	g.updateMember(s, t, mb, in)
 	g.rebalanceOrCompleteJoin(s, reason)

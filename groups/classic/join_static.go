@@ -21,6 +21,7 @@ func (g *Group) replaceStatic(s *machine.Step, t machine.Ticket, in *JoinGroup) 
 		return
 	}
 	mb := old.successor(in.NewMemberID)
+	mb.stay = g.churn.Join(s.Now, in.Connection)
 	g.respondToJoin(s, old, joinError(old.id, kafkaproto.ErrFencedInstanceID))
 	old.respondToSync(s, SyncGroupResponse{Err: kafkaproto.ErrFencedInstanceID})
 	old.session.Stop(s)

@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -50,6 +51,7 @@ func (g *Group) leave(s *machine.Step, leaving LeavingMember) error {
 	if err != nil {
 		return err
 	}
+	g.noteDeparture(s, mb, diagnosis.Left, leaving.Reason)
 	g.removeMember(s, mb)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -25,6 +26,7 @@ type member struct {
 	isNew       bool           // it has not been part of a generation yet
 	pendingSync bool           // it has not sent SyncGroup in this generation
 	session     machine.Session
+	stay        diagnosis.Stay
 }
 
 // newMember creates a member from a request. It copies all data that it retains.

@@ -3,6 +3,7 @@ package classic
 import (
 	"strings"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -146,6 +147,7 @@ func (g *Group) completeJoin(s *machine.Step) {
 	g.initial = initialRebalance{}
 	for _, mb := range append([]*member(nil), g.order...) {
 		if !mb.join.waiting && mb.instance == nil {
+			g.noteDeparture(s, mb, diagnosis.RebalanceTimeout, "")
 			g.removeMember(s, mb)
 		}
 	}
@@ -203,6 +205,7 @@ func (g *Group) sessionTimeout(s *machine.Step, memberID string) {
 	if mb == nil || !mb.session.HasEnded(s) || mb.isAwaitingResponse() {
 		return
 	}
+	g.noteDeparture(s, mb, diagnosis.SessionTimeout, "")
 	g.removeMember(s, mb)
 	if g.state == preparingRebalance {
 		g.completeIfAllJoined(s)
@@ -229,6 +232,7 @@ func (g *Group) syncTimeout(s *machine.Step) {
 	for _, mb := range append([]*member(nil), g.order...) {
 		if mb.pendingSync {
 			reason.member = mb.id
+			g.noteDeparture(s, mb, diagnosis.RebalanceTimeout, "")
 			g.removeMember(s, mb)
 		}
 	}

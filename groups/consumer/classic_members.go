@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/epochs"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -215,6 +216,7 @@ func (g *Group) Leave(s *machine.Step, in *classic.LeaveGroup) []classic.LeaveRe
 		case leaving.MemberID != "" && leaving.MemberID != mb.id:
 			out[i].Err = kafkaproto.ErrFencedInstanceID
 		case !slices.Contains(left, mb):
+			g.noteDeparture(s, mb, diagnosis.Left, leaving.Reason)
 			left = append(left, mb)
 		}
 	}

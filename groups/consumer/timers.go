@@ -3,6 +3,7 @@ package consumer
 import (
 	"time"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -66,6 +67,11 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	}
 	if x.HasEnded(s) {
 		s.Note("removing a member from a consumer group", "group", g.id, "member", mb.id, "reason", reason)
+		cause := diagnosis.RebalanceTimeout
+		if x == &mb.session {
+			cause = diagnosis.SessionTimeout
+		}
+		g.noteDeparture(s, mb, cause, "")
 		g.remove(s, mb)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/epochs"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -31,6 +32,7 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 		g.writeCurrent(s, mb, mb.temporarilyLeft())
 		return resp, nil
 	}
+	g.noteDeparture(s, mb, diagnosis.Left)
 	g.remove(s, mb)
 	return resp, nil
 }

@@ -3,6 +3,7 @@ package streams
 import (
 	"time"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -58,6 +59,11 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	}
 	if x.HasEnded(s) {
 		s.Note("removing a member from a streams group", "group", g.id, "member", mb.id, "reason", reason)
+		cause := diagnosis.RebalanceTimeout
+		if x == &mb.session {
+			cause = diagnosis.SessionTimeout
+		}
+		g.noteDeparture(s, mb, cause)
 		g.remove(s, mb)
 	}
 }

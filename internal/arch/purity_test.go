@@ -10,7 +10,7 @@ import (
 
 // pure packages decide and never act, and so do the packages in their folders: what they are told is all they know. That is
 // what lets a text script test a whole rebalance and a seed repeat a whole cluster.
-var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "takeover", "internal/machine", "internal/lease", "internal/backoff", "internal/ratelimit", "health", "broker/internal/standby", "broker/internal/connlimit", "node/internal/replicacheck/compare", "partition/internal/slowdisk"}
+var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "takeover", "internal/machine", "internal/lease", "internal/diagnosis", "internal/backoff", "internal/ratelimit", "health", "broker/internal/standby", "broker/internal/connlimit", "node/internal/replicacheck/compare", "partition/internal/slowdisk"}
 
 // pureLogParts are the pure packages of the storage engine. They may import each other, but neither the engine nor its other parts.
 var pureLogParts = []string{

@@ -31,7 +31,7 @@ type Call struct {
 	// ACLs are operations on the cluster. The broker checks a single one before the handler runs. Of several, the handler selects the one
 	// that the request needs. The ACL of API applies too (broker/apis.go).
 	ACLs []kmsg.ACLOperation
-	// TopicACLs is set instead of ACLs if the handler authorizes each topic.
+	// TopicACLs is set instead of ACLs if the handler authorizes each topic or group.
 	TopicACLs bool
 	// ErrUnsupported is returned for a broker that ignores the tag: Apache Kafka, or an older release.
 	ErrUnsupported error
@@ -42,7 +42,7 @@ type Call struct {
 // Calls lists every call.
 var Calls = []*Call{
 	Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, IcebergAlter, IcebergTakeOver,
-	ElectionPreview, SyncLatency, RefreshKeys, PossibleLosses, Clients,
+	ElectionPreview, SyncLatency, RefreshKeys, PossibleLosses, Clients, GroupDiagnosis, CoordinatorDiagnosis,
 }
 
 var (
@@ -68,6 +68,19 @@ var (
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("the brokers do not track their clients: they run Apache Kafka or an older release"),
 		Late:           readOnly,
+	}
+	// GroupDiagnosis carries a diagnosis.Request. It needs DESCRIBE on each group, and omits the topics without DESCRIBE.
+	GroupDiagnosis = &Call{
+		Name: "group diagnosis", API: kmsg.DescribeCluster, Tag: 10241, MaxRequestBytes: 512 << 10, TopicACLs: true,
+		ErrUnsupported: errors.New("the broker is Apache Kafka or an older release"),
+		Late:           readOnly,
+	}
+	// CoordinatorDiagnosis carries a diagnosis.Request from another broker (telemetry/lag/peers.go).
+	CoordinatorDiagnosis = &Call{
+		Name: "coordinator diagnosis", API: kmsg.DescribeCluster, Tag: 10242, MaxRequestBytes: 1 << 20,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationClusterAction},
+		ErrUnsupported: errors.New("it runs an older release"),
+		Late:           "A late memo matters only if the coordinator moves within two minutes, and only until an observation contradicts it.",
 	}
 	// ImportBack carries one word (cli/import_back_wire.go). Its results name topics, ACLs and users.
 	ImportBack = &Call{

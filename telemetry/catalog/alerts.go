@@ -104,6 +104,6 @@ var metricAlerts = []Alert{
 		"The p99 fsync latency exceeds 100 ms, which delays producers"},
 	{"MetadataLost", health.Warning, "rate(streambus_metadata_failed_batches_total[5m]) > 0", 5 * time.Minute,
 		"Topic, configuration or ISR changes are failing to commit. Check the voters' network and disks"},
-	{"GroupBehind", health.Warning, fmt.Sprintf("max by (%s, group, topic) (streambus_group_lag_seconds) > %v", clusterLabels, health.MaxGroupLag.Seconds()), 10 * time.Minute,
-		"Consumer lag exceeds ten minutes. The consumers are down, too slow or stuck on a record; see `streambus group describe`"},
+	{"GroupBehind", health.Warning, fmt.Sprintf(`max by (%s, group) (streambus_group_diagnosis{severity="warning"}) > 0`, clusterLabels), 5 * time.Minute,
+		"A group is stuck, falling behind or rebalancing repeatedly. `streambus group describe` names the member and the cause"},
 }

@@ -10,10 +10,10 @@ import (
 
 // queryEachCoordinator is queryCoordinators for a node on which some coordinator is loading or does not respond. The others respond as
 // usual. That one accepts no commits either, so its groups keep their offsets from the last sample, and their lag continues to grow.
-func (s *Sampler) queryEachCoordinator(ctx context.Context) (overviews []any) {
+func (s *Sampler) queryEachCoordinator(ctx context.Context) (overviews []any, retained []groups.GroupOverview) {
 	topic, ok := s.o.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {
-		return nil
+		return nil, nil
 	}
 	type response struct {
 		partition int32
@@ -43,13 +43,12 @@ func (s *Sampler) queryEachCoordinator(ctx context.Context) (overviews []any) {
 			pending = 0
 		}
 	}
-	var retained []groups.GroupOverview
 	for _, g := range s.Last().Groups {
 		if unavailable[kafkaproto.CoordinatorPartition(g.Name, int32(len(topic.Partitions)))] {
 			retained = append(retained, overviewOf(&g))
 		}
 	}
-	return append(overviews, retained)
+	return overviews, retained
 }
 
 // overviewOf is the inverse of groupOf.
@@ -58,7 +57,7 @@ func overviewOf(g *Group) groups.GroupOverview {
 	for _, t := range g.Topics {
 		positions := groups.TopicPositions{Topic: t.Name}
 		for _, p := range t.Partitions {
-			positions.Partitions = append(positions.Partitions, groups.Position{Partition: p.ID, Offset: p.Committed})
+			positions.Partitions = append(positions.Partitions, groups.Position{Partition: p.ID, Offset: p.Committed, CommitTime: p.commitTime})
 		}
 		o.Topics = append(o.Topics, positions)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -83,4 +84,21 @@ func TestUnavailableCoordinatorDoesNotFreezeTheSample(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestGroupsWithMembersAreDiagnosedFirstWithinTheMemoryLimit(t *testing.T) {
+	image, l := cluster(t), &leader{t: t, failed: -1}
+	all := []groups.GroupOverview{overview("a", 1, 1), overview("b", 1, 1), overview("c", 1, 1)}
+	all[0].Members = 0
+	s := New(Options{
+		Clock: env.NewFakeClock(now), NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.send, MemoryBytes: 5 * diagnosis.BytesPerPartition,
+		Groups: func(_ any, done func([]any, error)) { done([]any{all}, nil) },
+	})
+	s.Take(t.Context())
+	if len(s.histories) != 1 || s.histories["b"] == nil || s.Last().Skipped != 1 {
+		t.Errorf("the histories are %v, and %d groups with members were skipped", s.histories, s.Last().Skipped)
+	}
+	if g := s.Last().Group("c"); g.Diagnosis.State != diagnosis.Unknown || g.Topics[0].Partitions[0].Records != 99 {
+		t.Errorf("a skipped group must keep its lag: %+v", g)
+	}
 }

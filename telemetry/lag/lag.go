@@ -1,8 +1,10 @@
-// Package lag measures the consumer lag of the groups that this node coordinates, in records and as the age of the first unread record.
-// Every 5 s, the Sampler reads the committed offsets and the partitions' end offsets: local ones directly, and others with one ListOffsets
-// request per leader (with the tagged field kafkaproto.TagUnreadFrom). It keeps only the last Sample, which package telemetry exports.
+// Package lag measures the consumer lag of the groups that this node coordinates, and keeps their diagnosis (internal/diagnosis).
+// Every 5 s, the Sampler reads the assignments, the committed offsets and the partitions' end offsets: local ones directly, and others with
+// one ListOffsets request per leader (with the tagged field kafkaproto.TagUnreadFrom). Metrics, health and the commands all read its last
+// Sample.
 //
-// Read sampler.go first; query.go sends the requests, and coordinators.go handles coordinators that do not respond.
+// Read sampler.go first, then diagnose.go. query.go and shares.go send the requests, and coordinators.go handles coordinators that do not
+// respond. run.go schedules the samples, and peers.go exchanges diagnoses with other nodes.
 package lag
 
 import (
@@ -10,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -17,6 +20,10 @@ import (
 type Sample struct {
 	At     time.Time
 	Groups []Group // by name
+	// Incomplete is set if a coordinator was loading or did not respond.
+	Incomplete bool
+	// Skipped counts the groups with members that have no diagnosis because of Options.MemoryBytes.
+	Skipped int
 }
 
 // Group is a group with its member count and committed offsets.
@@ -24,6 +31,13 @@ type Group struct {
 	Name, Type, State string
 	Members           int
 	Topics            []Topic // by name; without topics that do not exist any more
+	Diagnosis         *diagnosis.Diagnosis
+	// Rebalances is the generation or group epoch.
+	Rebalances int32
+
+	// others are the partitions that count for the diagnosis but not for the lag: those without a committed offset, and those of a share
+	// group. Their Committed is the position that was looked up.
+	others []Topic
 }
 
 // Topic has the partitions of a topic for which a group has committed offsets.
@@ -39,11 +53,43 @@ type Partition struct {
 	ID        kafkaproto.PartitionID
 	Committed kafkaproto.Offset
 	End       kafkaproto.Offset    // the high watermark; -1 if its leader did not respond, and then the next two mean nothing unless Stale is set
-	Records   int64                // unread records, excluding transaction markers
-	Since     kafkaproto.Timestamp // of the first unread record, -1 if there is none
+	Records   int64                // unread records, excluding transaction markers and aborted records
+	Since     kafkaproto.Timestamp // of the first unread record, but not before its arrival; -1 if there is none
 	// Stale means that Records and Since are from an earlier sample with the same committed offset. The lag can only have grown since, and
 	// is unchanged if the partition is offline.
 	Stale bool
+
+	uncommitted     bool
+	positionUnknown bool  // the share coordinator has not responded
+	completed       int32 // see diagnosis.Partition
+	commitTime      kafkaproto.Timestamp
+	log             diagnosis.Log
+	arrival         arrival
+}
+
+// arrival bounds the age of unread records, whose timestamps may be old event times.
+type arrival struct {
+	after kafkaproto.Timestamp // all unread records have arrived after this time
+	// The log ended at the offset end at the time at, which is 0 if that is not known.
+	end kafkaproto.Offset
+	at  kafkaproto.Timestamp
+}
+
+// boundAge raises Since to the last time at which the log had only records that the group has consumed by now.
+func (p *Partition) boundAge(now time.Time) {
+	if !p.Known() {
+		return
+	}
+	a, at := &p.arrival, kafkaproto.Timestamp(now.UnixMilli())
+	switch {
+	case p.Records == 0:
+		*a = arrival{after: at, end: p.End, at: at}
+	case a.at == 0 || p.Committed >= a.end:
+		*a = arrival{after: a.at, end: p.End, at: at}
+	}
+	if p.Records > 0 && p.Since >= 0 {
+		p.Since = max(p.Since, a.after)
+	}
 }
 
 // Known reports whether the leader returned the partition's end offset.
@@ -82,8 +128,19 @@ func (g *Group) topic(name string) *Topic {
 	if g == nil {
 		return nil
 	}
-	if i, ok := slices.BinarySearchFunc(g.Topics, name, func(t Topic, name string) int { return cmp.Compare(t.Name, name) }); ok {
-		return &g.Topics[i]
+	return findTopic(g.Topics, name)
+}
+
+func (g *Group) otherTopic(name string) *Topic {
+	if g == nil {
+		return nil
+	}
+	return findTopic(g.others, name)
+}
+
+func findTopic(topics []Topic, name string) *Topic {
+	if i, ok := slices.BinarySearchFunc(topics, name, func(t Topic, name string) int { return cmp.Compare(t.Name, name) }); ok {
+		return &topics[i]
 	}
 	return nil
 }

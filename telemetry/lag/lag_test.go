@@ -42,7 +42,10 @@ func (l *leader) send(_ context.Context, node int32, r kmsg.Request) (kmsg.Respo
 			if p.Partition == l.failed {
 				a.ErrorCode = kafkaproto.ErrNotLeaderOrFollower.Num
 			}
-			p.UnknownTags.Each(func(_ uint32, field []byte) {
+			p.UnknownTags.Each(func(tag uint32, field []byte) {
+				if tag != kafkaproto.TagUnreadFrom {
+					return
+				}
 				requested := kafkaproto.Int64s(field)
 				l.requested += fmt.Sprintf("%d:%s/%d%v ", node, t.Topic, p.Partition, requested)
 				var result []byte

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -17,51 +18,85 @@ type query struct {
 	topic  *controller.Topic
 	of     *Partition // receives the result
 	before *Partition // the result of the last sample, if the group has committed nothing since; else nil
+	client int64      // the key of the member's client if the partition has no committed offset, else 0
+	reuse  bool       // before is still valid if the end offset is unchanged
 }
 
 // queries holds all lookups of a sample, by partition leader.
-type queries struct{ byLeader map[int32][]query }
+type queries struct {
+	byLeader map[int32][]query
+	refresh  bool // see refreshInterval
+}
 
-func (q *queries) add(image *controller.Image, g, before *Group) {
+func (q *queries) add(image *controller.Image, g *observed) {
 	for i := range g.Topics {
-		t := &g.Topics[i]
-		topic, _ := image.Topic(t.Name)
-		known := before.topic(t.Name)
-		for j := range t.Partitions {
-			p := &t.Partitions[j]
-			of := query{topic: topic, of: p, before: known.partition(p.ID)}
-			if of.before != nil && (of.before.Committed != p.Committed || !of.before.Known() && !of.before.Stale) {
-				of.before = nil
-			}
-			if of.before != nil { // stays if the leader does not respond, so that an outage does not resolve an alert
-				p.Records = of.before.Records
-				p.Since = of.before.Since
-				p.Stale = true
-			}
-			leader := topic.Partitions[p.ID].Leader
-			q.byLeader[leader] = append(q.byLeader[leader], of)
-		}
+		q.addTopic(image, g, &g.Topics[i], g.before.topic(g.Topics[i].Name))
+	}
+	for i := range g.others {
+		q.addTopic(image, g, &g.others[i], g.before.otherTopic(g.others[i].Name))
 	}
 }
 
-// knownEnd returns the end offset from the previous result, or -1 if there is none.
+// addTopic adds the partitions of t. known is the same topic in the last sample, or nil.
+func (q *queries) addTopic(image *controller.Image, g *observed, t, known *Topic) {
+	topic, _ := image.Topic(t.Name)
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
+		if p.positionUnknown {
+			continue
+		}
+		of := query{topic: topic, of: p}
+		if p.uncommitted {
+			p.Committed = kafkaproto.Offset(g.history.Start(t.Name, int32(p.ID)))
+			if reader := g.readers[topicPartition{t.Name, p.ID}]; reader != nil && g.Type != shareType {
+				of.client = reader.Key()
+			}
+		}
+		before := known.partition(p.ID)
+		if before != nil && before.Committed <= p.Committed {
+			p.arrival = before.arrival
+		}
+		if before != nil && before.Committed == p.Committed && (before.Known() || before.Stale) {
+			of.before = before
+			of.reuse = !q.refresh || before.Records == 0
+			// These stay if the leader does not respond, so that an outage does not resolve an alert.
+			p.Records = before.Records
+			p.Since = before.Since
+			p.Stale = true
+		}
+		leader := topic.Partitions[p.ID].Leader
+		q.byLeader[leader] = append(q.byLeader[leader], of)
+	}
+}
+
+// knownEnd returns the end offset from the previous result, or -1 if that cannot be reused.
 func (q *query) knownEnd() kafkaproto.Offset {
-	if q.before == nil {
+	if !q.reuse {
 		return kafkaproto.NoOffset
 	}
 	return q.before.End
 }
 
-// setResult stores the end offset and the lag up to it.
-func (q *query) setResult(end kafkaproto.Offset, u partition.Unread) {
-	if u.Records > 0 && u.Since == kafkaproto.NoTimestamp && q.before != nil {
+// setResult stores the end offset and the lag up to it. log is not known if the leader runs an earlier release.
+func (q *query) setResult(end kafkaproto.Offset, u partition.Unread, log diagnosis.Log) {
+	if u.Records > 0 && u.Since == kafkaproto.NoTimestamp && q.before != nil && (!log.Known || log.Next < int64(end)) {
 		u.Since = q.before.Since // the first unread record is the same, but has become unreadable
 	}
-	*q.of = Partition{ID: q.of.ID, Committed: q.of.Committed, End: end, Records: u.Records, Since: u.Since}
+	if !log.Known && u.Records == 0 {
+		log = diagnosis.Log{Start: int64(min(q.of.Committed, end)), Next: int64(end), Stable: int64(end), Known: true}
+	}
+	p := q.of
+	p.End = end
+	p.Records = u.Records
+	p.Since = u.Since
+	p.Stale = false
+	p.log = log
 }
 
 // reusePrevious copies the previous result, because the end offset is unchanged.
-func (q *query) reusePrevious() { *q.of = *q.before }
+func (q *query) reusePrevious() {
+	q.setResult(q.before.End, partition.Unread{Records: q.before.Records, Since: q.before.Since}, q.before.log)
+}
 
 // queryLocal reads the partitions that this node leads.
 func (s *Sampler) queryLocal(all []query) {
@@ -77,11 +112,11 @@ func (s *Sampler) queryLocal(all []query) {
 		}
 		if end.Offset == q.knownEnd() {
 			q.reusePrevious()
-			continue
+		} else {
+			u, log := p.FindBacklog(q.of.Committed, end.Offset)
+			q.setResult(end.Offset, u, log)
 		}
-		// A consumer that is stuck at an unreadable record must still show its lag, and its fetches report the error.
-		u, _ := p.FindUnread(q.of.Committed, end.Offset)
-		q.setResult(end.Offset, u)
+		q.of.log.FromStart = p.StartsAtEarliest(q.client)
 	}
 }
 
@@ -120,11 +155,13 @@ func listRequest(all []query) *kmsg.ListOffsetsRequest {
 		}
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(all[0].of.ID), partition.LatestTimestamp, int32(kafkaproto.NoLeaderEpoch)
-		field := make([]byte, 0, 16*n)
+		field, clients := make([]byte, 0, 16*n), make([]byte, 0, 8*n)
 		for i := range all[:n] {
 			field = kafkaproto.AppendInt64s(field, int64(all[i].of.Committed), int64(all[i].knownEnd()))
+			clients = kafkaproto.AppendInt64s(clients, all[i].client)
 		}
 		p.UnknownTags.Set(kafkaproto.TagUnreadFrom, field)
+		p.UnknownTags.Set(kafkaproto.TagBacklog, clients)
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 		all = all[n:]
@@ -153,23 +190,31 @@ func applyResponse(topic string, p *kmsg.ListOffsetsResponseTopicPartition, all 
 	if p.ErrorCode != 0 {
 		return all[n:]
 	}
-	var unread []int64
+	var unread, logs []int64
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == kafkaproto.TagUnread {
+		switch tag {
+		case kafkaproto.TagUnread:
 			unread = kafkaproto.Int64s(value)
+		case kafkaproto.TagBacklog:
+			logs = kafkaproto.Int64s(value)
 		}
 	})
 	for i := range all[:n] {
 		q, end := &all[i], kafkaproto.Offset(p.Offset)
+		var log diagnosis.Log
+		if len(logs) == n*diagnosis.LogInts {
+			log = diagnosis.LogOf(logs[i*diagnosis.LogInts:])
+		}
 		switch {
 		case len(unread) != 2*n: // a node of an earlier release
 			q.before = nil // it has no timestamps, so an earlier one would never be corrected
-			q.setResult(end, partition.Unread{Records: max(int64(end-q.of.Committed), 0), Since: kafkaproto.NoTimestamp})
+			q.setResult(end, partition.Unread{Records: max(int64(end-q.of.Committed), 0), Since: kafkaproto.NoTimestamp}, log)
 		case unread[2*i] >= 0:
-			q.setResult(end, partition.Unread{Records: unread[2*i], Since: kafkaproto.Timestamp(unread[2*i+1])})
+			q.setResult(end, partition.Unread{Records: unread[2*i], Since: kafkaproto.Timestamp(unread[2*i+1])}, log)
 		case q.before != nil:
 			q.reusePrevious()
 		}
+		q.of.log.FromStart = log.FromStart
 	}
 	return all[n:]
 }

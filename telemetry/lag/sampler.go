@@ -12,15 +12,21 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/shares"
 )
 
 // timeout limits how long a sample waits for coordinators, and then for other nodes.
 const timeout = 2 * time.Second
 
-// Options are the parts of a Sampler. All but Coordinator are required.
+// refreshInterval is how long the result for a partition with unread records is reused while neither its offset nor its end changes.
+// Retention and compaction change neither.
+const refreshInterval = 30 * time.Second
+
+// Options are the parts of a Sampler. All but Coordinator, Shares and MemoryBytes are required.
 type Options struct {
 	Clock  env.Clock
 	NodeID int32
@@ -34,17 +40,28 @@ type Options struct {
 	Partition func(kafkaproto.TopicPartition) (*partition.Partition, error)
 	// Ask sends a request to another node.
 	Ask func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
+	// Shares sends a request to a share coordinator (persister.Persister.Ask).
+	Shares func(key shares.Key, input any, done func(result any, err error))
+	// MemoryBytes limits the memory for diagnoses, unless it is 0.
+	MemoryBytes int64
 }
 
 // Sampler takes samples.
 type Sampler struct {
-	o    Options
-	last atomic.Pointer[Sample]
+	o        Options
+	last     atomic.Pointer[Sample]
+	requests chan chan struct{} // from Fresh to Run, which closes each
+	memos    memoStore
+
+	// Only the goroutine that takes samples uses the remaining fields.
+	histories   map[string]*diagnosis.History
+	sentMemos   map[string]bool // groups whose last memo was not empty
+	refreshedAt time.Time
 }
 
 // New makes a Sampler with an empty sample.
 func New(o Options) *Sampler {
-	s := &Sampler{o: o}
+	s := &Sampler{o: o, requests: make(chan chan struct{}), memos: memoStore{byGroup: map[string]receivedMemo{}}}
 	s.last.Store(&Sample{})
 	return s
 }
@@ -52,31 +69,62 @@ func New(o Options) *Sampler {
 // Last returns the newest sample.
 func (s *Sampler) Last() *Sample { return s.last.Load() }
 
-// Take takes a sample. Without Options.Coordinator, the last one stays while a coordinator is loading or does not respond in time.
+// Take takes a sample. Without Options.Coordinator, the last one stays while a coordinator is loading or does not respond in time. Calls
+// must not overlap.
 func (s *Sampler) Take(ctx context.Context) {
 	results, ok := s.queryCoordinators(ctx)
+	var retained []groups.GroupOverview
 	if !ok {
 		if s.o.Coordinator == nil {
 			return
 		}
-		results = s.queryEachCoordinator(ctx)
+		results, retained = s.queryEachCoordinator(ctx)
 	}
-	next, before := &Sample{At: s.o.Clock.Now()}, s.Last()
-	image := s.o.Image()
-	q := queries{byLeader: map[int32][]query{}}
+	now, image := s.o.Clock.Now(), s.o.Image()
+	next := &Sample{At: now, Incomplete: !ok}
+	all := next.addGroups(image, s.Last(), results, retained)
+	s.memos.expire(now)
+	next.Skipped = s.observe(image, all, now)
+	q := queries{byLeader: map[int32][]query{}, refresh: now.Sub(s.refreshedAt) >= refreshInterval}
+	if q.refresh {
+		s.refreshedAt = now
+	}
+	s.queryShares(ctx, image, all, q.refresh)
+	for i := range all {
+		q.add(image, &all[i])
+	}
+	s.queryLeaders(ctx, &q)
+	for i := range all {
+		for _, t := range all[i].Topics {
+			for j := range t.Partitions {
+				t.Partitions[j].boundAge(now)
+			}
+		}
+		all[i].diagnose(image, now)
+	}
+	s.last.Store(next)
+}
+
+// addGroups adds the groups of the coordinators' results, and those that are retained from the last sample.
+func (s *Sample) addGroups(image *controller.Image, before *Sample, results []any, retained []groups.GroupOverview) []observed {
+	overviews := map[string]*groups.GroupOverview{}
 	for _, result := range results {
 		overview, _ := result.([]groups.GroupOverview)
 		for i := range overview {
-			next.Groups = append(next.Groups, groupOf(image, &overview[i]))
+			overviews[overview[i].Group] = &overview[i]
+			s.Groups = append(s.Groups, groupOf(image, &overview[i]))
 		}
 	}
-	slices.SortFunc(next.Groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
-	for i := range next.Groups {
-		g := &next.Groups[i]
-		q.add(image, g, before.Group(g.Name))
+	for i := range retained {
+		s.Groups = append(s.Groups, groupOf(image, &retained[i]))
 	}
-	s.queryLeaders(ctx, &q)
-	s.last.Store(next)
+	slices.SortFunc(s.Groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
+	all := make([]observed, len(s.Groups))
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		all[i] = observed{Group: g, before: before.Group(g.Name), overview: overviews[g.Name]}
+	}
+	return all
 }
 
 // queryCoordinators returns the overviews from this node's group coordinators, or false if one fails or times out.
@@ -110,7 +158,9 @@ func groupOf(image *controller.Image, from *groups.GroupOverview) Group {
 		topic := Topic{Name: t.Topic, Partitions: make([]Partition, 0, len(t.Partitions))}
 		for _, p := range t.Partitions {
 			if int(p.Partition) < len(existing.Partitions) {
-				topic.Partitions = append(topic.Partitions, Partition{ID: p.Partition, Committed: p.Offset, End: kafkaproto.NoOffset, Since: kafkaproto.NoTimestamp})
+				topic.Partitions = append(topic.Partitions, Partition{
+					ID: p.Partition, Committed: p.Offset, End: kafkaproto.NoOffset, Since: kafkaproto.NoTimestamp, commitTime: p.CommitTime,
+				})
 			}
 		}
 		topic.Uncommitted = len(existing.Partitions) - len(topic.Partitions)

@@ -3,7 +3,6 @@ package monitor
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -26,10 +25,6 @@ import (
 	"github.com/streambus/streambus/telemetry"
 	"github.com/streambus/streambus/telemetry/lag"
 )
-
-// lagTimeout bounds the wait for partition leaders. Two such waits fit into statusTimeout, so a frozen leader does not make this node look
-// unreachable too.
-const lagTimeout = time.Second
 
 // Sources are the parts of a running node that its status describes.
 type Sources struct {
@@ -426,38 +421,6 @@ func (s *Sources) addTiering(status *health.NodeStatus) {
 	}
 	status.Tiering = total
 	status.ObjectStores.Faults = s.storeFaults()
-}
-
-func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {
-	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
-	defer cancel()
-	previous := s.Lag.Last()
-	s.Lag.Take(ctx)
-	sample := s.Lag.Last()
-	if sample == previous {
-		status.Unchecked = append(status.Unchecked, "group lag: a group coordinator is loading or does not respond")
-		return
-	}
-	unknown := 0
-	for _, g := range sample.Groups {
-		group := health.GroupLag{Name: g.Name, Members: g.Members}
-		for _, t := range g.Topics {
-			records, age, _, _ := t.Sum(sample.At)
-			group.Records += records
-			group.Age = max(group.Age, age)
-			for _, p := range t.Partitions {
-				if !p.Known() {
-					unknown++
-				}
-			}
-		}
-		if group.Records > 0 {
-			status.Groups = append(status.Groups, group)
-		}
-	}
-	if unknown > 0 {
-		status.Unchecked = append(status.Unchecked, fmt.Sprintf("group lag: no end offset for %d partitions", unknown))
-	}
 }
 
 // schemaRegistryIssue describes a misconfiguration of the schema registry, or returns "". It does not name the

@@ -35,7 +35,7 @@ type ListGroupsRequest struct {
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// nextPageToken of the previous page, with the same filter and order.
 	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Also return members, lag and uncountedPartitions. orderBy accepts the first two, and then implies this.
+	// Also return members, lag, uncountedPartitions and diagnosis. orderBy accepts the first two, and then implies this.
 	Details       bool `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -193,7 +193,8 @@ type Group struct {
 	// Unread records. Not set if unknown.
 	Lag *int64 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	// Partitions that lag leaves out, because they have no committed offset or no leader.
-	UncountedPartitions *int32 `protobuf:"varint,8,opt,name=uncounted_partitions,json=uncountedPartitions,proto3,oneof" json:"uncounted_partitions,omitempty"`
+	UncountedPartitions *int32          `protobuf:"varint,8,opt,name=uncounted_partitions,json=uncountedPartitions,proto3,oneof" json:"uncounted_partitions,omitempty"`
+	Diagnosis           *GroupDiagnosis `protobuf:"bytes,9,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -284,6 +285,200 @@ func (x *Group) GetUncountedPartitions() int32 {
 	return 0
 }
 
+func (x *Group) GetDiagnosis() *GroupDiagnosis {
+	if x != nil {
+		return x.Diagnosis
+	}
+	return nil
+}
+
+// GroupDiagnosis says whether and why a group is behind.
+type GroupDiagnosis struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// current, catching_up, behind, falling_behind, stuck, rebalancing, no_members, unused_offsets or unknown.
+	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// The group needs action.
+	Warning bool `protobuf:"varint,2,opt,name=warning,proto3" json:"warning,omitempty"`
+	// The evidence, for people. Its wording may change.
+	Summary *string `protobuf:"bytes,3,opt,name=summary,proto3,oneof" json:"summary,omitempty"`
+	// For catching_up: the estimated time until the group is current.
+	CatchUpSeconds *int64 `protobuf:"varint,4,opt,name=catch_up_seconds,json=catchUpSeconds,proto3,oneof" json:"catch_up_seconds,omitempty"`
+	// Retention is about to remove unread records.
+	RetentionNear *bool `protobuf:"varint,5,opt,name=retention_near,json=retentionNear,proto3,oneof" json:"retention_near,omitempty"`
+	// Up to 10 partitions that make no progress, or else the one that is furthest behind.
+	Partitions []*UnreadPosition `protobuf:"bytes,6,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// Up to 10 topics that have committed offsets, but no subscriber.
+	UnusedTopics  []string `protobuf:"bytes,7,rep,name=unused_topics,json=unusedTopics,proto3" json:"unused_topics,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupDiagnosis) Reset() {
+	*x = GroupDiagnosis{}
+	mi := &file_streambus_v1_groups_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupDiagnosis) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupDiagnosis) ProtoMessage() {}
+
+func (x *GroupDiagnosis) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_groups_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupDiagnosis.ProtoReflect.Descriptor instead.
+func (*GroupDiagnosis) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GroupDiagnosis) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *GroupDiagnosis) GetWarning() bool {
+	if x != nil {
+		return x.Warning
+	}
+	return false
+}
+
+func (x *GroupDiagnosis) GetSummary() string {
+	if x != nil && x.Summary != nil {
+		return *x.Summary
+	}
+	return ""
+}
+
+func (x *GroupDiagnosis) GetCatchUpSeconds() int64 {
+	if x != nil && x.CatchUpSeconds != nil {
+		return *x.CatchUpSeconds
+	}
+	return 0
+}
+
+func (x *GroupDiagnosis) GetRetentionNear() bool {
+	if x != nil && x.RetentionNear != nil {
+		return *x.RetentionNear
+	}
+	return false
+}
+
+func (x *GroupDiagnosis) GetPartitions() []*UnreadPosition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *GroupDiagnosis) GetUnusedTopics() []string {
+	if x != nil {
+		return x.UnusedTopics
+	}
+	return nil
+}
+
+// UnreadPosition is the first unread record of a partition, and the member that should read it.
+type UnreadPosition struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset    int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	// Unread records from there on.
+	Records  int64   `protobuf:"varint,4,opt,name=records,proto3" json:"records,omitempty"`
+	ClientId *string `protobuf:"bytes,5,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
+	// Not set: the partition has no member.
+	Host          *string `protobuf:"bytes,6,opt,name=host,proto3,oneof" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnreadPosition) Reset() {
+	*x = UnreadPosition{}
+	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnreadPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnreadPosition) ProtoMessage() {}
+
+func (x *UnreadPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnreadPosition.ProtoReflect.Descriptor instead.
+func (*UnreadPosition) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UnreadPosition) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *UnreadPosition) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetRecords() int64 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetClientId() string {
+	if x != nil && x.ClientId != nil {
+		return *x.ClientId
+	}
+	return ""
+}
+
+func (x *UnreadPosition) GetHost() string {
+	if x != nil && x.Host != nil {
+		return *x.Host
+	}
+	return ""
+}
+
 type DescribeGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 1,000.
@@ -298,7 +493,7 @@ type DescribeGroupsRequest struct {
 
 func (x *DescribeGroupsRequest) Reset() {
 	*x = DescribeGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[3]
+	mi := &file_streambus_v1_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -310,7 +505,7 @@ func (x *DescribeGroupsRequest) String() string {
 func (*DescribeGroupsRequest) ProtoMessage() {}
 
 func (x *DescribeGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[3]
+	mi := &file_streambus_v1_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -323,7 +518,7 @@ func (x *DescribeGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{3}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DescribeGroupsRequest) GetGroups() []string {
@@ -357,7 +552,7 @@ type DescribeGroupsResponse struct {
 
 func (x *DescribeGroupsResponse) Reset() {
 	*x = DescribeGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	mi := &file_streambus_v1_groups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +564,7 @@ func (x *DescribeGroupsResponse) String() string {
 func (*DescribeGroupsResponse) ProtoMessage() {}
 
 func (x *DescribeGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	mi := &file_streambus_v1_groups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +577,7 @@ func (x *DescribeGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeGroupsResponse) GetGroups() []*GroupDescription {
@@ -417,13 +612,15 @@ type GroupDescription struct {
 	TotalLag *int64 `protobuf:"varint,11,opt,name=total_lag,json=totalLag,proto3,oneof" json:"total_lag,omitempty"`
 	// Partitions that totalLag leaves out, because they have no committed offset or no leader. Not set if there are none.
 	UncountedPartitions *int32 `protobuf:"varint,12,opt,name=uncounted_partitions,json=uncountedPartitions,proto3,oneof" json:"uncounted_partitions,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Set in the view offsets.
+	Diagnosis     *GroupDiagnosis `protobuf:"bytes,13,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupDescription) Reset() {
 	*x = GroupDescription{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[5]
+	mi := &file_streambus_v1_groups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -435,7 +632,7 @@ func (x *GroupDescription) String() string {
 func (*GroupDescription) ProtoMessage() {}
 
 func (x *GroupDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[5]
+	mi := &file_streambus_v1_groups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -448,7 +645,7 @@ func (x *GroupDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDescription.ProtoReflect.Descriptor instead.
 func (*GroupDescription) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{5}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GroupDescription) GetGroup() string {
@@ -535,6 +732,13 @@ func (x *GroupDescription) GetUncountedPartitions() int32 {
 	return 0
 }
 
+func (x *GroupDescription) GetDiagnosis() *GroupDiagnosis {
+	if x != nil {
+		return x.Diagnosis
+	}
+	return nil
+}
+
 type GroupCoordinator struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            int32                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -546,7 +750,7 @@ type GroupCoordinator struct {
 
 func (x *GroupCoordinator) Reset() {
 	*x = GroupCoordinator{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[6]
+	mi := &file_streambus_v1_groups_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +762,7 @@ func (x *GroupCoordinator) String() string {
 func (*GroupCoordinator) ProtoMessage() {}
 
 func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[6]
+	mi := &file_streambus_v1_groups_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +775,7 @@ func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCoordinator.ProtoReflect.Descriptor instead.
 func (*GroupCoordinator) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GroupCoordinator) GetId() int32 {
@@ -613,7 +817,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[7]
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +829,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[7]
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +842,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupMember) GetMemberId() string {
@@ -702,7 +906,7 @@ type GroupTasks struct {
 
 func (x *GroupTasks) Reset() {
 	*x = GroupTasks{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[8]
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +918,7 @@ func (x *GroupTasks) String() string {
 func (*GroupTasks) ProtoMessage() {}
 
 func (x *GroupTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[8]
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +931,7 @@ func (x *GroupTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupTasks.ProtoReflect.Descriptor instead.
 func (*GroupTasks) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GroupTasks) GetActive() []string {
@@ -754,7 +958,7 @@ type PartitionList struct {
 
 func (x *PartitionList) Reset() {
 	*x = PartitionList{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +970,7 @@ func (x *PartitionList) String() string {
 func (*PartitionList) ProtoMessage() {}
 
 func (x *PartitionList) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +983,7 @@ func (x *PartitionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionList.ProtoReflect.Descriptor instead.
 func (*PartitionList) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PartitionList) GetPartitions() []int32 {
@@ -811,7 +1015,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +1027,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +1040,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -934,7 +1138,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1150,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1163,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -1016,7 +1220,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1028,7 +1232,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1041,7 +1245,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResetOffsetsResponse) GetExecuted() bool {
@@ -1081,7 +1285,7 @@ type ResetOffset struct {
 
 func (x *ResetOffset) Reset() {
 	*x = ResetOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1297,7 @@ func (x *ResetOffset) String() string {
 func (*ResetOffset) ProtoMessage() {}
 
 func (x *ResetOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1310,7 @@ func (x *ResetOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffset.ProtoReflect.Descriptor instead.
 func (*ResetOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResetOffset) GetGroup() string {
@@ -1162,7 +1366,7 @@ type DeleteOffsetsRequest struct {
 
 func (x *DeleteOffsetsRequest) Reset() {
 	*x = DeleteOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1378,7 @@ func (x *DeleteOffsetsRequest) String() string {
 func (*DeleteOffsetsRequest) ProtoMessage() {}
 
 func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1391,7 @@ func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteOffsetsRequest) GetGroup() string {
@@ -1215,7 +1419,7 @@ type DeleteOffsetsResponse struct {
 
 func (x *DeleteOffsetsResponse) Reset() {
 	*x = DeleteOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1431,7 @@ func (x *DeleteOffsetsResponse) String() string {
 func (*DeleteOffsetsResponse) ProtoMessage() {}
 
 func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1444,7 @@ func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteOffsetsResponse) GetGroup() string {
@@ -1276,7 +1480,7 @@ type DeletedOffset struct {
 
 func (x *DeletedOffset) Reset() {
 	*x = DeletedOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1492,7 @@ func (x *DeletedOffset) String() string {
 func (*DeletedOffset) ProtoMessage() {}
 
 func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1505,7 @@ func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedOffset.ProtoReflect.Descriptor instead.
 func (*DeletedOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeletedOffset) GetTopic() string {
@@ -1337,7 +1541,7 @@ type DeleteGroupsRequest struct {
 
 func (x *DeleteGroupsRequest) Reset() {
 	*x = DeleteGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1553,7 @@ func (x *DeleteGroupsRequest) String() string {
 func (*DeleteGroupsRequest) ProtoMessage() {}
 
 func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1566,7 @@ func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteGroupsRequest) GetGroups() []string {
@@ -1399,7 +1603,7 @@ type DeleteGroupsResponse struct {
 
 func (x *DeleteGroupsResponse) Reset() {
 	*x = DeleteGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1615,7 @@ func (x *DeleteGroupsResponse) String() string {
 func (*DeleteGroupsResponse) ProtoMessage() {}
 
 func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1628,7 @@ func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteGroupsResponse) GetDeleted() []string {
@@ -1472,7 +1676,7 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12+\n" +
 	"\x06groups\x18\x01 \x03(\v2\x13.streambus.v1.GroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12+\n" +
-	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xa9\x02\n" +
+	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xe5\x02\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12#\n" +
@@ -1481,18 +1685,43 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\vcoordinator\x18\x05 \x01(\x05R\vcoordinator\x12\x1d\n" +
 	"\amembers\x18\x06 \x01(\x05H\x00R\amembers\x88\x01\x01\x12\x15\n" +
 	"\x03lag\x18\a \x01(\x03H\x01R\x03lag\x88\x01\x01\x126\n" +
-	"\x14uncounted_partitions\x18\b \x01(\x05H\x02R\x13uncountedPartitions\x88\x01\x01B\n" +
+	"\x14uncounted_partitions\x18\b \x01(\x05H\x02R\x13uncountedPartitions\x88\x01\x01\x12:\n" +
+	"\tdiagnosis\x18\t \x01(\v2\x1c.streambus.v1.GroupDiagnosisR\tdiagnosisB\n" +
 	"\n" +
 	"\b_membersB\x06\n" +
 	"\x04_lagB\x17\n" +
-	"\x15_uncounted_partitions\"Y\n" +
+	"\x15_uncounted_partitions\"\xd1\x02\n" +
+	"\x0eGroupDiagnosis\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
+	"\awarning\x18\x02 \x01(\bR\awarning\x12\x1d\n" +
+	"\asummary\x18\x03 \x01(\tH\x00R\asummary\x88\x01\x01\x12-\n" +
+	"\x10catch_up_seconds\x18\x04 \x01(\x03H\x01R\x0ecatchUpSeconds\x88\x01\x01\x12*\n" +
+	"\x0eretention_near\x18\x05 \x01(\bH\x02R\rretentionNear\x88\x01\x01\x12<\n" +
+	"\n" +
+	"partitions\x18\x06 \x03(\v2\x1c.streambus.v1.UnreadPositionR\n" +
+	"partitions\x12#\n" +
+	"\runused_topics\x18\a \x03(\tR\funusedTopicsB\n" +
+	"\n" +
+	"\b_summaryB\x13\n" +
+	"\x11_catch_up_secondsB\x11\n" +
+	"\x0f_retention_near\"\xc8\x01\n" +
+	"\x0eUnreadPosition\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x18\n" +
+	"\arecords\x18\x04 \x01(\x03R\arecords\x12 \n" +
+	"\tclient_id\x18\x05 \x01(\tH\x00R\bclientId\x88\x01\x01\x12\x17\n" +
+	"\x04host\x18\x06 \x01(\tH\x01R\x04host\x88\x01\x01B\f\n" +
+	"\n" +
+	"_client_idB\a\n" +
+	"\x05_host\"Y\n" +
 	"\x15DescribeGroupsRequest\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\tR\x04view\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\"}\n" +
 	"\x16DescribeGroupsResponse\x126\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1e.streambus.v1.GroupDescriptionR\x06groups\x12+\n" +
-	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xa3\x04\n" +
+	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xdf\x04\n" +
 	"\x10GroupDescription\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -1508,7 +1737,8 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	" \x03(\v2\x1c.streambus.v1.GroupPartitionR\n" +
 	"partitions\x12 \n" +
 	"\ttotal_lag\x18\v \x01(\x03H\x02R\btotalLag\x88\x01\x01\x126\n" +
-	"\x14uncounted_partitions\x18\f \x01(\x05H\x03R\x13uncountedPartitions\x88\x01\x01B\v\n" +
+	"\x14uncounted_partitions\x18\f \x01(\x05H\x03R\x13uncountedPartitions\x88\x01\x01\x12:\n" +
+	"\tdiagnosis\x18\r \x01(\v2\x1c.streambus.v1.GroupDiagnosisR\tdiagnosisB\v\n" +
 	"\t_assignorB\b\n" +
 	"\x06_epochB\f\n" +
 	"\n" +
@@ -1631,65 +1861,70 @@ func file_streambus_v1_groups_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_groups_proto_rawDescData
 }
 
-var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_streambus_v1_groups_proto_goTypes = []any{
 	(*ListGroupsRequest)(nil),      // 0: streambus.v1.ListGroupsRequest
 	(*ListGroupsResponse)(nil),     // 1: streambus.v1.ListGroupsResponse
 	(*Group)(nil),                  // 2: streambus.v1.Group
-	(*DescribeGroupsRequest)(nil),  // 3: streambus.v1.DescribeGroupsRequest
-	(*DescribeGroupsResponse)(nil), // 4: streambus.v1.DescribeGroupsResponse
-	(*GroupDescription)(nil),       // 5: streambus.v1.GroupDescription
-	(*GroupCoordinator)(nil),       // 6: streambus.v1.GroupCoordinator
-	(*GroupMember)(nil),            // 7: streambus.v1.GroupMember
-	(*GroupTasks)(nil),             // 8: streambus.v1.GroupTasks
-	(*PartitionList)(nil),          // 9: streambus.v1.PartitionList
-	(*GroupPartition)(nil),         // 10: streambus.v1.GroupPartition
-	(*ResetOffsetsRequest)(nil),    // 11: streambus.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),   // 12: streambus.v1.ResetOffsetsResponse
-	(*ResetOffset)(nil),            // 13: streambus.v1.ResetOffset
-	(*DeleteOffsetsRequest)(nil),   // 14: streambus.v1.DeleteOffsetsRequest
-	(*DeleteOffsetsResponse)(nil),  // 15: streambus.v1.DeleteOffsetsResponse
-	(*DeletedOffset)(nil),          // 16: streambus.v1.DeletedOffset
-	(*DeleteGroupsRequest)(nil),    // 17: streambus.v1.DeleteGroupsRequest
-	(*DeleteGroupsResponse)(nil),   // 18: streambus.v1.DeleteGroupsResponse
-	nil,                            // 19: streambus.v1.GroupMember.AssignmentEntry
-	(*Error)(nil),                  // 20: streambus.v1.Error
-	(*WaitingRecords)(nil),         // 21: streambus.v1.WaitingRecords
-	(*CommitOffset)(nil),           // 22: streambus.v1.CommitOffset
+	(*GroupDiagnosis)(nil),         // 3: streambus.v1.GroupDiagnosis
+	(*UnreadPosition)(nil),         // 4: streambus.v1.UnreadPosition
+	(*DescribeGroupsRequest)(nil),  // 5: streambus.v1.DescribeGroupsRequest
+	(*DescribeGroupsResponse)(nil), // 6: streambus.v1.DescribeGroupsResponse
+	(*GroupDescription)(nil),       // 7: streambus.v1.GroupDescription
+	(*GroupCoordinator)(nil),       // 8: streambus.v1.GroupCoordinator
+	(*GroupMember)(nil),            // 9: streambus.v1.GroupMember
+	(*GroupTasks)(nil),             // 10: streambus.v1.GroupTasks
+	(*PartitionList)(nil),          // 11: streambus.v1.PartitionList
+	(*GroupPartition)(nil),         // 12: streambus.v1.GroupPartition
+	(*ResetOffsetsRequest)(nil),    // 13: streambus.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),   // 14: streambus.v1.ResetOffsetsResponse
+	(*ResetOffset)(nil),            // 15: streambus.v1.ResetOffset
+	(*DeleteOffsetsRequest)(nil),   // 16: streambus.v1.DeleteOffsetsRequest
+	(*DeleteOffsetsResponse)(nil),  // 17: streambus.v1.DeleteOffsetsResponse
+	(*DeletedOffset)(nil),          // 18: streambus.v1.DeletedOffset
+	(*DeleteGroupsRequest)(nil),    // 19: streambus.v1.DeleteGroupsRequest
+	(*DeleteGroupsResponse)(nil),   // 20: streambus.v1.DeleteGroupsResponse
+	nil,                            // 21: streambus.v1.GroupMember.AssignmentEntry
+	(*Error)(nil),                  // 22: streambus.v1.Error
+	(*WaitingRecords)(nil),         // 23: streambus.v1.WaitingRecords
+	(*CommitOffset)(nil),           // 24: streambus.v1.CommitOffset
 }
 var file_streambus_v1_groups_proto_depIdxs = []int32{
 	2,  // 0: streambus.v1.ListGroupsResponse.groups:type_name -> streambus.v1.Group
-	20, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
-	5,  // 2: streambus.v1.DescribeGroupsResponse.groups:type_name -> streambus.v1.GroupDescription
-	20, // 3: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
-	6,  // 4: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
-	7,  // 5: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
-	10, // 6: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
-	19, // 7: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
-	8,  // 8: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
-	21, // 9: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
-	22, // 10: streambus.v1.ResetOffsetsRequest.offsets:type_name -> streambus.v1.CommitOffset
-	13, // 11: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
-	20, // 12: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
-	16, // 13: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
-	20, // 14: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
-	20, // 15: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
-	9,  // 16: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
-	0,  // 17: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
-	3,  // 18: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
-	11, // 19: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
-	14, // 20: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
-	17, // 21: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
-	1,  // 22: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
-	4,  // 23: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
-	12, // 24: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
-	15, // 25: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
-	18, // 26: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
-	22, // [22:27] is the sub-list for method output_type
-	17, // [17:22] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	22, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
+	3,  // 2: streambus.v1.Group.diagnosis:type_name -> streambus.v1.GroupDiagnosis
+	4,  // 3: streambus.v1.GroupDiagnosis.partitions:type_name -> streambus.v1.UnreadPosition
+	7,  // 4: streambus.v1.DescribeGroupsResponse.groups:type_name -> streambus.v1.GroupDescription
+	22, // 5: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
+	8,  // 6: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
+	9,  // 7: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
+	12, // 8: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
+	3,  // 9: streambus.v1.GroupDescription.diagnosis:type_name -> streambus.v1.GroupDiagnosis
+	21, // 10: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
+	10, // 11: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
+	23, // 12: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
+	24, // 13: streambus.v1.ResetOffsetsRequest.offsets:type_name -> streambus.v1.CommitOffset
+	15, // 14: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
+	22, // 15: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
+	18, // 16: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
+	22, // 17: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
+	22, // 18: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
+	11, // 19: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
+	0,  // 20: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
+	5,  // 21: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
+	13, // 22: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
+	16, // 23: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
+	19, // 24: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
+	1,  // 25: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
+	6,  // 26: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
+	14, // 27: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
+	17, // 28: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
+	20, // 29: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
+	25, // [25:30] is the sub-list for method output_type
+	20, // [20:25] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_groups_proto_init() }
@@ -1701,18 +1936,20 @@ func file_streambus_v1_groups_proto_init() {
 	file_streambus_v1_records_proto_init()
 	file_streambus_v1_topics_proto_init()
 	file_streambus_v1_groups_proto_msgTypes[2].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[3].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[4].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[7].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[10].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[13].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[16].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[9].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[12].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_groups_proto_rawDesc), len(file_streambus_v1_groups_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -159,12 +159,12 @@ groups:
         annotations:
           summary: "Topic, configuration or ISR changes are failing to commit. Check the voters' network and disks"
       - alert: StreambusGroupBehind
-        expr: "max by (cluster, namespace, job, group, topic) (streambus_group_lag_seconds) > 600"
-        for: 10m
+        expr: "max by (cluster, namespace, job, group) (streambus_group_diagnosis{severity=\"warning\"}) > 0"
+        for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "Consumer lag exceeds ten minutes. The consumers are down, too slow or stuck on a record; see streambus group describe"
+          summary: "A group is stuck, falling behind or rebalancing repeatedly. streambus group describe names the member and the cause"
       - alert: StreambusDiskStalled
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"disk_stalled\"}) > 0"
         for: 1m

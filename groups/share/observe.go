@@ -1,0 +1,23 @@
+package share
+
+import (
+	"time"
+
+	"github.com/streambus/streambus/internal/diagnosis"
+)
+
+// Observe returns the input for the group's diagnosis. It has no departures, because the other members keep reading during a rebalance.
+func (g *Group) Observe(time.Time) diagnosis.Membership {
+	m := diagnosis.Membership{Epoch: g.epoch}
+	for _, mb := range g.Describe().Members {
+		member := diagnosis.NewMember(mb.MemberID, mb.ClientID, mb.ClientHost)
+		for _, t := range mb.Assigned {
+			member.Assign(t.Name, t.Partitions)
+		}
+		m.Members = append(m.Members, member)
+	}
+	for _, t := range g.Partitions() {
+		m.Shared = append(m.Shared, diagnosis.Assignment{Topic: t.Name, Partitions: t.Partitions})
+	}
+	return m
+}

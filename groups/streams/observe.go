@@ -1,0 +1,47 @@
+package streams
+
+import (
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/machine"
+)
+
+// Observe returns the input for the group's diagnosis.
+func (g *Group) Observe(now time.Time) diagnosis.Membership {
+	m := diagnosis.Membership{Epoch: g.epoch}
+	m.Restores = g.topology != nil && slices.ContainsFunc(g.topology.Subtopologies, func(s Subtopology) bool { return len(s.Changelogs) > 0 })
+	for _, mb := range g.order {
+		m.Members = append(m.Members, g.observeMember(mb))
+	}
+	g.churn.Report(now, &m)
+	return m
+}
+
+// observeMember lists the input partitions of the member's active tasks. Standby tasks read only changelogs, and commit nothing.
+func (g *Group) observeMember(mb *member) diagnosis.Member {
+	m := diagnosis.NewMember(mb.id, mb.clientID, mb.clientHost)
+	if g.topology == nil {
+		return m
+	}
+	partitions := map[string][]int32{}
+	for _, task := range slices.Concat(mb.assigned.Active, mb.revoking.Active) {
+		partitions[task.Subtopology] = append(partitions[task.Subtopology], task.Partition)
+	}
+	for i := range g.topology.Subtopologies {
+		s := &g.topology.Subtopologies[i]
+		if len(partitions[s.ID]) == 0 {
+			continue
+		}
+		for _, topic := range s.inputs() {
+			m.Assign(topic, partitions[s.ID])
+		}
+	}
+	return m
+}
+
+// noteDeparture records why a member is removed.
+func (g *Group) noteDeparture(s *machine.Step, mb *member, cause diagnosis.Cause) {
+	g.churn.Depart(s.Now, mb.stay, diagnosis.Departure{Member: g.observeMember(mb), Cause: cause, MaxPoll: mb.rebalanceTime()})
+}

@@ -1,0 +1,177 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// diagnoses returns the diagnosis of each group, as `group list` shows it.
+func (o onCall) diagnoses() map[string]*diagnosis.Diagnosis {
+	list, _ := cli.ListGroups(o.t.Context(), o.target, cli.ListGroupsOptions{}) // a stopped broker fails
+	list.AddDetails(o.t.Context(), o.target)
+	found := map[string]*diagnosis.Diagnosis{}
+	for _, g := range list {
+		found[g.Group] = g.Diagnosis
+	}
+	return found
+}
+
+// awaitDiagnoses waits until all groups have their states at once. No other group may have a warning meanwhile.
+func (o onCall) awaitDiagnoses(within time.Duration, want map[string]diagnosis.State) map[string]*diagnosis.Diagnosis {
+	o.t.Helper()
+	for deadline := time.Now().Add(within); ; time.Sleep(5 * time.Second) {
+		found, missing := o.diagnoses(), len(want)
+		for group, d := range found {
+			switch {
+			case d == nil:
+			case d.State == want[group]:
+				missing--
+			case d.Warning && !want[group].Blocked():
+				o.t.Fatalf("group %s has the warning %s", group, d.Headline())
+			}
+		}
+		if missing == 0 {
+			return found
+		}
+		if time.Now().After(deadline) {
+			text, _ := json.Marshal(found)
+			o.t.Fatalf("got %s, want %v", text, want)
+		}
+	}
+}
+
+// member starts a consumer that commits only if the test does.
+func member(t *testing.T, n *Node, group, topic string, options ...kgo.Opt) *kgo.Client {
+	return client(t, n, append(options, kgo.ClientID(group+"-app"), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())...)
+}
+
+func TestDiagnosisSurvivesACoordinatorMove(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c, o := startHealthCluster(t, "offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0")
+		o.must("POST /v1/topics", `{"topic":"orders","replicaAssignment":"2:3:1"}`)
+		produce(t, client(t, c.nodes[1]), "orders", "good", "poison")
+		healthy := member(t, c.nodes[1], "healthy", "orders")
+		o.check(healthy.CommitRecords(t.Context(), healthy.PollFetches(t.Context()).Records()...))
+		want := map[string]diagnosis.State{"healthy": diagnosis.Current, "latest": diagnosis.Current}
+		member(t, c.nodes[1], "latest", "orders", kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()))
+		for _, group := range []string{"a", "b", "c"} { // one in each partition of __consumer_offsets
+			want[group] = diagnosis.Stuck
+			consumer := member(t, c.nodes[1], group, "orders")
+			if group != "a" {
+				o.check(consumer.CommitRecords(t.Context(), consumer.PollFetches(t.Context()).Records()[0]))
+			}
+		}
+		found := o.awaitDiagnoses(2*time.Minute, want)
+		for group, offset := range map[string]int64{"a": 0, "b": 1, "c": 1} {
+			if at := found[group].Partitions; len(at) != 1 || at[0].Offset != offset || at[0].ClientID != group+"-app" || at[0].Host == "" {
+				t.Errorf("group %s is stuck at %+v", group, at)
+			}
+		}
+		o.finds(`group_lagging orders:0 at offset 1, client "b-app" on`)
+		time.Sleep(6 * time.Second) // for the next memo
+
+		offsets, _ := c.nodes[1].quorum.Image().Topic(kafkaproto.OffsetsTopic)
+		moved := max(offsets.Partitions[0].Leader, offsets.Partitions[1].Leader, offsets.Partitions[2].Leader)
+		if moved == 1 {
+			t.Fatal("node 1 coordinates all groups")
+		}
+		stopNode(t, c.nodes[moved])
+		for range 10 {
+			for group, d := range o.diagnoses() {
+				if d != nil && d.State != want[group] && d.State != diagnosis.Unknown {
+					t.Fatalf("after the move, group %s is %s", group, d.Headline())
+				}
+			}
+			time.Sleep(time.Second)
+		}
+		o.awaitDiagnoses(10*time.Second, want)
+	})
+}
+
+func TestDiagnosisOfEachKindOfGroup(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		n, o := startOnCall(t, env.NewMem(), "group.initial.rebalance.delay.ms=0")
+		for _, topic := range []string{"orders", "previous", "aborted"} {
+			o.must("POST /v1/topics", fmt.Sprintf(`{"topic":%q}`, topic))
+			produce(t, client(t, n), topic, "one")
+		}
+		aborting := client(t, n, kgo.TransactionalID("tx"))
+		o.check(aborting.BeginTransaction())
+		o.check(aborting.ProduceSync(t.Context(), &kgo.Record{Topic: "aborted"}).FirstErr())
+		o.check(aborting.EndTransaction(t.Context(), kgo.TryAbort))
+		var previous kadm.Offsets
+		previous.AddOffset("previous", 0, 0, -1)
+		for _, group := range []string{"moved", "batch"} {
+			o.check(adminOf(t, n).CommitAllOffsets(t.Context(), group, previous))
+		}
+		for group, topic := range map[string]string{"moved": "orders", "aborted": "aborted"} {
+			c := member(t, n, group, topic, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+			o.check(c.CommitRecords(t.Context(), c.PollFetches(t.Context()).Records()...))
+		}
+		member(t, n, "next-generation", "orders", kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
+		o.must("PATCH /v1/configs/group/queue", `{"set":{"share.auto.offset.reset":"earliest","share.record.lock.duration.ms":"60000"}}`)
+		client(t, n, kgo.ShareGroup("queue"), kgo.ConsumeTopics("orders")).PollFetches(t.Context())
+
+		o.awaitDiagnoses(2*time.Minute, map[string]diagnosis.State{
+			"moved": diagnosis.UnusedOffsets, "batch": diagnosis.NoMembers, "aborted": diagnosis.Current, "next-generation": diagnosis.Stuck, "queue": diagnosis.Stuck,
+		})
+		o.finds("group_offsets_unused moved: previous", "group_lagging next-generation: stuck: no first commit")
+		o.probes("/metrics", true, `streambus_group_diagnosis{group="queue",state="stuck",severity="warning"} 1`)
+		o.probes("/metrics", true, `streambus_group_uncommitted_partitions{group="next-generation",topic="orders"} 1`)
+		o.expect("GET /v1/groups/aborted", "", 200, `"totalLag":0`)
+		o.expect("GET /v1/groups/next-generation", "", 200, `"type":"consumer"`)
+		o.expect("GET /group?name=next-generation", "", 200, `href="/topics/orders/records/0/0"`)
+		described, err := cli.DescribeGroups(t.Context(), o.target, cli.DescribeGroupsOptions{All: true, View: cli.GroupOffsets})
+		o.check(err)
+		var text strings.Builder
+		o.check(described.WriteTable(&text))
+		for _, command := range []string{"streambus consume orders --partition 0 --offset 0 --count 1", "streambus group delete-offsets moved --topic=previous"} {
+			if !strings.Contains(text.String(), command) {
+				t.Errorf("group describe lacks %q:\n%s", command, &text)
+			}
+		}
+
+		o.expect("GET /group?name=moved", "", 200, `href="/group:delete-offsets?name=moved&amp;topic=previous"`)
+		o.expect("GET /group:delete-offsets?name=moved&topic=orders", "", 400, "stop them first")
+		o.expect("GET /group:delete-offsets?name=moved&topic=aborted", "", 400, "has no offsets")
+		o.expect("GET /group:delete-offsets?name=moved&topic=previous", "", 200, "Delete 1 offset")
+		o.expect("GET /v1/groups/moved", "", 200, `"totalLag":1`)
+		o.confirm("/group:delete-offsets", "name", "moved", "topic", "previous")
+		o.expect("GET /v1/groups/moved", "", 200, `"committed":1`)
+		o.expect("GET /v1/groups/moved", "", 200, `"state":"current"`)
+	})
+}
+
+func TestLagIsNoOlderThanItsArrival(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, env.NewMem())
+		createOrders(t, n)
+		commitAll(t, adminOf(t, n), 0, "billing")
+		s := n.lagSampler()
+		s.Take(t.Context())
+		old := &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-24 * time.Hour)}
+		if err := client(t, n).ProduceSync(t.Context(), old).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		s.Take(t.Context())
+		records, age, _, _ := s.Last().Group("billing").Topics[0].Sum(time.Now())
+		if records != 1 || age < 10*time.Second || age > time.Minute {
+			t.Errorf("%d records that are %s old", records, age)
+		}
+	})
+}
