@@ -83,6 +83,22 @@ func TestConsoleShowsLocalTime(t *testing.T) {
 		pageSatisfies(`/^\d\d:\d\d(:\d\d)? UTC-0[23]:30$/.test(document.querySelector(".x-axis > :last-child").textContent)`))
 }
 
+func TestConsoleDeletesOffsetsOfOneTopic(t *testing.T) {
+	notKafka(t)
+	needTool(t, "chromium")
+	b, browser := startBroker(t), startBrowser(t)
+	for _, topic := range []string{"current", "former"} {
+		b.call("POST", "/v1/topics", fmt.Sprintf(`{"topic":%q,"partitions":1}`, topic))
+	}
+	b.call("POST", "/v1/groups/billing/offsets:reset", `{"topics":["current","former"],"to":"earliest"}`)
+	const form = `form[action="/group:delete-offsets"]`
+	browse(t, browser, b.consolePage("/group?name=billing"), pageSatisfies(`!!(document.querySelector('`+form+` [name=topic]').value = "former")`),
+		activate(form+" button"), shows("These offsets will be deleted"), activate(confirmButton), shows("Reset offsets"))
+	if group := b.call("GET", "/v1/groups/billing", ""); !strings.Contains(group, `"current"`) || strings.Contains(group, `"former"`) {
+		t.Errorf("the group is %s", group)
+	}
+}
+
 // Browsers state the origin of an image's request only to localhost and over HTTPS, so the proxy is also called by a name that the browser
 // resolves to the loopback address.
 func TestPageOfOtherOriginCannotPollRESTProxy(t *testing.T) {
