@@ -135,6 +135,9 @@ func TestDiagnosisOfEachKindOfGroup(t *testing.T) {
 		o.expect("GET /v1/groups/aborted", "", 200, `"totalLag":0`)
 		o.expect("GET /v1/groups/next-generation", "", 200, `"type":"consumer"`)
 		o.expect("GET /group?name=next-generation", "", 200, `href="/topics/orders/records/0/0"`)
+		if page := o.must("GET /group?name=next-generation", ""); !strings.Contains(page, "Time lag") || strings.Contains(page, ">0 s<") {
+			t.Errorf("want an unknown time lag without a commit: %s", page)
+		}
 		described, err := cli.DescribeGroups(t.Context(), o.target, cli.DescribeGroupsOptions{All: true, View: cli.GroupOffsets})
 		o.check(err)
 		var text strings.Builder

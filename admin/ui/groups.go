@@ -104,7 +104,7 @@ func group(v *visit) error {
 	}
 	if history := chartsOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: []string{name}}, nil); history != nil {
 		for _, c := range history.Charts {
-			if c.Name == chartMetrics["lag.records"].title {
+			if c.Name == chartMetrics["lag.records"].title || totalLag(g) == optional(nil) { // the history has 0 for an unknown lag
 				c.Now = totalLag(g).Text // the last sample is older, and would contradict the summary
 			}
 		}
