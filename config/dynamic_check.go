@@ -97,7 +97,7 @@ func refuse(names []string, refuses func(string) bool, text string) error {
 	if len(refused) == 0 {
 		return nil
 	}
-	return &Error{Key: refused[0], Text: text + ": [" + strings.Join(refused, ", ") + "]"}
+	return &Error{Key: refused[0], Text: withHint(text+": ["+strings.Join(refused, ", ")+"]", readOnlyHint(refused[0]))}
 }
 
 // readOnly includes loginKeys with a listener's prefix, or ALTER_CONFIGS would suffice to send users' passwords to another server.

@@ -142,7 +142,7 @@ func parseEntity(scope Scope, set map[string]string, unknown string) (map[string
 	values := map[string]any{}
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		if _, ok := lookup(scope, name); !ok {
-			return nil, &Error{Key: name, Unknown: true, Text: unknown + name}
+			return nil, &Error{Key: name, Unknown: true, Text: withHint(unknown+name, NameHint(scope, name))}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(set)) {

@@ -23,7 +23,7 @@ func (e *Error) Error() string {
 	switch {
 	case text != "":
 	case e.Unknown:
-		text = "Unknown topic config name: " + e.Key
+		text = withHint("Unknown topic config name: "+e.Key, NameHint(TopicScope, e.Key))
 	default:
 		text = invalid(e.Value, e.Key, e.Reason)
 	}

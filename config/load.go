@@ -190,11 +190,7 @@ func (c *Config) unknown(s setting) string {
 			return fmt.Sprintf("%s; it has no effect in StreamBus (%s)", what, s.source)
 		}
 	}
-	text := fmt.Sprintf("unknown property; it is ignored (%s)", s.source)
-	if near := nearest(s.key); near != "" {
-		text += "; did you mean " + near + "?"
-	}
-	return text
+	return withHint(fmt.Sprintf("unknown property; it is ignored (%s)", s.source), NameHint(BrokerScope, s.key))
 }
 
 // prefixes open families of keys that Kafka hands to plugins or to one listener.

@@ -92,6 +92,9 @@ func distinct(list []string) []string {
 
 func (k *Key) allow(text string, parsed any, reason string) (any, error) {
 	sentence := ""
+	if reason != "" {
+		reason = withHint(reason, unitHint(k, text))
+	}
 	if reason == "" && k.Valid != nil {
 		if _, list := parsed.([]string); !list {
 			text = format(parsed)

@@ -149,7 +149,11 @@ func (n *Node) loadConfig() (*config.Config, []config.Warning, error) {
 	for _, w := range warnings {
 		_, given := properties[w.Key]
 		if given && !slices.ContainsFunc(cfg.Entries(), func(e config.Entry) bool { return e.Name == w.Key }) {
-			err = errors.Join(err, fmt.Errorf("unknown property %q in Options.Config", w.Key))
+			text := fmt.Sprintf("unknown property %q in Options.Config", w.Key)
+			if hint := config.NameHint(config.BrokerScope, w.Key); hint != "" {
+				text += "; " + hint
+			}
+			err = errors.Join(err, errors.New(text))
 		}
 	}
 	return cfg, warnings, err
