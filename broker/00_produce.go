@@ -361,6 +361,15 @@ func (pp *producePartition) done(result partition.AppendResult) {
 	p.decrementPending()
 }
 
+// tooLargeMessage adds the size and the limit to the text that Kafka's clients show for MESSAGE_TOO_LARGE without a message.
+func tooLargeMessage(err error) *string {
+	detail := kafkaproto.Message(err)
+	if detail == nil {
+		return nil
+	}
+	return new("The request included a message larger than the max message size the server will accept: " + *detail)
+}
+
 // fail stores an append error in the partition's response entry, translated for the client's version.
 func (pp *producePartition) fail(result *partition.AppendResult) {
 	p, out := pp.p, pp.out
@@ -377,9 +386,11 @@ func (pp *producePartition) fail(result *partition.AppendResult) {
 	}
 	out.ErrorCode = p.errorCode(err)
 	p.r.traceRejectedBatch(pp.key, err)
-	// Only these errors have a message, as in Kafka.
+	// As in Kafka, most errors have no message.
 	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 || errors.Is(err, kafkaproto.ErrPolicyViolation) || storeFailed {
 		out.ErrorMessage = kafkaproto.Message(err)
+	} else if errors.Is(err, kafkaproto.ErrMessageTooLarge) {
+		out.ErrorMessage = tooLargeMessage(err)
 	}
 	if p.recordErrors.Add(int64(len(result.RecordErrors))) <= maxRecordErrors {
 		out.RecordErrors = result.RecordErrors

@@ -22,6 +22,7 @@ func (n *Node) newAdminAPI(access *httpAccess) *rpc.Server {
 	o := rpc.Options{
 		Dial: n.dialAdmin, Address: n.clientAddress, Listeners: n.advertisedListeners, NodeID: n.settings.nodeID, Logger: n.log, Metrics: n.metrics.Page,
 		Nodes: n.activeBrokers, DialNode: n.dialAdminAPI, HistoryNames: n.metrics.History().Names,
+		MaxRequestBytes: n.o.Config.Int("socket.request.max.bytes"),
 		History: func(metric, of string, from time.Time, distance time.Duration, points int) []float32 {
 			return n.metrics.History().Read(history.Key{Metric: metric, Of: of}, from, distance, points)
 		},

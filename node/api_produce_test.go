@@ -99,3 +99,26 @@ func TestQuotaSlowsAnUploadWithoutFailingIt(t *testing.T) {
 		}
 	})
 }
+
+func TestTopicLimitAppliesToACachedProducer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "socket.request.max.bytes=3000000")
+		u.must("POST /v1/topics", `{"topic":"documents"}`)
+		for _, step := range []struct {
+			limit, size int
+			failure     string
+		}{
+			{1_048_588, 1_040_000, ""},
+			{1_048_588, 1_500_000, "larger than max.message.bytes, 1048588"},
+			{20_000_000, 1_500_000, ""},
+			{20_000_000, 3_500_000, "the producer's limit is"},
+			{2_000, 3_000, "larger than max.message.bytes, 2000"},
+		} {
+			u.must("PATCH /v1/configs/topic/documents", fmt.Sprintf(`{"set":{"max.message.bytes":"%d"}}`, step.limit))
+			_, err := recordService(u).Produce(t.Context(), &v1.ProduceRequest{Topic: "documents", Records: []*v1.Record{{Value: make([]byte, step.size)}}})
+			if (err == nil) != (step.failure == "") || !strings.Contains(fmt.Sprint(err), step.failure) {
+				t.Errorf("%+v: %v", step, err)
+			}
+		}
+	})
+}

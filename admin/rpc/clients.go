@@ -38,6 +38,8 @@ const (
 
 // clients caches a Kafka client for each recently active user.
 type clients struct {
+	maxRecordBytes int // see delivery.ProducerOptions
+
 	dial   Dial
 	inUse  *budget.Pool // a principal has a client for each of its addresses
 	topics func(context.Context, security.Client) cli.Topics
@@ -101,7 +103,8 @@ func (c *clients) newClient(who security.Client) (*client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating a client: %w", err)
 	}
-	return &client{Client: kafka, producer: delivery.NewProducer(kafka, delivery.ProducerOptions{Timeout: requestTimeout, Connect: connect}), cached: cached}, nil
+	producer := delivery.NewProducer(kafka, delivery.ProducerOptions{Timeout: requestTimeout, Connect: connect, MaxRecordBytes: c.maxRecordBytes})
+	return &client{Client: kafka, producer: producer, cached: cached}, nil
 }
 
 func (c *client) close() {

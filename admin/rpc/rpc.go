@@ -33,6 +33,9 @@ import (
 // Options are a Server's dependencies on its node.
 type Options struct {
 	Dial Dial
+	// MaxRequestBytes is socket.request.max.bytes, or 0 for its default. A larger record is not sent, because the broker would close a
+	// connection that other callers share.
+	MaxRequestBytes int
 	// Address returns a broker's address on a client listener. Listeners returns the cluster id and the advertised listeners of all
 	// brokers.
 	Address   func(id int32) (host string, port int32, ok bool)
@@ -93,6 +96,9 @@ const maxStreams = 128
 // New returns a server. The caller must close it.
 func New(o Options) *Server {
 	s := &Server{o: o, clients: newClients(o.Dial, o.Topics), nodes: nodeClient(o.DialNode), streams: budget.NewPool(maxStreams)}
+	if o.MaxRequestBytes > 0 {
+		s.clients.maxRecordBytes = max(1, o.MaxRequestBytes-delivery.RequestOverhead)
+	}
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.Server = connect.NewServer(s.intercept)
 	v1.RegisterClusterServiceHandler(s.Server, clusterService{s})

@@ -39,12 +39,18 @@ func NotSent(reason string) *ProduceError {
 }
 
 // ProducerOptions configure a Producer. The client's options select acks, idempotence, compression, the partitioner, the linger time,
-// the maximum size of a batch, the size of the buffer and the retries.
+// the size of a full batch, the size of the buffer and the retries.
 type ProducerOptions struct {
 	// Timeout is how long a record may wait for its acknowledgement, after the last throttle time of a quota. 0: no limit.
 	Timeout time.Duration
-	// BatchBytes, if positive, is the size at which a batch is full. A larger record is sent alone.
+	// BatchBytes, if positive, lowers the client's size of a full batch. A larger record is sent alone, except in a transaction.
 	BatchBytes int
+	// MaxRecordBytes, if positive, fails a record whose batch would be larger before compression. The topic's max.message.bytes is left to
+	// the broker, so that a change of it applies at once.
+	MaxRecordBytes int
+	// Retrying, unless nil, is called with the last error of records that have been retried for retryNotice. It is called once for each
+	// error code while a topic is in use, in a goroutine of its own.
+	Retrying func(topic string, cause *ProduceError)
 	// Connect, unless nil, creates further clients like the first, so that a slow topic does not hold up the responses for others.
 	Connect func() (*kgo.Client, error)
 	// NoGaps is for copies into existing topics. The first failure fails all other records, so that each partition has a prefix of its
@@ -74,6 +80,9 @@ type Producer struct {
 	throttledUntil map[int32]time.Time // by broker
 }
 
+// RequestOverhead is the space for the parts of a Produce request around one batch: the header, the client id and the topic's name.
+const RequestOverhead = 1 << 10
+
 type producerSettings struct {
 	acks           int16
 	idempotent     bool
@@ -85,12 +94,13 @@ type producerSettings struct {
 	metadataMaxAge time.Duration
 	backoff        func(failures int) time.Duration
 	retries        int64
-	maxBatchBytes  int
+	batchBytes     int
+	maxRecordBytes int
 	bufferBytes    int
 	bufferRecords  int
 }
 
-func readProducerSettings(client *kgo.Client) producerSettings {
+func readProducerSettings(client *kgo.Client, o ProducerOptions) producerSettings {
 	s := producerSettings{
 		acks:           -1,
 		idempotent:     !option[bool](client, kgo.DisableIdempotentWrite),
@@ -102,9 +112,16 @@ func readProducerSettings(client *kgo.Client) producerSettings {
 		metadataMaxAge: option[time.Duration](client, kgo.MetadataMaxAge),
 		backoff:        option[func(int) time.Duration](client, kgo.RetryBackoffFn),
 		retries:        option[int64](client, kgo.RecordRetries),
-		maxBatchBytes:  int(option[int32](client, kgo.ProducerBatchMaxBytes)),
+		batchBytes:     int(option[int32](client, kgo.ProducerBatchMaxBytes)),
+		maxRecordBytes: int(option[int32](client, kgo.BrokerMaxWriteBytes)) - RequestOverhead,
 		bufferBytes:    cmp.Or(int(option[int64](client, kgo.MaxBufferedBytes)), math.MaxInt),
 		bufferRecords:  int(option[int64](client, kgo.MaxBufferedRecords)),
+	}
+	if o.BatchBytes > 0 {
+		s.batchBytes = min(s.batchBytes, o.BatchBytes)
+	}
+	if o.MaxRecordBytes > 0 {
+		s.maxRecordBytes = min(s.maxRecordBytes, o.MaxRecordBytes)
 	}
 	switch option[kgo.Acks](client, kgo.RequiredAcks) {
 	case kgo.NoAck():
@@ -117,7 +134,7 @@ func readProducerSettings(client *kgo.Client) producerSettings {
 
 // NewProducer returns a producer that uses a client. The caller closes both, the producer first.
 func NewProducer(client *kgo.Client, o ProducerOptions) *Producer {
-	p := &Producer{o: o, client: client, settings: readProducerSettings(client), topics: map[string]*topicWriter{}, lanes: []*lane{{client: client}}, id: noProducerID}
+	p := &Producer{o: o, client: client, settings: readProducerSettings(client, o), topics: map[string]*topicWriter{}, lanes: []*lane{{client: client}}, id: noProducerID}
 	p.throttledUntil = map[int32]time.Time{}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	return p
@@ -295,9 +312,9 @@ func (p *Producer) add(c *caller, r *kgo.Record, size int) {
 		e.fail(p.closed, false)
 	case r.Topic == "":
 		e.fail(&ProduceError{Code: kerr.InvalidTopicException, Message: "the record has no topic"}, false)
-	case alone > p.settings.maxBatchBytes:
+	case alone > p.settings.maxRecordBytes:
 		e.fail(&ProduceError{Code: kerr.MessageTooLarge,
-			Message: fmt.Sprintf("the record needs a batch of %d bytes, and the producer's limit is %d", alone, p.settings.maxBatchBytes)}, false)
+			Message: fmt.Sprintf("the record needs a batch of %d bytes, and the producer's limit is %d", alone, p.settings.maxRecordBytes)}, false)
 	case p.settings.transactional:
 		p.addToTransaction(e)
 	default:

@@ -239,6 +239,7 @@ func (q *partitionQueue) isolate(b *batch, err *ProduceError) {
 	default:
 		if err.Code == kerr.MessageTooLarge || err.Code == kerr.RecordListTooLarge {
 			q.writer.batchBytes = min(q.writer.batchBytes, batchBytes(b.entries)/2)
+			q.writer.loweredAt = time.Now()
 		}
 		q.split(b)
 	}

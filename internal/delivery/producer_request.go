@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,14 @@ type request struct {
 	bytes   int
 }
 
+// hasSpaceFor keeps a very large record out of a request that has other batches, because the broker may accept it only alone.
+func (r *request) hasSpaceFor(q *partitionQueue) bool {
+	if r.bytes >= maxRequestBytes || (len(q.waiting) > 0 && q.waiting[0].size >= maxRequestBytes) {
+		return false
+	}
+	return !slices.ContainsFunc(q.batches, func(b *batch) bool { return b.entries[0].size >= maxRequestBytes })
+}
+
 // send starts all requests that are possible now, and returns when another one will be, or the zero time.
 func (t *topicWriter) send(now time.Time) (due time.Time) {
 	for {
@@ -44,7 +53,7 @@ func (t *topicWriter) send(now time.Time) (due time.Time) {
 				continue
 			}
 			r := byBroker[q.leader]
-			if pipe := t.sender.brokers[q.leader]; pipe != nil && pipe.inFlight >= limit || r != nil && r.bytes >= maxRequestBytes {
+			if pipe := t.sender.brokers[q.leader]; (pipe != nil && pipe.inFlight >= limit) || (r != nil && !r.hasSpaceFor(q)) {
 				continue
 			}
 			b, next := q.nextBatch(now)

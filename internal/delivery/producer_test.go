@@ -325,3 +325,16 @@ func TestResultsMatchTheLogUnderFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestLargeRecordsOfSeveralPartitionsFitTheRequestLimit(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.check(c.CreateTopic("a", 2, map[string]string{"max.message.bytes": "20000000"}))
+		c.check(c.MoveTopicPartition("a", 0, 0))
+		c.check(c.MoveTopicPartition("a", 1, 0))
+		p := c.producer(ProducerOptions{Timeout: time.Minute}, kgo.BrokerMaxWriteBytes(10<<20))
+		value := make([]byte, 10<<20)
+		errs := produce(p, &kgo.Record{Topic: "a", Value: value[:2<<20]}, &kgo.Record{Topic: "a", Partition: 1, Value: value[:9<<20]}, &kgo.Record{Topic: "a", Value: value})
+		c.check(errors.Join(errs[:2]...))
+		expectFailure(t, errs[2], kerr.MessageTooLarge, false)
+	})
+}

@@ -21,6 +21,8 @@ type topicWriter struct {
 	partitioner kgo.TopicPartitioner
 	backlog     backlog // the partitioner's argument, kept here to save an allocation per record
 	batchBytes  int     // lowered when the broker rejects a batch as too large
+	loweredAt   time.Time
+	noticed     []*kerr.Error // the codes for which Retrying was called
 
 	id         topicID
 	partitions []*partitionQueue
@@ -30,7 +32,8 @@ type topicWriter struct {
 
 	stale        bool
 	loading      bool
-	loadedAt     time.Time // when the last completed lookup began
+	loadedAt     time.Time     // when the last completed lookup began
+	loadErr      *ProduceError // of that lookup
 	missingSince time.Time
 	replacement  *topicMetadata // of the recreated topic, until the requests to the former one have returned
 
@@ -43,15 +46,14 @@ const (
 	// existingGrace replaces it under NoGaps, where the topic is known to exist and a broker may lag.
 	existingGrace = 15 * time.Second
 	writerIdle    = time.Minute
+	// retryNotice is longer than an ordinary change of leader takes.
+	retryNotice = 3 * time.Second
 )
 
 func (p *Producer) writer(topic string) *topicWriter {
 	t := p.topics[topic]
 	if t == nil {
-		t = &topicWriter{producer: p, name: topic, wake: newTrigger(), partitioner: p.settings.partitioner.ForTopic(topic), batchBytes: p.settings.maxBatchBytes}
-		if p.o.BatchBytes > 0 {
-			t.batchBytes = min(t.batchBytes, p.o.BatchBytes)
-		}
+		t = &topicWriter{producer: p, name: topic, wake: newTrigger(), partitioner: p.settings.partitioner.ForTopic(topic), batchBytes: p.settings.batchBytes}
 		p.topics[topic] = t
 		p.background.Go(t.run)
 	}
@@ -59,7 +61,11 @@ func (p *Producer) writer(topic string) *topicWriter {
 }
 
 func (t *topicWriter) add(e *entry) {
-	t.stale = t.stale || e.added.Sub(t.loadedAt) > t.producer.settings.metadataMaxAge
+	settings := &t.producer.settings
+	t.stale = t.stale || e.added.Sub(t.loadedAt) > settings.metadataMaxAge
+	if t.batchBytes < settings.batchBytes && e.added.Sub(t.loweredAt) > settings.metadataMaxAge { // the topic's limit may have been raised
+		t.batchBytes = settings.batchBytes
+	}
 	if len(t.partitions) == 0 || t.replacement != nil || !t.route(e) {
 		t.unrouted = append(t.unrouted, e)
 		t.wake.fire()
@@ -146,6 +152,7 @@ func (t *topicWriter) step(now time.Time) time.Duration {
 	if t.replacement != nil && t.sender.requests == 0 {
 		t.replace()
 	}
+	t.noticeRetries(now)
 	due := t.expire(now)
 	if p := t.producer; p.o.NoGaps && p.firstFailure != nil {
 		t.failUntil(now, p.firstFailure)
@@ -183,6 +190,28 @@ func (t *topicWriter) step(now time.Time) time.Duration {
 	return due.Sub(now)
 }
 
+// noticeRetries calls ProducerOptions.Retrying. It needs no timer, because each failed attempt causes a step.
+func (t *topicWriter) noticeRetries(now time.Time) {
+	p := t.producer
+	if p.o.Retrying == nil {
+		return
+	}
+	notice := func(cause *ProduceError, since time.Time) {
+		if !since.IsZero() && now.Sub(since) >= retryNotice && !slices.Contains(t.noticed, cause.Code) {
+			t.noticed = append(t.noticed, cause.Code)
+			p.background.Go(func() { p.o.Retrying(t.name, cause) })
+		}
+	}
+	if t.loadErr != nil && len(t.unrouted) > 0 {
+		notice(t.loadErr, t.unrouted[0].added)
+	}
+	for _, q := range t.active {
+		if q.lastErr != nil {
+			notice(q.lastErr, q.timeoutStart())
+		}
+	}
+}
+
 // earlier ignores a zero time.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
@@ -199,7 +228,7 @@ func (t *topicWriter) expire(now time.Time) (due time.Time) {
 	}
 	cutoff := now.Add(-timeout)
 	if len(t.unrouted) > 0 && !t.unrouted[0].added.After(cutoff) {
-		t.failUnrouted(cutoff, timeoutError(timeout, nil))
+		t.failUnrouted(cutoff, timeoutError(timeout, t.loadErr))
 	}
 	var oldest time.Time
 	if len(t.unrouted) > 0 {
@@ -217,12 +246,14 @@ func (t *topicWriter) expire(now time.Time) (due time.Time) {
 	return oldest.Add(timeout)
 }
 
-// timeoutError names the error that was retried last, if a broker has returned one.
+// timeoutError names the error that was retried last, if there is one.
 func timeoutError(timeout time.Duration, last *ProduceError) *ProduceError {
 	text := fmt.Sprintf("not acknowledged within %s", timeout)
 	switch {
-	case last == nil || last.Code == kerr.NetworkException || !last.Code.Retriable:
+	case last == nil:
 		return &ProduceError{Code: kerr.RequestTimedOut, Message: text + "; see `streambus cluster health`"}
+	case last.Code == kerr.NetworkException || !last.Code.Retriable:
+		return &ProduceError{Code: kerr.RequestTimedOut, Message: text + "; last error: " + last.Message}
 	case last.Code == kerr.KafkaStorageError:
 		return &ProduceError{Code: last.Code, Message: text + ": the leader's disk is full or has failed; see `streambus cluster health`"}
 	}
@@ -259,6 +290,10 @@ func (t *topicWriter) load() {
 	defer t.wake.fire()
 	t.loading = false
 	t.loadedAt = began
+	t.loadErr = nil
+	if err != nil {
+		t.loadErr = produceError(err, "")
+	}
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		t.missingSince = time.Time{}
 	} else if t.missingSince.IsZero() {
@@ -270,7 +305,7 @@ func (t *topicWriter) load() {
 	}
 	switch {
 	case isPermanent(err), !t.missingSince.IsZero() && began.Sub(t.missingSince) >= grace:
-		t.failUntil(began, produceError(err, "")) // for later records, the topic may exist by now
+		t.failUntil(began, t.loadErr) // for later records, the topic may exist by now
 		t.stale = true
 	case err != nil:
 		t.stale = true
