@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -42,6 +41,8 @@ type Target struct {
 	// Topics, if it is not nil, returns all topics without a request, or nil if it doesn't know them. A cluster may have so many that their
 	// metadata would dominate the duration of a call.
 	Topics func(context.Context) Topics
+
+	diagnosis *Diagnosis // may be nil; see Diagnosis.Watch
 }
 
 // Connect makes a client for requests that this package has no function for. The caller closes it. See connect.
@@ -87,7 +88,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		return nil, err
 	}
 	base = append(base, secure...)
-	client, err := kgo.NewClient(slices.Concat(base, opts, t.Options)...)
+	client, err := kgo.NewClient(slices.Concat(base, t.diagnosis.options(t), opts, t.Options)...)
 	if err != nil {
 		return nil, &UsageError{err}
 	}
@@ -98,7 +99,11 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		if t.SASL.usesBearerToken() && errors.Is(err, kerr.SaslAuthenticationFailed) {
 			return nil, t.SASL.rejection(strings.Join(seeds, ","), err)
 		}
-		return nil, fmt.Errorf("cannot connect to a broker at %s: %w", strings.Join(seeds, ","), t.explainSecurity(err))
+		return nil, &bootstrapError{strings.Join(seeds, ","), t.explainSecurity(err)}
+	}
+	if err := t.diagnosis.checkBrokers(ctx, client); err != nil {
+		client.Close()
+		return nil, err
 	}
 	return client, nil
 }

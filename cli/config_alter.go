@@ -171,7 +171,7 @@ func addPreviousValues(ctx context.Context, client requestor, o AlterConfigsOpti
 		}
 		// The defaults of all brokers are described only if they are set.
 		if e == nil && c.Op == ConfigUnset && o.Resource.Name != "" {
-			return fmt.Errorf("unset config of %v: unknown property %q", o.Resource, c.Name)
+			return fmt.Errorf("unset config of %v: unknown property %q%s", o.Resource, c.Name, nameHint(o.Resource.kmsgType(), c.Name))
 		}
 	}
 	return nil

@@ -16,7 +16,7 @@ func ignoredWarning(kind kmsg.ConfigResourceType, pairs []string) string {
 		name, value, _ := strings.Cut(pair, "=")
 		switch {
 		case isIgnored(kind, name):
-			names = append(names, name)
+			names = append(names, name+nameHint(kind, name))
 		case config.IgnoresValue(name, value):
 			names = append(names, pair)
 		}
@@ -25,6 +25,18 @@ func ignoredWarning(kind kmsg.ConfigResourceType, pairs []string) string {
 		return ""
 	}
 	return "these properties have no effect in StreamBus: " + strings.Join(names, ", ")
+}
+
+var configScopes = map[kmsg.ConfigResourceType]config.Scope{
+	kmsg.ConfigResourceTypeTopic: config.TopicScope, kmsg.ConfigResourceTypeBroker: config.BrokerScope, kmsg.ConfigResourceTypeGroupConfig: config.GroupScope,
+}
+
+// nameHint explains an unknown property that the broker does not reject: one to unset, or a broker property, which could belong to a plugin.
+func nameHint(kind kmsg.ConfigResourceType, name string) string {
+	if hint := config.NameHint(configScopes[kind], name); hint != "" {
+		return " (" + hint + ")"
+	}
+	return ""
 }
 
 func isIgnored(kind kmsg.ConfigResourceType, name string) bool {

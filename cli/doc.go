@@ -14,6 +14,7 @@
 //   - waiting.go counts the records that a delay or a backoff holds back, and waiting_page.go lists them. record_scan.go reads chosen offsets.
 //   - output.go writes tables, JSON and YAML, escape.go keeps control characters out of them. format.go is the language of
 //     consume's --format. progress.go reports the progress of long tasks.
+//   - errors.go writes errors. diagnosis.go adds their causes, from the connections that diagnosis_log.go has watched.
 //   - text_input.go reads text files of any editor. security.go does TLS and SASL. profile.go stores addresses and credentials.
 //
 // Package cli/kafkatools has the command lines of Kafka's tools, cli/doctor diagnoses connection problems, and cli/debug sends any request.

@@ -232,7 +232,7 @@ func (p *resetPlan) reset(ctx context.Context, group string) GroupReset {
 		r.Err = err
 	case list[0].State != "Empty" && list[0].State != "Dead":
 		r.Description = &list[0]
-		r.Err = fmt.Errorf("%w, but its state is %s with %d members", ErrGroupActive, list[0].State, list[0].MemberCount)
+		r.Err = fmt.Errorf("%w, but its state is %s with %d members: stop them first; `streambus group describe --members` lists them", ErrGroupActive, list[0].State, list[0].MemberCount)
 	default:
 		r.Description = &list[0]
 		r.Offsets, r.Err = p.resetInactive(ctx, group, list[0].Type)

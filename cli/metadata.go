@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -23,6 +24,9 @@ func (t Target) allTopics(ctx context.Context, client *kgo.Client) (Topics, erro
 	meta, err := firstMetadata(ctx, client, kmsg.NewPtrMetadataRequest())
 	if err != nil { // the brokers may still be starting; this request retries
 		meta, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
+	}
+	if err == nil {
+		err = kerr.ErrorForCode(meta.ErrorCode)
 	}
 	if err != nil {
 		return nil, err
@@ -83,6 +87,9 @@ func firstMetadata(ctx context.Context, client *kgo.Client, req *kmsg.MetadataRe
 	var errs []error
 	for range seeds {
 		a := <-results
+		if a.err == nil {
+			a.err = kerr.ErrorForCode(a.response.(*kmsg.MetadataResponse).ErrorCode) // a controller listener returns an error without topics
+		}
 		if a.err == nil {
 			return a.response.(*kmsg.MetadataResponse), nil
 		}

@@ -41,8 +41,10 @@ type ProduceOptions struct {
 	Idempotence bool   // needs Acks all
 	Linger      time.Duration
 	Timeout     time.Duration // after which a record without an acknowledgement counts as failed
-	BatchBytes  int32         // largest size of a batch
-	FlushBytes  int           // if positive, a batch is full at this size; a larger record is sent alone
+	BatchBytes  int32         // a batch is full at this size; a larger record is sent alone, or fails in a transaction
+	FlushBytes  int           // if positive, lowers BatchBytes outside of transactions
+	// MaxRecordBytes, if positive, fails a record whose batch would be larger. Otherwise the topic's max.message.bytes is the limit.
+	MaxRecordBytes int
 
 	PerRecord func(ProducedRecord) // called once for each record, acknowledged or failed; never concurrently; may be nil
 }
@@ -127,7 +129,9 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 	if err != nil {
 		return nil, err
 	}
-	producer := delivery.NewProducer(client, delivery.ProducerOptions{Timeout: o.Timeout, BatchBytes: o.FlushBytes})
+	producer := delivery.NewProducer(client, delivery.ProducerOptions{
+		Timeout: o.Timeout, BatchBytes: o.FlushBytes, MaxRecordBytes: o.MaxRecordBytes, Retrying: t.diagnosis.warnOfRetries,
+	})
 	abandon := sync.OnceFunc(func() {
 		producer.Close(interruptedText)
 		done() // fails the records of a transaction
@@ -149,7 +153,7 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		err = &interruptedError{"interrupted before the end of the input", ctx.Err()}
 	}
-	return p.summary(time.Since(start)), err
+	return p.summary(time.Since(start), t.diagnosis), err
 }
 
 const interruptedText = "interrupted before the broker acknowledged the record; see `streambus cluster health`"
@@ -200,7 +204,7 @@ type production struct {
 	bytes, failed int64
 	parts         map[topicPartition]*ProducedPartition
 	kinds         map[string]bool
-	errors        []string
+	errors        []error
 }
 
 func (p *production) done(number int64, r *kgo.Record, err error) {
@@ -226,10 +230,10 @@ const maxErrorKinds = 10
 
 func (p *production) fail(r *kgo.Record, err error) {
 	p.failed++
-	text := fmt.Sprintf("produce to %s: %s", r.Topic, Explain(err))
-	if len(p.errors) < maxErrorKinds && !p.kinds[text] {
-		p.kinds[text] = true
-		p.errors = append(p.errors, text)
+	err = fmt.Errorf("produce to %s: %w", r.Topic, err)
+	if len(p.errors) < maxErrorKinds && !p.kinds[err.Error()] {
+		p.kinds[err.Error()] = true
+		p.errors = append(p.errors, err)
 	}
 }
 
@@ -248,10 +252,13 @@ func (p *production) note(r *kgo.Record) {
 	part.Last = max(part.Last, r.Offset)
 }
 
-func (p *production) summary(took time.Duration) *ProduceSummary {
+func (p *production) summary(took time.Duration, diagnosis *Diagnosis) *ProduceSummary {
 	s := &ProduceSummary{
 		Topic: p.o.Topic, Records: p.records.Load(), Bytes: p.bytes, Failed: p.failed,
-		Seconds: took.Seconds(), Errors: p.errors, Partitions: []ProducedPartition{},
+		Seconds: took.Seconds(), Partitions: []ProducedPartition{},
+	}
+	for _, err := range p.errors {
+		s.Errors = append(s.Errors, diagnosis.Explain(err))
 	}
 	for _, part := range p.parts {
 		s.Partitions = append(s.Partitions, *part)

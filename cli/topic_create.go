@@ -85,7 +85,21 @@ func createdTopic(o CreateTopicOptions, r *kmsg.CreateTopicsResponseTopic) (*Cre
 		return nil, fmt.Errorf("create topic %s: %w", o.Name, err)
 	}
 	c.Warning = ignoredWarning(kmsg.ConfigResourceTypeTopic, o.Configs)
+	if warning := minISRWarning(o.Configs, c.ReplicationFactor); warning != "" {
+		c.Warning = strings.TrimPrefix(c.Warning+"; "+warning, "; ")
+	}
 	return c, nil
+}
+
+// minISRWarning reports a min.insync.replicas that promises more copies than the topic has. Brokers accept it, and require all replicas.
+func minISRWarning(pairs []string, replicationFactor int16) string {
+	for _, pair := range pairs {
+		text, ok := strings.CutPrefix(pair, "min.insync.replicas=")
+		if n, _ := strconv.Atoi(strings.TrimSpace(text)); ok && replicationFactor > 0 && n > int(replicationFactor) {
+			return fmt.Sprintf("min.insync.replicas=%d exceeds the replication factor, and so acts as %d", n, replicationFactor)
+		}
+	}
+	return ""
 }
 
 func createTopicRequest(o CreateTopicOptions, t Target) (*kmsg.CreateTopicsRequest, error) {

@@ -62,7 +62,7 @@ func (s *settings) target() cli.Target {
 		t.Timeout = d
 	}
 	s.warnOfIgnoredPrefix(s.secure(&t))
-	return t
+	return s.c.diagnosis.Watch(t)
 }
 
 // warnOfIgnoredPrefix reports an address whose prefix promises TLS or SASL that the protocol lacks. Kafka's tools ignore it silently.
@@ -254,7 +254,7 @@ func (c *call) reach(parent context.Context, t cli.Target, request string) error
 			return err
 		}
 		if !warned && parent.Err() == nil {
-			c.warn(networkClient, cli.Explain(err))
+			c.warn(networkClient, c.diagnosis.Explain(err))
 		}
 		if !env.Sleep(ctx, env.System().Clock, 200*time.Millisecond) {
 			return cmp.Or[error](parent.Err(), javaError{"org.apache.kafka.common.errors.TimeoutException", "Timed out waiting for a node assignment. Call: " + request})

@@ -90,6 +90,7 @@ func (s *settings) producerOptions(t *cli.Target, topic string) cli.ProduceOptio
 	if n, ok := s.number("max.request.size", 512, maxRequestBytes); ok {
 		o.FlushBytes = int(o.BatchBytes) // allows large records without growing the batches of small ones
 		o.BatchBytes = int32(n)
+		o.MaxRecordBytes = int(n)
 	}
 	if n, ok := s.number("batch.size", 0, math.MaxInt32); ok {
 		o.FlushBytes = max(1, int(n))

@@ -184,7 +184,7 @@ func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions
 			}
 		}
 		if !warned {
-			c.warn(networkClient, cli.Explain(err))
+			c.warn(networkClient, c.diagnosis.Explain(err))
 		}
 		if !env.Sleep(ctx, env.System().Clock, 200*time.Millisecond) {
 			return ctx.Err()

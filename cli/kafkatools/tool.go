@@ -77,6 +77,8 @@ type call struct {
 	tool    *tool
 	ctx     context.Context
 	timeout time.Duration // of --timeout, which overrides default.api.timeout.ms; 0: not given
+	// diagnosis adds warnings to standard error. The lines that Kafka's tool prints stay as they are.
+	diagnosis *cli.Diagnosis
 }
 
 // usageError is a mistake in the command line. The help follows it.
@@ -143,6 +145,7 @@ func (w *checkedWriter) Write(p []byte) (int, error) {
 // execute returns the exit code that Kafka's tool has.
 func (t *tool) execute(ctx context.Context, c Command) int {
 	work := &call{Command: &c, tool: t, ctx: ctx}
+	work.diagnosis = &cli.Diagnosis{Properties: true, Warn: func(text string) { work.warn(networkClient, text) }}
 	var err error
 	if work.given, err = parse(t.options, c.Args); err == nil && t.commands != nil {
 		err = checkMissingValues(t.options, c.Args)
@@ -161,10 +164,12 @@ func (t *tool) execute(ctx context.Context, c Command) int {
 			return 0
 		default:
 			if err = work.takeCommand(); err == nil {
+				work.diagnosis.Topics = work.values["topic"]
 				err = t.run(work)
 			}
 		}
 	}
+	work.diagnosis.Close()
 	var usage usageError
 	var option optionError
 	var code exit
@@ -181,6 +186,9 @@ func (t *tool) execute(ctx context.Context, c Command) int {
 		fmt.Fprintln(c.Err, cli.EscapeControl(string(usage)))
 		t.help(c.Err)
 		return 1
+	}
+	if advice := work.diagnosis.Advice(err); advice != "" {
+		work.warn(networkClient, advice)
 	}
 	return t.fail(work, err)
 }

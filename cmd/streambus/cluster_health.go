@@ -141,7 +141,7 @@ func (p *poll) run(ctx context.Context, a *app, format cli.Format, check func() 
 			return err
 		case err != nil && err.Error() != printed:
 			printed = err.Error()
-			a.say(cli.Explain(err) + "; retrying")
+			a.say(a.diagnosis.Explain(err) + "; retrying")
 		case err == nil && v.fingerprint() != printed:
 			printed = v.fingerprint()
 			if p.repeats() && format != cli.JSON { // also separates YAML documents

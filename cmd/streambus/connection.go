@@ -21,6 +21,7 @@ type connection struct {
 	tls           cli.TLS
 	sasl          cli.SASL
 	cluster       cli.Target // result of flags, environment and profile
+	usedProfile   string     // the name of that profile, if any
 }
 
 // cluster adds the flags for the addresses and credentials of a cluster.
@@ -80,7 +81,7 @@ func (a *app) credentials(c *cobra.Command) {
 func (a *app) target() cli.Target {
 	t := a.connection.cluster
 	t.Timeout = a.timeout
-	return t
+	return a.diagnosis.Watch(t)
 }
 
 // loadProfiles reads the file of profiles. It must exist if the user has named it.
@@ -116,6 +117,7 @@ func (a *app) resolve(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	a.connection.usedProfile = cmp.Or(name, profiles.Current)
 	t := profile.Target()
 	if c.Flags().Changed("bootstrap") || len(t.Bootstrap) == 0 {
 		t.Bootstrap = a.bootstrap

@@ -20,6 +20,10 @@ func broker(t *testing.T, advertise string, settings ...string) string {
 		"log.dirs": filepath.Join(t.TempDir(), "data"), "listeners": "PLAINTEXT://127.0.0.1:0",
 		"cluster.listener": "127.0.0.1:0", "admin.listener": "127.0.0.1:0",
 	}
+	for _, setting := range settings { // a flag would take precedence
+		name, _, _ := strings.Cut(setting, "=")
+		delete(flags, name)
+	}
 	if advertise != "" {
 		flags["advertised.listeners"] = "PLAINTEXT://" + advertise
 	}

@@ -58,7 +58,7 @@ The command stops at the first record that does not match.`,
 	choice(c, &o.Acks, "acks", "", o.Acks, "required acknowledgements", cli.AcksValues)
 	f.BoolVar(&o.Idempotence, "idempotence", true, "enable the idempotent producer; off unless --acks is all")
 	f.DurationVar(&o.Linger, "linger", o.Linger, "how long to wait for a batch to fill (linger.ms)")
-	f.Int32Var(&o.BatchBytes, "batch-bytes", o.BatchBytes, "maximum batch size in bytes")
+	f.Int32Var(&o.BatchBytes, "batch-bytes", o.BatchBytes, "size of a full batch in bytes; a larger record is sent alone, up to the topic's max.message.bytes")
 	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "time after which an unacknowledged record fails; follows --timeout if that is given")
 	splitCR := f.Bool("split-cr", false, "also end a line at a CR without LF")
 	f.BoolVar(&report, "offsets", false, "also print a JSON line for each record, with its partition and offset")

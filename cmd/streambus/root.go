@@ -35,6 +35,7 @@ type app struct {
 	bootstrap  []string
 	timeout    time.Duration
 	connection connection
+	diagnosis  *cli.Diagnosis // of the command that runs; nil before
 	job        finiteJob
 	signals    chan os.Signal // of serve
 
@@ -53,23 +54,24 @@ func run(args []string, io stdio) int {
 	root := newRoot(a)
 	args, err := translateAliases(root, args)
 	if err != nil {
-		return exitCode(err, io.err)
+		return a.exitCode(err)
 	}
 	root.SetArgs(args)
 	if err = root.Execute(); err == nil && a.job.interrupted {
 		err = errInterrupted
 	}
-	return exitCode(err, io.err)
+	a.diagnosis.Close()
+	return a.exitCode(err)
 }
 
 // exitCode prints err, one line for each error joined in it.
-func exitCode(err error, w io.Writer) int {
+func (a *app) exitCode(err error) int {
 	if err == nil {
 		return exitClean
 	}
 	for _, e := range unjoin(err) {
 		if !errors.Is(e, errSilent) {
-			fmt.Fprintln(w, "streambus: "+cli.Explain(e))
+			fmt.Fprintln(a.err, "streambus: "+a.diagnosis.Explain(e))
 		}
 	}
 	var usage *cli.UsageError
@@ -110,11 +112,15 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
   streambus consume orders --offset earliest --until-end`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
+		PersistentPreRunE: func(c *cobra.Command, args []string) error {
 			if err := a.connection.readStdinPassword(c, &a.stdio); err != nil {
 				return err
 			}
-			return a.resolve(c)
+			if err := a.resolve(c); err != nil {
+				return err
+			}
+			a.diagnosis = a.newDiagnosis(c, args)
+			return nil
 		},
 	}
 	root.SetIn(a.in)

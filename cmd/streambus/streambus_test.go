@@ -390,7 +390,7 @@ func TestWhatServesOrMeasuresRunsLong(t *testing.T) {
 func TestJoinedErrorsAreALineEach(t *testing.T) {
 	var w bytes.Buffer
 	err := errors.Join(errors.New("a"), errors.Join(errSilent, &cli.UsageError{Err: errors.New("b")}))
-	if code := exitCode(err, &w); code != exitUsage || w.String() != "streambus: a\nstreambus: b\n" {
+	if code := (&app{stdio: stdio{err: &w}}).exitCode(err); code != exitUsage || w.String() != "streambus: a\nstreambus: b\n" {
 		t.Errorf("%d %q", code, w.String())
 	}
 }
