@@ -34,6 +34,8 @@ type cursor struct {
 	p           *partition.Partition
 	leaderEpoch kafkaproto.LeaderEpoch
 	tableStart  kafkaproto.Offset // where a new table begins; 0: at the log start offset
+	// firstOwnEpoch is 0 unless the topic is a former mirror.
+	firstOwnEpoch kafkaproto.LeaderEpoch
 	// turnOver is checked after each record. One read can outlast the task, for example if each record needs a registry request.
 	turnOver atomic.Bool
 }
@@ -137,6 +139,7 @@ func (c *cursor) advance(epoch kafkaproto.LeaderEpoch, first, next kafkaproto.Of
 		c.addGap(icebergstatus.Compacted, from, first)
 	}
 	at.advance(epoch, next)
+	at.Own = at.firstEpochFrom(c.firstOwnEpoch)
 }
 
 // fork returns a cursor that reads ahead without moving c.

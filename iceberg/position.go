@@ -22,6 +22,8 @@ type position struct {
 	Lost kafkaproto.Offset `json:"lost,omitempty"`
 	// Restored is set from a take-over until the position is compared with the restored log, whose lost records cannot return.
 	Restored bool `json:"restored,omitempty"`
+	// Own is where the table has first passed records that were produced to a former mirror, rather than copied to it.
+	Own epochStart `json:"own,omitzero"`
 }
 
 type epochStart struct {
@@ -36,6 +38,19 @@ func (p *position) epoch() kafkaproto.LeaderEpoch {
 		return kafkaproto.NoLeaderEpoch
 	}
 	return p.Epochs[len(p.Epochs)-1].Epoch
+}
+
+// firstEpochFrom returns the earliest known start of an epoch that is at least own, or else the zero value.
+func (p *position) firstEpochFrom(own kafkaproto.LeaderEpoch) epochStart {
+	if p.Own.Epoch >= own {
+		return p.Own
+	}
+	for _, e := range p.Epochs {
+		if e.Epoch >= own {
+			return e
+		}
+	}
+	return epochStart{}
 }
 
 // advance moves past offsets of one leader epoch.

@@ -81,16 +81,21 @@ func checkDeadLetters(content objstore.Content, records int64) error {
 // add translates a letter. A schema change, or too many files, needs a new Translator.
 func (b *replayBatch) add(ctx context.Context, letter *translate.DeadLetter) (err error) {
 	convertible := !strings.Contains(letter.Reason, unparsableBatch)
+	t := b.round.topic.Topic
+	foreign := b.round.progress.mayBeMirrored(t, letter.Partition, letter.Record.Offset) && b.round.s.mirroredIDsAreForeign(t)
 	for attempt := 1; ; attempt++ {
 		if b.out == nil {
 			if b.out, err = b.round.s.newTranslator(ctx, b.round.topic, &task{Layout: &b.layout}, nil, nil); err != nil {
 				return err
 			}
 		}
-		if convertible {
-			err = b.out.Add(letter.Partition, &letter.Record)
-		} else {
+		switch {
+		case !convertible:
 			err = b.out.Reject(letter.Partition, &letter.Record, letter.Reason)
+		case foreign: // unlike a record, it must not wait: it would hold up the topic's own letters for ever
+			err = b.out.AddForeign(letter.Partition, &letter.Record, errMirroredLetter)
+		default:
+			err = b.out.Add(letter.Partition, &letter.Record)
 		}
 		if evolve, ok := errors.AsType[*translate.EvolveError](err); ok {
 			next, err := translate.Evolve(b.layout, evolve.Change)

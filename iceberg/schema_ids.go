@@ -8,32 +8,43 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 const foreignIDs = "the schema ids of mirrored records belong to the source's registry: " +
-	"set schema.registry.url to a registry with the same ids, which may be this cluster's own, or "
+	"set schema.registry.url to a registry with the same ids, which may be this cluster's own"
 
 var (
-	errMirrorIDs       = errors.New(foreignIDs + "mirror _schemas from that source without --rename")
-	errFormerMirrorIDs = errors.New(foreignIDs + "start a new table after those records")
+	errMirrorIDs       = errors.New(foreignIDs + ", or mirror _schemas from that source without --rename")
+	errFormerMirrorIDs = errors.New(foreignIDs + ", or start a new table after those records")
+	errMirroredLetter  = errors.New(foreignIDs + ", and replay again")
 )
 
 // checkSchemaIDs returns an error if the next records of the cursors may have the schema ids of another registry than the table's.
-// With schema.registry.url, the operator has chosen the registry.
 func (s *Service) checkSchemaIDs(t *controller.Topic, cursors []*cursor) error {
-	if t.Origin == nil || t.KeepsLost() || len(s.o.Config.List("schema.registry.url")) > 0 {
-		return nil
-	}
-	schemas, ok := s.o.Image().Topic(topicconfig.Topic)
-	sameSource := ok && schemas.Origin != nil && comesFromSourceOf(schemas, t)
 	switch {
-	case t.MirroredBy() != "" && (!sameSource || schemas.MirroredBy() == ""):
+	case !s.mirroredIDsAreForeign(t):
+		return nil
+	case t.MirroredBy() != "":
 		return errMirrorIDs
-	case !sameSource && slices.ContainsFunc(cursors, func(c *cursor) bool { return c.atMirroredRecord(t.Origin) }):
+	case slices.ContainsFunc(cursors, (*cursor).atMirroredRecord):
 		return errFormerMirrorIDs
 	}
 	return nil
+}
+
+// mirroredIDsAreForeign reports whether the table has the wrong registry for any records that a link has copied to the topic. With
+// schema.registry.url, the operator has chosen the registry.
+func (s *Service) mirroredIDsAreForeign(t *controller.Topic) bool {
+	if t.Origin == nil || t.KeepsLost() || len(s.o.Config.List("schema.registry.url")) > 0 {
+		return false
+	}
+	schemas, ok := s.o.Image().Topic(topicconfig.Topic)
+	if !ok || schemas.Origin == nil || !comesFromSourceOf(schemas, t) {
+		return true
+	}
+	return t.MirroredBy() != "" && schemas.MirroredBy() == ""
 }
 
 // comesFromSourceOf reports whether _schemas was mirrored from the cluster to which the records of a mirror were produced. It is also true
@@ -43,9 +54,34 @@ func comesFromSourceOf(schemas, mirror *controller.Topic) bool {
 	return upstream >= 0 && slices.Equal(schemas.Origin.Via[upstream:], mirror.Origin.Via)
 }
 
-// atMirroredRecord reports whether a link has copied the next record of a former mirror. Such a record has its source's leader epoch, and
-// the mirror's own epochs are at least MirrorEpochGap above that.
-func (c *cursor) atMirroredRecord(origin *controller.Origin) bool {
-	ownEpochs := max(origin.PromotedAt, controller.MirrorEpochGap)
-	return c.leaderEpoch >= ownEpochs && c.p.EpochBelow(c.Position.Offset+1) < ownEpochs
+// firstOwnEpoch returns the leader epoch from which the records of a former mirror are its own, or 0 for any other topic. A record that
+// a link has copied has its source's leader epoch, and the mirror's own epochs are at least MirrorEpochGap above that. A partition
+// whose current epoch is lower has never been mirrored.
+func firstOwnEpoch(t *controller.Topic) kafkaproto.LeaderEpoch {
+	if t.Origin == nil || t.MirroredBy() != "" {
+		return 0
+	}
+	return max(t.Origin.PromotedAt, controller.MirrorEpochGap)
+}
+
+// atMirroredRecord reports whether a link has copied the next record of a former mirror.
+func (c *cursor) atMirroredRecord() bool {
+	return c.leaderEpoch >= c.firstOwnEpoch && c.p.EpochBelow(c.Position.Offset+1) < c.firstOwnEpoch
+}
+
+// mayBeMirrored reports whether a link may have copied a record of a former mirror that the table has passed. It needs only the
+// table's progress, because the log may no longer have the record.
+func (p *progress) mayBeMirrored(t *controller.Topic, partition int32, offset kafkaproto.Offset) bool {
+	own := firstOwnEpoch(t)
+	if own == 0 {
+		return false
+	}
+	if partition < 0 || int(partition) >= min(len(p.Positions), len(t.Partitions)) {
+		return true
+	}
+	if t.Partitions[partition].LeaderEpoch < own {
+		return false
+	}
+	first := p.Positions[partition].firstEpochFrom(own)
+	return first.Epoch < own || offset < first.Start
 }

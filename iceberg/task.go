@@ -85,7 +85,7 @@ func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
 	var behind []*cursor
 	for i, from := range work.Leads {
 		result.Partitions[i].partitionPosition = from
-		c := &cursor{partitionResult: &result.Partitions[i], clock: s.o.Env.Clock}
+		c := &cursor{partitionResult: &result.Partitions[i], clock: s.o.Env.Clock, firstOwnEpoch: firstOwnEpoch(t.Topic)}
 		if int(from.Partition) < len(t.start) {
 			c.tableStart = t.start[from.Partition]
 		}

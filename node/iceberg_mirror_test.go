@@ -113,3 +113,30 @@ func TestIcebergFormerMirrorDecodesOnlyItsOwnRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestIcebergFormerMirrorReplaysOnlyItsOwnDeadLetters(t *testing.T) {
+	w := newIcebergMirror(t)
+	empty := &icebergTest{w.backupTest, t.TempDir()}
+	empty.startOn(env.NewMem(), withRegistry...)
+	restart := func(settings ...string) {
+		stopNode(t, w.node)
+		w.startOn(w.disk, append(settings, withRegistry...)...)
+	}
+	restart("schema.registry.url=http://" + empty.node.AdminAddr() + "/schema-registry")
+	w.awaitStatus("the mirrored dead letters", func(s icebergstatus.Topic) bool { return s.DeadLetters == 2 })
+	testwait.NoError(t, func() error {
+		_, err := cli.AskLink(t.Context(), target(t, w.node), cli.LinkRequest{Op: "promote", Name: "orders", Force: true})
+		return err
+	})
+	w.send("\x00\x00\x00\x00\x01c")
+	w.awaitStatus("the topic's own dead letter", func(s icebergstatus.Topic) bool { return s.DeadLetters == 3 })
+
+	restart()
+	w.awaitStatus("the table runs", func(s icebergstatus.Topic) bool { return s.State == icebergstatus.Running })
+	w.api().must("POST /v1/topics/orders/iceberg:replay", "{}")
+	status := w.awaitStatus("the replay ends", func(s icebergstatus.Topic) bool { return s.Replay != nil && s.Replay.ID > 0 && s.Replay.Done })
+	if status.Replay.Rows != 1 || status.Replay.Rejected != 2 {
+		t.Fatalf("%+v, want one row, and the two mirrored records rejected again", *status.Replay)
+	}
+	w.expect("c")
+}

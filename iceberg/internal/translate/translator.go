@@ -130,6 +130,21 @@ func (t *Translator) Add(partition int32, r *kafkaproto.Record) error {
 	})
 }
 
+// AddForeign is Add for one record whose numeric schema ids another registry has assigned. If it has any, it is rejected for the reason.
+func (t *Translator) AddForeign(partition int32, r *kafkaproto.Record, reason error) error {
+	if t.plans == nil {
+		return t.Add(partition, r)
+	}
+	previous := t.plans.options.ForeignIDs
+	t.plans.options.ForeignIDs = reason
+	err := t.Add(partition, r)
+	t.plans.options.ForeignIDs = previous
+	if errors.Is(err, reason) {
+		return t.Reject(partition, r, reason.Error())
+	}
+	return err
+}
+
 func (t *Translator) addTyped(partition int32, r *kafkaproto.Record) error {
 	value, payload, err := t.plans.find(r)
 	switch {
