@@ -82,6 +82,8 @@ type Options struct {
 	Refused func(reason string)
 	// Schemas is an external registry for the console and the REST proxy. nil: they use the built-in one, if it is enabled.
 	Schemas *schemas.Registry
+	// PrefixedBytes becomes the field of that name in the client of either registry.
+	PrefixedBytes []string
 	// RESTProxy enables Confluent's REST Proxy API on a separate listener (ServeRESTProxy).
 	RESTProxy bool
 	// SchemaRegistry enables the built-in registry, under /schema-registry and on a listener of its own (ServeSchemaRegistry).
@@ -147,6 +149,9 @@ func New(o Options) *Server {
 	registry := newRegistryHandler(&o)
 	if o.Schemas == nil && registry != nil {
 		o.Schemas = schemas.NewBuiltIn(registry)
+	}
+	if o.Schemas != nil && len(o.PrefixedBytes) > 0 {
+		o.Schemas.Client().PrefixedBytes = o.PrefixedBytes
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", withAuthorization(&o, nil, o.MayScrape, o.Metrics.ServeHTTP))

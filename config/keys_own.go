@@ -140,6 +140,8 @@ var ownKeys = []Key{
 		Doc: "Maximum size of a new schema."},
 	{Name: "schema.registry.max.total.bytes", Type: Long, Default: "268435456", Valid: atLeast(1), Meaning: Own,
 		Doc: "Size of the schema registry's contents at which it rejects additions. Every broker keeps them in memory."},
+	{Name: "schema.registry.prefixed.bytes", Type: List, Default: "", Meaning: Own,
+		Doc: "Keys and values, as TOPIC-key and TOPIC-value, whose top-level Avro bytes have a length prefix, which Confluent's serializers omit. * matches any text."},
 	{Name: "schema.registry.url", Type: List, Default: "", Meaning: Own,
 		Doc: "URLs of an external schema registry, tried in order, that the console and the REST proxy use instead of the built-in one."},
 	{Name: "slow.request.ms", Type: Long, Default: "1000", Valid: atLeast(0), Update: ClusterWide, Meaning: Own,

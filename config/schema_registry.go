@@ -2,6 +2,7 @@ package config
 
 import (
 	"net/url"
+	"regexp"
 	"strings"
 )
 
@@ -11,7 +12,10 @@ var subjectStrategies = oneOf{
 	"io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
 }
 
-// checkSchemaRegistry refuses a password in an address, which would be printed with it.
+// topicPart matches the entries of schema.registry.prefixed.bytes.
+var topicPart = regexp.MustCompile(`^[a-zA-Z0-9._*-]*(-key|-value|\*)$`)
+
+// checkSchemaRegistry refuses a password in an address, which would be printed with it, and prefixed bytes that name no key or value.
 func checkSchemaRegistry(c *Config) error {
 	const addresses, login = "schema.registry.url", "schema.registry.basic.auth.user.info"
 	for _, text := range c.List(addresses) {
@@ -25,6 +29,12 @@ func checkSchemaRegistry(c *Config) error {
 	}
 	if given := c.Secret(login); given.IsSet() && !strings.Contains(given.Reveal(), ":") {
 		return &Error{Key: login, Value: hidden, Reason: "expected user:password", Source: c.get(login).source}
+	}
+	const prefixed = "schema.registry.prefixed.bytes"
+	for _, pattern := range c.List(prefixed) {
+		if !topicPart.MatchString(pattern) {
+			return c.bad(prefixed, "expected entries like TOPIC-key or TOPIC-value, in which * matches any text")
+		}
 	}
 	return nil
 }

@@ -156,8 +156,8 @@ func (n *Node) serveHTTPListeners() error {
 		Logger: n.log, Metrics: access.warnIfExposed(n.log, n.metrics.Handler()), Alive: n.checkLiveness, Ready: n.checkReadiness, API: h.api,
 		CaughtUp: n.monitor.CaughtUp, CheckRestart: n.monitor.MayRestart,
 		Login: auth.User, SingleSignOn: auth.SingleSignOn(), LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
-		AllowedOrigins: n.o.Config.List("admin.allowed.origins"),
-		KnownHost:      access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config), Iceberg: n.icebergCatalogOptions(),
+		AllowedOrigins: n.o.Config.List("admin.allowed.origins"), PrefixedBytes: n.o.Config.List(prefixedBytesKey),
+		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config), Iceberg: n.icebergCatalogOptions(),
 		MayProfile: func(r *http.Request) error {
 			if !access.requiresAuthentication() {
 				return nil

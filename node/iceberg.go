@@ -31,6 +31,9 @@ func (n *Node) startIceberg() *iceberg.Service {
 	}
 	if o.Warehouse != nil {
 		o.Registry = n.http.registry.client(n.o.Config)
+		if o.Registry != nil {
+			o.Registry.PrefixedBytes = n.o.Config.List(prefixedBytesKey)
+		}
 		if len(externalRegistry(n.o.Config).URLs) == 0 { // ACLs do not apply to the subjects of another registry
 			o.MayUseSchema = n.tableMayUseSchema
 		}

@@ -121,3 +121,28 @@ func TestRESTProxyWithAnExternalRegistry(t *testing.T) {
 		t.Errorf("after the outage: %s", got)
 	}
 }
+
+func TestRESTProxyAndConsoleFollowTheConfiguredFormOfBytes(t *testing.T) {
+	n, proxy := startRESTProxy(t, "schema.registry.listener=127.0.0.1:0", "schema.registry.prefixed.bytes=old-value")
+	avro := proxy.withFormat("avro")
+	console := apiUser{t: t, address: n.http.admin.Addr().String()}
+	const schema = `{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}`
+	for topic, price := range map[string]string{"new": "6.12", "old": "1"} {
+		avro.expect("POST /topics/"+topic, fmt.Sprintf(`{"value_schema":%q,"records":[{"value":%s}]}`, schema, price), 200, `"value_schema_id":1`)
+		stored := base64.StdEncoding.EncodeToString([]byte("\x00\x00\x00\x00\x01\x02\x64"))
+		proxy.withFormat("binary").expect("POST /topics/"+topic, `{"records":[{"value":"`+stored+`"}]}`, 200, `"offset":1,`)
+		for _, offset := range []string{"0", "1"} {
+			console.expect("GET /topics/"+topic+"/records/0/"+offset, "", 200, ">"+price+"<")
+		}
+		page := console.must("GET /topics/"+topic+"/records/0/0", "")
+		if got := editorField(page, "value"); !strings.HasPrefix(got, price) {
+			t.Errorf("%s: the copy has the value %s, want %s", topic, got, price)
+		}
+		console.produceFrom(page, []string{"value", "0.01"}, 200)
+		console.expectNewest(topic, 2, "null", "\x00\x00\x00\x00\x01"+map[string]string{"new": "\x01", "old": "\x02\x01"}[topic])
+		want := map[string]string{"new": `"value":"\u0002d"`, "old": `"value":"d"`}[topic]
+		if got := avro.receive(avro.assignedConsumer("avro", topic)); !strings.Contains(got, want) {
+			t.Errorf("%s: consumed %s, want %s", topic, got, want)
+		}
+	}
+}

@@ -19,6 +19,8 @@ import (
 // schemaTimeout limits a request for a schema to an external registry.
 const schemaTimeout = 10 * time.Second
 
+const prefixedBytesKey = "schema.registry.prefixed.bytes"
+
 // registryParts are a broker's parts of the built-in schema registry.
 type registryParts struct {
 	listener net.Listener      // nil without schema.registry.listener

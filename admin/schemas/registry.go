@@ -173,6 +173,10 @@ func (r *Registry) fetch(ctx context.Context, id client.ID) (s *Schema, size int
 	default: // JSON needs no schema to be read
 		s = &Schema{}
 	}
+	if err == nil {
+		s.parsed = schema
+		s.client = r.client
+	}
 	return s, schema.Size(), err
 }
 

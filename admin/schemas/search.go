@@ -58,7 +58,7 @@ func (d *partDecoder) decode(ctx context.Context, r *kgo.Record) ([][]byte, erro
 	if !ok {
 		return nil, nil
 	}
-	text, err := d.toJSON(ctx, id, payload)
+	text, err := d.toJSON(ctx, r, id, payload)
 	if err == nil {
 		return [][]byte{text}, nil
 	}
@@ -69,7 +69,7 @@ func (d *partDecoder) decode(ctx context.Context, r *kgo.Record) ([][]byte, erro
 	return nil, fmt.Errorf("%s schema %s: %w", d.part, id, err)
 }
 
-func (d *partDecoder) toJSON(ctx context.Context, id client.ID, payload []byte) ([]byte, error) {
+func (d *partDecoder) toJSON(ctx context.Context, r *kgo.Record, id client.ID, payload []byte) ([]byte, error) {
 	if len(payload) > 0 && (payload[0] == '{' || payload[0] == '[') && json.Valid(payload) {
 		return payload, nil
 	}
@@ -88,7 +88,7 @@ func (d *partDecoder) toJSON(ctx context.Context, id client.ID, payload []byte) 
 		return nil, fmt.Errorf("wait for a decoder: %w", context.Cause(ctx))
 	}
 	defer d.registry.decoders.Release(user.Principal, 1)
-	value, err := schema.Read(payload)
+	value, err := schema.ReadPart(r, d.part)
 	if err != nil {
 		return nil, err
 	}

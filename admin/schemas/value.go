@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/streambus/streambus/registry/client"
 )
 
@@ -16,6 +18,8 @@ var errMismatch = errors.New("the value does not match its schema")
 type Schema struct {
 	Format string // Avro or Protobuf; empty: values need no schema to be read
 	read   func([]byte) (any, error)
+	parsed *client.ParsedSchema
+	client *client.Client
 }
 
 // Object is a record of Avro, a message of Protobuf, or a map of either.
@@ -25,6 +29,15 @@ type Object []Field
 type Field struct {
 	Name  string
 	Value any
+}
+
+// ReadPart is Read for the key or value of a record. It also removes a length prefix that is configured for the record's topic.
+func (s *Schema) ReadPart(r *kgo.Record, part client.Part) (any, error) {
+	payload, err := s.client.Payload(s.parsed, r, part)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errMismatch, err)
+	}
+	return s.Read(payload)
 }
 
 // Read decodes a value, given without its schema id prefix, as nil, bool, number, json.Number, string, []byte, time.Time, []any or Object.

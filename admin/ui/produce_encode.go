@@ -50,8 +50,12 @@ func (v *visit) decodeForCopy(ctx context.Context, r *v1.Record, part client.Par
 	s := v.schemaByID(ctx, id.String(), id.Subject)
 	var text []byte
 	var message string
+	var value []byte
 	if problem = s.err; problem == nil {
-		text, message, problem = s.parsed.Editable(payload)
+		value, problem = v.Schemas.Client().Payload(s.parsed, record, part)
+	}
+	if problem == nil {
+		text, message, problem = s.parsed.Editable(value)
 	}
 	if problem == nil && len(text) > maxEditedJSON {
 		problem = fmt.Errorf("its JSON is larger than %d KiB", maxEditedJSON>>10)
@@ -157,6 +161,7 @@ func indexesInHeader(part client.Part, headers []kgo.RecordHeader, id string) (i
 // encodeRecord applies encode to the key and the value.
 func (v *visit) encodeRecord(ctx context.Context, formats recordFormats, r *v1.Record) error {
 	record := clientRecord(r)
+	record.Topic = v.topic()
 	if err := cmp.Or(v.encode(ctx, formats.key, record), v.encode(ctx, formats.value, record)); err != nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func (d recordDecoder) bySchema(ctx context.Context, r *kgo.Record, part client.
 	}
 	var value any
 	if err == nil {
-		value, err = schema.Read(rest)
+		value, err = schema.ReadPart(r, part)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("schema %s: %w", id, err)

@@ -30,7 +30,7 @@ type recordSearch struct {
 }
 
 func addSearchFlags(c *cobra.Command) *recordSearch {
-	s := &recordSearch{registry: addRegistryFlags(c)}
+	s := &recordSearch{registry: addRecordRegistryFlags(c)}
 	f := c.Flags()
 	f.StringVar(&s.filter, "filter", "", "print only the records that match these terms; see above")
 	f.StringVar(&s.until, "until", "", "omit the records after this offset or time: RFC 3339, or a duration ago such as 15m")

@@ -22,3 +22,22 @@ func TestConsumeFilter(t *testing.T) {
 		c.expect("consume t --filter "+flags, "", exitUsage, "")
 	}
 }
+
+func TestPrefixedBytesFlag(t *testing.T) {
+	c := startSchemaCluster(t)
+	must(t, "", "topic", "create", "t", "--partitions=1", c.bootstrap)
+	c.ok("schema register t-value - --type avro", `"bytes"`, "")
+	c.ok("produce t --value-subject t-value --prefixed-bytes value", `"abc"`, "")
+	for flags, want := range map[string]string{
+		"--decode value": `"\u0006abc";`, "--decode value --prefixed-bytes key": `"\u0006abc";`, "--decode value --prefixed-bytes value": `"abc";`,
+		"--filter x616263": "", "--filter x616263 --prefixed-bytes value": "\x00\x00\x00\x00\x01\x06abc;",
+	} {
+		if got := c.ok("consume t -e --format %s; "+flags, "", ""); got != want {
+			t.Errorf("%s: %q, want %q", flags, got, want)
+		}
+	}
+	c.ok("produce t --value-subject t-value", `"abc"`, "")
+	c.expect("consume t -e --decode value --prefixed-bytes value", "", exitFailed, "lack the length prefix")
+	c.expect("consume t -e --decode value --prefixed-bytes both", "", exitUsage, "must be value, key or key,value")
+	c.expect("consume t -e --prefixed-bytes value", "", exitUsage, "require --decode")
+}

@@ -23,6 +23,7 @@ type registryFlags struct {
 	name                               string // of the URL's flag, and the prefix of the others
 	url, user, passwordFile, tokenFile string
 	tls                                cli.TLS
+	prefixedBytes                      string // see addRecordRegistryFlags
 }
 
 func addRegistryFlags(c *cobra.Command) *registryFlags {
@@ -89,6 +90,10 @@ func (r *registryFlags) connect(c *cobra.Command, cluster cli.Target) (*client.C
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config}
 	registry := &client.Client{URLs: []string{address}, HTTP: &http.Client{Transport: transport, Timeout: cluster.Timeout}}
+	registry.PrefixedBytes, err = r.prefixedBytesPatterns(c)
+	if err != nil {
+		return nil, err
+	}
 	return registry, r.readCredentials(c, registry)
 }
 

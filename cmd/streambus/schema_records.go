@@ -18,9 +18,46 @@ import (
 // recordConverter evaluates the schema flags of produce or consume. It returns a nil function if there are none.
 type recordConverter func(context.Context, cli.Target) (func(*kgo.Record) error, error)
 
+// parseParts parses the value of a flag that selects the key, the value or both.
+func parseParts(c *cobra.Command, flag, text string) ([]client.Part, error) {
+	var parts []client.Part
+	for name := range strings.SplitSeq(strings.ToLower(text), ",") {
+		part := client.Part(name)
+		if (part != client.Key && part != client.Value) || slices.Contains(parts, part) {
+			return nil, usage(c, fmt.Errorf("--%s must be value, key or key,value", flag))
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
+}
+
+var partChoices = []string{"value", "key", "key,value"}
+
+const prefixedBytesFlag = "prefixed-bytes"
+
+// addRecordRegistryFlags adds the registry flags of a command that encodes or decodes records.
+func addRecordRegistryFlags(c *cobra.Command) *registryFlags {
+	flags := addRegistryFlags(c)
+	choice(c, &flags.prefixedBytes, prefixedBytesFlag, "", "", "parts whose top-level Avro bytes have a length prefix", partChoices)
+	return flags
+}
+
+// prefixedBytesPatterns returns client.Client.PrefixedBytes.
+func (r *registryFlags) prefixedBytesPatterns(c *cobra.Command) ([]string, error) {
+	if !c.Flags().Changed(prefixedBytesFlag) {
+		return nil, nil
+	}
+	parts, err := parseParts(c, prefixedBytesFlag, r.prefixedBytes)
+	var patterns []string
+	for _, part := range parts {
+		patterns = append(patterns, part.Subject("*"))
+	}
+	return patterns, err
+}
+
 // addSerializerFlags adds the schema flags of produce.
 func addSerializerFlags(c *cobra.Command) recordConverter {
-	f, flags := c.Flags(), addRegistryFlags(c)
+	f, flags := c.Flags(), addRecordRegistryFlags(c)
 	all := []*schemacli.Encoding{{Part: client.Key, Version: "latest"}, {Part: client.Value, Version: "latest"}}
 	for _, e := range all {
 		part := string(e.Part)
@@ -39,7 +76,7 @@ func addSerializerFlags(c *cobra.Command) recordConverter {
 		}
 		if len(used) == 0 {
 			if flags.given() {
-				return nil, usage(c, errors.New("--registry requires --value-subject or --key-subject"))
+				return nil, usage(c, errors.New("--registry and --prefixed-bytes require --value-subject or --key-subject"))
 			}
 			return nil, nil
 		}
@@ -55,21 +92,17 @@ func addSerializerFlags(c *cobra.Command) recordConverter {
 // addDeserializerFlags adds the schema flags of consume.
 func addDeserializerFlags(c *cobra.Command, flags *registryFlags) recordConverter {
 	var decode string
-	choice(c, &decode, "decode", "", "", "parts to decode to JSON with their registered schemas", []string{"value", "key", "key,value"})
+	choice(c, &decode, "decode", "", "", "parts to decode to JSON with their registered schemas", partChoices)
 	return func(ctx context.Context, cluster cli.Target) (func(*kgo.Record) error, error) {
 		if !c.Flags().Changed("decode") {
 			if flags.given() && !c.Flags().Changed("filter") {
-				return nil, usage(c, errors.New("--registry requires --decode or --filter"))
+				return nil, usage(c, errors.New("--registry and --prefixed-bytes require --decode or --filter"))
 			}
 			return nil, nil
 		}
-		var parts []client.Part
-		for name := range strings.SplitSeq(strings.ToLower(decode), ",") {
-			part := client.Part(name)
-			if part != client.Key && part != client.Value || slices.Contains(parts, part) {
-				return nil, usage(c, errors.New("--decode must be value, key or key,value"))
-			}
-			parts = append(parts, part)
+		parts, err := parseParts(c, "decode", decode)
+		if err != nil {
+			return nil, err
 		}
 		registry, err := flags.connect(c, cluster)
 		if err != nil {

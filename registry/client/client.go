@@ -30,6 +30,9 @@ type Client struct {
 	ResponseBytes  int // the largest response; 0: 64 MiB
 	// Principal names the caller whose share of the process's parser slots a call uses. If it is nil, all calls have one share.
 	Principal func(context.Context) string
+	// PrefixedBytes lists the keys and values, as TOPIC-key and TOPIC-value, in which a top-level Avro "bytes" is read and written with
+	// its length prefix. A * matches any text. All others have the form of Confluent's serializers.
+	PrefixedBytes []string
 
 	parsed parsedCache
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -13,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/registry/internal/formats"
-	"github.com/streambus/streambus/registry/internal/formats/avro"
 )
 
 // The first byte of a schema id on the wire says which kind follows.
@@ -63,30 +61,20 @@ func (p Part) IDHeader() string { return "__" + string(p) + "_schema_id" }
 // IsIDHeader reports whether a header holds the part's schema id.
 func (p Part) IsIDHeader(h kgo.RecordHeader) bool { return h.Key == p.IDHeader() }
 
-// RawHeader is the key of the header which says that the part, a top-level Avro "bytes", only seems to start with its length. Its value is
-// the part's first five bytes, so it has no effect if an application copies it to a record of another schema.
-func (p Part) RawHeader() string { return "__" + string(p) + "_raw_bytes" }
-
-// Split returns the part's schema id, from its header or its first bytes, and the payload with any Protobuf message indexes. A payload with
-// a RawHeader gets its length, so that decoding removes none of its own bytes.
+// Split returns the part's schema id, from its header or its first bytes, and the payload with any Protobuf message indexes.
 func (p Part) Split(r *kgo.Record) (id ID, payload []byte, ok bool) {
 	data := *p.Of(r)
 	if data == nil {
 		return ID{}, nil, false
 	}
 	var header []byte
-	raw := false
 	for _, h := range r.Headers {
 		if p.IsIDHeader(h) {
 			header = h.Value
 		}
-		raw = raw || h.Key == p.RawHeader() && len(h.Value) == idBytes && bytes.HasPrefix(data, h.Value)
 	}
 	if id, payload, ok = SplitID(header, data); payload != nil && id.GUID == "" {
 		id.Subject = p.Subject(r.Topic)
-	}
-	if ok && raw {
-		payload = avro.AddLength(payload)
 	}
 	return id, payload, ok
 }
@@ -111,6 +99,7 @@ type Encoder struct {
 	ID      uint32
 	schema  *formats.Schema
 	message string
+	client  *Client
 }
 
 // NewEncoder prepares a registered schema. message selects a Protobuf message; empty is the first.
@@ -125,7 +114,7 @@ func (c *Client) NewEncoder(ctx context.Context, s *Schema, message string) (*En
 	if err != nil {
 		return nil, err
 	}
-	return &Encoder{s.ID, parsed, message}, nil
+	return &Encoder{s.ID, parsed, message, c}, nil
 }
 
 // checkNoWriteRules rejects a data contract that serializers enforce. Ignoring it could write a field that must be encrypted as plain text.
@@ -147,23 +136,9 @@ func (s *Schema) checkNoWriteRules() error {
 	return nil
 }
 
-// Encode returns the schema id followed by the encoded value. A top-level Avro "bytes" that seems to start with its length gets one, so
-// that it is decoded whole. Prefer EncodeRecord, which uses a header for that, and so writes what Confluent's deserializers expect.
+// Encode returns the schema id followed by the encoded value, as Confluent's serializers write them. Prefer EncodeRecord, which knows the
+// topic, and so can apply Client.PrefixedBytes.
 func (e *Encoder) Encode(text []byte) ([]byte, error) {
-	data, err := e.encode(text)
-	if err != nil || !e.seemsPrefixed(data) {
-		return data, err
-	}
-	return append(data[:idBytes:idBytes], avro.AddLength(data[idBytes:])...), nil
-}
-
-func (e *Encoder) seemsPrefixed(data []byte) bool {
-	_, prefixed := avro.CutLength(data[idBytes:])
-	schema, isAvro := e.schema.Parsed.(*AvroSchema)
-	return isAvro && schema.IsBytes() && prefixed
-}
-
-func (e *Encoder) encode(text []byte) ([]byte, error) {
 	payload, err := e.schema.Encode(text, e.message)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode with schema %d: %w", e.ID, err)
@@ -172,19 +147,19 @@ func (e *Encoder) encode(text []byte) ([]byte, error) {
 }
 
 // EncodeRecord replaces the JSON in a part with its encoding. Null stays null. It removes the headers that describe an earlier encoding,
-// because an id there would take precedence over the new one. Records may share their slice of headers.
+// because an id there would take precedence over the new one. Records may share their slice of headers. The record's Topic must be set.
 func (e *Encoder) EncodeRecord(r *kgo.Record, p Part) error {
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool { return p.IsIDHeader(h) || h.Key == p.RawHeader() })
 	if *p.Of(r) == nil {
 		return nil
 	}
-	data, err := e.encode(*p.Of(r))
+	data, err := e.Encode(*p.Of(r))
 	if err != nil {
 		return err
 	}
 	*p.Of(r) = data
-	if e.seemsPrefixed(data) {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: p.RawHeader(), Value: data[:idBytes:idBytes]})
+	if isAvroBytes(e.schema) {
+		e.client.applyBytesForm(r, p)
 	}
 	return nil
 }
@@ -214,7 +189,7 @@ func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, p Part) ([]byte, er
 }
 
 func (d *Decoder) decode(ctx context.Context, r *kgo.Record, p Part) (text []byte, err error) {
-	id, payload, ok := p.Split(r)
+	id, _, ok := p.Split(r)
 	if !ok {
 		return nil, ErrNoID
 	}
@@ -230,7 +205,11 @@ func (d *Decoder) decode(ctx context.Context, r *kgo.Record, p Part) (text []byt
 		d.schemas[id] = schema
 		d.bytes += schema.Size()
 	}
-	if text, err = schema.Decode(payload); err != nil {
+	payload, err := d.client.Payload(schema, r, p)
+	if err == nil {
+		text, err = schema.Decode(payload)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("schema %s: %w", id, err)
 	}
 	return text, nil

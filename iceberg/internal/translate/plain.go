@@ -111,11 +111,7 @@ func (ps *plans) findLatest(value []byte) (*plan, []byte, error) {
 			return &plan{rejection: fmt.Errorf("schema %s: the JSON does not match: %.500q", s.id, err)}, nil, nil
 		}
 	}
-	p, payload, err := ps.planFor(client.Value, s.id, payload)
-	if err != nil {
-		return nil, nil, err
-	}
-	return p, p.fromRaw(payload), nil
+	return ps.planFor(client.Value, s.id, payload)
 }
 
 // latestSource fails while the subject does not exist or is denied. That is a mistake in the configuration, not in the records.

@@ -3,7 +3,6 @@ package translate
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,6 +42,8 @@ type plan struct {
 	change    json.RawMessage
 	origin    origin           // of the change
 	evolved   *datafile.Schema // the table after the change, to which the decoder is then bound
+
+	bytesSchema *client.ParsedSchema // set if the whole schema is Avro's "bytes"
 }
 
 func (p *plan) decode(row *datafile.Row, payload []byte) error {
@@ -55,14 +56,6 @@ func (p *plan) decode(row *datafile.Row, payload []byte) error {
 	}
 	writeNulls(row, p.absent)
 	return nil
-}
-
-// fromRaw returns the bytes to decode for a payload that is known to have no length prefix.
-func (p *plan) fromRaw(payload []byte) []byte {
-	if p.decoder == nil || !p.decoder.CutsLength {
-		return payload
-	}
-	return append(binary.AppendVarint(nil, int64(len(payload))), payload...)
 }
 
 // validate decodes a payload that needs a change. Garbage that happens to start with a schema id must not change the table.
@@ -132,17 +125,21 @@ func (ps *plans) find(r *kafkaproto.Record) (*plan, []byte, error) {
 	return ps.planForRecord(r, client.Value, id, payload)
 }
 
-// planForRecord is planFor for an id that a producer has written, with the part's RawHeader.
+// planForRecord is planFor for an id that a producer has written, with any length prefix that is configured for the part.
 func (ps *plans) planForRecord(r *kafkaproto.Record, part client.Part, id client.ID, payload []byte) (*plan, []byte, error) {
 	if ps.options.ForeignIDs != nil && id.GUID == "" { // a GUID means the same in every registry
 		return nil, nil, ps.options.ForeignIDs
 	}
 	p, payload, err := ps.planFor(part, id, payload)
-	if err != nil || p.decoder == nil || !p.decoder.CutsLength {
+	if err != nil || p.bytesSchema == nil {
 		return p, payload, err
 	}
 	if marked, _, ok := client.SplitID(nil, idHeader(r, part.RawHeader())); ok && marked == id {
-		payload = p.fromRaw(payload)
+		return p, payload, nil
+	}
+	payload, err = ps.options.Registry.CutLengthPrefix(p.bytesSchema, ps.options.Topic, part, payload)
+	if err != nil {
+		return &plan{rejection: fmt.Errorf("schema %s: %w", id, err)}, nil, nil
 	}
 	return p, payload, nil
 }
@@ -242,10 +239,18 @@ func (ps *plans) add(s *source, indexes []byte) (*plan, error) {
 		ps.bytes += int64(len(p.rejection.Error()))
 	}
 	p.id = s.id
+	if p.rejection == nil && isAvroBytes(s.schema) {
+		p.bytesSchema = s.schema
+	}
 	s.plans[string(indexes)] = p
 	ps.sources[s.sourceKey] = s
 	ps.bytes += int64(entryBytes + len(indexes) + len(p.change))
 	return p, nil
+}
+
+func isAvroBytes(schema *client.ParsedSchema) bool {
+	parsed, ok := schema.Parsed.(*client.AvroSchema)
+	return ok && parsed.IsBytes()
 }
 
 func (ps *plans) newDecoder(schema *client.ParsedSchema, indexes []byte) (*decode.Decoder, error) {

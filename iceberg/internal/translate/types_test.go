@@ -64,10 +64,10 @@ var typeCases = []struct {
 	{client.Avro, logical("long", "timestamp-nanos"), longs(-1001), "timestamptz", "-2", nil},
 	{client.Avro, logical("long", "date"), longs(5), "long", "5", nil},
 	{client.Avro, logical("string", "uuid"), "\x48F0112233-4455-6677-8899-aabbccddeeff", "uuid", `"f0112233445566778899aabbccddeeff"`, rejected{"\x02a": "invalid UUID"}},
-	{client.Avro, decimal(2, 1), "\x02\x9d", "decimal(2, 1)", "-99", rejected{"\x02\x9c": "2 digits", "\x02\x64": "2 digits", "": "empty"}},
-	{client.Avro, decimal(18, 1), "\x04\x00\x80", "decimal(18, 1)", "128", nil},
-	{client.Avro, decimal(38, 2), "\x28" + strings.Repeat("\xff", 20), "decimal(38, 2)", "-1", rejected{"\x28" + strings.Repeat("a", 20): "38 digits"}},
-	{client.Avro, decimal(39, 2), "\x02a", "binary", `"61"`, nil},
+	{client.Avro, decimal(2, 1), "\x9d", "decimal(2, 1)", "-99", rejected{"\x9c": "2 digits", "\x64": "2 digits", "": "empty"}},
+	{client.Avro, decimal(18, 1), "\x00\x80", "decimal(18, 1)", "128", nil},
+	{client.Avro, decimal(38, 2), strings.Repeat("\xff", 20), "decimal(38, 2)", "-1", rejected{strings.Repeat("a", 20): "38 digits"}},
+	{client.Avro, decimal(39, 2), "a", "binary", `"61"`, nil},
 	{client.Avro, array(`"null"`), longs(-1, 0, 1, 0), "list<string>", "[null,null]", rejected{longs(1<<31, 0): "expands to more than", longs(-1 << 63): "block count"}},
 	{client.Avro, `{"type":"map","values":"int"}`, "\x02\x02a\x02\x00", "map<string, int>", `{"a":1}`, rejected{"\x04\x02a\x02\x02a\x02\x00": `duplicate map key "a"`}},
 	{
@@ -192,6 +192,20 @@ func TestTopLevelAvroBytes(t *testing.T) {
 	id = f.register(client.Avro, `{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}`)
 	marked := framed(id, "\x02\x01")
 	marked.Headers = []kafkaproto.Header{{Key: client.Value.RawHeader(), Value: marked.Value[:5]}}
-	f.add(framed(id, "\x01\x00"), framed(id, "\x04\x01\x00"), marked, framed(id, "\x00"), framed(id, "\x02\x00"))
-	expect(t, f.values(), "256\n256\n513\n0\n0")
+	f.Registry.PrefixedBytes = []string{"orders-key", "other-value"}
+	f.add(framed(id, "\x01\x00"), framed(id, "\x02\x64"), marked, framed(id, "\x00"), framed(id, "\x02\x00"))
+	expect(t, f.values(), "256\n612\n513\n0\n512")
+}
+
+func TestTopLevelAvroBytesWithAConfiguredPrefix(t *testing.T) {
+	for schema, want := range map[string]string{`"bytes"`: "\"64\"\n\"0201\"", decimal(5, 2): "100\n513"} {
+		f := newFixture(t, true)
+		f.Registry.PrefixedBytes = []string{"ord*-value"}
+		id := f.register(client.Avro, schema)
+		marked := framed(id, "\x02\x01")
+		marked.Headers = []kafkaproto.Header{{Key: client.Value.RawHeader(), Value: marked.Value[:5]}}
+		f.add(framed(id, "\x02\x64"), marked, framed(id, "\x01\x00"))
+		expect(t, f.values(), want)
+		f.expectReasons("lack the length prefix")
+	}
 }

@@ -27,21 +27,9 @@ func compileAvro(schema *client.AvroSchema, e expansion) (*Decoder, error) {
 	c := avroCompiler{expansion: e}
 	var r avroReader
 	shape := &Shape{}
-	root := schema.Root()
-	decode := c.compile(root, shape)
-	// A row outlives its record, so a binary column gets every byte, even those that may be a length prefix.
-	verbatim := schema.IsBytes() && root.Logical == "" && shape.Kind == spec.Binary
-	if verbatim {
-		decode = func(r *avroReader, row *datafile.Row, level datafile.Level) {
-			row.Bytes(shape.Column, level, r.take(int64(len(r.data))))
-		}
-	}
-	cutsLength := schema.IsBytes() && !verbatim
-	return &Decoder{Shape: shape, CutsLength: cutsLength, Decode: func(row *datafile.Row, data []byte) error {
-		if cutsLength {
-			data = schema.Standard(data)
-		}
-		r = avroReader{data: data}
+	decode := c.compile(schema.Root(), shape)
+	return &Decoder{Shape: shape, Decode: func(row *datafile.Row, data []byte) error {
+		r = avroReader{data: schema.Standard(data)}
 		if decode(&r, row, 0); len(r.data) > 0 {
 			r.fail(fmt.Errorf("%d trailing bytes after the value", len(r.data)))
 		}

@@ -90,8 +90,6 @@ type Decoder struct {
 	Shape *Shape
 	// Decode writes one value. After an error, the row must be rolled back.
 	Decode func(row *datafile.Row, data []byte) error
-	// CutsLength is set if Decode takes the first bytes of a value for a length prefix whenever they can be one.
-	CutsLength bool
 }
 
 // Compile returns the decoder of a schema. indexes select a Protobuf message; see CutIndexes.

@@ -1,7 +1,7 @@
 package avro
 
-// If the whole schema is "bytes", Confluent's serializers omit Avro's length prefix, and so does Encode. Other serializers and StreamBus up
-// to 0.7 write it. Nothing marks either form, so a value counts as prefixed if it starts with the exact length of its remainder.
+// If the whole schema is "bytes", Confluent's serializers omit Avro's length prefix. Encode, Decode and Unmarshal use that form. Nothing
+// in a value tells it from the prefixed form of other serializers, so the caller must know which one it has, and convert it.
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 // IsBytes reports whether the whole schema is "bytes", with or without a logical type.
 func (s *Schema) IsBytes() bool { return s.root.kind == "bytes" }
 
-// CutLength returns data without its length prefix, and whether it has one.
+// CutLength returns data without its length prefix, and whether it starts with the length of its remainder.
 func CutLength(data []byte) (value []byte, found bool) {
 	length, size := binary.Varint(data)
 	if size <= 0 || length != int64(len(data)-size) || !bytes.Equal(data[:size], binary.AppendVarint(nil, length)) {
@@ -30,9 +30,5 @@ func (s *Schema) Standard(data []byte) []byte {
 	if !s.IsBytes() {
 		return data
 	}
-	value, _ := CutLength(data)
-	if len(value) == 0 && s.Root().Logical == "decimal" { // a decimal is never empty, so a single zero byte is the number 0
-		value = data
-	}
-	return AddLength(value)
+	return AddLength(data)
 }
