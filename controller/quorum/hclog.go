@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -19,6 +20,7 @@ type raftLogger struct {
 	args     []any
 	repeats  *repeatLimiter
 	stopping func() bool
+	started  time.Time
 }
 
 // peerFailures are Raft's errors that any restart of another node causes. They are logged as warnings.
@@ -34,12 +36,35 @@ var peerFailures = map[string]bool{
 	"peer has newer term, stopping replication": true,
 }
 
-// noMembers is Raft's warning on a node that is not a member. That is the normal state of a metadata follower, and a
-// node that cannot join reports why.
-const noMembers = "no known peers, aborting election"
+// electionWarnings are Raft's warnings about an election that is not decided at once.
+var electionWarnings = map[string]bool{
+	"Election timeout reached, restarting election":              true,
+	"duplicate requestVote from":                                 true,
+	"failed to contact":                                          true,
+	"heartbeat timeout reached, starting election":               true,
+	"rejecting pre-vote request since our last index is greater": true,
+	"rejecting pre-vote request since our last term is greater":  true,
+	"rejecting pre-vote request since we have a leader":          true,
+	"rejecting vote request since our last index is greater":     true,
+	"rejecting vote request since our last term is greater":      true,
+	"rejecting vote request since we have a leader":              true,
+}
+
+// startGrace is how long after this node's start peerFailures and electionWarnings are expected, because the nodes of a
+// cluster never start at the same moment. Raft repeats them for as long as their cause lasts.
+const startGrace = 10 * time.Second
+
+// routineWarnings describe normal operation.
+var routineWarnings = map[string]bool{
+	// The normal state of a metadata follower. A node that cannot join reports why.
+	"no known peers, aborting election": true,
+	// A leader finds the end of a follower's log by trial, whenever the follower has missed an entry.
+	"appendEntries rejected, sending older logs": true,
+	"failed to get previous log":                 true,
+}
 
 func newRaftLogger(l *slog.Logger, repeats *repeatLimiter, stopping func() bool) hclog.Logger {
-	return &raftLogger{slog: l.With("component", "raft"), repeats: repeats, stopping: stopping}
+	return &raftLogger{slog: l.With("component", "raft"), repeats: repeats, stopping: stopping, started: repeats.now()}
 }
 
 func (l *raftLogger) level(level hclog.Level) slog.Level {
@@ -58,7 +83,8 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if peerFailures[msg] {
 		to = min(to, slog.LevelWarn)
 	}
-	if l.stopping() || msg == noMembers {
+	starting := (peerFailures[msg] || electionWarnings[msg]) && l.repeats.now().Sub(l.started) < startGrace
+	if l.stopping() || starting || routineWarnings[msg] {
 		to = slog.LevelDebug
 	}
 	if !l.slog.Enabled(context.Background(), to) {

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -180,6 +181,7 @@ func (f *bootstrapper) initialMembers(ctx context.Context) ([]raft.Server, error
 		return nil, nil
 	}
 	next := q.options.Env.Clock.Now().Add(bootstrapLogDelay)
+	level := slog.LevelInfo // a few seconds between the starts of the nodes are normal
 	for {
 		servers, missing, err := f.evaluateProbes(voters, f.probe(voters))
 		if err != nil || missing == "" {
@@ -187,8 +189,9 @@ func (f *bootstrapper) initialMembers(ctx context.Context) ([]raft.Server, error
 		}
 		if now := q.options.Env.Clock.Now(); !now.Before(next) {
 			next = now.Add(bootstrapLogInterval)
-			q.options.Logger.Warn("waiting for all initial voters to bootstrap the cluster: "+missing,
+			q.options.Logger.Log(ctx, level, "waiting for all initial voters to bootstrap the cluster: "+missing,
 				"named", addresses(voters), "help", f.help())
+			level = slog.LevelWarn
 			if report := q.options.OnBootstrapWait; report != nil {
 				report()
 			}

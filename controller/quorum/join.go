@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -82,10 +83,21 @@ func (e *enrollment) requestJoin(addresses []string) (rejection error) {
 			errors.Is(err, errRejected) && slices.Contains(e.configuredAddresses(), address):
 			rejection = cmp.Or(rejection, err)
 		default:
-			e.q.stream.reportRetry("quorum_join", err, "member", address)
+			e.q.stream.reportRetry("quorum_join", markTransient(err), "member", address)
 		}
 	}
 	return rejection
+}
+
+// markTransient gives the errors of a cluster that is still starting the codes that are logged only if they persist.
+func markTransient(err error) error {
+	switch {
+	case errors.Is(err, errRetry):
+		return kafkaproto.ErrNotController.With("the cluster has no active controller")
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return kafkaproto.ErrNetworkException.With("%w", err)
+	}
+	return err
 }
 
 // sendJoin sends the request to one member, which forwards it to the leader.
