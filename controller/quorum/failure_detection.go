@@ -48,6 +48,9 @@ const (
 	// recheckInterval is the time between two probes of a member whose broker has not sent a heartbeat to this leader
 	// yet.
 	recheckInterval = 100 * time.Millisecond
+	// endingSkew is how far apart this node may read the last events of a dead process's connections. Each has its own
+	// goroutine, so their order means nothing within that time.
+	endingSkew = 250 * time.Millisecond
 )
 
 // campaignStagger, plus one round trip, is the time between the candidacies of two voters after their leader has died.
@@ -58,28 +61,42 @@ type failureDetector struct {
 	q *Quorum
 
 	mu sync.Mutex
-	// endings holds, by node ID, how the connections from a node have ended since its last heartbeat or ping.
+	// endings holds, by node ID, how the connections from a node have ended since it was last known to run.
 	endings map[int32]ending
 }
 
 // ending describes the connections from a node that have ended.
 type ending struct {
-	closed bool // at least one was closed, and not reset
-	at     time.Time
+	at       time.Time // of the last one
+	closedAt time.Time // of the last one that was closed, and not reset
 }
 
 // connectionEnded records the error that has ended the reading of an inbound connection.
 func (d *failureDetector) connectionEnded(node int32, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.endings[node] = ending{d.endings[node].closed || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), time.Now()}
+	e := d.endings[node]
+	e.at = time.Now()
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		e.closedAt = e.at
+	}
+	d.endings[node] = e
 }
 
-// received records that a node is running.
-func (d *failureDetector) received(node int32) {
+// connected records that a node has opened a heartbeat connection, and so is running.
+func (d *failureDetector) connected(node int32) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.endings, node)
+}
+
+// received records a heartbeat or ping. Right after an ending, that may be the last one that the node sent before it died.
+func (d *failureDetector) received(node int32) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e, ended := d.endings[node]; ended && time.Since(e.at) > endingSkew {
+		delete(d.endings, node)
+	}
 }
 
 // sawBreak reports whether a broker that refuses connections, if it is running, knows that it may be fenced. It does not
@@ -89,15 +106,24 @@ func (d *failureDetector) received(node int32) {
 //     closes the idle ones in the same moment.
 //   - It had lost its connection to this node well before the previous controller's last heartbeat. That controller did
 //     not find it dead, and the broker may still take that node for the leader.
-func (d *failureDetector) sawBreak(node int32) bool {
-	check := func() bool {
+func (d *failureDetector) sawBreak(s suspect) bool {
+	for waited := time.Duration(0); ; waited += probeBackoff {
 		d.mu.Lock()
-		defer d.mu.Unlock()
-		e, ended := d.endings[node]
+		e, ended := d.endings[s.id]
+		d.mu.Unlock()
+		if s.disconnected && !ended { // it has been heard from since
+			return false
+		}
 		previous := d.q.transport.lastHeartbeat.Load()
-		return (e.closed || !ended) && (previous == nil || e.at.After(previous.Add(-time.Second)))
+		onlyReset := ended && e.at.Sub(e.closedAt) > endingSkew
+		lostEarlier := previous != nil && !e.at.After(previous.Add(-time.Second))
+		if !onlyReset && !lostEarlier {
+			return true
+		}
+		if waited >= endingSkew || !d.q.stream.pause(probeBackoff) {
+			return false
+		}
 	}
-	return check() || d.q.stream.pause(probeBackoff) && check()
 }
 
 // suspect is a node that may have crashed, usually because its connection broke.
@@ -106,6 +132,8 @@ type suspect struct {
 	epoch   int64 // its broker epoch
 	server  string
 	address string // of its cluster listener
+
+	disconnected bool // its heartbeat connection to this node has ended
 }
 
 // isDead reports whether a node's address refuses connections, so that no process listens there. False does not prove
@@ -146,7 +174,7 @@ func (d *failureDetector) fenceIfDead(s suspect) {
 	if q.options.NoFastFencing || s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leader.isActiveController() {
 		return
 	}
-	if !d.isDead(s) || !d.sawBreak(s.id) || d.hasHeartbeatConn(s) {
+	if !d.isDead(s) || !d.sawBreak(s) || d.hasHeartbeatConn(s) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxForwardTimeout)
@@ -154,7 +182,7 @@ func (d *failureDetector) fenceIfDead(s suspect) {
 	fence := newCall(controller.FenceBroker{ID: s.id, Epoch: s.epoch})
 	// Heartbeats overtake a queued command, so the broker may have renewed its lease by the time that this one is executed.
 	fence.check = func() error {
-		if d.hasPendingHeartbeat(s.id) || d.hasHeartbeatConn(s) {
+		if d.hasHeartbeatConn(s) {
 			return errReconnected
 		}
 		return nil
@@ -204,15 +232,8 @@ func (d *failureDetector) probeUntilHeartbeat(s suspect) {
 	}
 }
 
-// hasPendingHeartbeat reports whether a node waits for the response to a heartbeat.
-func (d *failureDetector) hasPendingHeartbeat(node int32) bool {
-	return slices.ContainsFunc(d.q.inbound.list(), func(s *inboundConn) bool {
-		return s.caller.NodeID == node && s.caller.Purpose == purposeHeartbeat && s.executing.Load() > 0
-	})
-}
-
-// hasHeartbeatConn reports whether a broker has sent a heartbeat with its current epoch over a connection that is still
-// open.
+// hasHeartbeatConn reports whether a broker has begun to renew the session of its current epoch over a connection that is
+// still open.
 func (d *failureDetector) hasHeartbeatConn(broker suspect) bool {
 	for _, s := range d.q.inbound.list() {
 		s.mu.Lock()

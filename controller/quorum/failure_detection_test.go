@@ -2,11 +2,14 @@ package quorum
 
 import (
 	"context"
+	"io"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/faultynet"
 )
 
 // awaitImage waits until a node's image satisfies a condition, and returns that image. Quorum.Image is then at least as new.
@@ -58,6 +61,91 @@ func TestDeadBrokerIsFencedBeforeSessionTimeout(t *testing.T) {
 		awaitImage(t, leader, "the dead broker fenced", fenced(follower.options.NodeID))
 		if fenced(leader.options.NodeID)(leader.Image()) {
 			t.Error("the other broker was fenced too")
+		}
+	})
+}
+
+func TestBrokerThatDiesBeforeItsFirstHeartbeatIsFenced(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := openLeasedCluster(t, false)
+		register(t, c.follower.q.Load(), 2)
+		c.powerOff(c.follower)
+		time.Sleep(time.Second)
+		if c.leader.q.Load().Image().Active(c.follower.node.id) {
+			t.Error("the broker is not fenced")
+		}
+	})
+}
+
+func TestBrokerThatDiesWhileItIsUnfencedIsFencedAgain(t *testing.T) {
+	for _, command := range []string{"unfence", "heartbeat"} {
+		bubble.Run(t, command, func(t *testing.T) {
+			c := openLeasedCluster(t, false)
+			id, q, leader := c.follower.node.id, c.follower.q.Load(), c.leader.q.Load()
+			epoch := c.epochs[c.follower]
+			submit[any](t, leader, controller.FenceBroker{ID: id, Epoch: epoch})
+			for _, h := range c.hosts {
+				h.stalled.Store(time.Now().Add(500 * time.Millisecond).UnixNano())
+			}
+			commands := map[string]controller.Command{
+				"unfence": controller.UnfenceBroker{ID: id, Epoch: epoch}, "heartbeat": controller.BrokerHeartbeat{ID: id, Epoch: epoch},
+			}
+			before := leader.LatestImage().LastIndex()
+			go func() { _, _ = q.Submit(t.Context(), commands[command]) }()
+			time.Sleep(100 * time.Millisecond)
+			c.powerOff(c.follower)
+			time.Sleep(2 * time.Second)
+			if img := leader.Image(); img.Active(id) || img.LastIndex() < before+2 {
+				t.Errorf("after %d entries, the broker is active: %v", img.LastIndex()-before, img.Active(id))
+			}
+		})
+	}
+}
+
+// The kernel resets a dead process's connection if that has unread data, and each connection is read by its own goroutine.
+func TestEventsOfADeadBrokersConnectionsCountInAnyOrder(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, quorums := openThreeNodes(t)
+		d := &leaderOf(t, quorums).failures
+		s := suspect{id: 9, disconnected: true}
+		closed := func() { d.connectionEnded(s.id, io.EOF) }
+		reset := func() { d.connectionEnded(s.id, syscall.ECONNRESET) }
+		heartbeat := func() { d.received(s.id) }
+		pause := func() { time.Sleep(2 * endingSkew) }
+		for name, c := range map[string]struct {
+			events []func()
+			want   bool
+		}{
+			"its last heartbeat is read late":  {[]func(){closed, heartbeat, reset}, true},
+			"the close is read late":           {[]func(){reset, func() { time.AfterFunc(endingSkew/2, closed) }}, true},
+			"only a reset":                     {[]func(){heartbeat, reset}, false},
+			"an unrelated close before":        {[]func(){closed, pause, reset}, false},
+			"a ping on another connection":     {[]func(){closed, pause, heartbeat}, false},
+			"a new connection after the close": {[]func(){closed, func() { d.connected(s.id) }}, false},
+		} {
+			s.id++
+			for _, event := range c.events {
+				event()
+			}
+			if got := d.sawBreak(s); got != c.want {
+				t.Errorf("%s: sawBreak returns %v", name, got)
+			}
+		}
+	})
+}
+
+// A voter can fence the dead controller's broker only if it has seen a connection from that node close.
+func TestControllerConnectsToAVoterAsSoonAsItReturns(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := openLeasedCluster(t, false)
+		leader, voter := c.leader.q.Load(), c.follower.q.Load()
+		c.network.Disconnect(faultynet.Rejecting, func(f faultynet.Flow) bool { return f.Dialer == c.leader.node.id && touching(c.follower)(f) })
+		time.Sleep(maxReconnect * 3 / 2) // early in the controller's first long backoff
+		c.network.Heal()
+		voter.stream.standby.link(leader.id).close() // the voter connects, as after its start
+		time.Sleep(100 * time.Millisecond)
+		if leader.stream.standby.link(voter.id) == nil {
+			t.Error("the controller has no link to the voter")
 		}
 	})
 }

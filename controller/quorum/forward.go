@@ -41,7 +41,7 @@ func (w *forwarder) forward(ctx context.Context, leader leadership, c controller
 		return nil, errTooLarge
 	}
 	via := w.commands
-	if _, isHeartbeat := c.(controller.BrokerHeartbeat); isHeartbeat {
+	if _, _, ok := renewedSession(c); ok {
 		via = w.heartbeats
 	}
 	var mayArriveUntil time.Time
@@ -75,6 +75,18 @@ func (w *forwarder) forward(ctx context.Context, leader leadership, c controller
 		return nil, errUnknownOutcome
 	}
 	return value, nil
+}
+
+// renewedSession returns the broker of a command that belongs on the heartbeat connection. Those are all that can unfence
+// it, so an unfenced broker always has a connection whose end reveals its death, and suspends its lease.
+func renewedSession(c controller.Command) (broker int32, epoch int64, ok bool) {
+	switch c := c.(type) {
+	case controller.BrokerHeartbeat:
+		return c.ID, c.Epoch, true
+	case controller.UnfenceBroker:
+		return c.ID, c.Epoch, true
+	}
+	return 0, 0, false
 }
 
 // request sends one request other than a command to the leader. It returns errRetry and errUnknownOutcome as forward does, or

@@ -74,7 +74,7 @@ func newStream(q *Quorum) *stream {
 		standby: &standby{
 			changed: make(chan struct{}, 1),
 			q:       q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{},
-			slowFencing: map[raft.ServerID]bool{}, notListening: map[raft.ServerID]bool{},
+			slowFencing: map[raft.ServerID]bool{}, notListening: map[raft.ServerID]bool{}, woken: map[raft.ServerID]chan struct{}{},
 		},
 		ctx: ctx, cancel: cancel, session: o.Defaults.Session(), noFastFencing: o.NoFastFencing,
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},

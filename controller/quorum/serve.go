@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,11 +28,9 @@ type inboundConn struct {
 	clock   inboundClock
 
 	writing sync.Mutex
-	// executing counts the commands without a response. It falls only after a heartbeat has set hasBroker.
-	executing atomic.Int32
 
 	mu        sync.Mutex
-	id        int32 // the broker that sent the last heartbeat; valid if hasBroker is set
+	id        int32 // the broker whose session the connection renews; valid if hasBroker is set
 	epoch     int64
 	hasBroker bool
 	progress  memberProgress // of a metadata follower: its last batch (notifyIndex) and its last heartbeat
@@ -51,6 +48,10 @@ func (q *Quorum) serve(conn net.Conn, caller hello) {
 		_ = conn.Close()
 		return
 	}
+	if caller.Purpose == purposeHeartbeat {
+		q.failures.connected(caller.NodeID)
+		q.stream.standby.wake(raft.ServerID(caller.serverID()))
+	}
 	switch caller.Purpose {
 	case purposeFollow:
 		serveFollower(s)
@@ -62,7 +63,7 @@ func (q *Quorum) serve(conn net.Conn, caller hello) {
 	_ = conn.Close()
 	q.inbound.remove(s)
 	if s.hasBroker {
-		q.failures.fenceIfDead(suspect{id: s.id, epoch: s.epoch, server: caller.serverID(), address: s.address})
+		q.failures.fenceIfDead(suspect{id: s.id, epoch: s.epoch, server: caller.serverID(), address: s.address, disconnected: true})
 	}
 }
 
@@ -146,7 +147,7 @@ func (s *inboundConn) handle(ctx context.Context, f frame) frame {
 }
 
 // command executes a forwarded command. If this node is not the active controller, the caller must find the leader and
-// retry. A successful heartbeat associates the connection with its broker, for failure detection.
+// retry.
 func (s *inboundConn) command(ctx context.Context, f frame) frame {
 	client, encoded, ok := splitCommand(f)
 	if !ok {
@@ -165,11 +166,13 @@ func (s *inboundConn) command(ctx context.Context, f frame) frame {
 	} else if wait = s.timeLeft(parseCommandLimits(f.body), c); wait <= 0 {
 		return frame{id: f.id, kind: respExpired}
 	}
+	renews := s.caller.Purpose == purposeHeartbeat && s.associateBroker(c)
+	if renews { // it may unfence the broker even if the connection ends meanwhile, so failure detection must see its outcome
+		ctx = context.WithoutCancel(ctx)
+	}
 	ctx = context.WithValue(requester.With(ctx, client), forwarderKey{}, s.caller.NodeID)
 	ctx, cancel := context.WithTimeout(ctx, min(wait, maxForwardTimeout))
 	defer cancel()
-	s.executing.Add(1)
-	defer s.executing.Add(-1)
 	call := newCall(c)
 	call.remote = true
 	o := s.q.executeLocal(ctx, call)
@@ -181,15 +184,31 @@ func (s *inboundConn) command(ctx context.Context, f frame) frame {
 	case o.err != nil:
 		return responseFrame(f, o.index, nil, o.err)
 	}
-	if beat, ok := c.(controller.BrokerHeartbeat); ok && s.caller.Purpose == purposeHeartbeat {
+	if renews {
 		s.mu.Lock()
-		s.id, s.epoch, s.hasBroker = beat.ID, beat.Epoch, true
 		if s.progress.lastResponse = s.q.options.Env.Clock.Now(); s.progress.match >= o.index {
 			s.progress.caughtUp = s.progress.lastResponse
 		}
 		s.mu.Unlock()
 	}
 	return responseFrame(f, o.index, controller.EncodeResult(nil, c, o.value), nil)
+}
+
+// associateBroker reports whether c renews a broker's session, and if so makes the end of the connection start failure
+// detection for that broker. It precedes the execution, because the broker can die before the response.
+func (s *inboundConn) associateBroker(c controller.Command) bool {
+	id, epoch, ok := renewedSession(c)
+	if !ok {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.hasBroker || id != s.id || epoch > s.epoch { // a heartbeat may predate the broker's latest registration
+		s.id = id
+		s.epoch = epoch
+		s.hasBroker = true
+	}
+	return true
 }
 
 func responseFrame(to frame, index uint64, value []byte, err error) frame {

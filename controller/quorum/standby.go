@@ -58,6 +58,7 @@ type standby struct {
 	sessions     map[raft.ServerID]time.Duration // each voter's session timeout, as of the last connection to it
 	slowFencing  map[raft.ServerID]bool          // the voter has disabled fast fencing, as of the same connection
 	notListening map[raft.ServerID]bool          // the last attempt to open the voter's link got ECONNREFUSED
+	woken        map[raft.ServerID]chan struct{} // closed by wake
 }
 
 // standbyTarget identifies one standby connection.
@@ -144,6 +145,7 @@ func (s *standby) membersChanged() {
 func (s *standby) maintain(ctx context.Context, t standbyTarget) {
 	q := s.q
 	for failures := 0; ctx.Err() == nil; failures++ {
+		woken := s.nextWake(t.id)
 		// A spare to a voter is opened only while the link to it is open, so that an unreachable voter is not dialed
 		// three times as often. There is no link to an observer, so its spare does not wait.
 		other, _ := q.findMember(t.id)
@@ -156,10 +158,40 @@ func (s *standby) maintain(ctx context.Context, t standbyTarget) {
 		if _, _, known := q.Leader(); !known && q.follower.view.Load() == nil {
 			limit = leaderlessReconnect
 		}
-		if q.sleep(ctx, backoff.Delay(firstReconnect, limit, failures)) != nil {
+		delay := backoff.Delay(firstReconnect, limit, failures)
+		if q.sleep(ctx, min(delay, firstReconnect)) != nil { // also after a wake, which two nodes could otherwise exchange in a tight loop
+			return
+		}
+		select {
+		case <-time.After(delay - firstReconnect):
+		case <-woken:
+		case <-ctx.Done():
+			return
+		case <-q.closing:
 			return
 		}
 	}
+}
+
+// wake ends the backoff of the connections to a server that has turned out to be running. Until they are open, that server
+// could not tell that this node has died (sawBreak).
+func (s *standby) wake(id raft.ServerID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if woken := s.woken[id]; woken != nil {
+		close(woken)
+		delete(s.woken, id)
+	}
+}
+
+// nextWake returns a channel that the next wake for a server closes.
+func (s *standby) nextWake(id raft.ServerID) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.woken[id] == nil {
+		s.woken[id] = make(chan struct{})
+	}
+	return s.woken[id]
 }
 
 // openAndHold opens one connection, and returns when it has ended or was taken. It reports whether the connection was
@@ -224,6 +256,9 @@ func (s *standby) ping(ctx context.Context, id raft.ServerID, l *link) (responde
 		}
 		if err != nil {
 			return responded, err
+		}
+		if !responded {
+			s.wake(id) // the spares wait for the link
 		}
 		responded = true
 		q.stream.roundTrips.record(id, time.Since(sent))

@@ -201,11 +201,14 @@ func TestTheTreeRepairsItself(t *testing.T) {
 	awaitParent()
 	_ = parent.Close()
 	mustCreate(t, child, "while-the-parent-is-down")
+	testwait.Until(t, "the dead parent is fenced", func() bool { return !leader.Image().Active(20) })
 	parent, err := Open(context.Background(), n.options(listenAt(t, parent.options.Advertise)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer parent.Close()
+	b, _ := leader.Image().Broker(20)
+	submit[any](t, ready(t, parent), controller.UnfenceBroker{ID: b.ID, Epoch: b.Epoch})
 	awaitParent()
 	mustCreate(t, leader, "at-last")
 	awaitSameImage(t, child, leader)
