@@ -5,11 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -27,10 +26,12 @@ type AWSIdentity struct {
 // call. A profile or role that fails is an error, without a fallback to another identity.
 func (id AWSIdentity) Credentials(clock env.Clock) func(context.Context) (accessKeyID, secret, sessionToken string, err error) {
 	id.Region = cmp.Or(id.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	chain := awsChain{client: &http.Client{Transport: newTransport()}, region: id.Region}
-	cache := newCredentialCache(clock, func(ctx context.Context) (credentials.Value, time.Time, error) {
-		v, err := id.load(ctx, chain)
-		return v, v.Expiration, err
+	loader := newAWSLoader(id)
+	cache := newCredentialCache(clock, func(ctx context.Context) (aws.Credentials, time.Time, error) {
+		if err := id.check(); err != nil {
+			return aws.Credentials{}, time.Time{}, err
+		}
+		return loader.load(ctx)
 	})
 	return func(ctx context.Context) (string, string, string, error) {
 		if err := cache.await(ctx); err != nil {
@@ -41,40 +42,16 @@ func (id AWSIdentity) Credentials(clock env.Clock) func(context.Context) (access
 	}
 }
 
-func (id AWSIdentity) load(ctx context.Context, chain awsChain) (v credentials.Value, err error) {
+func (id AWSIdentity) check() error {
 	switch {
 	case id.Region != "" && !awsRegionName.MatchString(id.Region): // it becomes part of a host name
-		err = fmt.Errorf("%q is not an AWS region, such as eu-west-1", id.Region)
+		return fmt.Errorf("%q is not an AWS region, such as eu-west-1", id.Region)
 	case id.RoleARN == "" && id.SessionName+id.ExternalID != "":
-		err = errors.New("an AWS session name or external id needs a role ARN")
+		return errors.New("an AWS session name or external id needs a role ARN")
 	case id.RoleARN != "" && id.Profile != "": // aws-msk-iam-auth would ignore the role while the profile works
-		err = errors.New("give an AWS profile or a role ARN, not both: a profile can name a role in role_arn")
-	case id.Profile != "":
-		v, err = chain.fromProfile(ctx, id.Profile, nil)
-		if err == errEmptyProfile {
-			err = fmt.Errorf("profile %q has no credentials", id.Profile)
-		}
-	default:
-		v, _, err = chain.load(ctx)
+		return errors.New("give an AWS profile or a role ARN, not both: a profile can name a role in role_arn")
 	}
-	if err != nil || id.RoleARN == "" {
-		return v, err
-	}
-	return chain.retrieve(ctx, "assuming role "+id.RoleARN, chain.assumeRole(v, id, 3600))
-}
-
-// assumeRole returns the STS request for the role of id, signed with base.
-func (a awsChain) assumeRole(base credentials.Value, id AWSIdentity, seconds int) credentials.Provider {
-	return &credentials.STSAssumeRole{STSEndpoint: a.stsEndpoint(), Options: credentials.STSAssumeRoleOptions{
-		AccessKey:       base.AccessKeyID,
-		SecretKey:       base.SecretAccessKey,
-		SessionToken:    base.SessionToken,
-		Location:        cmp.Or(a.region, globalRegion),
-		DurationSeconds: seconds,
-		RoleARN:         id.RoleARN,
-		RoleSessionName: cmp.Or(id.SessionName, "streambus"),
-		ExternalID:      id.ExternalID,
-	}}
+	return nil
 }
 
 // AWSCredentials returns the Credentials of s3:// stores. region selects the STS endpoint.

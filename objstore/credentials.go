@@ -81,7 +81,7 @@ func (c *credentialCache[T]) await(ctx context.Context) error {
 	return nil
 }
 
-// renew ends r at the timeout even if load ignores its context, as a profile's credential_process does.
+// renew ends r at the timeout even if load ignores its context.
 func (c *credentialCache[T]) renew(r *renewal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

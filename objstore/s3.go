@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/streambus/streambus/internal/env"
@@ -26,7 +26,7 @@ import (
 
 // s3Store is the backend for Amazon S3 and compatible servers. docs/object-stores.md lists its options and environment variables.
 //
-// It uses minio-go for signatures and credentials, but builds its own requests. That library's client replaces Amazon's hosts from a fixed
+// It uses minio-go for signatures, but builds its own requests. That library's client replaces Amazon's hosts from a fixed
 // table of regions, and cannot both cancel a listing and resume it.
 type s3Store struct {
 	endpoint    s3Endpoint
@@ -34,7 +34,7 @@ type s3Store struct {
 	findsRegion bool                   // no region is configured
 	http        *http.Client
 	clock       env.Clock
-	credentials *credentialCache[credentials.Value]
+	credentials *credentialCache[aws.Credentials]
 	encryption  http.Header // of uploads
 	bareETags   atomic.Bool // the server needs the ETag in a PUT's If-Match without quotes
 	quotedETags atomic.Bool // the server has accepted the quoted form, so its conflicts are real
@@ -59,16 +59,13 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 	if err != nil {
 		return nil, err
 	}
-	chain := awsChain{
-		client: &http.Client{Transport: newTransport()},
-		region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), region),
-	}
+	loader := newAWSLoader(AWSIdentity{Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), region)})
 	s := &s3Store{
 		endpoint:    endpoint,
 		findsRegion: region == "",
 		http:        &http.Client{Transport: newTransport(), Jar: cookies, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }},
 		clock:       clock,
-		credentials: newCredentialCache(clock, chain.load),
+		credentials: newCredentialCache(clock, loader.load),
 		encryption:  encryption,
 	}
 	if region != "" {

@@ -135,16 +135,3 @@ func TestWrongS3KeyIsNotBlamedOnTheRegion(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
-
-func TestSTSEndpointIsInThePartitionOfTheRegion(t *testing.T) {
-	for region, want := range map[string]string{
-		"xx-new-9":       "https://sts.xx-new-9.amazonaws.com",
-		"cn-north-1":     "https://sts.cn-north-1.amazonaws.com.cn",
-		"eusc-de-east-1": "https://sts.eusc-de-east-1.amazonaws.eu",
-		"us-isob-east-1": "https://sts.us-isob-east-1.sc2s.sgov.gov",
-	} {
-		if got := (awsChain{region: region}).stsEndpoint(); got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
-	}
-}

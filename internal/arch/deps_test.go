@@ -48,12 +48,13 @@ var modules = map[string]struct {
 	"golang.org/x/net":                        {[]string{"node"}, "limits the connections of the admin port during the start"},
 	"golang.org/x/term":                       {[]string{"cli", "cmd/streambus"}, "terminal detection and password prompts"},
 	"github.com/jcmturner/gokrb5":             {[]string{"security/kerberos", "internal/testing/kerberostest"}, "Kerberos messages, keytabs and encryption"},
-	"github.com/minio/minio-go":               {[]string{"objstore"}, "S3's signatures and credentials"},
+	"github.com/minio/minio-go":               {[]string{"objstore"}, "S3's signatures"},
 	"github.com/Azure/azure-sdk-for-go/sdk":   {[]string{"objstore"}, "Azure's signatures and credentials"},
 	"golang.org/x/oauth2":                     {[]string{"objstore", "cli", "internal/openid", "node/internal/auth/oidc"}, "OAuth flows, and Google's credentials; its own client would add 42 MB to the binary"},
 	"github.com/coreos/go-oidc":               {[]string{"internal/openid"}, "OpenID Connect discovery"},
 	"github.com/go-ldap/ldap":                 {[]string{"node/internal/auth/ldap"}, "the LDAP protocol and its filters"},
-	"gopkg.in/ini.v1":                         {[]string{"objstore"}, "AWS profiles; minio-go links it already"},
+	"github.com/aws/aws-sdk-go-v2":            {[]string{"objstore"}, "AWS profiles, and the credentials of roles and SSO"},
+	"github.com/aws/smithy-go":                {[]string{"objstore"}, "the errors and the logger of the AWS SDK"},
 	"go.yaml.in/yaml/v3":                      {[]string{"cli", "cmd/streambus"}, "-o yaml"},
 }
 

@@ -30,7 +30,7 @@ var directFileAccess = map[string]string{
 	"objstore/dir.go":               "it stands for a remote store, whose faults are injected at objstore's own interface",
 	"objstore/dir_list.go":          "as objstore/dir.go",
 	"objstore/dir_nfs.go":           "as objstore/dir.go",
-	"objstore/s3_credentials.go":    "it only reads the host's credential files",
+	"objstore/aws_shared_files.go":  "it only reads the host's credential files",
 	"backup/key.go":                 "it only reads the key file, for the CLI too",
 	"telemetry/tracing/settings.go": "it only reads a certificate that an OTEL_ variable names",
 	"telemetry/process.go":          "it only reads /proc",

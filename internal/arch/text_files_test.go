@@ -17,6 +17,8 @@ var rawReaders = []string{
 	"internal/metadatadir/", "node/kafka_data.go", "partition/stray_references.go", "security/kerberos/acceptor.go", "takeover/disk/", "telemetry/process.go", "tier/",
 	// Keys that may be binary. Decoding would change them.
 	"backup/key.go", "cli/cluster_secret.go", "node/cluster_secret.go", "security/certs/material.go",
+	// It decodes the files, and also needs their bytes to see whether the AWS SDK can read them itself.
+	"objstore/aws_shared_files.go",
 	// Files that go to config.Text.
 	"cli/kafkatools/storage.go", "cmd/streambus/internal/container/translate.go", "cmd/streambus/source.go", "config/providers.go",
 }

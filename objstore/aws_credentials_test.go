@@ -1,0 +1,160 @@
+package objstore
+
+import (
+	"cmp"
+	"crypto/sha1"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// fakeIdentityService is STS, the SSO portal, a container agent and the instance metadata service. The access key of a role is
+// "ROLE-by-CALLER", and its session token is "SESSION-NAME for SECONDS".
+func fakeIdentityService(w http.ResponseWriter, r *http.Request) {
+	expiry := time.Now().Add(time.Hour).UTC()
+	keys := func(id string) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"Code":"Success","AccessKeyId":%q,"SecretAccessKey":"s3cret","Token":"t","Expiration":%q}`, id, expiry.Format(time.RFC3339))
+	}
+	const roles = "/latest/meta-data/iam/security-credentials/"
+	switch role := r.FormValue("RoleArn"); {
+	case r.URL.Path == "/container":
+		keys("container" + r.Header.Get("Authorization"))
+	case r.URL.Path == "/latest/api/token":
+		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "60")
+		fmt.Fprint(w, "-v2")
+	case r.URL.Path == roles:
+		fmt.Fprint(w, "node")
+	case r.URL.Path == roles+"node":
+		keys("instance" + r.Header.Get("X-Aws-Ec2-Metadata-Token"))
+	case r.URL.Path == "/federation/credentials":
+		fmt.Fprintf(w, `{"roleCredentials":{"accessKeyId":"sso-%s","secretAccessKey":"s3cret","sessionToken":"t","expiration":%d}}`,
+			r.FormValue("role_name"), expiry.UnixMilli())
+	case role == "" || role == "denied":
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, `<ErrorResponse><Error><Code>AccessDenied</Code><Message>Not authorized</Message></Error></ErrorResponse>`)
+	default:
+		caller, _, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Authorization"), "AWS4-HMAC-SHA256 Credential="), "/")
+		fmt.Fprintf(w, `<%[1]sResponse><%[1]sResult><Credentials><AccessKeyId>%[2]s-by-%[3]s</AccessKeyId><SecretAccessKey>s3cret</SecretAccessKey>
+			<SessionToken>%[4]s for %[5]s</SessionToken><Expiration>%[6]s</Expiration></Credentials></%[1]sResult></%[1]sResponse>`,
+			r.FormValue("Action"), role, caller+r.FormValue("WebIdentityToken"),
+			r.FormValue("RoleSessionName"), cmp.Or(r.FormValue("DurationSeconds"), "default"), expiry.Format(time.RFC3339))
+	}
+}
+
+func TestAWSCredentialSources(t *testing.T) {
+	service := serve(t, fakeIdentityService)
+	home := t.TempDir()
+	file := func(name, content string) string {
+		path := filepath.Join(home, name)
+		if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	const script = "#!/bin/sh\necho \"{\\\"Version\\\":1,\\\"AccessKeyId\\\":\\\"process$#$1\\\",\\\"SecretAccessKey\\\":\\\"s3cret\\\"}\"\n"
+	var (
+		token       = file("token", "token")
+		process     = file("process", script)
+		spaced      = file("my tools/process", script)
+		garbled     = file("garbled", "#!/bin/sh\necho s3cret\n")
+		container   = "AWS_CONTAINER_CREDENTIALS_FULL_URI=" + service + "/container"
+		webIdentity = "AWS_ROLE_ARN=r AWS_WEB_IDENTITY_TOKEN_FILE=" + token
+	)
+	file(fmt.Sprintf(".aws/sso/cache/%x.json", sha1.Sum([]byte("work"))), `{"accessToken":"a","expiresAt":"2999-01-01T00:00:00Z"}`)
+	const (
+		keys     = "aws_access_key_id=static\naws_secret_access_key=s3cret\n"
+		envKeys  = "AWS_ACCESS_KEY_ID=env AWS_SECRET_ACCESS_KEY=s3cret"
+		instance = "AWS_EC2_METADATA_DISABLED=false"
+		sso      = "sso_session=work\nsso_account_id=1\nsso_role_name=dev\n[sso-session work]\nsso_region=us-east-1\nsso_start_url=https://start.invalid"
+	)
+	for name, c := range map[string]struct {
+		id                        AWSIdentity
+		env, profile, credentials string
+		key, session, err         string
+	}{
+		"none":                      {err: "no AWS_ACCESS_KEY_ID"},
+		"environment":               {env: envKeys + " AWS_SESSION_TOKEN=t " + webIdentity, profile: keys, key: "env", session: "t"},
+		"older variables":           {env: "AWS_ACCESS_KEY=env AWS_SECRET_KEY=s3cret", key: "env"},
+		"keys and a wrong profile":  {env: envKeys + " AWS_PROFILE=typo AWS_MAX_ATTEMPTS=many", key: "env"},
+		"role and a wrong profile":  {id: AWSIdentity{RoleARN: "r"}, env: envKeys + " AWS_PROFILE=typo", key: "r-by-env"},
+		"absent default profile":    {env: webIdentity + " AWS_PROFILE=default AWS_CONFIG_FILE=/absent", key: "r-by-token"},
+		"profile":                   {env: container + " " + webIdentity, profile: keys, key: "static"},
+		"named profile":             {env: "AWS_PROFILE=p", credentials: "[p]\n" + keys, key: "static"},
+		"explicit profile":          {id: AWSIdentity{Profile: "p"}, env: envKeys, credentials: "[p]\n" + keys, key: "static"},
+		"explicit empty profile":    {id: AWSIdentity{Profile: "default"}, env: container, err: "no credentials"},
+		"byte order mark and CRLF":  {env: container, credentials: "\ufeff[default]\r\n" + strings.ReplaceAll(keys, "\n", "\r\n"), key: "static"},
+		"SSO":                       {profile: sso, key: "sso-dev"},
+		"container":                 {env: container, profile: "region=r", key: "container"},
+		"pod identity":              {env: container + " AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + token, key: "containertoken"},
+		"instance":                  {env: instance, key: "instance-v2"},
+		"web identity":              {env: container + " " + webIdentity, key: "r-by-token", session: "streambus for default"},
+		"named web identity":        {env: webIdentity + " AWS_ROLE_SESSION_NAME=n", key: "r-by-token", session: "n for default"},
+		"wrong trust policy":        {env: webIdentity + " AWS_ROLE_ARN=denied", err: "role denied: api error AccessDenied: Not authorized"},
+		"explicit role":             {id: AWSIdentity{RoleARN: "a"}, env: webIdentity, key: "a-by-r-by-token", session: "streambus for 3600"},
+		"role chain":                {profile: "role_arn=a\nsource_profile=b\n[profile b]\nrole_arn=b\nsource_profile=c\n[profile c]\n" + keys, key: "a-by-b-by-static"},
+		"role of own keys":          {profile: keys + "role_arn=r\nsource_profile=default\nduration_seconds=900", key: "r-by-static", session: "streambus for 900"},
+		"source with keys and role": {profile: "role_arn=a\nsource_profile=b\n[profile b]\nrole_arn=b\nsource_profile=b\n" + keys, key: "a-by-static"},
+		"role of container":         {env: container, profile: "role_arn=r\ncredential_source=EcsContainer", key: "r-by-container", session: "streambus for 3600"},
+		"role of instance":          {env: instance, profile: "role_arn=r\ncredential_source=Ec2InstanceMetadata", key: "r-by-instance-v2"},
+		"role of token":             {profile: "role_arn=r\nrole_session_name=n\nweb_identity_token_file=" + token, key: "r-by-token", session: "n for 3600"},
+		"role of SSO":               {profile: "role_arn=r\nsource_profile=s\n[profile s]\n" + sso, key: "r-by-sso-dev"},
+		"role of process":           {profile: "role_arn=r\nsource_profile=p\n[profile p]\ncredential_process=" + process, key: "r-by-process0"},
+		"role denied":               {env: container, profile: keys + "role_arn=denied\nsource_profile=default", err: "Not authorized"},
+		"role without source":       {env: container, profile: "role_arn=r", err: "requires source_profile"},
+		"role with MFA":             {profile: keys + "role_arn=r\nsource_profile=default\nmfa_serial=m", err: "mfa_serial"},
+		"cycle":                     {env: container, profile: "role_arn=r\nsource_profile=default", err: "failed to load assume role r"},
+		"unknown source":            {env: container, profile: "role_arn=r\nsource_profile=typo", err: "typo"},
+		"unknown profile":           {env: container + " AWS_PROFILE=typo", err: `"typo": not found`},
+		"half of the keys":          {env: container, profile: "aws_secret_access_key=s3cret", err: "partial credentials"},
+		"unreadable file":           {env: container + " AWS_CONFIG_FILE=" + home, err: "is a directory"},
+		"process without a shell":   {env: "PATH=/absent", profile: "credential_process=" + process + " a b", key: "process2a"},
+		"quoted argument":           {profile: "credential_process = " + process + ` "a b"`, key: "process1a b"},
+		"quoted path":               {profile: `credential_process = "` + spaced + `"`, key: "process0"},
+		"quoted path and argument":  {profile: `credential_process = "` + spaced + `" x 'y' "a b"`, key: "process3x"},
+		"quoted value":              {profile: `credential_process = "` + process + ` a"`, key: "process1a"},
+		"unclosed quote":            {env: container, profile: "credential_process = " + process + ` "a`, err: "within quotes"},
+		"garbled output":            {env: container, profile: "credential_process = " + garbled, err: "not the JSON"},
+		// The client refuses these hosts before it connects.
+		"global STS":            {env: webIdentity + " AWS_ENDPOINT_URL_STS=", err: "refused sts.amazonaws.com"},
+		"STS in xx-new-9":       {id: AWSIdentity{Region: "xx-new-9"}, env: webIdentity + " AWS_ENDPOINT_URL_STS=", err: "refused sts.xx-new-9.amazonaws.com"},
+		"STS in eusc-de-east-1": {id: AWSIdentity{Region: "eusc-de-east-1"}, env: webIdentity + " AWS_ENDPOINT_URL_STS=", err: "refused sts.eusc-de-east-1.amazonaws.eu"},
+		"STS in us-isob-east-1": {id: AWSIdentity{Region: "us-isob-east-1"}, env: webIdentity + " AWS_ENDPOINT_URL_STS=", err: "refused sts.us-isob-east-1.sc2s.sgov.gov"},
+		"regional STS":          {id: AWSIdentity{RoleARN: "r", Region: "cn-north-1"}, env: envKeys + " AWS_ENDPOINT_URL_STS=", err: "refused sts.cn-north-1.amazonaws.com.cn"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file(".aws/config", "[default]\n"+c.profile)
+			file(".aws/credentials", c.credentials)
+			defaults := "AWS_ACCESS_KEY_ID= AWS_SECRET_ACCESS_KEY= AWS_CONFIG_FILE= AWS_SHARED_CREDENTIALS_FILE= AWS_EC2_METADATA_DISABLED=true HOME=" + home +
+				" AWS_ENDPOINT_URL=http://127.0.0.1:1 AWS_EC2_METADATA_SERVICE_ENDPOINT=MOCK AWS_ENDPOINT_URL_STS=MOCK AWS_ENDPOINT_URL_SSO=MOCK "
+			for setting := range strings.FieldsSeq(strings.ReplaceAll(defaults, "MOCK", service) + c.env) {
+				variable, value, _ := strings.Cut(setting, "=")
+				t.Setenv(variable, value)
+				if value == "" {
+					os.Unsetenv(variable)
+				}
+			}
+			loader := newAWSLoader(c.id)
+			loader.client = loader.client.WithTransportOptions(func(transport *http.Transport) {
+				transport.Proxy = func(r *http.Request) (*url.URL, error) {
+					if "http://"+r.URL.Host != service {
+						return nil, fmt.Errorf("the test has refused %s", r.URL.Host)
+					}
+					return nil, nil
+				}
+			})
+			v, _, err := loader.load(t.Context())
+			if text := fmt.Sprint(err); v.AccessKeyID != c.key || !strings.Contains(text, c.err) || strings.Contains(text, "s3cret") {
+				t.Errorf("got key %q and error %v, want %q and %q", v.AccessKeyID, err, c.key, c.err)
+			}
+			if c.session != "" && v.SessionToken != c.session {
+				t.Errorf("got the session %q, want %q", v.SessionToken, c.session)
+			}
+		})
+	}
+}
