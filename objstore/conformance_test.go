@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -218,7 +219,7 @@ func listing(t *testing.T, s *Store) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got = append(got, o.Name); o.Size != 5 || o.Modified.IsZero() {
+			if got = append(got, o.Name); o.Size != 5 || o.Modified.IsZero() || time.Until(o.Modified) > 24*time.Hour {
 				t.Errorf("%+v", o)
 			}
 		}

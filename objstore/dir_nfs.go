@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -86,15 +85,22 @@ func (d *dirStore) create(temp, name string) error {
 	return err
 }
 
-// unsafeNFSOptions has the reason for each mount option with which conditional writes do not hold.
-var unsafeNFSOptions = map[string]string{
-	"nolock":           "other machines do not see its locks",
-	"local_lock=all":   "other machines do not see its locks",
-	"local_lock=flock": "other machines do not see its locks",
-	"nocto":            "it does not see the changes of other machines",
-}
+const localLocks = "other machines do not see its locks"
 
-// mountOptions refuses an unsafe NFS mount. The other steps of the probe cannot notice one, because they use a single client.
+var (
+	unsafeNFSOptions = map[string]string{
+		"nolock":           localLocks,
+		"local_lock=all":   localLocks,
+		"local_lock=flock": localLocks,
+		"nocto":            "it does not see the changes of other machines",
+	}
+	unsafeSMBOptions = map[string]string{"nobrl": localLocks}
+)
+
+// unsafeOptions has, by the type of file system, the reason for each mount option with which conditional writes do not hold.
+var unsafeOptions = map[string]map[string]string{"nfs": unsafeNFSOptions, "nfs4": unsafeNFSOptions, "cifs": unsafeSMBOptions, "smb3": unsafeSMBOptions}
+
+// mountOptions refuses an unsafe NFS or SMB mount. The other steps of the probe cannot notice one, because they use a single client.
 func (p *probe) mountOptions(context.Context) error {
 	d, ok := p.s.b.(*dirStore)
 	if !ok {
@@ -106,19 +112,20 @@ func (p *probe) mountOptions(context.Context) error {
 		return nil // the next step reports it
 	}
 	mounts, _ := textfile.Read(os.ReadFile, "/proc/self/mounts") // only Linux has it
-	mountPoint, option := unsafeNFSMount(string(mounts), root)
+	mountPoint, option, reason := unsafeMount(string(mounts), root)
 	if option == "" {
 		return nil
 	}
-	return p.unsupported("the NFS mount %s has the option %s, so %s, and two nodes could overwrite each other's manifests; mount it without that option",
-		mountPoint, option, unsafeNFSOptions[option])
+	return p.unsupported("the mount %s has the option %s, so %s, and two nodes could overwrite each other's manifests; mount it without that option",
+		mountPoint, option, reason)
 }
 
 var unescapeMountPoint = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// unsafeNFSMount returns the mount point of dir in a table in the format of fstab(5), and its first option in unsafeNFSOptions, if any.
-func unsafeNFSMount(mounts, dir string) (mountPoint, option string) {
+// unsafeMount returns the mount point of dir in a table in the format of fstab(5), and its first option in unsafeOptions, if any.
+func unsafeMount(mounts, dir string) (mountPoint, option, reason string) {
 	var options []string
+	var reasons map[string]string
 	for line := range strings.Lines(mounts) {
 		fields := strings.Fields(line)
 		if len(fields) < 4 {
@@ -129,14 +136,13 @@ func unsafeNFSMount(mounts, dir string) (mountPoint, option string) {
 			continue
 		}
 		mountPoint = point
-		options = nil
-		if fields[2] == "nfs" || fields[2] == "nfs4" {
-			options = strings.Split(fields[3], ",")
+		options = strings.Split(fields[3], ",")
+		reasons = unsafeOptions[fields[2]]
+	}
+	for _, option := range options {
+		if reasons[option] != "" {
+			return mountPoint, option, reasons[option]
 		}
 	}
-	i := slices.IndexFunc(options, func(o string) bool { return unsafeNFSOptions[o] != "" })
-	if i < 0 {
-		return mountPoint, ""
-	}
-	return mountPoint, options[i]
+	return mountPoint, "", ""
 }

@@ -95,16 +95,22 @@ func TestCreationNeverReplacesAFile(t *testing.T) {
 	}
 }
 
-func TestUnsafeNFSMountsAreFound(t *testing.T) {
+func TestUnsafeMountsAreFound(t *testing.T) {
 	const mounts = `/dev/root / ext4 rw,nolock 0 0
 server:/a /mnt/a nfs4 rw,vers=4.1,hard,local_lock=none 0 0
 server:/b /mnt/a/my\040b nfs rw,vers=3,nolock,local_lock=all 0 0
 systemd-1 /mnt/c autofs rw 0 0
 server:/c /mnt/c nfs4 rw,nocto 0 0
 /dev/sdb /mnt/c/disk xfs rw 0 0
+//server/d /mnt/d cifs rw,vers=3.1.1,cache=strict,nobrl,actimeo=30 0 0
+//server/e /mnt/e smb3 rw,nobrl 0 0
+//server/f /mnt/f cifs rw,cache=strict 0 0
 `
-	for dir, want := range map[string]string{"/srv": "", "/mnt/a/x": "", "/mnt/a/my b": "nolock", "/mnt/c/x": "nocto", "/mnt/cd": "", "/mnt/c/disk/x": ""} {
-		if _, got := unsafeNFSMount(mounts, dir); got != want {
+	for dir, want := range map[string]string{
+		"/srv": "", "/mnt/a/x": "", "/mnt/a/my b": "nolock", "/mnt/c/x": "nocto", "/mnt/cd": "", "/mnt/c/disk/x": "",
+		"/mnt/d/x": "nobrl", "/mnt/e": "nobrl", "/mnt/f": "",
+	} {
+		if _, got, _ := unsafeMount(mounts, dir); got != want {
 			t.Errorf("%s: got %q, want %q", dir, got, want)
 		}
 	}

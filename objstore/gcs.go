@@ -178,7 +178,7 @@ func (g *gcsStore) get(ctx context.Context, name string, from, length int64, is 
 }
 
 func (g *gcsStore) list(ctx context.Context, at cursor) (page, error) {
-	query := url.Values{"prefix": {at.prefix}, "maxResults": {strconv.Itoa(maxPageSize)}, "fields": {"nextPageToken,items(name,size,updated)"}}
+	query := url.Values{"prefix": {at.prefix}, "maxResults": {strconv.Itoa(maxPageSize)}, "fields": {"nextPageToken,items(name,size,timeCreated)"}}
 	if at.after != "" {
 		query.Set("startOffset", at.after)
 	}
@@ -192,9 +192,9 @@ func (g *gcsStore) list(ctx context.Context, at cursor) (page, error) {
 	var answer struct {
 		NextPageToken string
 		Items         []struct {
-			Name    string
-			Size    int64 `json:",string"`
-			Updated time.Time
+			Name        string
+			Size        int64     `json:",string"`
+			TimeCreated time.Time // of this generation. "updated" also advances when a lifecycle rule changes the storage class
 		}
 	}
 	if err := decode(resp, &answer); err != nil {
@@ -202,7 +202,7 @@ func (g *gcsStore) list(ctx context.Context, at cursor) (page, error) {
 	}
 	objects := make([]Object, len(answer.Items))
 	for i, o := range answer.Items {
-		objects[i] = Object{Name: o.Name, Size: o.Size, Modified: o.Updated}
+		objects[i] = Object{Name: o.Name, Size: o.Size, Modified: o.TimeCreated}
 	}
 	return page{objects, at.resume(answer.NextPageToken)}, nil
 }

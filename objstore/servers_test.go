@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -107,8 +106,8 @@ func serveGCS(t testing.TB, m *Mem) string {
 		case r.Method == http.MethodGet && r.URL.Path == "/storage/v1/b/bucket/o":
 			page, next := listFrom(r, m, q.Get("startOffset"), q.Get("pageToken"))
 			items := []map[string]any{}
-			for _, o := range page {
-				items = append(items, map[string]any{"name": o.Name, "size": strconv.FormatInt(o.Size, 10), "updated": o.Modified.UTC().Format(time.RFC3339Nano)})
+			for _, o := range page { // as after a lifecycle rule has changed the storage class
+				items = append(items, map[string]any{"name": o.Name, "size": strconv.FormatInt(o.Size, 10), "timeCreated": o.Modified.UTC(), "updated": o.Modified.AddDate(0, 1, 0).UTC()})
 			}
 			json.NewEncoder(w).Encode(map[string]any{"items": items, "nextPageToken": next})
 		case r.Method == http.MethodGet && q.Get("alt") == "media":
