@@ -124,7 +124,7 @@ func (z *zeroer) addSpare() (added bool) {
 	if !added {
 		err = errors.Join(err, e.files.removeGradually(path))
 	}
-	if err != nil && e.usable() == nil {
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) && e.usable() == nil { // spares only save time
 		e.reportRetriable("zero a spare WAL file", err)
 	}
 	return added

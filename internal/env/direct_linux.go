@@ -1,6 +1,8 @@
 package env
 
 import (
+	"errors"
+	"fmt"
 	"math"
 	"os"
 
@@ -9,10 +11,26 @@ import (
 
 func (osFS) OpenDirect(name string) (File, error) {
 	f, err := openOS(name, os.O_WRONLY|unix.O_DIRECT)
-	if err == nil {
-		f.(*osFile).oldSize = math.MaxInt64 // writes allocate no page cache, so they need not be split
+	if err != nil {
+		return nil, err
 	}
-	return f, err
+	if sector := directAlignment(f.(*osFile)); sector > BlockSize {
+		err := fmt.Errorf("direct writes need sectors of at most %d bytes, but the file system has %d: %w", BlockSize, sector, errors.ErrUnsupported)
+		return nil, errors.Join(&os.PathError{Op: "open", Path: name, Err: err}, f.Close())
+	}
+	f.(*osFile).oldSize = math.MaxInt64 // writes allocate no page cache, so they need not be split
+	return f, nil
+}
+
+// directAlignment returns the alignment of offsets and lengths for direct I/O, which is at least BlockSize. Kernels that do not report it
+// support no sectors above the page size.
+func directAlignment(f *osFile) int64 {
+	var st unix.Statx_t
+	err := unix.Statx(int(f.f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st)
+	if err != nil || st.Mask&unix.STATX_DIOALIGN == 0 {
+		return BlockSize
+	}
+	return max(int64(st.Dio_offset_align), BlockSize)
 }
 
 // SuitsDirectWrites reports whether dir is on ext4 or XFS, which write in place. Copy-on-write file systems can run out of space in a

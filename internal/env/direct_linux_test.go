@@ -1,6 +1,9 @@
 package env
 
 import (
+	"bytes"
+	"errors"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -24,5 +27,32 @@ func TestDirectWritesNeedPreallocation(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+func TestDiskReadsCoverWholeLargeSectors(t *testing.T) {
+	const sector = 16 << 10
+	content := make([]byte, 2*sector+BlockSize)
+	for i := range content {
+		content[i] = byte(i % 251)
+	}
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, off := range []int{0, BlockSize + 1, sector - 10, len(content) - 100} {
+		opened, err := openOS(path, os.O_RDONLY)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := &diskFile{osFile: opened.(*osFile), block: sector}
+		got := make([]byte, 100)
+		_, err = f.ReadAt(got, int64(off))
+		if err = errors.Join(err, f.Close()); err != nil || !bytes.Equal(got, content[off:off+100]) {
+			t.Fatalf("wrong bytes at %d: %v", off, err)
+		}
+		if len(f.buf)%sector != 0 || !bytes.HasPrefix(f.buf, content[off/sector*sector:][:BlockSize]) {
+			t.Errorf("the read at %d is not aligned: %d bytes", off, len(f.buf))
+		}
 	}
 }

@@ -116,8 +116,9 @@ func preallocate(f *os.File, off, length int64) error {
 // diskFile is a file whose reads bypass the page cache.
 type diskFile struct {
 	*osFile
-	mu  sync.Mutex
-	buf []byte // aligned
+	block int64 // the alignment of reads in the file
+	mu    sync.Mutex
+	buf   []byte // aligned
 }
 
 func openDisk(name string) (File, error) {
@@ -128,15 +129,15 @@ func openDisk(name string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &diskFile{osFile: f.(*osFile)}, nil
+	return &diskFile{osFile: f.(*osFile), block: directAlignment(f.(*osFile))}, nil
 }
 
 // ReadAt reads the blocks that contain the requested bytes.
 func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	first := off &^ (BlockSize - 1)
-	blocks := f.aligned(int((off+int64(len(p))+BlockSize-1)&^(BlockSize-1) - first))
+	first := off &^ (f.block - 1)
+	blocks := f.aligned(int((off+int64(len(p))+f.block-1)&^(f.block-1) - first))
 	got := 0
 	for got < len(blocks) {
 		n, err := unix.Pread(int(f.f.Fd()), blocks[got:], first+int64(got))
@@ -147,7 +148,7 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 			return 0, &os.PathError{Op: "read", Path: f.Name(), Err: err}
 		}
 		got += n
-		if n == 0 || n%BlockSize != 0 {
+		if n == 0 || int64(n)%f.block != 0 {
 			break // the file's end
 		}
 	}
