@@ -98,6 +98,24 @@ func TestEditedDecimalsAreNotAltered(t *testing.T) {
 	}
 }
 
+func TestQuotedDecimalsAreFoundInUnions(t *testing.T) {
+	const decimal = `{"type":"bytes","logicalType":"decimal","precision":20,"scale":2}`
+	event := mustParse(t, Avro, `["null","string",`+decimal+`,{"type":"array","items":`+decimal+`},
+		{"type":"record","name":"shop.Paid","fields":[{"name":"amount","type":`+decimal+`}]},
+		{"type":"record","name":"shop.Noted","fields":[{"name":"amount","type":"string"}]}]`)
+	for text, rejected := range map[string]bool{
+		`{"amount":"12"}`: true, `{"Paid":{"amount":"12"}}`: true, `["12"]`: true, `{"bytes":"12.50 "}`: true, `{"bytes":"$12"}`: true,
+		`{"amount":12}`: false, `{"Noted":{"amount":"12"}}`: false, `"12"`: false, `12`: false,
+	} {
+		if _, err := event.Encode([]byte(text), ""); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+		if err := event.CheckEdited([]byte(text)); (err != nil) != rejected {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
 func TestExamplesMatchTheirSchemas(t *testing.T) {
 	avro, protobuf, json := editedSchemas(t)
 	equal(t, "messages", fmt.Sprint(protobuf.Messages()), "[shop.Order shop.Order.Line]")

@@ -47,16 +47,14 @@ func (s *Schema) convertsDecimals() bool {
 	return err == nil && strings.Contains(codec.String(), `"logicalType"`)
 }
 
-// CheckDecimals rejects a decimal that is given as a number in quotes, which Avro's JSON encoding reads as the bytes of its characters.
+// CheckDecimals rejects a decimal that is given as a string, which Avro's JSON encoding reads as the bytes of its characters.
 func CheckDecimals(s *Schema, text []byte) error {
 	tree, err := jsontree.ParseValue(text)
 	if err != nil || !s.convertsDecimals() {
 		return err
 	}
 	replaceDecimals(s.root, tree, func(_ *node, given string) any {
-		if given != "" && strings.Trim(given, "+-.,0123456789") == "" {
-			err = fmt.Errorf("the decimal %.40q is a string, which would be read as bytes: write it as a number, without quotes", given)
-		}
+		err = fmt.Errorf("the decimal %.40q is a string, which would be read as bytes: write it as a number, without quotes", given)
 		return given
 	})
 	return err
@@ -117,21 +115,38 @@ func replaceDecimals(n *node, value any, replace func(*node, string) any) any {
 	return value
 }
 
-// replaceInUnion follows a union's tag, or else its only branch besides null.
+// replaceInUnion follows a union's tag, or else the first branch that has the shape of the value, like Encode.
 func replaceInUnion(n *node, value any, replace func(*node, string) any) any {
 	if object, ok := value.(jsontree.Object); ok && len(object) == 1 {
-		for _, branch := range n.branches {
-			if branch.tag() == object[0].Key {
-				object[0].Value = replaceDecimals(branch, object[0].Value, replace)
-				return object
-			}
+		tag := object[0].Key
+		i := slices.IndexFunc(n.branches, func(branch *node) bool { return branch.tag() == tag })
+		if i < 0 {
+			i = slices.IndexFunc(n.branches, func(branch *node) bool { return tag != "" && branch.name.simple == tag })
+		}
+		if i >= 0 {
+			object[0].Value = replaceDecimals(n.branches[i], object[0].Value, replace)
+			return object
 		}
 	}
-	others := slices.DeleteFunc(slices.Clone(n.branches), func(branch *node) bool { return branch.kind == "null" })
-	if len(others) == 1 {
-		return replaceDecimals(others[0], value, replace)
+	for _, branch := range n.branches {
+		if branch.hasShapeOf(value) {
+			return replaceDecimals(branch, value, replace)
+		}
 	}
 	return value
+}
+
+// hasShapeOf reports whether a string, array or object may be a value of the type. It does not look at nested values.
+func (n *node) hasShapeOf(value any) bool {
+	switch v := value.(type) {
+	case string:
+		return n.kind == "string" || n.kind == "bytes" || n.isDecimal() || slices.Contains(n.symbols, v)
+	case []any:
+		return n.kind == kindArray
+	case jsontree.Object:
+		return n.kind == kindMap || n.kind == kindRecord
+	}
+	return false
 }
 
 // tag names a type as the branch of a union.
