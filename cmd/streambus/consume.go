@@ -43,8 +43,9 @@ searches the stored bytes, continues, and exits with 1. OR between two terms sep
 matches both a and b, or else c.
 
 key:42 matches keys that contain 42. key=42 matches the key 42, and key.FIELD=42 compares a field of the key. These two
-also match records that contain the term as text, with a warning; key==42 and key.FIELD==42 do not. Any other term that
-looks like a condition, such as status=paid, is searched as text, with a warning unless it is in double quotes.
+also match records that contain the term as text, with a warning. To avoid a match of ?key=42 in a value, write key==42.
+Any other term that looks like a condition, such as status=paid, is searched as text, with a warning unless it is in
+double quotes.
 
 Placeholders for --format:
   %s value      %S its length (-1: null)   %R its length as 4 bytes

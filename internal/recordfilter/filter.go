@@ -22,6 +22,7 @@ type condition struct {
 
 	quoted  string  // to as it was typed, in a condition on the whole key
 	orText  string  // a search term that satisfies a condition on the key too; see key.go
+	doubled bool    // the operator was written as ==
 	warning *string // see Filter.Warning
 }
 

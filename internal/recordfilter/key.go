@@ -2,15 +2,18 @@ package recordfilter
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// Up to release 0.8, key=42 and key.id>7 were search terms, which find text such as a URL's query. They still match that text, with a
-// warning. The operator == compares nothing but the key.
+// Up to release 0.8, key=42, key==42 and key.id>7 were search terms, which find text such as a URL's query. They still match their own text, with a
+// warning. The operator == means the same as =, but records hardly contain it.
 
 // schemaIDBytes is the size of the prefix that a schema registry's serializers write.
 const schemaIDBytes = 5
@@ -26,10 +29,10 @@ func parseKeyCondition(term string) (c condition, ok bool) {
 		c.op, c.quoted = c.op+"=", rest
 	}
 	c.to = unquote(c.quoted)
-	if c.op == "==" {
+	c.orText = unquote(term)
+	c.doubled = c.op == "=="
+	if c.doubled {
 		c.op = "="
-	} else {
-		c.orText = unquote(term)
 	}
 	if term[:at] == "key" {
 		c.in = "whole key"
@@ -49,8 +52,14 @@ func evaluateKey[H ~header](c condition, headers []H, key, value *part) (holds b
 		field, err = key.field(c.of)
 		holds = c.compare(field)
 	}
-	if holds || c.orText == "" {
-		return holds, err
+	if holds {
+		return true, err
+	}
+	if !c.doubled && (errors.Is(err, errBinaryKey) || errors.Is(err, errNumberedKey)) { // the term may be meant as text
+		if *c.warning == "" {
+			*c.warning = fmt.Sprintf("%.60q is searched only as text where %v: quote it if you mean the text", c.orText, err)
+		}
+		err = nil
 	}
 	text := []byte(c.orText)
 	inHeader := slices.ContainsFunc(headers, func(h H) bool { return bytes.Contains(header(h).Value, text) })
@@ -59,8 +68,8 @@ func evaluateKey[H ~header](c condition, headers []H, key, value *part) (holds b
 	}
 	if *c.warning == "" {
 		*c.warning = fmt.Sprintf("%.60q also matched records that contain it as text: quote it to search only for the text", c.orText)
-		if c.op == "=" {
-			*c.warning += fmt.Sprintf(", or write %.60q to compare only the key", strings.Replace(c.orText, "=", "==", 1))
+		if c.op == "=" && !c.doubled {
+			*c.warning += fmt.Sprintf(", or write %.60q to find only the key", strings.Replace(c.orText, "=", "==", 1))
 		}
 	}
 	return true, nil
@@ -79,6 +88,10 @@ func (p *part) equals(c condition) (bool, error) {
 		return strings.EqualFold(digits, hex.EncodeToString(p.stored)), nil
 	}
 	p.decode()
+	hasSchema := len(p.decoded) > 0 && len(p.stored) > 0 && p.stored[0] == 0
+	if !hasSchema && isSerializedInteger(p.stored, c.quoted) {
+		return true, p.err
+	}
 	for _, d := range p.decoded {
 		text := bytes.TrimSpace(d.text)
 		var unquoted string
@@ -87,6 +100,22 @@ func (p *part) equals(c condition) (bool, error) {
 		}
 	}
 	return false, p.err
+}
+
+// isSerializedInteger reports whether a binary key is what Kafka's IntegerSerializer or LongSerializer writes for a number. A key that is text
+// does not count: otherwise 825373492 would find the key "1234".
+func isSerializedInteger(key []byte, number string) bool {
+	var n int64
+	switch len(key) {
+	case 4:
+		n = int64(int32(binary.BigEndian.Uint32(key)))
+	case 8:
+		n = int64(binary.BigEndian.Uint64(key))
+	default:
+		return false
+	}
+	var digits [20]byte
+	return string(strconv.AppendInt(digits[:0], n, 10)) == number && isBinary(key)
 }
 
 // containsVerbatim is contains for text that can only occur within a string. All formats store strings as they are, except for JSON's

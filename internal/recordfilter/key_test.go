@@ -13,18 +13,21 @@ func TestKeyConditions(t *testing.T) {
 		"phrase": {Key: []byte("a b")}, "quoted": {Key: []byte(`"42"`)}, "binary": {Key: []byte{0, 0xff}},
 		"object": {Key: []byte(`{"id":42}`)}, "large": {Key: []byte(`{"id":9007199254740993,"tenant":{"name":"acme"}}`)},
 		"avro string": {Key: []byte("\x00string")}, "avro long": {Key: []byte("\x00long")}, "avro record": {Key: []byte("\x00record")},
+		"int": {Key: []byte{0xff, 0xff, 0xff, 0xf9}}, "long": {Key: []byte{0, 0, 0, 0, 0, 0, 1, 0}}, "digits": {Key: []byte("1234")},
+		"avro of 8": {Key: []byte("\x00\x00\x00\x00\x01\x04ab")}, "code": {Key: []byte("4x"), Value: []byte("if key==9 {")},
 		"url":     {Key: []byte("1"), Value: []byte("/get?key=42&key.id=7 key.pem")},
 		"escaped": {Key: []byte("2"), Value: []byte("\x00\x00\x00\x00\x01" + `{"url":"?key\u003d42"}`)},
 		"header":  {Key: []byte("3"), Headers: []header{{Key: "query", Value: []byte("key=420")}}},
 	}
-	decoded := map[string]string{"\x00string": `"42"`, "\x00long": "42", "\x00record": `{"id":42}`}
+	decoded := map[string]string{"\x00string": `"42"`, "\x00long": "42", "\x00record": `{"id":42}`, "\x00\x00\x00\x00\x01\x04ab": `"ab"`}
 	for text, want := range map[string]string{
 		"key==42":   "42, avro long, avro string",
 		"key=42":    "42, avro long, avro string, escaped, header, url",
 		`"key=42"`:  "escaped, header, url",
 		`key=="42"`: "42, avro string, quoted", `key="a b"`: "phrase", "key=4": "escaped, header, url", "key==4": "",
-		"key=null": "null", `key==""`: "empty", "key=0x00FF": "binary", "key=0x00": "", `key={"id":42}`: "avro record, object",
+		"key=null": "null", `key==""`: "code, empty", "key=0x00FF": "binary", "key=0x00": "", `key={"id":42}`: "avro record, object",
 		"key.id=42": "avro record, object", "key.id>42": "large", "key.id=9007199254740992": "", "key.tenant.name:cm": "large",
+		"key=-7": "int", "key==256": "long", "key=0256": "", `key="256"`: "", "key=825373492": "", "key=ab": "avro of 8", "key=17064290": "", "key==9": "code",
 		"key.id=7": "url", "key.id==7": "", "key.pem": "url", "key:42 -key==42 -key.id=42": "042, 142, quoted", "key==142 OR key==042": "042, 142",
 	} {
 		f, err := Parse(text)
@@ -63,6 +66,16 @@ func TestKeyConditionsReportOnlyUndecodedKeys(t *testing.T) {
 			if matched || (err != nil) != brokenKey {
 				t.Errorf("%s, broken key %v: %v, %v", text, brokenKey, matched, err)
 			}
+		}
+	}
+}
+
+func TestTextTermsDoNotFailOnBinaryKeys(t *testing.T) {
+	for text, fails := range map[string]bool{"key.serializer=Long": false, "key.id>7": false, "key.id==7": true} {
+		f, _ := Parse(text)
+		matched, err := Match[header](f, []byte{0, 0, 0, 42}, []byte("other"), nil, nil)
+		if matched || (err != nil) != fails || strings.Contains(f.Warning(), "the key is binary") == fails {
+			t.Errorf("%s: %v, %v, warning %q", text, matched, err, f.Warning())
 		}
 	}
 }
