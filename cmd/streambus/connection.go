@@ -113,6 +113,9 @@ func (a *app) resolve(c *cobra.Command) error {
 	if c.Flags().Changed("command-config") {
 		return a.resolveCommandConfig(c, cmp.Or(name, profiles.Current))
 	}
+	if name == "" && bypassesCurrentProfile(c, profiles) {
+		profiles.Current = ""
+	}
 	profile, err := profiles.Get(name)
 	if err != nil {
 		return err

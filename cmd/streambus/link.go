@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/clientconfig"
+	"github.com/streambus/streambus/internal/mskiam"
 )
 
 func newLink(a *app) *cobra.Command {
@@ -29,6 +30,13 @@ quotas. The copies are mirrors: they are read-only until a switch or a promotion
 	c.AddCommand(newLinkRecopy(a), newLinkDelete(a), newLinkUsers(a))
 	group(c)
 	return c
+}
+
+// bypassesCurrentProfile reports whether a link command has -b, and the current profile uses IAM. The first profile becomes the current
+// one, even if it describes a link's source. Only StreamBus serves these commands, and it accepts no IAM logins.
+func bypassesCurrentProfile(c *cobra.Command, profiles *cli.Profiles) bool {
+	isLink := c.HasParent() && c.Parent().Name() == "link"
+	return isLink && c.Flags().Changed("bootstrap") && mskiam.Is(profiles.Profiles[profiles.Current].SASL.Mechanism)
 }
 
 // askLink completes a command that sends r, with its argument as the link's name. complete may be nil.
@@ -216,7 +224,7 @@ while it finds clients there, or users that differ. Afterwards the link reports 
 	}
 	r := &cli.LinkRequest{}
 	c.Flags().Int64Var(&r.MaxLag, "max-lag", 100_000, "reject the switch if the lag exceeds this many records")
-	c.Flags().BoolVar(&r.Force, "force", false, "switch a one-way link although the source has consumers, a schema registry or different users")
+	c.Flags().BoolVar(&r.Force, "force", false, "switch although the source has consumers, a schema registry, different users or different offsets")
 	idle := c.Flags().Duration("idle", 10*time.Second, "how long an unpaired source must have received no records; at least 1s")
 	hold := c.Flags().Duration("hold", 5*time.Second, "give up if the last records are not copied in this time; at most 20s")
 	return a.changeLink(c, r, func() error {

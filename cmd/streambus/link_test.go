@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/testing/msktest"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/takeover"
 )
@@ -43,6 +44,20 @@ func TestLinkCommandsOfMigration(t *testing.T) {
 	expect("link save old", true, "saved in orders.lost")
 	awaitHealthy(t, b)
 	expect("link delete old", true, "is deleted")
+}
+
+func TestLinkCommandsBypassACurrentProfileWithIAM(t *testing.T) {
+	source, _ := startEmbedded(t, embedded.Options{Topics: map[string]int{"orders": 1}})
+	msk := msktest.Start(t, source.Addrs()[0])
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	_, b := startEmbedded(t, embedded.Options{Config: map[string]string{"link.iam.hosts": "127.0.0.1"}})
+	must(t, "", "profile", "add", "msk", "-b", msk.Addr, "--tls-ca", msk.CAFile, "--sasl-mechanism", "AWS_MSK_IAM")
+	must(t, "", "link", "create", "msk", "--from-profile", "msk", "--skip", "acls", b)
+	must(t, "", "link", "describe", "msk", b)
+	must(t, "", "topic", "list", "-b", msk.Addr) // other commands keep the profile
+	if code, _, _ := call(t, "", "link", "describe", "msk", "--profile", "msk", "--timeout", "1s", b); code == exitClean {
+		t.Error("a profile that the command names was ignored")
+	}
 }
 
 func TestLinkUsersReadsCurrentCredentials(t *testing.T) {
