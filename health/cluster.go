@@ -292,6 +292,8 @@ type Link struct {
 	Problems int           `json:"problems"`
 	// LateWrites is set if the source has received records after a switch. It is one of the Problems.
 	LateWrites bool `json:"late_writes,omitempty"`
+	// HidesInternalTopics is set if the source of a forwarding link does not show the topics of its coordinators. It is one of the Problems.
+	HidesInternalTopics bool `json:"hides_internal_topics,omitempty"`
 	// GoingBack is set while the cluster rejects writes because of `link back`.
 	GoingBack bool `json:"going_back,omitempty"`
 }

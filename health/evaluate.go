@@ -245,6 +245,8 @@ func (fs *findings) checkLag(n *NodeStatus) {
 			fs.add(linkGoingBack, Object{Kind: KindLink, Name: l.Name}, "records and offset commits are rejected")
 		} else if l.LateWrites {
 			fs.add(linkLateWrites, n.part(KindLink, l.Name), "this cluster lacks these records")
+		} else if l.HidesInternalTopics {
+			fs.add(linkLagging, n.part(KindLink, l.Name), "the source hides its internal topics, so groups and transactions cannot be forwarded: migrate with a standby link")
 		} else if l.Lag > MaxLinkLag || l.Stalled > 0 || l.Problems > 0 {
 			fs.add(linkLagging, n.part(KindLink, l.Name), "lag %s, stalled partitions %d, other problems %d", l.Lag.Round(time.Second), l.Stalled, l.Problems)
 		}

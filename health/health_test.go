@@ -169,6 +169,14 @@ func TestManualListsEveryRestartCheck(t *testing.T) {
 	}
 }
 
+func TestLinkFindingNamesHiddenInternalTopics(t *testing.T) {
+	c := healthyCluster()
+	c.Nodes[0].Links = []Link{{Name: "hosted", Problems: 1, HidesInternalTopics: true}}
+	if f := Evaluate(c, Options{}).Findings[0]; f.Check != linkLagging.Name || !strings.Contains(f.Objects[0].Detail, "hides its internal topics") {
+		t.Errorf("%+v", f)
+	}
+}
+
 func TestLostQuorumCountsVoters(t *testing.T) {
 	c := healthyCluster()
 	c.Controller = NoNode

@@ -136,7 +136,10 @@ const firstFetchVersion = 13
 func (s *source) checkSource(ctx context.Context, isNew, dryRun bool, f *findings) *plan {
 	versions, err := maxVersions(ctx, s)
 	if err == nil && versions[kmsg.Fetch] < firstFetchVersion {
-		err = errors.New("the source does not fetch by topic ids: a link needs Apache Kafka 3.1 or later. Upgrade it, or use `streambus import`")
+		f.object(fmt.Errorf("the source supports Fetch only up to version %d, and a link needs version %d, as in Apache Kafka 3.1 and later. "+
+			"If you run the source yourself, upgrade it, or use `streambus import`. If it is a hosted service without an upgrade, "+
+			"copy it with MirrorMaker 2: see \"Hosted services\" in docs/link.md", versions[kmsg.Fetch], firstFetchVersion))
+		return &plan{} // the remedies of other objections would not help
 	}
 	f.object(err)
 	p, err := s.planTopics(ctx)
@@ -155,6 +158,9 @@ func (s *source) checkSource(ctx context.Context, isNew, dryRun bool, f *finding
 	if isNew {
 		f.object(errors.Join(p.rejected...))
 		f.object(s.checkAuthorizer(ctx, &s.opened))
+	}
+	if isNew && s.Forwarding {
+		f.object(s.checkCoordinatorTopics(ctx, f))
 	}
 	if p.selected == 0 {
 		f.note("no matching topic is visible to the link's user, who needs Read and DescribeConfigs on them")

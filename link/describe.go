@@ -21,7 +21,9 @@ type report struct {
 	Events      []string          `json:"events,omitempty"`
 	Groups      *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
 	LateWrites  bool              `json:"late_writes,omitempty"`
-	Throttled   bool              `json:"throttled,omitempty"` // the source has throttled a fetch within throttlePeriod
+	Throttled   bool              `json:"throttled,omitempty"`    // the source has throttled a fetch within throttlePeriod
+	Offsets     *offsetComparison `json:"offsets,omitempty"`      // see request.CompareOffsets; nil from earlier releases
+	HidesTopics bool              `json:"hides_topics,omitempty"` // see wire.LinkLag.HidesInternalTopics
 	unreachable error             // errors of the brokers that did not respond
 }
 
@@ -67,6 +69,7 @@ func (r *report) lag() (lag wire.LinkLag) {
 		lag.Add(&r.Partitions[i].LinkPartition)
 	}
 	lag.LateWrites = r.LateWrites
+	lag.HidesInternalTopics = r.HidesTopics
 	return lag
 }
 
@@ -114,6 +117,10 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 	if r.Groups {
 		return report{Groups: run.localGroupLags(ctx, r.Ends)}, nil
 	}
+	if r.CompareOffsets {
+		compared, err := run.compareOffsets(ctx)
+		return report{Offsets: compared}, err
+	}
 	if r.Confirm {
 		run.copier.mu.Lock()
 		run.copier.confirmSeq++
@@ -127,6 +134,7 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 func (r *runningLink) localReport(l *controller.Link) report {
 	out, endsOf := report{Problems: r.problems.all()}, partition.Mirror.Ends
 	out.LateWrites = len(out.Problems) > 0 && r.lateWrites.Load() // a broker that no longer watches has no problems
+	out.HidesTopics = r.hidesCoordinators.Load()
 	if at := r.copier.throttledAt.Load(); at != nil {
 		out.Throttled = r.now().Sub(*at) < throttlePeriod
 	}
@@ -206,6 +214,7 @@ func (s *source) gather(ctx context.Context) *report {
 		all.Partitions, all.unreachable = append(all.Partitions, r.Partitions...), errors.Join(all.unreachable, err)
 		all.Problems, all.Events = append(all.Problems, r.Problems...), append(all.Events, r.Events...)
 		all.LateWrites = all.LateWrites || r.LateWrites
+		all.HidesTopics = all.HidesTopics || r.HidesTopics
 		all.Throttled = all.Throttled || r.Throttled
 	})
 	reports := all.byPartition()

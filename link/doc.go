@@ -29,7 +29,8 @@
 // (sync.go). Two brokers may briefly do so at once, and the controller rejects the stale changes. switch.go, promote.go
 // and peer.go implement switchover, failover and the return of the old primary. An unpaired source cannot be fenced, so
 // its switchover looks for clients and other differences first (switch_checks.go), and for late writes afterwards
-// (late.go). `link back` copies the records since such a switchover to the source (back.go).
+// (late.go). A link that mirrors __consumer_offsets compares it with the source's OffsetFetch before a switchover (switch_offsets.go).
+// `link back` copies the records since such a switchover to the source (back.go).
 //
 // Package node runs the Service, and package broker passes requests to it. Read service.go first, then requests.go.
 //
@@ -38,5 +39,5 @@
 //   - wire defines the link messages, which package cli shares.
 //   - internal/gapcheck compares a mirror with its source, to find conflicting or missing records, tombstones and
 //     markers.
-//   - internal/offsetlog reads committed offsets from the log of __consumer_offsets, for the report of a promotion.
+//   - internal/offsetlog reads committed offsets from the log of __consumer_offsets, for that comparison and the report of a promotion.
 package link

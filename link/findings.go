@@ -26,6 +26,11 @@ func (f *findings) note(format string, args ...any) {
 	f.notes = append(f.notes, fmt.Sprintf(format, args...))
 }
 
+func (f *findings) add(other *findings) {
+	f.objections = append(f.objections, other.objections...)
+	f.notes = append(f.notes, other.notes...)
+}
+
 // err returns the objections as one line, or nil. Several are numbered.
 func (f *findings) err() error { return f.errWithHint("") }
 

@@ -81,11 +81,11 @@ func (s *source) checkNoClients(ctx context.Context) error {
 	return err
 }
 
-// checkForwardingRights names the topics that the link's user may not write, and the coordinators' topics that it cannot see. A switch
-// without those would lose all offsets and transactions.
+// checkForwardingRights names the topics that the link's user may not write, and the coordinators' topics that it may not see. A switch
+// without those would lose all offsets and transactions. See also checkCoordinatorTopics.
 func (s *source) checkForwardingRights(ctx context.Context, visible []kmsg.MetadataResponseTopic) (errs []error) {
 	for _, t := range visible {
-		if name := textOf(t.Topic); !t.IsInternal && s.topics.selects(name) && t.AuthorizedOperations >= 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationWrite) == 0 {
+		if name := textOf(t.Topic); t.ErrorCode == 0 && !t.IsInternal && s.topics.selects(name) && t.AuthorizedOperations >= 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationWrite) == 0 {
 			errs = append(errs, s.denied("Write", "--topic "+name))
 		}
 	}
@@ -95,7 +95,8 @@ func (s *source) checkForwardingRights(ctx context.Context, visible []kmsg.Metad
 	}
 	for _, t := range m.Topics {
 		if t.ErrorCode != 0 && t.ErrorCode != kafkaproto.ErrUnknownTopicOrPartition.Num {
-			errs = append(errs, s.sourceError(t.ErrorCode, "Read", "--topic "+textOf(t.Topic)))
+			err := s.sourceError(t.ErrorCode, "Read", "--topic "+textOf(t.Topic))
+			errs = append(errs, wrapError("forwarding must read the source's internal topics, unlike --mode standby", err))
 		}
 	}
 	return errs

@@ -35,6 +35,8 @@ type request struct {
 	Confirm bool                `json:"confirm,omitempty"` // for opReport: see fetcher.recompare
 	Groups  bool                `json:"groups,omitempty"`  // for opReport: selects the groupReport for Ends
 
+	CompareOffsets bool `json:"compare_offsets,omitempty"` // for opReport: selects the offsetComparison
+
 	mayAlterUser func(name string) error // see broker.Links
 }
 

@@ -71,12 +71,13 @@ type Service struct {
 // runningLink holds the goroutines of a link for one set of settings and credentials.
 type runningLink struct {
 	*source
-	copier        *copier
-	problems      problems
-	tasks         map[string]*jobs.Meter // the sync tasks; constant after start
-	offsetsCopied copyTimes
-	lateWrites    atomic.Bool // the last result of watchSource
-	stop          func()      // stops the goroutines and waits for them
+	copier            *copier
+	problems          problems
+	tasks             map[string]*jobs.Meter // the sync tasks; constant after start
+	offsetsCopied     copyTimes
+	lateWrites        atomic.Bool // the last result of watchSource
+	hidesCoordinators atomic.Bool // the last result of watchCoordinatorTopics
+	stop              func()      // stops the goroutines and waits for them
 }
 
 // New returns a Service, which is inactive until Run is called.
@@ -149,6 +150,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	}
 	all.Go(func() { r.copier.run(ctx) })
 	all.Go(func() { r.watchUpstream(ctx) })
+	all.Go(func() { r.watchCoordinatorTopics(ctx) })
 	all.Go(func() { r.cancelOverdueSwitches(ctx) })
 	all.Go(func() { r.runCompactionGrants(ctx) })
 	startTask := func(task string, interval time.Duration, work func(context.Context, *controller.Link) error) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -31,8 +32,9 @@ type source struct {
 	dial   func(ctx context.Context, address string) (net.Conn, error)
 	err    error // set if the client could not be created
 
-	aclDelays aclDelays
-	holdEnd   monotime.Anchor // see holding
+	aclDelays      aclDelays
+	holdEnd        monotime.Anchor                     // see holding
+	hasCoordinator [len(coordinatorTopics)]atomic.Bool // see noteCoordinators
 }
 
 // openSource returns the source of a link. It connects on the first request.
@@ -214,6 +216,7 @@ func (s *Service) AskSource(ctx context.Context, name string, req kmsg.Request) 
 	}
 	for err == nil {
 		resp, err = r.Request(ctx, req)
+		r.noteCoordinators(req, resp)
 		m, ok := resp.(*kmsg.MetadataResponse)
 		if err != nil || !ok {
 			break

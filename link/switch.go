@@ -81,6 +81,14 @@ func (s *Service) switchover(ctx context.Context, r *request) (any, error) {
 	if err := run.checkUsers(ctx); err != nil {
 		return nil, err
 	}
+	f := &findings{}
+	if other.State == controller.LinkLeading { // otherwise the source rejects the hold
+		run.checkOffsets(ctx, f)
+	}
+	checked, err := f.verdict(r.Force)
+	if err != nil {
+		return nil, err
+	}
 	began := s.now()
 	var h holdResponse
 	if err := run.callPeer(ctx, opHold, request{LinkRequest: r.LinkRequest}, &h); err != nil {
@@ -88,14 +96,15 @@ func (s *Service) switchover(ctx context.Context, r *request) (any, error) {
 	}
 	note := fmt.Sprintf("this cluster accepts the writes of link %s, and cluster %s follows", l.Name, l.Peer)
 	if r.DryRun {
-		return commandResponse(r, note), nil
+		return commandResponse(r, append([]string{note}, checked...)...), nil
 	}
 	if err := run.takeOver(ctx, l, &h, h.Index != other.Index, hold); err != nil {
 		return nil, err
 	}
 	took := s.now().Sub(began).Round(time.Millisecond)
 	s.Logger.Info("link switched to this cluster", "link", l.Name, "took", took)
-	return commandResponse(r, fmt.Sprintf("%s; requests were held for %v", note, took)), nil
+	note += fmt.Sprintf("; requests were held for %v", took)
+	return commandResponse(r, append([]string{note}, checked...)...), nil
 }
 
 // checkReady rejects a switchover if any metadata cannot be copied, a mirror is not being copied or is not confirmed to

@@ -22,7 +22,14 @@ func (s *source) switchLive(ctx context.Context, l *controller.Link, r *request,
 	if r.IdleMillis > directWindow.Milliseconds() {
 		return nil, fmt.Errorf("a forwarding link always checks the last %v for direct writes: --idle cannot be longer", directWindow)
 	}
-	notes, err := s.checkSwitch(ctx, l).verdict(r.Force)
+	f := &findings{}
+	err := s.checkCoordinatorTopics(ctx, f)
+	if err != nil { // Force does not override the loss of all offsets
+		return nil, err
+	}
+	s.checkOffsets(ctx, f)
+	f.add(s.checkSwitch(ctx, l)) // last, because its results age fastest
+	notes, err := f.verdict(r.Force)
 	if err == nil {
 		err = s.callEveryBroker(ctx, opReport)
 	}

@@ -62,6 +62,8 @@ type LinkLag struct {
 	RecordsBehind int64   `json:"records_behind"`
 	SecondsBehind float64 `json:"seconds_behind"`        // max over the partitions
 	LateWrites    bool    `json:"late_writes,omitempty"` // the source has received records after the switch, which are not saved
+	// HidesInternalTopics is set if the source of a forwarding link does not show the topics of its coordinators.
+	HidesInternalTopics bool `json:"hides_internal_topics,omitempty"`
 }
 
 // Add adds a partition to the totals.

@@ -1,5 +1,6 @@
-// Package offsetlog reads the committed offsets in a partition of __consumer_offsets straight from its log. A promotion uses it to report
-// the groups of a standby, which runs no group coordinators. It never writes, and ignores all records but offset commits.
+// Package offsetlog reads the committed offsets in a partition of __consumer_offsets straight from its log. A standby runs no group
+// coordinators, so a promotion uses it to report the groups, and a switchover to compare them with the source's. It never writes, and
+// ignores all records but offset commits.
 package offsetlog
 
 import (
@@ -23,6 +24,24 @@ type Key struct {
 
 // Read returns the offsets below the high watermark, without those of open and aborted transactions.
 func Read(ctx context.Context, m partition.Mirror) (map[Key]int64, error) {
+	r, err := replayLog(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	return r.offsets(), nil
+}
+
+// Differences returns the keys of want for which Read would return another offset, or none. It omits the keys that were committed or
+// deleted at log offset since or later, because want may be older than that change.
+func Differences(ctx context.Context, m partition.Mirror, want map[Key]int64, since kafkaproto.Offset) ([]Key, error) {
+	r, err := replayLog(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	return r.differences(want, since), nil
+}
+
+func replayLog(ctx context.Context, m partition.Mirror) (*replay, error) {
 	ends, err := m.Ends()
 	if err != nil {
 		return nil, err
@@ -49,7 +68,7 @@ func Read(ctx context.Context, m partition.Mirror) (map[Key]int64, error) {
 			break
 		}
 	}
-	return r.offsets(), nil
+	return r, nil
 }
 
 // commit is the value of a record, and the record's position in the log.
@@ -57,6 +76,7 @@ type commit struct {
 	offset   int64
 	deleted  bool
 	position kafkaproto.Offset
+	applied  kafkaproto.Offset // position, or that of its transaction's marker
 }
 
 type replay struct {
@@ -92,6 +112,7 @@ func (r *replay) add(b kafkaproto.Batch) error {
 		kind, _, err := b.ControlType()
 		for key, c := range r.pending[b.ProducerID()] {
 			if kind == kafkaproto.ControlCommit && c.position >= r.committed[key].position { // the later record wins, as in the coordinator
+				c.applied = b.BaseOffset()
 				r.committed[key] = c
 			}
 		}
@@ -115,7 +136,7 @@ func (r *replay) add(b kafkaproto.Batch) error {
 		if err == nil && rec.Value != nil {
 			err = value.ReadFrom(rec.Value)
 		}
-		into[Key{key.Group, key.Topic, key.Partition}] = commit{value.Offset, rec.Value == nil, rec.Offset}
+		into[Key{key.Group, key.Topic, key.Partition}] = commit{value.Offset, rec.Value == nil, rec.Offset, rec.Offset}
 		return err
 	})
 }
@@ -128,4 +149,14 @@ func (r *replay) offsets() map[Key]int64 {
 		}
 	}
 	return offsets
+}
+
+func (r *replay) differences(want map[Key]int64, since kafkaproto.Offset) (keys []Key) {
+	for key, offset := range want {
+		c, found := r.committed[key]
+		if !found || (c.applied < since && (c.deleted || c.offset != offset)) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }

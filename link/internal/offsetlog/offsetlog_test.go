@@ -56,4 +56,26 @@ func TestOnlyCommittedOffsetsCount(t *testing.T) {
 	if want := (map[string]int64{"committed": 2, "overwritten": 3, "aborted": 1, "open": 1, "unreplicated": 1}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
+
+	const tombstoneAt, markerAt = 10, 11
+	for _, c := range []struct {
+		group   string
+		offset  int64
+		since   kafkaproto.Offset
+		differs bool
+	}{
+		{"committed", 2, r.end, false},
+		{"committed", 1, r.end, true},
+		{"committed", 1, markerAt, false},
+		{"aborted", 2, markerAt, true},
+		{"open", 1, r.end, false},
+		{"deleted", 1, tombstoneAt, false},
+		{"deleted", 0, tombstoneAt + 1, true},
+		{"unknown", 0, 0, true},
+	} {
+		keys := r.differences(map[Key]int64{{Group: c.group, Topic: "t"}: c.offset}, c.since)
+		if (len(keys) > 0) != c.differs {
+			t.Errorf("%+v: got the differences %v", c, keys)
+		}
+	}
 }
