@@ -209,6 +209,34 @@ func TestConsoleCopyKeepsSchemaAndUneditedBytes(t *testing.T) {
 	u.expectNewest("cities", 1, "k", "\bLinz")
 }
 
+func TestConsoleFindsSchemasOfOtherSubjectsInNewestRecords(t *testing.T) {
+	t.Parallel()
+	_, u := startAPI(t, "schema.registry.listener=127.0.0.1:0")
+	for _, topic := range []string{"cities", "numbered", "foreign"} {
+		u.must("POST /v1/topics", `{"topic":"`+topic+`"}`)
+	}
+	u.registerSchema("code", "AVRO", `"string"`, "")
+	u.registerSchema("geo.City", "AVRO", avroCity, "")
+	key, value := withSchemaID(1, "\x04AT"), withSchemaID(2, "\bGraz") // the key is as long as a Java Long
+	typed := []string{"key", `"AT"`, "value", `{"city":"Graz"}`}
+	u.produceBytes("cities", key, value, "")
+	for i, query := range []string{"", "?filter=nothing", "?from=2999-01-01T00:00:00Z"} {
+		u.produceFrom(u.must("GET /topics/cities"+query, ""), typed, 200)
+		u.expectNewest("cities", i+1, key, value)
+	}
+	u.produceFrom(u.must("GET /topics/cities", ""), []string{"key", "AT"}, 400, "write a string in double quotes")
+	u.produceBytes("cities", "plain", "plain", "")
+	u.produceFrom(u.must("GET /topics/cities", ""), typed, 200)
+	u.expectNewest("cities", 5, key, value)
+
+	u.produceBytes("numbered", withSchemaID(1, "\x00\x00\x00"), "plain", "")
+	u.produceFrom(u.must("GET /topics/numbered", ""), []string{"key", "k", "value", "v"}, 200)
+	u.expectNewest("numbered", 1, "k", "v")
+
+	u.produceBytes("foreign", "k", withSchemaID(99, "\bGraz"), "")
+	u.produceFrom(u.must("GET /topics/foreign", ""), typed, 400, "schema 99: not found")
+}
+
 func TestConsoleDoesNotTakeUnreadableRegistryForNoSchema(t *testing.T) {
 	t.Parallel()
 	var status atomic.Int32
@@ -255,6 +283,15 @@ func TestConsoleDoesNotTakeForbiddenSchemaForNone(t *testing.T) {
 	page += bob.produceFrom(page, []string{"value_format", "1"}, 403)
 	if strings.Contains(page, "CLASSIFIED") || admin.must("GET /v1/topics/orders/records", "") != "" {
 		t.Errorf("bob has read the schema, or written a record: %s", page)
+	}
+
+	// The topic has no subject, and bob may not read that of its records.
+	admin.must("POST /v1/topics", `{"topic":"events"}`)
+	admin.must("POST /v1/acls", `{"topics":["events"],"allowPrincipals":["bob"],"operations":["read","write"]}`)
+	admin.produceBytes("events", "k", withSchemaID(1, "\x00"), "")
+	status, page := bob.post("/topics/events", editorFields(bob.must("GET /topics/events", ""), "value", "text")...)
+	if status == 200 || !strings.Contains(page, "select the format Unencoded") || strings.Contains(page, "CLASSIFIED") {
+		t.Errorf("status %d: %s", status, page)
 	}
 }
 

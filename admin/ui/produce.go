@@ -77,19 +77,6 @@ func (v *visit) produceEditor(heading string, t *v1.TopicDescription, given url.
 	return editor
 }
 
-// newRecordEditor returns the empty form. It also offers the schema of the newest value on the page, whose subject may have any name.
-func (v *visit) newRecordEditor(t *v1.TopicDescription, shown []row) *part {
-	given := url.Values{}
-	if i := slices.IndexFunc(shown, func(r row) bool { return r.Value != nil }); i >= 0 {
-		if id, payload, ok := client.Value.Split(clientRecord(shown[i].Record)); ok && !mayBeLong(shown[i].Value, payload) {
-			given.Set("value"+originalSuffix, id.String())
-		}
-	}
-	ctx, cancel := context.WithTimeout(v.r.Context(), schemaTimeout)
-	defer cancel()
-	return v.produceEditor("Produce record", t, given, v.recordFormats(ctx, given))
-}
-
 // offerCopy adds the editor for a copy of a record, if the record fits into the form.
 func (v *visit) offerCopy(r *v1.Record) error {
 	headerBytes := proto.Size(&v1.Record{Headers: r.Headers})

@@ -128,12 +128,17 @@ func (v *visit) encodeWith(ctx context.Context, s *writerSchema, message string,
 		return annotated(string(part), v.registryError(err), "")
 	}
 	data := part.Of(r)
-	if err = s.parsed.CheckEdited(*data); err == nil {
+	typed := *data
+	if err = s.parsed.CheckEdited(typed); err == nil {
 		err = encoder.EncodeRecord(r, part)
 		err = cmp.Or(errors.Unwrap(err), err) // without the schema's ID
 	}
 	if err != nil {
-		return invalid("the %s does not match its schema (%s): %s", part, s.label(formatOf(s.id, message)), shortened(err.Error(), longValue))
+		reason := shortened(err.Error(), longValue)
+		if bytes.HasPrefix(s.parsed.Example(message), []byte(`"`)) && !bytes.HasPrefix(bytes.TrimSpace(typed), []byte(`"`)) {
+			reason += "; write a string in double quotes"
+		}
+		return invalid("the %s does not match its schema (%s): %s", part, s.label(formatOf(s.id, message)), reason)
 	}
 	if !inHeader {
 		return nil

@@ -70,7 +70,8 @@ func (v *visit) formatsFor(ctx context.Context, part client.Part, given url.Valu
 		if slices.Contains([]string{"", formatLatest, formatUnencoded, formatUnchosen}, id) || f.schema(id) != nil {
 			continue
 		}
-		if s := v.schemaByID(ctx, id, subject); format == f.selected || !errors.Is(s.err, errUnknownSchema) {
+		s := v.schemaByID(ctx, id, subject)
+		if format == f.selected || len(f.schemas) == 0 || !errors.Is(s.err, errUnknownSchema) {
 			f.schemas = append(f.schemas, s)
 		}
 	}

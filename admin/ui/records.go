@@ -53,7 +53,7 @@ func records(v *visit) error {
 		err = v.run(s, t, timeout)
 	}
 	if may.with(name, "WRITE") {
-		v.include(v.newRecordEditor(t, s.records))
+		v.include(v.newRecordEditor(t, s))
 	}
 	v.recordsForm(request, partitions)
 	if err != nil {
@@ -117,7 +117,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
 		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
-		"`key=42` matches the key 42, and `key.id=42` compares a field of the key. Both also match records that contain the term as text; `key==42` and `key.id==42` do not.",
+		"`key=42` matches the key 42, and `key.id=42` compares a field of the key. Both also match records that contain the term as text. To avoid a match of `?key=42` in a value, write `key==42`.",
 		"From and To accept an offset, a timestamp such as `2026-01-31 12:00` (UTC unless it has a zone), or an age such as `15m` or `7d`. From also accepts `earliest`, or `-10` for the last ten records of each partition. Without a time in To, records with older timestamps may follow From.",
 		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`. For a dot within a name, write `service\\.name`, here and in a filter.",
 		"`read_committed` omits aborted transactions, and ends at the first open one. An export does the same, unless you include uncommitted records.",
