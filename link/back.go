@@ -3,7 +3,7 @@ package link
 // `link back` returns a switched cluster to its former source. The command repeats one request, which works for a few
 // seconds. Each request starts from the link's metadata, so any broker can continue after any failure:
 //
-//  1. Plan, and object to whatever would make the result incomplete (back_plan.go).
+//  1. Plan, and object to whatever would make the result incomplete (back_plan.go, back_losses.go).
 //  2. Reject records and offset commits (controller.GoingBackDeadline), and end the open transactions.
 //  3. Prepare the source: its topics and their configs (back_topics.go), and its open transactions.
 //  4. Copy the records, and read them back (back_copy.go).
@@ -65,11 +65,11 @@ func goingBackError(l *controller.Link) error {
 // backRun is the state of one request.
 type backRun struct {
 	*source
-	link        controller.Link // as last read or stored
-	record      *backRecord
-	switched    *switchRecord
-	skipDeleted bool
-	notes       []string
+	link     controller.Link // as last read or stored
+	record   *backRecord
+	switched *switchRecord
+	waiver   waiver
+	notes    []string
 }
 
 // back serves `link back`.
@@ -80,7 +80,7 @@ func (s *Service) back(ctx context.Context, r *request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, backTimeout)
 	defer cancel()
-	b := &backRun{source: run.source, skipDeleted: r.Force}
+	b := &backRun{source: run.source, waiver: waiver{all: r.Force, topics: r.SkipDeletedIn}}
 	b.load(l)
 	switch {
 	case r.Cancel:

@@ -38,9 +38,10 @@ import (
 
 // copyMark is the progress of a partition.
 type copyMark struct {
-	Next    int64 `json:"next"`              // the source has the committed records below this offset of this cluster
-	At      int64 `json:"at"`                // they end at this offset of the source
-	Records int64 `json:"records,omitempty"` // their number
+	Next    int64  `json:"next"`              // the source has the committed records below this offset of this cluster
+	At      int64  `json:"at"`                // they end at this offset of the source
+	Records int64  `json:"records,omitempty"` // their number
+	First   *int64 `json:"first,omitempty"`   // the source's offset of the first of them; release 0.8.0 omits it
 	// Carried lists the transactions that spanned the switch, whose first parts the source has aborted.
 	Carried []openTransaction `json:"carried,omitempty"`
 	Pending []pendingBatch    `json:"pending,omitempty"` // the source may receive one of them next
@@ -61,8 +62,19 @@ type acknowledgement struct {
 
 func (m *copyMark) sequence() int32 { return int32(m.Records & math.MaxInt32) }
 
-// translate returns an offset of the source, below which it has no record that is at or above an offset of this cluster.
-func (p *backPartition) translate(local int64) int64 {
+// first returns the source's offset of the first copied record. Without First, it assumes that no late write lies between the copies.
+func (m *copyMark) first() int64 {
+	if m.First != nil {
+		return *m.First
+	}
+	return m.At - m.Records
+}
+
+// translate returns the offset for a group at the source. A consumer whose offset is out of range may skip to the end.
+func (p *backPartition) translate(local int64) int64 { return max(p.position(local), p.start) }
+
+// position returns an offset of the source, below which it has no record that is at or above an offset of this cluster.
+func (p *backPartition) position(local int64) int64 {
 	at := min(local, p.shared.End)
 	if p.mark != nil {
 		for next, there := range p.mark.Offsets {
@@ -71,7 +83,7 @@ func (p *backPartition) translate(local int64) int64 {
 			}
 		}
 	}
-	return max(at, p.start) // a consumer whose offset is out of range may skip to the end
+	return at
 }
 
 // advance moves the mark to an offset of this cluster.
@@ -88,6 +100,9 @@ func (p *backPartition) advance(next int64) {
 
 // confirm advances the mark past a batch that the source has at an offset.
 func (p *backPartition) confirm(batch pendingBatch, at int64) {
+	if p.mark.Records == 0 {
+		p.mark.First = &at
+	}
 	p.mark.At = at + int64(batch.Records)
 	p.mark.Records += int64(batch.Records)
 	p.mark.Pending = nil

@@ -17,7 +17,7 @@ import (
 
 // planGroups reduces the local groups to the offsets that go back, and objects to those that the source cannot accept.
 func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
-	var excluded, behind []string
+	var excluded []string
 	for _, groups := range []map[string][]offset{p.local.consumers, p.local.shares} {
 		for group, offsets := range groups {
 			offsets = slices.DeleteFunc(offsets, func(o offset) bool { return p.partition(o.topicPartition) == nil })
@@ -34,9 +34,6 @@ func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 				if o.Offset >= part.shared.End {
 					part.cuts = append(part.cuts, o.Offset)
 				}
-				if max(o.Offset, part.here.Start) < min(part.start, part.shared.End) {
-					behind = append(behind, fmt.Sprintf("%s in %s", group, o.topicPartition))
-				}
 			}
 		}
 	}
@@ -45,9 +42,6 @@ func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 	}
 	if len(excluded) > 0 {
 		p.note("warning: the link excludes these groups, so their offsets are not set: %s", listOf(excluded))
-	}
-	if len(behind) > 0 {
-		b.objectToLoss(p, "the source has deleted records from before the switch, which these groups have not read: "+listOf(behind))
 	}
 	versions, err := maxVersions(ctx, b.source)
 	if err != nil {

@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -133,12 +130,11 @@ func (b *backRun) plan(ctx context.Context) (*backPlan, error) {
 		return nil, err
 	}
 	p := &backPlan{local: local, byName: map[string]*backTopic{}}
-	for _, step := range []func(context.Context, *backPlan) error{b.planTopicsBack, b.planOffsets, b.planConfigs, b.planTransactions, b.planGroups} {
+	for _, step := range []func(context.Context, *backPlan) error{b.planTopicsBack, b.planOffsets, b.planConfigs, b.planTransactions, b.planLosses, b.planGroups} {
 		if err := p.objectIfStopped(step(ctx, p)); err != nil {
 			return nil, err
 		}
 	}
-	b.checkDeleted(p)
 	late, err := b.findLateWrites(ctx, b.switched)
 	if late != "" {
 		p.object(fmt.Errorf("the source has late writes in %s, which groups would skip there: stop their producers, and run `streambus link save %s`", late, b.link.Name))
@@ -238,7 +234,7 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 	if err != nil {
 		return err
 	}
-	var onlyHere, wider []string
+	var wider []string
 	for i, at := range list {
 		t := p.byName[at.Topic]
 		copied := b.record.Topics[t.ID.String()]
@@ -253,70 +249,14 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 		part := t.partitions[at.Partition]
 		part.start = starts[i].Offset
 		part.end = ends[i].Offset
-		if part.here.Start < min(part.start, part.shared.End) {
-			onlyHere = append(onlyHere, t.Name)
-		}
 		if part.end < part.shared.End || part.mark != nil && part.end < part.mark.At {
 			p.object(fmt.Errorf("the source has lost records of %s: %s", at, copyWholeTopic))
 		}
 	}
-	b.checkOlderRecords(p, onlyHere)
 	if len(wider) > 0 {
 		p.note("warning: these topics have more partitions at the source, so their keys will go to other partitions: %s", listOf(wider))
 	}
 	return nil
-}
-
-// checkOlderRecords is given the topics with records from before the switch that the source has since deleted. Two clusters never apply
-// retention at the same moment, so that is a loss only if this one would keep the records indefinitely.
-func (b *backRun) checkOlderRecords(p *backPlan, topics []string) {
-	var kept []string
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(topics))) {
-		configured := func(key string) string { return b.localConfig(p.local.image, name, key) }
-		if !strings.Contains(configured("cleanup.policy"), "delete") || min(limit(configured("retention.ms")), limit(configured("retention.bytes"))) == math.MaxInt64 {
-			kept = append(kept, name)
-		}
-	}
-	const loss = "the source has deleted records from before the switch, which only this cluster still has, in "
-	if len(kept) > 0 {
-		b.objectToLoss(p, loss+listOf(kept)+" ("+copyWholeTopic+")")
-	} else if len(topics) > 0 {
-		p.note("warning: %s%s", loss, listOf(topics))
-	}
-}
-
-const copyWholeTopic = "if you delete the topic there, this command copies all that this cluster has of it"
-
-// checkDeleted objects if this cluster no longer has records that the source lacks. A log does not tell retention from DeleteRecords.
-func (b *backRun) checkDeleted(p *backPlan) {
-	var deleted []string
-	for _, t := range p.topics {
-		for _, part := range t.partitions {
-			if next := part.next(); next < part.here.Start {
-				deleted = append(deleted, fmt.Sprintf("%s (offsets %d to %d)", part.topicPartition, next, part.here.Start-1))
-			}
-		}
-	}
-	if isGoingBack(&b.link) {
-		gone := maps.Clone(b.record.Topics)
-		for t := range p.local.image.Topics() {
-			delete(gone, t.ID.String())
-		}
-		for _, t := range gone {
-			deleted = append(deleted, t.Name+" (the whole topic)")
-		}
-	}
-	if len(deleted) > 0 {
-		b.objectToLoss(p, "retention or a request has deleted records that the source lacks, in "+listOf(deleted))
-	}
-}
-
-func (b *backRun) objectToLoss(p *backPlan, loss string) {
-	if b.skipDeleted {
-		p.note("warning: %s", loss)
-	} else {
-		p.object(fmt.Errorf("%s: --skip-deleted returns without these records", loss))
-	}
 }
 
 // planTransactions finds the open transactions at the source, behind which its consumers would not see the copied records.

@@ -289,6 +289,7 @@ func TestBackObjectsToAnIncompleteResult(t *testing.T) {
 	c.switchover()
 	c.produce(c.local, "a=1 b=2 c=3")
 	c.commit("readers", 2)
+	c.commit("idle", 0)
 
 	_, err := c.admin.DeleteRecords(c.context(), offsetAt(1))
 	must(t, err)
@@ -300,7 +301,7 @@ func TestBackObjectsToAnIncompleteResult(t *testing.T) {
 		must(t, side.local.ProduceSync(c.context(), &kgo.Record{Topic: "both"}).FirstErr())
 	}
 	heartbeat := source.joinAlone()
-	for _, text := range []string{"events-0 (offsets 0 to 0)", "--add-config 'retention.ms=-1'", "late writes in", "another topic both", "members at the source: readers"} {
+	for _, text := range []string{"events (deleted offsets: 1)", "--add-config 'retention.ms=-1'", "late writes in", "another topic both", "members at the source: readers"} {
 		c.objectsToBack(text)
 	}
 	c.produce(c.local, "d=4") // an objection rejects no write
@@ -358,7 +359,7 @@ func TestBackObjectsIfOnlyThisClusterRetainsOlderRecords(t *testing.T) {
 	c.objectsToBack("which only this cluster still has, in events")
 
 	c.setConfig("retention.ms", "3600000")
-	c.back(cli.LinkRequest{}, "warning: the source has deleted records from before the switch", "keep any at the source: retired")
+	c.back(cli.LinkRequest{}, "warning: the source has deleted records which only this cluster still has", "keep any at the source: retired")
 }
 
 func TestBackRepeatsOnlyTheChangesOfUsersSinceTheSwitch(t *testing.T) {

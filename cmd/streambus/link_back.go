@@ -25,7 +25,8 @@ The command deletes nothing. After an interruption, repeat it: it copies no reco
 	var r cli.LinkRequest
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "list the objections, or what would be copied, without changing anything")
 	c.Flags().BoolVar(&r.Cancel, "cancel", false, "accept writes here again")
-	c.Flags().BoolVar(&r.Force, "skip-deleted", false, "return without the records that retention or a request has deleted")
+	c.Flags().StringSliceVar(&r.SkipDeletedIn, "skip-deleted-in", nil, "return these `topics` without the records that retention or a request has deleted")
+	c.Flags().BoolVar(&r.Force, "skip-deleted", false, "like --skip-deleted-in, for all topics")
 	c.MarkFlagsMutuallyExclusive("dry-run", "cancel")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		r.Name = args[0]

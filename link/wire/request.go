@@ -10,7 +10,7 @@ type LinkRequest struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 	// Force overrides a safety check. create and users replace existing entries, promote proceeds although the source
 	// is reachable, switch proceeds although the source has clients or other users, delete removes the mirrors,
-	// and back skips deleted records.
+	// and back skips the deleted records of all topics.
 	Force bool `json:"force,omitempty"`
 
 	// Mode is standby, forwarding, readable or paired. If it is empty, an existing link keeps its mode, and a new one is a standby
@@ -22,6 +22,7 @@ type LinkRequest struct {
 	IgnoreLateWrites bool     `json:"ignore_late_writes,omitempty"` // for delete
 	Cancel           bool     `json:"cancel,omitempty"`             // for back: accept writes again
 	Continue         bool     `json:"continue,omitempty"`           // for back: not the command's first request, so it fails after a cancellation
+	SkipDeletedIn    []string `json:"skip_deleted_in,omitempty"`    // for back: the topics that may return without their deleted records
 
 	Settings LinkSettings `json:"settings,omitzero"`
 	Source   *LinkAccess  `json:"source,omitempty"`
