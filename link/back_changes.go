@@ -52,6 +52,9 @@ func (b *backRun) changeCommands(ctx context.Context) ([]string, error) {
 	if err == nil {
 		there, err = takeover.Origin(there)
 	}
+	if err == nil {
+		now, _, err = now.Replay(b.explicitDefaults(now, configs))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -117,6 +120,20 @@ func (b *backRun) withoutEquivalents(now *controller.Image, topic string, there 
 		}
 	}
 	return there
+}
+
+// explicitDefaults returns overrides with this cluster's defaults, for the topic configs that have another value at the source.
+// A command that deleted the config there would select the source's default, such as a shorter retention.
+func (b *backRun) explicitDefaults(now *controller.Image, there map[controller.ConfigResource]map[string]string) (events []controller.Event) {
+	for resource, set := range there {
+		for name := range set {
+			_, overridden := now.Config(resource.Kind, resource.Name)[name]
+			if resource.Kind == controller.TopicConfig && !overridden && isPortable(name) {
+				events = append(events, &controller.ConfigChanged{Resource: resource, Key: name, Value: new(b.localConfig(now, resource.Name, name))})
+			}
+		}
+	}
+	return events
 }
 
 // sourceRules omits the ACLs and quotas that the source has got since the switch, such as those for this command.

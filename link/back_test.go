@@ -383,3 +383,13 @@ func TestBackRepeatsOnlyTheChangesOfUsersSinceTheSwitch(t *testing.T) {
 	out := c.back(cli.LinkRequest{}, "changed", "removed", "added")
 	must(t, equal(strings.Count(out, "--entity-type users"), 3))
 }
+
+func TestBackPrintsTheEffectiveValueOfARemovedConfig(t *testing.T) {
+	t.Parallel()
+	c, _ := startSwitched(startSource(t, "retention.ms=2592000000"), embedded.Options{})
+	altered, err := c.admin.AlterTopicConfigs(c.context(), []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "retention.ms"}}, topic)
+	must(t, err)
+	must(t, altered[0].Err)
+	out := c.back(cli.LinkRequest{}, "--entity-name events --add-config retention.ms=604800000")
+	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 1))
+}
