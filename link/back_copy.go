@@ -117,28 +117,47 @@ func (b *backRun) copyRecords(ctx context.Context, p *backPlan) error {
 	}
 	deadline := b.now().Add(backPeriod)
 	waiting := p.unfinished()
-	for round := 0; len(waiting) > 0 && (round < 2 || b.now().Before(deadline)); round++ {
-		active := waiting[:min(len(waiting), maxConcurrentTails)]
-		for _, part := range active {
-			part.boundary = *b.switched.at(part.topic.TopicID, part.Partition)
-		}
-		if err := forEach(active, func(part *backPartition) error { return wrapError(part.String(), b.prepareBatch(ctx, p, part)) }); err != nil {
-			return err
-		}
-		for _, part := range active {
-			b.recordMark(part)
-		}
-		if err := b.store(ctx); err != nil {
-			return err
-		}
-		b.logStep("stored")
-		if err := b.produce(ctx, active); err != nil {
-			return err
-		}
-		b.logStep("produced")
-		waiting = slices.DeleteFunc(waiting, func(part *backPartition) bool { return part.remaining() == 0 })
+	for _, part := range waiting {
+		part.boundary = *b.switched.at(part.topic.TopicID, part.Partition)
 	}
-	return nil
+	var err error
+	for round := 0; err == nil && len(waiting) > 0 && (round < 2 || b.now().Before(deadline)); round++ {
+		err = b.copyRound(ctx, p, waiting[:min(len(waiting), maxConcurrentTails)])
+		if err == nil {
+			waiting = slices.DeleteFunc(waiting, func(part *backPartition) bool { return part.remaining() == 0 })
+		}
+	}
+	if len(waiting) == 0 {
+		return nil
+	}
+	// Keep what the last round has learned, even if a throttled source has used up the request's time.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	storeErr := b.storeMarks(ctx, waiting)
+	return cmp.Or(err, storeErr)
+}
+
+// copyRound performs steps 1 to 4. A partition that fails does not hold up the others.
+func (b *backRun) copyRound(ctx context.Context, p *backPlan, active []*backPartition) error {
+	prepareErr := forEach(active, func(part *backPartition) error { return wrapError(part.String(), b.prepareBatch(ctx, p, part)) })
+	err := b.storeMarks(ctx, active)
+	if err == nil {
+		b.logStep("stored")
+		err = b.produce(ctx, active)
+	}
+	if err == nil {
+		b.logStep("produced")
+	}
+	return errors.Join(prepareErr, err)
+}
+
+func (b *backRun) storeMarks(ctx context.Context, partitions []*backPartition) error {
+	for _, p := range partitions {
+		if p.mark != nil {
+			b.recordMark(p)
+		}
+	}
+	return b.store(ctx)
 }
 
 // initProducer obtains the producer ID, which the first round stores.
@@ -238,10 +257,16 @@ func (b *backRun) findCarried(ctx context.Context, p *backPartition) (carried []
 	return carried, nil
 }
 
-// verifyPending is step 1 of a round. It also advances the boundary of late writes past the copied records, which the
-// source's retention may delete at once.
+// passCopies advances the boundary of late writes past a copied batch, which the source's retention may delete at once.
+func (p *backPartition) passCopies(at, next int64) {
+	if at == p.boundary.End {
+		p.boundary = p.boundary.advance(next)
+	}
+}
+
+// verifyPending is step 1 of a round.
 func (b *backRun) verifyPending(ctx context.Context, p *backPartition) error {
-	if a := p.acked; a != nil && a.at >= p.mark.At && a.at+int64(a.Records) <= p.start { // that has happened
+	if a := p.acked; a != nil && a.at >= p.mark.At && a.at+int64(a.Records) <= p.start { // the source has deleted it already
 		p.confirm(a.pendingBatch, a.at)
 	}
 	for from := max(p.mark.At, p.start); len(p.mark.Pending) > 0; {
@@ -255,9 +280,7 @@ func (b *backRun) verifyPending(ctx context.Context, p *backPartition) error {
 			if int64(batch.ProducerID()) != *b.switched.Producer {
 				continue
 			}
-			if int64(batch.BaseOffset()) == p.boundary.End {
-				p.boundary = p.boundary.advance(next)
-			}
+			p.passCopies(int64(batch.BaseOffset()), next)
 			return p.verify(batch)
 		}
 		if next <= from {
@@ -292,7 +315,10 @@ func (p *backPartition) verify(batch kafkaproto.Batch) error {
 	return nil
 }
 
-// produce is step 4 of a round. It sends one request to each of the source's leaders.
+// maxProduceBytes limits a request to the source, unless it has a single batch.
+const maxProduceBytes = 8 << 20
+
+// produce is step 4 of a round. It sends requests to all of the source's leaders at once.
 func (b *backRun) produce(ctx context.Context, partitions []*backPartition) error {
 	byLeader := map[int32][]*backPartition{}
 	for _, p := range partitions {
@@ -301,39 +327,52 @@ func (b *backRun) produce(ctx context.Context, partitions []*backPartition) erro
 		}
 	}
 	return forEach(slices.Collect(maps.Values(byLeader)), func(list []*backPartition) (errs error) {
-		req := kmsg.NewPtrProduceRequest()
-		req.Acks = -1
-		req.TimeoutMillis = int32(nodeTimeout.Milliseconds())
-		for i, p := range list {
-			if i == 0 || list[i-1].owner != p.owner {
-				req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: p.Topic, TopicID: p.topic.TopicID})
+		for len(list) > 0 {
+			n := 1
+			for size := len(list[0].batch); n < len(list) && size+len(list[n].batch) <= maxProduceBytes; n++ {
+				size += len(list[n].batch)
 			}
-			t := &req.Topics[len(req.Topics)-1]
-			t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p.Partition, Records: p.batch})
-			p.batch = nil
-		}
-		resp, err := req.RequestWith(ctx, b.client.Broker(int(list[0].leader)))
-		if err != nil {
-			return err
-		}
-		for _, t := range resp.Topics {
-			for _, got := range t.Partitions {
-				i := slices.IndexFunc(list, func(p *backPartition) bool {
-					return p.Partition == got.Partition && (p.Topic == t.Topic || p.topic.TopicID == t.TopicID)
-				})
-				if i >= 0 {
-					errs = errors.Join(errs, wrapError(list[i].String(), b.produced(list[i], &got)))
-				}
-			}
+			errs = errors.Join(errs, b.produceTo(ctx, list[0].leader, list[:n]))
+			list = list[n:]
 		}
 		return errs
 	})
+}
+
+func (b *backRun) produceTo(ctx context.Context, leader int32, list []*backPartition) (errs error) {
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks = -1
+	req.TimeoutMillis = int32(nodeTimeout.Milliseconds())
+	for i, p := range list {
+		if i == 0 || list[i-1].owner != p.owner {
+			req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: p.Topic, TopicID: p.topic.TopicID})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p.Partition, Records: p.batch})
+		p.batch = nil
+	}
+	resp, err := req.RequestWith(ctx, b.client.Broker(int(leader)))
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		for _, got := range t.Partitions {
+			i := slices.IndexFunc(list, func(p *backPartition) bool {
+				return p.Partition == got.Partition && (p.Topic == t.Topic || p.topic.TopicID == t.TopicID)
+			})
+			if i >= 0 {
+				errs = errors.Join(errs, wrapError(list[i].String(), b.produced(list[i], &got)))
+			}
+		}
+	}
+	return errs
 }
 
 func (b *backRun) produced(p *backPartition, got *kmsg.ProduceResponseTopicPartition) error {
 	switch code := kafkaproto.ErrorForCode(got.ErrorCode); code {
 	case nil:
 		p.acked = &acknowledgement{p.mark.Pending[len(p.mark.Pending)-1], got.BaseOffset}
+		p.passCopies(got.BaseOffset, got.BaseOffset+int64(p.acked.Records))
 		return nil
 	case kafkaproto.ErrOutOfOrderSequenceNumber, kafkaproto.ErrDuplicateSequenceNumber: // another request was faster
 		return fmt.Errorf("the source returned %w", code)

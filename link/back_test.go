@@ -393,3 +393,37 @@ func TestBackPrintsTheEffectiveValueOfARemovedConfig(t *testing.T) {
 	out := c.back(cli.LinkRequest{}, "--entity-name events --add-config retention.ms=604800000")
 	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 1))
 }
+
+func TestBackOfLargeRecordsInManyPartitions(t *testing.T) {
+	t.Parallel()
+	const partitions, size = 21, 5 << 20 // together more than a request may have
+	source := startSource(t, "max.message.bytes=6000000")
+	c, _ := startSwitched(source, embedded.Options{})
+	_, err := c.admin.UpdatePartitions(t.Context(), partitions, topic)
+	must(t, err)
+	producer := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(6000000), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	value := make([]byte, size)
+	for i := range int32(partitions) {
+		must(t, producer.ProduceSync(c.context(), &kgo.Record{Topic: topic, Partition: i, Value: value}).FirstErr())
+	}
+	c.back(cli.LinkRequest{}, "received 21 records")
+	must(t, equal(len(source.consume(topic, partitions-1, 1)[0].Value), size))
+}
+
+func TestBackDoesNotTakeItsDeletedCopiesForLateWrites(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, smallBatches)
+	c, hooks := startSwitched(source, embedded.Options{})
+	c.produce(c.local, numbered(0, 6))
+	var deleted kadm.DeleteRecordsResponses
+	var err error
+	done := make(chan struct{})
+	hooks.after("produced", func() { // like the source's retention, before the batch is read back
+		deleted, err = source.admin.DeleteRecords(t.Context(), offsetAt(3))
+		close(done)
+	})
+	c.back(cli.LinkRequest{}, "received 6 records")
+	<-done
+	must(t, cmp.Or(err, deleted.Error()))
+	must(t, source.has(topic, true, numbered(2, 6)))
+}
