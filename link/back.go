@@ -157,13 +157,14 @@ const offsetsDiffer = "clients must stop, and then restart with the source's add
 
 // begin performs the checks of a dry run, and then rejects writes.
 func (b *backRun) begin(ctx context.Context, r *request) (any, error) {
-	// A node of release 0.7.0 would go on accepting writes. A fenced one might be such a node.
-	err := forEach(slices.Collect(b.Quorum.Image().Brokers()), func(broker *controller.Broker) error {
-		_, err := callNode[localState](ctx, b.source, broker.ID, opBackReport, request{})
-		return err
+	err := b.retry(ctx, settleTimeout, func() error { // a node of release 0.7.0 would go on accepting writes
+		return forEach(unfencedBrokers(b.Quorum.Image()), func(id int32) error {
+			_, err := callNode[localState](ctx, b.source, id, opBackReport, request{})
+			return err
+		})
 	})
 	if err != nil {
-		return nil, wrapError("every registered broker must be running, with release 0.8.0 or later", err)
+		return nil, wrapError("every running broker must respond, with release 0.8.0 or later", err)
 	}
 	var p *backPlan
 	err = b.retry(ctx, settleTimeout, func() (err error) {

@@ -427,3 +427,15 @@ func TestBackDoesNotTakeItsDeletedCopiesForLateWrites(t *testing.T) {
 	must(t, cmp.Or(err, deleted.Error()))
 	must(t, source.has(topic, true, numbered(2, 6)))
 }
+
+func TestBackBeginsWithoutOneOfThreeBrokers(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	c, _ := startSwitched(source, embedded.Options{Nodes: 3})
+	c.produce(c.local, "b=1")
+	c.commit("readers", 2)
+	must(t, c.Node(3).Stop(c.context()))
+	c.back(cli.LinkRequest{}, "received 1 records")
+	must(t, source.has(topic, false, "a=0 b=1"))
+	source.awaitOffset("readers", 2)
+}
