@@ -301,3 +301,34 @@ func (b *backRun) cancel(ctx context.Context, r *request) (any, error) {
 	}
 	return commandResponse(r, append(notes, "the source keeps the records that were copied, and another `link back` continues after them")...), err
 }
+
+// abandon precedes the deletion of a link, which forgets the configs that an unfinished return has replaced at the source. If it cannot
+// restore them, it notes the commands that do.
+func (b *backRun) abandon(ctx context.Context) error {
+	if len(b.record.Relaxed) == 0 {
+		return nil
+	}
+	err := b.update(ctx, func() { b.link.Deadline = 0 })
+	if err != nil {
+		return err
+	}
+	env.Sleep(ctx, b.Env.Clock, configDelay) // as in cancel
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	err = b.restoreConfigs(ctx)
+	if err == nil {
+		b.note("the return is cancelled, and the source's topic configs are restored")
+		return nil
+	}
+	b.note("warning: the return is cancelled, but the source's topic configs are not restored (%s): run these commands", summary(lines(err)))
+	for _, topic := range slices.Sorted(maps.Keys(b.record.Relaxed)) {
+		for _, name := range slices.Sorted(maps.Keys(b.record.Relaxed[topic])) {
+			change := "--delete-config " + name
+			if value := b.record.Relaxed[topic][name]; value != nil {
+				change = "--add-config " + name + "=" + *value
+			}
+			b.note(`kafka-configs.sh --bootstrap-server "$BOOTSTRAP" --alter --entity-type topics --entity-name %s %s`, topic, change)
+		}
+	}
+	return nil
+}

@@ -439,3 +439,32 @@ func TestBackBeginsWithoutOneOfThreeBrokers(t *testing.T) {
 	must(t, source.has(topic, false, "a=0 b=1"))
 	source.awaitOffset("readers", 2)
 }
+
+func TestDeletionDuringAReturnRestoresOrPrintsTheConfigs(t *testing.T) {
+	t.Parallel()
+	for _, reachable := range []bool{true, false} {
+		t.Run(fmt.Sprint("reachable=", reachable), func(t *testing.T) {
+			t.Parallel()
+			if !reachable && testing.Short() {
+				t.Skip("waits for the source's timeouts")
+			}
+			source := startSource(t, "message.timestamp.type=LogAppendTime")
+			c, hooks := startSwitched(source, embedded.Options{})
+			c.produce(c.local, "b=1")
+			c.interrupt(hooks, "stored")
+			source.awaitConfig("message.timestamp.type", "CreateTime")
+			remove := func() {
+				resp, err := c.command(cli.LinkRequest{Op: "delete", IgnoreLateWrites: true})
+				must(t, err)
+				printed := strings.Contains(strings.Join(resp.Notes, "\n"), "--entity-name events --add-config message.timestamp.type=LogAppendTime")
+				must(t, equal(printed, !reachable))
+			}
+			if reachable {
+				remove()
+				source.awaitConfig("message.timestamp.type", "LogAppendTime")
+			} else {
+				source.whileDown(remove)
+			}
+		})
+	}
+}

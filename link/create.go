@@ -237,6 +237,16 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !r.DryRun {
+		b := &backRun{source: run.source}
+		b.load(l)
+		err = b.abandon(ctx)
+		if err != nil {
+			return nil, err
+		}
+		notes = append(notes, b.notes...)
+		l = &b.link
+	}
 	err = s.alter(ctx, controller.AlterLink{Link: controller.Link{Name: l.Name, Version: l.Version}, ValidateOnly: r.DryRun})
 	return commandResponse(r, append(notes, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors))...), err
 }
