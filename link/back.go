@@ -55,6 +55,12 @@ func hasGoneBack(l *controller.Link) bool {
 	return isGoingBack(l) && record != nil && record.Done
 }
 
+// MayReturn reports whether `link back` can use a link. It cannot after a promotion, or after a switch by release 0.7.0.
+func MayReturn(l *controller.Link) bool {
+	record := switchOf(l)
+	return l.Standby && !l.Paired && record != nil && record.Switched != nil
+}
+
 func goingBackError(l *controller.Link) error {
 	if hasGoneBack(l) {
 		return errors.New("`link back` is complete, and this cluster rejects writes: move the clients to the source, and stop this cluster")

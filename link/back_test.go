@@ -468,3 +468,16 @@ func TestDeletionDuringAReturnRestoresOrPrintsTheConfigs(t *testing.T) {
 		})
 	}
 }
+
+func TestTombstonesExpireWhereNoReturnIsPossible(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "delete.retention.ms=0")
+	c, _ := startForwarding(source, embedded.Options{})
+	c.produce(c.client(), "kept=0")
+	c.awaitLog("kept=0")
+	_, err := c.command(cli.LinkRequest{Op: "promote", Force: true})
+	must(t, err)
+	c.objectsToBack("has no way back")
+	c.produce(c.local, "gone=1 gone")
+	c.compactTo("kept=0")
+}

@@ -24,6 +24,7 @@ import (
 	"github.com/streambus/streambus/internal/multiplex"
 	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/link"
 	"github.com/streambus/streambus/node/internal/datadirs"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
@@ -386,6 +387,7 @@ func (n *Node) register(ctx context.Context) error {
 		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.markerSender, Carrier: n.stores.remoteLogs,
 		LeaseSuspended: n.quorum.LeaseSuspended, Diverged: n.quorum.DivergedImages(), CPUBusy: new(env.CPULoad).Busy, Diskless: n.stores.diskless,
+		MayReturn: link.MayReturn,
 	}
 	if n.settings.fastFencing { // otherwise a refused connection does not show that a process has stopped
 		options.Stopped = n.liveness.Stopped

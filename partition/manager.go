@@ -64,6 +64,8 @@ type Options struct {
 	Diverged []*controller.Image
 	// CPUBusy reports whether the processors are near their limit. Followers then send fewer fetches. It must be cheap, and may be nil.
 	CPUBusy func() bool
+	// MayReturn reports whether `link back` can use a switched link, which then holds tombstones (link.MayReturn). If it is nil, any can.
+	MayReturn func(*controller.Link) bool
 }
 
 // Events holds the callbacks for events that concern an operator. Each may be nil, and none may block.
@@ -138,6 +140,7 @@ type Manager struct {
 	isrTimer env.Timer // nil without a quorum
 
 	referencing referencingTopics
+	returnHold  returnHold
 
 	backupInterval time.Duration              // 0 without backups
 	backupHold     atomic.Pointer[BackupHold] // nil between rounds
@@ -169,6 +172,7 @@ func NewManager(o Options) *Manager {
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
 	m.diverged = o.Diverged
+	m.returnHold.mayReturn = o.MayReturn
 	if o.Config.Bool("backup.enable") {
 		m.backupInterval = o.Config.Duration("backup.interval.ms")
 	}

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -15,11 +16,35 @@ type replicaChecker struct{ m *Manager }
 // source of a switched link: after `link back`, it would otherwise keep the keys whose tombstones have expired here.
 func (c replicaChecker) FullyReplicated(id kafkaproto.TopicPartition) bool {
 	image := c.m.image.Load()
-	if p, err := c.m.Partition(id); err != nil || p.moving() != nil || image.SwitchedLink() != nil && !p.topic.Load().log.Internal {
+	if p, err := c.m.Partition(id); err != nil || p.moving() != nil || !p.topic.Load().log.Internal && c.m.returnHold.applies(image) {
 		return false
 	}
 	p, ok := image.Partition(id)
 	return ok && len(p.ISR) == len(p.Replicas)
+}
+
+// returnHold caches Options.MayReturn, which decodes the link's settings.
+type returnHold struct {
+	mayReturn func(*controller.Link) bool
+
+	mu     sync.Mutex
+	link   *controller.Link
+	result bool
+}
+
+// applies reports whether the cluster may return to a former source.
+func (h *returnHold) applies(image *controller.Image) bool {
+	l := image.SwitchedLink()
+	if l == nil || h.mayReturn == nil {
+		return l != nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.link != l {
+		h.link = l
+		h.result = h.mayReturn(l)
+	}
+	return h.result
 }
 
 // discardStaleCopy deletes the existing log of a compacted partition that a reassignment is adding to this node. The log may date from
