@@ -134,11 +134,24 @@ func (s *Server) clientsOf(ctx context.Context, image *controller.Image, id int3
 	return list, fmt.Errorf("the request to it failed: %w", err)
 }
 
-// hideResources removes the topics that the caller may not describe, and the errors about such topics, groups and transactional ids.
+// hideTopics returns the topics that the caller may describe, and their part of byteRate. The traffic of topics that a broker could not
+// name is kept only if no topic is hidden.
+func hideTopics(r *request, topics []clientlist.Topic, byteRate int64) (visible []clientlist.Topic, visibleRate int64) {
+	visible = slices.DeleteFunc(topics, func(t clientlist.Topic) bool { return !r.may(describeTopic, t.Topic) })
+	if len(visible) == len(topics) {
+		return visible, byteRate
+	}
+	for _, t := range visible {
+		visibleRate += t.ByteRate
+	}
+	return visible, visibleRate
+}
+
+// hideResources removes the topics that the caller may not describe with their traffic, and the errors about such topics, groups and
+// transactional ids.
 func hideResources(r *request, c *clientlist.Client) {
-	hidden := func(t clientlist.Topic) bool { return !r.may(describeTopic, t.Topic) }
-	c.Writes = slices.DeleteFunc(c.Writes, hidden)
-	c.Reads = slices.DeleteFunc(c.Reads, hidden)
+	c.Writes, c.WriteByteRate = hideTopics(r, c.Writes, c.WriteByteRate)
+	c.Reads, c.ReadByteRate = hideTopics(r, c.Reads, c.ReadByteRate)
 	c.Errors = slices.DeleteFunc(c.Errors, func(e clientlist.Error) bool {
 		switch e.ResourceType {
 		case "":

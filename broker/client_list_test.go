@@ -144,3 +144,30 @@ func TestNewClientIDInEveryRequestIsBounded(t *testing.T) {
 		b.listedClient(c.id)
 	})
 }
+
+func TestHiddenTopicsAffectNeitherRatesNorOrder(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
+		b := startBroker(t, func(s *brokerSetup) { s.authorizer = rec })
+		b.createTopic("classified", 1)
+		busy := b.dialAs("z-busy")
+		busy.mustProduce("classified", 0, "x")
+		roundTrip[*kmsg.FetchResponse](busy, fetchRequest("classified", 0, 0))
+		chatty := b.dialAs("chatty")
+		for range 10 {
+			roundTrip[*kmsg.MetadataResponse](chatty, metadataRequest())
+		}
+		if first := b.listClients(clientlist.Request{}).Clients[0]; first.ID != "z-busy" || first.WriteByteRate == 0 || first.ReadByteRate == 0 {
+			t.Errorf("with all permissions: %+v", first)
+		}
+		rec.during(func(need permission) bool { return need == describeTopic }, func() {
+			for _, byHost := range []bool{false, true} {
+				for i, c := range b.listClients(clientlist.Request{ByHost: byHost}).Clients {
+					if c.WriteByteRate != 0 || c.ReadByteRate != 0 || (i == 0 && c.ID == "z-busy") {
+						t.Errorf("client %d: %+v", i, c)
+					}
+				}
+			}
+		})
+	})
+}
