@@ -25,6 +25,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/forwarding"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -177,7 +178,11 @@ func (m metadataBuilder) requestedTopics(req *kmsg.MetadataRequest, failed map[s
 		case req.Topics[i].Topic == nil:
 			topics = append(topics, m.missing(k.id, nil, kafkaproto.ErrUnknownTopicID))
 		default:
-			topics = append(topics, m.missing(k.id, &k.name, whyMissing(k.name, failed)))
+			out := m.missing(k.id, &k.name, whyMissing(k.name, failed))
+			if out.ErrorCode == kafkaproto.ErrInvalidTopicException.Num { // a producer gets no further
+				m.r.traceCode(out.ErrorCode, clientlist.OnTopic, k.name)
+			}
+			topics = append(topics, out)
 		}
 	}
 	return topics

@@ -21,6 +21,7 @@ import (
 var untracedErrors = []*kafkaproto.Error{
 	kafkaproto.ErrUnknownServerError, kafkaproto.ErrBrokerNotAvailable,
 	kafkaproto.ErrOutOfOrderSequenceNumber, kafkaproto.ErrDuplicateSequenceNumber, kafkaproto.ErrUnknownProducerID, // these follow another error
+	kafkaproto.ErrOperationNotAttempted,
 	kafkaproto.ErrRebalanceInProgress, kafkaproto.ErrMemberIDRequired, kafkaproto.ErrIllegalGeneration, kafkaproto.ErrUnknownMemberID,
 	kafkaproto.ErrFencedMemberEpoch, kafkaproto.ErrStaleMemberEpoch,
 	kafkaproto.ErrTopicAuthorizationFailed, kafkaproto.ErrGroupAuthorizationFailed, kafkaproto.ErrClusterAuthorizationFailed,
@@ -30,7 +31,7 @@ var untracedErrors = []*kafkaproto.Error{
 // batchErrors have messages that describe the batch, and name no other resource than its topic.
 var batchErrors = []*kafkaproto.Error{
 	kafkaproto.ErrMessageTooLarge, kafkaproto.ErrRecordListTooLarge, kafkaproto.ErrInvalidRecord, kafkaproto.ErrInvalidTimestamp,
-	kafkaproto.ErrCorruptMessage, kafkaproto.ErrUnsupportedCompressionType,
+	kafkaproto.ErrCorruptMessage, kafkaproto.ErrUnsupportedCompressionType, kafkaproto.ErrPolicyViolation,
 }
 
 func isClientFault(kind *kafkaproto.Error) bool {
@@ -93,7 +94,7 @@ func (f *fetch) traceError(key partitionKey, err error) {
 	}
 }
 
-// traceResponse traces the errors that keep a client from joining its group or from using its transactional id.
+// traceResponse traces the errors that keep a client from joining its group, from committing offsets, or from using its transactional id.
 func (r *request) traceResponse(resp kmsg.Response) {
 	switch resp := resp.(type) {
 	case *kmsg.JoinGroupResponse:
@@ -108,9 +109,29 @@ func (r *request) traceResponse(resp kmsg.Response) {
 		if req, ok := r.req.(*kmsg.ConsumerGroupHeartbeatRequest); ok {
 			r.traceCode(resp.ErrorCode, clientlist.OnGroup, req.Group)
 		}
+	case *kmsg.ShareGroupHeartbeatResponse:
+		if req, ok := r.req.(*kmsg.ShareGroupHeartbeatRequest); ok {
+			r.traceCode(resp.ErrorCode, clientlist.OnGroup, req.GroupID)
+		}
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		if req, ok := r.req.(*kmsg.StreamsGroupHeartbeatRequest); ok {
+			r.traceCode(resp.ErrorCode, clientlist.OnGroup, req.Group)
+		}
+	case *kmsg.OffsetCommitResponse:
+		if req, ok := r.req.(*kmsg.OffsetCommitRequest); ok {
+			r.traceCode(commitFault(resp), clientlist.OnGroup, req.Group)
+		}
 	case *kmsg.InitProducerIDResponse:
 		if req, ok := r.req.(*kmsg.InitProducerIDRequest); ok && req.TransactionalID != nil {
 			r.traceCode(resp.ErrorCode, clientlist.OnTransactionalID, *req.TransactionalID)
+		}
+	case *kmsg.AddPartitionsToTxnResponse: // only the versions that clients send have Topics
+		if req, ok := r.req.(*kmsg.AddPartitionsToTxnRequest); ok {
+			r.traceCode(addPartitionsFault(resp), clientlist.OnTransactionalID, req.TransactionalID)
+		}
+	case *kmsg.TxnOffsetCommitResponse:
+		if req, ok := r.req.(*kmsg.TxnOffsetCommitRequest); ok {
+			r.traceCode(txnCommitFault(resp), clientlist.OnTransactionalID, req.TransactionalID)
 		}
 	case *kmsg.AddOffsetsToTxnResponse:
 		if req, ok := r.req.(*kmsg.AddOffsetsToTxnRequest); ok {
@@ -121,6 +142,42 @@ func (r *request) traceResponse(resp kmsg.Response) {
 			r.traceCode(resp.ErrorCode, clientlist.OnTransactionalID, req.TransactionalID)
 		}
 	}
+}
+
+// commitFault returns the first error of a commit that is the client's fault, or 0.
+func commitFault(resp *kmsg.OffsetCommitResponse) int16 {
+	for i := range resp.Topics {
+		for j := range resp.Topics[i].Partitions {
+			if code := resp.Topics[i].Partitions[j].ErrorCode; code != 0 && isClientFault(kafkaproto.ErrorForCode(code)) {
+				return code
+			}
+		}
+	}
+	return 0
+}
+
+// txnCommitFault is commitFault for a transaction's offsets.
+func txnCommitFault(resp *kmsg.TxnOffsetCommitResponse) int16 {
+	for i := range resp.Topics {
+		for j := range resp.Topics[i].Partitions {
+			if code := resp.Topics[i].Partitions[j].ErrorCode; code != 0 && isClientFault(kafkaproto.ErrorForCode(code)) {
+				return code
+			}
+		}
+	}
+	return 0
+}
+
+// addPartitionsFault is commitFault for a transaction's partitions.
+func addPartitionsFault(resp *kmsg.AddPartitionsToTxnResponse) int16 {
+	for i := range resp.Topics {
+		for j := range resp.Topics[i].Partitions {
+			if code := resp.Topics[i].Partitions[j].ErrorCode; code != 0 && isClientFault(kafkaproto.ErrorForCode(code)) {
+				return code
+			}
+		}
+	}
+	return 0
 }
 
 // maxSimilarLines limits the lines per logInterval that differ only in what a client can choose freely, such as its id.

@@ -3,6 +3,7 @@ package broker
 import (
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -145,6 +146,19 @@ func TestNewClientIDInEveryRequestIsBounded(t *testing.T) {
 	})
 }
 
+func logsInfo(s *brokerSetup) { s.logLevel = slog.LevelInfo }
+
+// errorsOf returns the code, API and resource of each of a client's errors, sorted.
+func (b *testBroker) errorsOf(id string) string {
+	b.t.Helper()
+	var list []string
+	for _, e := range b.listedClient(id).Errors {
+		list = append(list, e.Code+" "+e.API+" "+e.Resource)
+	}
+	slices.Sort(list)
+	return strings.Join(list, ", ")
+}
+
 func TestHiddenTopicsAffectNeitherRatesNorOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
@@ -169,5 +183,71 @@ func TestHiddenTopicsAffectNeitherRatesNorOrder(t *testing.T) {
 				}
 			}
 		})
+	})
+}
+
+func TestRejectedRequestsLeaveATrace(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t, logsInfo)
+		c := b.dialAs("app")
+		b.mustCommit(c, "billing", "t", 0, 1)
+		roundTrip[*kmsg.MetadataResponse](c, &kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new("a b")}, {Topic: new("not-yet")}}})
+		roundTrip[*kmsg.JoinGroupResponse](c, &kmsg.JoinGroupRequest{
+			Version: 5, Group: "billing", SessionTimeoutMillis: 1, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}},
+		})
+		roundTrip[*kmsg.OffsetCommitResponse](c, &kmsg.OffsetCommitRequest{Version: 8, Group: "billing", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Metadata: new(strings.Repeat("x", 5000))}}},
+		}})
+		const want = "INVALID_SESSION_TIMEOUT JoinGroup billing, INVALID_TOPIC_EXCEPTION Metadata a b, OFFSET_METADATA_TOO_LARGE OffsetCommit billing"
+		if got := b.errorsOf("app"); got != want || len(b.linesWith("request rejected")) != 3 {
+			t.Errorf("got %s, logged %q", got, b.logged.lines())
+		}
+	})
+}
+
+func TestFencedProducersLeaveATrace(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t, logsInfo)
+		old, current := b.initProducer("mover"), b.initProducer("mover")
+		c := b.dialAs("app")
+		add := func(p *txnProducer, partitions ...int32) {
+			roundTrip[*kmsg.AddPartitionsToTxnResponse](c, &kmsg.AddPartitionsToTxnRequest{
+				Version: 3, TransactionalID: p.id, ProducerID: p.producer, ProducerEpoch: p.epoch,
+				Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: partitions}},
+			})
+		}
+		add(current, 0, 7) // an unknown partition is routine, and so is OPERATION_NOT_ATTEMPTED for the other
+		add(old, 0)
+		roundTrip[*kmsg.TxnOffsetCommitResponse](c, &kmsg.TxnOffsetCommitRequest{
+			Version: 5, TransactionalID: old.id, ProducerID: old.producer, ProducerEpoch: old.epoch, Group: "g", Generation: -1,
+			Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{}}}},
+		})
+		const want = "INVALID_PRODUCER_EPOCH TxnOffsetCommit mover, PRODUCER_FENCED AddPartitionsToTxn mover"
+		if got := b.errorsOf("app"); got != want || len(b.linesWith("transactionalId=mover")) != 2 {
+			t.Errorf("got %s, logged %q", got, b.logged.lines())
+		}
+	})
+}
+
+func TestRejectedHeartbeatsLeaveATrace(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t)
+		c := b.dialAs("app")
+		roundTrip[*kmsg.ShareGroupHeartbeatResponse](c, &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "jobs"}) // without a member id
+		roundTrip[*kmsg.StreamsGroupHeartbeatResponse](c, &kmsg.StreamsGroupHeartbeatRequest{Group: "counts"})
+		if got := b.errorsOf("app"); !strings.Contains(got, "ShareGroupHeartbeat jobs") || !strings.Contains(got, "StreamsGroupHeartbeat counts") {
+			t.Errorf("got %s", got)
+		}
+	})
+}
+
+func TestPolicyViolationNamesItsReason(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("validated", 1, "confluent.value.schema.validation=true")
+		b.dialAs("app").produce(produceRequest("validated", 0, batchOf("x")))
+		if got := b.listedClient("app").Errors; len(got) != 1 || !strings.Contains(got[0].Reason, "schema.registry.listener") {
+			t.Errorf("got %+v", got)
+		}
 	})
 }
