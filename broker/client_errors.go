@@ -58,9 +58,29 @@ func (r *request) traceRejectedBatch(key partitionKey, err error) {
 	r.traceError(e, slog.LevelWarn, "records rejected", e.Resource, "partition", key.partition)
 }
 
+// isOptionalDetail reports whether a denial only removes a detail from a result, and so is no failure of the client. The command line and
+// the HTTP APIs ask for details regardless of the user's permissions, and show what they get.
+func (r *request) isOptionalDetail(need permission) bool {
+	key := kmsg.Key(r.header.Key)
+	isHTTP := r.conn.preauthenticated && !r.conn.forwarded
+	switch {
+	case key == kmsg.CreateTopics:
+		return need == describeTopicConfigs // the topic has been created, and the response omits its configs
+	case !isHTTP && textOf(r.header.ClientID) != kafkaproto.CommandLineClient:
+		return false
+	case key == kmsg.Metadata: // where a producer or consumer is first denied
+		return false
+	case key == kmsg.FindCoordinator: // where a group's member is first denied, but ListGroups shows all groups to a user with this permission
+		return r.may(describeCluster, clusterResource)
+	case key == kmsg.DescribeProducers:
+		return true
+	}
+	return need.operation == kmsg.ACLOperationDescribe || need.operation == kmsg.ACLOperationDescribeConfigs
+}
+
 // traceDenial traces a missing permission.
 func (r *request) traceDenial(need permission, resource string, err error) {
-	if r.client == nil {
+	if r.client == nil || r.isOptionalDetail(need) {
 		return
 	}
 	e := clientlist.Error{Code: errorName(kafkaproto.Code(err)), Resource: resource, Reason: "no " + need.operation.String() + " permission"}

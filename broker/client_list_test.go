@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 func (b *testBroker) listClients(r clientlist.Request) (resp clientlist.Response) {
@@ -183,6 +184,45 @@ func TestHiddenTopicsAffectNeitherRatesNorOrder(t *testing.T) {
 				}
 			}
 		})
+	})
+}
+
+func TestDeniedDetailsLeaveNoTrace(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
+		b := startGroups(t, logsInfo, func(s *brokerSetup) { s.authorizer = rec })
+		rec.during(func(need permission) bool {
+			return need == describeTopicConfigs || need == describeGroup || need == readTopic
+		}, func() {})
+		create := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "orders", NumPartitions: 1, ReplicationFactor: 1}}}
+		if got := roundTrip[*kmsg.CreateTopicsResponse](b.dialAs("creator"), create).Topics[0]; got.ErrorCode != 0 || got.ConfigErrorCode != kafkaproto.ErrTopicAuthorizationFailed.Num {
+			t.Fatalf("created %+v", got)
+		}
+		for _, id := range []string{kafkaproto.CommandLineClient, "app"} {
+			c := b.dialAs(id)
+			roundTrip[*kmsg.DescribeConfigsResponse](c, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "orders"}}})
+			roundTrip[*kmsg.DescribeProducersResponse](c, &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "orders", Partitions: []int32{0}}}})
+			roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(3, groupCoordinator, "billing"))
+			roundTrip[*kmsg.FetchResponse](c, fetchRequest("orders", 0, 0))
+		}
+		rec.during(func(permission) bool { return false }, func() {})
+		if got := b.errorsOf("creator"); got != "" {
+			t.Errorf("a successful creation: %s", got)
+		}
+		if got := b.errorsOf(kafkaproto.CommandLineClient); got != "TOPIC_AUTHORIZATION_FAILED Fetch orders" {
+			t.Errorf("the command line: %s", got)
+		}
+		if got := b.listedClient("app").Errors; len(got) != 4 || len(b.linesWith("request denied")) != 5 {
+			t.Errorf("an application: %+v, logged %q", got, b.logged.lines())
+		}
+
+		rec.during(func(need permission) bool { return need == describeGroup || need == describeCluster }, func() {
+			roundTrip[*kmsg.FindCoordinatorResponse](b.dialAs(kafkaproto.CommandLineClient), findCoordinator(3, groupCoordinator, "billing"))
+		})
+		rec.during(func(permission) bool { return false }, func() {})
+		if got := b.errorsOf(kafkaproto.CommandLineClient); !strings.Contains(got, "GROUP_AUTHORIZATION_FAILED FindCoordinator billing") {
+			t.Errorf("a consumer that may not describe its group: %s", got)
+		}
 	})
 }
 
