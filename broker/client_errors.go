@@ -263,10 +263,15 @@ func (c *conn) traceConnection(code, reason string) {
 	}
 }
 
+// rejectedError marks a connection that was closed because of what its client has sent. The client will reconnect and send it again.
+type rejectedError struct{ error }
+
+func (e rejectedError) Unwrap() error { return e.error }
+
 // reject closes the connection because of what the client has sent. Only the reader may call it.
 func (c *conn) reject(reason error) {
 	c.traceConnection(clientlist.ConnectionClosed, reason.Error())
-	c.drain(reason)
+	c.drain(rejectedError{reason})
 }
 
 // traceLogin keeps a failed authentication with its client. The list reveals no more of the cause than the client has learned.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 func (b *testBroker) listClients(r clientlist.Request) (resp clientlist.Response) {
@@ -288,6 +290,46 @@ func TestPolicyViolationNamesItsReason(t *testing.T) {
 		b.dialAs("app").produce(produceRequest("validated", 0, batchOf("x")))
 		if got := b.listedClient("app").Errors; len(got) != 1 || !strings.Contains(got[0].Reason, "schema.registry.listener") {
 			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+func TestReconnectingClientsAreLoggedAtALimitedRate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t, withConfig("max.connections.per.ip=1"))
+		b.createTopic("small", 1, "max.message.bytes=100")
+		unacknowledged := produceRequest("small", 0, batchOf(strings.Repeat("x", 200)))
+		unacknowledged.Acks = 0
+		for _, frame := range [][]byte{frameOf(unacknowledged, 1), {0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 1, 0, 0}} { // the second has an unknown API key
+			for range 3 {
+				c := b.dial()
+				c.sendRaw(frame)
+				c.mustBeClosed()
+				c.nc.Close()
+				advance(time.Second)
+			}
+		}
+		roundTrip[*kmsg.MetadataResponse](b.dial(), metadataRequest())
+		for range 3 {
+			b.dial().mustBeClosed()
+		}
+		for _, text := range []string{"acks=0 failed", "unknown API key", "connection rejected"} {
+			if lines := b.linesWith(text); len(lines) != 1 {
+				t.Errorf("lines with %q: %q", text, lines)
+			}
+		}
+	})
+}
+
+func TestShutdownIsNoErrorOfAClient(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		must(t, b.server.Drain(t.Context()))
+		ours, theirs := net.Pipe()
+		defer ours.Close()
+		b.server.ServeKnown(theirs, AdminListener, security.Client{Principal: security.Anonymous})
+		if list := b.server.localClients(&clientlist.Request{}).Clients; len(list) != 0 || len(b.linesWith(shuttingDown)) != 1 {
+			t.Errorf("listed %+v, logged %q", list, b.logged.lines())
 		}
 	})
 }

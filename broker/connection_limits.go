@@ -12,11 +12,14 @@ import (
 // errEvictedForBroker is the close reason of a client connection whose slot was given to a broker.
 var errEvictedForBroker = errors.New("max.connections reached: closed to admit an inter-broker connection")
 
+// shuttingDown is the only rejection of a connection that is not due to a limit.
+const shuttingDown = "shutting down"
+
 // admitLocked checks a new connection against the limits. rejection names the limit that was reached, or is empty if
 // the connection is admitted. If evict is not nil, the caller must close that connection to free a slot.
 func (s *Server) admitLocked(c *conn) (rejection string, evict *conn) {
 	if s.closed || s.draining {
-		return "shutting down", nil
+		return shuttingDown, nil
 	}
 	rejection, full := s.connLimiter.Admit(c.limited())
 	if full {

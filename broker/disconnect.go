@@ -146,15 +146,25 @@ func (c *conn) logClose(reason error) {
 	if c.s.events.ConnectionFailed != nil {
 		c.s.events.ConnectionFailed(c.listener, reason)
 	}
-	_, unauthenticated := errors.AsType[unauthenticatedError](reason)
-	if c.authDeadline.Load() != 0 { // an unauthenticated client could flood the log
-		unauthenticated = true
-	}
-	_, oversized := errors.AsType[*kafkaproto.FrameSizeError](reason)
-	acksZeroFailed := errors.Is(reason, kafkaproto.ErrNetworkException)
-	if (unauthenticated || oversized || acksZeroFailed) && !c.s.logLimiter.mayLog(logKey(c.ip, reason), c.s.env.Clock.Now()) {
+	if key := c.closeLogKey(reason); key != "" && !c.s.logLimiter.mayLog(key, c.s.env.Clock.Now()) {
 		return
 	}
 	c.s.log.Warn("connection closed", "peer", c.remote, "listener", c.listener, "client", c.software,
 		"clientId", clientlist.Name(textOf(c.loggedID.Load())), "reason", reason.Error())
+}
+
+// closeLogKey returns the logLimiter key for a reason that a client can cause at will, and otherwise "". Each kind has its own key, so
+// that one client's rejected requests do not hide the failed logins of another on the same host.
+func (c *conn) closeLogKey(reason error) string {
+	_, unauthenticated := errors.AsType[unauthenticatedError](reason)
+	_, rejected := errors.AsType[rejectedError](reason)
+	switch {
+	case unauthenticated || c.authDeadline.Load() != 0:
+		return logKey(c.ip, reason)
+	case rejected:
+		return c.ip + " request"
+	case errors.Is(reason, kafkaproto.ErrNetworkException): // see errAcksZeroFailed
+		return c.ip + " acks=0"
+	}
+	return ""
 }

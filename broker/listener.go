@@ -86,8 +86,13 @@ func (c *conn) start() {
 	}
 	s.mu.Unlock()
 	if rejection != "" {
-		s.log.Warn("connection rejected", "peer", c.remote, "listener", c.listener, "reason", rejection)
-		c.traceConnection(clientlist.ConnectionRejected, rejection)
+		due := s.logLimiter.mayLog(c.ip+" "+rejection, c.opened)
+		if due {
+			s.log.Warn("connection rejected", "peer", c.remote, "listener", c.listener, "reason", rejection)
+		}
+		if rejection != shuttingDown {
+			c.traceConnection(clientlist.ConnectionRejected, rejection)
+		}
 		if s.events.ConnectionRefused != nil {
 			s.events.ConnectionRefused(c.listener, rejection)
 		}
