@@ -104,6 +104,7 @@ func uploadForGateway(r *request, req *kmsg.ProduceRequest) <-chan struct{} {
 				continue
 			}
 			id := kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(p.Partition)}
+			r.client.UsesCodec(topic.Name, describeBatch(req, p.Records, false).Codec)
 			uploads++
 			pending.Add(1)
 			c.noteUpload(service, data)

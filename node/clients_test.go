@@ -45,6 +45,19 @@ func listClients(t *testing.T, through *kgo.Client, o cli.ListClientsOptions) (b
 	return byID, asTable.String(), err
 }
 
+func TestClientListHasTheCodecOfAGatewaysUploads(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		z := startZones(t, nil)
+		producer := client(t, z.nodes[1], append(z.via(1).Opts(), kgo.ClientID("uploader"), kgo.ProducerBatchCompression(kgo.ZstdCompression()))...)
+		z.check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 1000)}).FirstErr())
+		all, table, err := listClients(t, producer, cli.ListClientsOptions{})
+		if w := all["uploader"].Writes; err != nil || len(w) != 1 || fmt.Sprint(w[0].Codecs, w[0].Acks, w[0].Records, w[0].Batches) != "[zstd] [all] 1 1" {
+			t.Errorf("%v: %+v\n%s", err, w, table)
+		}
+	})
+}
+
 func TestClientsOfThreeNodesAreMerged(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -181,6 +194,9 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 			if !strings.Contains(text, "&lt;b&gt;") || !strings.Contains(text, "no WRITE permission") || strings.Contains(text, hostile) || strings.Contains(text, "classified") {
 				t.Errorf("%s: %s", page, text)
 			}
+		}
+		if all, table, _ := listClients(t, admin, cli.ListClientsOptions{Principal: "viewer", ID: new("streambus-admin")}); len(all) != 1 || len(all["streambus-admin"].Errors) > 0 {
+			t.Errorf("the pages have left errors:\n%s", table)
 		}
 		web.expect("GET /clients?byHost=true", "", 200, "127.0.0.1")
 		web.expect("GET /v1/clients?id=greedy", "", 200, `"acks":["all"]`)

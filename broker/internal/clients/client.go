@@ -68,6 +68,12 @@ type usage struct {
 // firstAcksBit is the bit of acks=-1 in usage.settings. The codecs are below it.
 const firstAcksBit = 8
 
+func (u *usage) noteSettings(bits uint32) {
+	if u.settings.Load()&bits != bits {
+		u.settings.Or(bits)
+	}
+}
+
 func (u *usage) add(other *usage) {
 	u.bytes.add(&other.bytes)
 	u.records.add(&other.records)
@@ -172,9 +178,13 @@ func (c *Client) Wrote(topic string, b Batch) {
 	u.bytes.total.Add(int64(b.Bytes))
 	u.records.total.Add(int64(b.Records))
 	u.batches.Add(1)
-	settings := uint32(1)<<uint(firstAcksBit+1+b.Acks) | 1<<uint(b.Codec)
-	if u.settings.Load()&settings != settings {
-		u.settings.Or(settings)
+	u.noteSettings(1<<uint(firstAcksBit+1+b.Acks) | 1<<uint(b.Codec))
+}
+
+// UsesCodec notes the codec of a batch that a gateway uploads itself. The leader counts the batch, but gets only a reference without a codec.
+func (c *Client) UsesCodec(topic string, codec kafkaproto.Codec) {
+	if c != nil {
+		c.use(&c.writes, topic).noteSettings(1 << uint(codec))
 	}
 }
 
