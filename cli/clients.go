@@ -89,9 +89,21 @@ type unavailableError struct{ error }
 
 func (unavailableError) Unwrap() error { return kafkaproto.ErrBrokerNotAvailable }
 
+// requestFromAny prefers an only bootstrap broker, which for the admin API is its own node. A broker of kgo's choice might be one that hangs,
+// which is when the list is needed most.
+func requestFromAny(ctx context.Context, client *kgo.Client, req clientlist.Request, resp *clientlist.Response) error {
+	if seeds := client.SeedBrokers(); len(seeds) == 1 {
+		err := extension.Clients.Do(ctx, seeds[0], req, resp)
+		if code, _ := extension.BrokerError(err); err == nil || code != nil {
+			return err
+		}
+	}
+	return extension.Clients.Do(ctx, client, req, resp)
+}
+
 // requestClients sends the request to any broker. During a rolling upgrade, it looks for one that supports it.
 func requestClients(ctx context.Context, client *kgo.Client, req clientlist.Request) (resp clientlist.Response, err error) {
-	err = extension.Clients.Do(ctx, client, req, &resp)
+	err = requestFromAny(ctx, client, req, &resp)
 	if !errors.Is(err, extension.Clients.ErrUnsupported) {
 		return resp, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,6 +44,15 @@ func listClients(t *testing.T, through *kgo.Client, o cli.ListClientsOptions) (b
 		byID[c.ID] = c
 	}
 	return byID, asTable.String(), err
+}
+
+// listRecipients notes whether a request for the list was sent to a broker other than a bootstrap broker.
+type listRecipients struct{ discovered atomic.Bool }
+
+func (l *listRecipients) OnBrokerWrite(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == extension.Clients.API.Int16() && broker.NodeID >= 0 {
+		l.discovered.Store(true)
+	}
 }
 
 func TestClientListHasTheCodecOfAGatewaysUploads(t *testing.T) {
@@ -100,6 +110,13 @@ func TestClientsOfThreeNodesAreMerged(t *testing.T) {
 		}
 		if _, _, err := listClients(t, direct, cli.ListClientsOptions{Topic: "ordres"}); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			t.Errorf("a misspelled topic: %v", err)
+		}
+
+		var recipients listRecipients
+		operator := client(t, g.nodes[1], kgo.WithHooks(&recipients))
+		produce(t, operator, "replicated", "x") // it now knows all brokers
+		if _, _, err := listClients(t, operator, cli.ListClientsOptions{}); err != nil || recipients.discovered.Load() {
+			t.Errorf("the list was not requested from the bootstrap broker: %v", err)
 		}
 
 		stopNode(t, g.nodes[3])
