@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,6 +19,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/audit"
 )
 
 // anyUser accepts every user with the password "secret".
@@ -196,4 +199,21 @@ func TestHangingProviderIsReportedBeforeAnotherNodeGivesUp(t *testing.T) {
 			t.Errorf("status %d after %v", response.Code, waited)
 		}
 	})
+}
+
+func TestFailedLoginsAreLoggedAtALimitedRate(t *testing.T) {
+	t.Parallel()
+	var logged strings.Builder
+	clock := env.NewFakeClock(time.Now())
+	a := &Authenticator{
+		o:       Options{Listener: "rest", Now: clock.Now, Audit: func(audit.Event) {}, Logger: slog.New(slog.NewTextHandler(&logged, nil))},
+		audited: map[security.Client]time.Time{},
+	}
+	for _, pause := range []time.Duration{0, 0, failureLogInterval} {
+		clock.Advance(pause)
+		_ = a.report(httptest.NewRequest(http.MethodGet, "/topics", nil), nil, &security.LoginError{User: "al\nice", Reason: wrongPassword, ForClient: wrongPassword})
+	}
+	if n := strings.Count(logged.String(), `listener=REST user="al\nice" reason="wrong user or password"`); n != 2 {
+		t.Errorf("logged:\n%s", &logged)
+	}
 }
