@@ -26,7 +26,7 @@ func (l *clientList) WriteTable(w io.Writer) error {
 		c := &l.Clients[i]
 		cells := l.nameCells(c)
 		if !l.byHost {
-			cells = append(cells, orDash(c.Principal), orDash(strings.Join(c.Software, ", ")))
+			cells = append(cells, orDash(strings.Join(c.Software, ", ")))
 		}
 		t.Row(append(cells, c.Connections, rateCell(c.ConnectionRate), rateCell(c.RequestRate), sizeCell(w, &c.WriteByteRate), sizeCell(w, &c.ReadByteRate),
 			throttleCell(c.ThrottleMs), ageCell(c.IdleMs), topicsCell(c.Writes, c.TopicsTruncated), topicsCell(c.Reads, c.TopicsTruncated))...)
@@ -42,9 +42,8 @@ func (l *clientList) WriteTable(w io.Writer) error {
 		return nil
 	}
 	fmt.Fprintln(w)
-	who = []string{"CLIENT", "HOST"}
-	if l.byHost {
-		who = who[1:]
+	if !l.byHost {
+		who = []string{"CLIENT", "HOST", "PRINCIPAL"}
 	}
 	t = NewTableWriter(w, append(who, clientErrorColumns...)...)
 	for i := range l.Clients {
@@ -59,7 +58,7 @@ func (l *clientList) nameCells(c *clientlist.Client) []any {
 	if l.byHost {
 		return []any{c.Host}
 	}
-	return []any{clientlist.Label(c.ID, c.OtherIDs), c.Host}
+	return []any{clientlist.Label(c.ID, c.OtherIDs), c.Host, orDash(c.Principal)}
 }
 
 var clientErrorColumns = []string{"ERROR", "COUNT", "AGO", "API", "RESOURCE", "REASON"}

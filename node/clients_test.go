@@ -188,6 +188,9 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 				t.Errorf("%v: the table lacks %s:\n%s", err, want, table)
 			}
 		}
+		if !strings.Contains(strings.Join(strings.Fields(table), " "), "oversized 127.0.0.1 User:app MESSAGE_TOO_LARGE") {
+			t.Errorf("an error lacks its principal:\n%s", table)
+		}
 		if all["greedy"].ThrottleMs == 0 || all["forgetful"].Principal != "" || len(all["sharer"].Errors) > 0 || strings.Contains(table, "ANONYMOUS") {
 			t.Errorf("got:\n%s", table)
 		}
