@@ -33,7 +33,8 @@ type OffsetReset struct {
 	Executed bool          `json:"executed"`
 	Offsets  []ResetOffset `json:"offsets"`
 
-	oneGroup bool
+	oneGroup  bool
+	newGroups string // the warning about groups that did not exist, if any
 }
 
 // ResetOffset is one partition's new offset.
@@ -55,9 +56,12 @@ func (r *OffsetReset) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// Warnings returns the warnings of all partitions.
+// Warnings returns the warnings of all groups and partitions.
 func (r *OffsetReset) Warnings() []string {
 	var list []string
+	if r.newGroups != "" {
+		list = append(list, r.newGroups)
+	}
 	for _, o := range r.Offsets {
 		if o.Warning != "" {
 			list = append(list, fmt.Sprintf("%s:%d: %s", o.Topic, o.Partition, o.Warning))
@@ -75,12 +79,18 @@ func ResetOffsets(ctx context.Context, t Target, o ResetOffsetsOptions) (*Offset
 		return nil, err
 	}
 	var errs []error
+	var unknown []string
 	for _, g := range groups {
 		if g.Err != nil {
 			errs = append(errs, prefixed("reset offsets of group "+g.Group, g.Err))
+		} else if g.Description == nil {
+			unknown = append(unknown, fmt.Sprintf("%q", g.Group))
 		}
 	}
 	r := NewOffsetReset(o, groups)
+	if len(unknown) > 0 {
+		r.newGroups = "found no group " + summarizeNames(unknown) + ", so this reset creates a new one; `streambus group list` shows the groups"
+	}
 	if err = errors.Join(errs...); err != nil && len(r.Offsets) == 0 {
 		return nil, err
 	}
@@ -232,7 +242,8 @@ func (p *resetPlan) reset(ctx context.Context, group string) GroupReset {
 		r.Err = err
 	case list[0].State != "Empty" && list[0].State != "Dead":
 		r.Description = &list[0]
-		r.Err = fmt.Errorf("%w, but its state is %s with %d members: stop them first; `streambus group describe --members` lists them", ErrGroupActive, list[0].State, list[0].MemberCount)
+		r.Err = fmt.Errorf("%w, but its state is %s with %d members: stop them first; `%s` lists them",
+			ErrGroupActive, list[0].State, list[0].MemberCount, commandOn("group describe", group, "--members"))
 	default:
 		r.Description = &list[0]
 		r.Offsets, r.Err = p.resetInactive(ctx, group, list[0].Type)

@@ -192,7 +192,7 @@ func TestMistakesInRequestsAreNamed(t *testing.T) {
 
 		"topic create a --replication-factor 3":                    "only 1 broker",
 		"topic alter orders --partitions 1":                        "2 partition",
-		"group reset-offsets billing --topic orders --to-earliest": "stop them first",
+		"group reset-offsets billing --topic orders --to-earliest": "stop them first; `streambus group describe billing --members`",
 		"produce orders":                                    "a record of a compacted topic needs a key",
 		"produce orders --key k --partition 7":              "has no partition 7",
 		"topic create a --config retention.ms=7d":           "7d is 604800000",
@@ -205,8 +205,9 @@ func TestMistakesInRequestsAreNamed(t *testing.T) {
 	}
 	expectFailure(t, "", "kafka-configs --alter --topic orders --add-config retention.ms=7d --bootstrap-server "+address, "Not a number of type LONG", "7d is 604800000")
 	for command, warning := range map[string]string{
-		"config set broker --default retention.ms=1":    "on a broker, set log.retention.ms",
-		"topic create b --config min.insync.replicas=2": "exceeds the replication factor",
+		"config set broker --default retention.ms=1":              "on a broker, set log.retention.ms",
+		"group reset-offsets biling --topic orders --to-earliest": `found no group "biling"`,
+		"topic create b --config min.insync.replicas=2":           "exceeds the replication factor",
 	} {
 		if code, _, stderr := call(t, "", strings.Fields(command+b)...); code != exitClean || !strings.Contains(stderr, warning) {
 			t.Errorf("streambus %s: exit code %d, want a warning with %q:\n%s", command, code, warning, stderr)
