@@ -144,19 +144,25 @@ func (d *Diagnosis) topicAdvice(t Target, err error) []string {
 		return []string{d.profileInUse()}
 	}
 	missing := d.Topics[i]
-	d.listOnce.Do(func() { d.existing, d.listErr = listTopicNames(t) })
-	if d.listErr != nil || slices.Contains(d.existing, missing) {
+	existing := d.existingTopics(t)
+	if d.listErr != nil || slices.Contains(existing, missing) {
 		return []string{d.profileInUse()}
 	}
 	cause := fmt.Sprintf("the cluster at %s has no topic %q", strings.Join(t.Bootstrap, ","), missing)
 	next := "`streambus topic list` shows its topics"
-	if near := spelling.Nearest(missing, slices.Values(d.existing)); near != "" {
+	if near := spelling.Nearest(missing, slices.Values(existing)); near != "" {
 		next = fmt.Sprintf("did you mean %q?", near)
 	}
 	return []string{cause, d.profileInUse(), next}
 }
 
-// listTopicNames uses a client of its own, because that of the command is closed by now.
+// existingTopics lists the topics once for a command. The result is nil if that has failed.
+func (d *Diagnosis) existingTopics(t Target) []string {
+	d.listOnce.Do(func() { d.existing, d.listErr = listTopicNames(t) })
+	return d.existing
+}
+
+// listTopicNames uses a client of its own, because that of the command may be closed by now.
 func listTopicNames(t Target) (names []string, _ error) {
 	ctx, cancel := context.WithTimeout(context.Background(), suggestionTimeout)
 	defer cancel()

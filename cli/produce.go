@@ -113,12 +113,16 @@ func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*Pr
 	if err != nil {
 		return nil, err
 	}
-	return ProduceRecords(ctx, t, o, reader.next)
+	return produceRecords(ctx, t, o, reader.next, newCreationWatch(t))
 }
 
 // ProduceRecords is Produce for records that next returns, until it returns io.EOF. A shared client of the target has its own settings for
 // how to send, so those of o have no effect then.
-func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (_ *ProduceSummary, err error) {
+func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (*ProduceSummary, error) {
+	return produceRecords(ctx, t, o, next, nil)
+}
+
+func produceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error), creations *creationWatch) (_ *ProduceSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
 	opts, err := producerOptions(o)
@@ -137,7 +141,7 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 		done() // fails the records of a transaction
 	})
 	defer abandon()
-	p := &production{o: o, parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
+	p := &production{o: o, creations: creations, parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
 	finished := make(chan struct{})
 	defer close(finished)
 	defer context.AfterFunc(ctx, func() { p.closeIfStalled(min(drainTimeout, t.timeout()), finished, abandon) })()
@@ -148,6 +152,7 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 			return nil, err
 		}
 		r.Topic = cmp.Or(r.Topic, o.Topic)
+		creations.beforeSend(ctx, client, r.Topic)
 		return r, delivery.CheckTimestamp(r)
 	}, p.done)
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
@@ -200,6 +205,7 @@ type topicPartition struct {
 // production counts the results.
 type production struct {
 	o             ProduceOptions
+	creations     *creationWatch
 	records       atomic.Int64
 	bytes, failed int64
 	parts         map[topicPartition]*ProducedPartition
@@ -246,6 +252,7 @@ func (p *production) note(r *kgo.Record) {
 			part.Topic = r.Topic
 		}
 		p.parts[key] = part
+		p.creations.stored(r.Topic)
 	}
 	part.Records++
 	part.First = min(part.First, r.Offset)

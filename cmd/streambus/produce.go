@@ -22,7 +22,7 @@ func newProduce(a *app) *cobra.Command {
 		Short: "Produce records to a topic, one per line",
 		Long: `Reads records from standard input or a file and produces them to a topic. A summary of successes and failures is printed
 on standard error (on standard output with -o json or yaml). The exit code is 1 if any record failed, or if an interrupt
-ended the input.
+ended the input. If the broker creates a topic that did not exist, a warning says so.
 
 A record fails if it is not acknowledged within --delivery-timeout, or within --timeout if only that is given. The error says
 whether it may have been stored. After an interrupt, pending records fail once none has been acknowledged for 5 seconds.
