@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -89,12 +91,24 @@ func (r *registryFlags) connect(c *cobra.Command, cluster cli.Target) (*client.C
 		config = cluster.TLSForHost(u.Hostname())
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config}
+	if onBroker {
+		transport.DialContext = r.dialDefault
+	}
 	registry := &client.Client{URLs: []string{address}, HTTP: &http.Client{Transport: transport, Timeout: cluster.Timeout}}
 	registry.PrefixedBytes, err = r.prefixedBytesPatterns(c)
 	if err != nil {
 		return nil, err
 	}
 	return registry, r.readCredentials(c, registry)
+}
+
+// dialDefault explains a refused connection to the default address, where a broker with default settings has no listener.
+func (r *registryFlags) dialDefault(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		err = fmt.Errorf("%w; the built-in registry is off unless the broker has schema.registry.listener; for another address, pass --%s", err, r.name)
+	}
+	return conn, err
 }
 
 func (r *registryFlags) readCredentials(c *cobra.Command, to *client.Client) (err error) {
