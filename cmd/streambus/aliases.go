@@ -73,6 +73,7 @@ var aliases = []alias{
 	{commands: "topic list", spellings: "--exclude-internal", flag: "internal", value: "false"},
 	{commands: "topic list", spellings: "-i", flag: "internal", value: "true"},
 	{commands: "topic delete", spellings: "--regex -r", hint: `name each topic; "streambus topic list --topic REGEX" finds them`},
+	{commands: "topic delete,group delete", spellings: "--yes --force", hint: "omit it, because the command deletes without asking"},
 	{commands: "topic describe", spellings: "--under-min-isr-partitions --at-min-isr-partitions", hint: `use "streambus cluster health"`},
 	{commands: "topic alter", spellings: "--replica-assignment", hint: `use "streambus partition move"`},
 	{commands: "topic,group", spellings: "rm remove", hint: "use delete"},

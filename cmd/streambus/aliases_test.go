@@ -118,6 +118,7 @@ func TestConflictsAndHints(t *testing.T) {
 		"group delete g --group h":                      "conflicts with the argument",
 		"config describe broker --topic broker":         "conflicts with the argument",
 		"config set --entity-type topics":               "KIND NAME",
+		"topic delete a --yes":                          "deletes without asking",
 		"acl remove --topic a --force":                  "--dry-run, then use --yes",
 		"partition elect --topic a --partition 0":       "TOPIC:PARTITION",
 		"config print --override a=1 --set a=2 --bogus": "--override conflicts with --set",
