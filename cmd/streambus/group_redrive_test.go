@@ -3,7 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -34,6 +36,10 @@ type redriveCluster struct {
 }
 
 func startRedriveCluster(t *testing.T) redriveCluster {
+	return startLoggedRedriveCluster(t, slog.DiscardHandler)
+}
+
+func startLoggedRedriveCluster(t *testing.T, log slog.Handler) redriveCluster {
 	cfg, _, err := config.Load(config.Sources{Flags: map[string]string{
 		"log.dirs": filepath.Join(t.TempDir(), "data"), "log.flush.policy": "never", "listeners": "PLAINTEXT://127.0.0.1:0", "cluster.listener": "127.0.0.1:0",
 		"admin.listener": "127.0.0.1:0", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
@@ -42,13 +48,13 @@ func startRedriveCluster(t *testing.T) redriveCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := startNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	n, err := startNode(t.Context(), cfg, slog.New(log))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = n.Stop(t.Context()) })
 	c := redriveCluster{t: t, address: n.Addr()}
-	c.producer = c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	c.producer = c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(2<<20))
 	c.expect("topic create jobs --partitions=2", exitClean)
 	c.expect("topic create dlq.jobs --config=errors.deadletterqueue.group.enable=true", exitClean)
 	c.expect("config set group workers share.auto.offset.reset=earliest errors.deadletterqueue.topic.name=dlq.jobs", exitClean)
@@ -223,6 +229,28 @@ func TestRedriveReplacesNoNewerValueOfACompactedTopic(t *testing.T) {
 	removed.Key = []byte("gone")
 	c.produce(removed)
 	c.expect("group redrive workers --execute", exitFailed, "would replace a newer value")
+}
+
+func TestRecordTooLargeForItsDeadLetterIsLoggedAndRedriven(t *testing.T) {
+	t.Parallel()
+	var warnings atomic.Int32
+	c := startLoggedRedriveCluster(t, slog.NewTextHandler(writerFunc(func(line []byte) (int, error) {
+		if bytes.Contains(line, []byte("too large for the dead-letter topic")) && bytes.Contains(line, []byte("first=1 records=1 dead_letter_topic=dlq.jobs")) {
+			warnings.Add(1)
+		}
+		return len(line), nil
+	}), nil))
+	c.expect("config set topic jobs max.message.bytes=2000000", exitClean)
+	c.expect("config set group workers errors.deadletterqueue.copy.record.enable=true", exitClean)
+	noise := make([]byte, 750_000)
+	_, _ = rand.Read(noise)
+	large := hex.EncodeToString(noise)
+	c.fail("small", large)
+	if warnings.Load() != 1 {
+		t.Errorf("%d warnings", warnings.Load())
+	}
+	c.expect("group redrive workers --execute", exitClean, "records sent: 2")
+	c.expectResent("jobs", "%s", "small|h=x,", large+"|h=x,")
 }
 
 func TestRedriveSeesANewerValueThatIsNotDue(t *testing.T) {

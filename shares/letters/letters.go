@@ -103,22 +103,32 @@ func newLetterBatch(s *Sender, k shares.Key, from *partition.Partition, l *deliv
 	source := sourceReader{s: s, from: from, last: l.Last}
 	now := kafkaproto.Timestamp(s.Clock.Now().UnixMilli())
 	head := headerBytes + len(k.Group) + len(from.TopicName())
+	var omitted []kafkaproto.Offset
 	for ; b.next <= l.Last; b.next++ {
 		var r kafkaproto.Record
 		if copies {
 			r = source.at(b.next)
 		}
 		size := head + len(r.Key) + len(r.Value)
-		if size+kafkaproto.BatchHeaderLen > maxBytes { // too large even alone, so omit the key and value
+		tooLarge := size > head && size+kafkaproto.BatchHeaderLen > maxBytes // even alone
+		if tooLarge {
 			r.Key, r.Value, size = nil, nil, head
 		}
 		if b.builder.Count() > 0 && kafkaproto.BatchHeaderLen+b.builder.Len()+size > maxBytes {
 			break
 		}
+		if tooLarge {
+			omitted = append(omitted, b.next)
+		}
 		b.builder.Append(kafkaproto.Record{Timestamp: now, Key: r.Key, Value: r.Value, Headers: []kafkaproto.Header{
 			header("topic", from.TopicName()), header("partition", strconv.Itoa(int(k.Partition))), header("offset", strconv.FormatInt(int64(b.next), 10)),
 			header("group", k.Group), header("delivery.count", strconv.Itoa(int(l.Count))), header("message", causes[l.Cause]),
 		}})
+	}
+	if len(omitted) > 0 {
+		s.Logger.Warn("records are too large for the dead-letter topic, writing dead-letter records without copies",
+			"group", k.Group, "topic", from.TopicName(), "partition", k.Partition, "first", int64(omitted[0]), "records", len(omitted),
+			"dead_letter_topic", config.GroupText(set, topicKey), "max_message_bytes", maxBytes)
 	}
 	if source.err != nil {
 		s.Logger.Warn("cannot read the original records, writing dead-letter records without copies",
