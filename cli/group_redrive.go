@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -100,10 +101,18 @@ func RedriveDeadLetters(ctx context.Context, t Target, o RedriveOptions) (*Redri
 		err = prefixed("nothing was sent", errors.Join(obstacles...))
 	default:
 		if err = r.execute(ctx); err != nil {
-			err = fmt.Errorf("%s: %w; no dead letter is lost, so run the command again", what, err)
+			err = fmt.Errorf("%s: %w; no dead letter is lost, so %s", what, err, redriveRemedy(err))
 		}
 	}
 	return &r.result, err
+}
+
+// redriveRemedy returns the next step after a redrive has failed.
+func redriveRemedy(err error) string {
+	if errors.Is(err, kerr.MessageTooLarge) {
+		return "raise the topic's max.message.bytes, and run the command again: a record gains two headers, and may be less compressed than its original"
+	}
+	return "run the command again"
 }
 
 type redriver struct {

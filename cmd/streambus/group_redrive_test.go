@@ -253,6 +253,18 @@ func TestRecordTooLargeForItsDeadLetterIsLoggedAndRedriven(t *testing.T) {
 	c.expectResent("jobs", "%s", "small|h=x,", large+"|h=x,")
 }
 
+func TestRedriveOfARecordAtTheLimitNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	c := startRedriveCluster(t)
+	c.expect("config set topic jobs max.message.bytes=2000", exitClean)
+	noise := make([]byte, 1900)
+	_, _ = rand.Read(noise)
+	c.fail(string(noise))
+	c.expect("group redrive workers --execute", exitFailed, "MESSAGE_TOO_LARGE", "raise the topic's max.message.bytes")
+	c.expect("config set topic jobs max.message.bytes=3000", exitClean)
+	c.expect("group redrive workers --execute", exitClean, "records sent: 1")
+}
+
 func TestRedriveSeesANewerValueThatIsNotDue(t *testing.T) {
 	t.Parallel()
 	c := startRedriveCluster(t)
