@@ -93,6 +93,8 @@ func (d *Diagnosis) Advice(err error) string {
 		if d.noBrokers.Load() && !t.Controllers {
 			parts = []string{strings.Join(t.Bootstrap, ",") + " is a controller or cluster listener: " + clientPortAdvice, d.profileInUse(), d.doctorAdvice()}
 		}
+	case kerr.LeaderNotAvailable: // Kafka's text speaks of an election, but one that outlasts the retries waits for a broker
+		parts = append([]string{"if that lasts, `streambus cluster health` names the brokers that the partition waits for"}, d.connectionAdvice(t, err)...)
 	default:
 		parts = d.connectionAdvice(t, err)
 	}

@@ -84,7 +84,7 @@ repeatedly. For a stuck partition, it names the member and prints the command th
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, err
+		return list, errors.Join(err, checkGroupOffsets(list))
 	})
 }
 

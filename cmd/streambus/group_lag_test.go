@@ -5,9 +5,10 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
-func TestLagNamesAnOfflinePartitionWithoutACommit(t *testing.T) {
+func TestOfflinePartitionMakesDescriptionsIncomplete(t *testing.T) {
 	t.Parallel()
 	c, b := startEmbedded(t, embedded.Options{Nodes: 3})
 	must(t, "", "topic", "create", "orders", "--replica-assignment=1,3", b)
@@ -16,8 +17,20 @@ func TestLagNamesAnOfflinePartitionWithoutACommit(t *testing.T) {
 	if err := c.Node(3).Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	out := must(t, "", "group", "describe", "g", "--timeout=5s", "-b="+c.Addrs()[0])
-	if !strings.Contains(out, "total lag 2\nthe total excludes 1 of 2 partitions") {
-		t.Errorf("got\n%s", out)
+	flags := " --timeout=5s -b=" + c.Addrs()[0]
+	testwait.Until(t, "the partition has no leader", func() bool {
+		code, out, _ := call(t, "", strings.Fields("topic describe --unavailable-partitions"+flags)...)
+		return code == exitClean && strings.Contains(out, "none")
+	})
+	for command, printed := range map[string]string{
+		"group describe g":      "total lag 2\nthe total excludes 1 of 2 partitions", // although it has no committed offset
+		"topic describe orders": "?", "topic describe orders -o json": `"end": null`, "partition list orders": "?", "partition describe orders:1": "?",
+	} {
+		code, out, stderr := call(t, "", strings.Fields(command+flags)...)
+		if code != exitFailed || !strings.Contains(out, printed) || !strings.Contains(stderr, "no offsets for partition orders:1") {
+			t.Errorf("streambus %s: exit code %d:\n%s%s", command, code, out, stderr)
+		}
 	}
+	must(t, "", strings.Fields("partition list orders:0"+flags)...)
+	expectFailure(t, "", "consume orders --until-end"+flags, "`streambus cluster health`")
 }

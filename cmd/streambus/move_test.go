@@ -24,13 +24,14 @@ func TestPartitionsMoveAndNodesAreDrained(t *testing.T) {
 	// Nodes hear of a change one after the other, and the command asks any of them.
 	soon := func(command string, right func(string) bool) {
 		t.Helper()
-		got := at(command)
+		var got string
 		for range 100 {
-			if right(got) {
+			code, out, stderr := call(t, "", append(strings.Fields(command), "-b", addresses)...)
+			if code == exitClean && right(out) {
 				return
 			}
+			got = out + stderr
 			time.Sleep(50 * time.Millisecond)
-			got = at(command)
 		}
 		t.Errorf("%s still prints %s", command, got)
 	}

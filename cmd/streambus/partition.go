@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 
@@ -42,7 +43,7 @@ func newPartitionList(a *app) *cobra.Command {
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, err
+		return list, errors.Join(err, checkPartitionOffsets(list))
 	})
 }
 
@@ -70,7 +71,7 @@ relative to the replica's own high watermark.`,
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return cli.PartitionDetails(list), err
+		return cli.PartitionDetails(list), errors.Join(err, checkPartitionOffsets(list))
 	})
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -96,7 +97,17 @@ func newTopicDescribe(a *app) *cobra.Command {
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list.Filter(f), err
+		unread := checkTopicConfigs(list)
+		if f.WithOverrides {
+			err = errors.Join(err, unread)
+		} else if unread != nil { // users without DESCRIBE_CONFIGS may describe a topic
+			a.say("warning: " + unread.Error())
+		}
+		list = list.Filter(f)
+		if !f.Unavailable { // those partitions never have offsets
+			err = errors.Join(err, checkTopicOffsets(list))
+		}
+		return list, err
 	})
 }
 
