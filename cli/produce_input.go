@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -173,6 +174,8 @@ func (r *recordReader) nextJSON() (*kgo.Record, error) {
 			if mismatch.Field == "" {
 				err = fmt.Errorf("found a JSON %s, expected one object per record (jq -c '.[]' unpacks an array)", mismatch.Value)
 			}
+		} else if strings.HasPrefix(err.Error(), "json: unknown field") { // package json has no type for it
+			err = fmt.Errorf(`%w; this format has whole records, such as {"key":"k","value":"v"}: to send each line as a value, omit --format json`, err)
 		}
 		return nil, fmt.Errorf("record %d of the input: %w", r.count, err)
 	}

@@ -111,6 +111,7 @@ func TestJSONIsReadAsRecords(t *testing.T) {
 		{"half a character and another", `{"value":"\ud83d\u0041"}`, ``, "surrogate"},
 		{"a number", `{"value":7}`, ``, `"7" is not a string`},
 		{"unknown field", `{"valu":"v"}`, ``, `record 1 of the input: json: unknown field "valu"`},
+		{"a bare value", `{"id":1}`, ``, "omit --format json"},
 		{"second is no JSON", `{"value":"a"} x`, `null="a"`, "record 2 of the input"},
 		{"cut off", `{"value":`, ``, "record 1 of the input: unexpected EOF"},
 		{"bad base64", `{"value":"*","valueEncoding":"base64"}`, ``, "value: illegal base64"},
