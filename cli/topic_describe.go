@@ -21,6 +21,8 @@ type TopicDescription struct {
 	ReplicationFactor int                    `json:"replicationFactor"`
 	Partitions        []PartitionDescription `json:"partitions"`
 	Configs           map[string]string      `json:"configs,omitempty"` // set on the topic itself; nil if the broker doesn't serve DescribeConfigs
+
+	filteredOut int // partitions that Filter has removed
 }
 
 // PartitionDescription is one partition. Start and End are its log start offset and its high watermark, or nil if its leader does not
@@ -52,7 +54,7 @@ func (d *TopicDescription) writeTable(w io.Writer) error {
 	if d.ID != "" {
 		fmt.Fprintf(w, "  id %s", d.ID)
 	}
-	fmt.Fprintf(w, "  partitions %d  replication %d", len(d.Partitions), d.ReplicationFactor)
+	fmt.Fprintf(w, "  partitions %d  replication %d", len(d.Partitions)+d.filteredOut, d.ReplicationFactor)
 	if d.Internal {
 		fmt.Fprint(w, "  internal")
 	}

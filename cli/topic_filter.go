@@ -21,7 +21,9 @@ func (l TopicDescriptions) Filter(f TopicFilter) TopicDescriptions {
 			continue
 		}
 		if f.UnderReplicated || f.Unavailable {
-			d.Partitions = slices.DeleteFunc(slices.Clone(d.Partitions), func(p PartitionDescription) bool { return !f.keeps(p) })
+			all := d.Partitions
+			d.Partitions = slices.DeleteFunc(slices.Clone(all), func(p PartitionDescription) bool { return !f.keeps(p) })
+			d.filteredOut += len(all) - len(d.Partitions)
 			if len(d.Partitions) == 0 {
 				continue
 			}

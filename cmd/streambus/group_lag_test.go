@@ -31,6 +31,9 @@ func TestOfflinePartitionMakesDescriptionsIncomplete(t *testing.T) {
 			t.Errorf("streambus %s: exit code %d:\n%s%s", command, code, out, stderr)
 		}
 	}
+	if out := must(t, "", strings.Fields("topic describe orders --unavailable-partitions"+flags)...); !strings.Contains(out, "partitions 2 ") {
+		t.Errorf("the heading counts only the listed partitions:\n%s", out)
+	}
 	must(t, "", strings.Fields("partition list orders:0"+flags)...)
 	expectFailure(t, "", "consume orders --until-end"+flags, "`streambus cluster health`")
 }
