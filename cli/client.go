@@ -101,10 +101,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		}
 		return nil, &bootstrapError{strings.Join(seeds, ","), t.explainSecurity(err)}
 	}
-	if err := t.diagnosis.checkBrokers(ctx, client); err != nil {
-		client.Close()
-		return nil, err
-	}
+	t.diagnosis.watchBrokers(client)
 	return client, nil
 }
 

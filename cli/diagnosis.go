@@ -25,14 +25,14 @@ type Diagnosis struct {
 	Permissions string
 	// Topics are the words of the command line that may be topic names.
 	Topics []string
-	// NeedsBrokers makes the command fail early if no advertised address works. Some commands need only a bootstrap server.
+	// NeedsBrokers causes an early warning if no advertised address works. Some commands need only a bootstrap server.
 	NeedsBrokers bool
 	// Warn, unless nil, is called once for each problem that keeps the command waiting. Calls are not concurrent.
 	Warn func(text string)
 
 	connections connectionLog
 	noBrokers   atomic.Bool // the bootstrap server has listed none
-	checkOnce   sync.Once   // see NeedsBrokers
+	noAddress   atomic.Bool // checkBrokers has warned
 	listOnce    sync.Once   // of the fields below
 	existing    []string    // topics
 	listErr     error

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,38 +16,45 @@ import (
 )
 
 const (
-	// advertisedGrace is the pause before unreachable addresses are tried a second time.
+	// advertisedGrace is how long a command may run without a connection to any broker before their addresses are probed.
 	advertisedGrace = time.Second
 	// probeStagger delays the probe of each further broker, so that a healthy cluster gets only one.
 	probeStagger = 100 * time.Millisecond
 )
 
-// checkBrokers returns an error if a bootstrap server responds, but none of the brokers that it lists accepts a connection. That server is
-// one of them, so its advertised address is wrong for this machine, and retries cannot succeed. If only some addresses fail, their brokers
-// may be restarting. Only the first client of a command is checked.
-func (d *Diagnosis) checkBrokers(ctx context.Context, client *kgo.Client) (err error) {
+const noAddressText = "the bootstrap server responds, but no address that the cluster advertises is reachable"
+
+// watchBrokers checks the advertised addresses in the background, until the client is closed. A command may close its first client early, so each is watched.
+func (d *Diagnosis) watchBrokers(client *kgo.Client) {
 	if d == nil {
-		return nil
+		return
 	}
 	d.noBrokers.Store(len(client.DiscoveredBrokers()) == 0)
-	if !d.NeedsBrokers {
-		return nil
+	if d.NeedsBrokers {
+		go d.checkBrokers(client.Context(), client)
 	}
-	d.checkOnce.Do(func() {
-		if probeBrokers(ctx, client) == nil {
-			return
-		}
-		env.Sleep(ctx, env.System().Clock, advertisedGrace)
-		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{} // none
-		if _, down := firstMetadata(ctx, client, req); down != nil && ctx.Err() == nil {
-			return // the whole cluster may be restarting
-		}
-		if failure := probeBrokers(ctx, client); failure != nil {
-			err = fmt.Errorf("the bootstrap server responds, but no address that the cluster advertises is reachable: %w", failure)
-		}
-	})
-	return err
+}
+
+// checkBrokers warns if a bootstrap server responds, but none of the brokers that it lists accepts a connection. That server is one of them,
+// so its advertised address is probably wrong for this machine. The command keeps retrying, because a DNS name, a proxy or a Kubernetes
+// Service can start to work after its broker. If only some addresses fail, their brokers may be restarting.
+func (d *Diagnosis) checkBrokers(ctx context.Context, client *kgo.Client) {
+	env.Sleep(ctx, env.System().Clock, advertisedGrace)
+	reached := slices.ContainsFunc(d.connections.snapshot(), func(e endpoint) bool { return e.broker >= 0 && e.connected })
+	if reached || ctx.Err() != nil {
+		return
+	}
+	failure := probeBrokers(ctx, client)
+	if failure == nil {
+		return
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // none
+	if _, down := firstMetadata(ctx, client, req); down != nil {
+		return // the whole cluster may be restarting
+	}
+	d.noAddress.Store(true)
+	d.warn(noAddressText, d.Explain(fmt.Errorf("%s: %w", noAddressText, failure))+"; retrying")
 }
 
 // probeBrokers returns nil as soon as any known broker accepts a connection, whatever it does then.

@@ -127,7 +127,8 @@ func (h connectionHooks) OnBrokerConnect(broker kgo.BrokerMetadata, took time.Du
 		e.err = err
 		e.connected = e.connected || err == nil
 	})
-	if err != nil && broker.NodeID >= 0 && time.Since(e.failingSince) >= warnAfter {
+	covered := !e.connected && h.d.noAddress.Load()
+	if err != nil && broker.NodeID >= 0 && !covered && time.Since(e.failingSince) >= warnAfter {
 		h.d.warn(e.address, e.failure()+"; retrying")
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -18,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -99,10 +103,9 @@ func TestWrongAdvertisedAddressIsNamed(t *testing.T) {
 	address := broker(t, unusedAddress)
 	const cause = "broker 1 at its advertised address " + unusedAddress
 	var commands sync.WaitGroup
-	// These end without their timeout.
-	for _, command := range []string{"produce orders", "consume orders", "consume orders --group billing", "topic create orders", "group describe billing"} {
+	for _, command := range []string{"produce orders", "consume orders", "topic create payments", "group describe billing"} {
 		commands.Go(func() {
-			expectFailure(t, "x\n", command+" --timeout 24h -b "+address, cause, "connection refused", "advertised.listeners", "`streambus doctor`")
+			expectFailure(t, "x\n", command+" --timeout 4s -b "+address, cause, "connection refused", "advertised.listeners", "`streambus doctor`")
 		})
 	}
 	properties := writeTempFile(t, "default.api.timeout.ms=4000")
@@ -114,6 +117,30 @@ func TestWrongAdvertisedAddressIsNamed(t *testing.T) {
 	})
 	commands.Wait()
 	must(t, "", "cluster", "health", "-b", address) // needs only the bootstrap server
+}
+
+func TestProduceWaitsForAnAdvertisedAddressToWork(t *testing.T) {
+	t.Parallel()
+	address := broker(t, "late.invalid:9092")
+	for _, cause := range []error{&net.DNSError{Name: "late.invalid", Err: "no such host", IsNotFound: true}, syscall.ECONNREFUSED} {
+		var warned atomic.Bool
+		diagnosis := &cli.Diagnosis{NeedsBrokers: true, Warn: func(text string) {
+			if strings.Contains(text, "no address that the cluster advertises is reachable") && strings.Contains(text, "late.invalid:9092") {
+				warned.Store(true)
+			}
+		}}
+		dial := func(ctx context.Context, network, to string) (net.Conn, error) {
+			if to != address && !warned.Load() {
+				return nil, &net.OpError{Op: "dial", Net: network, Err: cause}
+			}
+			return new(net.Dialer).DialContext(ctx, network, address)
+		}
+		target := diagnosis.Watch(cli.Target{Bootstrap: []string{address}, Options: []kgo.Opt{kgo.Dialer(dial)}})
+		summary, err := cli.ProduceRecords(t.Context(), target, cli.NewProduceOptions("orders"), cli.Each([]*kgo.Record{{Partition: -1}}))
+		if err != nil || summary.Records != 1 {
+			t.Errorf("%v: %+v, %v", cause, summary, err)
+		}
+	}
 }
 
 func TestTimeoutNamesThePendingRequest(t *testing.T) {
