@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -15,7 +16,12 @@ const formEchoes = 3
 // parseForm reads the query and the form, and charges the form to the request.
 func parseForm(r *http.Request) error {
 	request := budget.Of(r.Context())
-	if err := r.ParseForm(); err != nil {
+	err := r.ParseForm()
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return cmp.Or(request.Failure(), invalid("the form is larger than %d MiB, in which most characters other than letters and digits count three times: "+
+			"go back to shorten it, or use the command line", tooLarge.Limit>>20))
+	}
+	if err != nil {
 		return cmp.Or(request.Failure(), invalid("invalid form data: %w", err))
 	}
 	if err := unescapeFields(r.Form, r.PostForm); err != nil {
