@@ -49,7 +49,8 @@ const (
 	// yet.
 	recheckInterval = 100 * time.Millisecond
 	// endingSkew is how far apart this node may read the last events of a dead process's connections. Each has its own
-	// goroutine, so their order means nothing within that time.
+	// goroutine, so their order means nothing within that time. It must stay short: a running broker that closes another
+	// connection this near to a firewall's reset is fenced while it trusts its lease.
 	endingSkew = 250 * time.Millisecond
 )
 
@@ -100,28 +101,32 @@ func (d *failureDetector) received(node int32) {
 }
 
 // sawBreak reports whether a broker that refuses connections, if it is running, knows that it may be fenced. It does not
-// in two cases:
+// in three cases:
 //
+//   - It has been heard from since its connection ended, so it may have renewed its lease. Only this answer is final.
 //   - Its connections were only reset. The kernel resets a dead process's connection only if that has unread data, and
 //     closes the idle ones in the same moment.
 //   - It had lost its connection to this node well before the previous controller's last heartbeat. That controller did
 //     not find it dead, and the broker may still take that node for the leader.
-func (d *failureDetector) sawBreak(s suspect) bool {
+func (d *failureDetector) sawBreak(s suspect) (saw, final bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e, ended := d.endings[s.id]
+	if s.disconnected && !ended {
+		return false, true
+	}
+	previous := d.q.transport.lastHeartbeat.Load()
+	onlyReset := ended && e.at.Sub(e.closedAt) > endingSkew
+	lostEarlier := previous != nil && !e.at.After(previous.Add(-time.Second))
+	return !onlyReset && !lostEarlier, false
+}
+
+// awaitBreak is sawBreak, but allows for the events of a dead process's connections that have yet to be read.
+func (d *failureDetector) awaitBreak(s suspect) bool {
 	for waited := time.Duration(0); ; waited += probeBackoff {
-		d.mu.Lock()
-		e, ended := d.endings[s.id]
-		d.mu.Unlock()
-		if s.disconnected && !ended { // it has been heard from since
-			return false
-		}
-		previous := d.q.transport.lastHeartbeat.Load()
-		onlyReset := ended && e.at.Sub(e.closedAt) > endingSkew
-		lostEarlier := previous != nil && !e.at.After(previous.Add(-time.Second))
-		if !onlyReset && !lostEarlier {
-			return true
-		}
-		if waited >= endingSkew || !d.q.stream.pause(probeBackoff) {
-			return false
+		saw, final := d.sawBreak(s)
+		if saw || final || waited >= endingSkew || !d.q.stream.pause(probeBackoff) {
+			return saw
 		}
 	}
 }
@@ -174,15 +179,20 @@ func (d *failureDetector) fenceIfDead(s suspect) {
 	if q.options.NoFastFencing || s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leader.isActiveController() {
 		return
 	}
-	if !d.isDead(s) || !d.sawBreak(s) || d.hasHeartbeatConn(s) {
+	if !d.isDead(s) || !d.awaitBreak(s) || d.hasHeartbeatConn(s) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxForwardTimeout)
 	defer cancel()
 	fence := newCall(controller.FenceBroker{ID: s.id, Epoch: s.epoch})
 	// Heartbeats overtake a queued command, so the broker may have renewed its lease by the time that this one is executed.
+	// Its new connection is then open, or has ended, perhaps without the broker seeing that. The order of the two tests matters,
+	// because a connection's end is recorded before the connection is removed.
 	fence.check = func() error {
 		if d.hasHeartbeatConn(s) {
+			return errReconnected
+		}
+		if saw, _ := d.sawBreak(s); !saw {
 			return errReconnected
 		}
 		return nil

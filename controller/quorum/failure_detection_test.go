@@ -127,8 +127,8 @@ func TestEventsOfADeadBrokersConnectionsCountInAnyOrder(t *testing.T) {
 			for _, event := range c.events {
 				event()
 			}
-			if got := d.sawBreak(s); got != c.want {
-				t.Errorf("%s: sawBreak returns %v", name, got)
+			if got := d.awaitBreak(s); got != c.want {
+				t.Errorf("%s: awaitBreak returns %v", name, got)
 			}
 		}
 	})

@@ -43,6 +43,16 @@ func (c leasedCluster) heartbeat(h *faultHost) {
 	submit[any](c.t, h.q.Load(), controller.BrokerHeartbeat{ID: h.node.id, Epoch: c.epochs[h]})
 }
 
+// resetConnectionsFrom puts a host behind a firewall, which ends only the controller's side of its connections.
+func (c leasedCluster) resetConnectionsFrom(h *faultHost, firewall faultynet.Fault) {
+	c.network.Set(firewall, touching(h))
+	for _, s := range c.leader.q.Load().inbound.list() {
+		if s.caller.NodeID == h.node.id {
+			_ = s.conn.SetReadDeadline(time.Now()) // like a reset, it ends the reading with another error than EOF
+		}
+	}
+}
+
 func (c leasedCluster) expectLease(h *faultHost, valid bool) {
 	c.t.Helper()
 	if q := h.q.Load(); q.Lease().After(time.Now()) != valid || q.LeaseSuspended() == valid {
@@ -99,12 +109,7 @@ func TestBrokerWhoseConnectionsAreResetKeepsItsSession(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := openLeasedCluster(t, false)
 		leader := c.leader.q.Load()
-		c.network.Set(faultynet.Rejecting, touching(c.follower))
-		for _, s := range leader.inbound.list() {
-			if s.caller.NodeID == c.follower.node.id {
-				_ = s.conn.SetReadDeadline(time.Now()) // like a reset, it ends the reading with another error than EOF
-			}
-		}
+		c.resetConnectionsFrom(c.follower, faultynet.Rejecting)
 		time.Sleep(3 * time.Second)
 		if !leader.Image().Active(c.follower.node.id) {
 			t.Error("the broker was fenced before its session has expired")
@@ -132,19 +137,28 @@ func TestNewControllerWaitsForTheSessionOfABrokerThatItCouldNotReach(t *testing.
 
 // The command that fences a broker waits behind a slow batch, and the broker's next heartbeat overtakes it.
 func TestBrokerThatRenewsItsLeaseIsNotFencedLate(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := openLeasedCluster(t, false)
-		leader := c.leader.q.Load()
-		c.leader.stalled.Store(time.Now().Add(time.Second).UnixNano())
-		go func() { _ = createTopic(leader, t.Context(), "slow") }()
-		synctest.Wait()
-		c.network.Disconnect(faultynet.Rejecting, func(f faultynet.Flow) bool { return f.From == c.leader.node.id && f.To == c.follower.node.id })
-		time.Sleep(300 * time.Millisecond)
-		c.network.Set(faultynet.None, touching(c.follower))
-		c.heartbeat(c.follower)
-		time.Sleep(3 * time.Second)
-		if !leader.Image().Active(c.follower.node.id) {
-			t.Error("the broker was fenced after its heartbeat")
-		}
-	})
+	for _, connection := range []string{"stays open", "is reset", "is reset while another opens"} {
+		bubble.Run(t, "its new connection "+connection, func(t *testing.T) {
+			c := openLeasedCluster(t, false)
+			leader := c.leader.q.Load()
+			c.leader.stalled.Store(time.Now().Add(time.Second).UnixNano())
+			go func() { _ = createTopic(leader, t.Context(), "slow") }()
+			synctest.Wait()
+			c.network.Disconnect(faultynet.Rejecting, func(f faultynet.Flow) bool { return f.From == c.leader.node.id && f.To == c.follower.node.id })
+			time.Sleep(300 * time.Millisecond)
+			c.network.Set(faultynet.None, touching(c.follower))
+			c.heartbeat(c.follower)
+			if connection != "stays open" {
+				c.resetConnectionsFrom(c.follower, faultynet.Dropping) // so the broker notices nothing, and starts no election
+			}
+			if connection == "is reset while another opens" {
+				synctest.Wait()
+				leader.failures.connected(c.follower.node.id)
+			}
+			time.Sleep(3 * time.Second)
+			if !leader.Image().Active(c.follower.node.id) {
+				t.Errorf("the broker was fenced after its heartbeat, with %v of its lease left", time.Until(c.follower.q.Load().Lease()))
+			}
+		})
+	}
 }
