@@ -16,6 +16,8 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
@@ -34,7 +36,7 @@ const (
 // awsLoader loads the credentials of an identity. It reads the environment and the files each time, so that changes need no restart.
 type awsLoader struct {
 	AWSIdentity
-	client *awshttp.BuildableClient
+	client aws.HTTPClient
 }
 
 func newAWSLoader(id AWSIdentity) awsLoader {
@@ -114,6 +116,8 @@ func (l awsLoader) profileProvider(ctx context.Context, p *config.SharedConfig) 
 	switch {
 	case p.MFASerial != "" && p.RoleARN != "":
 		return nil, errors.New("mfa_serial is not supported")
+	case p.RoleDurationSeconds != nil && *p.RoleDurationSeconds <= 0 && p.RoleARN != "": // the SDK reads any other text as 0
+		return nil, errors.New("duration_seconds must be a positive number")
 	case p.Source != nil && p.Source.Credentials.HasKeys(): // the SDK would also assume any role of that profile
 		base = credentials.StaticCredentialsProvider{Value: p.Source.Credentials}
 	case p.Source != nil:
@@ -162,9 +166,12 @@ func (l awsLoader) sdkConfig(ctx context.Context, p *config.SharedConfig, option
 		duration = sessionDuration(p)
 		options = append(options, config.WithSharedConfigProfile(p.Profile))
 	}
+	var metadata instanceMetadata
 	options = append(options,
 		config.WithRegion(region), config.WithHTTPClient(l.client), config.WithLogger(logging.Nop{}),
-		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }), // the callers retry
+		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }),                               // the callers retry
+		config.WithEndpointCredentialOptions(func(o *endpointcreds.Options) { o.HTTPClient = l.client }), // the default has no timeout
+		config.WithEC2RoleCredentialOptions(func(o *ec2rolecreds.Options) { o.Client = &metadata }),
 		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
 			o.RoleSessionName = cmp.Or(o.RoleSessionName, defaultSessionName)
 			o.Duration = duration
@@ -174,7 +181,8 @@ func (l awsLoader) sdkConfig(ctx context.Context, p *config.SharedConfig, option
 			o.Duration = duration
 		}),
 	)
-	err = withSharedFiles(func(configFiles, credentialsFiles []string) (err error) {
+	// Not strict: readAWSProfile has checked the files, unless the keys in the environment make them irrelevant.
+	err = withSharedFiles(false, func(configFiles, credentialsFiles []string) (err error) {
 		if name := os.Getenv("AWS_PROFILE"); name != "" && p == nil { // it is not needed, but the SDK would insist that it exists
 			empty, release, err := pipeAsFile([]byte("[profile " + name + "]"))
 			if err != nil {
@@ -187,5 +195,8 @@ func (l awsLoader) sdkConfig(ctx context.Context, p *config.SharedConfig, option
 		cfg, err = config.LoadDefaultConfig(ctx, options...)
 		return err
 	})
+	if err == nil {
+		metadata.configure(cfg)
+	}
 	return cfg, err
 }

@@ -5,7 +5,7 @@ import (
 	"crypto/sha1"
 	"fmt"
 	"net/http"
-	"net/url"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,8 +47,22 @@ func fakeIdentityService(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// identityServiceAt is an HTTP client without a network, for which fakeIdentityService has this URL.
+type identityServiceAt string
+
+func (service identityServiceAt) Do(r *http.Request) (*http.Response, error) {
+	if "http://"+r.URL.Host != string(service) {
+		return nil, fmt.Errorf("the test has refused %s", r.URL.Host)
+	}
+	w := httptest.NewRecorder()
+	fakeIdentityService(w, r)
+	return w.Result(), nil
+}
+
 func TestAWSCredentialSources(t *testing.T) {
-	service := serve(t, fakeIdentityService)
+	service := serve(t, func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the request for %s has bypassed the loader's client, and so its timeout", r.URL.Path)
+	})
 	home := t.TempDir()
 	file := func(name, content string) string {
 		path := filepath.Join(home, name)
@@ -120,6 +134,20 @@ func TestAWSCredentialSources(t *testing.T) {
 		"quoted value":              {profile: `credential_process = "` + process + ` a"`, key: "process1a"},
 		"unclosed quote":            {env: container, profile: "credential_process = " + process + ` "a`, err: "within quotes"},
 		"garbled output":            {env: container, profile: "credential_process = " + garbled, err: "not the JSON"},
+		"malformed property":        {env: container, profile: "credential_process s3cret", err: "config is not a valid INI file: line 2"},
+		"malformed title":           {credentials: "[default]\n" + keys + "[other\n" + keys, err: "credentials is not a valid INI file: line 4"},
+		"text after a title":        {env: container, credentials: "[default] a=b\n" + keys, err: "line 1"},
+		"indented secret":           {env: container, profile: "retry_mode=standard\n s3cret", err: "line 3"},
+		"role and a malformed file": {id: AWSIdentity{RoleARN: "r"}, env: envKeys, profile: "s3cret", key: "r-by-env"},
+		"comments and nesting":      {profile: "# a\n ; b\ns3 =\n  a = b\n [ profile  x ] # c\nregion: r", credentials: "[default];\n" + keys, key: "static"},
+		"empty secret":              {env: container, credentials: "[default]\naws_access_key_id=static\naws_secret_access_key=\n", err: "partial credentials"},
+		"empty key id":              {env: container, credentials: "[default]\naws_access_key_id=\naws_secret_access_key=s3cret\n", err: "partial credentials"},
+		"malformed duration":        {profile: keys + "role_arn=r\nsource_profile=default\nduration_seconds=15m", err: "duration_seconds"},
+		"empty keys":                {env: container, credentials: "[default]\naws_access_key_id=\naws_secret_access_key=\n", key: "container"},
+		"role without the prefix":   {env: "AWS_PROFILE=p", profile: "[p]\nrole_arn=r\nsource_profile=p", credentials: "[p]\n" + keys, key: "r-by-static"},
+		"role with a stray prefix":  {env: container, credentials: "[profile default]\nrole_arn=r\ncredential_source=EcsContainer", key: "r-by-container"},
+		"role and a second default": {env: container, profile: "role_arn=r\ncredential_source=EcsContainer\n[profile default]\nregion=r", key: "r-by-container"},
+		"roles under both titles":   {env: container + " AWS_PROFILE=p", profile: "[profile p]\nrole_arn=r\ncredential_source=EcsContainer\n[p]\nrole_arn=x", key: "r-by-container"},
 		// The client refuses these hosts before it connects.
 		"global STS":            {env: webIdentity + " AWS_ENDPOINT_URL_STS=", err: "refused sts.amazonaws.com"},
 		"STS in xx-new-9":       {id: AWSIdentity{Region: "xx-new-9"}, env: webIdentity + " AWS_ENDPOINT_URL_STS=", err: "refused sts.xx-new-9.amazonaws.com"},
@@ -140,20 +168,42 @@ func TestAWSCredentialSources(t *testing.T) {
 				}
 			}
 			loader := newAWSLoader(c.id)
-			loader.client = loader.client.WithTransportOptions(func(transport *http.Transport) {
-				transport.Proxy = func(r *http.Request) (*url.URL, error) {
-					if "http://"+r.URL.Host != service {
-						return nil, fmt.Errorf("the test has refused %s", r.URL.Host)
-					}
-					return nil, nil
-				}
-			})
+			loader.client = identityServiceAt(service)
 			v, _, err := loader.load(t.Context())
 			if text := fmt.Sprint(err); v.AccessKeyID != c.key || !strings.Contains(text, c.err) || strings.Contains(text, "s3cret") {
 				t.Errorf("got key %q and error %v, want %q and %q", v.AccessKeyID, err, c.key, c.err)
 			}
 			if c.session != "" && v.SessionToken != c.session {
 				t.Errorf("got the session %q, want %q", v.SessionToken, c.session)
+			}
+		})
+	}
+}
+
+func TestInstanceRoleOfASlowMetadataService(t *testing.T) {
+	for name, delay := range map[string]func(*http.Request){
+		"a proxy that calls STS first": func(r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/node") {
+				time.Sleep(700 * time.Millisecond)
+			}
+		},
+		"a token beyond the hop limit": func(r *http.Request) {
+			if r.Method == http.MethodPut {
+				<-r.Context().Done()
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", serve(t, func(w http.ResponseWriter, r *http.Request) {
+				delay(r)
+				fakeIdentityService(w, r)
+			}))
+			t.Setenv("AWS_EC2_METADATA_DISABLED", "false")
+			t.Setenv("AWS_ACCESS_KEY_ID", "")
+			t.Setenv("HOME", t.TempDir())
+			v, _, err := newAWSLoader(AWSIdentity{}).load(t.Context())
+			if !strings.HasPrefix(v.AccessKeyID, "instance") {
+				t.Errorf("got key %q and error %v", v.AccessKeyID, err)
 			}
 		})
 	}

@@ -1,7 +1,6 @@
 package objstore
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 
 	"github.com/aws/aws-sdk-go-v2/config"
 
@@ -19,7 +17,7 @@ import (
 // readAWSProfile reads a profile from the shared config and credentials files. Only the default profile may be absent.
 func readAWSProfile(ctx context.Context, name string) (*config.SharedConfig, error) {
 	var profile config.SharedConfig
-	err := withSharedFiles(func(configFiles, credentialsFiles []string) (err error) {
+	err := withSharedFiles(true, func(configFiles, credentialsFiles []string) (err error) {
 		profile, err = config.LoadSharedConfigProfile(ctx, name, func(o *config.LoadSharedConfigOptions) {
 			o.ConfigFiles = configFiles
 			o.CredentialsFiles = credentialsFiles
@@ -36,14 +34,15 @@ func readAWSProfile(ctx context.Context, name string) (*config.SharedConfig, err
 	return nil, errors.New("not found in the shared config and credentials files")
 }
 
-// withSharedFiles passes the paths at which the SDK can read the shared files, once.
-func withSharedFiles(read func(configFiles, credentialsFiles []string) error) error {
-	configFiles, closeConfig, err := openSharedFile("AWS_CONFIG_FILE", "config")
+// withSharedFiles passes the paths at which the SDK can read the shared files, once. With strict, a malformed line is an error. The SDK
+// would skip it, and so miss a role, or add the properties after a malformed title to the previous profile.
+func withSharedFiles(strict bool, read func(configFiles, credentialsFiles []string) error) error {
+	configFiles, closeConfig, err := openSharedFile("AWS_CONFIG_FILE", "config", "profile ", strict)
 	if err != nil {
 		return err
 	}
 	defer closeConfig()
-	credentialsFiles, closeCredentials, err := openSharedFile("AWS_SHARED_CREDENTIALS_FILE", "credentials")
+	credentialsFiles, closeCredentials, err := openSharedFile("AWS_SHARED_CREDENTIALS_FILE", "credentials", "", strict)
 	if err != nil {
 		return err
 	}
@@ -51,16 +50,12 @@ func withSharedFiles(read func(configFiles, credentialsFiles []string) error) er
 	return read(configFiles, credentialsFiles)
 }
 
-// quotedCommand matches a credential_process that starts and ends with a quote. The SDK removes those two, even if they belong to
-// different words.
-var quotedCommand = regexp.MustCompile(`(?mi)^(credential_process[ \t]*=[ \t]*)(".*"|'.*')[ \t\r]*$`)
-
 // openSharedFile returns no path or one, but never nil, for which the SDK would use its defaults.
 //
 // The SDK ignores a file that it cannot open, and a profile behind a byte order mark, and then continues with another identity. So the
 // file is read here first. The SDK accepts only paths, so a text that needs a correction reaches it through a pipe, which keeps the
 // secrets off the disk.
-func openSharedFile(variable, base string) (paths []string, release func(), err error) {
+func openSharedFile(variable, base, titlePrefix string, strict bool) (paths []string, release func(), err error) {
 	home, _ := os.UserHomeDir() // a container may have none
 	explicit := os.Getenv(variable)
 	path := cmp.Or(explicit, filepath.Join("/", home, ".aws", base))
@@ -75,11 +70,15 @@ func openSharedFile(variable, base string) (paths []string, release func(), err 
 	if err != nil {
 		return nil, nil, err
 	}
-	text = quotedCommand.ReplaceAll(text, []byte(`${1}"${2}"`))
-	if bytes.Equal(text, raw) {
+	file := parseAWSINI(string(text))
+	if strict && file.malformed > 0 { // the line may hold a secret
+		return nil, nil, fmt.Errorf("%s is not a valid INI file: line %d is neither [SECTION] nor NAME = VALUE", path, file.malformed)
+	}
+	corrected := file.forSDK(titlePrefix)
+	if corrected == string(raw) {
 		return []string{path}, func() {}, nil
 	}
-	return pipeAsFile(text)
+	return pipeAsFile([]byte(corrected))
 }
 
 func pipeAsFile(text []byte) (paths []string, release func(), err error) {
