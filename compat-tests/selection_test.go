@@ -75,6 +75,9 @@ var gateTests = []string{
 	// Restarts, elections, moves, credential changes and a pause, under clients with default settings
 	"TestRoutineOperations",
 
+	// The client list and the diagnosis of groups, with healthy and faulty applications
+	"TestFaultyApplicationsAreNamed",
+
 	// Rolling upgrade and rollback, stored data of the last release
 	"TestUpgradeAndRollbackUnderLoad",
 	"TestDataDirectoriesOpenInBothReleases",

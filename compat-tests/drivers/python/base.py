@@ -171,6 +171,9 @@ class Membership:
 
         return {"offsets": self._on_thread(job)}
 
+    def block(self, ms):
+        self._on_thread(lambda: time.sleep(ms / 1000))
+
     def leave(self):
         self._on_thread(self.close, last=True)
         self.thread.join(TIMEOUT_S)
@@ -307,6 +310,9 @@ class Driver:
 
     def op_member_commit(self):
         return self._member().commit_returned()
+
+    def op_member_block(self, ms):
+        self._member().block(ms)
 
     def op_leave(self):
         member, self.membership = self._member(), None
