@@ -319,6 +319,35 @@ func TestRepeatedRebalancesNameTheirCause(t *testing.T) {
 	}
 }
 
+// The new coordinator does not see the first departure of a member that leaves without a reason.
+func TestLoopWithoutReasonsSurvivesAMove(t *testing.T) {
+	const maxPoll = 300
+	w := newWorld(t, 1)
+	w.stopped = true
+	cycle := func(run func(int), midway func()) {
+		w.join("connection")
+		run(maxPoll / 2)
+		midway()
+		run(maxPoll/2 + 1)
+		w.leave(Left, "", maxPoll*time.Second)
+		run(30)
+	}
+	for range 4 {
+		cycle(w.run, func() {})
+	}
+	rebalancing := func(seconds int) { w.stays(seconds, "rebalancing!") }
+	cycle(rebalancing, w.moveCoordinator)
+	for range 3 {
+		cycle(func(seconds int) { rebalancing(seconds + 10) }, func() {})
+	}
+
+	w.join("connection")
+	w.stopped = false
+	w.run(5)
+	w.moveCoordinator()
+	w.becomes(int(maxCycle.Seconds())+2*maxPoll, "current")
+}
+
 func TestStuckGroupNamesASingleTimeout(t *testing.T) {
 	w := newWorld(t, 1)
 	w.stopped = true

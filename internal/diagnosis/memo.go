@@ -116,7 +116,12 @@ func (r *resumed) continueLoop(h *History, o *Observation) Loop {
 		own.Cycle = max(own.Cycle, l.Cycle)
 		l = own
 	}
-	if !l.continues() {
+	due := l
+	if own.Count == 0 && l.Cause == returned {
+		// This coordinator cannot recognize the return of a member that joined the previous one, and the memo may lack the return before.
+		due.Ago -= 2 * l.Cycle
+	}
+	if !due.continues() {
 		r.loop = Loop{}
 		return Loop{}
 	}
