@@ -43,8 +43,9 @@ func (fs *findings) checkGroups(n *NodeStatus) {
 		case g.Inactive:
 			fs.add(groupInactive, group, "%s", g.Diagnosis)
 		}
-		if g.UnusedTopics != "" {
-			fs.add(groupOffsetsUnused, group, "%s", strings.Join(slices.DeleteFunc(strings.Split(g.UnusedTopics, ","), hidden), ", "))
+		unused := strings.Join(slices.DeleteFunc(strings.Split(g.UnusedTopics, ","), hidden), ", ")
+		if unused != "" {
+			fs.add(groupOffsetsUnused, group, "%s", unused)
 		}
 	}
 }

@@ -17,6 +17,7 @@ func TestGroupFindings(t *testing.T) {
 		{stuck, "group_lagging[group g: stuck; orders:0]"},
 		{hidden, "group_lagging[group g: stuck]"},
 		{GroupLag{Members: 1, Diagnosis: "unused offsets", Age: time.Hour, UnusedTopics: "old,secret"}, "group_offsets_unused[group g: old]"},
+		{GroupLag{Members: 1, Diagnosis: "unused offsets", UnusedTopics: "secret"}, ""},
 		{GroupLag{Diagnosis: "no members", Inactive: true}, "group_inactive[group g: no members]"},
 		{GroupLag{Members: 1, Records: 3, Age: time.Hour}, "group_lagging[group g: lag 3, oldest unread record is 1h0m0s old]"},
 		{GroupLag{Members: 1, Records: 3, Age: time.Second}, ""},
