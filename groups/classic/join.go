@@ -200,8 +200,7 @@ func (g *Group) rejoin(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 		reason.text = "leader rejoined"
 	}
 	if g.state == stable {
-		g.noteDeparture(s, mb, diagnosis.Rejoined, in.Reason)
-		mb.stay = g.churn.Join(s.Now, in.Connection)
+		mb.stay = g.churn.Rejoin(s.Now, mb.stay, diagnosis.Departure{Member: g.observeMember(mb), Reason: in.Reason})
 	}
 	g.updateMember(s, t, mb, in)
 	g.rebalanceOrCompleteJoin(s, reason)

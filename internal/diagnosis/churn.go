@@ -86,6 +86,9 @@ type Stay struct {
 	since              time.Time
 	process            string
 	failures, restarts int32 // the lengths of the loops when the member joined
+	// rejoined and rejoins stand in for since and restarts when the member rejoins.
+	rejoined time.Time
+	rejoins  int32
 }
 
 // Churn finds the loops of one group. Its zero value is ready, and it holds memory only for a while after a departure.
@@ -117,7 +120,18 @@ func (c *Churn) Join(now time.Time, process string) Stay {
 		s.Cause = returned
 		c.failures = c.failures.extend(now, s.Departure, s.stay.since, s.stay.failures)
 	}
-	return Stay{since: now, process: process, failures: int32(c.failures.at(now).Count), restarts: int32(c.restarts.at(now).Count)}
+	restarts := int32(c.restarts.at(now).Count)
+	return Stay{since: now, process: process, failures: int32(c.failures.at(now).Count), restarts: restarts, rejoined: now, rejoins: restarts}
+}
+
+// Rejoin registers a member's request for a new assignment, and returns its new Stay. It does not become a new member: with cooperative
+// rebalances, the old members of a rolling deployment rejoin after each replacement, before they depart themselves.
+func (c *Churn) Rejoin(now time.Time, stay Stay, d Departure) Stay {
+	d.Cause = Rejoined
+	c.Depart(now, Stay{since: stay.rejoined, restarts: stay.rejoins}, d)
+	stay.rejoined = now
+	stay.rejoins = int32(c.restarts.Count)
+	return stay
 }
 
 // Depart registers a departure. It keeps the strings of d.Member.
