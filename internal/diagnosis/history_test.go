@@ -129,6 +129,19 @@ func TestPoisonRecordIsStuck(t *testing.T) {
 	}
 }
 
+func TestBlockedMemberIsShownAtTheRecordWhereItStopped(t *testing.T) {
+	for _, other := range []int64{0, -1} {
+		w := newWorld(t, 2)
+		w.produce, w.stopped = steady(0), true
+		*w.parts[0] = simulated{end: 8, committed: other, fromStart: true}
+		w.parts[1].end = 8
+		w.run(5)
+		w.parts[1].committed = 3
+		w.run(100)
+		w.shows("stuck: no progress for", "[orders:1 at offset 3")
+	}
+}
+
 func TestMemoOfAResolvedProblemIsIgnored(t *testing.T) {
 	w := newWorld(t, 1)
 	w.parts[0].poison = 10

@@ -23,6 +23,18 @@ func (e entry) position() Position {
 	return p
 }
 
+// rank orders partitions by their wait. A member that blocks on one record stops in all its partitions at about the same time, so the one
+// whose last commit has left records behind comes first, and one without a commit last.
+func (e entry) rank() instant {
+	switch t := e.track; {
+	case e.Committed < 0:
+		return t.waitingSince + checkInterval
+	case t.advancedAt == t.waitingSince:
+		return t.waitingSince - checkInterval
+	}
+	return e.track.waitingSince
+}
+
 // verdict sorts the partitions of one observation, and builds its Diagnosis.
 type verdict struct {
 	Diagnosis
@@ -153,7 +165,7 @@ func (v *verdict) stuckAtOffset() {
 
 // list sorts partitions by their wait, and names the first ones.
 func (v *verdict) list(entries []entry) {
-	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.track.waitingSince, b.track.waitingSince) })
+	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.rank(), b.rank()) })
 	for _, e := range entries[:min(len(entries), MaxListed)] {
 		v.Partitions = append(v.Partitions, e.position())
 	}
