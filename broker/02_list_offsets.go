@@ -190,8 +190,7 @@ func (l *offsetListing) noteLookup(part *partition.Partition, p *kmsg.ListOffset
 		return
 	}
 	if l.client == 0 {
-		client := diagnosis.NewMember("", textOf(l.r.header.ClientID), memberHost(l.r.conn.ip))
-		l.client = client.Key()
+		l.client = l.r.memberKey()
 	}
 	part.NoteLookup(l.client, earliest)
 }
@@ -225,6 +224,7 @@ func addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartiti
 		result = kafkaproto.AppendInt64s(result, unread.Records, int64(unread.Since))
 		if withBacklog {
 			backlog.FromStart = part.StartsAtEarliest(clients[i])
+			backlog.Fetch = part.LastFetch(clients[i])
 			backlogs = kafkaproto.AppendInt64s(backlogs, backlog.Ints()...)
 		}
 	}

@@ -54,6 +54,7 @@ func (f *fetch) respondError(err error) {
 // caller must not use it afterwards.
 func (f *fetch) respond(mayBlock bool) {
 	f.noteTopics()
+	f.notePositions()
 	bytes := f.bytesRead()
 	if f.throttled(bytes) {
 		return

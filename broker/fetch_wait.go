@@ -37,6 +37,7 @@ type fetch struct {
 	wantsHighWatermark bool // the follower also waits for a high watermark to advance
 	reportOnly         bool // the fetch only reports the follower's positions, and gets no records; see kafkaproto.TagPipelined
 	idleFollower       bool // see kafkaproto.TagIdle
+	consumer           partition.Consumer
 	minBytes           int
 	maxBytes           int
 	maxWait            time.Duration

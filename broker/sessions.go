@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker/internal/fetchsession"
+	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -51,6 +52,7 @@ type sessionPartition struct {
 	sentLogStart      kafkaproto.Offset
 	sentTieredEnd     kafkaproto.Offset
 
+	notedOffset    kafkaproto.Offset    // or -1; see fetch.notePositions
 	part           *partition.Partition // nil if it must be looked up
 	resolvedIn     uint64               // the metadata's index at that lookup
 	cursor         log.Cursor
@@ -93,13 +95,14 @@ type fetchSession struct {
 	partitions      map[partitionKey]*sessionPartition
 	first           *sessionPartition
 	last            *sessionPartition
-	hasRead         bool      // a fetch has read the partitions
-	fullFetches     uint32    // counts the full fetch requests
-	loan            log.Loan  // files that sockets may still read for responses to a follower; see fetch.lend
-	waits           uint32    // counts the fetches that have waited
-	backlogged      int       // partitions whose last read reached its limit of spans
-	sentRecords     bool      // the last response had records
-	topicsNoted     time.Time // see fetch.noteTopics
+	hasRead         bool             // a fetch has read the partitions
+	fullFetches     uint32           // counts the full fetch requests
+	loan            log.Loan         // files that sockets may still read for responses to a follower; see fetch.lend
+	waits           uint32           // counts the fetches that have waited
+	backlogged      int              // partitions whose last read reached its limit of spans
+	sentRecords     bool             // the last response had records
+	topicsNoted     time.Time        // see fetch.noteTopics
+	positionsNoted  monotime.Instant // see fetch.notePositions
 	parking         parking
 	footprint       footprint
 }
@@ -125,7 +128,7 @@ func (f *fetchSession) put(key partitionKey) *sessionPartition {
 		f.unpark(p)
 		return p
 	}
-	p := &sessionPartition{key: key, knownHighWatermark: kafkaproto.AnyHighWatermark}
+	p := &sessionPartition{key: key, knownHighWatermark: kafkaproto.AnyHighWatermark, notedOffset: kafkaproto.NoOffset}
 	p.forgetSent()
 	f.partitions[key] = p
 	f.topicsNoted = time.Time{}

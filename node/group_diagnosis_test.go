@@ -1,9 +1,11 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -98,6 +100,53 @@ func TestDiagnosisSurvivesACoordinatorMove(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		o.awaitDiagnoses(10*time.Second, want)
+	})
+}
+
+func TestFetchesDistinguishStuckMembersFromThoseThatDoNotCommit(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		g := startGateways(t, "admin.listener=127.0.0.1:0")
+		o := onCallAt(t, g.nodes[1])
+		producer := g.client()
+		send := func() {
+			o.check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1}).FirstErr())
+		}
+		send()
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		want := map[string]diagnosis.State{}
+		poll := func(name string, state diagnosis.State, handle func(*kgo.Client, *kgo.Record), options ...kgo.Opt) {
+			forwarded := name + "-gateway"
+			for group, consumer := range map[string]*kgo.Client{
+				name:      member(t, g.nodes[1], name, "orders", options...),
+				forwarded: g.client(append(options, kgo.ClientID(forwarded), kgo.ConsumerGroup(forwarded), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())...),
+			} {
+				want[group] = state
+				running.Go(func() {
+					for ctx.Err() == nil {
+						consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { handle(consumer, r) })
+					}
+				})
+			}
+		}
+		poll("never-commits", diagnosis.Current, func(*kgo.Client, *kgo.Record) {})
+		poll("last-offset", diagnosis.Current, func(consumer *kgo.Client, r *kgo.Record) {
+			_ = consumer.CommitRecords(ctx, &kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset - 1}) // the lag is checked below
+		}, kgo.SoftwareNameAndVersion("apache-kafka-java", "4.4.0"))
+		poll("blocks", diagnosis.Stuck, func(*kgo.Client, *kgo.Record) { <-ctx.Done() })
+		poll("seeks", diagnosis.Stuck, func(consumer *kgo.Client, r *kgo.Record) {
+			time.Sleep(time.Second)
+			consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{r.Topic: {r.Partition: {Epoch: -1}}})
+		})
+		time.Sleep(45 * time.Second)
+		send() // franz-go fetches it even while its application blocks
+		o.awaitDiagnoses(2*time.Minute, want)
+		time.Sleep(time.Minute)
+		o.awaitDiagnoses(0, want)
+		o.expect("GET /v1/groups/last-offset", "", 200, `"totalLag":1`)
 	})
 }
 

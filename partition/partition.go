@@ -43,6 +43,7 @@ type Partition struct {
 	Gate            DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
 	Hold            TableHold    // keeps records until the Iceberg table has them (hold.go)
 	backup          backupState
+	fetches         fetchPositions
 
 	roleMu sync.RWMutex
 

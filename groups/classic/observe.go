@@ -24,6 +24,7 @@ func (g *Group) Observe(now time.Time) diagnosis.Membership {
 
 func (g *Group) observeMember(mb *member) diagnosis.Member {
 	m := diagnosis.NewMember(mb.id, mb.clientID, mb.clientHost)
+	m.MaxPoll = mb.rebalanceTimeout
 	var assignment kmsg.ConsumerMemberAssignment
 	if !g.isConsumer() || len(mb.assignment) == 0 || assignment.ReadFrom(mb.assignment) != nil {
 		return m

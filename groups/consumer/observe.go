@@ -19,6 +19,7 @@ func (g *Group) Observe(now time.Time) diagnosis.Membership {
 
 func (g *Group) observeMember(mb *member) diagnosis.Member {
 	m := diagnosis.NewMember(mb.id, mb.clientID, mb.clientHost)
+	m.MaxPoll = mb.rebalanceTime()
 	for _, owned := range []assignment{mb.assigned, mb.revoking} {
 		for _, t := range g.describeTopics(owned.partitions()) {
 			m.Assign(t.Name, t.Partitions)

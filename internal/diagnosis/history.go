@@ -1,6 +1,9 @@
 package diagnosis
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// minStuck is how long a record must wait for a commit before its partition is stuck. It tolerates a commit once a minute.
@@ -46,10 +49,12 @@ type History struct {
 	// busyAt is when each member last advanced in a partition that is behind. Clients work through one partition's fetch at a time, so
 	// the member's other partitions can wait for minutes without being stuck.
 	busyAt map[string]instant
-	// progressAt is the last observation at which the group had advanced or had nothing to read, and restarts the length of
+	// progressAt is the last observation at which the group had advanced, fetched or had nothing to read, and restarts the length of
 	// Membership.Restarts then.
 	progressAt instant
 	restarts   int
+	// polls is set once a member with Background pacing has stayed for longer than max.poll.interval.ms without committing a record.
+	polls bool
 
 	resumed resumed
 	memo    Memo // of the last observation
@@ -80,7 +85,9 @@ type track struct {
 	committedAt instant
 	commitGap   time.Duration
 
+	fetches  fetches
 	mark     mark
+	prompt   int8 // counts the last waits that were shorter than minStuck, up to promptCommits
 	known    bool // committed is valid
 	advanced bool // in this round
 	keptUp   bool // the consumer has been seen to keep up, or to be behind
@@ -117,6 +124,7 @@ func (h *History) Observe(now time.Time, o *Observation) *Diagnosis {
 	}
 	tracks := make([]*track, len(o.Partitions))
 	advanced := map[string]bool{} // by member
+	committed := slices.ContainsFunc(o.Partitions, func(p Partition) bool { return p.Committed >= 0 })
 	for i := range o.Partitions {
 		p := &o.Partitions[i]
 		t := h.trackOf(p)
@@ -127,6 +135,7 @@ func (h *History) Observe(now time.Time, o *Observation) *Diagnosis {
 		}
 		h.noteReader(t, p, len(o.Shared) > 0)
 		h.noteLog(t, p)
+		h.noteFetch(t, p, committed)
 		if (!p.Known || h.now-previous > maxObservationGap) && t.readSince != 0 && !t.stuck {
 			t.readSince = h.now // the consumer may have been unable to read or commit
 		}
@@ -185,6 +194,10 @@ func (h *History) noteCommit(t *track, p *Partition) {
 		}
 		h.learnCadence(min(wait, t.lastWait)) // a single long wait is an incident
 		t.lastWait = wait
+		t.prompt = min(t.prompt+1, promptCommits)
+		if wait >= minStuck {
+			t.prompt = 0
+		}
 		t.advancedAt = h.now
 		t.waitingSince = 0
 		t.stuck = false
@@ -270,7 +283,7 @@ func (h *History) stuckAfter(t *track) time.Duration {
 }
 
 func (h *History) isStuck(t *track, p *Partition, o *Observation) bool {
-	wait, limit := h.wait(t), h.stuckAfter(t)
+	wait, limit := h.unexcused(t, h.wait(t)), h.stuckAfter(t)
 	switch {
 	case wait < limit || o.Backoff || h.mayRestore(t, o):
 		return false
@@ -287,11 +300,12 @@ func (h *History) mayRestore(t *track, o *Observation) bool {
 }
 
 func (h *History) noteProgress(o *Observation, tracks []*track, advanced bool) {
-	waiting := false
+	waiting, fetching := false, false
 	for i, t := range tracks {
 		waiting = waiting || (t.records > 0 && o.Partitions[i].Member != nil)
+		fetching = fetching || h.now-t.fetches.at < minLate
 	}
-	if advanced || !waiting {
+	if advanced || fetching || !waiting {
 		h.progressAt = h.now
 		h.restarts = o.Restarts.Count
 	}

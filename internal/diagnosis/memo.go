@@ -12,6 +12,8 @@ type Memo struct {
 	Loop    *Loop            `json:"loop,omitempty"`
 	// Unjoined is set if the group's consumers commit without joining.
 	Unjoined bool `json:"unjoined,omitempty"`
+	// Polls is History.polls.
+	Polls bool `json:"polls,omitempty"`
 }
 
 type stuckPartition struct {
@@ -27,7 +29,7 @@ type stuckPartition struct {
 
 // IsEmpty reports whether a new History is as good as one that resumes from the memo.
 func (m *Memo) IsEmpty() bool {
-	return m.Cadence == 0 && len(m.Stuck) == 0 && len(m.Trend) == 0 && m.Loop == nil
+	return m.Cadence == 0 && len(m.Stuck) == 0 && len(m.Trend) == 0 && m.Loop == nil && !m.Polls
 }
 
 // Memo returns the memo of the last observation.
@@ -38,7 +40,7 @@ func (h *History) Memo(group string) Memo {
 }
 
 func (h *History) newMemo(o *Observation, stuck []entry, loop Loop) Memo {
-	m := Memo{Unjoined: len(o.Members) == 0 && (len(stuck) > 0 || len(h.trend) > 0)}
+	m := Memo{Unjoined: len(o.Members) == 0 && (len(stuck) > 0 || len(h.trend) > 0), Polls: h.polls}
 	if h.cadence*3/2 > minStuck {
 		m.Cadence = h.cadence
 	}
@@ -67,6 +69,7 @@ func Resume(now time.Time, m *Memo, age time.Duration) *History {
 	h := NewHistory(now)
 	h.cadence = m.Cadence
 	h.cadenceAt = h.now
+	h.polls = m.Polls
 	h.resumed = resumed{behind: len(m.Trend) > 1, unjoined: m.Unjoined}
 	for _, s := range m.Stuck {
 		since := max(h.now-age-s.Wait, 1)

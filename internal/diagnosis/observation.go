@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"hash/fnv"
 	"strings"
+	"time"
 )
 
 // Observation is a group at one moment.
@@ -48,6 +49,8 @@ type Member struct {
 	ClientID string       `json:"clientId"`
 	Host     string       `json:"host"`
 	Assigned []Assignment `json:"-"`
+	// MaxPoll is the rebalance timeout, which is max.poll.interval.ms, or 0.
+	MaxPoll time.Duration `json:"-"`
 }
 
 // maxText limits the texts of clients that a diagnosis repeats.
@@ -101,6 +104,8 @@ type Partition struct {
 	// Completed counts the records of a share partition that follow Committed, and need no further delivery.
 	Completed int64
 	End       int64 // the high watermark, or the due offset of a delayed topic
+	// Single is set if only one record follows Committed, apart from markers.
+	Single bool
 	Log
 }
 
@@ -117,16 +122,38 @@ type Log struct {
 	// FromStart is set if the member's client has just looked up the earliest offset and not the latest one, as a consumer does with
 	// auto.offset.reset=earliest.
 	FromStart bool
+	Fetch     Fetch // of the member's client
 	// Known is false if the leader did not respond.
 	Known bool
 }
 
+// Fetch is the last fetch of a client that reads forward, instead of seeking back to retry a record. The zero value means that there is none.
+type Fetch struct {
+	Offset int64
+	Age    time.Duration
+	Pacing Pacing
+}
+
+// Pacing is how a library's fetches depend on its application. Nodes exchange the values.
+type Pacing int8
+
+const (
+	// UnknownPacing is that of other libraries, whose fetches prove nothing.
+	UnknownPacing Pacing = iota
+	// OnPoll libraries stop fetching when the application stops polling.
+	OnPoll
+	// Background libraries keep fetching until their buffer is full, or until they leave the group after max.poll.interval.ms.
+	Background
+	// OneAhead libraries keep fetching until a response has records, and then wait until the application has polled those.
+	OneAhead
+)
+
 // LogInts is the length of an encoded Log.
-const LogInts = 5
+const LogInts = 8
 
 // Ints encodes a Log for kafkaproto.TagBacklog.
 func (l *Log) Ints() []int64 {
-	ints := []int64{l.Start, l.Next, l.Stable, -1, 0}
+	ints := []int64{l.Start, l.Next, l.Stable, -1, 0, l.Fetch.Offset, int64(l.Fetch.Age), int64(l.Fetch.Pacing)}
 	if l.Expiring {
 		ints[3] = int64(l.ExpiresIn)
 	}
@@ -138,5 +165,8 @@ func (l *Log) Ints() []int64 {
 
 // LogOf decodes the first LogInts integers.
 func LogOf(ints []int64) Log {
-	return Log{Start: ints[0], Next: ints[1], Stable: ints[2], Expiring: ints[3] >= 0, ExpiresIn: int32(max(ints[3], 0)), FromStart: ints[4] == 1, Known: true}
+	return Log{
+		Start: ints[0], Next: ints[1], Stable: ints[2], Expiring: ints[3] >= 0, ExpiresIn: int32(max(ints[3], 0)), FromStart: ints[4] == 1,
+		Fetch: Fetch{Offset: ints[5], Age: time.Duration(ints[6]), Pacing: Pacing(ints[7])}, Known: true,
+	}
 }

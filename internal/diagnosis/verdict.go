@@ -48,6 +48,7 @@ type verdict struct {
 	read        bool // some partition has a consumer
 	unknown     int  // partitions without an end offset
 	uncommitted int  // partitions without a commit, whose older records may or may not be meant for the group
+	fetched     int  // partitions whose records after the committed offset have been fetched
 	withheld    int  // partitions in which only an open transaction holds records back
 }
 
@@ -110,6 +111,8 @@ func (v *verdict) addTopic(partitions []Partition, tracks []*track) {
 			v.behind = append(v.behind, e)
 		case !e.Known:
 			v.unknown++
+		case t.records > 0 && v.h.fetchesKeepUp(t):
+			v.fetched++
 		case t.records > 0:
 			if read && (!t.keptUp || v.h.now-t.waitingSince >= max(minLate, v.h.cadence*5/4)) {
 				v.late = append(v.late, e)
@@ -237,6 +240,9 @@ func (v *verdict) current() {
 	}
 	if v.uncommitted > 0 {
 		v.note("nothing committed in %s, where no new record has arrived", count(v.uncommitted, "partition"))
+	}
+	if v.fetched > 0 {
+		v.note("records of %s are fetched, but not committed", count(v.fetched, "partition"))
 	}
 	if v.withheld > 0 {
 		v.note("an open transaction holds back records in %s", count(v.withheld, "partition"))

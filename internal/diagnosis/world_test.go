@@ -32,6 +32,9 @@ type world struct {
 	stopped  bool
 	epoch    int32
 	adjust   func(*Observation)
+	pacing   Pacing
+	// lastOffset is set if it commits the offset of the last record instead of the next one.
+	lastOffset bool
 
 	credit         float64
 	turn           int
@@ -42,6 +45,8 @@ type simulated struct {
 	end, position, committed, commitTime int64
 	poison                               int64 // the offset that the member cannot process, or -1
 	fromStart                            bool
+	fetched                              int64
+	fetchedAt                            int // in seconds
 }
 
 func newWorld(t *testing.T, partitions int) *world {
@@ -71,6 +76,7 @@ func (w *world) step() {
 	w.second++
 	for _, p := range w.parts {
 		p.end += w.produce(w.second)
+		w.fetch(p)
 	}
 	if !w.stopped && (w.member != "" || w.unjoined) {
 		w.consume()
@@ -80,6 +86,15 @@ func (w *world) step() {
 	}
 	if w.second%5 == 0 {
 		w.observe()
+	}
+}
+
+func (w *world) fetch(p *simulated) {
+	polls := !w.stopped && p.position != p.poison
+	idle := w.pacing == OneAhead && (p.fetched == 0 || p.fetched == p.end)
+	if w.member != "" && (polls || idle || w.pacing == Background) {
+		p.fetched = p.end
+		p.fetchedAt = w.second
 	}
 }
 
@@ -114,6 +129,9 @@ func (w *world) commit() {
 	for _, p := range w.parts {
 		if p.committed >= 0 || (p.position > 0 && p.position != p.poison && w.produce(w.second) > 0) {
 			p.committed = p.position
+			if w.lastOffset {
+				p.committed--
+			}
 			p.commitTime++
 		}
 	}
@@ -121,6 +139,7 @@ func (w *world) commit() {
 
 func (w *world) self() Member {
 	m := NewMember(w.member, "billing", "/10.0.0.7")
+	m.MaxPoll = 5 * time.Minute
 	for i := range w.parts {
 		m.Assign("orders", []int32{int32(i)})
 	}
@@ -137,6 +156,8 @@ func (w *world) observe() {
 	for i, s := range w.parts {
 		p := Partition{Topic: "orders", ID: int32(i), Subscribed: w.member != "", Committed: s.committed, CommitTime: s.commitTime, End: s.end}
 		p.Log = Log{Next: s.committed, Stable: s.end, FromStart: s.fromStart, Known: true}
+		p.Single = s.committed >= 0 && s.end == s.committed+1
+		p.Fetch = Fetch{Offset: s.fetched, Age: time.Duration(w.second-s.fetchedAt) * time.Second, Pacing: w.pacing}
 		if len(readers) > 0 {
 			p.Member = &readers[0]
 		}

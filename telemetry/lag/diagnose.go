@@ -166,7 +166,7 @@ func (g *observed) diagnose(image *controller.Image, now time.Time) {
 func (g *observed) observePartition(topic string, p *Partition) diagnosis.Partition {
 	o := diagnosis.Partition{
 		Topic: topic, ID: int32(p.ID), Member: g.readers[topicPartition{topic, p.ID}], Committed: int64(p.Committed), CommitTime: int64(p.commitTime),
-		Completed: int64(p.completed), End: int64(p.End), Log: p.log,
+		Completed: int64(p.completed), End: int64(p.End), Single: !p.uncommitted && p.Records == 1, Log: p.log,
 	}
 	if p.uncommitted {
 		o.Committed = -1

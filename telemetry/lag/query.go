@@ -18,7 +18,7 @@ type query struct {
 	topic  *controller.Topic
 	of     *Partition // receives the result
 	before *Partition // the result of the last sample, if the group has committed nothing since; else nil
-	client int64      // the key of the member's client if the partition has no committed offset, else 0
+	client int64      // the key of the member's client if the partition has no committed offset or had lag, else 0
 	reuse  bool       // before is still valid if the end offset is unchanged
 }
 
@@ -48,11 +48,12 @@ func (q *queries) addTopic(image *controller.Image, g *observed, t, known *Topic
 		of := query{topic: topic, of: p}
 		if p.uncommitted {
 			p.Committed = kafkaproto.Offset(g.history.Start(t.Name, int32(p.ID)))
-			if reader := g.readers[topicPartition{t.Name, p.ID}]; reader != nil && g.Type != shareType {
-				of.client = reader.Key()
-			}
 		}
 		before := known.partition(p.ID)
+		reader := g.readers[topicPartition{t.Name, p.ID}]
+		if reader != nil && g.Type != shareType && (p.uncommitted || before == nil || before.Records > 0) {
+			of.client = reader.Key()
+		}
 		if before != nil && before.Committed <= p.Committed {
 			p.arrival = before.arrival
 		}
@@ -117,6 +118,7 @@ func (s *Sampler) queryLocal(all []query) {
 			q.setResult(end.Offset, u, log)
 		}
 		q.of.log.FromStart = p.StartsAtEarliest(q.client)
+		q.of.log.Fetch = p.LastFetch(q.client)
 	}
 }
 
@@ -215,6 +217,7 @@ func applyResponse(topic string, p *kmsg.ListOffsetsResponseTopicPartition, all 
 			q.reusePrevious()
 		}
 		q.of.log.FromStart = log.FromStart
+		q.of.log.Fetch = log.Fetch
 	}
 	return all[n:]
 }
