@@ -4,8 +4,9 @@
 //
 // All waits are measured between observations, on the monotonic clock. Record timestamps only say when retention can remove a record.
 //
-// Read observation.go for the input, history.go and trend.go for what is remembered, and verdict.go for the decision. churn.go runs inside
-// the group coordinator, and counts departures of members. memo.go carries a diagnosis to the next coordinator.
+// Read observation.go for the input, history.go and trend.go for what is remembered, and verdict.go for the decision. fetches.go excuses
+// consumers that read without committing, and hang.go follows those that hang until they leave. churn.go runs inside the group
+// coordinator, and counts departures of members. memo.go carries a diagnosis to the next coordinator.
 //
 // Nodes and commands of different releases exchange the types with JSON tags, so their fields may only be added.
 package diagnosis

@@ -54,7 +54,8 @@ type History struct {
 	progressAt instant
 	restarts   int
 	// polls is set once a member with Background pacing has stayed for longer than max.poll.interval.ms without committing a record.
-	polls bool
+	polls   bool
+	blocker blocker
 
 	resumed resumed
 	memo    Memo // of the last observation

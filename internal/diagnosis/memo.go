@@ -10,6 +10,7 @@ type Memo struct {
 	Stuck   []stuckPartition `json:"stuck,omitempty"`
 	Trend   trend            `json:"trend,omitempty"`
 	Loop    *Loop            `json:"loop,omitempty"`
+	Hang    *hang            `json:"hang,omitempty"`
 	// Unjoined is set if the group's consumers commit without joining.
 	Unjoined bool `json:"unjoined,omitempty"`
 	// Polls is History.polls.
@@ -29,7 +30,7 @@ type stuckPartition struct {
 
 // IsEmpty reports whether a new History is as good as one that resumes from the memo.
 func (m *Memo) IsEmpty() bool {
-	return m.Cadence == 0 && len(m.Stuck) == 0 && len(m.Trend) == 0 && m.Loop == nil && !m.Polls
+	return m.Cadence == 0 && len(m.Stuck) == 0 && len(m.Trend) == 0 && m.Loop == nil && m.Hang == nil && !m.Polls
 }
 
 // Memo returns the memo of the last observation.
@@ -87,6 +88,10 @@ func Resume(now time.Time, m *Memo, age time.Duration) *History {
 	if m.Loop != nil {
 		h.resumed.loop = *m.Loop
 		h.resumed.loop.Ago += age
+	}
+	if m.Hang != nil {
+		h.blocker = blocker{position: m.Hang.Position, committed: m.Hang.Committed, since: max(h.now-age-m.Hang.Wait, 1), inherited: m.Hang.Departure}
+		h.blocker.inherited.Ago += age
 	}
 	return h
 }

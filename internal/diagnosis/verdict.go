@@ -62,12 +62,15 @@ func (h *History) decide(o *Observation, tracks []*track) *Diagnosis {
 		v.addTopic(o.Partitions[from:to], tracks[from:to])
 		from = to
 	}
-	loop := h.findLoop(o)
+	v.noteBlocker()
+	loop, hung := h.findLoop(o), h.findHang(o)
 	switch {
 	case loop.Count > 0:
 		v.rebalancing(&loop)
 	case len(v.stuck) > 0:
 		v.stuckAtOffset()
+	case hung != nil:
+		v.hanging(hung)
 	case len(o.Members) == 0 && !v.read:
 		v.noMembers()
 	case len(v.behind) > 0 && len(h.trend) > 0 && h.trend.over(shortWindow).Consumed > 0:
@@ -82,6 +85,9 @@ func (h *History) decide(o *Observation, tracks []*track) *Diagnosis {
 	}
 	v.Summary = strings.Join(v.notes, "; ")
 	h.memo = h.newMemo(o, v.stuck, loop)
+	if b := &h.blocker; hung != nil {
+		h.memo.Hang = &hang{b.position, b.committed, h.now - b.since, *hung}
+	}
 	d := v.Diagnosis // without the references of the verdict
 	return &d
 }
