@@ -150,6 +150,23 @@ func TestFetchesDistinguishStuckMembersFromThoseThatDoNotCommit(t *testing.T) {
 	})
 }
 
+func TestGroupListShowsTheLatestTimeLag(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		n, o := startOnCall(t, env.NewMem())
+		createOrders(t, n)
+		produce(t, client(t, n), "orders", "one")
+		commitAll(t, adminOf(t, n), 0, "billing")
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(2*time.Minute + 5*time.Second)))
+		if page := o.must("GET /groups", ""); strings.Contains(page, ">0 s<") {
+			t.Fatalf("the group has no time lag: %s", page)
+		}
+		commitAll(t, adminOf(t, n), 1, "billing")
+		time.Sleep(20 * time.Second)
+		o.expect("GET /groups", "", 200, ">0 s<")
+	})
+}
+
 func TestDiagnosisOfEachKindOfGroup(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -217,12 +218,12 @@ type sparklines map[seriesName]*plot
 
 type seriesName struct{ metric, topicOrGroup string }
 
-// sparklinesOf returns none if the history is unavailable.
+// sparklinesOf returns none if the history is unavailable. By default, a step is a minute.
 func sparklinesOf(v *visit, request *v1.ReadHistoryRequest) sparklines {
 	if len(request.Topics)+len(request.Groups) == 0 {
 		return nil
 	}
-	request.StepSeconds = 60
+	request.StepSeconds = cmp.Or(request.StepSeconds, 60)
 	found, _ := invokeWithTimeout[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
 	trimHistory(found)
 	lines := sparklines{}

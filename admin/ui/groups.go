@@ -33,14 +33,15 @@ func groups(v *visit) error {
 	list := v.add("")
 	list.Table = &table{Class: "groups", Head: head("Group", "Diagnosis", "Type", "State", "Members#", "Coordinator#", "Lag#", "Time lag#", "Lag (1h)#"), Empty: "No groups found."}
 	v.sortable(list.Table, "group", map[string]string{"Group": "group", "Type": "type", "State": "state", "Members": "-members", "Coordinator": "coordinator", "Lag": "-lag"})
-	lines := sparklinesOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: namesOf(found.Groups)})
+	lines := sparklinesOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.records"}, Groups: namesOf(found.Groups)})
+	latest := sparklinesOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.seconds"}, Groups: namesOf(found.Groups), From: "30s", StepSeconds: autoRange.stepSeconds})
 	for _, g := range found.Groups {
 		members := optional(nil)
 		if g.Members != nil {
 			members = number(*g.Members)
 		}
 		list.Table.addRow(cell{Text: exactName(g.Group), To: groupPage(g.Group)}, diagnosisBadge(g.Diagnosis), text(g.Type), text(g.State), members, node(g.Coordinator),
-			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(lines[seriesName{"lag.seconds", g.Group}], g),
+			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(latest[seriesName{"lag.seconds", g.Group}], g),
 			cell{Plot: lines[seriesName{"lag.records", g.Group}], Class: "number"})
 	}
 	v.paginate(list.Table, found.NextPageToken)
