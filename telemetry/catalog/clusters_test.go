@@ -91,3 +91,43 @@ func TestAlertsFireForTheFailingClusterOnly(t *testing.T) {
 	}
 	promtool(t, text, "test", "rules", "tests.yml")
 }
+
+func TestGroupAlertNamesTheTopic(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-all installs promtool")
+	}
+	var series, firing []object
+	add := func(name, labels string, value int) {
+		series = append(series, object{"series": fmt.Sprintf(`streambus_group_%s{job="streambus",%s}`, name, labels), "values": fmt.Sprint(value, "x9")})
+	}
+	for group, c := range map[string]struct {
+		state, severity string
+		seconds         int
+		want            string
+	}{
+		"stuck":       {"stuck", "warning", 100, `,topic="orders"`},
+		"new":         {"stuck", "warning", 0, `,topic=""`},
+		"down":        {"no_members", "none", 700, `,topic="orders"`},
+		"old release": {"", "", 700, `,topic="orders"`},
+		"batch":       {"no_members", "none", 100, ""},
+		"backfill":    {"catching_up", "none", 700, ""},
+	} {
+		add("lag_seconds", fmt.Sprintf(`group=%q,topic="orders"`, group), c.seconds)
+		add("lag_seconds", fmt.Sprintf(`group=%q,topic="current"`, group), 3)
+		if c.state != "" {
+			add("diagnosis", fmt.Sprintf(`group=%q,state=%q,severity=%q`, group, c.state, c.severity), 1)
+		}
+		if c.want != "" {
+			firing = append(firing, object{"labels": fmt.Sprintf("{group=%q%s}", group, strings.TrimSuffix(c.want, `,topic=""`)), "value": 1})
+		}
+	}
+	check := object{"expr": `sum by (group, topic) (ALERTS{alertname="StreambusGroupBehind",alertstate="firing"})`, "eval_time": "7m", "exp_samples": firing}
+	text, err := json.Marshal(object{
+		"rule_files": []string{"rules.yml"}, "evaluation_interval": "1m",
+		"tests": []object{{"interval": "1m", "input_series": series, "promql_expr_test": []object{check}}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	promtool(t, text, "test", "rules", "tests.yml")
+}
