@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-func TestDefaultRegistryIsSaidToBeOff(t *testing.T) {
+func TestDefaultRegistryIsReportedAsOff(t *testing.T) {
 	closed := httptest.NewServer(http.NotFoundHandler())
 	closed.Close()
 	for _, explicit := range []string{"", closed.URL} {
