@@ -164,7 +164,7 @@ bin/gotestsum:
 	GOBIN='$(CURDIR)/bin' go install gotest.tools/gotestsum@v1.13.0
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-CONCURRENT = ./admin/... ./backup ./broker/... ./controller/... ./diskless/... ./embedded/... ./internal/env/... ./internal/resources/... ./internal/coalesce ./internal/delivery \
+CONCURRENT = ./admin/... ./backup ./broker/... ./controller/... ./diskless/... ./embedded/... ./internal/env/... ./internal/resources/... ./internal/testing/testwait ./internal/coalesce ./internal/delivery \
   ./link/... ./log/... ./node/... ./objstore/... ./partition ./peer ./registry/internal/rest ./security/audit ./security/certs \
   ./security/jwks ./security/kerberos/... ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier $(CONCURRENT_ICEBERG)
 # Iceberg's encoders start no goroutines. The tests of package node use them concurrently.

@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
@@ -30,7 +30,7 @@ func TestAuditCopiesOnlyTheLogsThatALossAffects(t *testing.T) {
 		"former leader's round":     {[]string{chunk(2, 2, 1)}, []kafkaproto.PartitionID{inherited}},
 		"former leader's last ones": {[]string{chunk(2, 2, 1), chunk(3, 2, 1)}, []kafkaproto.PartitionID{inherited}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			store := objstore.NewMem(env.System().Clock).Store("", objstore.Options{Env: env.System(), Attempts: 1})
 			for node, rounds := range map[int32][]int{1: {1, 2, 3, 4, 6, 7}, 2: {1, 2, 3}} {
 				head := make([]byte, previousAt+8)
@@ -87,7 +87,7 @@ func TestAuditReportsWhatTheOldestRestorePointsNeed(t *testing.T) {
 		"later metadata":         {metadata: []int{7}, want: []int{7}},
 		"raised retention":       {rounds: []int{1, 2, 3, 4}, metadata: []int{1, 4}, raisedRetention: true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			s := newPointStore(t)
 			s.bucket.Poke(clustersFolder+"C", []byte("\n"))
 			for day := 1; day <= 12; day++ {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
@@ -23,7 +23,7 @@ func (s *pointStore) chunks(day int, node int32, pieces ...piece) {
 }
 
 func TestMonitoringKeepsOneChunkOfEachOldRound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newPointStore(t)
 		s.rounds("C", 1, 40, 1, 2)
 		var incomplete piece
@@ -49,7 +49,7 @@ func TestMonitoringKeepsOneChunkOfEachOldRound(t *testing.T) {
 }
 
 func TestRoundsDoNotWaitForTheSweep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newPointStore(t)
 		s.age(5*time.Hour, time.Minute)
 		var sweeps atomic.Int64

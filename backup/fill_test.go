@@ -6,12 +6,13 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestFailedReadWaitsForPrefetches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		b := builder{pieces: []piece{{Whole: true, Length: 3, Sum: 0x364b3fb7}}, data: []byte("abc")}
 		chunk, err := b.bytes(nil)
 		if err != nil {

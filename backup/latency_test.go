@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -30,7 +30,7 @@ func (s *pointStore) writeChunks(chunks, size int) {
 }
 
 func TestBackupCopyAndRestoreUseManyConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const chunks, size = 100, 256 << 10
 		from, to := newPointStore(t), newPointStore(t)
 		from.bucket.SetNetwork(50*time.Millisecond, size) // a second per chunk
@@ -86,7 +86,7 @@ func (s *pointStore) expectOrder(first, second string, fault objstore.Fault) {
 }
 
 func TestRoundEndsAfterAChunkThatIsRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newPointStore(t)
 		s.expectOrder(chunkName("C", 1, 0, 2, false), chunkName("C", 1, 0, 5, true), objstore.Fault{Status: 500})
 		s.writeChunks(5, 10)
@@ -100,7 +100,7 @@ func TestConcurrentCopyKeepsTheDestinationRestorable(t *testing.T) {
 		first, second string
 		incremental   bool
 	}{{late, manifest, false}, {manifest, end(2), true}, {end(2), end(3), true}, {end(2), clustersFolder + "C", false}} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			from, to := newPointStore(t), newPointStore(t)
 			from.rounds("C", 1, 3, 1, 2)
 			from.bucket.Poke(manifest, []byte("x"))
@@ -121,7 +121,7 @@ func TestConcurrentCopyKeepsTheDestinationRestorable(t *testing.T) {
 }
 
 func TestCopyAndVerifyDoNotWaitOncePerObject(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const count = 400
 		from, to := newPointStore(t), newPointStore(t)
 		for i := 1; i <= count; i++ {
@@ -139,7 +139,7 @@ func TestCopyAndVerifyDoNotWaitOncePerObject(t *testing.T) {
 }
 
 func TestCopyIncludesAChunkThatItsListingHasMissed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		from, to := newPointStore(t), newPointStore(t)
 		from.writeChunks(3, 10)
 		late := chunkName("C", 1, 0, 1, false)
@@ -158,7 +158,7 @@ func TestCopyIncludesAChunkThatItsListingHasMissed(t *testing.T) {
 }
 
 func TestRepeatedCopyDoesNotWaitOncePerPoint(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		from, to := newPointStore(t), newPointStore(t)
 		to.rounds("C", 1, 2, 1, 2)
 		for _, step := range []struct{ last, failing, newest int }{{100, 90, 2}, {200, 90, 2}, {300, 299, 2}, {600, 0, 600}} {

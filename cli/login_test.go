@@ -13,11 +13,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // startIssuer serves discovery, and passes the other requests to respond.
@@ -114,7 +115,7 @@ func TestWatchEndsACommandOnlyIfItsLoginHasEnded(t *testing.T) {
 		{[]error{rejected, nil, rejected}, ""},
 		{[]error{providerError{errors.New("down")}, providerError{errors.New("down")}}, ""},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			ctx, target, finish := watchLogin(t.Context(), Target{SASL: SASL{Mechanism: "OAUTHBEARER", Password: "token"}})
 			client, err := kgo.NewClient(append(target.Options, kgo.DisableClientMetrics())...)
 			if err != nil {

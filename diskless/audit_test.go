@@ -5,14 +5,14 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestRejectedObjectIsLostUnlessAllAccessIsDenied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.write(c.service(), 0, 1)
 		c.inject(objstore.Fault{Status: 403})
@@ -26,7 +26,7 @@ func TestRejectedObjectIsLostUnlessAllAccessIsDenied(t *testing.T) {
 }
 
 func TestArchivedObjectIsUploadedFromTheCache(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.write(s, 0, 1)
@@ -51,7 +51,7 @@ func TestArchivedObjectIsUploadedFromTheCache(t *testing.T) {
 }
 
 func TestObjectsLeaveAnIdleCacheWithinTheDeletionDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const deadline = time.Minute
 		c := newCluster(t)
 		s := c.service(func(o *Options) {

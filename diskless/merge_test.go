@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -103,7 +104,7 @@ func (n *leaders) replay(s *Service, p int, from kafkaproto.Offset) (overread fl
 }
 
 func TestQuietPartitionsShareMergedObjects(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const partitions, objects = 50, 130
 		n := newLeaders(t, partitions)
 		n.writeAll(objects)
@@ -126,7 +127,7 @@ func TestQuietPartitionsShareMergedObjects(t *testing.T) {
 }
 
 func TestReplayWithoutPiecesReadsOnlyItsBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := newLeaders(t, 3)
 		n.s.merger.roundBytes = 1 << 30
 		n.writeAll(20)
@@ -141,7 +142,7 @@ func TestReplayWithoutPiecesReadsOnlyItsBatches(t *testing.T) {
 }
 
 func TestConsumersThatKeepUpShareWholeObjects(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := newLeaders(t, 30)
 		n.writeAll(1)
 		follower := n.service()
@@ -156,7 +157,7 @@ func TestConsumersThatKeepUpShareWholeObjects(t *testing.T) {
 }
 
 func TestLostMergedObjectIsReplacedByWALObjects(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := newLeaders(t, 2)
 		n.writeAll(33)
 		n.bucket.Poke("root/"+n.segments[0].pieces.list[0].object.name(), []byte(objectHeader))
@@ -174,7 +175,7 @@ func TestLostMergedObjectIsReplacedByWALObjects(t *testing.T) {
 
 func TestPiecesSurviveDeletionsAndOutages(t *testing.T) {
 	for seed := range uint64(8) {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			n := newLeaders(t, 4)
 			n.writeAll(1)
@@ -207,7 +208,7 @@ func TestPiecesSurviveDeletionsAndOutages(t *testing.T) {
 func TestBusyPartitionsAreTieredInsteadOfMerged(t *testing.T) {
 	const batchBytes = 10_000
 	for bytesPerRound, wantRounds := range map[int]int{minRoundSegment: 1, maxPieceBytes: 2, maxPieceBytes * 3 / 4: 6} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			n := newLeaders(t, 1)
 			n.s.segments = newMemoryLimit(64 << 20)
 			n.s.merger.roundBytes = int64(bytesPerRound)
@@ -234,7 +235,7 @@ func TestBusyPartitionsAreTieredInsteadOfMerged(t *testing.T) {
 }
 
 func TestMergeDoesNotWaitOncePerPartition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const partitions = 40
 		n := newLeaders(t, partitions)
 		n.s.merger.roundBytes = 1 << 30
@@ -254,7 +255,7 @@ func TestMergeDoesNotWaitOncePerPartition(t *testing.T) {
 }
 
 func TestFailedMergeIsBacklogUntilItsRetrySucceeds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := newLeaders(t, 1)
 		n.s.merger.roundBytes = 1 << 30
 		n.writeObject(0)

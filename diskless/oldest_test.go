@@ -4,11 +4,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log"
 )
 
 func TestSearchRereadsReferencesOnlyIfTheyHaveChanged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		for _, epoch := range []uint32{9, 4, 5, 8} {

@@ -9,12 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestReadersShareOneDownload(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		uploader, other := c.service(), c.service()
 		c.write(uploader, 0, 6)
@@ -34,7 +35,7 @@ func TestReadersShareOneDownload(t *testing.T) {
 func TestBacklogAboveMemoryIsNotDownloadedForEachPartition(t *testing.T) {
 	const partitions, objects = 6, 30
 	for cacheBytes, maxFactor := range map[int64]int64{4 << 20: 1, 0: maxWholeDownloads + 1} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			c.write(c.service(), 0, partitions*objects)
 			s := c.service(func(o *Options) { o.CacheBytes = cacheBytes })
@@ -58,7 +59,7 @@ func TestBacklogAboveMemoryIsNotDownloadedForEachPartition(t *testing.T) {
 }
 
 func TestFaultyCacheFilesAreReadFromStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service(func(o *Options) { o.CacheBytes = 4 << 20 })
 		for n := 0; n < 120; n += 6 {
@@ -80,7 +81,7 @@ func TestCorruptionAffectsOnlyItsBatchUntilRepaired(t *testing.T) {
 		func(b []byte) []byte { return b[:len(b)-1000] },
 		func(b []byte) []byte { return append(b[:len(b)-len(batch(1))], batch(7)...) },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			c.write(c.service(), 0, 2)
 			name := c.bucket.Names("root/")[0]
@@ -102,7 +103,7 @@ func TestCorruptionAffectsOnlyItsBatchUntilRepaired(t *testing.T) {
 }
 
 func TestResolvedBatchHasAppendTimeOfReference(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.write(s, 0, 1)

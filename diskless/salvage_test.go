@@ -3,16 +3,16 @@ package diskless
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/timeline"
 )
 
 func TestSalvageReadsEachUploadOfATopicOnceAndInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.bucket.Poke(timeline.Folder+"root", []byte("{}"))

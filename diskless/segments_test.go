@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -64,7 +65,7 @@ func TestWhenSegmentsClose(t *testing.T) {
 		}, 20 * time.Minute, 10},
 		"fork": {func(_ *cluster, s *Service, _ *SegmentLimits) { s.o.Forked = true }, 0, 4},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			s := c.service()
 			c.write(s, 0, 10)
@@ -86,7 +87,7 @@ func TestWhenSegmentsClose(t *testing.T) {
 }
 
 func TestOldestReferenceNeedNotBeFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		for _, epoch := range []uint32{9, 4, 5} {
@@ -100,7 +101,7 @@ func TestOldestReferenceNeedNotBeFirst(t *testing.T) {
 }
 
 func TestQuietSegmentsCloseAtDifferentTimes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.write(s, 0, 1)
@@ -122,7 +123,7 @@ func TestQuietSegmentsCloseAtDifferentTimes(t *testing.T) {
 }
 
 func TestSearchSkipsOnlyOrdinaryBatchesThatAreStillInTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.references = [][]byte{batch(0), batch(1)}

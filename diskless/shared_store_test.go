@@ -5,8 +5,9 @@ import (
 	"errors"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestOnlyASeparateStoreFailsTheFirstUpload(t *testing.T) {
@@ -20,7 +21,7 @@ func TestOnlyASeparateStoreFailsTheFirstUpload(t *testing.T) {
 		{[]int32{separate, shared}, true},
 		{[]int32{unmounted, frozen, down}, true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			services := map[int32]*Service{
 				shared:    c.service(),

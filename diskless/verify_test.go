@@ -3,13 +3,13 @@ package diskless
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestVerifyReportsCorruptObjects(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		store := newCluster(t).service().o.Store
 		intact := objectHeader + string(batch(1)) + string(batch(2))
 		deleted, foreign := "root/"+objectID{epoch: 99}.name(), "root/wal/notes.txt"

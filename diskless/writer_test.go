@@ -11,12 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestUploadsFollowIntervalAndSize(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		for n := range 100 {
@@ -34,7 +35,7 @@ func TestUploadsFollowIntervalAndSize(t *testing.T) {
 }
 
 func TestDeliveryKeepsOrderUnderSlowAndLostResponses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		random := rand.New(rand.NewPCG(1, 2))
 		faults := make([]objstore.Fault, 300)
@@ -55,7 +56,7 @@ func TestDeliveryKeepsOrderUnderSlowAndLostResponses(t *testing.T) {
 }
 
 func TestHangingUploadIsHedged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.inject(objstore.Fault{Delay: time.Hour}, objstore.Fault{})
 		if c.write(c.service(), 0, 1); len(c.errs) > 0 {
@@ -67,7 +68,7 @@ func TestHangingUploadIsHedged(t *testing.T) {
 
 func TestOutageFailsWritesAndEndsWithoutThem(t *testing.T) {
 	for _, fault := range []objstore.Fault{{Delay: time.Hour}, {Status: http.StatusForbidden}, {Lost: true}} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			s := c.service()
 			c.inject(fault)
@@ -88,7 +89,7 @@ func TestOutageFailsWritesAndEndsWithoutThem(t *testing.T) {
 }
 
 func TestSlowStoreBoundsMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.inject(objstore.Fault{Delay: 3 * time.Second})
@@ -114,7 +115,7 @@ func TestSlowStoreBoundsMemory(t *testing.T) {
 }
 
 func TestBurstIsSlowedDownWithoutErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.inject(objstore.Fault{Delay: 200 * time.Millisecond})
@@ -129,7 +130,7 @@ func TestBurstIsSlowedDownWithoutErrors(t *testing.T) {
 }
 
 func TestSlowStoreDoesNotKeepTheMemoryOfOrdinaryTopics(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.inject(objstore.Fault{Delay: stallTime * 9 / 10})
@@ -160,7 +161,7 @@ func TestSlowStoreDoesNotKeepTheMemoryOfOrdinaryTopics(t *testing.T) {
 }
 
 func TestAdmitRejectsExpiredEpochsAndFailedUploads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.write(s, 0, 1)
@@ -183,7 +184,7 @@ func TestAdmitRejectsExpiredEpochsAndFailedUploads(t *testing.T) {
 }
 
 func TestCongestedStoreGetsNoHedges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.inject(objstore.Fault{Delay: time.Hour})
@@ -204,7 +205,7 @@ func TestCongestedStoreGetsNoHedges(t *testing.T) {
 
 func TestThrottlingCostsOnlyLatency(t *testing.T) {
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusTooManyRequests, http.StatusInternalServerError} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			s := c.service()
 			c.inject(objstore.Fault{Status: status})
@@ -232,7 +233,7 @@ func TestOneStalledRequestDelaysNoWriteForLong(t *testing.T) {
 			c.inject(stall...)
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			s := c.service()
 			prepare(c, s)
@@ -246,7 +247,7 @@ func TestOneStalledRequestDelaysNoWriteForLong(t *testing.T) {
 
 func TestOnlyABacklogShortensTheInterval(t *testing.T) {
 	for age, want := range map[time.Duration]time.Duration{interval: interval, time.Second: interval / backlogSpeedup} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			c.bucket.SetNetwork(0, 0) // only the interval is measured
 			s := c.service()
@@ -266,7 +267,7 @@ func TestOnlyABacklogShortensTheInterval(t *testing.T) {
 }
 
 func TestGatheredReferencesKeepTheirOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		s := c.service()
 		c.write(s, 0, 1)

@@ -7,11 +7,12 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestTableIsStalledOnlyIfItsOwnRoundIsOverdue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := &Service{limits: limits{rounds: make(semaphore, 1)}, committers: map[kafkaproto.TopicID]*committer{}}
 		for i, name := range []string{"running", "queued"} {
 			c := &committer{s: s}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -31,7 +31,7 @@ func TestTurnEndsWithinABatch(t *testing.T) {
 }
 
 func TestTaskStopsWaitingForAWorkerLongBeforeItsTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := &Service{o: Options{Env: env.System()}, limits: newLimits(minWorkerBytes, 1)}
 		s.limits.workers <- struct{}{}
 		ctx, cancel := context.WithTimeout(t.Context(), roundTimeout/2-10*taskTime)

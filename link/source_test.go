@@ -6,11 +6,12 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // Before franz-go 1.22.3, a request ignored its context until the first response on a connection.
@@ -29,7 +30,7 @@ func TestRequestsToASilentSourceEndWithTheirContext(t *testing.T) {
 			return c.RequestCachedMetadata(ctx, kmsg.NewPtrMetadataRequest(), time.Second)
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			client, err := kgo.NewClient(kgo.DisableClientMetrics(), kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 				near, far := net.Pipe()
 				go func() { _, _ = io.Copy(io.Discard, far) }()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // The cost of storage over several retention periods. Times and batch sizes are real; files are 1/128 of their default size, and the
@@ -187,7 +188,7 @@ func TestAmplification(t *testing.T) {
 	for _, c := range costWorkloads() {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, c.check)
+			testwait.Bubble(t, c.check)
 		})
 	}
 }

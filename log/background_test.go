@@ -9,10 +9,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -39,7 +39,7 @@ func pretendAppends(t *testing.T, e *Engine, bytesPerMillisecond int64) {
 }
 
 func TestSortedFilesReachTheDiskInPieces(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes, o.CompactRunBytes = 4<<20, 256<<10 })
 		logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(1, 1))}
@@ -87,7 +87,7 @@ func TestSealYieldsUntilItIsUrgent(t *testing.T) {
 		"a caller waits":                   {hurry: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				w := newWorld(t)
 				e := w.open(func(o *Options) { o.FileBytes = 512 << 10 })
 				l := mustLog(t, e, topic(1, 0))
@@ -161,7 +161,7 @@ func TestOnlyGrowthRequestsMoreJobs(t *testing.T) {
 }
 
 func TestLongStepCreatesPressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		g := backlogGrowth{clock: env.System().Clock, jobs: 1}
 		g.observe(1, 0)
 		if time.Sleep(usualStepTime); g.pressure() > 0.01 {
@@ -178,7 +178,7 @@ func TestLongStepCreatesPressure(t *testing.T) {
 }
 
 func TestDeletionDeadlineCreatesPressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.DeletionDeadline, o.MaintenanceInterval = time.Hour, 24*time.Hour })
 		kept, deleted := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -198,7 +198,7 @@ func TestDeletionDeadlineCreatesPressure(t *testing.T) {
 func TestBackgroundReadsYieldButKeepUpWithProducers(t *testing.T) {
 	// A read of any size takes a millisecond.
 	bytesPerMillisecond := func(t *testing.T, appended int64) (rate int64) {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.FileBytes = 8 << 20 })
 			l := mustLog(t, e, topic(1, 0))
@@ -231,7 +231,7 @@ func TestBackgroundReadsYieldButKeepUpWithProducers(t *testing.T) {
 }
 
 func TestBackgroundReadsReportCorruption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{})

@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/compaction"
 )
@@ -97,7 +97,7 @@ func mustClean(t *testing.T, e *Engine) {
 // A sorted file in which compaction by key left no record still invalidates the records in older files. An index
 // rebuild must not restore them.
 func TestEmptySortedFileInvalidatesOlderRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		beside := mustLog(t, e, topic(2, 0))
@@ -138,7 +138,7 @@ func TestEmptySortedFileInvalidatesOlderRecords(t *testing.T) {
 }
 
 func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		rng := rand.New(rand.NewPCG(3, 4))
 		e := w.open(rewriting)
@@ -185,7 +185,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 }
 
 func TestYoungAndUncommittedRecordsAreNotCompacted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		cfg := byKey
@@ -228,7 +228,7 @@ func TestYoungAndUncommittedRecordsAreNotCompacted(t *testing.T) {
 
 // If not all keys fit into the map, a pass compacts a part of the log, and the next pass continues there.
 func TestManyKeysTakeSeveralPasses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			rewriting(o)
@@ -255,7 +255,7 @@ func TestManyKeysTakeSeveralPasses(t *testing.T) {
 // A consumer that reads committed records gets the same before and after compaction, whether transactions and markers were removed or
 // not.
 func TestAbortedTransactionsAreRemovedWithTheirMarkers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		cfg := byKey
@@ -317,7 +317,7 @@ func TestAbortedTransactionsAreRemovedWithTheirMarkers(t *testing.T) {
 }
 
 func TestCrashDuringCompactionByKeyLosesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		rng := rand.New(rand.NewPCG(5, 6))
 		e := w.open(rewriting)
@@ -351,7 +351,7 @@ func TestCrashDuringCompactionByKeyLosesNothing(t *testing.T) {
 // The power fails after the record that dead files will be unlinked, with some of them still there, and the index is lost. Records that
 // compaction by key had removed are still in these files and must not come back.
 func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		options := func(o *Options) { rewriting(o); o.SortedFileBytes = 1 } // a file for each run, those that are empty too
 		e := w.open(options)
@@ -397,7 +397,7 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 
 func TestMaxCompactionLagDoesNotDependOnSorting(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, sorted := range []bool{false, true} {
 			w := newWorld(t)
 			e := w.open(manual)
@@ -420,7 +420,7 @@ func TestMaxCompactionLagDoesNotDependOnSorting(t *testing.T) {
 
 func TestCompactionOfAHotKeyLeavesNoEmptyFiles(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		mustAppend(t, mustLog(t, e, topic(2, 0)), spec{size: 15_000}) // keeps the oldest file

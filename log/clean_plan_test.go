@@ -3,13 +3,13 @@ package log
 import (
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -20,7 +20,7 @@ func TestCleanerCheckReadsOnlyNewDirtyRuns(t *testing.T) {
 		"closed segments": {Compact: true, MinDirtyRatio: 1, SegmentBytes: 1},
 		"internal":        {Compact: true, MinDirtyRatio: 1, Internal: true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			l, err := e.CreateLog(topic(1, 0), cfg)
@@ -50,7 +50,7 @@ func TestCleanerCheckReadsOnlyNewDirtyRuns(t *testing.T) {
 func TestCleanerEstimateIsNeverTooLow(t *testing.T) {
 	t.Parallel()
 	for seed, cfg := range []LogConfig{{SegmentBytes: 2000}, {Internal: true}, {Internal: true, MinCompactionLag: 3 * time.Second}} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			cfg.Compact = true

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -64,7 +63,7 @@ func TestActiveSegmentIsNotCompacted(t *testing.T) {
 
 func TestSegmentBoundariesSurviveCompaction(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 300}) // four batches
@@ -79,7 +78,7 @@ func TestSegmentBoundariesSurviveCompaction(t *testing.T) {
 
 func TestActiveSegmentDoesNotPinWALFiles(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
@@ -102,7 +101,7 @@ func TestActiveSegmentDoesNotPinWALFiles(t *testing.T) {
 
 func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for seed := range uint64(20) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			w := newWorld(t)
@@ -142,7 +141,7 @@ func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
 
 func TestCleanerDoesNotRereadActiveSegment(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
@@ -158,7 +157,7 @@ func TestCleanerDoesNotRereadActiveSegment(t *testing.T) {
 
 func TestIdleSegmentClosesByWallClock(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for skew, left := range map[time.Duration]int{0: 1, -24 * time.Hour: 1, 24 * time.Hour: 3} {
 			w := newWorld(t)
 			e := w.open(manual)

@@ -2,11 +2,11 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/steppedclock"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // wrongClock adds an offset to the wall time of a clock.
@@ -21,7 +21,7 @@ func (c *wrongClock) Now() time.Time {
 
 func TestClockStepsMoveNeitherQuarantineNorDeletionDeadline(t *testing.T) {
 	for _, step := range []time.Duration{-6 * time.Hour, 6 * time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			clock := &wrongClock{FakeClock: w.clock}
 			e := w.open(func(o *Options) {

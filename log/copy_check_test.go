@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -104,7 +103,7 @@ func TestIncompleteCopyIsDiscarded(t *testing.T) {
 
 func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		want := scattered(t, w, e)
@@ -134,7 +133,7 @@ func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
 // On a copy-on-write file system a write can run out of space despite preallocation, after its first frames are complete.
 func TestCrashAfterAPartlyWrittenInstallation(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		want := scattered(t, w, e)

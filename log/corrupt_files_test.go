@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -142,7 +143,7 @@ func dropRevived(served, want map[tp][]modelBatch) {
 // forEachSortedCorruption calls check with each kind of corruption in the sorted files of random directories, and the batches in intact frames.
 func forEachSortedCorruption(t *testing.T, check func(t *testing.T, what string, w *world, d sortedCorruption, path string, want map[tp][]modelBatch)) {
 	for seed := range uint64(scaled(12)) {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w, _ := randomDirectory(t, seed)
 			e := w.crashed(false).open(manual)
 			all, _ := servedBatches(t, e)
@@ -250,7 +251,7 @@ func mustReplace(t *testing.T, what string, w *world, e *Engine, name string) {
 
 func TestScrubberHasCorruptWALFilesReplaced(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, part := range []string{"header", "first frame", "control frame", "frame header", "dead batch", "erasure list"} {
 			f := newSharedFile(t, 20_000)
 			live, dead := f.entry(f.kept, 1), f.entry(f.removed, 1)
@@ -272,7 +273,7 @@ func TestScrubberHasCorruptWALFilesReplaced(t *testing.T) {
 // The index cannot vouch for a batch whose leader epoch has changed, so the file stays until its records are deleted.
 func TestFileThatCannotBeCopiedIsReportedUntilItsRecordsAreGone(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		const leaderEpoch = 15
 		flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 0).pos)+leaderEpoch))
@@ -292,7 +293,7 @@ func TestFileThatCannotBeCopiedIsReportedUntilItsRecordsAreGone(t *testing.T) {
 
 func TestFileIsReplacedAfterItsCorruptRecordsAreFetchedAgain(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 3).pos)+100))
 		scrubbed(t, f.w, f.e)
@@ -310,7 +311,7 @@ func TestFileIsReplacedAfterItsCorruptRecordsAreFetchedAgain(t *testing.T) {
 
 func TestOnlyLastingReadErrorsMarkAFile(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for failures, want := range map[int]int{1: 0, 2: 1} {
 			w, _, file := sortedDirectory(t)
 			e := w.open(manual)
@@ -336,7 +337,7 @@ func TestOnlyLastingReadErrorsMarkAFile(t *testing.T) {
 
 func TestUnreadableTableOrLinkedFileIsReportedUntilItIsReadable(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, suffix := range []string{".sst", ".linked"} {
 			w := newWorld(t)
 			s := &simulation{t: t, w: w, rng: rand.New(rand.NewPCG(1, 1)), now: model{}}
@@ -368,7 +369,7 @@ func TestRebuildWithACorruptErasureListOfASortedFile(t *testing.T) {
 	t.Parallel()
 	lists := 0
 	for seed := uint64(1); lists == 0 || seed < uint64(scaled(18)); seed += 3 {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w, want := randomDirectory(t, seed)
 			for name := range copyDir(w, walDir) {
 				if !strings.HasSuffix(name, format.FileSorted.Suffix()+erasedSuffix) {
@@ -415,7 +416,7 @@ func mustBeSetAside(t *testing.T, w *world, name string) {
 
 func TestUnreadableSortedFileIsSetAside(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, e, file := sortedDirectory(t)
 		w = w.crashed(true)
 		must(t, w.mem.WriteFileAtomic(e.filePath(file.kind, file.id), []byte(strings.Repeat("garbage ", int(file.end)))))
@@ -425,7 +426,7 @@ func TestUnreadableSortedFileIsSetAside(t *testing.T) {
 
 func TestSortedFileIsSetAsideIfTheWALFilesAfterItAreLost(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, _, file := sortedDirectory(t)
 		files := copyDir(w, walDir)
 		mustBeSetAside(t, w.with(walDir, dirCopy{file.name(): files[file.name()]}).crashed(true), file.name())
@@ -434,7 +435,7 @@ func TestSortedFileIsSetAsideIfTheWALFilesAfterItAreLost(t *testing.T) {
 
 func TestUnreadableWALFileIsSetAside(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, entries := unsealedFiles(t)
 		name := fileName(entries[1].file)
 		overwriteWAL(t, w, entries[1].file, 0, make([]byte, len(mustRead(w, filepath.Join(testDir, walDir, name)))))
@@ -445,7 +446,7 @@ func TestUnreadableWALFileIsSetAside(t *testing.T) {
 // Only the index shows that this file was durable.
 func TestZeroedNewestFileIsNoTornTail(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l := mustLog(t, e, topic(1, 0))
@@ -459,7 +460,7 @@ func TestZeroedNewestFileIsNoTornTail(t *testing.T) {
 
 func TestCorruptFirstFrameOfTheNewestFileLosesNoRecords(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, loseIndex := range []bool{false, true} {
 			w, entries := unsealedFiles(t)
 			w = w.crashed(loseIndex)

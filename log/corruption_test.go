@@ -4,10 +4,10 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -31,7 +31,7 @@ func (w *world) corruptThirdEntry(l *Log) (*world, entry) {
 }
 
 func TestCorruptSyncedFrameFailsOpenUnlessAccepted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -72,7 +72,7 @@ func TestCorruptSyncedFrameFailsOpenUnlessAccepted(t *testing.T) {
 
 // A corrupt replica is truncated below the corruption and refetched from another one.
 func TestTruncationBelowCorruptionAllowsRefetch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
 		l := mustLog(t, e, topic(1, 0))
@@ -127,7 +127,7 @@ func TestUnattributedCorruptionAffectsAllLogs(t *testing.T) {
 // A rebuild does not seal a file with a torn tail while it replays it.
 func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		l := mustLog(t, e, topic(1, 0))
@@ -155,7 +155,7 @@ func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
 
 func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, kind := range []format.FileKind{format.FileWAL, format.FileSorted} {
 			w := newWorld(t)
 			e := w.open(manual)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -127,7 +126,7 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 // An old cursor must not read records that compaction by key has removed, although their file still exists. The log no
 // longer lists their transaction as aborted.
 func TestACursorDoesNotOutliveCompactionByKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)
@@ -174,7 +173,7 @@ func placesOf(r *Read) []env.Span {
 
 // A reader of single small batches needs one file read for many of them.
 func TestCursorSavesFileReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))

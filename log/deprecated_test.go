@@ -2,12 +2,13 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestDeprecatedHeldAppendsAreWritten(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		l := mustLog(t, newWorld(t).open(func(*Options) {}), topic(1, 0))
 		for _, write := range []func(Publisher){l.WriteHeld, l.LeaveHeld} {
 			done := make(chan error, 1)

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -26,7 +26,7 @@ func repairing(onlyReplicas ...tp) func(*Options) {
 
 func TestOnlyReplicasStayInDoubtUnlessALaterFrameProvesThemComplete(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		replicated := mustLog(t, e, topic(1, 0))
@@ -56,7 +56,7 @@ func TestOnlyReplicasStayInDoubtUnlessALaterFrameProvesThemComplete(t *testing.T
 
 func TestOneCorruptBatchConcernsOnlyItsLog(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l, idle := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -74,7 +74,7 @@ func TestOneCorruptBatchConcernsOnlyItsLog(t *testing.T) {
 
 func TestMissingFileOfAnOnlyReplicaCanBeRestored(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, sealed := range []bool{false, true} {
 			w, entries := unsealedFiles(t)
 			if sealed {
@@ -165,7 +165,7 @@ func (m *mixedDirectory) checkComplete(t *testing.T, what string, e *Engine, log
 
 func TestRandomCorruptionNeverShortensAnOnlyReplicaSilently(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := newMixedDirectory(t)
 		opened, cleared := 0, 0
 		for seed := range uint64(scaled(300)) {

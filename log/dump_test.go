@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func dumped(t *testing.T, fs env.FS, from int64, limit int) *WALDump {
@@ -28,7 +28,7 @@ func controls(d *WALDump) (kinds []string) {
 }
 
 func TestDumpListsFrames(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 3))
@@ -66,7 +66,7 @@ func TestDumpListsFrames(t *testing.T) {
 }
 
 func TestDumpReportsCorruptionAndContinues(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -112,7 +112,7 @@ func TestDumpReportsCorruptionAndContinues(t *testing.T) {
 }
 
 func TestADumpOfTheIndexHasEveryKind(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{n: 2, text: "one"})

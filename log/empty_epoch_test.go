@@ -3,10 +3,10 @@ package log
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -22,7 +22,7 @@ func knowsEpochs(t *testing.T, when string, l *Log, latest, ofRecord kafkaproto.
 }
 
 func TestTruncationAtLogEndRemovesEmptyEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -60,7 +60,7 @@ func TestTruncationAtLogEndRemovesEmptyEpoch(t *testing.T) {
 }
 
 func TestATruncationOfAnEmptyEpochIsFoundByARecovery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -77,7 +77,7 @@ func TestATruncationOfAnEmptyEpochIsFoundByARecovery(t *testing.T) {
 // A leader that wrote nothing becomes a follower, and receives records of an earlier epoch at its own epoch's start
 // offset. No truncation is needed.
 func TestRecordsOfAnEarlierEpochReplaceAnEpochWithoutRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
 			epoch kafkaproto.LeaderEpoch
 			base  offset

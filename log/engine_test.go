@@ -3,14 +3,13 @@ package log
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
 func TestAppendsAreReadableAfterRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		for i := range 200 {
@@ -49,7 +48,7 @@ func TestAppendsAreReadableAfterRestart(t *testing.T) {
 
 // A deletion must free space without further writes that would seal a file, because the disk may be full.
 func TestDeletionFreesSpaceWithoutFurtherWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -76,7 +75,7 @@ func TestDeletionFreesSpaceWithoutFurtherWrites(t *testing.T) {
 
 // Every file keeps records of another log, so none can be unlinked. The size of the directory must fall all the same, and compaction must know.
 func TestDeletedLogLowersSizeWithoutFurtherWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		gone, stays := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 		for range 2 * e.opts.FileBytes / 1000 {
@@ -95,7 +94,7 @@ func TestDeletedLogLowersSizeWithoutFurtherWrites(t *testing.T) {
 
 // Many WAL files may be started between an unlink record and the removal of its files, and these still list them.
 func TestSlowlyUnlinkedFilesAreNotReportedMissing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		l, beside := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -48,7 +48,7 @@ func movedRun(t *testing.T) (f *sharedFile, stays, moved *Log, first, second uin
 func acceptingRealBlocks(o *Options) { realBlocks(o); o.AcceptCorruption = true }
 
 func TestErasedRunDoesNotHideTheLossOfItsCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f, _, moved, _, second := movedRun(t)
 		w := f.w.crashed(true)
 		must(t, w.mem.Remove(f.e.filePath(format.FileSorted, second)))
@@ -61,7 +61,7 @@ func TestErasedRunDoesNotHideTheLossOfItsCopy(t *testing.T) {
 }
 
 func TestCorruptionBesideAnErasedRunSparesItsLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f, stays, moved, first, _ := movedRun(t)
 		f.overwrite(f.e.filePath(format.FileSorted, first), int64(f.entry(stays, sharedFrames-1).pos)+1000, []byte("x"))
 		if holes := f.w.crashed(true).open(acceptingRealBlocks).lookup(moved.id).Holes(); len(holes) > 0 {
@@ -78,7 +78,7 @@ func TestCorruptionBesideAnErasedRunSparesItsLog(t *testing.T) {
 func TestRebuildDoesNotAbortACommittedTransaction(t *testing.T) {
 	for _, how := range []string{"erased", "unlinked"} {
 		t.Run(how, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				f := &sharedFile{t: t, w: newWorld(t).erasing(map[string]int64{"erased": sectorBytes}[how])}
 				f.e = f.w.open(realBlocks)
 				l, other := mustLog(t, f.e, topic(1, 0)), mustLog(t, f.e, topic(2, 0))
@@ -115,7 +115,7 @@ func TestRebuildDoesNotAbortACommittedTransaction(t *testing.T) {
 }
 
 func TestReadChecksEachEntryOfAPinnedFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := &sharedFile{t: t, w: newWorld(t).erasing(sectorBytes)}
 		f.e = f.w.open(realBlocks)
 		l := mustLog(t, f.e, topic(1, 0))
@@ -137,7 +137,7 @@ func TestReadChecksEachEntryOfAPinnedFile(t *testing.T) {
 }
 
 func TestScrubberIgnoresTheListOfAnUnlinkedFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 100_000)
 		f.delete()
 		mustRewrite(t, f.e)
@@ -159,7 +159,7 @@ func TestScrubberIgnoresTheListOfAnUnlinkedFile(t *testing.T) {
 }
 
 func TestCloseDoesNotWaitForTheScrubbersPurge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 100_000)
 		f.delete()
 		mustRewrite(t, f.e)
@@ -186,7 +186,7 @@ func TestCloseDoesNotWaitForTheScrubbersPurge(t *testing.T) {
 }
 
 func TestExpiredRecordsKeepTheirDeadlineAfterAFailedErasure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 200_000)
 		for range 120 {
 			mustAppend(t, f.kept, spec{size: 200_000})
@@ -210,7 +210,7 @@ func TestExpiredRecordsKeepTheirDeadlineAfterAFailedErasure(t *testing.T) {
 
 // The copy of a partly live frame does not fit. It must not block the files after it.
 func TestPurgeSkipsACopyThatDoesNotFit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := &sharedFile{t: t, w: newWorld(t).erasing(sectorBytes)}
 		f.e = f.w.open(func(o *Options) { realBlocks(o); o.ReserveBytes = 1 << 20 })
 		l := mustLog(t, f.e, topic(1, 0))
@@ -233,7 +233,7 @@ func TestPurgeSkipsACopyThatDoesNotFit(t *testing.T) {
 }
 
 func TestLowSpaceFallsBackToCopying(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 200_000)
 		f.w.fault.Set(env.FaultHooks{PunchHole: func(string) error { return syscall.EPERM }})
 		f.delete()

@@ -6,10 +6,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // smallFrames returns a file with blocks of the real size, in which one frame in every n belongs to the removed log.
@@ -38,7 +38,7 @@ func (f *sharedFile) setFree(bytes uint64) {
 func TestSmallRangesAreCopiedOrClearedButNotPunched(t *testing.T) {
 	t.Parallel()
 	for n, copies := range map[int]bool{2: true, 4: true, 10: false, 50: false} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			f := smallFrames(t, n, realBlocks)
 			f.w.fault.Set(env.FaultHooks{PunchHole: func(string) error { t.Error("a hole was punched"); return nil }})
 			mustRewrite(t, f.e)
@@ -55,7 +55,7 @@ func withReserve(o *Options) { realBlocks(o); o.ReserveBytes = 16 << 20 }
 
 func TestFullDiskFreesEvenASmallTopic(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := smallFrames(t, 50, withReserve)
 		f.setFree(15 << 20)
 		mustRewrite(t, f.e)
@@ -68,7 +68,7 @@ func TestFullDiskFreesEvenASmallTopic(t *testing.T) {
 
 func TestSmallHolesLastOnlyUntilACopyFits(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := smallFrames(t, 10, withReserve)
 		f.setFree(0)
 		if err := f.e.Compact(); err != nil && !errors.Is(err, ErrFull) {
@@ -89,7 +89,7 @@ func TestSmallHolesLastOnlyUntilACopyFits(t *testing.T) {
 
 func TestSlowReaderKeepsOnlyItsOwnBytes(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const batchBytes = 200_000
 		f := newSharedFile(t, batchBytes)
 		neighbour, err := f.kept.Read(ReadRequest{UpTo: sharedFrames, MaxBytes: 4 << 20})

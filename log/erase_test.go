@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -93,7 +92,7 @@ func (f *sharedFile) entry(l *Log, o offset) entry {
 
 func TestErasureCopiesNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		f.delete()
 		mustRewrite(t, f.e)
@@ -126,7 +125,7 @@ func TestErasureCopiesNothing(t *testing.T) {
 
 func TestErasureStartsWhenEnabledAndSurvivesRestarts(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		f.w.erases = false
 		restart := func() {
@@ -214,7 +213,7 @@ func TestOnlyPartlyLiveRunsAreCopied(t *testing.T) {
 
 func TestRebuildKeepsTheProducersOfErasedFrames(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		mustAppend(t, f.removed, spec{})
 		must(t, errors.Join(f.removed.AdvanceStart(sharedFrames), f.e.sealActive(), f.e.Compact()))
@@ -231,7 +230,7 @@ func TestRebuildKeepsTheProducersOfErasedFrames(t *testing.T) {
 // A crash may leave a listed range in any state, and the rebuilt index does not know whether it was cleared.
 func TestCrashDuringErasureLosesNothingAndKeepsTheDeadline(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		f.delete()
 		rng := rand.New(rand.NewPCG(1, 1))
@@ -310,7 +309,7 @@ func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 // Without its list, a file would fail the next rebuild of the index.
 func TestScrubberReplacesAFileWithoutItsList(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 100_000)
 		f.delete()
 		mustRewrite(t, f.e)
@@ -394,7 +393,7 @@ func TestErasureDoesNotMapCorruption(t *testing.T) {
 
 func TestErasureWaitsForReaders(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		stale := f.entry(f.removed, 3)
 		read, err := f.removed.Read(ReadRequest{UpTo: sharedFrames, MaxBytes: 1 << 20})
@@ -466,7 +465,7 @@ func (f linkedFS) OpenReadWrite(name string) (env.File, error) {
 
 func TestHardLinkedFileWaitsUntilTheLinkIsRemoved(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 200_000)
 		closeEngine(t, f.e)
 		var linked atomic.Bool

@@ -22,7 +22,7 @@ import (
 )
 
 func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -184,7 +184,7 @@ func filesToCorrupt(t *testing.T, m *env.MemFS) (out []string) {
 }
 
 func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			rewriting(o)
@@ -233,7 +233,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 // A frame that is written during a sync cannot record that sync. If it needs no sync itself, no other frame may ever
 // follow.
 func TestCorruptLastRecordIsDetectedAfterWriteDuringSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -359,7 +359,7 @@ func TestAStartOnAFullDiskLeavesTheIndexAlone(t *testing.T) {
 
 func TestShortReadInRecoveryIsNoTornTail(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 10})
@@ -382,7 +382,7 @@ func TestShortReadInRecoveryIsNoTornTail(t *testing.T) {
 
 func TestUnreadableStateIsNotTakenForEmpty(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		l := mustLog(t, e, topic(1, 0))

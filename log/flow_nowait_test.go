@@ -3,10 +3,12 @@ package log
 import (
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestNoWaitAppendIgnoresBackPressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(func(*Options) {})
 		l := mustLog(t, e, topic(1, 0))
 		e.flow.inFlight.Add(lowestMaxWindow)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // testFlow records the order in which appends are admitted.
@@ -74,7 +76,7 @@ func (f *testFlow) drain(t *testing.T) {
 }
 
 func TestFollowersAndCoordinatorsDoNotWaitForProducers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
 		f.flood(4<<10, Append{})
 		f.start("follower", 8<<20, Append{Priority: true})
@@ -95,7 +97,7 @@ func TestFollowersAndCoordinatorsDoNotWaitForProducers(t *testing.T) {
 
 func TestLightAppendOvertakesAFlood(t *testing.T) {
 	for _, bytes := range []int{16 << 10, 100 << 10, 1 << 20} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			f := saturatedFlow()
 			f.flood(bytes, Append{Backlog: 4 * bytes})
 			f.start("smaller", bytes/2, Append{Backlog: 2 * bytes})
@@ -107,7 +109,7 @@ func TestLightAppendOvertakesAFlood(t *testing.T) {
 }
 
 func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
 		f.start("first", 8<<20, Append{})
 		f.start("second", 8<<20, Append{})
@@ -127,7 +129,7 @@ func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
 
 // Followers that catch up take all the capacity that each sync releases.
 func TestProducersGetAFifthBesideSaturatingFollowers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const bytes = 8 << 20
 		appends := map[string]Append{"producer": {}, "follower": {Priority: true}}
 		f := saturatedFlow()
@@ -152,7 +154,7 @@ func TestProducersGetAFifthBesideSaturatingFollowers(t *testing.T) {
 }
 
 func TestFullDiskRejectsOnlyTheWaitersThatMayNotUseTheReserve(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
 		f.unsynced.Add(lowestMaxWindow)
 		f.start("producer", 8<<20, Append{})

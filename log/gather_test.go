@@ -11,7 +11,7 @@ import (
 
 // The syncer waits a moment for more appends, but not while a seal waits for the sync: the appends may depend on that seal.
 func TestTheSyncerDoesNotWaitForAppendsWhenASealWaitsForIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushAlways })
 		l := mustLog(t, e, topic(1, 0))
@@ -41,7 +41,7 @@ func TestTheSyncerDoesNotWaitForAppendsWhenASealWaitsForIt(t *testing.T) {
 
 // The clock advances only during a sync, so a syncer that waits for more appends never flushes.
 func TestTheSyncerDoesNotWaitAfterTheLargerBatchOfOneProducer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(func(o *Options) { o.FlushPolicy = FlushAlways }), topic(1, 0))
 		w.fault.Set(env.FaultHooks{SyncData: func(string) error { w.clock.Advance(time.Millisecond); return nil }})

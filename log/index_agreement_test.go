@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/parity"
 )
@@ -131,7 +132,7 @@ func problemsOf(t *testing.T, w *world) string {
 func TestOlderIndexLosesNothing(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(scaled(18)) {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			h := randomHistory(t, seed)
 			if mustServeAll(t, "the current index", h.w.crashed(false), h.want) {
 				t.Errorf("seed %d: the current index was rebuilt", seed)
@@ -171,7 +172,7 @@ func (d dirCopy) namesOf(kind string) []string {
 func TestCorruptionOfEachKindOfIndexFileLosesNothing(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(scaled(6)) {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			h := randomHistory(t, seed+3)
 			current, older := copyDir(h.w, indexDir), h.indexes[len(h.indexes)-2]
 			foreign := copyDir(randomHistory(t, seed+100).w, indexDir)
@@ -217,7 +218,7 @@ func TestCorruptionOfEachKindOfIndexFileLosesNothing(t *testing.T) {
 
 func TestStartRebuildsASmallIndexWhoseEntriesAreCorrupt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, path, want := largeTable(t)
 		files := copyDir(w, indexDir)
 		table := files[filepath.Base(path)]
@@ -232,7 +233,7 @@ func TestStartRebuildsASmallIndexWhoseEntriesAreCorrupt(t *testing.T) {
 // sorted file, whose sources are gone.
 func TestLostManifestRecordIsNotBlamedOnDataFiles(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		fillForSorting(t, e, "", 1)
@@ -270,7 +271,7 @@ func TestLostManifestRecordIsNotBlamedOnDataFiles(t *testing.T) {
 // A clone has the directory's ID, and files with the same numbers.
 func TestIndexOfACloneIsRebuilt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		base := newWorld(t)
 		e := base.open(manual)
 		fillForSorting(t, e, "", 1)
@@ -302,7 +303,7 @@ func TestIndexOfACloneIsRebuilt(t *testing.T) {
 // The index is the only evidence that the WAL had more files. Once that loss is accepted, it must not make the remaining ones look dead.
 func TestOlderWALIsReportedAndThenServed(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		fillForSorting(t, e, "", 1)
@@ -330,7 +331,7 @@ func TestOlderWALIsReportedAndThenServed(t *testing.T) {
 
 func TestMissingFileThatTheWALNeedsKeepsTheIndex(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, e, file := sortedDirectory(t)
 		must(t, w.mem.Remove(e.filePath(format.FileSorted, file.id)))
 		_, _, err := w.tryOpen(func(o *Options) {
@@ -344,7 +345,7 @@ func TestMissingFileThatTheWALNeedsKeepsTheIndex(t *testing.T) {
 
 func TestIndexThatMissesOnlyWholeFilesIsUpdated(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		closeEngine(t, w.open(manual))
 		older := copyDir(w, indexDir)

@@ -13,13 +13,13 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/parity"
 )
@@ -126,7 +126,7 @@ func TestFlippedIndexBitsAreRepaired(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				original, want := randomDirectory(t, *flagSeed+seed)
 				rng := rand.New(rand.NewPCG(seed, 2))
 				repairs := 0
@@ -160,7 +160,7 @@ func TestFlippedIndexBitsAreRepaired(t *testing.T) {
 // Tables of an earlier release have no parity at first.
 func TestFlippedIndexBitsWithoutParityLeadToRebuild(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		original, want := randomDirectory(t, *flagSeed)
 		for _, path := range indexPaths(t, original, paritySuffix) {
 			must(t, errors.Join(original.mem.Remove(path), original.mem.SyncDir(filepath.Dir(path))))
@@ -214,7 +214,7 @@ const entryBit = 8 * (2*parity.PageBytes + 100)
 
 func TestRepairOfIndexTable(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		original, path, want := largeTable(t)
 		intact := string(mustRead(original, path))
 		openCorrupt := func() (*world, *Engine) {
@@ -309,7 +309,7 @@ func TestRepairOfIndexTable(t *testing.T) {
 
 func TestParityFollowsTheTables(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		for range 10 {
@@ -433,7 +433,7 @@ func (f badSectorsVFSFile) ReadAt(p []byte, off int64) (int, error) {
 
 func TestBadSectorsOfTheIndex(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		original, path, want := largeTable(t)
 		open := func(bad ...int64) (*world, *Engine, *sync.Map) {
 			w, pages := original.crashed(false), new(sync.Map)

@@ -2,16 +2,16 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // releasedIndexFormat is the version of Pebble's files that the release before writes and can open.
 const releasedIndexFormat = 24
 
 func TestPreviousReleaseCanOpenIndex(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{n: 1})

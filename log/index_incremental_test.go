@@ -3,15 +3,15 @@ package log
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
 func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
 		l := mustLog(t, e, topic(1, 0))

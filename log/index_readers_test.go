@@ -3,11 +3,12 @@ package log
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestIndexReadAfterCloseFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{n: 1, size: 100, text: "x"})

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -45,7 +46,7 @@ func checkNoRecordKeys(t *testing.T, e *Engine) {
 func TestPendingRemovalsAreCompletedAfterACrashAndBeforeAShutdown(t *testing.T) {
 	t.Parallel()
 	for _, remove := range []func(*Log) error{deleteLog, func(l *Log) error { return l.AdvanceStart(10) }} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e, _ := withPendingRemovals(t, w, remove)
 			crashed := w.crashed(false)
@@ -66,7 +67,7 @@ func TestPendingRemovalsAreCompletedAfterACrashAndBeforeAShutdown(t *testing.T) 
 
 func TestLogThatIsCreatedAgainDoesNotInheritAPendingRemoval(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e, logs := withPendingRemovals(t, w, deleteLog)
 		l := mustLog(t, e, logs[2].id)
@@ -83,7 +84,7 @@ func TestLogThatIsCreatedAgainDoesNotInheritAPendingRemoval(t *testing.T) {
 func TestPendingRemovalKeepsItsReason(t *testing.T) {
 	t.Parallel()
 	for _, expired := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			withPendingRemovals(t, w, func(l *Log) error { return l.moveLogStart(10, expired || l.id.Partition == 0) })
 			e := w.crashed(false).open(smallSections)
@@ -104,7 +105,7 @@ func (h blockingHold) HeldFrom(tp) offset { <-h; return notHeld }
 
 func TestSlowRetentionDoesNotDelayHighWatermarks(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, hold := newWorld(t), make(blockingHold)
 		e := w.open(nil)
 		defer close(hold)
@@ -127,7 +128,7 @@ func TestLogWithAPendingRemovalIsCompactedByKey(t *testing.T) {
 		start  offset
 		sealed bool
 	}{{1, true}, {2, true}, {1, false}, {2, false}} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) {
 				manual(o)
@@ -157,7 +158,7 @@ func TestLogWithAPendingRemovalIsCompactedByKey(t *testing.T) {
 func TestVerifyHasNoDigestOfRecordsThatAreOwed(t *testing.T) {
 	t.Parallel()
 	for _, remove := range []func(*Log) error{deleteLog, func(l *Log) error { return l.AdvanceStart(10) }} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			withPendingRemovals(t, w, remove)
 			report, err := Verify(w.crashed(false).mem, testDir)
@@ -171,7 +172,7 @@ func TestVerifyHasNoDigestOfRecordsThatAreOwed(t *testing.T) {
 func TestUnreadableLogDoesNotHoldUpOtherRemovals(t *testing.T) {
 	t.Parallel()
 	for unreadable := range 2 {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			e, logs := withPendingRemovals(t, newWorld(t), deleteLog)
 			broken, other := logs[1+unreadable].id, logs[2-unreadable].id
 			err := e.seal.runJob(func() error {
@@ -188,7 +189,7 @@ func TestUnreadableLogDoesNotHoldUpOtherRemovals(t *testing.T) {
 
 func TestDeletedLogsLeaveTheMemory(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 64 << 20 })
 		ids := make([]tp, maxUnsealedDeletions)

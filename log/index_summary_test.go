@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
@@ -115,7 +116,7 @@ func appendRunsTo(t testing.TB, n int, logs ...*Log) {
 
 func TestGrowingLogGetsASummaryThatFollowsIt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(smallSections)
 		l := mustLog(t, e, topic(1, 0))
@@ -157,7 +158,7 @@ func TestSummariesAreDiscardedAfterAnOlderReleaseHasChangedRuns(t *testing.T) {
 		"sort":     func(t *testing.T, l *Log) { must(t, l.e.Compact()) },
 		"same end": func(t *testing.T, l *Log) { must(t, l.Truncate(19)); appendRunsTo(t, 1, l) },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(smallSections)
 			l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -188,7 +189,7 @@ func TestSummariesAreDiscardedAfterAnOlderReleaseHasChangedRuns(t *testing.T) {
 // Malformed runs in the middle of a log show whether an operation reads them.
 func TestSummaryReplacesTheRunsOfItsSections(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(smallSections)
 		l := mustLog(t, e, topic(1, 0))
@@ -245,7 +246,7 @@ func TestStoredFirstSegmentDoesNotOutliveAChange(t *testing.T) {
 		},
 		"segment size": func(t *testing.T, l *Log) { c := limits; c.SegmentBytes = 1; l.SetConfig(c) },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(smallSections)
 			l, err := e.CreateLog(topic(1, 0), limits)
@@ -275,7 +276,7 @@ func TestStoredFirstSegmentDoesNotOutliveAChange(t *testing.T) {
 // Sections cannot stand for linked runs, so each measurement of an imported log reads all its runs.
 func TestDeletionBySizeMeasuresTheLogOnce(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const segments = 100
 		e, l := plainKafkaLog(newWorld(t), segments, 1, 10).open()
 		l.NoteHighWatermark(l.Ends().Next)

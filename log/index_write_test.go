@@ -6,13 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
 	needsPlainBuild(t)
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		x := newWorld(t).open(manual).index
 		key := func(n int) []byte { return indexkey.OfOffset(nil, indexkey.Hole, topic(9, 0), offset(n)) }
 		const ranges = 3*maxTableDeletions + 1
@@ -43,7 +44,7 @@ func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
 func TestIndexManifestLevelsOff(t *testing.T) {
 	needsPlainBuild(t)
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		dir := filepath.Join(testDir, indexDir)

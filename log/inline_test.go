@@ -39,7 +39,7 @@ func appendForSync(t *testing.T, l *Log, s spec) <-chan error {
 }
 
 func TestAnInlineAppendIsWrittenByTheAppender(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
 		l := mustLog(t, e, topic(1, 0))
@@ -60,7 +60,7 @@ func TestAnInlineAppendIsWrittenByTheAppender(t *testing.T) {
 }
 
 func TestAnInlineAppendDuringAWriteIsWrittenNext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -119,7 +119,7 @@ func inASync(t *testing.T, err error) (*Engine, *Log, *gate) {
 }
 
 func TestAppendsLeftForTheNextSyncAreWrittenTogetherBeforeIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e, l, g := inASync(t, nil)
 		other, _ := e.Log(topic(2, 0))
 		var left []<-chan error
@@ -145,7 +145,7 @@ func TestAppendsLeftForTheNextSyncAreWrittenTogetherBeforeIt(t *testing.T) {
 }
 
 func TestAppendsAreNotLeftForTheNextSyncBeyondMaxInline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		_, l, g := inASync(t, nil)
 		var left []<-chan error
 		for range 3 {
@@ -161,7 +161,7 @@ func TestAppendsAreNotLeftForTheNextSyncBeyondMaxInline(t *testing.T) {
 }
 
 func TestAppendsLeftForTheNextSyncFailIfTheSyncFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		_, l, g := inASync(t, syscall.EIO)
 		done := appendForSync(t, l, spec{})
 		close(g.pass)
@@ -172,7 +172,7 @@ func TestAppendsLeftForTheNextSyncFailIfTheSyncFails(t *testing.T) {
 }
 
 func TestAppendsLeftForTheNextSyncAreWrittenWhenTheEngineCloses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e, l, g := inASync(t, nil)
 		done := appendForSync(t, l, spec{})
 		closed := make(chan error, 1)
@@ -195,7 +195,7 @@ func (e *Engine) syncs() bool {
 }
 
 func TestInlineAndOtherAppendsMix(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 64 << 10 })
 		const appenders, each = 8, 200
@@ -233,7 +233,7 @@ func TestInlineAndOtherAppendsMix(t *testing.T) {
 }
 
 func TestUnawaitedAppendIsSyncedLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))

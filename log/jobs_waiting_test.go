@@ -4,11 +4,11 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // stalledWithin samples the engine's jobs once a minute, and returns those that were stalled at any time.
@@ -26,7 +26,7 @@ func stalledWithin(w *world, e *Engine, watcher *jobs.Watcher, minutes int) (nam
 
 func TestJobsThatWaitForSpaceAreNotStalled(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		gone, compacted := mustLog(t, e, topic(1, 0)), logWith(t, e, 2, byKey)
@@ -45,7 +45,7 @@ func TestJobsThatWaitForSpaceAreNotStalled(t *testing.T) {
 func TestOnlyJobsThatWaitForTheUnlinkerAreExcused(t *testing.T) {
 	t.Parallel()
 	for _, waits := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(rewriting)
 			var watcher jobs.Watcher
@@ -67,7 +67,7 @@ func TestOnlyJobsThatWaitForTheUnlinkerAreExcused(t *testing.T) {
 
 func TestSortingFallsBehindWhileItGetsNoTurn(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(1, 1))}

@@ -3,14 +3,15 @@ package log
 import (
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // Two logs get the same batches. One has a frame for each; in the other they share frames, files and sorted runs at random.
 func TestRetentionDoesNotDependOnTheLayout(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for seed := range uint64(scaled(8)) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			cfg := LogConfig{

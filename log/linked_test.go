@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -37,7 +36,7 @@ func countSegmentReads(w *world) *atomic.Int64 {
 }
 
 func TestImportAndRetentionReadNoBatchAndLeaveKafkasFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		k := plainKafkaLog(w, 4, 10, 10)
 		before, reads := mustRead(w, k.Segments[0].Path), countSegmentReads(w)
@@ -60,7 +59,7 @@ func TestImportAndRetentionReadNoBatchAndLeaveKafkasFiles(t *testing.T) {
 }
 
 func TestFirstReaderOfALinkedFileReadsLittleOfIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		k := plainKafkaLog(w, 1, 2000, 1400) // 8 MiB: 520 reads of all headers
 		_, l := k.open()
@@ -74,7 +73,7 @@ func TestFirstReaderOfALinkedFileReadsLittleOfIt(t *testing.T) {
 }
 
 func TestOnlyImportedDirectoriesHaveTheNewerVersions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for imported, want := range map[bool]string{false: "version=1 3", true: "version=2 4"} {
 			w := newWorld(t)
 			if imported {
@@ -92,7 +91,7 @@ func TestOnlyImportedDirectoriesHaveTheNewerVersions(t *testing.T) {
 }
 
 func TestImportKeepsProducersAndTransactions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		k := plainKafkaLog(w, 1, 10, 10)
 		k.Aborted = []AbortedTxn{{Producer: 9, First: 3, Last: 8, LastStable: 9}}
@@ -129,7 +128,7 @@ func TestImportKeepsProducersAndTransactions(t *testing.T) {
 }
 
 func TestImportRejectsInvalidLogs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for name, spoil := range map[string]func(*kafkaLog){
 			"start after end":    func(k *kafkaLog) { k.Start = k.End + 1 },
 			"segments disorder":  func(k *kafkaLog) { slices.Reverse(k.Segments) },
@@ -167,7 +166,7 @@ func crashesDuring(w *world, seed uint64, work func()) []*env.MemFS {
 }
 
 func TestCrashDuringImportLeavesAllOrNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, o := range []ImportOptions{{}, {Copy: true}} {
 			w := newWorld(t)
 			k := plainKafkaLog(w, 3, 5, 10)
@@ -209,7 +208,7 @@ func keyedKafkaLog(w *world, rng *rand.Rand) *kafkaLog {
 }
 
 func TestCrashDuringCompactionOfLinkedFilesKeepsEachKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for seed := range uint64(max(*flagSeeds/6, 2)) {
 			w, rng := newWorld(t), rand.New(rand.NewPCG(seed, 3))
 			k := keyedKafkaLog(w, rng)
@@ -245,7 +244,7 @@ func TestCrashDuringCompactionOfLinkedFilesKeepsEachKey(t *testing.T) {
 }
 
 func TestImportedActiveSegmentIsNotCompacted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
 		k.Cleaned = k.Segments[3].Base
 		e, l := k.open()
@@ -257,7 +256,7 @@ func TestImportedActiveSegmentIsNotCompacted(t *testing.T) {
 
 // A reader's cursor has an entry that may be replaced by entries with other bounds.
 func TestReaderRepeatsNothingAfterChunksChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := plainKafkaLog(newWorld(t), 1, 42, 10)
 		e, l := k.open()
 		var cursor Cursor
@@ -275,7 +274,7 @@ func TestReaderRepeatsNothingAfterChunksChange(t *testing.T) {
 }
 
 func TestFirstCheckFindsEachFlippedBitOfABatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := plainKafkaLog(newWorld(t), 1, 12, 4)
 		e, _ := k.open()
 		for _, i := range []int{0, 5, 11} {
@@ -298,7 +297,7 @@ func TestFirstCheckFindsEachFlippedBitOfABatch(t *testing.T) {
 }
 
 func TestFirstCheckAcceptsTheEpochsOfOldLogs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := newKafkaLog(newWorld(t), topic(1, 0), 0)
 		for _, k.epoch = range []kafkaproto.LeaderEpoch{-1, 0, -1, 1, 7, 7, 2, 2, 3} {
 			k.add(spec{}.batch(t))
@@ -369,7 +368,7 @@ func TestCorruptLinkedFileIsNotServedAndCanBeRepaired(t *testing.T) {
 }
 
 func TestAfterItsFirstCheckEachByteOfALinkedFileHasAChecksum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		k := plainKafkaLog(w, 1, 20, 10)
 		e, _ := k.open()
@@ -385,7 +384,7 @@ func TestAfterItsFirstCheckEachByteOfALinkedFileHasAChecksum(t *testing.T) {
 }
 
 func TestCompactionDoesNotCopyCorruptLinkedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
 		k.flip(7, 62)
 		e, l := k.open()
@@ -396,7 +395,7 @@ func TestCompactionDoesNotCopyCorruptLinkedRecords(t *testing.T) {
 }
 
 func TestMissingLinkedFileIsCorruption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, lost := range []bool{false, true} {
 			k := plainKafkaLog(newWorld(t), 3, 5, 10)
 			mustImport(k.w, k)
@@ -417,7 +416,7 @@ func TestMissingLinkedFileIsCorruption(t *testing.T) {
 }
 
 func TestTruncatedLinkedFileIsServedUpToItsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := plainKafkaLog(newWorld(t), 1, 9, 10)
 		_, l := k.open()
 		must(t, k.w.mem.WriteFileAtomic(l.e.linked.path(1), slices.Concat(k.batches...)[:k.places[4].pos+70]))
@@ -426,7 +425,7 @@ func TestTruncatedLinkedFileIsServedUpToItsEnd(t *testing.T) {
 }
 
 func TestCorruptTableOrChecksFileLosesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k, rng := plainKafkaLog(newWorld(t), 2, 9, 10), rand.New(rand.NewPCG(1, 2))
 		e, _ := k.open()
 		must(t, e.CheckLinked(nil))
@@ -443,7 +442,7 @@ func TestCorruptTableOrChecksFileLosesNothing(t *testing.T) {
 }
 
 func TestFirstCheckPassesOnAFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := plainKafkaLog(newWorld(t), 2, 9, 10)
 		e, l := k.open()
 		k.w.fault.Set(env.FaultHooks{WriteVAt: func(name string, off int64, n int) (int, error) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,7 +14,7 @@ import (
 )
 
 func TestSequencesAreCheckedAsKafkaDoes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -65,7 +64,7 @@ func TestSequencesAreCheckedAsKafkaDoes(t *testing.T) {
 }
 
 func TestAnOpenTransactionHoldsTheLastStableOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 4 << 10 })
 		l := mustLog(t, e, topic(1, 0))
@@ -108,7 +107,7 @@ func TestAnOpenTransactionHoldsTheLastStableOffset(t *testing.T) {
 }
 
 func TestEndOfEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -134,7 +133,7 @@ func TestEndOfEpoch(t *testing.T) {
 }
 
 func TestRetentionByTimeFreesDiskSpace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 4 << 10 })
 		id := topic(1, 0)
@@ -164,7 +163,7 @@ func TestRetentionByTimeFreesDiskSpace(t *testing.T) {
 }
 
 func TestHighWatermarkOfIdleLogSurvivesCrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -184,7 +183,7 @@ func TestHighWatermarkOfIdleLogSurvivesCrash(t *testing.T) {
 }
 
 func TestAReadKeepsItsFilesThroughDeletion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 4 << 10 })
 		l := mustLog(t, e, topic(1, 0))
@@ -215,7 +214,7 @@ func TestAReadKeepsItsFilesThroughDeletion(t *testing.T) {
 }
 
 func TestQuarantineHidesALogAndDeletesItAfterAWeek(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		a, b := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -245,7 +244,7 @@ func TestQuarantineHidesALogAndDeletesItAfterAWeek(t *testing.T) {
 }
 
 func TestADirectoryIsForOneNodeOneClusterAndOneProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		d, err := OpenDirectory(w.env(), testDir, 1)
 		if err != nil {
@@ -282,7 +281,7 @@ func TestADirectoryIsForOneNodeOneClusterAndOneProcess(t *testing.T) {
 // The batch that began the transaction is no longer retained for duplicate detection. The transaction must be reopened
 // all the same, even if the state is stored and reloaded in between.
 func TestTruncatedMarkerReopensTransactionAcrossRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -317,7 +316,7 @@ func TestTruncatedMarkerReopensTransactionAcrossRestart(t *testing.T) {
 // A batch that follows one that a full disk rejected must wait for its retry, even if the producer is unknown to the
 // log.
 func TestNoBatchOvertakesRejectedFirstBatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -358,7 +357,7 @@ func TestNoBatchOvertakesRejectedFirstBatch(t *testing.T) {
 }
 
 func TestLogAppendTimeStampsEachBatchExceptOnAFollower(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		l := mustLog(t, e, topic(1, 0))
 		replicated := spec{time: 70}.batch(t)

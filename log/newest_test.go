@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
@@ -14,7 +13,7 @@ import (
 
 // No other file names the newest one: the index does.
 func TestRecoveryDetectsMissingNewestFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		small := func(o *Options) { o.FileBytes = 8 << 10 }
 		w := newWorld(t)
 		e := w.open(small)

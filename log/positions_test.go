@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -26,7 +27,7 @@ func blockSyncs(t *testing.T, w *world) (resume func()) {
 }
 
 func TestRecordInTheRingIsOnlyQueued(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(directIO)
 		l, err := e.CreateLog(topic(1, 0), LogConfig{Policy: FlushNever})
@@ -51,7 +52,7 @@ func TestRecordInTheRingIsOnlyQueued(t *testing.T) {
 
 // The sync that was requested for the record no longer counts after a truncation, and the policy requests no other.
 func TestTruncationLeavesNothingInTheRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(directIO)
 		l := mustLog(t, e, topic(1, 0))
@@ -67,7 +68,7 @@ func TestTruncationLeavesNothingInTheRing(t *testing.T) {
 
 // Syncs are blocked, so only the writer moves the position in the file.
 func TestInFileSurvivesAKillThroughChangesOfPolicyAndMode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for seed := range uint64(4) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			w := newWorld(t)

@@ -2,15 +2,15 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
 func TestIdleProducersExpireEarlyOnlyWhenMemoryIsShort(t *testing.T) {
 	for _, short := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.ProducerMemoryShort = func() bool { return short } })
 			l := mustLog(t, e, topic(1, 0))

@@ -2,14 +2,14 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
 func TestPackedProducersStayIdempotent(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(func(o *Options) { o.FileBytes = 1 << 20 }), topic(1, 0))
 		for id := range int64(producer.MinNewToPack) {

@@ -2,13 +2,14 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestQuarantineEndsAfterTheConfiguredTime(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			manual(o)

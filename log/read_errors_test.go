@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -208,7 +207,7 @@ func TestPersistentReadErrorBecomesAHole(t *testing.T) {
 // The readChecker does not run, so there is no hole yet.
 func TestAfterAFailedSpanTheLookupFails(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		d := newFailingDisk(t)
 		d.fail(syscall.EIO, 1<<40)
 		if _, lookup, send := readSpans(0, d.victim); lookup != nil || send == nil {
@@ -251,7 +250,7 @@ func TestTransientReadErrorMakesNoHole(t *testing.T) {
 
 func TestRepairDoesNotReadTheBadFrame(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, start := range []offset{0, 5} { // the second is inside the frame
 			d := newFailingDisk(t)
 			must(t, d.victim.AdvanceStart(start))
@@ -285,7 +284,7 @@ func TestRepairDoesNotReadTheBadFrame(t *testing.T) {
 
 func TestAppendVerifiedReportsAWrongCRC(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		d := newFailingDisk(t)
 		flip(t, d.mem, "1 at 4-", 3)
 		r, err := d.victim.Read(ReadRequest{UpTo: 9, MaxBytes: 1 << 20})

@@ -2,12 +2,13 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestReadsPinALimitedNumberOfFiles(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(func(o *Options) {
 			o.FileBytes = 64 << 10
 			o.MaxReadFiles = 4

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -66,7 +65,7 @@ func logWith(t testing.TB, e *Engine, n int, cfg LogConfig) *Log {
 
 func TestFullDiskRecoversAfterDeletion(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, size := range []int{10, 1500} { // of the surviving batches: files become nearly empty, or stay mostly live
 			w := newWorld(t)
 			e := w.open(func(o *Options) {
@@ -95,7 +94,7 @@ func TestFullDiskRecoversAfterDeletion(t *testing.T) {
 
 func TestReserveAdmitsCoordinatorsAndMarkers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.ReserveBytes = 1 << 20 })
 		user, internal := mustLog(t, e, topic(1, 0)), logWith(t, e, 2, LogConfig{Internal: true})
@@ -135,7 +134,7 @@ func TestReserveAdmitsCoordinatorsAndMarkers(t *testing.T) {
 
 func TestDeletedRecordsLeaveTheDiskByTheDeadline(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, where := range []string{"active file", "sealed file", "sorted file", "after restart"} {
 			w := newWorld(t)
 			e := w.open(manual)
@@ -177,7 +176,7 @@ func TestDeletedRecordsLeaveTheDiskByTheDeadline(t *testing.T) {
 
 func TestUnlinkingDuringRetentionMissesNoDeletion(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(manual)
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{size: 1000})
@@ -194,7 +193,7 @@ func TestUnlinkingDuringRetentionMissesNoDeletion(t *testing.T) {
 
 func TestSmallFramesAreSortedByRetentionWithFewReads(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			o.FileBytes = 4 << 20
@@ -224,7 +223,7 @@ func TestSmallFramesAreSortedByRetentionWithFewReads(t *testing.T) {
 
 func TestCleanerThreadsRunBesideReclamation(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		e.SetCleanerThreads(2)
@@ -292,7 +291,7 @@ func checkClones(t *testing.T, w *world, clones []*env.MemFS, want map[tp][]mode
 
 func TestCrashDuringReclamationLosesNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { manual(o); o.ReserveBytes = 1 << 20 })
 		scattered(t, w, e)
@@ -313,7 +312,7 @@ func TestCrashDuringReclamationLosesNothing(t *testing.T) {
 
 func TestCrashDuringIndexRebuildLosesNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		want := scattered(t, w, e)
@@ -342,7 +341,7 @@ func TestSealFreesTheUnusedTail(t *testing.T) {
 // A compacted log has a run in each WAL file, so a pass keeps all of them from being reclaimed.
 func TestCleanerHurriesAndYieldsWhenItBlocksReclamation(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		gate := &cleanerGate{open: make(chan struct{})}
@@ -380,7 +379,7 @@ func TestCleanerHurriesAndYieldsWhenItBlocksReclamation(t *testing.T) {
 
 func TestProducersSlowDownOnlyWhileReclamationIsBehind(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := smallFrames(t, 2, withReserve)
 		timeToWrite := func(free uint64) time.Duration {
 			f.e.rewrite.measureExcess()
@@ -402,7 +401,7 @@ func TestProducersSlowDownOnlyWhileReclamationIsBehind(t *testing.T) {
 
 func TestThrottleDelayIsBounded(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var throttle spaceThrottle
 		throttle.update(0, true)
 		began := time.Now() // virtual

@@ -3,12 +3,14 @@ package log
 import (
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // A deletion that begins a new WAL file has the high watermarks queued behind it.
 func TestHighWatermarkOfDeletedLogDoesNotCloseItsSuccessor(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{})

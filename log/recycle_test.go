@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -66,7 +65,7 @@ func spareFiles(t *testing.T, w *world) (n int) {
 }
 
 func TestDeadFileIsRecycled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, policy := range []FlushPolicy{FlushAlways, FlushNever} {
 			w := newWorld(t)
 			options := func(o *Options) { o.FlushPolicy = policy }
@@ -121,7 +120,7 @@ func TestDeadFileIsRecycled(t *testing.T) {
 
 // The kernel reads an uncached block from the disk before a partial write, so zeros fill the last block.
 func TestWritesToRecycledFileEndAtBlockBoundary(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		old, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -197,7 +196,7 @@ func TestFileInUseIsNotRecycled(t *testing.T) {
 
 // Only the process that made a loan knows of it, and the pages may stay in a socket after that process has exited.
 func TestOnlySparesOfEarlierProcessAreRecycled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		first, second := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -229,7 +228,7 @@ func TestOnlySparesOfEarlierProcessAreRecycled(t *testing.T) {
 }
 
 func TestShortFilesDoNotTakeThePlacesOfFullSpares(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		l := mustLog(t, e, topic(1, 0))
 		for range maxSpares {
@@ -245,7 +244,7 @@ func TestShortFilesDoNotTakeThePlacesOfFullSpares(t *testing.T) {
 }
 
 func TestNoSparesWhenDiskSpaceIsLow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l, other, third := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))
@@ -275,7 +274,7 @@ func TestNoSparesWhenDiskSpaceIsLow(t *testing.T) {
 }
 
 func TestMissingSpareIsTolerated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -300,7 +299,7 @@ func TestMissingSpareIsTolerated(t *testing.T) {
 }
 
 func TestSparesAreRemovedWhenDiskIsFull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))

@@ -3,7 +3,6 @@ package log
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -56,7 +55,7 @@ func TestTruncationReopensOnlyTransactionsWithBatches(t *testing.T) {
 
 func TestClosedTransactionStaysClosedAfterRestart(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		l := mustLog(t, e, topic(1, 0))

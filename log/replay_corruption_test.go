@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -52,7 +52,7 @@ func mustBeNamed(t *testing.T, err error, id tp) {
 
 func TestCorruptRangeOverSeveralFramesMayAffectAnyLog(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		first, second := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -69,7 +69,7 @@ func TestCorruptRangeOverSeveralFramesMayAffectAnyLog(t *testing.T) {
 
 func TestCorruptFrameHeaderDoesNotBlameAnotherLog(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(1, 1))
@@ -97,7 +97,7 @@ func failNthRead(w *world, nth int) (failed func() bool) {
 
 func TestReadErrorAfterAcceptedCorruptionDiscardsNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		base := newWorld(t)
 		e := base.open(largeWALFiles)
 		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -126,7 +126,7 @@ func TestReadErrorAfterAcceptedCorruptionDiscardsNothing(t *testing.T) {
 
 func TestVerifyDoesNotTakeAReadErrorForATornTail(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(largeWALFiles), topic(1, 0))
 		appendDurably(t, l, 2*headWindow)
@@ -148,7 +148,7 @@ func TestAcceptedLossOfTheFirstRecordsIsAHole(t *testing.T) {
 	t.Parallel()
 	for _, creationToo := range []bool{false, true} {
 		t.Run(fmt.Sprint("creation lost: ", creationToo), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				w := newWorld(t)
 				e := w.open(largeWALFiles)
 				from := position(e.write.publishedEnd.Load()).Offset()
@@ -180,7 +180,7 @@ func TestAcceptedLossOfTheFirstRecordsIsAHole(t *testing.T) {
 // A follower of a compacted topic appends batches with offset gaps. The gap after a lost frame must not hide the loss.
 func TestAcceptedLossBeforeAnOffsetGapIsAHole(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l := mustLog(t, e, topic(1, 0))
@@ -229,7 +229,7 @@ func unsealedFiles(t *testing.T) (*world, [3]entry) {
 
 func TestAcceptedLossOfAnUnsealedFileIsAHole(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, entries := unsealedFiles(t)
 		must(t, w.mem.Remove(filepath.Join(testDir, walDir, fileName(entries[1].file))))
 		l := mustLog(t, w.open(acceptingCorruption), topic(1, 0))
@@ -241,7 +241,7 @@ func TestAcceptedLossOfAnUnsealedFileIsAHole(t *testing.T) {
 
 func TestAcceptedCorruptionOfTheNewestFileHeaderKeepsItsRecords(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l := mustLog(t, e, topic(1, 0))
@@ -264,7 +264,7 @@ func TestAcceptedCorruptionOfTheNewestFileHeaderKeepsItsRecords(t *testing.T) {
 
 func TestUnreadableIndexIsNotDeleted(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, cause := range []error{syscall.ENOMEM, syscall.ESTALE, syscall.ETIMEDOUT} {
 			w := newWorld(t)
 			closeEngine(t, w.open(manual))
@@ -289,7 +289,7 @@ func TestUnreadableIndexIsNotDeleted(t *testing.T) {
 
 func TestCrashLoopAccumulatesNoFiles(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		appendDurably(t, mustLog(t, e, topic(1, 0)), 100)

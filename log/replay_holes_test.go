@@ -4,14 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
 func TestRebuildMarksOnlyLostOffsets(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		scattered(t, w, e)
@@ -42,7 +42,7 @@ func TestRebuildMarksOnlyLostOffsets(t *testing.T) {
 
 func TestCorruptionBeforeACleanStopIsNoTornTail(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushNever }) // so only the stop syncs
 		l := mustLog(t, e, topic(1, 0))
@@ -59,7 +59,7 @@ func TestCorruptionBeforeACleanStopIsNoTornTail(t *testing.T) {
 
 func TestMissingSealedFileBecomesAHole(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, loseIndex := range []bool{false, true} {
 			w := newWorld(t)
 			e := w.open(manual)

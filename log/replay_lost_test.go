@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -29,7 +29,7 @@ func replicateDurably(t *testing.T, l *Log, epoch kafkaproto.LeaderEpoch) entry 
 
 func TestCheckpointDoesNotHideLostRecords(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l, complete := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -58,7 +58,7 @@ func TestCheckpointDoesNotHideLostRecords(t *testing.T) {
 // The lost frames are a truncation and the record that replaced the removed one, so the offsets show no gap.
 func TestLostTruncationLeavesAHoleInAReplicatedLog(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		diverged, steady, only := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))
@@ -102,7 +102,7 @@ func TestLostTruncationLeavesAHoleInAReplicatedLog(t *testing.T) {
 
 func TestCheckpointDoesNotHideALostTruncation(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l := mustLog(t, e, topic(1, 0))
@@ -122,7 +122,7 @@ func TestCheckpointDoesNotHideALostTruncation(t *testing.T) {
 
 func TestReplayedTruncationRemovesAHoleForGood(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l := mustLog(t, e, topic(1, 0))
@@ -145,7 +145,7 @@ func TestReplayedTruncationRemovesAHoleForGood(t *testing.T) {
 
 func TestVerifyReportsLogsInDoubt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(largeWALFiles)
 		l := mustLog(t, e, topic(1, 0))

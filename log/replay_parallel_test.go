@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -32,7 +33,7 @@ func bulkWithUnlinkedFile(t *testing.T, w *world) map[tp][]modelBatch {
 
 func TestRebuildReadsFilesInParallelAndAtMostTwice(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const jobs = 3
 		w := newWorld(t)
 		want := bulkWithUnlinkedFile(t, w)
@@ -68,7 +69,7 @@ func TestRebuildReadsFilesInParallelAndAtMostTwice(t *testing.T) {
 
 func TestRebuildReportsItsProgress(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		scattered(t, w, e)
@@ -99,7 +100,7 @@ func (c checkedContext) Err() error { return c.check() }
 
 func TestInterruptedRebuildStopsWithinAFileAndLosesNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		original := newWorld(t)
 		e := original.open(rewriting)
 		scattered(t, original, e)

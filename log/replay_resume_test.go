@@ -14,11 +14,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
@@ -44,7 +44,7 @@ func rebuiltIndex(t *testing.T, e *Engine) map[string][]byte {
 
 func TestTrailerEqualsFrames(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, _ := randomDirectory(t, 1)
 		e := w.open(manual)
 		files := 0
@@ -77,7 +77,7 @@ func TestInterruptedRebuildResumes(t *testing.T) {
 		seed := *flagSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				original, want := randomDirectory(t, seed)
 				wantIndex := rebuiltIndex(t, original.crashed(true).open(manual))
 				rng := rand.New(rand.NewPCG(seed, 3))
@@ -192,7 +192,7 @@ func (f countedReads) ReadAt(p []byte, off int64) (int, error) {
 
 func TestRebuildReadsLittleOfSortedFilesAndRepeatsLittle(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const walFiles = 40
 		options := func(o *Options) {
 			o.MaintenanceInterval = 1 << 60
@@ -264,7 +264,7 @@ func rebuildWithout(t *testing.T, original *world, path string) *Engine {
 // The first attempt cannot read beyond the missing file, and so applies the log start offset of an earlier incarnation.
 func TestRebuildStartsOverAfterWALFileIsRestored(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		id, large := topic(1, 0), mustLog(t, e, topic(2, 0))
@@ -291,7 +291,7 @@ func TestRebuildStartsOverAfterWALFileIsRestored(t *testing.T) {
 // The first attempt inserts an erased frame, in which a truncation then fails.
 func TestRebuildStartsOverAfterErasureListIsRestored(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t).erasing(16)
 		e := w.open(manual)
 		removed, kept := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -316,7 +316,7 @@ func TestRebuildStartsOverAfterErasureListIsRestored(t *testing.T) {
 
 func TestRebuildKeepsTheRecordOfCorruption(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		original, _ := randomDirectory(t, 0)
 		w := original.crashed(true)
 		e := w.open(manual)

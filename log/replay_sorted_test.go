@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -62,7 +62,7 @@ func checkRebuilt(t *testing.T, w *world, id tp, acceptCorruption bool, check fu
 
 func TestRebuildDropsAbortedTransactionOfStaleCheckpoint(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		var l *Log
 		e, clean := openWithInstallHook(t, w, func() { writeCheckpoint(t, l) })
@@ -87,7 +87,7 @@ func TestRebuildDropsAbortedTransactionOfStaleCheckpoint(t *testing.T) {
 
 func TestRebuildKeepsAbortedTransactionAtReusedOffsets(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		l := logWith(t, e, 1, byKey)
@@ -117,7 +117,7 @@ func TestRebuildKeepsAbortedTransactionAtReusedOffsets(t *testing.T) {
 
 func TestRebuildFindsSortedFilesAfterAcceptedCorruption(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		var victim *Log
 		e, clean := openWithInstallHook(t, w, func() { mustAppend(t, victim, spec{size: 100, text: "victim"}) })

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -51,7 +51,7 @@ func (d unreadableRange) with(options func(*Options)) func(*Options) {
 func TestAcceptedCorruptionGivesUpOnlyUnreadableBlocks(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []format.FileKind{format.FileWAL, format.FileSorted} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(1, 1))}
@@ -89,7 +89,7 @@ func TestAcceptedCorruptionGivesUpOnlyUnreadableBlocks(t *testing.T) {
 
 func TestUnreadableNewestFileIsNoTornTail(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, loseIndex := range []bool{false, true} {
 			w, entries := unsealedFiles(t)
 			w = w.crashed(loseIndex)

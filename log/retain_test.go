@@ -2,12 +2,12 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -19,7 +19,7 @@ func TestRetentionThatDeletesNothingReadsTheFirstSegmentOnce(t *testing.T) {
 		"time": {RetentionTime: time.Hour, RetentionBytes: -1},
 		"size": {RetentionTime: -1, RetentionBytes: (runs - 1) * batchBytes},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { manual(o); o.indexLimits = indexLimits{sectionRuns: 16, changeRuns: 100} })
 			l := mustLog(t, e, topic(1, 0))

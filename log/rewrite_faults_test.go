@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -73,7 +72,7 @@ func TestOneBadFileDoesNotStopReclamation(t *testing.T) {
 
 func TestOneBadLogDoesNotStopTheCleaner(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, cfg := range []LogConfig{byKey, {Compact: true, SegmentBytes: 100}} { // the pass fails, or the search for segments
 			w := newWorld(t)
 			e := w.open(manual)
@@ -95,7 +94,7 @@ func TestOneBadLogDoesNotStopTheCleaner(t *testing.T) {
 
 func TestRepairedLogIsCompactedAgain(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		l := logWith(t, e, 1, byKey)
@@ -114,7 +113,7 @@ func TestRepairedLogIsCompactedAgain(t *testing.T) {
 
 func TestFailedEngineReleasesItsIndex(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		want := scattered(t, w, e)

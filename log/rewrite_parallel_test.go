@@ -95,7 +95,7 @@ func TestNumberOfParallelSteps(t *testing.T) {
 
 func TestFailedStepLeavesTheOthersToFinish(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(parallelCopies)
 		want := scattered(t, w, e)
@@ -117,7 +117,7 @@ func TestFailedStepLeavesTheOthersToFinish(t *testing.T) {
 
 func TestCleanerWaitsOnlyForRunningSteps(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(parallelCopies)
 		scattered(t, w, e)
@@ -140,7 +140,7 @@ func TestCleanerWaitsOnlyForRunningSteps(t *testing.T) {
 
 func TestCloseWaitsForAllSteps(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { parallelCopies(o); o.MaintenanceInterval = time.Second })
 		want := scattered(t, w, e)
@@ -162,7 +162,7 @@ func TestCloseWaitsForAllSteps(t *testing.T) {
 
 func TestCrashDuringParallelStepsLosesNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(parallelCopies)
 		want := scattered(t, w, e)
@@ -175,7 +175,7 @@ func TestCrashDuringParallelStepsLosesNothing(t *testing.T) {
 
 func TestSealsAndJobsAlternate(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(manual)
 		release := make(chan struct{})
 		var seals []int64 // as each job sees them
@@ -197,7 +197,7 @@ func TestSealsAndJobsAlternate(t *testing.T) {
 
 func TestSealActiveRepeatsARequestThatAnotherWriteHasLost(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		release := make(chan struct{})

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -102,7 +101,7 @@ func runsOf(t *testing.T, e *Engine, id tp) (n int) {
 }
 
 func TestSortingMakesLogsContiguous(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e, d, err := w.tryOpen(func(o *Options) {
 			rewriting(o)
@@ -150,7 +149,7 @@ func TestSortingMakesLogsContiguous(t *testing.T) {
 
 // The live records are copied out of mostly dead files.
 func TestReclamationFreesDeadSpace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		want := scattered(t, w, e)
@@ -203,7 +202,7 @@ func cloned(w *world, f func()) []*env.MemFS {
 }
 
 func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		want := scattered(t, w, e)
@@ -244,7 +243,7 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 
 // Readers continue while their records are copied, and the bytes of their spans do not change.
 func TestReadsContinueDuringCompaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		want := scattered(t, w, e)
@@ -295,7 +294,7 @@ func TestReadsContinueDuringCompaction(t *testing.T) {
 
 // A corrupt record must not get a new checksum, so its run is not copied.
 func TestCompactionDoesNotCopyCorruptRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var reported []*CorruptionError
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
@@ -370,7 +369,7 @@ func onSorted(f func(n int) (int, error)) func(string, int64, int) (int, error) 
 
 // An index rebuild reads the sorted files without a trailer, and must not silently skip corruption in them. In the others, reads find it.
 func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		want := scattered(t, w, e)
@@ -422,7 +421,7 @@ func TestRebuildDetectsCorruptSortedFile(t *testing.T) {
 
 // The last part of the reserve is for the index and the metadata. No job copies into it.
 func TestCompactionLeavesTheReserve(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			rewriting(o)
@@ -444,7 +443,7 @@ func TestCompactionLeavesTheReserve(t *testing.T) {
 // A WAL file may be started between the unlink record of sorted files and their removal. It must not list them: once
 // the file with that record is sealed and the index has dropped them, recovery would report them as missing.
 func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		scattered(t, w, e)

@@ -3,15 +3,15 @@ package log
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // The producer's batch is still remembered, so no checkpoint follows the truncation: its record alone must reopen the transaction.
 func TestRollbackReopensWithTheTruncation(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(rewriting), topic(1, 0))
 		mustAppend(t, l, spec{n: 2})
@@ -31,7 +31,7 @@ func TestRollbackReopensWithTheTruncation(t *testing.T) {
 
 func TestCompactionIsNotInstalledAroundRollback(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, installFirst := range []bool{true, false} {
 			w := newWorld(t)
 			e := w.open(rewriting)

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -92,7 +91,7 @@ func sealedWorld(t *testing.T, events Events) (*world, *Engine, *Log) {
 }
 
 func TestScrubFindsUnreadCorruption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, e, _ := sealedWorld(t, Events{})
 		if corrupt, files := scrubbed(t, w, e); len(corrupt) > 0 || files < 2 {
 			t.Errorf("intact: %v in %d files", corrupt, files)
@@ -112,7 +111,7 @@ func TestScrubFindsUnreadCorruption(t *testing.T) {
 // A corrupt frame header does not prevent reading the records, but would break an index rebuild. It is reported, and no
 // records are discarded.
 func TestScrubReportsCorruptFrameHeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var reported []*CorruptionError
 		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { reported = append(reported, c) }})
 		d := dumped(t, w.mem, 0, 0)
@@ -142,7 +141,7 @@ func TestScrubReportsCorruptFrameHeader(t *testing.T) {
 
 // Corruption of truncated or deleted records is not reported.
 func TestScrubIgnoresDeadRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var reported []*CorruptionError
 		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { reported = append(reported, c) }})
 		flip(t, w.mem, "two", 100)
@@ -159,7 +158,7 @@ func TestScrubIgnoresDeadRecords(t *testing.T) {
 // One bad range of the disk covers frames of several logs, but the first frame's header names at most one.
 func TestScrubFindsEveryLogInACorruptRange(t *testing.T) {
 	for _, skipped := range []int64{0, format.FrameHeaderLen + 100} { // with and without the first header
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.FileBytes = 32 << 10 })
 			logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))}

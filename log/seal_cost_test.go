@@ -5,16 +5,16 @@ import (
 	"runtime"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // The engine's background work must not block appends, or take the processors from them.
 
 func TestASealTakesNoMemoryForAFrame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const frames = 100_000
 		e := newWorld(t).open(nil)
 		c := capture{log: mustLog(t, e, topic(1, 0)), changes: noChanges, meta: []byte{1}}
@@ -84,7 +84,7 @@ func (f reservingFile) Preallocate(_, n int64) error {
 }
 
 func TestPreallocationFollowsWriteRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		var steps []int64
 		w.fault = env.NewFaultFS(reservingFS{w.mem, &steps})
@@ -110,7 +110,7 @@ func TestPreallocationFollowsWriteRate(t *testing.T) {
 
 // A sealed file keeps what was reserved for it.
 func TestNoPreallocationBeyondFileEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const fileBytes = 5 << 20
 		w := newWorld(t)
 		var steps []int64

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -95,7 +94,7 @@ func TestRetentionBySizeDeletesWholeSegmentsOnly(t *testing.T) {
 }
 
 func TestRetentionByTimeWaitsForTheLargestTimestampOfASegment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -114,7 +113,7 @@ func TestRetentionByTimeWaitsForTheLargestTimestampOfASegment(t *testing.T) {
 }
 
 func TestRetentionLeavesASegmentThatTheHighWatermarkIsIn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -171,7 +170,7 @@ func boundsOf(t testing.TB, l *Log) (bounds []offset) {
 }
 
 func TestJitterEndsSegmentsAtDifferentTimesButAlwaysTheSame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		cfg := LogConfig{SegmentTime: time.Hour, SegmentJitter: 50 * time.Minute}
 		ends := map[offset]bool{}
@@ -200,7 +199,7 @@ func TestJitterEndsSegmentsAtDifferentTimesButAlwaysTheSame(t *testing.T) {
 
 // DeleteRecords moves the start into a segment. Where the next one begins must not change by that, nor by what happens to the files.
 func TestSegmentsStayWhereTheyAreWhenRecordsAreDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		id := topic(1, 0)
@@ -262,7 +261,7 @@ func TestSegmentsStayWhereTheyAreWhenRecordsAreDeleted(t *testing.T) {
 }
 
 func TestRecordsWithoutATimestampExpireByWhenTheyWereWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		id := topic(1, 0)
@@ -298,7 +297,7 @@ func TestRecordsWithoutATimestampExpireByWhenTheyWereWritten(t *testing.T) {
 }
 
 func TestSortedFilesKeepWhenRecordsWithoutATimestampWereWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		timeless := spec{n: 1, size: 100, time: int64(kafkaproto.NoTimestamp)}
@@ -326,7 +325,7 @@ func TestSortedFilesKeepWhenRecordsWithoutATimestampWereWritten(t *testing.T) {
 
 // Retention reads nothing of logs for which nothing can have changed.
 func TestRetentionLeavesYoungLogsAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.RetentionInterval = 1000 * time.Hour })
 		l := mustLog(t, e, topic(1, 0))
@@ -355,7 +354,7 @@ func TestRetentionLeavesYoungLogsAlone(t *testing.T) {
 }
 
 func TestASegmentEndsWithTheTimeOfItsNewestRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		l := mustLog(t, newWorld(t).open(nil), topic(1, 0))
 		l.SetConfig(LogConfig{SegmentBytes: 300})
 		for _, minute := range []int{0, 30, 10, 20, 21, 22, 24, 23} {
@@ -375,7 +374,7 @@ func TestASegmentEndsWithTheTimeOfItsNewestRecord(t *testing.T) {
 }
 
 func TestBookmarkDoesNotChangeSegmentBoundaries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		l := mustLog(t, e, topic(1, 0))
 		l.SetConfig(LogConfig{SegmentBytes: 1000})
@@ -420,7 +419,7 @@ func TestBookmarkDoesNotChangeSegmentBoundaries(t *testing.T) {
 // would overstate the log's size, and retention.bytes would delete a segment early.
 func TestSealDuringAWalkDoesNotChangeTheLogsSize(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(manual)
 		l := mustLog(t, e, topic(1, 0))
 		for range 4 {

@@ -3,13 +3,14 @@ package log
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // TestShortenedEntryIsDroppedWhenTruncationIsSealed: the part of an entry that a truncation leaves may be in a sorted file with a
 // higher number than the WAL files of later entries. It must still go when the file with the truncation is sealed, and not earlier.
 func TestShortenedEntryIsDroppedWhenTruncationIsSealed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))

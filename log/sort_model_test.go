@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -34,7 +35,7 @@ func TestSortingAmongOtherJobs(t *testing.T) {
 	t.Parallel()
 	for i := range uint64(*flagSortSeeds) {
 		seed := *flagSeed + i
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { runSortStory(t, seed) }) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { testwait.Bubble(t, func(t *testing.T) { runSortStory(t, seed) }) })
 	}
 }
 

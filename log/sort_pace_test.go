@@ -2,7 +2,6 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -42,7 +41,7 @@ func TestAStepUsesTheFreeMemoryToCopyOnce(t *testing.T) {
 
 func TestSortingHurriesBeforeItsInputLeavesTheMemory(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		c := &r.e.rewrite
 		r.e.opts.PageCacheBytes = 6 * sortFileBytes
@@ -67,7 +66,7 @@ func TestSortingHurriesBeforeItsInputLeavesTheMemory(t *testing.T) {
 
 func TestTheRewriterLooksForWorkAsOftenAsFilesFill(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		closeEngine(t, r.e)
 		r.e = r.open(func(o *Options) {
@@ -89,7 +88,7 @@ func TestTheRewriterLooksForWorkAsOftenAsFilesFill(t *testing.T) {
 
 func TestStepsAreLargerOnlyWhileSortingIsBehind(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		c := &r.e.rewrite
 		for range backlogFiles + 2 {

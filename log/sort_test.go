@@ -137,7 +137,7 @@ func TestSortingDependsOnRunsAndNotOnBatches(t *testing.T) {
 
 func TestAWarmJournalAllocatesNoBlocks(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		r.produce(12, 4*smallBatch)
 		before := r.e.Stats()
@@ -208,7 +208,7 @@ func TestRemovingATenthOfTheLogsFreesTheirSpace(t *testing.T) {
 
 func TestSortingYieldsToProducersAndCatchesUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		r.e.opts.PageCacheBytes = 4 * sortFileBytes
 		for range 10 {
@@ -240,7 +240,7 @@ func TestSortingYieldsToProducersAndCatchesUp(t *testing.T) {
 
 func TestReclamationRunsBesideASlowSortingStep(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		r.produce(2, largeBatch)
 		must(t, r.e.sealActive())
@@ -276,7 +276,7 @@ func TestReclamationRunsBesideASlowSortingStep(t *testing.T) {
 
 func TestRecordsThatExpireSoonAreSortedOnlyIfTheyStay(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		for _, l := range r.logs {
 			l.SetConfig(LogConfig{Delete: true, RetentionTime: time.Minute, RetentionBytes: -1, SegmentTime: time.Minute})
@@ -295,7 +295,7 @@ func TestRecordsThatExpireSoonAreSortedOnlyIfTheyStay(t *testing.T) {
 
 func TestTheSortBacklogIncludesPostponedFiles(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		for range 4 {
 			r.fillFile(smallBatch)
@@ -316,7 +316,7 @@ func TestTheSortBacklogIncludesPostponedFiles(t *testing.T) {
 
 func TestSettledFilesAreNotCopiedAgain(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		r.produce(6, smallBatch)
 		mustRewrite(t, r.e)
@@ -390,7 +390,7 @@ func TestStaleTailsMeetTheDeletionDeadline(t *testing.T) {
 
 func TestManyTinyAppendsDoNotMoveLongRuns(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		closeEngine(t, r.e)
 		r.e = r.open(func(o *Options) {
@@ -418,7 +418,7 @@ func TestManyTinyAppendsDoNotMoveLongRuns(t *testing.T) {
 // The other logs fill the largest step of level 1.
 func TestTheQuietestLogsAreMergedAmongManyOthers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		r.e.opts.PageCacheBytes = 2 * sortFileBytes
 		r.logs = createLogs(t, r.e, 2, 200)
@@ -438,7 +438,7 @@ func TestTheQuietestLogsAreMergedAmongManyOthers(t *testing.T) {
 // Each seal of a stale active file leaves a younger spare, which the next seal would take.
 func TestAnIdleDirectoryStopsRotatingItsSpares(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		for range 6 {
 			r.clock.Advance(maxSweepInterval / 4)

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -241,7 +240,7 @@ func failNthWrite(t *testing.T, nth int32, cause syscall.Errno) (failed bool) {
 
 func TestShutdownWaitsForTheWriteInFlight(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newOutputRun(t)
 		r.fill()
 		want := contents(t, r.e)
@@ -260,7 +259,7 @@ func TestShutdownWaitsForTheWriteInFlight(t *testing.T) {
 
 func TestCopiesAreCachedForAConsumerThatHasPaused(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newOutputRun(t)
 		want := func(when string, cached bool) {
 			t.Helper()
@@ -282,7 +281,7 @@ func TestCopiesAreCachedForAConsumerThatHasPaused(t *testing.T) {
 
 func TestCopiesAreCachedOnlyWhileReadersLag(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := newOutputRun(t)
 		want := func(when string, cached bool) {
 			t.Helper()

@@ -3,7 +3,8 @@ package log
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // acrossRestarts checks a log as it is, after a crash, and after a crash that loses the index.
@@ -22,7 +23,7 @@ func acrossRestarts(t *testing.T, w *world, l *Log, check func(when string, l *L
 
 func TestEmptyLogAcceptsBatchContainingItsStart(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for seals := range 1 << 4 { // every combination of seals between the steps
 			w := newWorld(t)
 			e := w.open(rewriting)

@@ -2,12 +2,13 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestAdvanceStartDuringFirstUpload(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(nil)
 		for i := range 100 {
 			l := mustLog(t, e, topic(i+1, 0))

@@ -3,16 +3,16 @@ package log
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Retention keeps the records that are not uploaded, and the leader epochs of those that are only in the store, because
 // consumers request them.
 func TestRetentionOfATieredLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -63,7 +63,7 @@ func TestRetentionOfATieredLog(t *testing.T) {
 
 // A new or lagging replica starts at the end of the tiered records, with their leader epochs and producer state.
 func TestAdoptContinuesAtTieredEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))

@@ -2,15 +2,15 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Tiered retention adds this size to that of the objects, so an excess deletes records too early.
 func TestSizeFromExcludesEarlierPartOfRun(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const batchBytes = 300_000
 		e := newWorld(t).open(func(o *Options) { o.FileBytes = 8 << 20 })
 		l := mustLog(t, e, topic(1, 0))

@@ -2,9 +2,9 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/producer"
@@ -32,7 +32,7 @@ func wantAborted(t *testing.T, n int) func(string, *Log) {
 
 func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)
@@ -71,7 +71,7 @@ func wantStable(t *testing.T, want offset) func(string, *Log) {
 
 func TestSkippingOffsetsForgetsProducers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, truncate := range []bool{false, true} { // a move between log dirs only skips, a follower truncates first
 			w := newWorld(t)
 			l := mustLog(t, w.open(nil), topic(1, 0))
@@ -91,7 +91,7 @@ func TestSkippingOffsetsForgetsProducers(t *testing.T) {
 
 func TestRepairClosesOnlyTransactionsBelowLogStart(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(nil), topic(1, 0))
 		mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
@@ -109,7 +109,7 @@ func TestRepairClosesOnlyTransactionsBelowLogStart(t *testing.T) {
 
 func TestTruncationKeepsSequenceOfOpenTransaction(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(nil), topic(1, 0))
 		for seq := range int32(2 + producer.RetainedBatches) {
@@ -127,7 +127,7 @@ func TestTruncationKeepsSequenceOfOpenTransaction(t *testing.T) {
 
 func TestMovedTieredLogKeepsAbortedTransactions(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(nil), topic(1, 0))
 		mustAppend(t, l, spec{pid: 7, txn: true})
@@ -139,7 +139,7 @@ func TestMovedTieredLogKeepsAbortedTransactions(t *testing.T) {
 
 func TestCompactionBeginsAtLogStart(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for start := range offset(5) { // before, inside and after the aborted transaction, and inside the next batch
 			w := newWorld(t)
 			e := w.open(rewriting)
@@ -160,7 +160,7 @@ func TestCompactionBeginsAtLogStart(t *testing.T) {
 
 func TestHighWatermarkFreesClosedTransactions(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		l := mustLog(t, newWorld(t).open(nil), topic(1, 0))
 		for seq := range int32(20) {
 			mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})

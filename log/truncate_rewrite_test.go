@@ -3,7 +3,6 @@ package log
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -113,7 +112,7 @@ func cutDuringCompaction(t *testing.T, at offset) {
 // The log start offset may be inside a batch at which the log is truncated. The remainder of the frame is then below
 // the start offset, and must leave the index when the rest of its run is truncated too.
 func TestTruncatedEntryBelowLogStartIsNotIndexed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { rewriting(o); o.FileBytes = 1 << 20 })
 		l := mustLog(t, e, topic(1, 0))

@@ -2,14 +2,13 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestIdleProducersAreForgottenByTheExpirationSetLast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -36,7 +35,7 @@ func TestIdleProducersAreForgottenByTheExpirationSetLast(t *testing.T) {
 }
 
 func TestFlushIntervalSetLastCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy, o.FlushInterval = FlushInterval, time.Hour })
 		l := mustLog(t, e, topic(1, 0))

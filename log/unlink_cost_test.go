@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -196,7 +197,7 @@ func TestIdleStateCausesNoIO(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				k := newTrickle(t)
 				fill(t, k.e)
 				for _, when := range []string{"at first", "after a restart"} {
@@ -223,7 +224,7 @@ func TestIdleStateCausesNoIO(t *testing.T) {
 // If the idle producers belong to the active log, each dead file has a change of their log. Such files wait for each other.
 func TestCheckpointOfAnActiveLogIsSharedByManyFiles(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := newTrickle(t)
 		addProducers(t, []*Log{k.active()}, 5000, false)
 		k.run(1, 12*time.Hour)
@@ -246,7 +247,7 @@ func TestDeferredFilesAreUnlinkedAtDeadlineOrLowSpace(t *testing.T) {
 		"low space":              func(k *trickle) { k.w.mem.SetUsage(1<<19, 1<<30); k.e.disk.check() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				k := newTrickle(t)
 				closeEngine(t, k.e)
 				k.e = k.w.open(func(o *Options) { k.options(o); o.ReserveBytes = 1 << 20 })
@@ -270,7 +271,7 @@ func TestDeferredFilesAreUnlinkedAtDeadlineOrLowSpace(t *testing.T) {
 // The creation of the log stays in a file with live records. The record of its deletion, and then each roster, is in a file that dies.
 func TestRebuildDoesNotReviveADeletedLog(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := newTrickle(t)
 		deleted := mustLog(t, k.e, topic(2, 0))
 		mustAppend(t, deleted, spec{})
@@ -287,7 +288,7 @@ func TestRebuildDoesNotReviveADeletedLog(t *testing.T) {
 
 func TestCrashWhileIdleStateIsMovedLosesNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		k := newTrickle(t)
 		logs := createLogs(t, k.e, 2, 4)
 		addProducers(t, logs, 200, false)

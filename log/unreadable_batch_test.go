@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/badbatch"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -27,7 +27,7 @@ func writeBatch(t *testing.T, l *Log, batch []byte) offset {
 }
 
 func TestSearchByTimeStopsAtAnUnreadableBatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		l := mustLog(t, newWorld(t).open(rewriting), topic(1, 0))
 		now := int64(1000)
 		for name := range badbatch.Unreadable(0) {
@@ -52,7 +52,7 @@ func TestSearchByTimeStopsAtAnUnreadableBatch(t *testing.T) {
 
 // A topic may be compacted after sampled validation has stored such batches. Their keys must not remove a value that can be read.
 func TestCompactionKeepsUnreadableBatchesAndIgnoresTheirKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(rewriting)
 		l, err := e.CreateLog(topic(1, 0), byKey)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -32,7 +33,7 @@ func logWithUnwrittenEpoch(t *testing.T) *Log {
 
 func TestUnwrittenEpochDoesNotClaimRecordsOfAnEarlierOne(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, truncateTo := range []offset{2, 4, 100} {
 			l := logWithUnwrittenEpoch(t)
 			must(t, l.Truncate(truncateTo))

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -136,7 +135,7 @@ func TestVerifyAcceptsGapsOfCompaction(t *testing.T) {
 
 // A leader whose topic became compacted can have a gap right before an old record without a key.
 func TestVerifyAcceptsAReplicatedGapBeforeAKeylessRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
 		fillForSorting(t, e, "", 2)

@@ -2,15 +2,15 @@ package log
 
 import (
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // A leader and a follower with the same records have the same digest, however the batches are laid out in their files.
 // A replica with other records has a different one.
 func TestDigestsCompareReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		digest := func(fill func(e *Engine, l *Log)) Digest {
 			w := newWorld(t)
 			e := w.open(nil)

@@ -82,7 +82,7 @@ func TestPublishDuringSyncIsFlushedByNextSync(t *testing.T) {
 }
 
 func TestWritesBeforeFullDiskAreFlushed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		fits, not := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -107,7 +107,7 @@ func TestWritesBeforeFullDiskAreFlushed(t *testing.T) {
 }
 
 func TestAFileThatNeedsNoSyncAnyMoreMayBeClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy, o.FileBytes = FlushNever, 4<<10 })
 		l := mustLog(t, e, topic(1, 0))
@@ -137,7 +137,7 @@ func TestAFileThatNeedsNoSyncAnyMoreMayBeClosed(t *testing.T) {
 }
 
 func TestUnsyncedDataTriggersWriteBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy, o.FileBytes = FlushNever, 128<<20 })
 		l := mustLog(t, e, topic(1, 0))
@@ -162,7 +162,7 @@ func TestUnsyncedDataTriggersWriteBack(t *testing.T) {
 }
 
 func TestTruncationSurvivesLaterSealOfOlderFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
 		l := mustLog(t, e, topic(1, 0))
@@ -211,7 +211,7 @@ func TestTruncationSurvivesLaterSealOfOlderFiles(t *testing.T) {
 }
 
 func TestATruncationThatCouldNotBeWrittenLeavesTheLogAsItWas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -248,7 +248,7 @@ func TestATruncationThatCouldNotBeWrittenLeavesTheLogAsItWas(t *testing.T) {
 }
 
 func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		var full atomic.Bool
 		w.fault.Change(func(h *env.FaultHooks) {
@@ -289,7 +289,7 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 }
 
 func TestFrameAboveUnsealedLimitDoesNotBlockAppends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy, o.FileBytes, o.UnsealedMaxBytes = FlushNever, 4<<10, 8<<10 })
 		l := mustLog(t, e, topic(1, 0))
@@ -302,7 +302,7 @@ func TestFrameAboveUnsealedLimitDoesNotBlockAppends(t *testing.T) {
 }
 
 func TestTheStartMovesWhileAppendsKeepComing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
 		l := mustLog(t, e, topic(1, 0))
@@ -328,7 +328,7 @@ func TestTheStartMovesWhileAppendsKeepComing(t *testing.T) {
 }
 
 func TestNoFileIsUnlinkedWhileLogStateIsUnreadable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -347,7 +347,7 @@ func TestNoFileIsUnlinkedWhileLogStateIsUnreadable(t *testing.T) {
 }
 
 func TestReadOvertakenByLogStartIsOutOfRange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -401,7 +401,7 @@ func (f tightFile) Preallocate(off, n int64) error {
 }
 
 func TestNearlyFullDiskAcceptsControlRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.fault = env.NewFaultFS(tightFS{w.mem, 100 << 10})
 		e := w.open(func(o *Options) { o.FileBytes = 8 << 20 })
@@ -416,7 +416,7 @@ func TestNearlyFullDiskAcceptsControlRecords(t *testing.T) {
 }
 
 func TestCorruptIndexThatBlocksSealingIsRebuilt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(nil)
 		l := mustLog(t, e, topic(1, 0))
@@ -445,7 +445,7 @@ func TestCorruptIndexThatBlocksSealingIsRebuilt(t *testing.T) {
 }
 
 func TestFailedWriteAfterFileEndIsNotCorruption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FileBytes = 8 << 20 })
 		l := mustLog(t, e, topic(1, 0))

@@ -29,7 +29,7 @@ func setWALIO(e *Engine, mode WALIO) error {
 func (w *world) killed() *world { return w.on(w.mem.Crash(100, rand.New(rand.NewPCG(1, 1)))) }
 
 func TestRelaxedPoliciesSurviveAKillInDirectFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, policy := range []FlushPolicy{FlushNever, FlushInterval} {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.WALIO = WALDirect })
@@ -52,7 +52,7 @@ func TestRelaxedPoliciesSurviveAKillInDirectFiles(t *testing.T) {
 }
 
 func TestLeavingFlushAlwaysFlushesTheRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, queued := range []bool{false, true} {
 			w := newWorld(t)
 			e := w.open(directIO)
@@ -77,7 +77,7 @@ func TestLeavingFlushAlwaysFlushesTheRing(t *testing.T) {
 }
 
 func TestEnteringFlushAlwaysSyncsEarlierAppends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(func(o *Options) { o.FlushPolicy = FlushNever })
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{})
@@ -87,7 +87,7 @@ func TestEnteringFlushAlwaysSyncsEarlierAppends(t *testing.T) {
 }
 
 func TestSyncMarkLeavesTheRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(directIO)
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 100})
@@ -100,7 +100,7 @@ func TestSyncMarkLeavesTheRing(t *testing.T) {
 }
 
 func TestFailedDirectWriteIsNotAcknowledged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
 			w := newWorld(t)
 			e := w.open(directIO)
@@ -120,7 +120,7 @@ type noDirectFS struct{ env.FS }
 func (noDirectFS) OpenDirect(string) (env.File, error) { return nil, syscall.EINVAL }
 
 func TestDirectIsNeverSilentlyBuffered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, _, err := w.tryOpen(func(o *Options) { o.WALIO, o.Env.FS = WALDirect, noDirectFS{w.fault} })
 		if !errors.Is(err, syscall.EINVAL) {

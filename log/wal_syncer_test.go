@@ -33,7 +33,7 @@ func inSyncListener(t *testing.T) (w *world, e *Engine, held, other *Log, resume
 }
 
 func TestTheNextSyncRunsDuringListenersButCompletesAfterThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		_, e, _, other, resume := inSyncListener(t)
 		syncs := e.Stats().Syncs
 		written := appendForSync(t, other, spec{})
@@ -52,7 +52,7 @@ func TestTheNextSyncRunsDuringListenersButCompletesAfterThem(t *testing.T) {
 }
 
 func TestCloseWaitsForTheListenersOfASync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		_, e, _, _, resume := inSyncListener(t)
 		closed := make(chan error, 1)
 		go func() { closed <- e.Close() }()
@@ -66,7 +66,7 @@ func TestCloseWaitsForTheListenersOfASync(t *testing.T) {
 }
 
 func TestASyncThatFailsDuringListenersAdvancesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w, e, held, _, resume := inSyncListener(t)
 		w.fault.Change(func(h *env.FaultHooks) { h.SyncData = func(string) error { return syscall.EIO } })
 		mustAppend(t, held, spec{})
@@ -84,7 +84,7 @@ func TestASyncThatFailsDuringListenersAdvancesNothing(t *testing.T) {
 
 // The writer requests the sync after its callbacks. By then a sync for another caller may have covered the append, and no further one follows.
 func TestASyncThatPrecedesItsRequestReleasesTheWindow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(func(o *Options) {
 			o.FlushPolicy = FlushAlways
 			o.FileBytes = 16 * minWindow
@@ -119,7 +119,7 @@ func TestASyncThatPrecedesItsRequestReleasesTheWindow(t *testing.T) {
 }
 
 func TestDeferredRecordsOccupyTheWindowUntilTheirSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			o.FlushPolicy = FlushAlways

@@ -88,7 +88,7 @@ func TestSparesAreZeroedOnlyForFrequentSmallSlowSyncs(t *testing.T) {
 }
 
 func TestASmallStepOfSortingDoesNotDiscardZeroedFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newSlowSyncs(t, time.Millisecond, 0)
 		s.produce(t, 3*zeroerWindow, 16_000, 0)
 		s.e.files.limitSpares(1)
@@ -100,7 +100,7 @@ func TestASmallStepOfSortingDoesNotDiscardZeroedFiles(t *testing.T) {
 }
 
 func TestZerosAreBoundedIfFilesEndEarly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newSlowSyncs(t, time.Millisecond, 0)
 		for range 12 {
 			s.produce(t, zeroerWindow, 100, 0)
@@ -113,7 +113,7 @@ func TestZerosAreBoundedIfFilesEndEarly(t *testing.T) {
 }
 
 func TestASpareThatFailsIsRemovedAndZeroingResumes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newSlowSyncs(t, time.Millisecond, 0)
 		s.failure.Store(true)
 		s.produce(t, 2*zeroerWindow, 1000, 0)

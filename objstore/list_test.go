@@ -15,10 +15,10 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func names(t *testing.T, listing iter.Seq2[Object, error]) (names []string) {
@@ -150,7 +150,7 @@ func TestSilentListing(t *testing.T) {
 		"hung store": {fault: func(int32, time.Duration) Fault { return Fault{Delay: hung} }, ends: 5 * time.Minute, err: errTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				began := time.Now()
 				m := instantMem()
 				var requests atomic.Int32
@@ -171,7 +171,7 @@ func TestSilentListing(t *testing.T) {
 }
 
 func TestSilentListingEndsWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := instantMem()
 		m.SetFaults(func(string, string) Fault { return Fault{Delay: time.Hour} })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

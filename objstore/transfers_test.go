@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // inVirtualTime runs a test with a bucket that has the default latency and bandwidth.
 func inVirtualTime(t *testing.T, test func(t *testing.T, m *Mem, s *Store)) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := NewMem(env.System().Clock)
 		test(t, m, m.Store("", Options{Env: env.System(), Attempts: 4}))
 	})
@@ -34,7 +35,7 @@ func TestEachOverlapsABoundedNumberOfRequests(t *testing.T) {
 }
 
 func TestResultsAreUsedInOrderWithinTheMemoryLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		transfers := NewTransfers(t.Context(), 10)
 		var held atomic.Int64
 		var used []int
@@ -58,7 +59,7 @@ func TestResultsAreUsedInOrderWithinTheMemoryLimit(t *testing.T) {
 }
 
 func TestFirstErrorEndsAllTransfers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		transfers := NewTransfers(t.Context(), 0)
 		for i := range 2 * maxTransfers {
 			transfers.GoInOrder(0, func(ctx context.Context) error {
@@ -144,7 +145,7 @@ func TestSlowStoreStillWorks(t *testing.T) {
 }
 
 func TestReadEntersAfterACut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		g := newGate(64)
 		for range maxTransfers {
 			_, _ = g.enter(t.Context(), bulk)

@@ -123,7 +123,7 @@ func TestAdaptiveFallsBackAndClearsItsProtectorsAfterTheSync(t *testing.T) {
 }
 
 func TestPartitionWithRegularBurstsKeepsItsProtectors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startAdaptive(t, "orders", log.WALBuffered)
 		burst := func() {
 			for range busyAfter {
@@ -145,7 +145,7 @@ func TestPartitionWithRegularBurstsKeepsItsProtectors(t *testing.T) {
 }
 
 func TestIdlePartitionHasNoProtectorsUntilItIsBusyAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startAdaptive(t, "orders", log.WALBuffered)
 		m.wantProtectors(1, 2, 3)
 		time.Sleep(idleAfter)
@@ -238,7 +238,7 @@ func TestReassignmentWaitsUntilTheRemainingReplicasHaveSynced(t *testing.T) {
 
 func TestProtectorStaysEligibleUntilItIsReassignedAway(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startAdaptive(t, "t", log.WALBuffered, "min.insync.replicas", "3")
 		m.do(controller.FenceBroker{ID: 3, Epoch: m.nodes[3].epoch})
 		m.wantProtectors(1, 2, 3)
@@ -250,7 +250,7 @@ func TestProtectorStaysEligibleUntilItIsReassignedAway(t *testing.T) {
 // A proposal to clear the protectors could be on its way when the policy returns.
 func TestLeaderFinishesAChangeOfProtectorsBeforeItReliesAgain(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startAdaptive(t, "t", log.WALBuffered)
 		release := m.holdAllSyncs()
 		m.replicate()

@@ -68,7 +68,7 @@ func TestAppendRejectsInvalidBatchesLikeKafka(t *testing.T) {
 }
 
 func TestRejectedRecordsAreIdentified(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "cleanup.policy", "compact")
 		b := kafkaproto.NewBuilder()
@@ -101,7 +101,7 @@ func at(ts kafkaproto.Timestamp) []byte {
 }
 
 func TestAcksZeroIsValidatedAndWrittenWithoutResponse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		quiet := n.send(p, replication.AcksNone, batch("a"))
@@ -116,7 +116,7 @@ func TestAcksZeroIsValidatedAndWrittenWithoutResponse(t *testing.T) {
 }
 
 func TestTwoBatchesAreFineBeforeVersionThree(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		r := n.request(p, AppendRequest{Records: append(batch("a"), batch("b", "c")...), Acks: -1, Timeout: time.Second, Client: true, Version: 2, CurrentLeaderEpoch: -1})
@@ -126,7 +126,7 @@ func TestTwoBatchesAreFineBeforeVersionThree(t *testing.T) {
 }
 
 func TestLogAppendTimeIsTheBrokersClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "message.timestamp.type", "LogAppendTime")
 		n.advance(5 * time.Second)
@@ -150,7 +150,7 @@ func TestLogAppendTimeIsTheBrokersClock(t *testing.T) {
 }
 
 func TestProducersTimestampsAreKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		if res := n.send(p, -1, batch("a")).waitOK(); res.LogAppendTime != -1 {
@@ -195,7 +195,7 @@ func TestCompressionTypeOfTheTopicIsApplied(t *testing.T) {
 }
 
 func TestRecompressedBatchMustFitMaxMessageBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "compression.type", "uncompressed", "max.message.bytes", "500")
 		r := n.send(p, -1, build(codec(kafkaproto.CodecGzip), strings.Repeat("a", 2000)))
@@ -204,7 +204,7 @@ func TestRecompressedBatchMustFitMaxMessageBytes(t *testing.T) {
 }
 
 func TestConfigChangesApplyToNextAppend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch(strings.Repeat("a", 300))).waitOK()
@@ -216,7 +216,7 @@ func TestConfigChangesApplyToNextAppend(t *testing.T) {
 }
 
 func TestIdempotentProducersSequence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, build(producer(5, 0, 0, false), "a", "b")).waitOK()
@@ -254,7 +254,7 @@ func FuzzAppend(f *testing.F) {
 }
 
 func TestRejectedAppendReturnsLogStartOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, build(producer(7, 0, 0, false), "a")).waitOK()
@@ -273,7 +273,7 @@ func TestRejectedAppendReturnsLogStartOffset(t *testing.T) {
 
 // A new producer may start with any sequence number, so its second batch would be accepted, and the retry of the first rejected.
 func TestPipelinedBatchDoesNotOvertakeOneRejectedWithoutLeadership(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		elect := func(leader int32, epoch int32) {

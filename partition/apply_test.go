@@ -8,7 +8,6 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -20,7 +19,7 @@ import (
 )
 
 func TestErrorsForPartitionsWithoutLocalReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		id := n.topic("t", 1)
 		elsewhere := kafkaproto.TopicID{9}
@@ -42,7 +41,7 @@ func TestErrorsForPartitionsWithoutLocalReplica(t *testing.T) {
 }
 
 func TestPartitionsAreAdded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		id := n.topic("t", 1)
 		first := n.partition(id, 0)
@@ -55,7 +54,7 @@ func TestPartitionsAreAdded(t *testing.T) {
 }
 
 func TestTopicDeletionFailsWaitingRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		release := n.holdSyncs()
@@ -87,7 +86,7 @@ func TestTopicDeletionFailsWaitingRequests(t *testing.T) {
 }
 
 func TestLeaderChangeFailsWaitingRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.holdSyncs()
@@ -107,7 +106,7 @@ func TestLeaderChangeFailsWaitingRequests(t *testing.T) {
 }
 
 func TestRestartBeginsNewEpochAndKeepsAcknowledgedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		id := n.topic("t", 1)
 		var want []string
@@ -126,7 +125,7 @@ func TestRestartBeginsNewEpochAndKeepsAcknowledgedRecords(t *testing.T) {
 }
 
 func TestUnknownLogsAreQuarantined(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("known")
 		unknown := kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{0xff}, Partition: 3}
@@ -142,7 +141,7 @@ func TestUnknownLogsAreQuarantined(t *testing.T) {
 }
 
 func TestFailedDirectoryReturnsStorageErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a")).waitOK()
@@ -159,7 +158,7 @@ func TestFailedDirectoryReturnsStorageErrors(t *testing.T) {
 }
 
 func TestFullDiskRejectsAppendsAndServesReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a")).waitOK()
@@ -177,7 +176,7 @@ func TestFullDiskRejectsAppendsAndServesReads(t *testing.T) {
 }
 
 func TestLogOperationsAreRetriedAfterFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		old := n.one("old")
 		n.manager.events.Offline = nil
@@ -201,7 +200,7 @@ func TestLogOperationsAreRetriedAfterFullDisk(t *testing.T) {
 }
 
 func TestQuarantineIsRetriedAfterFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		known, unknown := n.one("known"), kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{0xff}, Partition: 3}
 		if _, err := n.engine.CreateLog(unknown, log.LogConfig{}); err != nil {
@@ -223,7 +222,7 @@ func TestQuarantineIsRetriedAfterFullDisk(t *testing.T) {
 }
 
 func TestZeroRetentionDeletesOldRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		for _, key := range []string{"retention.ms", "retention.bytes"} {
 			p := n.one(key, key, "0")
@@ -269,7 +268,7 @@ func heapInUse() uint64 {
 
 // TestPartitionItselfIsSmall measures what this package adds to a log and its metadata.
 func TestPartitionItselfIsSmall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		const count = 1000
@@ -297,7 +296,7 @@ func TestPartitionItselfIsSmall(t *testing.T) {
 
 // A registration may report that a crash lost nothing only if every local topic is flushed before it is acknowledged.
 func TestABrokerFlushesOnlyIfAllItsTopicsDo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		cfg, _, err := config.Load(config.Sources{Set: c.set})
 		if err != nil {

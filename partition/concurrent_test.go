@@ -5,17 +5,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // TestProduceFetchAndDeleteAtOnce runs producers and tailing consumers while topics are deleted and created. Each
 // consumer must see each producer's acknowledged records in order and without gaps, until the topic is deleted.
 func TestProduceFetchAndDeleteAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		for round := range 4 {
 			p := n.one(fmt.Sprint("t", round))

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -20,7 +20,7 @@ func coordinate(p *Partition, epoch kafkaproto.LeaderEpoch, records []byte) (bas
 }
 
 func TestACoordinatorsAppendReturnsItsOffsetsBeforeItIsCommitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		release := n.holdSyncs()
@@ -51,7 +51,7 @@ func TestACoordinatorsAppendReturnsItsOffsetsBeforeItIsCommitted(t *testing.T) {
 }
 
 func TestACoordinatorOfAnotherEpochCanNeitherAppendNorRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		check := func(what string, epoch kafkaproto.LeaderEpoch, want *kafkaproto.Error) {
@@ -81,7 +81,7 @@ func TestACoordinatorOfAnotherEpochCanNeitherAppendNorRead(t *testing.T) {
 }
 
 func TestCoordinatorAppendNeedsMinISRAndDiskSpace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "segment.bytes", "1048576")
 		_, _, _, err := coordinate(p, 0, batch(string(make([]byte, 1<<20))))
@@ -98,7 +98,7 @@ func TestCoordinatorAppendNeedsMinISRAndDiskSpace(t *testing.T) {
 }
 
 func TestCoordinatorIsNotifiedOfWriteFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.faults.Change(func(h *env.FaultHooks) {
@@ -120,7 +120,7 @@ func TestCoordinatorIsNotifiedOfWriteFailure(t *testing.T) {
 }
 
 func TestCoordinatorReadsUncommittedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.holdSyncs()
@@ -148,7 +148,7 @@ func TestCoordinatorReadsUncommittedRecords(t *testing.T) {
 }
 
 func TestPrecedesRequiresSoleReplicasInOneDirectory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		id := n.topic("t", 4)
 		var all []*Partition

@@ -3,14 +3,14 @@ package partition
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestACordonedDirectoryGetsNoReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		cordon := func(dirs string) {
 			cfg, _, err := config.Load(config.Sources{Set: []string{"log.dirs=data,other", "cordoned.log.dirs=" + dirs}})

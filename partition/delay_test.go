@@ -4,7 +4,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -48,7 +47,7 @@ func wantWake(t *testing.T, p *Partition, change func()) {
 }
 
 func TestDelayedRecordsBecomeDueInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", delayKey, "1000")
 		n.send(p, -1, batch("a", "b")).waitOK()
@@ -81,7 +80,7 @@ func TestDelayedRecordsBecomeDueInOrder(t *testing.T) {
 }
 
 func TestLookupByTimeUsesDueTimes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", delayKey, "2500")
 		for _, value := range []string{"a", "b", "c", "d"} {
@@ -113,7 +112,7 @@ func TestLookupByTimeUsesDueTimes(t *testing.T) {
 }
 
 func TestDelayOfExistingCreateTimeBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		for i, age := range []kafkaproto.Timestamp{5000, -600_000, 0, 5000} {
@@ -131,7 +130,7 @@ func TestDelayOfExistingCreateTimeBatches(t *testing.T) {
 }
 
 func TestRetentionSparesDelayedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, limit := range []string{"retention.bytes", "retention.ms"} {
 			n := startNode(t, "always")
 			p := n.one("t", delayKey, "1000", limit, "0")
@@ -151,7 +150,7 @@ func TestRetentionSparesDelayedRecords(t *testing.T) {
 }
 
 func TestCompactionSparesDelayedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", delayKey, "86400000", "cleanup.policy", "compact", "segment.ms", "1", "min.cleanable.dirty.ratio", "0")
 		for _, value := range []string{"a", "b", "c", "d", "e"} { // all with the same key
@@ -173,7 +172,7 @@ func TestCompactionSparesDelayedRecords(t *testing.T) {
 }
 
 func TestFollowerReplicatesAtOnceAndDelaysConsumers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", byRack, "replica.lag.time.max.ms=600000")
 		id := part(c.topic("t", 1, delayKey, "3600000"), 0)
 		c.mustProduce(id, "a")

@@ -6,11 +6,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // A marker holds a lock that the goroutine which appends the references of all partitions needs too.
 func TestDisklessMarkerDoesNotWaitForBackPressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always", "remote.log.storage.system.enable=true")
 		ordinary, diskless := n.one("ordinary"), n.one("diskless", "diskless.enable", "true")
 		release := n.holdSyncs()

@@ -49,7 +49,7 @@ func sees(t *testing.T, p *Partition, end kafkaproto.Offset, want ...string) {
 }
 
 func TestAlwaysHidesUnflushedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		release := n.holdSyncs()
@@ -91,7 +91,7 @@ func TestNeverAndIntervalExposeWrittenRecords(t *testing.T) {
 }
 
 func TestFlushMessagesOneMeansAlwaysForTheTopic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "never")
 		p := n.one("t", "flush.messages", "1")
 		release := n.holdSyncs()
@@ -106,7 +106,7 @@ func TestFlushMessagesOneMeansAlwaysForTheTopic(t *testing.T) {
 }
 
 func TestDuplicateWaitsUntilOriginalIsDurable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		release := n.holdSyncs()
@@ -128,7 +128,7 @@ func TestDuplicateWaitsUntilOriginalIsDurable(t *testing.T) {
 }
 
 func TestTimedOutAppendStaysAndItsRetryFindsIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		release := n.holdSyncs()
@@ -149,7 +149,7 @@ func TestTimedOutAppendStaysAndItsRetryFindsIt(t *testing.T) {
 }
 
 func TestRetryFailsWithTheAppendThatCouldNotBeWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		entered, gate := make(chan struct{}, 1), make(chan struct{})
@@ -186,7 +186,7 @@ func (n *testNode) appendAfterSpaceCheck(p *Partition, records []byte) {
 }
 
 func TestAcknowledgedRecordsSurviveCrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for seed := range uint64(8) {
 			n := startNode(t, "always")
 			id := n.topic("t", 2)

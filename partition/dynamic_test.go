@@ -2,11 +2,11 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // setOnBrokers applies a cluster-wide dynamic broker config, as a node does.
@@ -19,7 +19,7 @@ func (n *testNode) setOnBrokers(key, value string) {
 }
 
 func TestBrokersDefaultsReachTheLogsOfTopicsWithoutTheirOwn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		plain, own := n.one("plain"), n.one("own", "retention.ms", "-1")
 		for _, p := range []*Partition{plain, own} {
@@ -51,7 +51,7 @@ func TestBrokersDefaultsReachTheLogsOfTopicsWithoutTheirOwn(t *testing.T) {
 }
 
 func TestOnlyTopicDefaultsReconfigureAllPartitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "retention.ms", "1000000000")
 		for _, c := range []struct {
@@ -74,7 +74,7 @@ func TestOnlyTopicDefaultsReconfigureAllPartitions(t *testing.T) {
 }
 
 func TestAlteredTopicConfigsReachTheLogAndTheRules(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a")).waitOK()

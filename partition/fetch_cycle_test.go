@@ -2,8 +2,8 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -11,7 +11,7 @@ import (
 // A leader acknowledges records by the flushed end, so it must decode the true value whether or not it supports
 // kafkaproto.TagAllFlushed.
 func TestFetchOmitsFlushedEndOnlyIfLeaderCanInferIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		f := &followerState{p: startNode(t, "always").one("t"), corruptAt: kafkaproto.NoOffset}
 		for _, c := range []struct {
 			allFlushed bool

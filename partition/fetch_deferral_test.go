@@ -62,7 +62,7 @@ func (d deferralTest) expect(want string, values ...string) {
 
 func TestFetchIsDeferredWhileEarlyFetchesReturnNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		d := startDeferralTest(t)
 		d.expect("EEEEEE"+"ddddddE"+"ddddddE", "alone")
 		d.expect("dddEEEEEEEEEE", "first", "second")
@@ -71,7 +71,7 @@ func TestFetchIsDeferredWhileEarlyFetchesReturnNothing(t *testing.T) {
 
 func TestFetchIsDeferredWhileProcessorsAreBusy(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		d := startDeferralTest(t)
 		d.cpuBusy.Store(true)
 		d.expect("dddddddddd", "first", "second")
@@ -82,7 +82,7 @@ func TestFetchIsDeferredWhileProcessorsAreBusy(t *testing.T) {
 func TestFetchDeferralIsDisabled(t *testing.T) {
 	t.Parallel()
 	for _, set := range []string{"log.flush.pacing.enable=false", "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector"} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			d := startDeferralTest(t, set)
 			d.cpuBusy.Store(true)
 			d.expect("EEEEEEEEEE", "alone")
@@ -92,7 +92,7 @@ func TestFetchDeferralIsDisabled(t *testing.T) {
 
 func TestFetchDeferralEndsDuringAStalledSync(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		d := startDeferralTest(t)
 		d.cpuBusy.Store(true)
 		defer holdSyncs(t, d.nodes[3].faults)()

@@ -2,15 +2,15 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestFollowerMarksIdleFetches(t *testing.T) {
 	for timeout, marks := range map[string]bool{"30000": true, "2000": false} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c := startCluster(t, "always", "replica.socket.timeout.ms="+timeout)
 			c.mustProduce(part(c.topicOn("t", 1, 3), 0), "a")
 			time.Sleep(2 * time.Second)

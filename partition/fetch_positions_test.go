@@ -2,16 +2,16 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestOnlyFetchesThatMoveForwardCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		node := startNode(t, "never")
 		p := node.one("t")
 		note := func(client int64, previous, offset kafkaproto.Offset) {
@@ -42,7 +42,7 @@ func TestOnlyFetchesThatMoveForwardCount(t *testing.T) {
 }
 
 func TestFetchesDuringARetryBackoffDoNotCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		node := startNode(t, "never")
 		p := node.one("t")
 		by := Consumer{1, diagnosis.Background}
@@ -62,7 +62,7 @@ func TestFetchesDuringARetryBackoffDoNotCount(t *testing.T) {
 }
 
 func TestFetchPositionsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		node := startNode(t, "never")
 		p := node.one("t")
 		for client := range int64(2 * maxPositions) {

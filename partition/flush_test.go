@@ -2,11 +2,11 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
 )
@@ -39,7 +39,7 @@ func TestPrecedenceOfFlushConfigs(t *testing.T) {
 
 func TestBrokersFlushPolicyChangesWithoutARestart(t *testing.T) {
 	for _, initial := range []string{"always", "never"} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			n := startNode(t, initial)
 			p := n.one("t")
 			set := func(policy string) {

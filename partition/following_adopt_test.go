@@ -3,16 +3,16 @@ package partition
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestHangingStoreDelaysOnlyTieredReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true",
 			"num.replica.fetchers=1", "replica.fetch.max.bytes=5000")
 		tiered, plain := part(c.topic("t", 1, tieredBySize...), 0), part(c.topic("plain", 1), 0)

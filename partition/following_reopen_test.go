@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -45,7 +44,7 @@ func TestReplicasAgreeOnTransactionThatSpansTheEndOfTieredStorage(t *testing.T) 
 
 // The new leader gives up waiting for tiered storage, so the logs diverge below the old leader's local log start offset.
 func TestReplicaKeepsItsStartWhenLogsDivergeInTieredStorage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
 		u := newUncleanPair(c, tieredBySize...)
 		u.write(build(producer(7, 0, 0, true), "first"))
@@ -76,7 +75,7 @@ func (u uncleanPair) fillTieredStorage(marker *Marker) {
 // The replica compacts later than the leader, so it still has a batch of a transaction whose marker the leader has removed. If the
 // transaction stayed open, the producer's next marker would commit it.
 func TestRepairDoesNotCommitTransactionWhoseAbortMarkerHasExpired(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		u := newUncleanPair(startStableCluster(t, "always"),
 			"cleanup.policy", "compact", "internal.segment.bytes", "100", "min.cleanable.dirty.ratio", "0", "delete.retention.ms", "1")
 		if _, err := u.on(2, u.id).log().PauseCompaction(); err != nil {

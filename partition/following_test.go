@@ -2,7 +2,6 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -13,7 +12,7 @@ import (
 
 func TestFollowerReportsStartThatRetentionMoved(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a", "b", "c")
@@ -33,7 +32,7 @@ func TestFollowerReportsStartThatRetentionMoved(t *testing.T) {
 
 func TestFollowerDropsDivergenceBelowLeaderStart(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", "replica.lag.time.max.ms=30000")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a")
@@ -60,7 +59,7 @@ func TestFollowerDropsDivergenceBelowLeaderStart(t *testing.T) {
 
 func TestFollowerKeepsLatestTieredEnd(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a", "b", "c")

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -82,7 +81,7 @@ func TestReplicasAgreeOnTransactionsAfterUncleanElection(t *testing.T) {
 }
 
 func TestUncleanElectionRestoresRecordsThatTheLostTailReplaced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		u := newUncleanPair(startStableCluster(t, "always"), "cleanup.policy", "compact", "max.compaction.lag.ms", "1")
 		u.mustProduce(u.id, "replaced")
 		other := kafkaproto.NewBuilder() // without it, truncation would also remove the gap

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension/handover"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -39,7 +40,7 @@ func behindCluster(t *testing.T, policy string, replicas ...int32) (*testCluster
 func TestHandoverWaitsForFollowersWithinItsLimit(t *testing.T) {
 	for _, policy := range []string{"always", "interval", "never", "adaptive"} {
 		t.Run(policy, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				c, p := behindCluster(t, policy, 1, 2, 3)
 				if got := p.manager.handOverAll(handoverOf(p)); got.Lagging != 1 {
 					t.Errorf("with an isolated follower: %+v", got)
@@ -58,7 +59,7 @@ func TestHandoverWaitsForFollowersWithinItsLimit(t *testing.T) {
 }
 
 func TestOptionalHandoverToALaggingFollowerIsRejected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, p := behindCluster(t, "always", 1, 2)
 		req := handoverOf(p, 2)
 		req.Partitions[0].Optional = true
@@ -106,7 +107,7 @@ func TestChoiceOfASuccessor(t *testing.T) {
 }
 
 func TestSlowDiskShortensOnlyItsOwnHandovers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		_, p := behindCluster(t, "always", 1, 2, 3)
 		disks := &p.manager.proposals.disks
 		for _, slow := range []*Dir{new(Dir), p.Dir()} {
@@ -124,7 +125,7 @@ func TestSlowDiskShortensOnlyItsOwnHandovers(t *testing.T) {
 }
 
 func TestPausedLeaderNamesItsSuccessor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("orders")
 		n.manager.handOverAll(handoverOf(p))
@@ -143,7 +144,7 @@ func TestPausedLeaderNamesItsSuccessor(t *testing.T) {
 }
 
 func TestPauseExpiresIfTheLeaderStays(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("orders")
 		n.manager.handOverAll(handoverOf(p))
@@ -159,7 +160,7 @@ func TestPauseExpiresIfTheLeaderStays(t *testing.T) {
 }
 
 func TestPauseDoesNotOutliveItsEpoch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("orders")
 		req := handoverOf(p)

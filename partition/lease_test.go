@@ -3,7 +3,6 @@ package partition
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -38,7 +37,7 @@ func poll(p *Partition, offset kafkaproto.Offset) (bytes int, err error) {
 }
 
 func TestLeaderWithoutLeaseServesWhileItsISRFollows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
 		for i, acks := range []int16{replication.AcksLeader, replication.AcksAll} {
 			if got := c.produceTo(1, id, acks, batch("two")); got.Err != nil || got.BaseOffset != kafkaproto.Offset(1+i) {
@@ -58,7 +57,7 @@ func TestLeaderWithoutLeaseServesWhileItsISRFollows(t *testing.T) {
 // A leader that reaches neither the controller nor its followers may have been replaced. It rejects writes, but serves
 // committed records.
 func TestIsolatedLeaderWithoutLeaseRejectsWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
 		p := c.on(1, id)
 		woken := make(chan struct{})
@@ -98,7 +97,7 @@ func TestIsolatedLeaderWithoutLeaseRejectsWrites(t *testing.T) {
 
 // The contact timeout is an hour, so the leader can learn it only from the followers' last requests.
 func TestReplacedLeaderLearnsItFromItsFollowers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
 		c.mu.Lock()
 		old := c.nodes[1].manager
@@ -113,7 +112,7 @@ func TestReplacedLeaderLearnsItFromItsFollowers(t *testing.T) {
 }
 
 func TestISROfOneNeedsToKnowThatTheOtherReplicasHaveStopped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
 		for _, n := range c.nodes[2:] {
 			c.net.isolate(n.id, true)
@@ -178,7 +177,7 @@ func TestNewFetchSessionKeepsTheEvidenceOfTheOldOne(t *testing.T) {
 
 // Without another replica, no other node can lead, so the lease is irrelevant.
 func TestALeaseDoesNotMatterToASingleReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := kafkaproto.TopicPartition{Topic: c.topicOn("alone", 1)}
 		c.nodes[1].leaseExpired.Store(true)

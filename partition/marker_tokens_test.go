@@ -3,8 +3,8 @@ package partition
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -43,7 +43,7 @@ func (n *testNode) beginTransaction(p *Partition, v *fakeVerifier, sequence int3
 func TestLateMarkerDoesNotEndTheNextTransaction(t *testing.T) {
 	for name, event := range map[string]func(*testNode){"same leader": func(*testNode) {}, "restarted leader": (*testNode).restart} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				n, p, v := startVerifying(t)
 				first := n.beginTransaction(p, v, 0)
 				for attempt := range 2 {
@@ -67,7 +67,7 @@ func TestLateMarkerDoesNotEndTheNextTransaction(t *testing.T) {
 }
 
 func TestLateMarkerDoesNotRejectTheNextTransactionsFirstBatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.beginTransaction(p, v, 0)
 		n.conditionalMarker(p, first)
@@ -82,7 +82,7 @@ func TestLateMarkerDoesNotRejectTheNextTransactionsFirstBatch(t *testing.T) {
 }
 
 func TestFormerCoordinatorLearnsNoToken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		n.conditionalMarker(p, n.beginTransaction(p, v, 0))
 		n.beginTransaction(p, v, 1)

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -10,7 +9,7 @@ import (
 )
 
 func TestTheSummaryCountsReplicasAsTheMetadataHasThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		row := func(id int, leader int32, replicas, isr []int32) controller.Partition {
 			return controller.Partition{ID: kafkaproto.PartitionID(id), Replicas: replicas, ISR: isr, Leader: leader}
@@ -44,7 +43,7 @@ func TestTheSummaryCountsReplicasAsTheMetadataHasThem(t *testing.T) {
 }
 
 func TestTopicTrafficCountsAppendsAndFetches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "never")
 		p := n.one("t", "max.message.bytes", "1000")
 		records := batch("a", "b", "c")
@@ -70,7 +69,7 @@ func TestTopicTrafficCountsAppendsAndFetches(t *testing.T) {
 }
 
 func TestChangesOfTheISRAreCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a")

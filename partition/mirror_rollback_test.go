@@ -3,7 +3,6 @@ package partition
 import (
 	"bytes"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -13,7 +12,7 @@ import (
 
 // Only a follower has compacted the first record away, in favour of records that the leader then truncates.
 func TestFollowerRefetchesAfterAbandonedCompaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startStableCluster(t, "always")
 		id := part(c.create("t", [][]int32{{1, 2, 3}}, "cleanup.policy", "compact", "max.compaction.lag.ms", "1"), 0)
 		c.on(1, id).log().SetConfig(log.LogConfig{})

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -16,7 +15,7 @@ import (
 
 // The scrubber or a recovery has found the copy corrupt, while the log is intact.
 func TestCorruptCopyDoesNotReplaceTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		p := n.one("t")
 		const victim = "corrupt-in-the-copy"

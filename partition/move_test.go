@@ -11,7 +11,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -122,7 +121,7 @@ func TestALogMovesToAnotherDirectoryWhileItIsWritten(t *testing.T) {
 
 // A truncation of the log during a move also truncates the copy, even if other records have since taken those offsets.
 func TestACopyFollowsTruncations(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startTwoDirs(t, "never")
 		p := n.one("t")
 		for range 40 {
@@ -149,7 +148,7 @@ func TestACopyFollowsTruncations(t *testing.T) {
 }
 
 func TestMoveReplicaReturnsKafkaErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		p := n.one("t")
 		other, _ := filepath.Abs("other")
@@ -184,7 +183,7 @@ func TestMoveReplicaReturnsKafkaErrors(t *testing.T) {
 
 // After a power failure at any point, one of the logs is the replica, and it has all acknowledged records.
 func TestACrashLeavesOneOfTheTwoLogs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for seed := range uint64(6) {
 			if testing.Short() && seed%3 != 0 {
 				continue
@@ -236,7 +235,7 @@ func TestACrashLeavesOneOfTheTwoLogs(t *testing.T) {
 // The record that makes the copy the replica is written, but cannot be synced. Either log may be the replica after a
 // crash, so neither accepts appends.
 func TestUnsyncedTakeOverRejectsAppends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		n.allowOffline.Store(true)
 		p := n.one("t")

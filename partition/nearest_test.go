@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -37,7 +36,7 @@ func sentTo(p *Partition, offset kafkaproto.Offset) int32 {
 }
 
 func TestFollowerServesCommittedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", byRack, "replica.lag.time.max.ms=600000")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "committed")
@@ -67,7 +66,7 @@ func TestFollowerServesCommittedRecords(t *testing.T) {
 }
 
 func TestIsolatedFollowerRedirectsConsumersToLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", byRack)
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a")
@@ -82,7 +81,7 @@ func TestIsolatedFollowerRedirectsConsumersToLeader(t *testing.T) {
 }
 
 func TestNoConsumerIsSentToAFollowerWithoutTheSetting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a")
@@ -93,7 +92,7 @@ func TestNoConsumerIsSentToAFollowerWithoutTheSetting(t *testing.T) {
 }
 
 func TestLeaderServesOffsetsThatFollowerHasTiered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true", byRack)
 		id := part(c.topic("t", 1, tieredBySize...), 0)
 		for range 100 {

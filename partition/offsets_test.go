@@ -2,8 +2,8 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -61,7 +61,7 @@ func TestListOffsetFindsExactRecord(t *testing.T) {
 }
 
 func TestListOffsetOfAnEmptyLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		for at, want := range map[int64]ListResult{
@@ -78,7 +78,7 @@ func TestListOffsetOfAnEmptyLog(t *testing.T) {
 }
 
 func TestTimeQueriesHonourIsolation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
@@ -103,7 +103,7 @@ func TestTimeQueriesHonourIsolation(t *testing.T) {
 }
 
 func TestLatestIsNotAvailableBeforeTheEpochsStartIsReached(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		release := n.holdSyncs()
@@ -129,7 +129,7 @@ func TestLatestIsNotAvailableBeforeTheEpochsStartIsReached(t *testing.T) {
 }
 
 func TestEpochsEndWhereTheNextOneBegins(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a")).waitOK()
@@ -148,7 +148,7 @@ func TestEpochsEndWhereTheNextOneBegins(t *testing.T) {
 }
 
 func TestDeleteRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		for range 3 {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -15,7 +14,7 @@ import (
 
 func TestFollowerFetchesDuringSyncButCommitsAfterIt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000") // no timer helps
 		id := part(c.topicOn("t", 1, 3), 0)
 		committed := c.mustProduce(id, "a") + 1
@@ -37,7 +36,7 @@ func TestFollowerFetchesDuringSyncButCommitsAfterIt(t *testing.T) {
 
 func TestFollowerChangesFetcherWithISRMembership(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", "replica.lag.time.max.ms=600000")
 		id := part(c.topicOn("t", 1, 3), 0)
 		p := c.on(3, id)
@@ -62,7 +61,7 @@ func TestFollowerChangesFetcherWithISRMembership(t *testing.T) {
 
 func TestFetcherCountChangesWhileReplicating(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", "replica.lag.time.max.ms=600000")
 		const partitions = 16
 		topic := c.create("t", slices.Repeat([][]int32{{1, 3}}, partitions))
@@ -95,7 +94,7 @@ func TestFetcherCountChangesWhileReplicating(t *testing.T) {
 // On a slow network, waiting for a response would add a round trip to each commit.
 func TestReportOfSyncDoesNotWaitForAResponse(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000")
 		id := part(c.topicOn("t", 1, 3), 0)
 		committed := c.mustProduce(id, "a") + 1

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -113,7 +112,7 @@ func TestMixedFlushPoliciesCommitAtTheStricterOne(t *testing.T) {
 
 func TestRelaxedPolicyWaitsForNoSync(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startMixedPair(t, replicaSetup{"never", log.WALBuffered}, replicaSetup{"interval", log.WALDirect})
 		holdSyncs(t, m.nodes[1].faults)
 		holdSyncs(t, m.nodes[3].faults)
@@ -144,7 +143,7 @@ func TestRelaxingATopicCommitsNoRecordInARing(t *testing.T) {
 // The log and the leader learn of a new policy one after the other. Here the log already leaves its appends in the ring.
 func TestLeaderWithTheOldPolicyAcknowledgesNoRecordInItsRing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startMixedPair(t, replicaSetup{"never", log.WALDirect}, replicaSetup{"never", log.WALBuffered})
 		m.leader.log().SetConfig(log.LogConfig{Policy: log.FlushAlways})
 		release := m.holdWALWrites(1)
@@ -161,7 +160,7 @@ func TestLeaderWithTheOldPolicyAcknowledgesNoRecordInItsRing(t *testing.T) {
 // The follower has unsynced records when only its leader becomes durable, and stops syncing when the leader no longer is.
 func TestFollowerSyncsWhileItsLeaderRequiresIt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startMixedPair(t, replicaSetup{"always", log.WALBuffered}, replicaSetup{"never", log.WALBuffered})
 		for range 2 {
 			m.setFlushConfig("flush.ms", "3600000")
@@ -183,7 +182,7 @@ func TestFollowerSyncsWhileItsLeaderRequiresIt(t *testing.T) {
 // Such a follower keeps fetching into its ring, so it never lags.
 func TestFollowerThatCannotWriteLeavesTheISROfARelaxedLeader(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		m := startMixedPair(t, replicaSetup{"never", log.WALBuffered}, replicaSetup{"always", log.WALDirect},
 			"replica.lag.time.max.ms=400", "replica.fetch.wait.max.ms=50")
 		release := m.holdWALWrites(3)

@@ -7,12 +7,13 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
 
 func TestOffsetInsideABatchReadsTheWholeBatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a", "b", "c")).waitOK()
@@ -24,7 +25,7 @@ func TestOffsetInsideABatchReadsTheWholeBatch(t *testing.T) {
 }
 
 func TestFirstBatchIsReadWhateverItsSize(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch(strings.Repeat("a", 5000))).waitOK()
@@ -42,7 +43,7 @@ func TestFirstBatchIsReadWhateverItsSize(t *testing.T) {
 }
 
 func TestReadsOutsideTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		for _, v := range []string{"a", "b", "c"} {
@@ -68,7 +69,7 @@ func TestReadsOutsideTheLog(t *testing.T) {
 }
 
 func TestEmptyLogHasItsStartAsLastStableOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a")).waitOK()
@@ -85,7 +86,7 @@ func TestEmptyLogHasItsStartAsLastStableOffset(t *testing.T) {
 }
 
 func TestLeaderEpochsOfReadersAreChecked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a")).waitOK()
@@ -125,7 +126,7 @@ func TestLeaderEpochsOfReadersAreChecked(t *testing.T) {
 }
 
 func TestFetchFromNonReplicaIsRejected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		r := fetch(0)
@@ -137,7 +138,7 @@ func TestFetchFromNonReplicaIsRejected(t *testing.T) {
 }
 
 func TestFollowersReadToTheWrittenEndAndRaiseTheHighWatermark(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.happen(&controller.PartitionChanged{Topic: p.id.Topic, Partition: controller.Partition{
@@ -186,7 +187,7 @@ func (n *testNode) marker(p *Partition, id int64, epoch int16, commit bool) Appe
 }
 
 func TestReadCommittedStopsAtTheLastStableOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
@@ -249,7 +250,7 @@ func dropMarkers(t *testing.T, p *Partition, r ReadRequest) []string {
 }
 
 func TestAbortedTransactionsAreSortedByFirstOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")

@@ -3,10 +3,10 @@ package partition
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -74,7 +74,7 @@ var rejectionExits = map[string]rejectionExit{
 func TestEveryRetriableRejectionKeepsTheProducersOrder(t *testing.T) {
 	for name, exit := range rejectionExits {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				n := startNode(t, "always", "remote.log.storage.system.enable=true")
 				n.verifier = newFakeVerifier()
 				n.restart()

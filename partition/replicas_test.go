@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -55,7 +54,7 @@ func TestAcksAllWaitsForEveryMemberOfTheISR(t *testing.T) {
 }
 
 func TestIsolatedFollowerLeavesAndRejoinsISR(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1, "min.insync.replicas", "3"), 0)
 		c.mustProduce(id, "a")
@@ -110,7 +109,7 @@ func TestFormerLeaderTruncatesUnreplicatedRecords(t *testing.T) {
 }
 
 func TestAFollowerBehindTheLeadersStartBeginsThere(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a")
@@ -133,7 +132,7 @@ func TestAFollowerBehindTheLeadersStartBeginsThere(t *testing.T) {
 
 func TestFollowerJoinsISRWithLogStartInsideBatch(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.nodes[3].crash(true)
@@ -149,7 +148,7 @@ func TestFollowerJoinsISRWithLogStartInsideBatch(t *testing.T) {
 }
 
 func TestLowWatermarkWaitsForAllReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		for i := range 5 {
@@ -172,7 +171,7 @@ func TestLowWatermarkWaitsForAllReplicas(t *testing.T) {
 }
 
 func TestAFollowerGoesBelowItsOwnStartWhenTheLeaderHasLostAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startStableCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		for i := range 5 {
@@ -202,7 +201,7 @@ func TestAFollowerGoesBelowItsOwnStartWhenTheLeaderHasLostAll(t *testing.T) {
 }
 
 func TestFetchWithStaleBrokerEpochIsRejected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a")
@@ -218,7 +217,7 @@ func TestFetchWithStaleBrokerEpochIsRejected(t *testing.T) {
 }
 
 func TestPartitionWithoutPeersDoesNotFollow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		id := n.topic("t", 1)
 		image, _ := n.img.Partition(part(id, 0))
@@ -232,7 +231,7 @@ func TestPartitionWithoutPeersDoesNotFollow(t *testing.T) {
 }
 
 func TestIncrementalFetchesOmitIdlePartitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		topic := c.topic("t", 30)
 		for i := range 30 {
@@ -258,7 +257,7 @@ func TestIncrementalFetchesOmitIdlePartitions(t *testing.T) {
 }
 
 func TestNewReplicaDoesNotDelayInSyncReplication(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		stays, moves := part(c.topicOn("stays", 1, 2), 0), part(c.topicOn("moves", 1, 3), 0)
 		c.mustProduce(stays, "a")
@@ -385,7 +384,7 @@ func (c *testCluster) has(id kafkaproto.TopicPartition, want map[kafkaproto.Offs
 
 func TestFailedFetchesAndISRUpdatesAreReported(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always")
 		id := part(c.topic("t", 1), 0)
 		c.mustProduce(id, "a")

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pause"
 	"github.com/streambus/streambus/internal/testing/steppedclock"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -47,7 +48,7 @@ func resumedLeader(t *testing.T) (c *testCluster, id kafkaproto.TopicPartition, 
 }
 
 func TestResumedLeaderWaitsForItsFollowers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id, waiting := resumedLeader(t)
 		m, p := c.nodes[1].manager, c.on(1, id)
 		if got := c.produceTo(1, id, replication.AcksLeader, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
@@ -75,7 +76,7 @@ func TestResumedLeaderWaitsForItsFollowers(t *testing.T) {
 }
 
 func TestResumedLeaderWithoutFollowersBecomesIsolated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id, waiting := resumedLeader(t)
 		m := c.nodes[1].manager
 		clock := m.env.Clock.(*pause.Clock).Clock.(*skippingClock)
@@ -94,7 +95,7 @@ func TestResumedLeaderWithoutFollowersBecomesIsolated(t *testing.T) {
 
 // The contact timeout is 45 minutes, so only the suspend can invalidate the fetches.
 func TestFetchesBeforeASuspendConfirmNoLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startCluster(t, "always", "broker.session.timeout.ms=3600000")
 		clock := new(steppedclock.Clock)
 		watched := pause.Watch(clock, func(time.Duration) {})

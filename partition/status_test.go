@@ -7,11 +7,12 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestBoundsDistinguishAFailedReplicaFromADeletedOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		deleted, failed := n.one("deleted"), n.one("failed")
 		n.happen(&controller.TopicDeleted{ID: deleted.id.Topic})
@@ -29,7 +30,7 @@ func TestBoundsDistinguishAFailedReplicaFromADeletedOne(t *testing.T) {
 }
 
 func TestBoundsOfAFollowerDoNotSearchForTheDueOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", delayKey, "1000")
 		n.send(p, -1, batch("a", "b")).waitOK()

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -17,7 +17,7 @@ import (
 // The uncommitted end may be shorter or longer than the tiered records that replace it.
 func TestUncleanLeaderDiscardsUncommittedRecordsForTieredOnes(t *testing.T) {
 	for _, uncommitted := range []int{3, 300} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			c, id := startTieredCluster(t)
 			c.mustProduce(id, "first")
 			stale := c.on(3, id)
@@ -63,7 +63,7 @@ func TestUncleanLeaderDiscardsUncommittedRecordsForTieredOnes(t *testing.T) {
 }
 
 func TestPromotedMirrorAbortsOnlyAfterTheStoreHasResponded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, _ := startTieredCluster(t)
 		id := part(c.create("pair", [][]int32{{1, 2}}, tieredBySize...), 0)
 		c.mustProduce(id, "first")

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -70,7 +69,7 @@ func TestMissedChangesDeleteALogOnlyOnEvidence(t *testing.T) {
 }
 
 func TestDeletingATopicEndsItsQuarantine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for _, whileDown := range []bool{false, true} {
 			n := startNode(t, "always")
 			id := n.one("t").id

@@ -7,12 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/replication"
 )
 
 func TestSyncWaitCountsOnlySyncsThatAcknowledgementsNeed(t *testing.T) {
 	for policy, want := range map[string]time.Duration{"always": 4 * time.Millisecond, "never": 0} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			n := startNode(t, policy)
 			p := n.one("t")
 			for range 2 * timedAppendInterval {
@@ -36,7 +37,7 @@ func TestSyncWaitCountsOnlySyncsThatAcknowledgementsNeed(t *testing.T) {
 }
 
 func TestSyncWaitIncludesBackPressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		flooded, p := n.one("flooded"), n.one("t")
 		value := strings.Repeat("v", 1_000_000)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -95,7 +94,7 @@ func (c *testCluster) onlyStored(node int32, id kafkaproto.TopicPartition) {
 }
 
 func TestConsumersReadTieredRecordsAfterLocalDeletion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id := startTieredCluster(t)
 		var want []byte
 		for range 100 {
@@ -137,7 +136,7 @@ func TestConsumersReadTieredRecordsAfterLocalDeletion(t *testing.T) {
 
 // A replica with a new disk does not copy the records that are in tiered storage.
 func TestNewReplicaStartsAtLeadersLocalLogStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id := startTieredCluster(t)
 		for range 100 {
 			c.mustProduce(id, strings.Repeat("x", 1000))
@@ -164,7 +163,7 @@ func TestNewReplicaStartsAtLeadersLocalLogStart(t *testing.T) {
 
 // After an unclean election the store may have committed records that the leader lacks. They are not lost.
 func TestUncleanLeaderResumesAfterTieredEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, id := startTieredCluster(t)
 		c.mustProduce(id, "first")
 		c.nodes[3].crash(true)
@@ -191,7 +190,7 @@ func TestUncleanLeaderResumesAfterTieredEnd(t *testing.T) {
 }
 
 func TestMovedLogKeepsTieringState(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startTwoDirs(t, "always")
 		p := n.one("t")
 		for range 20 {
@@ -220,7 +219,7 @@ func TestMovedLogKeepsTieringState(t *testing.T) {
 
 // The only replica has lost its disk. An immediate write must not discard the records in tiered storage.
 func TestLeaderWithNewDiskResumesAfterTieredEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
 		id := part(c.create("t", [][]int32{{1}}, tieredBySize...), 0)
 		for range 100 {
@@ -279,7 +278,7 @@ func TestObjectsAreForgottenBeforeALogCanBeTieredAgain(t *testing.T) {
 
 // With backups the store keeps a deleted topic: a restore may need it.
 func TestADeletedTopicStaysInTheStoreForTheBackup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true", "backup.enable=true")
 		c.create("t", [][]int32{{1}}, "remote.storage.enable", "true")
 		deleted := make(chan string, 100)
@@ -299,7 +298,7 @@ func TestADeletedTopicStaysInTheStoreForTheBackup(t *testing.T) {
 
 func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, _ := startTieredCluster(t)
 		id := part(c.topic("kept", 1, "remote.storage.enable", "true", "retention.ms", "-1"), 0)
 		c.mustProduce(id, "a") // may be uploaded alone, so the read starts after it

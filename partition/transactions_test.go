@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -18,7 +19,7 @@ func startVerifying(t *testing.T) (*testNode, *Partition, *fakeVerifier) {
 }
 
 func TestFirstBatchOfATransactionIsParkedUntilItIsVerified(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.request(p, AppendRequest{
 			Records: build(producer(1, 4, 0, true), "a"), Acks: -1, Timeout: 1 << 40, Client: true, Version: 12, TransactionalID: "tx", CurrentLeaderEpoch: -1,
@@ -61,7 +62,7 @@ func TestFirstBatchOfATransactionIsParkedUntilItIsVerified(t *testing.T) {
 }
 
 func TestStaleProducerEpochIsRejectedWithoutVerification(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		n.marker(p, 1, 7, true)
 		n.send(p, -1, build(producer(1, 6, 0, true), "late")).waitErr(kafkaproto.ErrProducerFenced)
@@ -72,7 +73,7 @@ func TestStaleProducerEpochIsRejectedWithoutVerification(t *testing.T) {
 }
 
 func TestRejectedTransactionsAppendNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		a, b := n.send(p, -1, build(producer(1, 0, 0, true), "a")), n.send(p, -1, build(producer(1, 0, 1, true), "b"))
 		(<-v.calls).done(kafkaproto.ErrInvalidTxnState)
@@ -88,7 +89,7 @@ func TestRejectedTransactionsAppendNothing(t *testing.T) {
 }
 
 func TestParkedBatchesAreNotAppendedAfterTheirMarker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		late := n.send(p, -1, build(producer(1, 0, 0, true), "late"))
 		q := <-v.calls
@@ -102,7 +103,7 @@ func TestParkedBatchesAreNotAppendedAfterTheirMarker(t *testing.T) {
 }
 
 func TestMarkerFencesParkedBatchesLikeLateBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		waits := n.send(p, -1, build(producer(1, 0, 0, true), "waits"))
 		q := <-v.calls
@@ -117,7 +118,7 @@ func TestMarkerFencesParkedBatchesLikeLateBatches(t *testing.T) {
 }
 
 func TestMarkersOfOlderEpochsLeaveNewerBatchesAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		newer := n.send(p, -1, build(producer(1, 5, 0, true), "new"))
 		q := <-v.calls
@@ -130,7 +131,7 @@ func TestMarkersOfOlderEpochsLeaveNewerBatchesAlone(t *testing.T) {
 }
 
 func TestNewerProducerEpochReplacesOlderVerification(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		older := n.send(p, -1, build(producer(1, 0, 0, true), "old"))
 		q := <-v.calls
@@ -147,7 +148,7 @@ func TestNewerProducerEpochReplacesOlderVerification(t *testing.T) {
 }
 
 func TestParkedBatchesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		var all []*reply
 		for i := range maxParked {
@@ -162,7 +163,7 @@ func TestParkedBatchesAreBounded(t *testing.T) {
 }
 
 func TestParkedBatchesEndWithTheirTopic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		r := n.send(p, -1, build(producer(1, 0, 0, true), "x"))
 		q := <-v.calls
@@ -183,7 +184,7 @@ func (n *testNode) endV2(p *Partition, id int64, epoch int16) *reply {
 }
 
 func TestTheNextTransactionsFirstBatchMayComeBeforeTheMarker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "first"))
 		(<-v.calls).done(nil)
@@ -202,7 +203,7 @@ func TestTheNextTransactionsFirstBatchMayComeBeforeTheMarker(t *testing.T) {
 }
 
 func TestALateMarkerDoesNotEndTheNextTransaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "first"))
 		(<-v.calls).done(nil)
@@ -221,7 +222,7 @@ func TestALateMarkerDoesNotEndTheNextTransaction(t *testing.T) {
 }
 
 func TestNonTransactionalBatchIsRejectedInOpenTransaction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "inside"))
 		(<-v.calls).done(nil)
@@ -233,7 +234,7 @@ func TestNonTransactionalBatchIsRejectedInOpenTransaction(t *testing.T) {
 }
 
 func TestRetriableVerificationErrorPreservesBatchOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		first := n.send(p, -1, build(producer(1, 0, 0, true), "first"))
 		(<-v.calls).done(kafkaproto.ErrNotEnoughReplicas.With("the coordinator is loading"))
@@ -252,7 +253,7 @@ func TestRetriableVerificationErrorPreservesBatchOrder(t *testing.T) {
 }
 
 func TestANewProducerOfTransactionsV2BeginsWithSequenceZero(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n, p, v := startVerifying(t)
 		send := func(sequence int32) *reply {
 			r := n.request(p, AppendRequest{Records: build(producer(1, 0, sequence, true), "x"), Acks: -1, Timeout: 1 << 40,

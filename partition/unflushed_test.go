@@ -3,9 +3,9 @@ package partition
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -24,7 +24,7 @@ func (n *testNode) expectUnflushed(policy string, wantOK bool, want ...kafkaprot
 }
 
 func TestRegistrationReportsTheFlushPolicyOfTheLastProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "never")
 		n.topic("orders", 1)
 		n.expectUnflushed("always", false)
@@ -34,7 +34,7 @@ func TestRegistrationReportsTheFlushPolicyOfTheLastProcess(t *testing.T) {
 }
 
 func TestRegistrationReportsTopicsWhoseFlushIntervalWasRemoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		n.topic("durable", 1, "retention.ms", "1000")
 		created := n.topic("created", 1, "flush.ms", "50")
@@ -53,7 +53,7 @@ func TestRegistrationReportsTopicsWhoseFlushIntervalWasRemoved(t *testing.T) {
 }
 
 func TestRegistrationReportsTopicsWithTheirOwnFlushPolicy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		n.topic("durable", 1, "flush.policy", "always")
 		relaxed := n.topic("relaxed", 1, "flush.policy", "never")

@@ -2,14 +2,14 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "never")
 		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
@@ -47,7 +47,7 @@ func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 
 func TestBacklogBeginsAfterAbortedRecords(t *testing.T) {
 	for _, batches := range []int{1, 3 * unreadWindows} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			n := startNode(t, "never")
 			n.withVerifier(acceptAllVerifier{})
 			p := n.one("t")
@@ -72,7 +72,7 @@ func TestBacklogBeginsAfterAbortedRecords(t *testing.T) {
 }
 
 func TestRetentionIsNearInItsLastTenth(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "never")
 		p := n.one("t")
 		n.send(p, 1, batch("a")).waitOK()
@@ -93,7 +93,7 @@ func TestRetentionIsNearInItsLastTenth(t *testing.T) {
 }
 
 func TestOnlyALookupOfTheEarliestOffsetAloneShowsTheStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		p := startNode(t, "never").one("t")
 		for client := range int64(2 * maxLookups) {
 			p.NoteLookup(100+client, true)

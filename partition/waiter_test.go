@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestWaiterFiresOnceUntilArmed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p, q := n.one("p"), n.one("q")
 		fired := make(chan struct{}, 64)
@@ -43,7 +44,7 @@ func TestWaiterFiresOnceUntilArmed(t *testing.T) {
 }
 
 func TestCommitWakesReadersOfCommitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		n.withVerifier(acceptAllVerifier{})
 		p := n.one("t")
@@ -65,7 +66,7 @@ func TestCommitWakesReadersOfCommitted(t *testing.T) {
 }
 
 func TestOneTimerServesAllDeadlines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p, q := n.one("p"), n.one("q")
 		synctest.Wait() // the engine starts its own timers
@@ -98,7 +99,7 @@ func TestOneTimerServesAllDeadlines(t *testing.T) {
 }
 
 func TestZeroTimeoutExpiresImmediately(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.holdSyncs()
@@ -109,7 +110,7 @@ func TestZeroTimeoutExpiresImmediately(t *testing.T) {
 }
 
 func TestUnderMinISRRejectsAcksAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "min.insync.replicas", "2")
 		n.send(p, -1, batch("one replica counts as all of them")).waitOK()
@@ -123,7 +124,7 @@ func TestUnderMinISRRejectsAcksAll(t *testing.T) {
 }
 
 func TestCloseFailsWaitingRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		release := n.holdSyncs()
@@ -135,7 +136,7 @@ func TestCloseFailsWaitingRequests(t *testing.T) {
 }
 
 func TestAReplicasWaiterFiresForBytesAndTheStartAndNotForTheHighWatermark(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t")
 		n.send(p, -1, batch("a")).waitOK()

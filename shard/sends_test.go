@@ -54,7 +54,7 @@ func withPost(n *node) post {
 }
 
 func TestMessageWaitsForCommitWithoutTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) { mail = withPost(n) })
 		n.topic(1)
@@ -80,7 +80,7 @@ type localPost struct{ post }
 func (localPost) Precedes(*partition.Partition, machine.Place) bool { return true }
 
 func TestContinuedRepliesAndMessagesAreReleasedOnWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) {
 			mail = withPost(n)
@@ -101,7 +101,7 @@ func TestContinuedRepliesAndMessagesAreReleasedOnWrite(t *testing.T) {
 }
 
 func TestFullQueueAcceptsOutcomes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) { mail, n.options.QueueLimit = withPost(n), 3 })
 		n.topic(1)
@@ -119,7 +119,7 @@ func TestFullQueueAcceptsOutcomes(t *testing.T) {
 }
 
 func TestOutcomeForDroppedMachineIsDiscarded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var mail post
 		n := startNode(t, func(n *node) { mail = withPost(n) })
 		n.topic(1)
@@ -141,7 +141,7 @@ func TestOutcomeForDroppedMachineIsDiscarded(t *testing.T) {
 }
 
 func TestAMachineThatSendsWithoutACourierFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, letter("a")).fails(kafkaproto.ErrUnknownServerError)

@@ -23,7 +23,7 @@ import (
 var errNoSpace = error(syscall.ENOSPC)
 
 func TestReplyWaitsForHighWatermark(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -42,7 +42,7 @@ func TestReplyWaitsForHighWatermark(t *testing.T) {
 }
 
 func TestReadOfCommittedStateRepliesImmediately(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -52,7 +52,7 @@ func TestReadOfCommittedStateRepliesImmediately(t *testing.T) {
 }
 
 func TestWithoutTheTopicThereIsNoCoordinator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable)
 		if _, ok := n.host.Partitions(); ok {
@@ -72,7 +72,7 @@ func TestWithoutTheTopicThereIsNoCoordinator(t *testing.T) {
 }
 
 func TestAMachineIsLoadedFromItsLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(2)
 		for i := range 100 {
@@ -93,7 +93,7 @@ func TestAMachineIsLoadedFromItsLog(t *testing.T) {
 }
 
 func TestMachineSeesLatestPublishedValue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.host.Publish(news("old"))
 		n.host.Publish(news("first"))
@@ -112,7 +112,7 @@ func TestMachineSeesLatestPublishedValue(t *testing.T) {
 }
 
 func TestRecordsOfOneIterationAreAppendedTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var batches, steps atomic.Int64
 		n := startNode(t, nil)
 		n.host.o.Events.Appended = func(_ int32, _, s int) { batches.Add(1); steps.Add(int64(s)) }
@@ -136,7 +136,7 @@ func TestRecordsOfOneIterationAreAppendedTogether(t *testing.T) {
 }
 
 func TestLoadRestoresTransactions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		open, done, undone := machine.Producer{ID: 1}, machine.Producer{ID: 2, Epoch: 3}, machine.Producer{ID: 4}
@@ -181,7 +181,7 @@ func TestLoadRestoresTransactions(t *testing.T) {
 }
 
 func TestRejectedAppendReloadsMachine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -206,7 +206,7 @@ func TestRejectedAppendReloadsMachine(t *testing.T) {
 func ptr(s string) *string { return &s }
 
 func TestFullDiskFailsUnwrittenRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -222,7 +222,7 @@ func TestFullDiskFailsUnwrittenRecords(t *testing.T) {
 }
 
 func TestForeignAppendReloadsMachine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -245,7 +245,7 @@ func TestForeignAppendReloadsMachine(t *testing.T) {
 }
 
 func TestLostLeadershipFailsPendingRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		joined := n.submit(0, wait("bell"))
@@ -265,7 +265,7 @@ func TestLostLeadershipFailsPendingRequests(t *testing.T) {
 }
 
 func TestANewLeaderEpochIsANewShard(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -284,7 +284,7 @@ func TestANewLeaderEpochIsANewShard(t *testing.T) {
 }
 
 func TestTimersFireOnTheClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		at := func(d time.Duration) time.Time { return n.clock.Now().Add(d) }
@@ -311,7 +311,7 @@ func TestTimersFireOnTheClock(t *testing.T) {
 }
 
 func TestUncommittedReplyTimesOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) { n.options.CommitTimeout = 3 * time.Second })
 		n.topic(1)
 		release := n.holdSyncs()
@@ -335,7 +335,7 @@ func TestUncommittedReplyTimesOut(t *testing.T) {
 }
 
 func TestTheQueueHasALimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) { n.options.QueueLimit = 3 })
 		n.topic(1)
 		var waiting []*reply
@@ -355,7 +355,7 @@ func TestTheQueueHasALimit(t *testing.T) {
 }
 
 func TestQueuedRequestsDoNotDisplaceANotification(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) { n.options.QueueLimit = 3 })
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -377,7 +377,7 @@ func TestQueuedRequestsDoNotDisplaceANotification(t *testing.T) {
 }
 
 func TestMachinePanicReloadsMachine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(2)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
@@ -392,7 +392,7 @@ func TestMachinePanicReloadsMachine(t *testing.T) {
 }
 
 func TestFailedLoadIsRetriedWithBackoff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"bad", "1"}).fails(kafkaproto.ErrUnknownServerError) // Replay rejects it before it is written
@@ -421,7 +421,7 @@ func TestFailedLoadIsRetriedWithBackoff(t *testing.T) {
 }
 
 func TestEachQueriesEveryShard(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		request := func(in any) ([]any, error) {
 			ch := make(chan result, 1)
@@ -457,7 +457,7 @@ func TestEachQueriesEveryShard(t *testing.T) {
 }
 
 func TestConcurrentSubmits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) { n.clock = nil })
 		n.topic(4)
 		const workers, each = 16, 200
@@ -615,7 +615,7 @@ func TestNothingAcknowledgedIsLostOnPowerFailure(t *testing.T) {
 }
 
 func TestCloseFailsRequestsAndUnloadsShards(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(2)
 		joined := n.submit(0, wait("bell"))
@@ -631,7 +631,7 @@ func TestCloseFailsRequestsAndUnloadsShards(t *testing.T) {
 }
 
 func TestCallbackPanicIsContained(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.host.Submit(0, set{"a", "1"}, func(any, error) { panic("a bug of a handler") }) // called on the engine's goroutine
@@ -670,7 +670,7 @@ func TestBatchesAreCompressedAsConfigured(t *testing.T) {
 
 // An iteration that produces more than one batch makes several appends, and every request gets its reply.
 func TestLargeIterationMakesSeveralAppends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		s := n.host.view.Load().shards[0]
@@ -696,7 +696,7 @@ func TestLargeIterationMakesSeveralAppends(t *testing.T) {
 
 // Records that were appended before a machine failed are still committed and then acknowledged.
 func TestParkedRepliesOutliveTheirMachine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, set{"first", ""}).ok(int64(0)) // the log has written the partition's own beginning, too, and its writer is free
@@ -715,7 +715,7 @@ func TestParkedRepliesOutliveTheirMachine(t *testing.T) {
 
 // On a full disk, writes are rejected and the machine keeps serving requests that write nothing.
 func TestFullDiskRejectsWritesAndKeepsMachine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, func(n *node) {
 			n.options.Writes = func(input any) bool { _, ok := input.(set); return ok }
 		})

@@ -3,7 +3,6 @@ package shard
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -12,7 +11,7 @@ import (
 
 // A loose result is split into several appends, so it may exceed the log's limit for one append.
 func TestLooseRecordsAreSplitAcrossAppends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		const records, each = 300, 10 << 10
@@ -47,7 +46,7 @@ func TestLooseRecordsAreSplitAcrossAppends(t *testing.T) {
 // After a stalled append, the shard processes its queue before it fires timers, so that a member whose heartbeat
 // arrived in time keeps its session.
 func TestQueuedInputsPrecedeTimersAfterStall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.submit(0, timed{"session", n.clock.Now().Add(time.Second)}).ok("set")

@@ -2,8 +2,8 @@ package shard
 
 import (
 	"testing"
-	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -22,7 +22,7 @@ func (n *node) enter(p int32, input any) *reply {
 }
 
 func TestLostLeadershipDuringVerificationIsNotCoordinator(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		verifications := make(heldVerifications, 1)
 		n := startNode(t, func(n *node) { n.verifier = verifications })
 		n.topic(1)

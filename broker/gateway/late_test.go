@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -27,7 +28,7 @@ type remoteCoordinator struct {
 }
 
 func withRemoteCoordinator(t *testing.T, test func(*testing.T, *remoteCoordinator)) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		r := &remoteCoordinator{t: t, conn: far, codes: make(chan int16, 1)}
 		r.elect(2)

@@ -6,11 +6,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestRecordsArePrintedAsKafkasToolDoes(t *testing.T) {
@@ -88,7 +89,7 @@ func (w *slowWriter) Write(p []byte) (int, error) {
 }
 
 func TestIdleTimeoutExcludesTimeSpentWriting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const timeout = 8 * time.Second
 		var expired atomic.Bool
 		out := &slowWriter{pause: time.Minute}

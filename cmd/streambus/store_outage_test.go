@@ -4,15 +4,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestCommandOutlastsOnlyAShortOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		bucket := objstore.NewMem(env.System().Clock)
 		var warnings strings.Builder
 		ctx, outages := watchOutages(t.Context(), &warnings)

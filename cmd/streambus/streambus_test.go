@@ -11,7 +11,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -19,6 +18,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // call runs the program and returns its exit code, standard output and standard error.
@@ -361,7 +361,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 }
 
 func TestSignalEndsStartThatHangsOnDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		signals := make(chan os.Signal, 1)
 		signals <- syscall.SIGTERM
 		disk := make(chan struct{})

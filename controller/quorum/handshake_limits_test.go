@@ -4,10 +4,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestStalledHandshakesOfOneHostDoNotDelayAnother(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		slots := newHandshakeSlots()
 		resume := make(chan struct{})
 		var started, rejected atomic.Int32

@@ -5,10 +5,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestCallersDuringARunShareTheNext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var all sync.WaitGroup
 		var returned atomic.Int32
 		finish := make(chan struct{})

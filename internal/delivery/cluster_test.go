@@ -7,11 +7,12 @@ import (
 	"net"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // cluster is three fake brokers in virtual time.
@@ -24,7 +25,7 @@ type cluster struct {
 
 func withCluster(t *testing.T, test func(*testing.T, *cluster)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := &cluster{t: t, network: &kfake.VirtualNetwork{}}
 		c.Cluster = kfake.MustCluster(kfake.ListenFn(c.network.Listen), kfake.Ports(9001, 9002, 9003))
 		t.Cleanup(c.Close)

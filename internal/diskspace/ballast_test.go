@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func must(t *testing.T, err error) {
@@ -52,7 +53,7 @@ func withInodes(dir string, limit func() int) *Set {
 func empty() (int64, int) { return 0, 0 }
 
 func TestBallastIsGivenUpAsNeededAndRestored(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		dir := t.TempDir()
 		limit := func() int { return fileCount }
 		withInodes(dir, limit).Keep(t.Context(), dir, empty)
@@ -99,7 +100,7 @@ func TestOnlyBallastIsRemoved(t *testing.T) {
 }
 
 func TestRescueRewritesFilesUntilInodesAreFree(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		dir := t.TempDir()
 		wal := func(n int) string { return filepath.Join(dir, "wal", fmt.Sprint(n, ".wal")) }
 		must(t, errors.Join(os.Mkdir(filepath.Join(dir, "wal"), 0o700), os.Mkdir(filepath.Join(dir, "index"), 0o700)))

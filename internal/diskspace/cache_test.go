@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestFailedWriteTakesCachesAndOnlyIfEssentialTheBallast(t *testing.T) {
 	for class, essential := range map[Class]bool{Cache: false, Spare: false, Background: false, Cleaner: false, Reclaim: true, Essential: true} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			dir := t.TempDir()
 			s := withInodes(dir, func() int { return fileCount + 1 })
 			go s.Keep(t.Context(), dir, empty)()
@@ -52,7 +53,7 @@ func TestFailedWriteTakesCachesAndOnlyIfEssentialTheBallast(t *testing.T) {
 }
 
 func TestIdleCachesShrinkByTheShortage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		dir := t.TempDir()
 		e := env.System()
 		faults := env.NewFaultFS(e.FS)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestWatchedFSChargesInnermostDirectory(t *testing.T) {
@@ -26,7 +28,7 @@ func TestWatchedFSChargesInnermostDirectory(t *testing.T) {
 			"pebble write":  func(_ FS, _ File, v vfs.File) { _, _ = v.Write([]byte{1}) },
 			"pebble sync":   func(_ FS, _ File, v vfs.File) { _ = v.SyncData() },
 		} {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				faults := NewFaultFS(NewMem())
 				w := NewWatchedFS(faults, "./data/", "data/raft", "data2")
 				if err := w.MkdirAll(dir); err != nil {

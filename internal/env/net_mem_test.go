@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/net/nettest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func listenOn(t *testing.T, n Net, address string) net.Listener {
@@ -155,7 +157,7 @@ func TestMemNetResolvesAddresses(t *testing.T) {
 }
 
 func TestMemNetWaitsInVirtualTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		n := NewMemNet()
 		l := listenOn(t, n, "127.0.0.1:0")
 		go func() { _, _ = l.Accept() }()
@@ -184,7 +186,7 @@ func TestMemNetWaitsInVirtualTime(t *testing.T) {
 }
 
 func TestMemNetDoesNotInterleaveWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		client, server := connected(t, NewMemNet())
 		const size = 3 * memWindow
 		for i := range byte(3) {

@@ -3,8 +3,9 @@ package env
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestSleep(t *testing.T) {
@@ -17,7 +18,7 @@ func TestSleep(t *testing.T) {
 		"negative duration": {-time.Second, time.Hour, 0, true},
 		"already cancelled": {0, 0, 0, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 			defer cancel()
 			start := time.Now()

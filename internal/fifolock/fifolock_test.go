@@ -6,10 +6,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestWaitersAreServedInOrderOrTimeOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var m Mutex
 		var order []int
 		m.Lock()

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // wire is the connection between two pools.
@@ -39,7 +39,7 @@ func (c countingConn) Write(p []byte) (int, error) {
 
 // withWire runs a test against a server that echoes, except on streams with the name "deaf".
 func withWire(t *testing.T, test func(*testing.T, *wire)) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := &wire{server: NewPool(env.System().Clock, nil)}
 		w.client = NewPool(env.System().Clock, func(int32) (net.Conn, error) {
 			w.dials.Add(1)
@@ -146,7 +146,7 @@ func TestSilenceEndsOnlyABrokenSession(t *testing.T) {
 }
 
 func TestLastMessagesPrecedeTheClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		got, served := make(chan []byte, 1), make(chan struct{})
 		server := NewPool(env.System().Clock, nil)
 		client := NewPool(env.System().Clock, func(int32) (net.Conn, error) {

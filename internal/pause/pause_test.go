@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/steppedclock"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // run advances the clock in steps, so that every tick is on time.
@@ -21,7 +22,7 @@ func run(clock *env.FakeClock, d time.Duration) {
 
 func TestPauseIsExcludedFromRunningTimeOnly(t *testing.T) {
 	for length, grace := range map[time.Duration]time.Duration{2 * time.Second: 2*time.Second - maxGap, time.Hour: MaxGrace} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			start := time.Now()
 			inner := env.NewFakeClock(start)
 			reports := make(chan time.Duration, 10)
@@ -56,7 +57,7 @@ func TestPauseIsExcludedFromRunningTimeOnly(t *testing.T) {
 
 // The report is logged, and the log may be on the disk whose stall must be detected.
 func TestBlockedReportIsNoPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		inner := env.NewFakeClock(time.Now())
 		c := Watch(inner, func(time.Duration) { <-t.Context().Done() })
 		defer c.Stop()
@@ -71,7 +72,7 @@ func TestBlockedReportIsNoPause(t *testing.T) {
 
 func TestForwardStepCountsAsASuspendAndChangesNoTimeout(t *testing.T) {
 	for step, suspend := range map[time.Duration]bool{time.Hour: true, minStep: true, minStep - 1: false, -time.Hour: false} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			inner := new(steppedclock.Clock)
 			c := Watch(inner, func(d time.Duration) { t.Errorf("a step of %v is reported as a pause of %v", step, d) })
 			defer c.Stop()
@@ -115,7 +116,7 @@ func (c *descheduledClock) Now() time.Time {
 }
 
 func TestDelayWithinOneReadingIsNoSuspend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		inner := new(descheduledClock)
 		c := Watch(inner, func(time.Duration) {})
 		defer c.Stop()

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/record"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func noError(t *testing.T, errs ...error) {
@@ -23,7 +24,7 @@ func noError(t *testing.T, errs ...error) {
 }
 
 func TestCompactionReportsCorruptionAndBacksOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		disk := env.NewMem()
 		h, err := Open("/db", &pebble.Options{FS: disk.VFS(), DisableAutomaticCompactions: true}, Owner{})
 		noError(t, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestGCPercent(t *testing.T) {
@@ -43,7 +44,7 @@ func TestTheCollectorIsPacedOnlyUnderLoadAndWithoutGOGC(t *testing.T) {
 	}
 	for setting, underLoad := range map[string]uint64{"": maxGCPercent, "100": 100} {
 		t.Setenv("GOGC", setting)
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			go PaceCollector(ctx, env.System().Clock, 1<<40)

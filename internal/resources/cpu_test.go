@@ -5,10 +5,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestTurnstileAdmitsOneCallerPerSlotInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		const slots, callers = 3, 10
 		s := newTurnstile(slots)
 		for range 2 { // the second round finds all slots free again
@@ -55,7 +57,7 @@ func TestComputePassesASlotIntoABubble(t *testing.T) {
 		}
 		close(finish)
 	})
-	synctest.Test(t, func(*testing.T) { Compute(0, func() {}) })
+	testwait.Bubble(t, func(*testing.T) { Compute(0, func() {}) })
 }
 
 func TestReplicaFetchersAreDividedAmongBrokers(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestCgroupLimit(t *testing.T) {
@@ -106,7 +107,7 @@ func TestSocketsAboveTheCeilingAreClosed(t *testing.T) {
 }
 
 func TestSmallComputationDoesNotWaitForAFlood(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		one := newTurnstile(1)
 		var order []int
 		for _, bytes := range []int{100_000, 100_001, 100_002, 100_003, 500} {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // callers collects the results of concurrent calls of Acquire.
@@ -61,7 +63,7 @@ func (c *callers) drain(want int) {
 }
 
 func TestSemaphoreLimitsEachKeyAndTheTotal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCallers(t, SemaphoreLimits{Slots: 5, SlotsPerKey: 2})
 		for key, holding := range []int{2, 4, 5, 5} {
 			c.start(t.Context(), key, 10)
@@ -72,7 +74,7 @@ func TestSemaphoreLimitsEachKeyAndTheTotal(t *testing.T) {
 }
 
 func TestSemaphoreCancellationFreesTheShare(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCallers(t, SemaphoreLimits{Slots: 1, SlotsPerKey: 1})
 		c.start(t.Context(), 0, 1)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -86,7 +88,7 @@ func TestSemaphoreCancellationFreesTheShare(t *testing.T) {
 }
 
 func TestSemaphoreRejectsOnlyTheKeyWithAFullQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCallers(t, SemaphoreLimits{Slots: 4, SlotsPerKey: 1, MaxPendingPerKey: 3})
 		c.start(t.Context(), 0, 5)
 		c.expect(1, 2, ErrQueueFull)
@@ -100,7 +102,7 @@ func TestSemaphoreRejectsOnlyTheKeyWithAFullQueue(t *testing.T) {
 }
 
 func TestSemaphoreWithoutATotalLimitsOnlyEachKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := NewSemaphore[int](SemaphoreLimits{SlotsPerKey: 1})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

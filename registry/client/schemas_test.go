@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/registry/internal/formats"
 )
 
 func TestParseUsesItsPrincipalsSlots(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		defer func(process func() *formats.Slots) { formats.ParserSlots = process }(formats.ParserSlots)
 		slots := formats.NewSlots(2)
 		formats.ParserSlots = func() *formats.Slots { return slots }

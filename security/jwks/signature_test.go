@@ -18,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/security"
 )
 
@@ -38,7 +39,7 @@ type rotating struct {
 
 // inRotation runs a test with a provider that has published the keys.
 func inRotation(t *testing.T, published []string, test func(*testing.T, *rotating)) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		r := &rotating{t: t, signers: map[string]*ecdsa.PrivateKey{"old": newKey(t), "current": newKey(t), "next": newKey(t)}}
 		if published != nil {
 			r.publish(published...)

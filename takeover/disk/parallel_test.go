@@ -5,10 +5,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestParallelCallsStopAfterAnError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		errRead := errors.New("read failed")
 		var started atomic.Int32
 		fail := make(chan struct{})

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/internal/diagnosis"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -43,7 +43,7 @@ func TestLastLagStaysWhileTheLeaderDoesNotRespond(t *testing.T) {
 }
 
 func TestUnavailableCoordinatorDoesNotFreezeTheSample(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		events := []controller.Event{&controller.TopicCreated{ID: kafkaproto.TopicID{2}, Name: kafkaproto.OffsetsTopic}}
 		for id := range kafkaproto.PartitionID(2) {
 			events = append(events, &controller.PartitionChanged{Topic: kafkaproto.TopicID{2}, Partition: controller.Partition{ID: id, Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}})

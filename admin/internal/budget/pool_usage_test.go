@@ -2,10 +2,10 @@ package budget
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/peak"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/security"
 )
 
@@ -25,7 +25,7 @@ func TestUsageReachesOneWhenAPrincipalIsRejected(t *testing.T) {
 }
 
 func TestWaitUsageKeepsTheLongestRecentWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		l := NewLimiter(Limits{Workers: 2, Timeout: time.Minute})
 		alice := security.User("alice")
 		l.workers.TryAcquire(alice, 1)

@@ -2,8 +2,9 @@ package plans
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func expect(t *testing.T, e Entry, want State) Entry {
@@ -28,7 +29,7 @@ func TestPlanIsClaimedOnce(t *testing.T) {
 }
 
 func TestExpiredClaimIsNeverReopened(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		l := New(1, nil)
 		claim := l.Claim(l.Issue("alice"), "alice", "a")
 		claim.Result = []byte("checkpoint")
@@ -45,7 +46,7 @@ func TestExpiredClaimIsNeverReopened(t *testing.T) {
 }
 
 func TestHeldClaimOutlastsItsLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		l := New(1, nil)
 		claim := l.Claim(l.Issue("alice"), "alice", "a")
 		release := l.Hold(claim)

@@ -88,7 +88,7 @@ func TestNewPartialRequestOvertakesStalledOnes(t *testing.T) {
 }
 
 func TestManyPrincipalsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		p := &Pool{Limit: 800}
 		holders := make([]Holder, 3*candidates)
 		held := []*Lease{take(t, p, new(Holder), false, 400), take(t, p, new(Holder), false, 400)}

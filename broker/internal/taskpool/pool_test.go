@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func poolFor(processors int) *Pool {
@@ -44,7 +46,7 @@ func TestLastingBacklogDoesNotGrowTheQueue(t *testing.T) {
 	}
 }
 
-func TestInlineTurnRunsQueuedTasks(t *testing.T) { synctest.Test(t, testInlineTurn) }
+func TestInlineTurnRunsQueuedTasks(t *testing.T) { testwait.Bubble(t, testInlineTurn) }
 
 func testInlineTurn(t *testing.T) {
 	s := poolFor(shardWorkers) // one queue, so that tasks start in order
@@ -93,7 +95,7 @@ func testInlineTurn(t *testing.T) {
 }
 
 func TestInlineTurnLeavesNoTaskInAnyShard(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := poolFor(16)
 		defer s.Close()
 		var ran atomic.Int64

@@ -21,7 +21,6 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -44,7 +43,7 @@ var networks sync.Map
 // Test runs f in a new bubble, whose clock starts at the real time. f cannot call t.Run or t.Parallel: call those first.
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
-	synctest.Test(t, withClockAndNetwork(f))
+	testwait.Bubble(t, withClockAndNetwork(f))
 }
 
 // Run runs f as a subtest in a new bubble. It is testwait.Run with the clock and the network of Test.

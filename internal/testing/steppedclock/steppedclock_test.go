@@ -2,12 +2,13 @@ package steppedclock
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestStepMovesOnlyWallClockInBubble(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var c Clock
 		for _, step := range []time.Duration{0, 6 * time.Hour, -400 * 24 * time.Hour, time.Millisecond} {
 			before := c.Now()

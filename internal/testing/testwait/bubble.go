@@ -1,15 +1,57 @@
 package testwait
 
 import (
+	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/invariants"
 )
 
+// Bubble runs test in a new synctest bubble. Under the race detector, the process has one processor meanwhile: all timers of a bubble
+// share one context of the detector, which crashes if two of them fire at once (https://go.dev/issue/78156).
+func Bubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	if invariants.Instrumented {
+		bubbles.enter()
+		defer bubbles.leave()
+	}
+	synctest.Test(t, test)
+}
+
+var bubbles runningBubbles
+
+// runningBubbles keeps GOMAXPROCS at 1 while there are any.
+type runningBubbles struct {
+	mu         sync.Mutex
+	count      int
+	processors int // before the first one
+}
+
+func (b *runningBubbles) enter() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.count++
+	if b.count == 1 {
+		b.processors = runtime.GOMAXPROCS(1)
+	}
+}
+
+func (b *runningBubbles) leave() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.count--
+	if b.count == 0 {
+		runtime.GOMAXPROCS(b.processors)
+	}
+}
+
 // Run is t.Run for a subtest in its own synctest bubble. A bubble can't contain subtests, so a table-driven test calls Run instead of
-// synctest.Test.
+// Bubble.
 func Run(t *testing.T, name string, test func(*testing.T)) {
 	t.Helper()
-	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	t.Run(name, func(t *testing.T) { Bubble(t, test) })
 }
 
 // Idle waits until all other goroutines of the caller's synctest bubble are blocked, and then requires condition to be true. No time

@@ -1,7 +1,9 @@
 package testwait
 
 import (
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -22,4 +24,23 @@ func TestIdle(t *testing.T) {
 			t.Errorf("failure %q, want it to name the condition", r.failure)
 		}
 	})
+}
+
+// Under the race detector, this crashes with more than one processor.
+func TestTimersOfABubbleFireConcurrently(t *testing.T) {
+	before := runtime.GOMAXPROCS(0)
+	Bubble(t, func(*testing.T) {
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() {
+				for range 20_000 {
+					<-time.After(0)
+				}
+			})
+		}
+		all.Wait()
+	})
+	if after := runtime.GOMAXPROCS(0); after != before {
+		t.Errorf("GOMAXPROCS is %d after the bubble, want %d", after, before)
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -18,7 +17,7 @@ func (r *recorder) Fatalf(format string, args ...any) { r.failure = fmt.Sprintf(
 
 func TestWaitEndsSoonAfterTheCondition(t *testing.T) {
 	for _, delay := range []time.Duration{0, time.Millisecond, time.Second, timeout} {
-		synctest.Test(t, func(t *testing.T) {
+		Bubble(t, func(t *testing.T) {
 			due := time.Now().Add(delay)
 			Until(t, "the time is due", func() bool { return !time.Now().Before(due) })
 			if late := time.Since(due); late < 0 || late > min(minInterval+delay/100, maxInterval) {
@@ -29,7 +28,7 @@ func TestWaitEndsSoonAfterTheCondition(t *testing.T) {
 }
 
 func TestTimeoutNamesTheCondition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	Bubble(t, func(t *testing.T) {
 		r := &recorder{TB: t}
 		Until(r, "a leader is elected", func() bool { return false })
 		if !strings.HasSuffix(r.failure, "until a leader is elected") {
@@ -39,7 +38,7 @@ func TestTimeoutNamesTheCondition(t *testing.T) {
 }
 
 func TestTimeoutReportsTheLastError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	Bubble(t, func(t *testing.T) {
 		r := &recorder{TB: t}
 		attempts := 0
 		NoError(r, func() error {

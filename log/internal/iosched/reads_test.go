@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // volume serves requests in order, at 125 MB/s and with a latency of 1 ms.
@@ -57,7 +58,7 @@ func load(rate int64, readers int) (v *volume, longest time.Duration) {
 
 func TestOnlyAHighRateSaturatesTheDisk(t *testing.T) {
 	for rate, want := range map[int64]bool{1: false, 20: false, 60: false, 100: true, 1000: true} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			v, _ := load(rate, 0)
 			if got := v.WAL.Saturated(); got != want {
 				t.Errorf("at %d MB/s, saturated is %t", rate, got)
@@ -71,7 +72,7 @@ func TestOnlyAHighRateSaturatesTheDisk(t *testing.T) {
 }
 
 func TestAFastSyncDoesNotMakeASlowDiskLookSaturated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		w := &newBusyScheduler().WAL
 		write := func(bytes int64, took time.Duration) {
 			w.Begin(bytes)
@@ -92,7 +93,7 @@ func TestAFastSyncDoesNotMakeASlowDiskLookSaturated(t *testing.T) {
 
 func TestASyncWaitsForOneReadAtMost(t *testing.T) {
 	for _, readers := range []int{1, 50} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			v, longest := load(10, readers)
 			if rate := v.read.Load() / 5e6; longest > 5*time.Millisecond || rate < 50 {
 				t.Errorf("%d readers got %d MB/s, and a sync took %v", readers, rate, longest)
@@ -102,7 +103,7 @@ func TestASyncWaitsForOneReadAtMost(t *testing.T) {
 }
 
 func TestReadsKeepUpWithProducersOnASaturatedDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		v, _ := load(1000, 1)
 		if read, appended := v.read.Load(), v.appended.Load(); read <= appended || read > 2*appended {
 			t.Errorf("%d bytes were read while %d were appended", read, appended)
@@ -111,7 +112,7 @@ func TestReadsKeepUpWithProducersOnASaturatedDisk(t *testing.T) {
 }
 
 func TestAStuckReadDoesNotStopOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s, stuck, began := newBusyScheduler(), make(chan struct{}), time.Now()
 		go s.Reads.Do(minReadPiece, minReadPiece, func() { <-stuck })
 		synctest.Wait()
@@ -123,7 +124,7 @@ func TestAStuckReadDoesNotStopOthers(t *testing.T) {
 }
 
 func TestPiecesGrowIfOnlyLatencyLimitsTheDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newBusyScheduler()
 		for range 2000 {
 			n := s.Reads.PieceBytes() &^ (minReadPiece - 1)

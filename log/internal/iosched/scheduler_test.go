@@ -8,10 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // These tests run in synctest bubbles, where work takes exactly as long as it sleeps.
@@ -40,7 +40,7 @@ func wantShare(t *testing.T, what string, got, want float64) {
 }
 
 func TestShareFollowsLoadAndPressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newBusyScheduler()
 		wantShare(t, "beside producers", work(s.NewTask(pressure(0))), 1.0/3)
 		wantShare(t, "falling behind", work(s.NewTask(pressure(0.5))), 2.0/3)
@@ -55,7 +55,7 @@ func TestShareFollowsLoadAndPressure(t *testing.T) {
 }
 
 func TestTasksShareOneBudgetAndTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newBusyScheduler()
 		var running, overlaps, pieces atomic.Int32
 		var wg sync.WaitGroup
@@ -84,7 +84,7 @@ func TestTasksShareOneBudgetAndTakeTurns(t *testing.T) {
 }
 
 func TestBlockedTaskDelaysNoOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newBusyScheduler()
 		var wg sync.WaitGroup
 		began := time.Now()
@@ -98,7 +98,7 @@ func TestBlockedTaskDelaysNoOther(t *testing.T) {
 }
 
 func TestWorkerIsChargedForComputingButNotForWaiting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		s := newBusyScheduler()
 		w := s.NewTask(pressure(0)).NewWorker()
 		time.Sleep(time.Second)

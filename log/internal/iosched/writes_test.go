@@ -4,8 +4,9 @@ import (
 	"errors"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // A write to a device takes its latency and the time of the transfer.
@@ -49,7 +50,7 @@ func (v device) copyTo(t *testing.T, p float64, awaited bool) (rate float64, lon
 func TestWritesFollowTheLatencyOfTheDevice(t *testing.T) {
 	const ms = time.Millisecond
 	for _, v := range []device{{ms, 125e6}, {ms, 500e6}, {ms, 1e9}, {ms / 10, 1e9}, {10 * ms, 125e6}} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			small := v.time(MinPieceBytes)
 			if rate, _ := v.copyTo(t, 1, false); rate < 0.75*v.rate {
 				t.Errorf("%+v: %.0f MB/s when it is behind", v, rate/1e6)
@@ -65,7 +66,7 @@ func TestWritesFollowTheLatencyOfTheDevice(t *testing.T) {
 }
 
 func TestAWriteReportsTheErrorOfThePreviousOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		for p, overlaps := range map[float64]bool{0: false, 1: true} {
 			w := newBusyScheduler().NewTask(pressure(p)).NewWorker().NewWriter()
 			err := w.Write(w.PieceBytes(), func() error { time.Sleep(time.Millisecond); return io.ErrShortWrite })

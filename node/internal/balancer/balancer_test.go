@@ -4,12 +4,12 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/quorumtest"
 )
@@ -27,7 +27,7 @@ func TestReplicasLeaveADeadBrokerOneAtATime(t *testing.T) {
 		"standby controller": {"on", false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				cfg, _, err := config.Load(config.Sources{Set: []string{"balancer.mode=" + c.mode, "balancer.dead.broker.ms=60000"}})
 				if err != nil {
 					t.Fatal(err)

@@ -4,12 +4,12 @@ import (
 	"context"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/node/internal/quorumtest"
 	"github.com/streambus/streambus/peer"
 )
@@ -47,7 +47,7 @@ func TestAwaitFencing(t *testing.T) {
 		"dead and never fenced":  {peer.ErrRefused, time.Hour, fenceTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				m, q := newMonitor(t, c.peerErr)
 				defer time.AfterFunc(c.fencedAfter, func() { q.Fence(otherBroker) }).Stop()
 				waits := []time.Duration{c.want, 0} // only the first response waits
@@ -69,7 +69,7 @@ func TestAwaitFencing(t *testing.T) {
 
 func TestFencedBrokerIsListedForASessionUnlessItsHostIsUnreachable(t *testing.T) {
 	for peerErr, listed := range map[error]bool{peer.ErrRefused: true, context.DeadlineExceeded: false} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			m, q := newMonitor(t, peerErr)
 			m.BrokerChanged(q.Fence(otherBroker))
 			time.Sleep(sessionTimeout - 1)

@@ -2,16 +2,16 @@ package monitor
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestBackupStaysLateUntilARoundIsOnTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		cfg, _, err := config.Load(config.Sources{Set: []string{"backup.enable=true", "remote.log.storage.url=file:///store"}})
 		if err != nil {
 			t.Fatal(err)

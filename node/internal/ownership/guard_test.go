@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
@@ -313,7 +313,7 @@ func TestContentDigestIgnoresToken(t *testing.T) {
 }
 
 func TestStalledTokenRequestDelaysWritesOnlyBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		var requests atomic.Int32
 		began := time.Now()
 		got, err := hedged(t.Context(), env.System().Clock, func(ctx context.Context) (int32, error) {

@@ -6,11 +6,12 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/objstore"
 )
 
 func TestProbeDistinguishesRunningFromStoppedOwner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.warehouse = true
 		owner := c.start()

@@ -2,11 +2,11 @@ package stall
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -42,7 +42,7 @@ func TestProbationEndsWhenAPartitionNeedsTheBroker(t *testing.T) {
 			submit(controller.FenceBroker{ID: id, Epoch: int64(id)})
 		}
 
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			d, hang := startDetector(t, env.System().Clock, limit)
 			d.roles = Roles{NodeID: self, Defaults: defaults}
 			resume := hang()

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 const limit = 15 * time.Second
@@ -29,7 +30,7 @@ func startDetector(t *testing.T, clock env.Clock, limit time.Duration) (d *Detec
 }
 
 func TestOnlyWritesOlderThanLimitAreStalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		d, hang := startDetector(t, env.System().Clock, limit)
 		for range 10 {
 			resume := hang()
@@ -53,7 +54,7 @@ func TestOnlyWritesOlderThanLimitAreStalls(t *testing.T) {
 }
 
 func TestZeroLimitDisablesDetection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		d, hang := startDetector(t, env.System().Clock, 0)
 		hang()
 		time.Sleep(time.Hour)
@@ -64,7 +65,7 @@ func TestZeroLimitDisablesDetection(t *testing.T) {
 }
 
 func TestPausedProcessIsNoStall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		clock := env.NewFakeClock(time.Now())
 		watched := pause.Watch(clock, func(time.Duration) {})
 		defer watched.Stop()
@@ -107,7 +108,7 @@ func TestProbationGrowsWhileStallsRecur(t *testing.T) {
 func TestHangingStepIsAbandonedButNotSkipped(t *testing.T) {
 	const timeout = 45 * time.Second
 	for _, stalled := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			d, hang := startDetector(t, env.System().Clock, limit)
 			want := timeout
 			if stalled {

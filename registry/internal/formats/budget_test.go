@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestProtobufImportPathsAreNotEnumerated(t *testing.T) {
@@ -69,7 +71,7 @@ func TestProtobufParseEndsWithItsCaller(t *testing.T) {
 }
 
 func TestOnePrincipalGetsHalfOfTheSlots(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		slots := NewSlots(4)
 		ctx, cancel := context.WithCancel(t.Context())
 		granted := make(chan func(), 30)

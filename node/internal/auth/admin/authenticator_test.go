@@ -12,12 +12,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 )
@@ -187,7 +187,7 @@ func (h *hanging) Renew(time.Time) (*security.Login, error) {
 
 func TestHangingProviderIsReportedBeforeAnotherNodeGivesUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		owner := NewSessions(SessionOptions{NodeID: 1, Now: time.Now})

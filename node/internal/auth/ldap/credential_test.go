@@ -5,17 +5,17 @@ import (
 	"log/slog"
 	"net/url"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/security"
 )
 
 func TestGraceAppliesToARecheckThatWaitsForOthers(t *testing.T) {
 	for grace, want := range map[time.Duration]time.Duration{0: 7 * time.Second, time.Minute: time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		testwait.Bubble(t, func(t *testing.T) {
 			d := New(Options{
 				Servers: Servers{URLs: []*url.URL{{Host: "127.0.0.1:1"}}, Timeout: 3 * time.Second}, OutageGrace: grace,
 				CheckName: func(string) error { return nil }, Env: env.System(), Logger: slog.New(slog.DiscardHandler),
