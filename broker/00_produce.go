@@ -281,6 +281,9 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 	if err == nil && kafkaproto.InternalTopic(part.TopicName()) && textOf(p.r.header.ClientID) != adminClientID {
 		err = kafkaproto.ErrInvalidTopicException
 	}
+	if err == nil && part.TopicName() == controller.LinkBackTopic {
+		err = kafkaproto.ErrInvalidTopicException
+	}
 	converted := false
 	if err == nil && p.req.Version < 3 && len(records) > magicPosition && records[magicPosition] < 2 {
 		resources.Compute(len(records), func() { records, err = kafkaproto.ConvertMessageSet(records, kafkaproto.ConvertOptions{}) })

@@ -211,7 +211,7 @@ func (m metadataBuilder) missing(id kafkaproto.TopicID, name *string, err error)
 // topic describes a topic. It reuses the memory of buf, which may be nil, for the partitions.
 func (m metadataBuilder) topic(t *controller.Topic, buf []kmsg.MetadataResponseTopicPartition) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
-	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
+	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal || t.KeepsLinkProgress()
 	out.AuthorizedOperations = m.operationsOn(t.Name)
 	out.Partitions = slices.Grow(buf[:0], len(t.Partitions))
 	for _, p := range t.Partitions {

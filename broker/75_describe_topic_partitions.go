@@ -117,6 +117,7 @@ func (p *topicPage) add(name string, from int32) bool {
 		return true
 	}
 	out.TopicID = t.ID
+	out.IsInternal = out.IsInternal || t.KeepsLinkProgress()
 	first := min(int(from), len(t.Partitions))
 	end := min(len(t.Partitions), first+p.left)
 	for _, partition := range t.Partitions[first:end] {

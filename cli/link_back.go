@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -22,7 +23,8 @@ const (
 func LinkBack(ctx context.Context, t Target, r LinkRequest, progress *Progress) (*LinkAnswer, error) {
 	r.Op = "back"
 	result := &LinkAnswer{}
-	var total, remaining int64
+	var total int64
+	lowest, acceptsWrites := int64(math.MaxInt64), false // the fewest remaining offsets so far
 	for progressed := time.Now(); ; r.Continue = true {
 		response, err := requestLinkBack(ctx, t, r)
 		if rejected, _ := extension.BrokerError(err); err != nil && (rejected != nil || !r.Continue) {
@@ -38,19 +40,31 @@ func LinkBack(ctx context.Context, t Target, r LinkRequest, progress *Progress) 
 			if left == nil {
 				return result, nil
 			}
-			if left.Offsets >= 0 && left.Offsets != remaining {
-				remaining = left.Offsets
-				total = max(total, remaining)
+			if left.AcceptsWrites != acceptsWrites {
+				acceptsWrites = left.AcceptsWrites
+				lowest = math.MaxInt64
+			}
+			if left.Offsets >= 0 {
+				total = max(total, left.Offsets)
+				progress.Set(total-left.Offsets, total)
+			}
+			if left.Offsets >= 0 && left.Offsets < lowest {
+				lowest = left.Offsets
 				progressed = time.Now()
-				progress.Set(total-remaining, total)
 			}
 			if left.Waiting == "" && time.Since(progressed) <= linkBackTimeout {
 				continue
 			}
-			err = errors.New(cmp.Or(left.Waiting, "the copy makes no progress"))
+			err = errors.New(cmp.Or(left.Waiting, "the copy gains nothing on the writes: `streambus link describe` shows the lag"))
 		}
 		if ctx.Err() != nil || time.Since(progressed) > linkBackTimeout {
-			return result, fmt.Errorf("%w. The return is incomplete, and this cluster rejects writes: repeat the command, or run it with --cancel", err)
+			state := "rejects writes"
+			if acceptsWrites && response != nil {
+				state = "still accepts and copies writes"
+			} else if acceptsWrites {
+				state = "may reject writes"
+			}
+			return result, fmt.Errorf("%w. The return is incomplete, and this cluster %s: repeat the command, or run it with --cancel", err, state)
 		}
 		time.Sleep(linkBackPause)
 	}

@@ -19,3 +19,10 @@ func (img *Image) GoingBack() bool {
 	l := img.SwitchedLink()
 	return l != nil && l.Deadline == GoingBackDeadline
 }
+
+// LinkBackTopic holds the progress of the copy to a link's former source.
+const LinkBackTopic = "__streambus_link_back"
+
+// KeepsLinkProgress reports whether the topic is LinkBackTopic. It has the origin of a topic of lost records, so no release copies it, or
+// rejects its writes during a return.
+func (t *Topic) KeepsLinkProgress() bool { return t.KeepsLost() && t.Name == LinkBackTopic }

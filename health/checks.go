@@ -129,6 +129,8 @@ var (
 		"Run `streambus link describe` for the cause, and check the source cluster", "LinkBehind"}
 	linkLateWrites = &Check{"link_late_writes", Warning, "The source of a link has received records after the switch",
 		"Move the producers of the topics in `streambus link describe` to this cluster, then run `streambus link save`", "LinkBehind"}
+	linkCopyExpiring = &Check{"link_copy_expiring", Warning, "Retention will delete records that a link has not copied back to its source",
+		"Raise the retention of the topics in `streambus link describe` in both clusters, and remove the cause of the lag that it shows", "LinkBehind"}
 	linkGoingBack = &Check{"link_going_back", Warning, "The cluster rejects writes because it is returning, or has returned, to the source of its link",
 		"Repeat `streambus link back` until it succeeds, and move the clients. To accept writes here again, run it with `--cancel`", "LinkBehind"}
 	restorePointLate = &Check{"restore_point_late", Warning, "The backup gets no new restore points",
@@ -199,7 +201,7 @@ var ClusterChecks = []*Check{
 	indexCorrupt, tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	filesCorrupt, filesSetAside,
-	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkGoingBack, certificateExpiring,
+	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkCopyExpiring, linkGoingBack, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled, jobBehind,
 	notChecked,

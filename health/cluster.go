@@ -284,7 +284,7 @@ type Tiering struct {
 	FailingPartitions int   `json:"failingPartitions"`
 }
 
-// Link sums up the mirrored partitions of a link that a node leads.
+// Link sums up the partitions of a link that a node leads: its mirrors, or those that it copies back to the source.
 type Link struct {
 	Name     string        `json:"name"`
 	Lag      time.Duration `json:"lag"`
@@ -294,6 +294,8 @@ type Link struct {
 	LateWrites bool `json:"late_writes,omitempty"`
 	// HidesInternalTopics is set if the source of a forwarding link does not show the topics of its coordinators. It is one of the Problems.
 	HidesInternalTopics bool `json:"hides_internal_topics,omitempty"`
+	// Expiring counts the partitions whose retention will delete records that are not copied back yet. It is one of the Problems.
+	Expiring int `json:"expiring,omitempty"`
 	// GoingBack is set while the cluster rejects writes because of `link back`.
 	GoingBack bool `json:"going_back,omitempty"`
 }

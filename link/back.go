@@ -1,235 +1,321 @@
 package link
 
-// `link back` returns a switched cluster to its former source. The command repeats one request, which works for a few
-// seconds. Each request starts from the link's metadata, so any broker can continue after any failure:
+// `link back` returns a switched cluster to its former source. While the link is copying, each partition's leader sends its committed
+// records there (back_copier.go), and one broker prepares the source's topics and sets its groups' offsets (back_sync.go).
+// `link back --copy` only starts that.
+//
+// The command repeats one request, which works for a few seconds. Each request starts from the link's metadata, so any broker can continue
+// after any failure:
 //
 //  1. Plan, and object to whatever would make the result incomplete (back_plan.go, back_losses.go).
-//  2. Reject records and offset commits (controller.GoingBackDeadline), and end the open transactions.
-//  3. Prepare the source: its topics and their configs (back_topics.go), and its open transactions.
-//  4. Copy the records, and read them back (back_copy.go).
+//  2. Start copying, and wait until it has caught up. Then plan again.
+//  3. Reject records and offset commits (controller.GoingBackDeadline), and end the open transactions.
+//  4. Wait for the remaining records, and plan again.
 //  5. Set the groups' offsets, and read them back (back_groups.go).
 //  6. Restore the source's configs, and record the end. Writes stay rejected.
 //
 // A stoppedError ends the command. The command retries after any other error.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/link/wire"
 )
 
 const (
-	// A request copies for backPeriod. backTimeout is below the command line's default timeout.
+	// A request waits for the copy for backPeriod. backTimeout is below the command line's default timeout.
 	backPeriod  = 4 * time.Second
 	backTimeout = 25 * time.Second
+	// caughtUpLag is the lag below which the command rejects writes.
+	caughtUpLag = 5 * time.Second
 	// transactionGrace is how long a producer has to end its transaction, once its writes are rejected.
 	transactionGrace = 3 * time.Second
 )
 
-// backRecord is the stored progress of `link back`. It outlives a cancellation, because the source keeps the copied records.
-type backRecord struct {
-	Done   bool                  `json:"done,omitempty"`
-	Topics map[string]*topicCopy `json:"topics,omitempty"` // by this cluster's topic ID
-	// Relaxed has the source's topic configs that the command has replaced, by topic. nil: the topic had no override.
-	Relaxed map[string]map[string]*string `json:"relaxed,omitempty"`
-}
+var errCancelled = errors.New("the command was cancelled, and this cluster accepts writes")
 
-type topicCopy struct {
-	Name  string              `json:"name"`
-	ID    string              `json:"id,omitempty"` // at the source
-	Marks map[int32]*copyMark `json:"marks,omitempty"`
-}
-
-func isGoingBack(l *controller.Link) bool { return l.Deadline == controller.GoingBackDeadline }
-
-func hasGoneBack(l *controller.Link) bool {
-	record := storedOf(l).Progress.Back
-	return isGoingBack(l) && record != nil && record.Done
-}
-
-// MayReturn reports whether `link back` can use a link. It cannot after a promotion, or after a switch by release 0.7.0.
-func MayReturn(l *controller.Link) bool {
-	record := switchOf(l)
-	return l.Standby && !l.Paired && record != nil && record.Switched != nil
-}
-
-func goingBackError(l *controller.Link) error {
-	if hasGoneBack(l) {
-		return errors.New("`link back` is complete, and this cluster rejects writes: move the clients to the source, and stop this cluster")
+// openBack returns the state of a request about a link.
+func (s *Service) openBack(ctx context.Context, r *request) (*backRun, error) {
+	l, run, err := s.find(ctx, r.Name)
+	if err != nil {
+		return nil, err
 	}
-	return fmt.Errorf("this cluster rejects writes until `streambus link back %s --cancel`: to complete the return, repeat the command without that flag", l.Name)
-}
-
-// backRun is the state of one request.
-type backRun struct {
-	*source
-	link     controller.Link // as last read or stored
-	record   *backRecord
-	switched *switchRecord
-	waiver   waiver
-	notes    []string
+	b := &backRun{source: run.source, waiver: waiver{all: r.Force, topics: r.SkipDeletedIn}}
+	b.load(l)
+	switch {
+	case r.Cancel:
+	case !l.Standby || l.Paired || switchOf(l) == nil:
+		return nil, fmt.Errorf("link %s has no way back: that needs an unpaired standby or forwarding link, after `link switch`", l.Name)
+	case b.switched.Switched == nil:
+		return nil, fmt.Errorf("link %s lacks the offsets of its switch, because a node of release 0.7.0 has performed or watched it", l.Name)
+	}
+	return b, nil
 }
 
 // back serves `link back`.
 func (s *Service) back(ctx context.Context, r *request) (any, error) {
-	l, run, err := s.find(ctx, r.Name)
+	b, err := s.openBack(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, backTimeout)
 	defer cancel()
-	b := &backRun{source: run.source, waiver: waiver{all: r.Force, topics: r.SkipDeletedIn}}
-	b.load(l)
 	switch {
 	case r.Cancel:
 		return b.cancel(ctx, r)
-	case !l.Standby || l.Paired || b.switched == nil:
-		return nil, fmt.Errorf("link %s has no way back: that needs an unpaired standby or forwarding link, after `link switch`", l.Name)
-	case b.switched.Switched == nil:
-		return nil, fmt.Errorf("link %s lacks the offsets of its switch, because a node of release 0.7.0 has performed or watched it", l.Name)
-	case r.Continue && !isGoingBack(l):
-		return nil, errors.New("the command was cancelled, and this cluster accepts writes")
-	case hasGoneBack(l):
+	case hasGoneBack(&b.link):
 		return b.result(ctx, r)
-	case r.DryRun || !isGoingBack(l):
+	case r.DryRun || !r.Continue: // the command retries only after its first response
 		return b.begin(ctx, r)
-	case !r.Continue: // the command retries only after its first response
-		return &wire.LinkResponse{Unfinished: &wire.LinkUnfinished{Offsets: -1}}, nil
+	case !b.isCopying() && !isGoingBack(&b.link):
+		return nil, errCancelled
 	}
-	remaining, err := b.proceed(ctx)
-	if _, stopped := errors.AsType[stoppedError](err); stopped {
-		return nil, errors.New(summary(slices.Concat(lines(err), b.notes, lines(goingBackError(l)))))
+	proceed := b.catchUp
+	if isGoingBack(&b.link) {
+		proceed = b.finish
+	}
+	remaining, err := proceed(ctx)
+	if isStopped(err) {
+		return nil, errors.New(summary(slices.Concat(lines(err), b.notes, []string{b.stateAfterStop()})))
 	}
 	// Even after the last step, so that the result has a whole request's time.
-	return &wire.LinkResponse{Notes: b.notes, Unfinished: &wire.LinkUnfinished{Offsets: remaining, Waiting: summary(lines(err))}}, nil
+	return b.unfinished(remaining, err), nil
 }
 
-func (b *backRun) load(l *controller.Link) {
-	stored := storedOf(l).Progress
-	b.link = *l
-	b.switched = stored.Switch
-	b.record = &backRecord{Topics: map[string]*topicCopy{}, Relaxed: map[string]map[string]*string{}}
-	if stored.Back != nil {
-		b.record.Done = stored.Back.Done
-		maps.Copy(b.record.Topics, stored.Back.Topics)
-		maps.Copy(b.record.Relaxed, stored.Back.Relaxed)
+func (b *backRun) unfinished(offsets int64, waiting error) *wire.LinkResponse {
+	return &wire.LinkResponse{Notes: b.notes, Unfinished: &wire.LinkUnfinished{Offsets: offsets, Waiting: summary(lines(waiting)), AcceptsWrites: !isGoingBack(&b.link)}}
+}
+
+func (b *backRun) stateAfterStop() string {
+	if isGoingBack(&b.link) {
+		return goingBackError(&b.link).Error()
 	}
+	return fmt.Sprintf("this cluster accepts writes, and copies them until `streambus link back %s --cancel`", b.link.Name)
 }
 
-// store fails if the link has changed since this request read it, for example by a cancellation or a concurrent request.
-func (b *backRun) store(ctx context.Context) error {
-	next := storedOf(&b.link)
-	next.Progress.Switch = b.switched
-	next.Progress.Back = b.record
-	b.link.Settings = next.encode()
-	err := b.alter(ctx, controller.AlterLink{Link: b.link})
+// copyBack serves `link back --copy`.
+func (s *Service) copyBack(ctx context.Context, r *request) (any, error) {
+	if r.Cancel {
+		return nil, errMalformed
+	}
+	b, err := s.openBack(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if isGoingBack(&b.link) {
+		return nil, goingBackError(&b.link)
+	}
+	ctx, cancel := context.WithTimeout(ctx, backTimeout)
+	defer cancel()
+	p, err := b.check(ctx)
 	if err == nil {
-		b.link.Version++
+		err = p.err()
 	}
-	return err
-}
-
-// update changes the current version of the link, regardless of concurrent changes.
-func (b *backRun) update(ctx context.Context, change func()) error {
-	return b.retry(ctx, settleTimeout, func() error {
-		l := b.Quorum.Image().Link(b.link.Name)
-		if l == nil || switchOf(l) == nil {
-			return fmt.Errorf("link %s was deleted", b.link.Name)
-		}
-		b.load(l)
-		change()
-		return b.store(ctx)
-	})
-}
-
-func (b *backRun) note(format string, args ...any) {
-	b.notes = append(b.notes, fmt.Sprintf(format, args...))
-}
-
-func (b *backRun) logStep(step string) {
-	b.Logger.Debug("link back progressed", "link", b.link.Name, "step", step)
+	if err == nil && !r.DryRun {
+		err = b.startCopying(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	notes := slices.Concat([]string{
+		fmt.Sprintf("the source receives this cluster's records and the groups' offsets while clients keep running, beginning with up to %d records in %d partitions",
+			p.remaining(), len(p.unfinished())),
+	}, p.topicChanges(), p.notes)
+	for _, objection := range p.beforeReturn.objections {
+		notes = append(notes, "before a return: "+objection)
+	}
+	return commandResponse(r, append(notes, fmt.Sprintf("`streambus link describe %s` shows the lag", b.link.Name))...), nil
 }
 
 const offsetsDiffer = "clients must stop, and then restart with the source's address. The offsets of the copied records may differ there, " +
 	"so offsets that an application stores itself become invalid"
 
-// begin performs the checks of a dry run, and then rejects writes.
-func (b *backRun) begin(ctx context.Context, r *request) (any, error) {
-	err := b.retry(ctx, settleTimeout, func() error { // a node of release 0.7.0 would go on accepting writes
+// checkBrokers returns an error unless all running brokers can copy.
+func (b *backRun) checkBrokers(ctx context.Context) error {
+	err := b.retry(ctx, settleTimeout, func() error {
 		return forEach(unfencedBrokers(b.Quorum.Image()), func(id int32) error {
-			_, err := callNode[localState](ctx, b.source, id, opBackReport, request{})
+			_, err := callNode[any](ctx, b.source, id, opBackProbe, request{})
 			return err
 		})
 	})
+	return wrapError("every running broker must respond, with release 0.9.0 or later", err)
+}
+
+// check is step 1. It changes neither cluster.
+func (b *backRun) check(ctx context.Context) (p *backPlan, err error) {
+	err = b.checkBrokers(ctx)
 	if err != nil {
-		return nil, wrapError("every running broker must respond, with release 0.8.0 or later", err)
+		return nil, err
 	}
-	var p *backPlan
-	err = b.retry(ctx, settleTimeout, func() (err error) {
+	err = b.retry(ctx, settleTimeout, func() error {
 		p, err = b.plan(ctx)
 		if err == nil {
 			err = b.rehearse(ctx, p)
 		}
 		return err
 	})
+	return p, err
+}
+
+// begin serves a dry run, or the command's first request.
+func (b *backRun) begin(ctx context.Context, r *request) (any, error) {
+	if isGoingBack(&b.link) && !r.DryRun { // step 4 objects, once the transactions have ended
+		return b.unfinished(-1, nil), b.checkBrokers(ctx)
+	}
+	p, err := b.check(ctx)
 	if err == nil {
-		err = p.err()
+		err = p.returnErr()
 	}
 	if err != nil {
 		return nil, err
 	}
 	if r.DryRun {
 		commands, err := b.changeCommands(ctx)
-		return commandResponse(r, slices.Concat(p.summary(), p.notes, []string{offsetsDiffer}, commands)...), err
+		return commandResponse(r, slices.Concat(b.summary(ctx, p), p.notes, []string{offsetsDiffer}, commands)...), err
 	}
+	err = b.startCopying(ctx)
+	return b.unfinished(p.remaining(), nil), err
+}
+
+// summary describes what the command would do.
+func (b *backRun) summary(ctx context.Context, p *backPlan) []string {
+	out := []string{fmt.Sprintf("the source receives up to %d records in %d partitions, and the offsets of %d groups",
+		p.remaining(), len(p.unfinished()), len(p.local.consumers)+len(p.local.shares))}
+	// After the remainder, the command reads both clusters about three times.
+	pause := 3*p.duration + time.Second
+	switch {
+	case isGoingBack(&b.link):
+		return append(out, p.topicChanges()...)
+	case p.remaining() == 0:
+	case b.isCopying() && b.gather(ctx).all(isCaughtUp):
+		pause += 2 * batchInterval
+	default:
+		pause += caughtUpLag
+		out = append(out, "this cluster accepts writes until the copy has caught up")
+	}
+	if p.local.hasOpenTransactions() {
+		pause += transactionGrace
+	}
+	return append(append(out, fmt.Sprintf("this cluster then rejects records and offset commits, and aborts the transactions that stay open: "+
+		"clients can start at the source about %.0f s later", math.Ceil(pause.Seconds()))), p.topicChanges()...)
+}
+
+func isCaughtUp(p *partitionReport) bool { return p.CaughtUp }
+
+func isCopied(p *partitionReport) bool { return p.Copied }
+
+// awaitCopy returns whether all partitions meet a condition, after backPeriod at the latest, and the number of offsets that remain.
+func (b *backRun) awaitCopy(ctx context.Context, condition func(*partitionReport) bool) (met bool, remaining int64, _ error) {
+	all := b.gather(ctx)
+	if all.all(condition) {
+		return true, all.lag().RecordsBehind, nil
+	}
+	_, syncErr := b.prepareTopics(ctx)
+	for deadline := b.now().Add(backPeriod); !all.all(condition) && b.now().Before(deadline); all = b.gather(ctx) {
+		if !b.wait(ctx, backInterval, nil) {
+			return false, -1, ctx.Err()
+		}
+	}
+	remaining = all.lag().RecordsBehind
+	if all.all(condition) {
+		return true, remaining, nil
+	}
+	// A leader has retried meanwhile, so an error that remains is current.
+	errs := []error{syncErr}
+	for _, p := range all.Partitions {
+		switch err := fmt.Errorf("%s: %s", p.topicPartition(), p.Error); {
+		case p.State == wire.LinkStopped:
+			errs = append(errs, stoppedError{err})
+		case p.Error != "":
+			errs = append(errs, err)
+		}
+	}
+	if !all.all(func(p *partitionReport) bool { return p.Next >= 0 }) {
+		remaining = -1
+	}
+	return false, remaining, errors.Join(errs...)
+}
+
+// planReturn returns a plan without objections, for which the source is prepared.
+func (b *backRun) planReturn(ctx context.Context) (*backPlan, error) {
+	p, err := b.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = p.returnErr()
+	if err != nil {
+		return nil, stoppedError{err}
+	}
+	return p, b.prepareSource(ctx, p)
+}
+
+// catchUp performs step 2, and then rejects writes. It returns the number of offsets that remain, or -1.
+func (b *backRun) catchUp(ctx context.Context) (remaining int64, _ error) {
+	caughtUp, remaining, err := b.awaitCopy(ctx, isCaughtUp)
+	if !caughtUp {
+		return remaining, err
+	}
+	p, err := b.planReturn(ctx)
+	if err != nil {
+		return remaining, err
+	}
+	if p.counting {
+		return remaining, errCounting
+	}
+	b.logStep("caught up")
 	err = b.update(ctx, func() {
-		if !isGoingBack(&b.link) {
+		if b.isCopying() && !isGoingBack(&b.link) {
 			b.link.Deadline = controller.GoingBackDeadline
 			b.registerTopics(b.Quorum.Image())
 		}
 	})
-	if err != nil {
-		return nil, err
+	if err == nil && isGoingBack(&b.link) {
+		b.Logger.Warn("writes are rejected because of streambus link back", "link", b.link.Name)
+		b.logStep("rejecting")
 	}
-	b.Logger.Warn("writes are rejected because of streambus link back", "link", b.link.Name)
-	return &wire.LinkResponse{Unfinished: &wire.LinkUnfinished{Offsets: p.remaining()}}, nil
+	return remaining, err
 }
 
-// proceed performs steps 1 to 6, or as much as fits into a request. It returns the number of offsets that remain, or -1.
-func (b *backRun) proceed(ctx context.Context) (remaining int64, err error) {
-	if err := b.endTransactions(ctx); err != nil {
-		return -1, err
+var errCounting = errors.New("the groups' offsets are being translated")
+
+// finish performs the steps from 3 on, or as many as fit into a request. It returns the number of offsets that remain, or -1.
+func (b *backRun) finish(ctx context.Context) (remaining int64, _ error) {
+	if !b.isCopying() { // release 0.8.0 has begun the return, or the cluster was restored
+		b.record.Copying = copyingToken(b.Quorum.Image())
+		return -1, b.store(ctx)
 	}
-	p, err := b.plan(ctx)
+	err := b.endTransactions(ctx)
 	if err != nil {
 		return -1, err
 	}
-	if err := p.err(); err != nil {
-		return -1, stoppedError{err}
+	copied, remaining, err := b.awaitCopy(ctx, isCopied)
+	if !copied {
+		return remaining, err
+	}
+	p, err := b.planReturn(ctx)
+	if err != nil {
+		return 0, err
 	}
 	b.notes = append(b.notes, p.notes...)
-	if err := b.prepareSource(ctx, p); err != nil {
-		return p.remaining(), err
+	if p.remaining() > 0 || p.counting {
+		return p.remaining(), errCounting
 	}
-	if p.remaining() > 0 { // the next request checks both clusters again, before it sets any offset
-		err := b.copyRecords(ctx, p)
-		return p.remaining(), err
-	}
-	if err := b.setOffsets(ctx, p); err != nil {
+	err = b.setOffsets(ctx, p)
+	if err != nil {
 		return 0, err
 	}
 	b.logStep("committed")
-	if err := b.restoreConfigs(ctx); err != nil {
+	err = b.restoreConfigs(ctx)
+	if err != nil {
 		return 0, err
 	}
+	b.record.stopCopying()
 	b.record.Done = true
 	b.record.Relaxed = nil
 	return 0, b.store(ctx)
@@ -237,13 +323,8 @@ func (b *backRun) proceed(ctx context.Context) (remaining int64, err error) {
 
 // result changes nothing, because groups may already be running at the source.
 func (b *backRun) result(ctx context.Context, r *request) (any, error) {
-	var records int64
-	for _, t := range b.record.Topics {
-		for _, m := range t.Marks {
-			records += m.Records
-		}
-	}
-	if err := b.checkUnchanged(ctx); err != nil {
+	records, err := b.checkUnchanged(ctx)
+	if err != nil {
 		return nil, err
 	}
 	commands, err := b.changeCommands(ctx)
@@ -255,86 +336,36 @@ func (b *backRun) result(ctx context.Context, r *request) (any, error) {
 	}, commands)...), nil
 }
 
-// checkUnchanged returns an error if a log has grown since its copy. A node of release 0.7.0 accepts writes.
-func (b *backRun) checkUnchanged(ctx context.Context) error {
+// checkUnchanged returns the number of copied records, or an error if a log has grown since. A node of release 0.7.0 accepts writes.
+func (b *backRun) checkUnchanged(ctx context.Context) (records int64, _ error) {
 	var local *localCluster
+	var marks map[topicPartition]*copyMark
 	err := b.retry(ctx, settleTimeout, func() (err error) {
 		local, err = b.readLocal(ctx, false)
+		if err == nil {
+			marks, err = b.marksOf(ctx, local.image)
+		}
 		return err
 	})
 	if err != nil {
-		return wrapError("the copy was complete, but this cluster cannot be checked for later writes, which needs release 0.8.0 on all brokers", err)
+		return 0, wrapError("the copy was complete, but this cluster cannot be checked for later writes, which needs release 0.8.0 on all brokers", err)
 	}
 	var grown []string
-	for t := range local.image.Topics() {
-		shared, copied := b.switched.Switched[t.ID.String()], cmp.Or(b.record.Topics[t.ID.String()], &topicCopy{})
+	for _, t := range returningTopics(local.image) {
 		for i := range int32(len(t.Partitions)) {
 			log := local.logs[topicPartition{t.Name, i}]
-			next := max(log.Start, cmp.Or(copied.Marks[i], &copyMark{}).Next)
-			if int(i) < len(shared) {
-				next = max(next, shared[i].End)
+			next := max(log.Start, b.switched.sharedBoundary(t.ID, i).End)
+			if mark := marks[log.topicPartition]; mark != nil {
+				next = max(next, mark.Next)
+				records += mark.Records
 			}
-			if returns(t) && log.End > next {
+			if log.End > next {
 				grown = append(grown, log.topicPartition.String())
 			}
 		}
 	}
 	if len(grown) > 0 {
-		return fmt.Errorf("records were written here after the copy, to %s: run the command with --cancel, and then again", listOf(grown))
+		return 0, fmt.Errorf("records were written here after the copy, to %s: run the command with --cancel, and then again", listOf(grown))
 	}
-	return nil
-}
-
-// cancel needs the source only to restore its configs.
-func (b *backRun) cancel(ctx context.Context, r *request) (any, error) {
-	notes := []string{"this cluster accepts writes"}
-	if b.record.Done {
-		notes = append(notes, "warning: records that clients have written to the source since `link back` are late writes")
-	}
-	if r.DryRun || !isGoingBack(&b.link) && len(b.record.Relaxed) == 0 {
-		return commandResponse(r, notes...), nil
-	}
-	err := b.update(ctx, func() {
-		b.link.Deadline = 0
-		b.record.Done = false
-	})
-	if err == nil && len(b.record.Relaxed) > 0 {
-		env.Sleep(ctx, b.Env.Clock, configDelay) // for the last batches of a running command
-		err = wrapError("this cluster accepts writes, but the source's topic configs are not restored: repeat the command", b.restoreConfigs(ctx))
-		if err == nil {
-			err = b.update(ctx, func() { b.record.Relaxed = nil })
-		}
-	}
-	return commandResponse(r, append(notes, "the source keeps the records that were copied, and another `link back` continues after them")...), err
-}
-
-// abandon precedes the deletion of a link, which forgets the configs that an unfinished return has replaced at the source. If it cannot
-// restore them, it notes the commands that do.
-func (b *backRun) abandon(ctx context.Context) error {
-	if len(b.record.Relaxed) == 0 {
-		return nil
-	}
-	err := b.update(ctx, func() { b.link.Deadline = 0 })
-	if err != nil {
-		return err
-	}
-	env.Sleep(ctx, b.Env.Clock, configDelay) // as in cancel
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
-	defer cancel()
-	err = b.restoreConfigs(ctx)
-	if err == nil {
-		b.note("the return is cancelled, and the source's topic configs are restored")
-		return nil
-	}
-	b.note("warning: the return is cancelled, but the source's topic configs are not restored (%s): run these commands", summary(lines(err)))
-	for _, topic := range slices.Sorted(maps.Keys(b.record.Relaxed)) {
-		for _, name := range slices.Sorted(maps.Keys(b.record.Relaxed[topic])) {
-			change := "--delete-config " + name
-			if value := b.record.Relaxed[topic][name]; value != nil {
-				change = "--add-config " + name + "=" + *value
-			}
-			b.note(`kafka-configs.sh --bootstrap-server "$BOOTSTRAP" --alter --entity-type topics --entity-name %s %s`, topic, change)
-		}
-	}
-	return nil
+	return records, nil
 }

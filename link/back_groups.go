@@ -15,6 +15,25 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
+// planReaders collects the offsets of the groups that go back, by partition.
+func (b *backRun) planReaders(_ context.Context, p *backPlan) error {
+	for _, groups := range []map[string][]offset{p.local.consumers, p.local.shares} {
+		for group, offsets := range groups {
+			for _, o := range offsets {
+				if part := p.partition(o.topicPartition); part != nil && b.groups.selects(group) {
+					part.readers = append(part.readers, o.Offset)
+				}
+			}
+		}
+	}
+	for _, t := range p.topics {
+		for _, part := range t.partitions {
+			part.readers = sortedSet(part.readers)
+		}
+	}
+	return nil
+}
+
 // planGroups reduces the local groups to the offsets that go back, and objects to those that the source cannot accept.
 func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 	var excluded []string
@@ -29,16 +48,7 @@ func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 			if len(offsets) == 0 {
 				delete(groups, group)
 			}
-			for _, o := range offsets {
-				part := p.partition(o.topicPartition)
-				if o.Offset >= part.shared.End {
-					part.cuts = append(part.cuts, o.Offset)
-				}
-			}
 		}
-	}
-	for _, part := range p.unfinished() {
-		part.cuts = sortedSet(part.cuts)
 	}
 	if len(excluded) > 0 {
 		p.note("warning: the link excludes these groups, so their offsets are not set: %s", listOf(excluded))
@@ -48,7 +58,8 @@ func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 		return err
 	}
 	if _, supported := versions[kmsg.AlterShareGroupOffsets]; !supported && len(p.local.shares) > 0 {
-		p.object(fmt.Errorf("the source cannot set the offsets of share groups: upgrade it, or delete %s here", listOf(slices.Collect(maps.Keys(p.local.shares)))))
+		p.beforeReturn.object(fmt.Errorf("the source cannot set the offsets of share groups: upgrade it, or delete %s here", listOf(slices.Collect(maps.Keys(p.local.shares)))))
+		clear(p.local.shares)
 	}
 	list, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, b.source)
 	if err != nil {
@@ -61,13 +72,15 @@ func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 		}
 		if len(p.local.consumers[g.Group])+len(p.local.shares[g.Group]) > 0 && g.GroupState != "Empty" && g.GroupState != "Dead" {
 			active = append(active, g.Group)
+			delete(p.local.consumers, g.Group)
+			delete(p.local.shares, g.Group)
 		}
 	}
 	if len(onlyThere) > 0 {
 		p.note("warning: these groups have no offsets here, and keep any at the source: %s: if they should start anew, delete them there", listOf(onlyThere))
 	}
 	if len(active) > 0 {
-		p.object(fmt.Errorf("these groups have members at the source: %s: stop them, or wait until their sessions have expired", listOf(active)))
+		p.beforeReturn.object(fmt.Errorf("these groups have members at the source: %s: stop them, or wait until their sessions have expired", listOf(active)))
 	}
 	return b.sourceError(list.ErrorCode, "Describe", "--cluster")
 }
@@ -97,7 +110,7 @@ func (b *backRun) checkGroupACLs(ctx context.Context, p *backPlan) error {
 	})
 }
 
-// setOffsets is step 5.
+// setOffsets sets the groups' offsets. With a partial plan, it omits those that cannot be translated yet.
 func (b *backRun) setOffsets(ctx context.Context, p *backPlan) error {
 	reader := b.groupReader()
 	return errors.Join(
@@ -105,14 +118,21 @@ func (b *backRun) setOffsets(ctx context.Context, p *backPlan) error {
 		b.setGroups(ctx, p, p.local.shares, reader.readShareOffsets, b.alterShareOffsets))
 }
 
-// setGroups writes the translated offsets that differ at the source, and reads them again.
+// setGroups writes the translated offsets that differ at the source. It reads the final ones again.
 func (b *backRun) setGroups(ctx context.Context, p *backPlan, local map[string][]offset,
 	read func(context.Context, []string) (map[string][]offset, error),
 	write func(context.Context, *backPlan, string, []offset) ([]int16, error)) error {
 	wanted := map[string][]offset{}
 	for group, offsets := range local {
 		for _, o := range offsets {
-			o.Offset = p.partition(o.topicPartition).translate(o.Offset)
+			part := p.partition(o.topicPartition)
+			if part.positions == nil && !p.partial {
+				return fmt.Errorf("the leader of %s has not translated its offsets yet", part)
+			}
+			if part.positions == nil || int(o.Partition) >= len(p.byName[o.Topic].there.Partitions) {
+				continue
+			}
+			o.Offset = part.translate(o.Offset)
 			o.Epoch = -1 // this cluster's leader epochs mean nothing there
 			wanted[group] = append(wanted[group], o)
 		}
@@ -132,13 +152,16 @@ func (b *backRun) setGroups(ctx context.Context, p *backPlan, local map[string][
 	}
 	groups, _ := differing() // an unreadable group is written
 	err := forEach(groups, func(group string) error {
+		if l := b.Quorum.Image().Link(b.link.Name); l == nil || l.Version > b.link.Version { // a later run may have set newer offsets
+			return p.tolerate(kafkaproto.ErrInvalidUpdateVersion)
+		}
 		codes, err := write(ctx, p, group, wanted[group])
 		for _, code := range slices.Compact(slices.Sorted(slices.Values(codes))) {
 			err = errors.Join(err, b.rejection(code, nil, "Read", "--group "+group))
 		}
 		return err
 	})
-	if err != nil {
+	if err != nil || p.partial {
 		return err
 	}
 	groups, err = differing()

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 
@@ -20,29 +21,82 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// localBroker is a kmsg.Requestor for this node's own broker.
+// localBroker is a kmsg.Requestor for this node's own broker, with a connection for each request.
 type localBroker struct{ *Service }
 
-// localVersions are the versions of its requests. Any other has version 0.
-var localVersions = map[kmsg.Key]int16{kmsg.Fetch: 13, kmsg.OffsetFetch: 8, kmsg.ListGroups: 5, kmsg.InitProducerID: 4}
-
 func (l localBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	conn := localConnection{Service: l.Service}
+	defer conn.close()
+	return conn.Request(ctx, req)
+}
+
+// localConnection is like localBroker, but keeps its connection. It serves one goroutine.
+type localConnection struct {
+	*Service
+	nc   net.Conn
+	conn *rawconn.Conn
+}
+
+// localVersions are the versions of its requests. Any other has version 0.
+var localVersions = map[kmsg.Key]int16{kmsg.Fetch: 13, kmsg.ListOffsets: 7, kmsg.OffsetFetch: 8, kmsg.ListGroups: 5, kmsg.InitProducerID: 4}
+
+func (l *localConnection) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if l.DialLocal == nil {
 		return nil, errors.New("the link cannot connect to its own broker")
 	}
-	nc, err := l.DialLocal()
-	if err != nil {
-		return nil, err
+	if l.nc == nil {
+		nc, err := l.DialLocal()
+		if err != nil {
+			return nil, err
+		}
+		l.nc = nc
+		l.conn = rawconn.New(nc, nc, rawconn.Options{ClientID: kafkaproto.LinkClient, MaxResponseBytes: extension.Link.MaxRequestBytes})
 	}
-	defer nc.Close()
+	nc := l.nc
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	req.SetVersion(localVersions[kmsg.Key(req.Key())])
 	resp := req.ResponseKind()
-	conn := rawconn.New(nc, nc, rawconn.Options{ClientID: kafkaproto.LinkClient, MaxResponseBytes: extension.Link.MaxRequestBytes})
-	if err := conn.RoundTrip(req, resp); err != nil {
+	err := l.conn.RoundTrip(req, resp)
+	if err != nil {
+		l.close()
 		return nil, err
 	}
 	return resp, nil
+}
+
+func (l *localConnection) close() {
+	if l.nc != nil {
+		_ = l.nc.Close()
+		l.nc = nil
+	}
+}
+
+// scan passes the batches that have offsets in [from, to) to visit, as batchesOf does. to must not exceed the last stable offset.
+func (l *localConnection) scan(ctx context.Context, id kafkaproto.TopicPartition, from, to int64, visit func(kafkaproto.Batch, bool) error) error {
+	for bytes := int32(minReadBytes); from < to; bytes = min(2*bytes, lostBytes) {
+		got, err := l.fetchPartition(ctx, l, id, from, bytes, true)
+		if err != nil {
+			return err
+		}
+		if got.ErrorCode != 0 {
+			return kafkaproto.ErrorForCode(got.ErrorCode)
+		}
+		before := from
+		for batch, committed := range batchesOf(got) {
+			if int64(batch.BaseOffset()) >= to {
+				return nil
+			}
+			err := visit(batch, committed)
+			if err != nil {
+				return err
+			}
+			from = int64(batch.NextOffset())
+		}
+		if from <= before {
+			return fmt.Errorf("offset %d is not readable yet", from)
+		}
+	}
+	return nil
 }
 
 // localState is the response to opBackReport.
@@ -97,7 +151,7 @@ type localCluster struct {
 	consumers, shares map[string][]offset
 }
 
-// readLocal returns an error unless it has seen every partition, and with groups, every group.
+// readLocal returns what it has seen, with an error unless that is every partition, and with groups, every group.
 func (b *backRun) readLocal(ctx context.Context, groups bool) (*localCluster, error) {
 	c := &localCluster{b.Quorum.Image(), map[topicPartition]localLog{}, map[string][]offset{}, map[string][]offset{}}
 	var mu sync.Mutex
@@ -113,7 +167,7 @@ func (b *backRun) readLocal(ctx context.Context, groups bool) (*localCluster, er
 		return err
 	})
 	if err != nil {
-		return nil, errors.New(summary(lines(err))) // never a stoppedError
+		return c, errors.New(summary(lines(err))) // never a stoppedError
 	}
 	b.CatchUp(ctx)
 	now := b.Quorum.Image()
@@ -122,7 +176,7 @@ func (b *backRun) readLocal(ctx context.Context, groups bool) (*localCluster, er
 			at := topicPartition{t.Name, int32(p.ID)}
 			current, exists := now.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID})
 			if _, reported := c.logs[at]; !reported || !exists || current.LeaderEpoch != p.LeaderEpoch { // a group may have moved unseen
-				return nil, fmt.Errorf("%s has no stable leader in this cluster", at)
+				return c, fmt.Errorf("%s has no stable leader in this cluster", at)
 			}
 		}
 	}
@@ -140,6 +194,10 @@ func (c *localCluster) checkFinal() error {
 		}
 	}
 	return nil
+}
+
+func (c *localCluster) hasOpenTransactions() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(c.logs)), func(l localLog) bool { return l.Open })
 }
 
 var errOpenTransaction = errors.New("has an open transaction in this cluster")
@@ -220,34 +278,4 @@ func fence(ctx context.Context, cluster kmsg.Requestor, id string) (code int16, 
 		return 0, err
 	}
 	return resp.ErrorCode, nil
-}
-
-// localBatches is the response to opBackRead.
-type localBatches struct {
-	Batches []byte `json:"batches"` // only committed ones
-	Next    int64  `json:"next"`
-}
-
-// readForBack serves opBackRead, for the position in r.Ends. Its Metadata is the topic's ID.
-func (s *Service) readForBack(ctx context.Context, r *request) (any, error) {
-	if len(r.Ends) != 1 {
-		return nil, errMalformed
-	}
-	from := r.Ends[0]
-	t, ok := s.Quorum.Image().Topic(from.Topic)
-	if !ok || t.ID.String() != from.Metadata {
-		return nil, kafkaproto.ErrUnknownTopicID
-	}
-	p, err := s.fetchPartition(ctx, localBroker{s}, t.ID, from.Partition, from.Offset, true)
-	if err != nil {
-		return nil, err
-	}
-	if p.ErrorCode != 0 {
-		return nil, kafkaproto.ErrorForCode(p.ErrorCode)
-	}
-	batches, next := committedBatches(p, func(kafkaproto.Batch) bool { return true })
-	if next <= from.Offset {
-		return nil, fmt.Errorf("offset %d is not readable yet", from.Offset)
-	}
-	return localBatches{batches, next}, nil
 }

@@ -53,7 +53,7 @@ func (b *backRun) objectToLosses(p *backPlan, cause string, all losses, remedy s
 	}
 	if len(others) > 0 {
 		topics := strings.Join(slices.Sorted(maps.Keys(others)), ",")
-		p.object(fmt.Errorf("%s, in %s: %s--skip-deleted-in %s returns without these records", cause, others, remedy, topics))
+		p.beforeReturn.object(fmt.Errorf("%s, in %s: %s--skip-deleted-in %s returns without these records", cause, others, remedy, topics))
 	}
 }
 
@@ -105,11 +105,9 @@ func (b *backRun) checkDeletedHere(p *backPlan, readers map[string]topicReaders)
 		var deleted int64
 		into := read
 		for _, part := range t.partitions {
-			if part.next() >= part.here.Start {
-				continue
-			}
-			deleted += part.here.Start - part.next()
-			if !readers[t.Name].haveRead(part.Partition, part.here.Start) {
+			offsets, below := part.deletedHere()
+			deleted += offsets
+			if offsets > 0 && !readers[t.Name].haveRead(part.Partition, below) {
 				into = unread
 			}
 		}
@@ -130,6 +128,17 @@ func (b *backRun) checkDeletedHere(p *backPlan, readers map[string]topicReaders)
 		p.note("the source does not receive the deleted records of %s, which every group has read", read)
 	}
 	b.objectToLosses(p, "retention or a request has deleted records that the source lacks", unread, "")
+}
+
+// deletedHere returns the number of offsets that this cluster has deleted before they were copied, and an offset above them.
+func (p *backPartition) deletedHere() (offsets, below int64) {
+	if p.mark != nil {
+		offsets, below = p.mark.Skipped, p.mark.SkippedTo
+	}
+	if p.next() < p.here.Start {
+		return offsets + p.here.Start - p.next(), p.here.Start
+	}
+	return offsets, below
 }
 
 // checkDeletedThere looks for records that only this cluster still has, although the source had them at the switch, or has received them

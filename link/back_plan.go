@@ -1,11 +1,11 @@
 package link
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,13 +14,18 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// backPlan is what a request of `link back` has found in both clusters.
+// backPlan is what a backRun has found in both clusters. Its objections prevent the copying of some topics.
 type backPlan struct {
 	findings
-	local   *localCluster
-	brokers []kmsg.MetadataResponseBroker // of the source
-	topics  []*backTopic
-	byName  map[string]*backTopic
+	beforeReturn findings // objections that prevent only the return
+	// partial is set in a plan for the copying, which omits the marks and the losses, and what this cluster cannot report at the moment.
+	partial  bool
+	duration time.Duration // of the planning
+	counting bool          // see positionResponse
+	local    *localCluster
+	brokers  []kmsg.MetadataResponseBroker // of the source
+	topics   []*backTopic
+	byName   map[string]*backTopic
 	// spanning lists the producers whose transactions have continued here since a live switch, and are still open at the source.
 	spanning []int64
 }
@@ -28,39 +33,53 @@ type backPlan struct {
 type backTopic struct {
 	*controller.Topic
 	there      *kmsg.MetadataResponseTopic // without partitions if the source lacks the topic
-	configs    sourceConfigs               // nil unless it exists there, and has records to copy
+	configs    sourceConfigs               // nil unless it exists there, and has records since the switch
+	isOther    bool                        // the source's topic of that name has other records
+	keepsLess  bool                        // the source would delete records that this cluster keeps
 	partitions []*backPartition
 }
 
 type backPartition struct {
-	sourceTail // the partition at the source, if it exists there
-	owner      *backTopic
+	topicPartition
+	start, end int64 // at the source, if the partition exists there
 	here       localLog
 	// shared is the partition's boundary at the switch. Below it, both clusters have the same offsets.
-	shared boundary
-	mark   *copyMark // nil before the first batch
-	cuts   []int64   // the groups' offsets, sorted
-	batch  []byte    // to produce in this round
-	acked  *acknowledgement
+	shared    boundary
+	mark      *copyMark // nil before the first batch
+	readers   []int64   // the groups' offsets, sorted
+	positions []int64   // of readers, from the partition's leader; nil if unknown
 }
 
 // next returns the first offset that may have records to copy.
-func (p *backPartition) next() int64 {
-	if p.mark != nil {
-		return p.mark.Next
-	}
-	if p.here.End <= p.shared.End { // so no transaction has ended here
-		return p.here.End
-	}
-	return p.shared.first()
-}
+func (p *backPartition) next() int64 { return firstUncopied(p.mark, p.shared, p.here.End) }
 
 func (p *backPartition) remaining() int64 { return max(0, p.here.End-max(p.next(), p.here.Start)) }
 
+// isWritten reports whether the partition has had records that the source lacked at the switch.
+func (p *backPartition) isWritten() bool { return p.here.End > p.shared.End }
+
+// position returns an offset of the source, below which it has no record that is at or above an offset of this cluster.
+func (p *backPartition) position(local int64) int64 {
+	if local < p.shared.End {
+		return local
+	}
+	at := p.shared.End
+	if p.mark != nil {
+		at = max(at, p.mark.position(local))
+	}
+	if i, found := slices.BinarySearch(p.readers, local); found && p.positions != nil {
+		at = max(at, p.positions[i])
+	}
+	return at
+}
+
+// translate returns the offset for a group at the source. A consumer whose offset is out of range may skip to the end.
+func (p *backPartition) translate(local int64) int64 { return max(p.position(local), p.start) }
+
 func (t *backTopic) exists() bool { return len(t.there.Partitions) > 0 }
 
-func (t *backTopic) hasRecords() bool {
-	return slices.ContainsFunc(t.partitions, func(p *backPartition) bool { return p.remaining() > 0 })
+func (t *backTopic) isWritten() bool {
+	return slices.ContainsFunc(t.partitions, (*backPartition).isWritten)
 }
 
 // unfinished returns the partitions that have records to copy.
@@ -82,13 +101,21 @@ func (p *backPlan) remaining() (offsets int64) {
 	return offsets
 }
 
-// summary describes what the command would do.
-func (p *backPlan) summary() []string {
-	out := []string{
-		"this cluster rejects records and offset commits, and aborts the transactions that stay open",
-		fmt.Sprintf("the source receives up to %d records in %d partitions, and the offsets of %d groups",
-			p.remaining(), len(p.unfinished()), len(p.local.consumers)+len(p.local.shares)),
+// returnErr returns all objections, or nil.
+func (p *backPlan) returnErr() error {
+	return (&findings{objections: slices.Concat(p.objections, p.beforeReturn.objections)}).err()
+}
+
+// tolerate drops an error of this cluster from a partial plan. The next one has the missing part, and health reports the cause.
+func (p *backPlan) tolerate(err error) error {
+	if p.partial {
+		return nil
 	}
+	return err
+}
+
+// topicChanges describes what the link creates at the source.
+func (p *backPlan) topicChanges() (out []string) {
 	var created, extended []string
 	for _, t := range p.topics {
 		if !t.exists() {
@@ -106,22 +133,9 @@ func (p *backPlan) summary() []string {
 	return out
 }
 
-// returns reports whether a topic's records go back. Those of TOPIC.lost came from the source.
-func returns(t *controller.Topic) bool { return !kafkaproto.InternalTopic(t.Name) && !t.KeepsLost() }
-
-// registerTopics records the topics that exist when the command begins, so that it notices a deletion.
-func (b *backRun) registerTopics(image *controller.Image) {
-	before := b.record.Topics
-	b.record.Topics = map[string]*topicCopy{}
-	for t := range image.Topics() {
-		if id := t.ID.String(); returns(t) {
-			b.record.Topics[id] = cmp.Or(before[id], &topicCopy{Name: t.Name})
-		}
-	}
-}
-
 // plan changes neither cluster. Its error is transient, unlike its objections.
 func (b *backRun) plan(ctx context.Context) (*backPlan, error) {
+	began := b.now()
 	local, err := b.readLocal(ctx, true)
 	if err == nil && isGoingBack(&b.link) {
 		err = local.checkFinal()
@@ -130,24 +144,46 @@ func (b *backRun) plan(ctx context.Context) (*backPlan, error) {
 		return nil, err
 	}
 	p := &backPlan{local: local, byName: map[string]*backTopic{}}
-	for _, step := range []func(context.Context, *backPlan) error{b.planTopicsBack, b.planOffsets, b.planConfigs, b.planTransactions, b.planLosses, b.planGroups} {
-		if err := p.objectIfStopped(step(ctx, p)); err != nil {
-			return nil, err
-		}
+	err = p.run(ctx, b.planTopicsBack, b.planMarks, b.planOffsets, b.planConfigs, b.planTransactions, b.planReaders, b.planPositions, b.planLosses, b.planGroups)
+	if err != nil {
+		return nil, err
 	}
-	late, err := b.findLateWrites(ctx, b.switched)
+	late, err := b.findLateWrites(ctx, b.switched, b.isCopying() && !isGoingBack(&b.link))
 	if late != "" {
-		p.object(fmt.Errorf("the source has late writes in %s, which groups would skip there: stop their producers, and run `streambus link save %s`", late, b.link.Name))
+		p.beforeReturn.object(fmt.Errorf("the source has late writes in %s, which groups would skip there: stop their producers, and run `streambus link save %s`", late, b.link.Name))
 	}
-	if err := p.objectIfStopped(err); err != nil && len(p.objections) == 0 {
+	err = p.objectIfStopped(err)
+	if err != nil && p.returnErr() == nil {
+		return nil, err
+	}
+	p.duration = b.now().Sub(began)
+	return p, nil
+}
+
+// planCopy returns a partial plan.
+func (b *backRun) planCopy(ctx context.Context) (*backPlan, error) {
+	local, _ := b.readLocal(ctx, true) // see tolerate
+	p := &backPlan{local: local, byName: map[string]*backTopic{}, partial: true}
+	err := p.run(ctx, b.planTopicsBack, b.planOffsets, b.planConfigs, b.planTransactions, b.planReaders, b.planPositions, b.planGroups)
+	if err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
+func (p *backPlan) run(ctx context.Context, steps ...func(context.Context, *backPlan) error) error {
+	for _, step := range steps {
+		err := p.objectIfStopped(step(ctx, p))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // objectIfStopped turns a stoppedError into an objection, and returns any other.
 func (p *backPlan) objectIfStopped(err error) error {
-	if _, stopped := errors.AsType[stoppedError](err); !stopped {
+	if !isStopped(err) {
 		return err
 	}
 	p.object(err)
@@ -158,10 +194,8 @@ func (b *backRun) planTopicsBack(ctx context.Context, p *backPlan) error {
 	req := kmsg.NewPtrMetadataRequest()
 	req.IncludeTopicAuthorizedOperations = true
 	req.Topics = []kmsg.MetadataRequestTopic{}
-	for t := range p.local.image.Topics() {
-		if returns(t) {
-			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t.Name})
-		}
+	for _, t := range returningTopics(p.local.image) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t.Name})
 	}
 	m, err := req.RequestWith(ctx, b.source)
 	if err != nil {
@@ -194,28 +228,28 @@ func (b *backRun) planTopicsBack(ctx context.Context, p *backPlan) error {
 
 func (b *backRun) planTopic(p *backPlan, t *controller.Topic, there *kmsg.MetadataResponseTopic) *backTopic {
 	topic := &backTopic{Topic: t, there: there}
-	var shared []boundary
-	if there.TopicID == t.ID {
-		shared = b.switched.Switched[t.ID.String()]
-	}
-	var marks map[int32]*copyMark
-	if copied := b.record.Topics[t.ID.String()]; copied != nil && copied.ID == kafkaproto.TopicID(there.TopicID).String() {
-		marks = copied.Marks
-	}
 	for i := range int32(len(t.Partitions)) {
 		at := topicPartition{t.Name, i}
-		part := &backPartition{sourceTail: sourceTail{topicPartition: at, topic: there}, owner: topic, here: p.local.logs[at], mark: marks[i]}
-		if int(i) < len(shared) {
-			part.shared = shared[i]
+		part := &backPartition{topicPartition: at, here: p.local.logs[at]}
+		if there.TopicID == t.ID {
+			part.shared = b.switched.sharedBoundary(t.ID, i)
 		}
 		topic.partitions = append(topic.partitions, part)
 	}
-	for _, atSource := range there.Partitions {
-		if atSource.Partition >= 0 && int(atSource.Partition) < len(topic.partitions) {
-			topic.partitions[atSource.Partition].leader = atSource.Leader
+	return topic
+}
+
+func (b *backRun) planMarks(ctx context.Context, p *backPlan) error {
+	marks, err := b.marksOf(ctx, p.local.image)
+	for _, t := range p.topics {
+		if b.copyOf(t) == nil {
+			continue
+		}
+		for _, part := range t.partitions {
+			part.mark = marks[part.topicPartition]
 		}
 	}
-	return topic
+	return err
 }
 
 // planOffsets reads the ends of the source's logs, and checks that they have what the copy builds on.
@@ -237,9 +271,8 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 	var wider []string
 	for i, at := range list {
 		t := p.byName[at.Topic]
-		copied := b.record.Topics[t.ID.String()]
-		known := t.there.TopicID == t.ID || copied != nil && copied.ID == kafkaproto.TopicID(t.there.TopicID).String()
-		if !known && ends[i].Offset > starts[i].Offset {
+		if t.there.TopicID != t.ID && b.copyOf(t) == nil && ends[i].Offset > starts[i].Offset {
+			t.isOther = true
 			p.object(fmt.Errorf("the source has another topic %s, with other records: delete the one that you no longer need", t.Name))
 		}
 		if int(at.Partition) >= len(t.partitions) {
@@ -249,7 +282,7 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 		part := t.partitions[at.Partition]
 		part.start = starts[i].Offset
 		part.end = ends[i].Offset
-		if part.end < part.shared.End || part.mark != nil && part.end < part.mark.At {
+		if part.end < part.shared.End || (part.mark != nil && part.end < part.mark.At) {
 			p.object(fmt.Errorf("the source has lost records of %s: %s", at, copyWholeTopic))
 		}
 	}
@@ -265,7 +298,7 @@ func (b *backRun) planTransactions(ctx context.Context, p *backPlan) error {
 	for _, t := range p.topics {
 		row := kmsg.DescribeProducersRequestTopic{Topic: t.Name}
 		for _, part := range t.partitions[:min(len(t.partitions), len(t.there.Partitions))] {
-			if part.remaining() > 0 {
+			if part.isWritten() && (!p.partial || len(part.shared.Open) > 0) {
 				row.Partitions = append(row.Partitions, part.Partition)
 			}
 		}
@@ -288,21 +321,21 @@ func (b *backRun) planTransactions(ctx context.Context, p *backPlan) error {
 			}
 			err = errors.Join(err, b.sourceError(got.ErrorCode, "Read", "--topic "+t.Name))
 			for _, producer := range got.ActiveProducers {
-				b.planTransaction(p, t.partitions[got.Partition], openTransaction{producer.ProducerID, producer.CurrentTxnStartOffset})
+				b.planTransaction(p, t, t.partitions[got.Partition], openTransaction{producer.ProducerID, producer.CurrentTxnStartOffset})
 			}
 		}
 	}
 	return err
 }
 
-func (b *backRun) planTransaction(p *backPlan, part *backPartition, open openTransaction) {
-	direct := slices.ContainsFunc(b.switched.at(part.topic.TopicID, part.Partition).Open, func(o openTransaction) bool { return o.Producer == open.Producer })
+func (b *backRun) planTransaction(p *backPlan, t *backTopic, part *backPartition, open openTransaction) {
+	direct := slices.ContainsFunc(b.switched.boundaryOf(t.there.TopicID, part.Partition).Open, func(o openTransaction) bool { return o.Producer == open.Producer })
 	switch {
 	case open.First < 0:
 	case open.First < part.shared.End && !direct:
 		p.spanning = append(p.spanning, open.Producer)
 	default:
-		p.object(fmt.Errorf("producer %d has an open transaction in %s at the source: end it, or wait for its timeout", open.Producer, part.topicPartition))
+		p.beforeReturn.object(fmt.Errorf("producer %d has an open transaction in %s at the source: end it, or wait for its timeout", open.Producer, part.topicPartition))
 	}
 }
 
@@ -342,7 +375,7 @@ func (b *backRun) rehearse(ctx context.Context, p *backPlan) (errs error) {
 		}
 		need(kmsg.ACLOperationRead, "Read")
 		need(kmsg.ACLOperationDescribeConfigs, "DescribeConfigs")
-		if t.hasRecords() {
+		if t.isWritten() {
 			need(kmsg.ACLOperationWrite, "Write")
 		}
 		if len(b.relaxations(p, t)) > 0 {
@@ -353,12 +386,4 @@ func (b *backRun) rehearse(ctx context.Context, p *backPlan) (errs error) {
 		errs = errors.Join(errs, p.objectIfStopped(err))
 	}
 	return errs
-}
-
-// prepareSource is step 3. It returns an error after a change, so that the next request plans with the result.
-func (b *backRun) prepareSource(ctx context.Context, p *backPlan) error {
-	if err := errors.Join(b.createTopics(ctx, p, false), b.extendTopics(ctx, p, false), b.abortSpanning(ctx, p, false)); err != nil {
-		return err
-	}
-	return b.relaxConfigs(ctx, p)
 }

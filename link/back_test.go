@@ -170,40 +170,51 @@ func numbered(from, to int) string {
 	return strings.Join(words, " ")
 }
 
-// interrupt starts the command, and returns when a broker has paused it after a step. resume continues the broker's request.
-func (c *cluster) interrupt(hooks *stepHooks, step string) (resume func()) {
-	c.t.Helper()
-	ctx, kill := context.WithCancel(c.context())
-	resumed := make(chan struct{})
+// pause holds the first goroutine of any broker that has performed a step, until resume is called.
+func (c *cluster) pause(hooks *stepHooks, step string) (paused <-chan struct{}, resume func()) {
+	reached, resumed := make(chan struct{}), make(chan struct{})
 	resume = sync.OnceFunc(func() { close(resumed) })
 	c.t.Cleanup(resume)
 	hooks.after(step, func() {
-		kill()
+		close(reached)
 		<-resumed
 	})
-	if out, err := c.backWithin(ctx, cli.LinkRequest{}); !errors.Is(ctx.Err(), context.Canceled) {
+	return reached, resume
+}
+
+// interrupt starts the command, and ends it when a broker has paused after a step.
+func (c *cluster) interrupt(hooks *stepHooks, step string) (resume func()) {
+	c.t.Helper()
+	ctx, kill := context.WithCancel(c.context())
+	defer kill()
+	paused, resume := c.pause(hooks, step)
+	go func() {
+		select {
+		case <-paused:
+			kill()
+		case <-ctx.Done():
+		}
+	}()
+	out, err := c.backWithin(ctx, cli.LinkRequest{})
+	if !errors.Is(ctx.Err(), context.Canceled) {
 		c.t.Fatalf("the command has ended before %q: %s %v", step, out, err)
 	}
 	return resume
 }
 
-func TestBackResumesWithoutDuplicates(t *testing.T) {
+func TestBackResumesAfterEachStep(t *testing.T) {
 	t.Parallel()
 	source := startSource(t, smallBatches)
 	c, hooks := startSwitched(source, embedded.Options{Nodes: 3})
 	c.produce(c.local, numbered(0, 60))
 	c.commit("readers", 41)
-	var delayed []func()
-	for i := range 12 { // each request stays paused while the next one runs
-		delayed = append(delayed, c.interrupt(hooks, []string{"stored", "produced", "produced"}[i%3]))
-	}
-	for _, resume := range delayed[1:11] { // the last one could finish the copy
-		resume()
-	}
+	c.interrupt(hooks, "produced")()
 	must(t, c.Node(3).Stop(c.context()))
-	delayed = append(delayed, c.interrupt(hooks, "produced"))
 	source.whileDown(func() {})
-	delayed = append(delayed, c.interrupt(hooks, "committed"))
+	var delayed []func()
+	for _, step := range []string{"caught up", "rejecting", "committed"} { // each request stays paused while the next one runs
+		delayed = append(delayed, c.interrupt(hooks, step))
+	}
 	c.back(cli.LinkRequest{}, "received 60 records")
 	for _, resume := range delayed {
 		resume()
@@ -227,7 +238,7 @@ func TestBackRejectsWritesUntilCancelled(t *testing.T) {
 	}
 	c.produce(c.local, numbered(6, 8))
 	c.commit("readers", 6)
-	c.interrupt(hooks, "stored")()
+	c.interrupt(hooks, "rejecting")()
 
 	c.whileDown(func() {})
 	c.awaitDescribed("rejects writes until")
@@ -322,7 +333,7 @@ func TestBackNoticesADeletionDuringTheCopy(t *testing.T) {
 	t.Parallel()
 	c, hooks := startSwitched(startSource(t), embedded.Options{})
 	c.produce(c.local, "b=1")
-	c.interrupt(hooks, "stored")
+	c.interrupt(hooks, "rejecting")
 	_, err := c.admin.DeleteTopic(t.Context(), topic)
 	must(t, err)
 	c.objectsToBack("events (the whole topic)")

@@ -3,6 +3,7 @@ package link
 // How `link back` prepares the source's topics for the copied records.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,10 +44,10 @@ func limit(text string) int64 {
 }
 
 // localConfig returns the effective config of a topic in this cluster.
-func (b *backRun) localConfig(image *controller.Image, topic, name string) string {
+func (s *Service) localConfig(image *controller.Image, topic, name string) string {
 	value, set := image.Config(controller.TopicConfig, topic)[name]
 	if !set {
-		value, _ = b.Config.TopicDefault(name)
+		value, _ = s.Config.TopicDefault(name)
 	}
 	return value
 }
@@ -77,7 +78,7 @@ func (b *backRun) describeConfigs(ctx context.Context, from kmsg.Requestor, p *b
 
 // planConfigs objects if the source would delete copied records that this cluster keeps.
 func (b *backRun) planConfigs(ctx context.Context, p *backPlan) error {
-	topics := slices.DeleteFunc(slices.Clone(p.topics), func(t *backTopic) bool { return !t.exists() || !t.hasRecords() })
+	topics := slices.DeleteFunc(slices.Clone(p.topics), func(t *backTopic) bool { return !t.exists() || !t.isWritten() })
 	if err := b.describeConfigs(ctx, b.source, p, topics); err != nil {
 		return err
 	}
@@ -91,6 +92,7 @@ func (b *backRun) planConfigs(ctx context.Context, p *backPlan) error {
 			if strings.Contains(here, ",") || here == "" {
 				here = "[" + here + "]"
 			}
+			t.keepsLess = true
 			p.object(fmt.Errorf("the source would delete records of %s that this cluster keeps: run there kafka-configs --alter --topic %[1]s --add-config '%s=%s'", t.Name, name, here))
 		}
 		if len(b.relaxations(p, t)) > 0 {
@@ -98,7 +100,7 @@ func (b *backRun) planConfigs(ctx context.Context, p *backPlan) error {
 		}
 	}
 	if len(relaxed) > 0 {
-		p.note("during the copy, the source's timestamp and size configs are replaced for %s", listOf(relaxed))
+		p.note("while the link copies, the source's timestamp and size configs are replaced for %s", listOf(relaxed))
 	}
 	return nil
 }
@@ -133,11 +135,16 @@ func (b *backRun) relaxations(p *backPlan, t *backTopic) map[string]string {
 	return set
 }
 
-// relaxConfigs stores the source's configs before it replaces them. It succeeds once all its brokers have the new ones.
-func (b *backRun) relaxConfigs(ctx context.Context, p *backPlan) error {
+// relaxConfigs stores the source's configs before it replaces them. It returns the topics that accept the records at all its brokers.
+func (b *backRun) relaxConfigs(ctx context.Context, p *backPlan) (ready map[*backTopic]bool, errs error) {
+	ready = map[*backTopic]bool{}
 	changes := map[string]map[string]*string{}
 	var relaxed []*backTopic
+	unstored := false
 	for _, t := range p.topics {
+		if t.configs == nil || t.isOther || t.keepsLess {
+			continue
+		}
 		for name, value := range b.relaxations(p, t) {
 			var override *string
 			if t.configs[name].Source == kmsg.ConfigSourceDynamicTopicConfig {
@@ -145,31 +152,41 @@ func (b *backRun) relaxConfigs(ctx context.Context, p *backPlan) error {
 			}
 			if _, stored := b.record.Relaxed[t.Name][name]; !stored {
 				setConfig(b.record.Relaxed, t.Name, name, override)
+				unstored = true
 			}
 			setConfig(changes, t.Name, name, &value)
 		}
-		if b.record.Relaxed[t.Name] != nil && t.configs != nil {
+		ready[t] = true
+		if copied := b.copyOf(t); b.record.Relaxed[t.Name] != nil && (copied == nil || !copied.Ready) {
 			relaxed = append(relaxed, t)
 		}
 	}
+	if unstored {
+		err := b.store(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
 	if len(changes) > 0 {
-		if err := b.store(ctx); err != nil {
-			return err
+		if now := b.Quorum.Image().Link(b.link.Name); now == nil || now.Version > b.link.Version { // a cancellation may have restored them
+			return nil, kafkaproto.ErrInvalidUpdateVersion
 		}
-		if err := b.alterConfigs(ctx, changes); err != nil {
-			return err
-		}
+		errs = b.alterConfigs(ctx, changes)
 		env.Sleep(ctx, b.Env.Clock, configDelay)
 	}
 	for _, broker := range p.brokers {
-		if err := b.describeConfigs(ctx, b.client.Broker(int(broker.NodeID)), p, relaxed); err != nil {
-			return err
+		err := b.describeConfigs(ctx, b.client.Broker(int(broker.NodeID)), p, relaxed)
+		if err != nil {
+			return nil, errors.Join(errs, err)
 		}
-		if slices.ContainsFunc(relaxed, func(t *backTopic) bool { return len(b.relaxations(p, t)) > 0 }) {
-			return fmt.Errorf("broker %d of the source lacks the new topic configs", broker.NodeID)
+		for _, t := range relaxed {
+			if len(b.relaxations(p, t)) > 0 {
+				ready[t] = false
+				errs = cmp.Or(errs, fmt.Errorf("broker %d of the source lacks the new topic configs", broker.NodeID))
+			}
 		}
 	}
-	return nil
+	return ready, errs
 }
 
 func setConfig(configs map[string]map[string]*string, topic, name string, value *string) {
@@ -212,9 +229,9 @@ func (b *backRun) alterConfigs(ctx context.Context, changes map[string]map[strin
 }
 
 // rejection is sourceError for a change. It returns a stoppedError unless the code is retriable.
-func (b *backRun) rejection(code int16, message *string, operation, resource string) error {
-	err := b.sourceError(code, operation, resource)
-	if _, stopped := errors.AsType[stoppedError](err); err == nil || stopped {
+func (s *source) rejection(code int16, message *string, operation, resource string) error {
+	err := s.sourceError(code, operation, resource)
+	if err == nil || isStopped(err) {
 		return err
 	}
 	err = fmt.Errorf("%s: %w %s", strings.TrimPrefix(resource, "--"), err, textOf(message))

@@ -248,6 +248,9 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 		l = &b.link
 	}
 	err = s.alter(ctx, controller.AlterLink{Link: controller.Link{Name: l.Name, Version: l.Version}, ValidateOnly: r.DryRun})
+	if err == nil && !r.DryRun {
+		notes = append(notes, lines(wrapError("warning: delete this topic yourself", s.deleteMarksTopic(ctx)))...)
+	}
 	return commandResponse(r, append(notes, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors))...), err
 }
 

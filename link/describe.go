@@ -45,6 +45,11 @@ type partitionReport struct {
 	Grew bool          `json:"grew,omitempty"`
 	// Saved is set for an orphan whose records are all in TOPIC.lost.
 	Saved bool `json:"saved,omitempty"`
+
+	// These describe a partition that is copied to the former source. Copied is set if the stored mark is at the log end offset.
+	Copied   bool `json:"copied,omitempty"`
+	CaughtUp bool `json:"caught_up,omitempty"` // see caughtUpLag
+	Expiring bool `json:"expiring,omitempty"`  // see wire.LinkLag.Expiring
 }
 
 type openTransaction struct {
@@ -67,10 +72,22 @@ func (r *report) byPartition() map[topicPartition]*partitionReport {
 func (r *report) lag() (lag wire.LinkLag) {
 	for i := range r.Partitions {
 		lag.Add(&r.Partitions[i].LinkPartition)
+		if r.Partitions[i].Expiring {
+			lag.Expiring++
+		}
 	}
 	lag.LateWrites = r.LateWrites
 	lag.HidesInternalTopics = r.HidesTopics
 	return lag
+}
+
+func (r *report) all(condition func(*partitionReport) bool) bool {
+	for i := range r.Partitions {
+		if !condition(&r.Partitions[i]) {
+			return false
+		}
+	}
+	return true
 }
 
 // stoppedNotes lists the partitions that need an operator, with the reasons.
@@ -157,6 +174,7 @@ func (r *runningLink) localReport(l *controller.Link) report {
 		out.Partitions = append(out.Partitions, p)
 	})
 	out.Problems = append(out.Problems, out.incompleteNotes()...)
+	r.back.addReport(&out)
 	r.copier.mu.Lock()
 	defer r.copier.mu.Unlock()
 	out.Events = slices.Clone(r.copier.events)
@@ -219,7 +237,11 @@ func (s *source) gather(ctx context.Context) *report {
 	})
 	reports := all.byPartition()
 	all.Partitions = nil
-	for _, t := range reportedTopics(image, s.opened.Name) {
+	topics := reportedTopics(image, s.opened.Name)
+	if copiesBack(image) {
+		topics = returningTopics(image)
+	}
+	for _, t := range topics {
 		for _, part := range t.Partitions {
 			at := topicPartition{t.Name, int32(part.ID)}
 			p := reports[at]
@@ -266,6 +288,9 @@ func (s *source) status(ctx context.Context, l *controller.Link, everyPartition 
 	if l.State == controller.LinkFollowing {
 		out.Notes = s.statusNotes(ctx, all)
 	}
+	if MayReturn(l) && !isGoingBack(l) {
+		out.Notes = s.backNotes(all)
+	}
 	if l.Standby && l.State == controller.LinkFollowing {
 		out.Switch = s.remaining(ctx, l, all)
 	}
@@ -292,13 +317,25 @@ func (s *source) statusNotes(ctx context.Context, all *report) []string {
 	return f.notes
 }
 
+// backNotes is statusNotes for a link over which the cluster may return.
+func (s *source) backNotes(all *report) []string {
+	if !copiesBack(s.Quorum.Image()) {
+		return []string{fmt.Sprintf("the source does not receive this cluster's records: `streambus link back %s --copy` keeps it up to date", s.opened.Name)}
+	}
+	notes := []string{"the source receives this cluster's records and offsets: the lag is that of the source"}
+	if all.Throttled {
+		notes = append(notes, "the source has throttled the link's requests within the last minute")
+	}
+	return notes
+}
+
 // Figures reports the metrics of each link, by calling emit with the lag of the partitions that this node leads, the
-// bytes that it has fetched, and the number of problems that it has found.
+// bytes that it has fetched or sent back, and the number of problems that it has found.
 func (s *Service) Figures(emit func(link string, lag wire.LinkLag, bytes int64, problems int)) {
 	for _, l := range s.Quorum.Image().Links() {
 		if r := s.runningFor(l); r != nil {
 			own := r.localReport(l)
-			emit(l.Name, own.lag(), r.copier.bytes.Load(), len(own.Problems))
+			emit(l.Name, own.lag(), r.copier.bytes.Load()+r.back.bytes.Load(), len(own.Problems))
 		}
 	}
 }

@@ -3,7 +3,7 @@
 //
 // As in Cluster Linking, and unlike in MirrorMaker, brokers copy batches byte for byte. Offsets and leader epochs are
 // preserved, so committed offsets need no translation. A link reads the source as a consumer does, and writes there
-// only the client requests that it forwards (forward.go) or relays (relay.go), and the records of `link back`. It has no state of its own: links are
+// only the client requests that it forwards (forward.go) or relays (relay.go), and the records of `link back`. Links are
 // stored in the metadata (controller.Link), and a mirror resumes at its log end offset.
 //
 // # Terms
@@ -30,7 +30,9 @@
 // and peer.go implement switchover, failover and the return of the old primary. An unpaired source cannot be fenced, so
 // its switchover looks for clients and other differences first (switch_checks.go), and for late writes afterwards
 // (late.go). A link that mirrors __consumer_offsets compares it with the source's OffsetFetch before a switchover (switch_offsets.go).
-// `link back` copies the records since such a switchover to the source (back.go).
+//
+// `link back` copies the records since such a switchover to the source (back.go). Every broker does so for the partitions that it leads
+// (back_copier.go, back_sender.go), exactly once (back_mark.go). The progress is in a topic (back_store.go).
 //
 // Package node runs the Service, and package broker passes requests to it. Read service.go first, then requests.go.
 //
@@ -39,5 +41,6 @@
 //   - wire defines the link messages, which package cli shares.
 //   - internal/gapcheck compares a mirror with its source, to find conflicting or missing records, tombstones and
 //     markers.
+//   - internal/offsetmap translates the groups' offsets for `link back`.
 //   - internal/offsetlog reads committed offsets from the log of __consumer_offsets, for that comparison and the report of a promotion.
 package link

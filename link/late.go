@@ -12,6 +12,7 @@ package link
 // be read. `link save` copies late writes to TOPIC.lost and then advances the recorded ends.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,23 @@ func (r *switchRecord) at(topic kafkaproto.TopicID, partition int32) *boundary {
 	return &r.Topics[id][partition]
 }
 
+// boundaryOf is like at, but does not change the record.
+func (r *switchRecord) boundaryOf(topic kafkaproto.TopicID, partition int32) boundary {
+	return elementOr(r.Topics[topic.String()], partition)
+}
+
+// sharedBoundary returns the boundary at the switch. It is zero for a later partition.
+func (r *switchRecord) sharedBoundary(topic kafkaproto.TopicID, partition int32) boundary {
+	return elementOr(r.Switched[topic.String()], partition)
+}
+
+func elementOr(boundaries []boundary, partition int32) boundary {
+	if int(partition) < len(boundaries) {
+		return boundaries[partition]
+	}
+	return boundary{}
+}
+
 func (r *switchRecord) advance(read *sourceTail) {
 	b := r.at(read.topic.TopicID, read.Partition)
 	*b = b.advance(read.next)
@@ -148,8 +166,8 @@ func (s *source) checkUnlisted(ctx context.Context, names []string) error {
 }
 
 // grownLogs returns the switched or selected partitions of the source that extend beyond their boundaries. After an
-// error the result is partial.
-func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*sourceTail, err error) {
+// error the result is partial. For copying, see withoutCopies.
+func (s *source) grownLogs(ctx context.Context, record *switchRecord, copying bool) (grown []*sourceTail, err error) {
 	limited, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	m, err := s.metadata(limited, nil)
@@ -180,7 +198,7 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*
 			}
 			at := topicPartition{s.Rename + name, p.Partition}
 			partitions = append(partitions, at)
-			tails[at] = &sourceTail{topicPartition: at, topic: t, leader: p.Leader, boundary: *record.at(t.TopicID, p.Partition), copier: record.Producer}
+			tails[at] = &sourceTail{topicPartition: at, topic: t, leader: p.Leader, boundary: record.boundaryOf(t.TopicID, p.Partition), copier: record.Producer}
 		}
 	}
 	ends, err := s.listOffsetsOf(ctx, partitions, partition.LatestTimestamp)
@@ -197,13 +215,49 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord) (grown []*
 		tail.start = start.Offset
 		grown = append(grown, tail)
 	}
-	return grown, errors.Join(err, startsErr, s.checkUnlisted(ctx, slices.Sorted(maps.Values(unlisted))))
+	grown, marksErr := s.withoutCopies(ctx, record, grown, copying)
+	return grown, errors.Join(err, startsErr, marksErr, s.checkUnlisted(ctx, slices.Sorted(maps.Values(unlisted))))
+}
+
+// withoutCopies omits the logs that have grown only by this cluster's copies, and sets the ranges of those in the others. The marks are read
+// after the logs' offsets, so they have every batch below those at least as a pending one.
+//
+// With copying, it omits a log that ends with the length of a pending batch too, because its sender is about to read that.
+func (s *source) withoutCopies(ctx context.Context, record *switchRecord, grown []*sourceTail, copying bool) (others []*sourceTail, _ error) {
+	if record.Producer == nil {
+		return grown, nil
+	}
+	var keys []string
+	for _, tail := range grown {
+		keys = append(keys, markKey(*record.Producer, tail.topic.TopicID, tail.Partition))
+	}
+	var marks []*copyMark
+	err := s.retry(ctx, settleTimeout, func() (err error) {
+		marks, err = s.readMarks(ctx, keys)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, tail := range grown {
+		m := cmp.Or(marks[i], &copyMark{})
+		tail.own = m.Own
+		next := tail.own.pass(tail.boundary.first())
+		_, isPending := m.pendingOf(tail.end-next, nil)
+		if _, isDeleted := m.pendingOf(tail.start-next, nil); isDeleted && next >= m.At { // before it was read back
+			tail.own = append(slices.Clone(m.Own), [2]int64{next, tail.start})
+		}
+		if next < tail.end && (!copying || !isPending) {
+			others = append(others, tail)
+		}
+	}
+	return others, nil
 }
 
 // findLateWrites adds to record.Unsaved, and returns that list as text, also with an error. It advances the record past
 // markers and aborted records, which would count as late writes once the source has deleted them.
-func (s *source) findLateWrites(ctx context.Context, record *switchRecord) (topics string, err error) {
-	grown, err := s.grownLogs(ctx, record)
+func (s *source) findLateWrites(ctx context.Context, record *switchRecord, copying bool) (topics string, err error) {
+	grown, err := s.grownLogs(ctx, record, copying)
 	errFound := errors.New("found a late write")
 	var mu sync.Mutex // guards record and err
 	inParallel(grown, maxConcurrentTails, func(tail *sourceTail) {
@@ -245,7 +299,7 @@ func (r *runningLink) watchSource(ctx context.Context, l *controller.Link) error
 		r.lateWrites.Store(false)
 		return goingBackError(l)
 	}
-	topics, err := r.findLateWrites(ctx, record)
+	topics, err := r.findLateWrites(ctx, record, copiesBack(r.Quorum.Image()))
 	next := storedOf(l)
 	next.Progress.Switch = record
 	c := controller.AlterLink{Link: *l}
@@ -282,7 +336,7 @@ func (s *source) checkLateWrites(ctx context.Context, l *controller.Link) *findi
 	}
 	ctx, cancel := context.WithTimeout(ctx, lateWritesTimeout)
 	defer cancel()
-	topics, err := s.findLateWrites(ctx, record)
+	topics, err := s.findLateWrites(ctx, record, copiesBack(s.Quorum.Image()))
 	f.object(s.lateWritesError(topics))
 	if errors.Is(err, errSourceUnreachable) && topics == "" {
 		f.note("warning: %v. None are known, but any since the link last reached it would be missed", err)
@@ -311,7 +365,7 @@ func (s *Service) save(ctx context.Context, r *request) (any, error) {
 		return nil, goingBackError(l)
 	}
 	deadline := s.now().Add(lateWritesTimeout)
-	grown, err := run.grownLogs(ctx, record)
+	grown, err := run.grownLogs(ctx, record, false)
 	var notes []string
 	for _, name := range record.Unsaved {
 		if err == nil && !slices.ContainsFunc(grown, func(tail *sourceTail) bool { return tail.Topic == name }) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,8 +20,9 @@ type sourceTail struct {
 	leader   int32
 	boundary boundary
 	copier   *int64 // see switchRecord.Producer
-	start    int64  // the source's log start offset
-	end      int64  // the source's high watermark
+	own      ownRanges
+	start    int64 // the source's log start offset
+	end      int64 // the source's high watermark
 
 	// readTail sets these.
 	next    int64 // all late writes below it were visited
@@ -39,8 +41,8 @@ const maxConcurrentTails = 32
 // t.end if a transaction is open there.
 func (s *source) readTail(ctx context.Context, t *sourceTail, visit func(batches []byte) error) error {
 	t.next = max(t.boundary.first(), t.start)
-	t.expired = t.next - t.boundary.first()
-	for t.next < t.end {
+	t.expired = t.own.others(t.boundary.first(), t.next)
+	for t.next = t.own.pass(t.next); t.next < t.end; t.next = t.own.pass(t.next) {
 		p, err := s.fetchTail(ctx, t, t.next, true)
 		if err != nil {
 			return err
@@ -81,7 +83,7 @@ func (s *source) hasMoreThanAborts(ctx context.Context, t *sourceTail, from int6
 
 // fetchTail sends a Fetch request, and repeats it while the source throttles it or loads tiered records.
 func (s *source) fetchTail(ctx context.Context, t *sourceTail, from int64, committed bool) (got *kmsg.FetchResponseTopicPartition, err error) {
-	got, err = s.fetchPartition(ctx, s.client.Broker(int(t.leader)), t.topic.TopicID, t.Partition, from, committed)
+	got, err = s.fetchPartition(ctx, s.client.Broker(int(t.leader)), partitionOf(t.topic.TopicID, t.Partition), from, lostBytes, committed)
 	if err != nil {
 		return nil, err
 	}
@@ -89,18 +91,18 @@ func (s *source) fetchTail(ctx context.Context, t *sourceTail, from int64, commi
 }
 
 // fetchPartition is fetchTail for any broker. The caller checks the partition's error code.
-func (s *Service) fetchPartition(ctx context.Context, leader kmsg.Requestor, topic kafkaproto.TopicID, partition int32, from int64, committed bool) (got *kmsg.FetchResponseTopicPartition, err error) {
+func (s *Service) fetchPartition(ctx context.Context, leader kmsg.Requestor, id kafkaproto.TopicPartition, from int64, maxBytes int32, committed bool) (got *kmsg.FetchResponseTopicPartition, err error) {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition = partition
+	p.Partition = int32(id.Partition)
 	p.FetchOffset = from
-	p.PartitionMaxBytes = lostBytes
+	p.PartitionMaxBytes = maxBytes
 	req := kmsg.NewPtrFetchRequest()
 	if committed {
 		req.IsolationLevel = 1
 	}
 	req.SessionEpoch = -1
 	req.UnknownTags = undelayed()
-	req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req.Topics = []kmsg.FetchRequestTopic{{TopicID: id.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	err = s.retry(ctx, settleTimeout, func() error {
 		resp, err := req.RequestWith(ctx, leader)
 		if err != nil {
@@ -118,24 +120,35 @@ func (s *Service) fetchPartition(ctx context.Context, leader kmsg.Requestor, top
 	return got, err
 }
 
+// batchesOf yields the complete batches of a read_committed response, and whether each has committed records.
+func batchesOf(p *kmsg.FetchResponseTopicPartition) iter.Seq2[kafkaproto.Batch, bool] {
+	return func(yield func(kafkaproto.Batch, bool) bool) {
+		pending := slices.SortedFunc(slices.Values(p.AbortedTransactions), func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+			return cmp.Compare(a.FirstOffset, b.FirstOffset)
+		})
+		aborted := map[kafkaproto.ProducerID]bool{}
+		for b, rest, err := kafkaproto.NextBatch(p.RecordBatches); err == nil; b, rest, err = kafkaproto.NextBatch(rest) {
+			for len(pending) > 0 && pending[0].FirstOffset < int64(b.NextOffset()) {
+				aborted[kafkaproto.ProducerID(pending[0].ProducerID)] = true
+				pending = pending[1:]
+			}
+			if b.IsControl() {
+				delete(aborted, b.ProducerID())
+			}
+			isAborted := b.IsTransactional() && aborted[b.ProducerID()]
+			if !yield(b, !b.IsControl() && !isAborted) {
+				return
+			}
+		}
+	}
+}
+
 // committedBatches returns the wanted batches with committed records in a read_committed response, and the offset after
 // its last complete batch.
 func committedBatches(p *kmsg.FetchResponseTopicPartition, wanted func(kafkaproto.Batch) bool) (batches []byte, next int64) {
-	pending := slices.SortedFunc(slices.Values(p.AbortedTransactions), func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
-		return cmp.Compare(a.FirstOffset, b.FirstOffset)
-	})
-	aborted := map[kafkaproto.ProducerID]bool{}
-	for b, rest, err := kafkaproto.NextBatch(p.RecordBatches); err == nil; b, rest, err = kafkaproto.NextBatch(rest) {
+	for b, committed := range batchesOf(p) {
 		next = int64(b.NextOffset())
-		for len(pending) > 0 && pending[0].FirstOffset < next {
-			aborted[kafkaproto.ProducerID(pending[0].ProducerID)] = true
-			pending = pending[1:]
-		}
-		switch {
-		case b.IsControl():
-			delete(aborted, b.ProducerID())
-		case b.IsTransactional() && aborted[b.ProducerID()]:
-		case b.NumRecords() > 0 && wanted(b):
+		if committed && b.NumRecords() > 0 && wanted(b) {
 			batches = append(batches, b...)
 		}
 	}

@@ -37,6 +37,9 @@ type request struct {
 
 	CompareOffsets bool `json:"compare_offsets,omitempty"` // for opReport: selects the offsetComparison
 
+	Marks     []storedMark    `json:"marks,omitempty"`
+	Positions []positionQuery `json:"positions,omitempty"`
+
 	mayAlterUser func(name string) error // see broker.Links
 }
 
@@ -81,9 +84,11 @@ const (
 	opSettle   = "settle"
 	opPrune    = "prune"
 
-	opBackReport = "back-report"
-	opBackRead   = "back-read"
-	opBackAbort  = "back-abort"
+	opBackProbe     = "back-probe"
+	opBackReport    = "back-report"
+	opBackAbort     = "back-abort"
+	opBackMarks     = "back-marks"
+	opBackPositions = "back-positions"
 )
 
 // operation is a request type: the ACL operation on the cluster that it requires, and its handler.
@@ -118,10 +123,13 @@ func operations() map[string]operation {
 		opClients:  {node, (*Service).reportClients},
 		opSettle:   {node, (*Service).settle},
 
-		"back":       {alter, (*Service).back},
-		opBackReport: {node, (*Service).reportForBack},
-		opBackRead:   {node, (*Service).readForBack},
-		opBackAbort:  {node, (*Service).abortForBack},
+		"back":          {alter, (*Service).back},
+		opBackReport:    {node, (*Service).reportForBack},
+		"back-copy":     {alter, (*Service).copyBack}, // no flag of back, which an earlier release would ignore
+		opBackProbe:     {node, func(*Service, context.Context, *request) (any, error) { return nil, nil }},
+		opBackMarks:     {node, (*Service).serveMarks},
+		opBackPositions: {node, (*Service).servePositions},
+		opBackAbort:     {node, (*Service).abortForBack},
 	}
 }
 

@@ -62,6 +62,7 @@ type Service struct {
 	lostMu   sync.Mutex    // makes appendLost's duplicate check and append atomic
 	commits  commitOrders
 	upstream *upstream
+	marks    markStore
 
 	mu      sync.Mutex
 	links   map[string]*runningLink
@@ -72,6 +73,7 @@ type Service struct {
 type runningLink struct {
 	*source
 	copier            *copier
+	back              *backCopier
 	problems          problems
 	tasks             map[string]*jobs.Meter // the sync tasks; constant after start
 	offsetsCopied     copyTimes
@@ -127,6 +129,7 @@ func (s *Service) apply(ctx context.Context, image *controller.Image) {
 			s.mu.Unlock()
 		}
 		signal(r.copier.wake)
+		signal(r.back.wake)
 	}
 	s.wakeFinders()
 }
@@ -142,6 +145,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &runningLink{source: s.openSource(l), tasks: map[string]*jobs.Meter{}}
 	r.copier = newCopier(r.source)
+	r.back = newBackCopier(r.source)
 	var all sync.WaitGroup
 	r.stop = func() {
 		cancel()
@@ -153,6 +157,9 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	all.Go(func() { r.watchCoordinatorTopics(ctx) })
 	all.Go(func() { r.cancelOverdueSwitches(ctx) })
 	all.Go(func() { r.runCompactionGrants(ctx) })
+	all.Go(func() { r.back.run(ctx) })
+	all.Go(func() { r.back.watchRetention(ctx) })
+	all.Go(func() { r.back.runTombstoneReleases(ctx) })
 	startTask := func(task string, interval time.Duration, work func(context.Context, *controller.Link) error) {
 		meter := new(jobs.Meter)
 		r.tasks[task] = meter
@@ -162,6 +169,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	startTask("metadata", metadataInterval, r.syncMetadata)
 	startTask("authorization", metadataInterval, r.syncAuthorization)
 	startTask("late_writes", metadataInterval, r.watchSource)
+	startTask("back", metadataInterval, r.syncBack)
 	startTask("groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
 	return r
 }

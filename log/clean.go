@@ -28,6 +28,12 @@ type CompactionLimiter interface {
 	CompactionLimit(kafkaproto.TopicPartition) kafkaproto.Offset
 }
 
+// TombstoneLimiter is a ReplicaChecker that also keeps tombstones and markers for a copy outside the cluster.
+type TombstoneLimiter interface {
+	// TombstoneLimit returns the first offset at which they must not expire. The log's lock is not held.
+	TombstoneLimit(kafkaproto.TopicPartition) kafkaproto.Offset
+}
+
 // CleanedEnd returns the first offset in [from, upTo] that compaction by key has not cleaned.
 func (l *Log) CleanedEnd(from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	end := from
@@ -66,6 +72,9 @@ func (j *job) clean(d *dirtyPart) ([]copyTask, error) {
 		return nil, err
 	}
 	rules.ReplicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
+	if limiter, ok := d.cfg.Replicas.(TombstoneLimiter); ok {
+		rules.ExpiryLimit = new(limiter.TombstoneLimit(d.l.id))
+	}
 	pass := compaction.NewPass(m, rules)
 	aborted := abortedLoader{l: d.l, bound: d.bound}
 	filter := func(b kafkaproto.Batch) (kafkaproto.Batch, error) {

@@ -77,13 +77,17 @@ type Mirror struct {
 // MirrorEnds holds the offsets of a mirror's log.
 type MirrorEnds struct {
 	Start, Local, High, Next kafkaproto.Offset      // Local is the local log start offset
+	Stable                   kafkaproto.Offset      // the last stable offset
 	LastEpoch                kafkaproto.LeaderEpoch // the epoch of the last record, or -1
 }
 
 // Ends returns the offsets of the log. It fails unless this node leads in m.Epoch.
 func (m Mirror) Ends() (MirrorEnds, error) {
 	v, ends := m.P.snapshot(m.Epoch), m.P.log().Ends()
-	return MirrorEnds{Start: ends.Start, Local: ends.Local, High: max(v.high, ends.Start), Next: ends.Next, LastEpoch: m.P.log().LastRecordEpoch()}, v.err
+	high := max(v.high, ends.Start)
+	return MirrorEnds{
+		Start: ends.Start, Local: ends.Local, High: high, Next: ends.Next, Stable: max(m.P.log().LastStable(high), ends.Start), LastEpoch: m.P.log().LastRecordEpoch(),
+	}, v.err
 }
 
 // FinalEnds is like Ends, but first waits for the appends that began before the topic became a mirror.

@@ -34,6 +34,7 @@ type Partition struct {
 	// (rollback.go).
 	mayLackTombstones atomic.Bool
 	unvalidated       atomic.Bool  // this leader epoch has sampled, mirrored or adopted batches; set under roleMu before they are appended
+	returned          atomic.Int64 // see ReleaseTombstones
 	compactable       atomic.Int64 // the offset below which a mirror may compact; see CompactionGrant
 
 	uploads         atomic.Int32 // appends that wait for a WAL object

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"math"
 	"slices"
 	"sync"
 
@@ -12,16 +13,31 @@ import (
 // which followers have too, because any of them may be the leader when a lagging replica returns.
 type replicaChecker struct{ m *Manager }
 
-// FullyReplicated implements log.ReplicaChecker. A copy in another log directory counts as a lagging replica. So does the former
-// source of a switched link: after `link back`, it would otherwise keep the keys whose tombstones have expired here.
+// FullyReplicated implements log.ReplicaChecker. A copy in another log directory counts as a lagging replica.
 func (c replicaChecker) FullyReplicated(id kafkaproto.TopicPartition) bool {
 	image := c.m.image.Load()
-	if p, err := c.m.Partition(id); err != nil || p.moving() != nil || !p.topic.Load().log.Internal && c.m.returnHold.applies(image) {
+	if p, err := c.m.Partition(id); err != nil || p.moving() != nil {
 		return false
 	}
 	p, ok := image.Partition(id)
 	return ok && len(p.ISR) == len(p.Replicas)
 }
+
+// TombstoneLimit implements log.TombstoneLimiter. The former source of a switched link must receive a tombstone before it expires here.
+// After `link back`, it would otherwise keep the key.
+func (c replicaChecker) TombstoneLimit(id kafkaproto.TopicPartition) kafkaproto.Offset {
+	p, err := c.m.Partition(id)
+	switch {
+	case err != nil:
+		return 0
+	case p.topic.Load().log.Internal || !c.m.returnHold.applies(c.m.image.Load()):
+		return math.MaxInt64
+	}
+	return kafkaproto.Offset(p.returned.Load())
+}
+
+// ReleaseTombstones records that the former source of a switched link has the records below an offset.
+func (p *Partition) ReleaseTombstones(below kafkaproto.Offset) { p.returned.Store(int64(below)) }
 
 // returnHold caches Options.MayReturn, which decodes the link's settings.
 type returnHold struct {

@@ -22,7 +22,7 @@ var (
 	linkStalledDesc  = linkDesc("streambus_link_stalled_partitions", "Stalled mirror partitions led by this node.")
 	linkStoppedDesc  = linkDesc("streambus_link_stopped_partitions", "Stalled mirror partitions led by this node that need an operator.")
 	linkProblemsDesc = linkDesc("streambus_link_problems", "Problems that prevent mirroring topics, configs, ACLs, quotas or offsets.")
-	linkBytesDesc    = linkDesc("streambus_link_bytes_total", "Bytes of records that this node has fetched from the source.")
+	linkBytesDesc    = linkDesc("streambus_link_bytes_total", "Bytes of records that this node has fetched from the source, or copied back to it.")
 )
 
 // Describe implements prometheus.Collector.

@@ -36,7 +36,11 @@ func clusterLinks(v *visit) error {
 		case l.LagSeconds > health.MaxLinkLag.Seconds():
 			status = badge(warn, "Lagging")
 		}
-		t.addRow(text(l.Name), status, text(l.State), text(l.Mode), text(strings.Join(l.Source, ", ")),
+		state := l.State
+		if state == "leading" && l.Partitions > 0 { // so the lag is that of the source
+			state += ", copying back"
+		}
+		t.addRow(text(l.Name), status, text(state), text(l.Mode), text(strings.Join(l.Source, ", ")),
 			number(l.Partitions), number(l.StalledPartitions), number(l.LagRecords), numeric(formatSeconds(l.LagSeconds)))
 		for _, problem := range l.Problems {
 			problems.addRow(text(l.Name), text(problem))

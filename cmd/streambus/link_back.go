@@ -12,24 +12,41 @@ func newLinkBack(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "back NAME",
 		Short: "Return to Kafka after a switch, with the records written since",
-		Long: `Makes this cluster reject writes, appends the committed records since the switch to the same partitions at the source, creates
-the new topics, and sets the groups' offsets there. Clients must stop, and restart with the source's address afterwards. The offsets of
-the copied records may differ there. Changes to configs, ACLs, users and quotas are printed as Kafka commands.
+		Long: `Appends the committed records since the switch to the same partitions at the source, creates the new topics, and sets the groups'
+offsets there. Once the copy has caught up, this cluster rejects writes, and the remainder follows. Clients must stop, and restart with the
+source's address afterwards. The offsets of the copied records may differ there. Changes to configs, ACLs, users and quotas are printed as
+Kafka commands.
+
+With --copy, the command only starts the copy, which then keeps the source up to date while clients run. A later return takes seconds.
 
 The command deletes nothing. After an interruption, repeat it: it copies no record twice. Writes stay rejected until --cancel.`,
-		Example: `  streambus link back old --dry-run
+		Example: `  streambus link back old --copy
+  streambus link back old --dry-run
   streambus link back old`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var r cli.LinkRequest
+	var copyOnly bool
+	c.Flags().BoolVar(&copyOnly, "copy", false, "keep the source up to date from now on, and go on accepting writes")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "list the objections, or what would be copied, without changing anything")
-	c.Flags().BoolVar(&r.Cancel, "cancel", false, "accept writes here again")
+	c.Flags().BoolVar(&r.Cancel, "cancel", false, "stop copying, and accept writes here again")
 	c.Flags().StringSliceVar(&r.SkipDeletedIn, "skip-deleted-in", nil, "return these `topics` without the records that retention or a request has deleted")
 	c.Flags().BoolVar(&r.Force, "skip-deleted", false, "like --skip-deleted-in, for all topics")
 	c.MarkFlagsMutuallyExclusive("dry-run", "cancel")
+	for _, other := range []string{"cancel", "skip-deleted-in", "skip-deleted"} {
+		c.MarkFlagsMutuallyExclusive("copy", other)
+	}
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		r.Name = args[0]
+		if copyOnly {
+			r.Op = "back-copy"
+			result, err := cli.AskLink(ctx, a.target(), r)
+			if err != nil {
+				return nil, a.listObjections(err)
+			}
+			return result, nil
+		}
 		progress := a.progress("records", 0)
 		defer progress.Done()
 		result, err := cli.LinkBack(ctx, a.target(), r, progress)

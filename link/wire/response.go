@@ -14,6 +14,8 @@ type LinkResponse struct {
 type LinkUnfinished struct {
 	Offsets int64  `json:"offsets"`           // that remain to be copied; -1 if unknown
 	Waiting string `json:"waiting,omitempty"` // a transient error
+	// AcceptsWrites is set while the copy catches up.
+	AcceptsWrites bool `json:"accepts_writes,omitempty"`
 }
 
 // LinkGroup describes the lag of the offsets that a link has copied for a consumer group.
@@ -54,7 +56,7 @@ type LinkSwitchStatus struct {
 	Notes     []string `json:"notes,omitempty"` // what a switch does not copy or cannot check
 }
 
-// LinkLag is the total lag of a set of partitions.
+// LinkLag is the total lag of a set of partitions. After `link back --copy`, it is the lag of the source behind this cluster.
 type LinkLag struct {
 	Partitions    int     `json:"partitions"`
 	Stalled       int     `json:"stalled"` // partitions that are not being copied
@@ -64,6 +66,8 @@ type LinkLag struct {
 	LateWrites    bool    `json:"late_writes,omitempty"` // the source has received records after the switch, which are not saved
 	// HidesInternalTopics is set if the source of a forwarding link does not show the topics of its coordinators.
 	HidesInternalTopics bool `json:"hides_internal_topics,omitempty"`
+	// Expiring counts the partitions in which records that are not copied back yet have used up half of their retention.
+	Expiring int `json:"expiring,omitempty"`
 }
 
 // Add adds a partition to the totals.

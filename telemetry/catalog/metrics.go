@@ -365,7 +365,7 @@ var Sections = []Section{
 	}},
 	{"Links", []Metric{
 		{Name: "streambus_link_lag_records", Kind: gauge, Labels: []string{"link"},
-			Meaning: "Lag behind the source of a [link](link.md), in records, for mirror partitions led by this node"},
+			Meaning: "Lag behind the source of a [link](link.md), in records, for mirror partitions led by this node. While the link [copies back](link-back.md#watch-the-copy), these metrics describe that direction"},
 		{Name: "streambus_link_lag_seconds", Kind: gauge, Labels: []string{"link"},
 			Meaning: "Time lag behind the source for mirror partitions led by this node. Up to 0.5 when idle"},
 		{Name: "streambus_link_stalled_partitions", Kind: gauge, Labels: []string{"link"},
@@ -375,7 +375,7 @@ var Sections = []Section{
 		{Name: "streambus_link_problems", Kind: gauge, Labels: []string{"link"},
 			Meaning: "Problems that prevent mirroring topics, configs, ACLs, quotas or offsets"},
 		{Name: "streambus_link_bytes_total", Kind: counter, Labels: []string{"link"},
-			Meaning: "Bytes of records that this node has fetched from the source"},
+			Meaning: "Bytes of records that this node has fetched from the source, or copied back to it"},
 	}},
 	{"Iceberg topics", []Metric{
 		{Name: "streambus_iceberg_records_total", Kind: counter, Labels: []string{"topic"},

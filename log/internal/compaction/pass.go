@@ -20,12 +20,14 @@ type Rules struct {
 	Bound kafkaproto.Offset
 	// ReplicaLags suspends the expiry of tombstones and markers: see log.ReplicaChecker.
 	ReplicaLags bool
+	// ExpiryLimit suspends it from an offset on, unless it is nil: see log.TombstoneLimiter.
+	ExpiryLimit *kafkaproto.Offset
 }
 
 // expired reports whether the tombstones or the marker in a batch may be removed.
 func (r *Rules) expired(b kafkaproto.Batch) bool {
 	horizon, set := b.DeleteHorizon()
-	return set && horizon <= r.Now && !r.ReplicaLags
+	return set && horizon <= r.Now && !r.ReplicaLags && (r.ExpiryLimit == nil || b.NextOffset() <= *r.ExpiryLimit)
 }
 
 // cleanCounts counts the input and the output of a pass.

@@ -258,7 +258,7 @@ func (l *Local) collect() {
 			behind := time.Duration(lag.SecondsBehind * float64(time.Second))
 			status.Links = append(status.Links, health.Link{
 				Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems, LateWrites: lag.LateWrites, GoingBack: s.Image().GoingBack(),
-				HidesInternalTopics: lag.HidesInternalTopics,
+				HidesInternalTopics: lag.HidesInternalTopics, Expiring: lag.Expiring,
 			})
 		})
 		s.addGroups(l.ctx, &status)
