@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,7 +52,8 @@ func TestLinkBack(t *testing.T) {
 	r.acknowledge("payments", values)
 	createTopic(t, r.bus, "new", backPartitions, "max.message.bytes", "20000")
 	r.acknowledge("new", r.write(r.client(r.bus), "new", "new", 0, 40_000))
-	time.Sleep(30 * time.Second) // the load's duration
+	r.startCopy()
+	r.disturbCopy()
 	stop()
 	noError(t, spanning.BeginTransaction())
 	r.write(spanning, "payments", "abandoned", 0, 60)
@@ -186,55 +188,72 @@ func (r *backMigration) backCommand(flags string) *exec.Cmd {
 	return exec.CommandContext(r.t.Context(), program, strings.Fields("link back kafka "+flags+r.profiles)...)
 }
 
-func (r *backMigration) goBack() {
+// startCopy runs `link back --copy`, under a quota of 1 MB/s.
+func (r *backMigration) startCopy() {
 	t := r.t
-	out, err := r.backCommand("--dry-run").CombinedOutput()
+	out, err := r.backCommand("--copy").CombinedOutput()
 	t.Logf("without ACLs: %s", out)
 	if err == nil || !strings.Contains(string(out), "--operation AlterConfigs --topic audit") {
-		t.Errorf("the dry run does not name the missing ACL: %v", err)
+		t.Errorf("the command does not name the missing ACL: %v", err)
 	}
 	r.kafka.allow("topic:* User:link * alter allow", "topic:* User:link * alter_configs allow")
-	eventuallySucceeds(t, func() error { // until the group's members have expired at Kafka
-		out, err = r.backCommand("--dry-run").CombinedOutput()
+	_, err = r.kafka.admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("link")}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}, {Key: "consumer_byte_rate", Value: 1e6}},
+	}})
+	noError(t, err)
+	eventuallySucceeds(t, func() error {
+		out, err = r.backCommand("--copy").CombinedOutput()
 		return err
 	})
-	t.Logf("dry run: %s", out)
+	t.Logf("%s", out)
+}
+
+func (r *backMigration) awaitCopiedOrders() {
 	copied := func() (offsets int64) {
-		for _, end := range endOffsets(t, r.kafka, "orders", backPartitions) {
+		for _, end := range endOffsets(r.t, r.kafka, "orders", backPartitions) {
 			offsets += end
 		}
 		return offsets
 	}
-	for _, victim := range []*broker{nil, r.bus.node(1), nil, r.bus.node(2)} {
-		before, cmd := copied(), r.backCommand("")
-		cmd.Stderr = t.Output()
-		noError(t, cmd.Start())
-		eventually(t, "the copy advances", func() bool { return copied() > before })
-		if victim != nil {
-			victim.kill9()
-		}
-		cmd.Process.Kill()
-		if cmd.Wait() == nil {
-			t.Fatal("the command has ended before it was killed")
-		}
-		t.Logf("killed at %d of %d orders", copied(), len(r.committed["orders"]))
-		if victim != nil {
-			victim.start()
-			r.bus.whole()
-		}
+	before := copied()
+	eventually(r.t, "the copy advances", func() bool { return copied() > before })
+}
+
+// disturbCopy kills brokers of both clusters under load.
+func (r *backMigration) disturbCopy() {
+	for _, victim := range []*broker{r.bus.node(1), r.kafka.node(2), r.bus.node(2), r.bus.node(3)} {
+		r.awaitCopiedOrders()
+		victim.kill9()
+		victim.start()
+		r.bus.whole()
 	}
-	if out, _ := commandAt(r.bus, "cluster health"); !strings.Contains(out, "link back") {
-		t.Errorf("health does not show the rejection of writes: %s", out)
-	}
-	cmd, began := r.backCommand(""), time.Now()
+	r.awaitCopiedOrders()
+}
+
+// goBack kills the command once it rejects writes, and then a node while it runs again.
+func (r *backMigration) goBack() {
+	t := r.t
+	var out []byte
+	eventuallySucceeds(t, func() (err error) { // until the group's members have expired at Kafka
+		out, err = r.backCommand("--dry-run").CombinedOutput()
+		return err
+	})
+	t.Logf("dry run: %s", out)
+	cmd := r.backCommand("")
+	cmd.Stderr = t.Output()
+	noError(t, cmd.Start())
+	eventually(t, "health shows the rejection of writes", func() bool {
+		out, _ := commandAt(r.bus, "cluster health")
+		return strings.Contains(out, "link_going_back")
+	})
+	cmd.Process.Kill()
+	t.Logf("the killed command: %v", cmd.Wait())
+	cmd = r.backCommand("")
 	cmd.Stdout = t.Output()
 	cmd.Stderr = t.Output()
-	before := copied()
-	noError(t, cmd.Start())
-	eventually(t, "the copy advances", func() bool { return copied() > before })
-	r.bus.node(1).kill9() // the command continues at another node
-	noError(t, cmd.Wait())
-	t.Logf("the last run took %v", time.Since(began).Round(time.Second))
+	r.bus.node(1).kill9()
+	noError(t, cmd.Run())
 	r.bus.node(1).start()
 	r.bus.whole()
 }

@@ -88,6 +88,7 @@ var gateTests = []string{
 	"TestMigrationFromApacheKafka",
 	"TestClientsSurviveSwitches",
 	"TestShortLiveSwitchAndReturn",
+	"TestReturnOfEarlierReleaseIsFinished",
 
 	// Tiered storage, backup, disaster recovery
 	"TestConsumersReadTieredRecords",
