@@ -57,7 +57,8 @@ type Engine struct {
 	indexCorruption indexCorruption
 	tables          indexTables
 	failedChecks    failedChecks
-	unreadable      unreadableBlocks // see replay_unreadable.go
+	unreadable      unreadableBlocks    // see replay_unreadable.go
+	provisional     *provisionalEntries // nil except during the replay of a rebuild; see replay_erased.go
 
 	failure     atomic.Pointer[error]
 	failedNow   chan struct{} // closed when the engine has failed

@@ -360,7 +360,7 @@ func (b *indexChange) truncatedEntry(c *capture, e *entry, to offset) (*entry, e
 			return k, nil
 		}
 	}
-	k, err := b.s.e.shorten(e, to)
+	k, err := b.s.e.truncateEntry(c.log.id, e, to)
 	return &k.entry, err
 }
 

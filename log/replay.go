@@ -142,6 +142,10 @@ func (r *replay) run(ids []uint32) error {
 	if err := r.markResumable(); err != nil {
 		return err
 	}
+	if r.hasRebuildMarker {
+		r.e.provisional = &provisionalEntries{}
+		defer func() { r.e.provisional = nil }()
+	}
 	r.end = format.At(r.state.sealed, r.state.end)
 	unsealed := r.skipSealed()
 	r.loading = prefetch(r.e, r.toLoad, func(f pendingFile) readSortedFile { return r.readSorted(f.listed()) })
@@ -168,7 +172,10 @@ func (r *replay) run(ids []uint32) error {
 	rec := &r.e.recovery
 	rec.Clean = len(r.chain)+len(r.torn) == 0
 	rec.CutFile, rec.CutPosition = r.end.File(), r.end.Offset()
-	return errors.Join(r.reportCorruption(), r.checkMissingLinks())
+	if err := errors.Join(r.reportCorruption(), r.checkMissingLinks()); err != nil {
+		return err
+	}
+	return r.checkProvisional()
 }
 
 // prepare performs the first two steps. A resumed rebuild performs them as if no file were sealed (replay_resume.go).

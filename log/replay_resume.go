@@ -16,7 +16,7 @@ package log
 //
 // rebuildMarker exists throughout, so an earlier release discards the partial index. This one resumes only if the marker has
 // interruptedReason and the index has indexkey.Rebuild. A rebuild that accepts corruption neither resumes nor can be resumed: it finds the lost
-// offsets at its end, from claims that it keeps in memory (replay_holes.go).
+// offsets at its end, from claims that it keeps in memory (replay_holes.go). Nor can one that has provisional entries (replay_erased.go).
 
 import (
 	"bytes"

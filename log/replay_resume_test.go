@@ -288,7 +288,7 @@ func TestRebuildStartsOverAfterWALFileIsRestored(t *testing.T) {
 	})
 }
 
-// The first attempt inserts an erased frame, in which a truncation then fails.
+// The first attempt inserts an erased frame, and truncates the log within it. It is interrupted at each point in turn.
 func TestRebuildStartsOverAfterErasureListIsRestored(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
@@ -310,7 +310,28 @@ func TestRebuildStartsOverAfterErasureListIsRestored(t *testing.T) {
 		if len(lists) != 1 {
 			t.Fatalf("erasure lists: %v", lists)
 		}
-		wantLogs(t, "restored", rebuildWithout(t, w, lists[0]), want)
+		startedOver := false
+		noteReason := func(o *Options) {
+			manual(o)
+			o.Events.IndexRebuilt = func(reason error) {
+				startedOver = startedOver || strings.Contains(reason.Error(), errFilesChanged.Error())
+			}
+		}
+		for checks := int64(0); ; checks++ {
+			attempt := w.crashed(true)
+			must(t, attempt.mem.Remove(lists[0]))
+			e = openUntilSignal(t, attempt, checks)
+			if e != nil {
+				break
+			}
+			must(t, attempt.mem.WriteFileAtomic(lists[0], mustRead(w, lists[0])))
+			wantLogs(t, "restored", attempt.open(noteReason), want)
+		}
+		defer closeEngine(t, e)
+		wantLogs(t, "without the list", e, want)
+		if !startedOver {
+			t.Error("no rebuild has noticed the restored list")
+		}
 	})
 }
 

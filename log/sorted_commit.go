@@ -293,7 +293,7 @@ func (p *replacement) removeReplaced() error {
 				first = -1
 				if to := p.truncationOffset(o, e); to >= 0 {
 					p.removeEntries(e.last, e.last)
-					k, err := b.s.e.shorten(e, to)
+					k, err := b.s.e.truncateEntry(p.id, e, to)
 					if err != nil || k.length == 0 {
 						return err == nil, err
 					}

@@ -77,7 +77,8 @@ func (s *scanner) restoreTable(end int64) error {
 
 // readTrailer returns the entries of a sorted file's runs, except for erased frames. It returns nil if the file has no usable trailer.
 //
-// If the erasure list is invalid, the entries include the erased frames. Those are dead, so the replay removes them again.
+// If the erasure list is invalid, the entries include the erased frames. Those are dead, so the replay removes them again
+// (replay_erased.go).
 func (s *scanner) readTrailer(end int64) ([][]entry, error) {
 	frames, _, err := s.trailer(end)
 	if isIO(err) {

@@ -240,22 +240,25 @@ func (l *Log) findTruncationEnd(to offset) (offset, error) {
 }
 
 // shortenedEntryAt returns the part below to of the entry that spans to, or nil if there is none. The lock is held.
-func (l *Log) shortenedEntryAt(to offset) (left *entry, err error) {
+func (l *Log) shortenedEntryAt(to offset) (*entry, error) {
 	for retries := 0; ; retries++ {
 		e, ok, err := l.find(to)
 		if err != nil || !ok || e.base >= to {
 			return nil, err
 		}
-		left, err := l.e.validPart(&e, to)
+		left, err := l.e.truncateEntry(l.id, &e, to)
 		for env.IsNoDescriptor(err) && l.e.files.awaitDescriptor() { // the truncation is in the WAL, so an error would fail the engine
-			left, err = l.e.validPart(&e, to)
+			left, err = l.e.truncateEntry(l.id, &e, to)
 		}
 		if to <= l.start && isDataLoss(err) {
 			e.last = to - 1 // the whole part is below the log start offset, so its length does not matter
 			return &e, nil
 		}
+		if err == nil && left.length > 0 {
+			return &left.entry, nil
+		}
 		if retries == maxRetries || !errors.Is(err, errUnlinked) {
-			return left, err
+			return nil, err
 		}
 	}
 }
