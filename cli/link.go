@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -82,7 +83,7 @@ func AskLink(ctx context.Context, t Target, r LinkRequest) (*LinkAnswer, error) 
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("link %s: %w", r.Op, err)
+		return nil, fmt.Errorf("link %s: %w", strings.Replace(r.Op, "back-copy", "back --copy", 1), err)
 	}
 	return response, nil
 }

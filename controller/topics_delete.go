@@ -19,6 +19,9 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicResult {
 		if err == nil {
 			err = checkRegistryDeletion(t, d.img.Config(TopicConfig, t.Name))
 		}
+		if err == nil {
+			err = d.checkLinkProgressDeletion(t)
+		}
 		if err == nil && deleted[t.ID] {
 			err = kafkaproto.ErrInvalidRequest.With("The provided topic name maps to an ID that was already supplied.")
 		}

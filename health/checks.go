@@ -132,7 +132,7 @@ var (
 	linkCopyExpiring = &Check{"link_copy_expiring", Warning, "Retention will delete records that a link has not copied back to its source",
 		"Raise the retention of the topics in `streambus link describe` in both clusters, and remove the cause of the lag that it shows", "LinkBehind"}
 	linkGoingBack = &Check{"link_going_back", Warning, "The cluster rejects writes because it is returning, or has returned, to the source of its link",
-		"Repeat `streambus link back` until it succeeds, and move the clients. To accept writes here again, run it with `--cancel`", "LinkBehind"}
+		"Once `streambus link back` has succeeded, move the clients and stop this cluster. Until then, repeat the command. To accept writes here again, run it with `--cancel`", "LinkBehind"}
 	restorePointLate = &Check{"restore_point_late", Warning, "The backup gets no new restore points",
 		"Set `backup.enable` on every node, with the same store, interval and key. A full copy delays restore points until it ends", "BackupLate"}
 	certificateExpiring = &Check{"certificate_expiring", Warning, "Certificates expire soon", renewCertificate, "CertificateExpires"}

@@ -241,10 +241,11 @@ func (fs *findings) checkCertificates(n *NodeStatus, now time.Time) {
 
 func (fs *findings) checkLag(n *NodeStatus) {
 	for _, l := range n.Links {
+		if l.Expiring > 0 {
+			fs.add(linkCopyExpiring, n.part(KindLink, l.Name), "partitions affected: %d", l.Expiring)
+		}
 		if l.GoingBack {
 			fs.add(linkGoingBack, Object{Kind: KindLink, Name: l.Name}, "records and offset commits are rejected")
-		} else if l.Expiring > 0 {
-			fs.add(linkCopyExpiring, n.part(KindLink, l.Name), "partitions affected: %d", l.Expiring)
 		} else if l.LateWrites {
 			fs.add(linkLateWrites, n.part(KindLink, l.Name), "this cluster lacks these records")
 		} else if l.HidesInternalTopics {

@@ -50,6 +50,8 @@ func (s *Service) openBack(ctx context.Context, r *request) (*backRun, error) {
 	b.load(l)
 	switch {
 	case r.Cancel:
+	case l.Standby && !l.Paired && l.State == controller.LinkFollowing:
+		return nil, fmt.Errorf("link %s has no way back yet, because the source still accepts the writes: run `link switch` first", l.Name)
 	case !l.Standby || l.Paired || switchOf(l) == nil:
 		return nil, fmt.Errorf("link %s has no way back: that needs an unpaired standby or forwarding link, after `link switch`", l.Name)
 	case b.switched.Switched == nil:
@@ -126,6 +128,7 @@ func (s *Service) copyBack(ctx context.Context, r *request) (any, error) {
 	notes := slices.Concat([]string{
 		fmt.Sprintf("the source receives this cluster's records and the groups' offsets while clients keep running, beginning with up to %d records in %d partitions",
 			p.remaining(), len(p.unfinished())),
+		"where a topic's timestamp or size configs would change or reject the records, the link replaces them at the source until the copy ends",
 	}, p.topicChanges(), p.notes)
 	for _, objection := range p.beforeReturn.objections {
 		notes = append(notes, "before a return: "+objection)
@@ -154,7 +157,10 @@ func (b *backRun) check(ctx context.Context) (p *backPlan, err error) {
 		return nil, err
 	}
 	err = b.retry(ctx, settleTimeout, func() error {
-		p, err = b.plan(ctx)
+		err = b.reload()
+		if err == nil {
+			p, err = b.plan(ctx)
+		}
 		if err == nil {
 			err = b.rehearse(ctx, p)
 		}
@@ -187,8 +193,8 @@ func (b *backRun) begin(ctx context.Context, r *request) (any, error) {
 func (b *backRun) summary(ctx context.Context, p *backPlan) []string {
 	out := []string{fmt.Sprintf("the source receives up to %d records in %d partitions, and the offsets of %d groups",
 		p.remaining(), len(p.unfinished()), len(p.local.consumers)+len(p.local.shares))}
-	// After the remainder, the command reads both clusters about three times.
-	pause := 3*p.duration + time.Second
+	// After the remainder, the command reads both clusters about twice.
+	pause := 2*p.duration + time.Second
 	switch {
 	case isGoingBack(&b.link):
 		return append(out, p.topicChanges()...)
@@ -201,6 +207,10 @@ func (b *backRun) summary(ctx context.Context, p *backPlan) []string {
 	}
 	if p.local.hasOpenTransactions() {
 		pause += transactionGrace
+	}
+	if held := p.local.heldByTransactions(); len(held) > 0 {
+		out = append(out, "warning: many records wait behind open transactions, and would be copied only after writes are rejected, which the estimate omits: "+
+			"end the transactions first, in "+listOf(held))
 	}
 	return append(append(out, fmt.Sprintf("this cluster then rejects records and offset commits, and aborts the transactions that stay open: "+
 		"clients can start at the source about %.0f s later", math.Ceil(pause.Seconds()))), p.topicChanges()...)
@@ -242,8 +252,15 @@ func (b *backRun) awaitCopy(ctx context.Context, condition func(*partitionReport
 	return false, remaining, errors.Join(errs...)
 }
 
-// planReturn returns a plan without objections, for which the source is prepared.
-func (b *backRun) planReturn(ctx context.Context) (*backPlan, error) {
+// planReturn returns a plan without objections, for which the source is prepared. It fails if the return has left the expected state.
+func (b *backRun) planReturn(ctx context.Context, rejecting bool) (*backPlan, error) {
+	err := b.reload()
+	if err != nil {
+		return nil, err
+	}
+	if !b.isCopying() || isGoingBack(&b.link) != rejecting {
+		return nil, errors.New("another command has changed the link")
+	}
 	p, err := b.plan(ctx)
 	if err != nil {
 		return nil, err
@@ -261,7 +278,7 @@ func (b *backRun) catchUp(ctx context.Context) (remaining int64, _ error) {
 	if !caughtUp {
 		return remaining, err
 	}
-	p, err := b.planReturn(ctx)
+	p, err := b.planReturn(ctx, false)
 	if err != nil {
 		return remaining, err
 	}
@@ -298,15 +315,15 @@ func (b *backRun) finish(ctx context.Context) (remaining int64, _ error) {
 	if !copied {
 		return remaining, err
 	}
-	p, err := b.planReturn(ctx)
+	p, err := b.planReturn(ctx, true)
 	if err != nil {
 		return 0, err
 	}
-	b.notes = append(b.notes, p.notes...)
 	if p.remaining() > 0 || p.counting {
 		return p.remaining(), errCounting
 	}
-	err = b.setOffsets(ctx, p)
+	err = errors.Join(b.noteLeftOffsets(ctx, p), b.setOffsets(ctx, p))
+	b.notes = append(b.notes, p.notes...)
 	if err != nil {
 		return 0, err
 	}

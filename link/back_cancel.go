@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -15,6 +16,9 @@ func (b *backRun) cancel(ctx context.Context, r *request) (any, error) {
 		notes = append(notes, "warning: records that clients have written to the source since `link back` are late writes")
 	}
 	hasBegun := isGoingBack(&b.link) || b.record.Copying != "" || len(b.record.Relaxed) > 0
+	if switchOf(&b.link) == nil {
+		return commandResponse(r, "there is nothing to cancel, because the link has no switch to return from"), nil
+	}
 	if r.DryRun || !hasBegun {
 		return commandResponse(r, notes...), nil
 	}
@@ -44,6 +48,10 @@ func (b *backRun) stop(ctx context.Context) error {
 	})
 	if err == nil && len(b.record.Relaxed) > 0 {
 		env.Sleep(ctx, b.Env.Clock, configDelay) // for the last batches
+		err = b.reload()
+	}
+	if err == nil && b.isCopying() {
+		return errors.New("another command has started the copy again")
 	}
 	return err
 }

@@ -92,6 +92,12 @@ func (b *backRun) copiedConfigs(ctx context.Context, now *controller.Image) (con
 			return nil, nil, err
 		}
 		for topic, set := range all {
+			for name, own := range b.record.Relaxed[topic] { // the command restores these
+				delete(set, name)
+				if own != nil {
+					set[name] = *own
+				}
+			}
 			configs[controller.ConfigResource{Kind: controller.TopicConfig, Name: topic}] = b.withoutEquivalents(now, topic, set)
 		}
 	}

@@ -24,7 +24,8 @@ import (
 type backCopier struct {
 	*source
 	wake        chan struct{}
-	bytes       atomic.Int64              // total bytes sent
+	bytes       atomic.Int64 // total bytes sent
+	senderCount atomic.Int64
 	throttledAt atomic.Pointer[time.Time] // when the source last throttled a request
 
 	// Owned by the goroutine in run.
@@ -45,7 +46,7 @@ type backCopier struct {
 	readers atomic.Pointer[map[topicPartition][]int64]
 }
 
-// backInterval is how often the copier and its idle senders look for new records.
+// backInterval is how often an idle sender looks for new records.
 const backInterval = 250 * time.Millisecond
 
 func newBackCopier(s *source) *backCopier {
@@ -61,9 +62,10 @@ func (c *backCopier) run(ctx context.Context) {
 			next = time.Hour // new metadata wakes the copier
 			continue
 		}
-		next = backInterval
-		c.load(ctx, c.due(partitions, func(p *outgoing) bool { return !p.loaded }))
-		c.assign(ctx, c.due(partitions, func(p *outgoing) bool { return p.loaded && p.hasWork() }))
+		next = 2 * backInterval
+		due := c.due(partitions)
+		c.load(ctx, slices.DeleteFunc(slices.Clone(due), func(p *outgoing) bool { return p.loaded }))
+		c.assign(ctx, slices.DeleteFunc(due, func(p *outgoing) bool { return !p.needsSender() }))
 	}
 }
 
@@ -116,13 +118,13 @@ func (c *backCopier) followImage() (_ map[kafkaproto.TopicPartition]*outgoing, c
 	return partitions, c.copying
 }
 
-// due updates the lag of all partitions, and returns the wanted ones that the copier owns and that wait for no backoff.
-func (c *backCopier) due(partitions map[kafkaproto.TopicPartition]*outgoing, wanted func(*outgoing) bool) (list []*outgoing) {
+// due updates the lag of all partitions. It returns those that the copier owns, that wait for no backoff, and that have work or lack their mark.
+func (c *backCopier) due(partitions map[kafkaproto.TopicPartition]*outgoing) (list []*outgoing) {
 	now := c.now()
 	for _, p := range partitions {
 		p.mu.Lock()
 		p.observe(now)
-		if !p.assigned && !p.retryAt.After(now) && wanted(p) {
+		if !p.assigned && !p.retryAt.After(now) && (!p.loaded || p.hasWork()) {
 			list = append(list, p)
 		}
 		p.mu.Unlock()
@@ -212,6 +214,7 @@ func (c *backCopier) assignOne(ctx context.Context, p *outgoing, t *kmsg.Metadat
 	if s == nil {
 		s = newSender(c, leader)
 		c.senders[leader] = s
+		c.senderCount.Store(int64(len(c.senders)))
 		ctx := c.sendersCtx
 		c.all.Go(func() { s.run(ctx) })
 	}

@@ -40,16 +40,16 @@ func (c *cluster) awaitHealthyCopy() {
 	})
 }
 
-// assign replaces the replicas of the topic, and makes the first one its leader.
-func (c *cluster) assign(replicas ...int32) {
+// assignTopic replaces the replicas of a topic, and makes the first one its leader.
+func (c *cluster) assignTopic(name string, replicas ...int32) {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
 		var assignment kadm.AlterPartitionAssignmentsReq
-		assignment.Assign(topic, 0, replicas)
+		assignment.Assign(name, 0, replicas)
 		_, assignErr := c.admin.AlterPartitionAssignments(c.context(), assignment)
-		_, electErr := c.admin.ElectLeaders(c.context(), kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}})
-		topics, err := c.admin.ListTopics(kadm.WithAuthorizedOps(c.context()), topic) // bypasses the metadata cache
-		got := topics[topic].Partitions[0]
+		_, electErr := c.admin.ElectLeaders(c.context(), kadm.ElectPreferredReplica, kadm.TopicsSet{name: {0: {}}})
+		topics, err := c.admin.ListTopicsWithInternal(kadm.WithAuthorizedOps(c.context()), name) // bypasses the metadata cache
+		got := topics[name].Partitions[0]
 		return errors.Join(assignErr, electErr, err, equal(got.Leader, replicas[0]), equal(len(got.Replicas), len(replicas)))
 	})
 }
@@ -58,7 +58,7 @@ func (c *cluster) assign(replicas ...int32) {
 func (c *cluster) moveLeader() {
 	c.t.Helper()
 	leader := int32(c.Leader(topic, 0).ID())
-	c.assign(leader%3+1, (leader+1)%3+1, leader)
+	c.assignTopic(topic, leader%3+1, (leader+1)%3+1, leader)
 }
 
 func (c *cluster) await(paused <-chan struct{}) {
@@ -194,7 +194,7 @@ func TestCopyFollowsAnUncleanElection(t *testing.T) {
 	t.Parallel()
 	source := startSource(t)
 	c, _ := startSwitched(source, embedded.Options{Nodes: 3})
-	c.assign(1, 2)
+	c.assignTopic(topic, 1, 2)
 	c.setConfig("min.insync.replicas", "1")
 	c.startCopying()
 	c.produce(c.local, "b=1")
@@ -271,7 +271,7 @@ func TestCopyReportsLateWritesBetweenItsOwn(t *testing.T) {
 func TestCopyStopsWithoutItsProgress(t *testing.T) {
 	t.Parallel()
 	source := startSource(t)
-	c, _ := startSwitched(source, embedded.Options{})
+	c, _ := startSwitched(source, embedded.Options{Nodes: 3})
 	c.produce(c.local, "b=1")
 	c.startCopying()
 	source.awaitCommitted("a=0 b=1")
@@ -280,9 +280,15 @@ func TestCopyStopsWithoutItsProgress(t *testing.T) {
 	must(t, equal(topics.Has(controller.LinkBackTopic), false)) // it is internal
 	err = c.local.ProduceSync(c.context(), &kgo.Record{Topic: controller.LinkBackTopic, Key: []byte("k")}).FirstErr()
 	must(t, equal(errors.Is(err, kerr.InvalidTopicException), true))
-
 	_, err = c.admin.DeleteTopic(t.Context(), controller.LinkBackTopic)
-	must(t, err)
+	must(t, equal(errors.Is(err, kerr.PolicyViolation), true))
+
+	c.assignTopic(controller.LinkBackTopic, 3)
+	must(t, c.Node(3).Stop(c.context()))
+	testwait.NoError(t, func() error {
+		_, err := c.admin.DeleteTopic(t.Context(), controller.LinkBackTopic)
+		return err
+	})
 	c.objectsToBack("unknown copies at its offset 1")
 	must(t, source.has(topic, false, "a=0 b=1"))
 	_, err = source.admin.DeleteTopic(t.Context(), topic)

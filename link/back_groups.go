@@ -110,6 +110,27 @@ func (b *backRun) checkGroupACLs(ctx context.Context, p *backPlan) error {
 	})
 }
 
+// noteLeftOffsets warns of offsets that a returning group has only at the source, because they were deleted here.
+func (b *backRun) noteLeftOffsets(ctx context.Context, p *backPlan) error {
+	stored, err := b.groupReader().readOffsets(ctx, slices.Collect(maps.Keys(p.local.consumers)))
+	var left []string
+	for group, offsets := range stored {
+		here := map[topicPartition]bool{}
+		for _, o := range p.local.consumers[group] {
+			here[o.topicPartition] = true
+		}
+		for _, o := range offsets {
+			if !here[o.topicPartition] && p.partition(o.topicPartition) != nil {
+				left = append(left, group+" in "+o.Topic)
+			}
+		}
+	}
+	if len(left) > 0 {
+		p.note("warning: the source keeps offsets that these groups lack here: %s: if the groups should start there by auto.offset.reset, delete those offsets", listOf(left))
+	}
+	return err
+}
+
 // setOffsets sets the groups' offsets. With a partial plan, it omits those that cannot be translated yet.
 func (b *backRun) setOffsets(ctx context.Context, p *backPlan) error {
 	reader := b.groupReader()
@@ -129,7 +150,7 @@ func (b *backRun) setGroups(ctx context.Context, p *backPlan, local map[string][
 			if part.positions == nil && !p.partial {
 				return fmt.Errorf("the leader of %s has not translated its offsets yet", part)
 			}
-			if part.positions == nil || int(o.Partition) >= len(p.byName[o.Topic].there.Partitions) {
+			if p.partial && (part.positions == nil || !part.listed) {
 				continue
 			}
 			o.Offset = part.translate(o.Offset)
@@ -152,7 +173,7 @@ func (b *backRun) setGroups(ctx context.Context, p *backPlan, local map[string][
 	}
 	groups, _ := differing() // an unreadable group is written
 	err := forEach(groups, func(group string) error {
-		if l := b.Quorum.Image().Link(b.link.Name); l == nil || l.Version > b.link.Version { // a later run may have set newer offsets
+		if b.isOutdated() { // a later run may have set newer offsets
 			return p.tolerate(kafkaproto.ErrInvalidUpdateVersion)
 		}
 		codes, err := write(ctx, p, group, wanted[group])

@@ -109,20 +109,26 @@ type localState struct {
 // localLog describes a partition that a broker leads.
 type localLog struct {
 	topicPartition
-	Start int64 `json:"start"`
-	High  int64 `json:"high"`
-	End   int64 `json:"end"`
-	Open  bool  `json:"open,omitempty"` // it has an open transaction
+	Start    int64 `json:"start"`
+	High     int64 `json:"high"`
+	Unstable int64 `json:"unstable,omitempty"` // the offsets from the last stable one up to High
+	End      int64 `json:"end"`
+	Open     bool  `json:"open,omitempty"` // it has an open transaction
 }
 
 // reportForBack serves opBackReport. While writes are rejected, no record can follow the ends that it returns. It reads the
 // groups' offsets last, so that they include every transaction that has ended.
 func (s *Service) reportForBack(ctx context.Context, r *request) (any, error) {
 	var state localState
+	endsOf := partition.Mirror.Ends
+	if s.Quorum.Image().GoingBack() {
+		endsOf = partition.Mirror.FinalEnds
+	}
 	s.forEachLedPartition(slices.Collect(s.Quorum.Image().Topics()), func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
 		open := len(m.OpenTransactions()) > 0
-		if ends, err := m.FinalEnds(); err == nil {
-			state.Logs = append(state.Logs, localLog{at, int64(ends.Start), int64(ends.High), int64(ends.Next), open || len(m.OpenTransactions()) > 0})
+		ends, err := endsOf(m)
+		if err == nil {
+			state.Logs = append(state.Logs, localLog{at, int64(ends.Start), int64(ends.High), int64(ends.High - ends.Stable), int64(ends.Next), open || len(m.OpenTransactions()) > 0})
 		}
 	})
 	var err error
@@ -198,6 +204,17 @@ func (c *localCluster) checkFinal() error {
 
 func (c *localCluster) hasOpenTransactions() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(c.logs)), func(l localLog) bool { return l.Open })
+}
+
+// heldByTransactions returns the partitions in which an open transaction holds back more than the copy could send in a few seconds.
+func (c *localCluster) heldByTransactions() (held []string) {
+	const manyOffsets = 100_000
+	for at, l := range c.logs {
+		if l.Unstable > manyOffsets && !kafkaproto.InternalTopic(at.Topic) {
+			held = append(held, at.String())
+		}
+	}
+	return held
 }
 
 var errOpenTransaction = errors.New("has an open transaction in this cluster")

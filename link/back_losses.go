@@ -59,10 +59,34 @@ func (b *backRun) objectToLosses(p *backPlan, cause string, all losses, remedy s
 
 // planLosses must precede planGroups, which removes the excluded groups.
 func (b *backRun) planLosses(_ context.Context, p *backPlan) error {
+	for _, name := range b.waiver.topics {
+		if p.byName[name] == nil && !isGoingBack(&b.link) { // otherwise it may have been deleted
+			p.note("warning: --skip-deleted-in names %.249q, which is no topic that returns", name)
+		}
+	}
 	readers := p.readers()
 	b.checkDeletedHere(p, readers)
 	b.checkDeletedThere(p, readers)
+	p.noteRestamped()
 	return nil
+}
+
+func (p *backPlan) noteRestamped() {
+	restamped := losses{}
+	for _, t := range p.topics {
+		var records int64
+		for _, part := range t.partitions {
+			if part.mark != nil {
+				records += part.mark.Restamped
+			}
+		}
+		if records > 0 {
+			restamped[t.Name] = fmt.Sprintf("records: %d", records)
+		}
+	}
+	if len(restamped) > 0 {
+		p.note("warning: the source has replaced the timestamps of copies while message.timestamp.type was LogAppendTime there, in %s", restamped)
+	}
 }
 
 // topicReaders has the committed offsets in a topic, by group and partition.
@@ -176,7 +200,7 @@ func (b *backRun) checkDeletedThere(p *backPlan, readers map[string]topicReaders
 	b.objectToLosses(p, "the source has deleted records which groups have not read", unread, copyWholeTopic)
 }
 
-const copyWholeTopic = "if you delete the topic there, this command copies all that this cluster has of it"
+const copyWholeTopic = "if you delete the topic there, the link copies all that this cluster has of it"
 
 // sourceHasDeleted reports whether the source has deleted any of the records that this cluster has from an offset on.
 func (p *backPartition) sourceHasDeleted(from int64) bool {

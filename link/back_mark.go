@@ -47,6 +47,7 @@ type copyMark struct {
 	// Skipped counts the offsets that this cluster had deleted before their turn. All are below SkippedTo.
 	Skipped   int64 `json:"skipped,omitempty"`
 	SkippedTo int64 `json:"skipped_to,omitempty"`
+	Restamped int64 `json:"restamped,omitempty"` // the number of records whose timestamps the source has replaced
 }
 
 type pendingBatch struct {
@@ -100,7 +101,11 @@ func (m *copyMark) forTopic(topic kafkaproto.TopicID) *copyMark {
 	if m.Topic == topic.String() {
 		return m
 	}
-	return &copyMark{At: m.At, Records: m.Records, First: new(m.At), Own: m.Own, Topic: topic.String(), Map: offsetmap.Map{{Copy: m.At}}}
+	next := &copyMark{At: m.At, Records: m.Records, Own: m.Own, Topic: topic.String(), Map: offsetmap.Map{{Copy: m.At}}}
+	for _, batch := range m.Pending { // the source may have used their sequence numbers
+		next.Pending = append(next.Pending, pendingBatch{Records: batch.Records, Digest: batch.Digest})
+	}
+	return next
 }
 
 // advance moves the mark past offsets that have no records to copy.

@@ -3,6 +3,7 @@ package link
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,8 +40,10 @@ type outgoing struct {
 	failures     int
 	retryAt      time.Time
 	ends         partition.MirrorEnds // as last observed
-	lag          copyLag
-	expiring     bool  // see watchRetention
+	lag          copyLag              // behind the high watermark
+	stableLag    copyLag              // behind the last stable offset
+	expiring     bool                 // see watchRetention
+	ageCheckAt   time.Time
 	countOffsets int64 // see countRecords
 
 	transfer // only the owner accesses it
@@ -116,6 +119,9 @@ func (p *outgoing) reconcile() error {
 	if err != nil {
 		return err
 	}
+	if end < min(m.Next, p.shared.End) {
+		return stoppedError{errors.New("an unclean election has removed records from before the switch: " + copyWholeTopic)}
+	}
 	if end < m.Next {
 		m.rewind(end)
 		p.unstored = true
@@ -159,9 +165,9 @@ func (p *outgoing) unload() {
 	p.loaded = false
 }
 
-// next returns the first offset that may have records to copy, given the last stable offset.
-func (p *outgoing) next(stable kafkaproto.Offset) int64 {
-	return firstUncopied(p.mark, p.shared, int64(stable))
+// next returns the first offset that may have records to copy, up to an end.
+func (p *outgoing) next(end kafkaproto.Offset) int64 {
+	return firstUncopied(p.mark, p.shared, int64(end))
 }
 
 // firstUncopied returns the first offset of a log that may have records to copy. mark may be nil.
@@ -178,6 +184,15 @@ func firstUncopied(mark *copyMark, shared boundary, end int64) int64 {
 // hasWork is as of the last observe. The caller holds mu.
 func (p *outgoing) hasWork() bool { return p.unstored || p.next(p.ends.Stable) < int64(p.ends.Stable) }
 
+func (p *outgoing) needsSender() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.loaded && p.hasWork()
+}
+
+// knowsLag is false until the mark is loaded, if the partition may have one. The caller holds mu.
+func (p *outgoing) knowsLag() bool { return p.loaded || p.copyTarget == copyTarget{} }
+
 // observe reads the ends of the log, and updates the lag. It returns false if this node no longer leads. The caller holds mu.
 func (p *outgoing) observe(now time.Time) bool {
 	ends, err := p.Ends()
@@ -185,8 +200,9 @@ func (p *outgoing) observe(now time.Time) bool {
 		return false
 	}
 	p.ends = ends
-	if p.loaded {
-		p.lag.observe(p.next(ends.Stable), int64(ends.Stable), now)
+	if p.knowsLag() {
+		p.lag.observe(p.next(ends.High), int64(ends.High), now)
+		p.stableLag.observe(p.next(ends.Stable), int64(ends.Stable), now)
 	}
 	if p.loaded && !p.hasWork() {
 		p.err, p.failures = nil, 0
@@ -225,6 +241,10 @@ func isStopped(err error) bool {
 // preparation of a new topic.
 const stallGrace = 4 * metadataInterval
 
+// maxTransactionWait is how long an open transaction holds back records before their partition counts as stalled. It exceeds the default
+// transaction.timeout.ms.
+const maxTransactionWait = 90 * time.Second
+
 // report returns false if this node no longer leads the partition.
 func (p *outgoing) report(now time.Time) (partitionReport, bool) {
 	p.mu.Lock()
@@ -233,17 +253,19 @@ func (p *outgoing) report(now time.Time) (partitionReport, bool) {
 		return partitionReport{}, false
 	}
 	out := unknownPartition(p.topicPartition, summary(lines(p.err)))
-	out.End, out.Next = int64(p.ends.Stable), int64(p.ends.Next)
+	out.End, out.Next = int64(p.ends.High), int64(p.ends.Next)
 	out.SourceEnd = p.shared.End
 	if p.mark != nil {
 		out.SourceEnd = p.mark.At
 	}
-	out.RecordsBehind = max(0, out.End-max(p.next(p.ends.Stable), int64(p.ends.Start)))
+	out.RecordsBehind = max(0, out.End-max(p.next(p.ends.High), int64(p.ends.Start)))
 	out.SecondsBehind = p.lag.seconds(now)
 	out.Expiring = p.expiring && out.RecordsBehind > 0
 	out.Copied = p.loaded && !p.unstored && p.next(p.ends.Next) >= out.Next
-	out.CaughtUp = p.loaded && p.lag.isBelow(caughtUpLag, now)
+	out.CaughtUp = p.loaded && p.stableLag.isBelow(caughtUpLag, now)
 	switch {
+	case p.err == nil && out.CaughtUp && p.ends.Stable < p.ends.High && now.Sub(p.lag.goalAt) > maxTransactionWait:
+		out.Error = fmt.Sprintf("the records from offset %d on wait for an open transaction", p.ends.Stable)
 	case isStopped(p.err):
 		out.State = wire.LinkStopped
 	case p.err == nil || now.Sub(p.failingSince) < stallGrace:

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ type backPlan struct {
 	beforeReturn findings // objections that prevent only the return
 	// partial is set in a plan for the copying, which omits the marks and the losses, and what this cluster cannot report at the moment.
 	partial  bool
+	omitted  error         // why a partial plan lacks something of the source
 	duration time.Duration // of the planning
 	counting bool          // see positionResponse
 	local    *localCluster
@@ -34,6 +36,7 @@ type backTopic struct {
 	*controller.Topic
 	there      *kmsg.MetadataResponseTopic // without partitions if the source lacks the topic
 	configs    sourceConfigs               // nil unless it exists there, and has records since the switch
+	unlisted   bool                        // the source has not returned the offsets of all partitions
 	isOther    bool                        // the source's topic of that name has other records
 	keepsLess  bool                        // the source would delete records that this cluster keeps
 	partitions []*backPartition
@@ -41,7 +44,8 @@ type backTopic struct {
 
 type backPartition struct {
 	topicPartition
-	start, end int64 // at the source, if the partition exists there
+	listed     bool // the source has returned start and end
+	start, end int64
 	here       localLog
 	// shared is the partition's boundary at the switch. Below it, both clusters have the same offsets.
 	shared    boundary
@@ -112,6 +116,15 @@ func (p *backPlan) tolerate(err error) error {
 		return nil
 	}
 	return err
+}
+
+// omit keeps an error of the source from failing a partial plan, so that it holds up only the topics that it concerns.
+func (p *backPlan) omit(err error) error {
+	if !p.partial {
+		return err
+	}
+	p.omitted = errors.Join(p.omitted, err)
+	return nil
 }
 
 // topicChanges describes what the link creates at the source.
@@ -256,38 +269,71 @@ func (b *backRun) planMarks(ctx context.Context, p *backPlan) error {
 func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 	var list []topicPartition
 	for _, t := range p.topics {
-		for i := range int32(len(t.there.Partitions)) {
-			list = append(list, topicPartition{t.Name, i})
+		for _, there := range t.there.Partitions {
+			if there.Leader >= 0 {
+				list = append(list, topicPartition{t.Name, there.Partition})
+			}
 		}
 	}
-	starts, err := b.listOffsetsOf(ctx, list, partition.EarliestTimestamp)
-	if err != nil {
-		return err
-	}
-	ends, err := b.listOffsetsOf(ctx, list, partition.LatestTimestamp)
-	if err != nil {
-		return err
-	}
-	var wider []string
-	for i, at := range list {
-		t := p.byName[at.Topic]
-		if t.there.TopicID != t.ID && b.copyOf(t) == nil && ends[i].Offset > starts[i].Offset {
-			t.isOther = true
-			p.object(fmt.Errorf("the source has another topic %s, with other records: delete the one that you no longer need", t.Name))
-		}
-		if int(at.Partition) >= len(t.partitions) {
+	starts, startsErr := b.offsetsAt(ctx, list, partition.EarliestTimestamp)
+	ends, endsErr := b.offsetsAt(ctx, list, partition.LatestTimestamp)
+	var wider, unlisted []string
+	for _, t := range p.topics {
+		if len(t.there.Partitions) > len(t.partitions) {
 			wider = append(wider, t.Name)
-			continue
 		}
-		part := t.partitions[at.Partition]
-		part.start = starts[i].Offset
-		part.end = ends[i].Offset
-		if part.end < part.shared.End || (part.mark != nil && part.end < part.mark.At) {
-			p.object(fmt.Errorf("the source has lost records of %s: %s", at, copyWholeTopic))
+		for i := range int32(len(t.there.Partitions)) {
+			at := topicPartition{t.Name, i}
+			start, hasStart := starts[at]
+			end, hasEnd := ends[at]
+			if !hasStart || !hasEnd {
+				t.unlisted = true
+				unlisted = append(unlisted, at.String())
+				continue
+			}
+			t.isOther = t.isOther || (end > start && t.there.TopicID != t.ID && b.copyOf(t) == nil)
+			if part := p.partition(at); part != nil {
+				part.listed, part.start, part.end = true, start, end
+			}
 		}
 	}
 	if len(wider) > 0 {
 		p.note("warning: these topics have more partitions at the source, so their keys will go to other partitions: %s", listOf(wider))
+	}
+	err := b.checkLogs(ctx, p)
+	if err != nil || len(unlisted) == 0 {
+		return err
+	}
+	return p.omit(errors.Join(fmt.Errorf("these partitions are not available at the source: %s", listOf(unlisted)), cmp.Or(startsErr, endsErr)))
+}
+
+// offsetsAt is listOffsetsOf by partition.
+func (b *backRun) offsetsAt(ctx context.Context, list []topicPartition, timestamp int64) (map[topicPartition]int64, error) {
+	listed, err := b.listOffsetsOf(ctx, list, timestamp)
+	offsets := make(map[topicPartition]int64, len(listed))
+	for _, o := range listed {
+		offsets[o.topicPartition] = o.Offset
+	}
+	return offsets, err
+}
+
+// checkLogs objects to the source's logs on which the copy cannot build.
+func (b *backRun) checkLogs(ctx context.Context, p *backPlan) error {
+	if slices.ContainsFunc(p.topics, func(t *backTopic) bool { return t.isOther }) {
+		b.CatchUp(ctx)
+		if b.isOutdated() { // the records may be copies, to a topic that another run has just recorded
+			return kafkaproto.ErrInvalidUpdateVersion
+		}
+	}
+	for _, t := range p.topics {
+		if t.isOther {
+			p.object(fmt.Errorf("the source has another topic %s, with other records: delete the one that you no longer need", t.Name))
+		}
+		for _, part := range t.partitions {
+			if part.listed && (part.end < part.shared.End || (part.mark != nil && part.end < part.mark.At)) {
+				p.object(fmt.Errorf("the source has lost records of %s: %s", part, copyWholeTopic))
+			}
+		}
 	}
 	return nil
 }
@@ -297,8 +343,8 @@ func (b *backRun) planTransactions(ctx context.Context, p *backPlan) error {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	for _, t := range p.topics {
 		row := kmsg.DescribeProducersRequestTopic{Topic: t.Name}
-		for _, part := range t.partitions[:min(len(t.partitions), len(t.there.Partitions))] {
-			if part.isWritten() && (!p.partial || len(part.shared.Open) > 0) {
+		for _, part := range t.partitions {
+			if part.listed && part.isWritten() && (!p.partial || len(part.shared.Open) > 0) {
 				row.Partitions = append(row.Partitions, part.Partition)
 			}
 		}
@@ -310,8 +356,8 @@ func (b *backRun) planTransactions(ctx context.Context, p *backPlan) error {
 		return nil
 	}
 	resp, err := req.RequestWith(ctx, b.source)
-	if err != nil {
-		return err
+	if resp == nil {
+		return p.omit(err)
 	}
 	for _, row := range resp.Topics {
 		for _, got := range row.Partitions {
@@ -325,7 +371,7 @@ func (b *backRun) planTransactions(ctx context.Context, p *backPlan) error {
 			}
 		}
 	}
-	return err
+	return p.omit(err)
 }
 
 func (b *backRun) planTransaction(p *backPlan, t *backTopic, part *backPartition, open openTransaction) {
@@ -367,9 +413,14 @@ func (b *backRun) abortSpanning(ctx context.Context, p *backPlan, dryRun bool) e
 
 // rehearse adds the objections that only the steps themselves would meet, above all missing ACLs.
 func (b *backRun) rehearse(ctx context.Context, p *backPlan) (errs error) {
+	var unwritable []string
 	for _, t := range p.topics {
+		lacks := func(operation kmsg.ACLOperation) bool {
+			granted := t.there.AuthorizedOperations
+			return granted > 0 && granted&(1<<operation) == 0
+		}
 		need := func(operation kmsg.ACLOperation, name string) {
-			if granted := t.there.AuthorizedOperations; granted > 0 && granted&(1<<operation) == 0 {
+			if lacks(operation) {
 				p.object(b.denied(name, "--topic "+t.Name))
 			}
 		}
@@ -377,12 +428,21 @@ func (b *backRun) rehearse(ctx context.Context, p *backPlan) (errs error) {
 		need(kmsg.ACLOperationDescribeConfigs, "DescribeConfigs")
 		if t.isWritten() {
 			need(kmsg.ACLOperationWrite, "Write")
+		} else if lacks(kmsg.ACLOperationWrite) {
+			unwritable = append(unwritable, t.Name)
 		}
-		if len(b.relaxations(p, t)) > 0 {
+		configs := t.configs
+		if !t.exists() && t.isWritten() {
+			configs = createdConfigs(p.local.image, t.Name)
+		}
+		if len(b.relaxations(p, t.Name, configs)) > 0 {
 			need(kmsg.ACLOperationAlterConfigs, "AlterConfigs")
 		}
 	}
-	for _, err := range []error{b.createTopics(ctx, p, true), b.extendTopics(ctx, p, true), b.abortSpanning(ctx, p, true), b.checkGroupACLs(ctx, p)} {
+	if len(unwritable) > 0 {
+		p.note("warning: the link may not write to these topics at the source, which have no new records yet: %s", listOf(unwritable))
+	}
+	for _, err := range []error{b.createTopics(ctx, p, true), b.extendTopics(ctx, p, true), b.abortSpanning(ctx, p, true), b.checkGroupACLs(ctx, p), b.noteLeftOffsets(ctx, p)} {
 		errs = errors.Join(errs, p.objectIfStopped(err))
 	}
 	return errs

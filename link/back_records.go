@@ -169,7 +169,7 @@ func (p *outgoing) adjustReadBytes(used int, offsets int64, full bool) {
 	case full:
 		p.readBytes = max(minReadBytes, used)
 	case used == 0: // the next batch may be larger
-		p.readBytes = min(2*current, maxRoundBytes)
+		p.readBytes = min(2*current, nodeRoundBytes)
 	case p.backlog:
 		p.readBytes = max(used, min(current+current/4, maxCopyBytes))
 	}

@@ -80,40 +80,37 @@ func (c *backCopier) watchRetention(ctx context.Context) {
 		image := c.Quorum.Image()
 		var byTime []*outgoing
 		for _, p := range partitions {
-			bySize, undecided := c.checkRetention(image, p)
-			if undecided {
+			if c.checkRetention(image, p) {
 				byTime = append(byTime, p)
-			} else {
-				p.setExpiring(bySize)
 			}
 		}
 		c.checkAges(ctx, image, byTime)
 	}
 }
 
-func (p *outgoing) setExpiring(expiring bool) {
+// checkRetention updates p.expiring, or reports that the age of the records must be looked up for that.
+func (c *backCopier) checkRetention(image *controller.Image, p *outgoing) (needsAge bool) {
+	now, size := c.now(), p.P.Size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.expiring = expiring
-}
-
-// checkRetention is undecided if the result depends on the age of the records.
-func (c *backCopier) checkRetention(image *controller.Image, p *outgoing) (expiring, undecided bool) {
-	now := c.now()
-	p.mu.Lock()
-	ends := p.ends
-	behind := int64(ends.Stable) - p.next(ends.Stable)
-	// Without its mark, a partition's lag is unknown. That is transient, or reported as a stall.
-	lags := p.loaded && behind > 0 && !p.lag.isBelow(caughtUpLag, now) && now.Sub(p.lag.goalAt) >= caughtUpLag
-	p.mu.Unlock()
+	behind := int64(p.ends.High) - p.next(p.ends.High)
+	lags := p.knowsLag() && behind > 0 && now.Sub(p.lag.goalAt) >= caughtUpLag
 	if !lags || !strings.Contains(c.localConfig(image, p.Topic, "cleanup.policy"), "delete") {
-		return false, false
+		p.expiring, p.ageCheckAt = false, time.Time{}
+		return false
 	}
-	bytes := float64(p.P.Size()) / float64(max(1, ends.Next-ends.Local)) * float64(behind)
+	bytes := float64(size) / float64(max(1, p.ends.Next-p.ends.Local)) * float64(behind)
 	if bytes > float64(limit(c.localConfig(image, p.Topic, "retention.bytes")))/2 {
-		return true, false
+		p.expiring = true
+		return false
 	}
-	return false, limit(c.localConfig(image, p.Topic, "retention.ms")) < math.MaxInt64
+	retention := limit(c.localConfig(image, p.Topic, "retention.ms"))
+	if retention == math.MaxInt64 {
+		p.expiring = false
+		return false
+	}
+	// A lookup may read from disk, so it is repeated ten times before the warning is due.
+	return p.expiring || p.ageCheckAt.IsZero() || now.Sub(p.ageCheckAt).Milliseconds() > retention/20
 }
 
 // checkAges looks up the first record of each partition that is younger than half of its retention. After an error the last result stays.
@@ -142,7 +139,8 @@ func (c *backCopier) checkAges(ctx context.Context, image *controller.Image, lis
 		for _, got := range t.Partitions {
 			if p := requested[topicPartition{t.Topic, got.Partition}]; p != nil && got.ErrorCode == 0 {
 				p.mu.Lock()
-				p.expiring = got.Offset < 0 || got.Offset > p.next(p.ends.Stable)
+				p.expiring = got.Offset < 0 || got.Offset > p.next(p.ends.High)
+				p.ageCheckAt = c.now()
 				p.mu.Unlock()
 			}
 		}

@@ -16,9 +16,12 @@ import (
 )
 
 const (
-	// A round's bytes are between these limits, unless it has a single larger batch. They halve when the source throttles a request.
-	minRoundBytes = 64 << 10
-	maxRoundBytes = 8 << 20
+	// A round's bytes halve when the source throttles a request, down to minRoundBytes. They grow up to the sender's share of nodeRoundBytes,
+	// but at least to maxProduceBytes. A round with a single batch may exceed them.
+	minRoundBytes  = 64 << 10
+	nodeRoundBytes = 32 << 20
+	// maxProduceBytes limits a request to the source, unless it has a single batch.
+	maxProduceBytes = 8 << 20
 	// maxRoundPartitions limits the partitions with a backlog in a round, and the others.
 	maxRoundPartitions = 512
 	// batchInterval is how long a partition without a backlog collects records, while the cluster accepts writes.
@@ -110,7 +113,7 @@ func (s *sender) round(ctx context.Context) bool {
 	if s.throttled {
 		s.roundBytes = max(s.roundBytes/2, minRoundBytes)
 	} else if built {
-		s.roundBytes = min(s.roundBytes+s.roundBytes/4, maxRoundBytes)
+		s.roundBytes = min(s.roundBytes+s.roundBytes/2, max(maxProduceBytes, nodeRoundBytes/int(s.senderCount.Load())))
 	}
 	return read || built || s.throttled || len(s.failed) > 0
 }
@@ -248,7 +251,7 @@ func (s *sender) produce(ctx context.Context, list []*outgoing) {
 	s.logStep("stored")
 	for len(list) > 0 {
 		n, size := 1, len(list[0].batch)
-		for ; n < len(list) && size+len(list[n].batch) <= maxRoundBytes; n++ {
+		for ; n < len(list) && size+len(list[n].batch) <= maxProduceBytes; n++ {
 			size += len(list[n].batch)
 		}
 		sentAt := s.now()

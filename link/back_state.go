@@ -140,6 +140,12 @@ func (b *backRun) reload() error {
 
 func (b *backRun) isCopying() bool { return b.record.copiesIn(b.Quorum.Image()) }
 
+// isOutdated reports whether the link has changed since this run read it.
+func (b *backRun) isOutdated() bool {
+	l := b.Quorum.Image().Link(b.link.Name)
+	return l == nil || l.Version > b.link.Version
+}
+
 // store fails if the link has changed since this run read it, for example by a cancellation or a concurrent request.
 func (b *backRun) store(ctx context.Context) error {
 	next := storedOf(&b.link)
@@ -183,7 +189,7 @@ func (b *backRun) startCopying(ctx context.Context) error {
 	})
 }
 
-// registerTopics records the topics that exist when writes are rejected, so that the command notices a deletion.
+// registerTopics records the topics that exist. Once writes are rejected, the command notices a deletion by them.
 func (b *backRun) registerTopics(image *controller.Image) {
 	before := b.record.Topics
 	b.record.Topics = map[string]*topicCopy{}

@@ -4,58 +4,84 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// syncBack is the periodic task that prepares the source's topics, and sets its groups' offsets. While writes are rejected, only the
+// backSync is the periodic task that prepares the source's topics, and sets its groups' offsets. While writes are rejected, only the
 // command does so.
-func (r *runningLink) syncBack(ctx context.Context, l *controller.Link) error {
+type backSync struct {
+	*source
+	failingSince time.Time // zero unless the last run has failed
+}
+
+// sync returns a transient error only once it has lasted for stallGrace.
+func (s *backSync) sync(ctx context.Context, l *controller.Link) error {
+	err := s.run(ctx, l)
+	switch {
+	case err == nil:
+		s.failingSince = time.Time{}
+	case s.failingSince.IsZero():
+		s.failingSince = s.now()
+	}
+	if err == nil || (!isStopped(err) && s.now().Sub(s.failingSince) < stallGrace) {
+		return nil
+	}
+	return err
+}
+
+func (s *backSync) run(ctx context.Context, l *controller.Link) error {
 	if !MayReturn(l) || isGoingBack(l) {
 		return nil
 	}
-	b := &backRun{source: r.source}
+	b := &backRun{source: s.source}
 	b.load(l)
 	if !b.isCopying() && b.record.Copying != "" {
-		return fmt.Errorf("this cluster was restored from a backup, and no longer copies to the source: run `streambus link back %s` with --copy or --cancel", l.Name)
+		return stoppedError{fmt.Errorf("this cluster was restored from a backup, and no longer copies to the source: run `streambus link back %s` with --copy or --cancel", l.Name)}
 	}
 	if !b.isCopying() {
 		return nil
 	}
 	p, err := b.prepareTopics(ctx)
+	if !b.isCopying() || isGoingBack(&b.link) {
+		return nil
+	}
 	// After late writes, the source may be in use, and its groups must not skip them.
 	if p != nil && len(b.switched.Unsaved) == 0 {
 		err = errors.Join(err, b.setOffsets(ctx, p))
-	}
-	if now := b.Quorum.Image().Link(l.Name); now == nil || isGoingBack(now) || !copiesBack(b.Quorum.Image()) {
-		return nil
 	}
 	return err
 }
 
 // prepareTopics plans what the copying needs, and prepares the source for it. An error that concerns some topics comes with a plan.
 func (b *backRun) prepareTopics(ctx context.Context) (p *backPlan, err error) {
-	_ = b.retry(ctx, settleTimeout, func() error {
-		p = nil
-		err = b.reload()
-		if err == nil && !b.isCopying() {
-			err = stoppedError{errCancelled}
+	const attempts = 3
+	for range attempts {
+		p, err = b.prepareOnce(ctx)
+		if !errors.Is(err, errTopicsChanged) && !errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) {
+			break
 		}
-		if err == nil {
-			p, err = b.planCopy(ctx)
-		}
-		if err == nil {
-			err = b.prepareSource(ctx, p)
-		}
-		if isStopped(err) {
-			return nil
-		}
-		return err
-	})
-	if p != nil && p.err() != nil {
+		env.Sleep(ctx, b.Env.Clock, backInterval)
+	}
+	return p, err
+}
+
+func (b *backRun) prepareOnce(ctx context.Context) (*backPlan, error) {
+	err := b.reload()
+	if err != nil || !b.isCopying() {
+		return nil, err
+	}
+	p, err := b.planCopy(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = errors.Join(b.prepareSource(ctx, p), p.omitted)
+	if p.err() != nil {
 		err = errors.Join(stoppedError{p.err()}, err)
 	}
 	return p, err
@@ -76,14 +102,23 @@ func (b *backRun) prepareSource(ctx context.Context, p *backPlan) error {
 	errs := errors.Join(b.createTopics(ctx, p, false), b.extendTopics(ctx, p, false), b.abortSpanning(ctx, p, false))
 	ready, err := b.relaxConfigs(ctx, p)
 	for _, t := range p.topics {
-		if t.exists() && !t.isOther {
+		if b.isUsable(t) {
 			changed = b.recordTopic(t, ready[t]) || changed
 		}
+	}
+	if changed && !isGoingBack(&b.link) { // which drops the deleted topics
+		b.registerTopics(b.Quorum.Image())
 	}
 	if changed {
 		err = errors.Join(err, b.store(ctx))
 	}
 	return errors.Join(errs, err)
+}
+
+// isUsable reports whether the source is known to have the topic, without any other's records.
+func (b *backRun) isUsable(t *backTopic) bool {
+	isKnown := t.there.TopicID == t.ID || b.copyOf(t) != nil
+	return t.exists() && !t.isOther && (isKnown || !t.unlisted)
 }
 
 // recordTopic reports whether it has changed the record.

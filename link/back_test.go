@@ -208,9 +208,11 @@ func TestBackResumesAfterEachStep(t *testing.T) {
 	c, hooks := startSwitched(source, embedded.Options{Nodes: 3})
 	c.produce(c.local, numbered(0, 60))
 	c.commit("readers", 41)
-	c.interrupt(hooks, "produced")()
+	paused, resume := c.pause(hooks, "produced")
+	c.startCopying()
+	c.await(paused)
+	source.whileDown(resume)
 	must(t, c.Node(3).Stop(c.context()))
-	source.whileDown(func() {})
 	var delayed []func()
 	for _, step := range []string{"caught up", "rejecting", "committed"} { // each request stays paused while the next one runs
 		delayed = append(delayed, c.interrupt(hooks, step))

@@ -79,9 +79,7 @@ func (b *backRun) describeConfigs(ctx context.Context, from kmsg.Requestor, p *b
 // planConfigs objects if the source would delete copied records that this cluster keeps.
 func (b *backRun) planConfigs(ctx context.Context, p *backPlan) error {
 	topics := slices.DeleteFunc(slices.Clone(p.topics), func(t *backTopic) bool { return !t.exists() || !t.isWritten() })
-	if err := b.describeConfigs(ctx, b.source, p, topics); err != nil {
-		return err
-	}
+	err := b.describeConfigs(ctx, b.source, p, topics) // a topic without configs does not become ready
 	var relaxed []string
 	for _, t := range topics {
 		for _, name := range retentionConfigs {
@@ -95,14 +93,14 @@ func (b *backRun) planConfigs(ctx context.Context, p *backPlan) error {
 			t.keepsLess = true
 			p.object(fmt.Errorf("the source would delete records of %s that this cluster keeps: run there kafka-configs --alter --topic %[1]s --add-config '%s=%s'", t.Name, name, here))
 		}
-		if len(b.relaxations(p, t)) > 0 {
+		if len(b.relaxations(p, t.Name, t.configs)) > 0 {
 			relaxed = append(relaxed, t.Name)
 		}
 	}
 	if len(relaxed) > 0 {
 		p.note("while the link copies, the source's timestamp and size configs are replaced for %s", listOf(relaxed))
 	}
-	return nil
+	return p.omit(err)
 }
 
 // keepsLess compares one of retentionConfigs with its value in this cluster.
@@ -117,22 +115,31 @@ func (c sourceConfigs) keepsLess(name, here string) bool {
 }
 
 // relaxations returns the configs that the source's topic needs to accept the records with their timestamps.
-func (b *backRun) relaxations(p *backPlan, t *backTopic) map[string]string {
+func (b *backRun) relaxations(p *backPlan, topic string, configs sourceConfigs) map[string]string {
 	set := map[string]string{}
-	if t.configs.text("message.timestamp.type") == "LogAppendTime" {
+	if configs.text("message.timestamp.type") == "LogAppendTime" {
 		set["message.timestamp.type"] = "CreateTime"
 	}
 	for name, need := range map[string]int64{
 		"message.timestamp.before.max.ms":     math.MaxInt64,
 		"message.timestamp.difference.max.ms": math.MaxInt64, // before Kafka 4.0
-		"message.timestamp.after.max.ms":      limit(b.localConfig(p.local.image, t.Name, "message.timestamp.after.max.ms")),
-		"max.message.bytes":                   limit(b.localConfig(p.local.image, t.Name, "max.message.bytes")),
+		"message.timestamp.after.max.ms":      limit(b.localConfig(p.local.image, topic, "message.timestamp.after.max.ms")),
+		"max.message.bytes":                   limit(b.localConfig(p.local.image, topic, "max.message.bytes")),
 	} {
-		if limit(t.configs.text(name)) < need {
+		if limit(configs.text(name)) < need {
 			set[name] = strconv.FormatInt(need, 10)
 		}
 	}
 	return set
+}
+
+// createdConfigs returns the overrides that createTopics would give a topic.
+func createdConfigs(image *controller.Image, topic string) sourceConfigs {
+	configs := sourceConfigs{}
+	for name, value := range image.Config(controller.TopicConfig, topic) {
+		configs[name] = kmsg.DescribeConfigsResponseResourceConfig{Value: &value}
+	}
+	return configs
 }
 
 // relaxConfigs stores the source's configs before it replaces them. It returns the topics that accept the records at all its brokers.
@@ -142,10 +149,10 @@ func (b *backRun) relaxConfigs(ctx context.Context, p *backPlan) (ready map[*bac
 	var relaxed []*backTopic
 	unstored := false
 	for _, t := range p.topics {
-		if t.configs == nil || t.isOther || t.keepsLess {
+		if t.configs == nil || !b.isUsable(t) || t.keepsLess {
 			continue
 		}
-		for name, value := range b.relaxations(p, t) {
+		for name, value := range b.relaxations(p, t.Name, t.configs) {
 			var override *string
 			if t.configs[name].Source == kmsg.ConfigSourceDynamicTopicConfig {
 				override = t.configs[name].Value
@@ -168,7 +175,7 @@ func (b *backRun) relaxConfigs(ctx context.Context, p *backPlan) (ready map[*bac
 		}
 	}
 	if len(changes) > 0 {
-		if now := b.Quorum.Image().Link(b.link.Name); now == nil || now.Version > b.link.Version { // a cancellation may have restored them
+		if b.isOutdated() { // a cancellation may have restored them
 			return nil, kafkaproto.ErrInvalidUpdateVersion
 		}
 		errs = b.alterConfigs(ctx, changes)
@@ -180,7 +187,7 @@ func (b *backRun) relaxConfigs(ctx context.Context, p *backPlan) (ready map[*bac
 			return nil, errors.Join(errs, err)
 		}
 		for _, t := range relaxed {
-			if len(b.relaxations(p, t)) > 0 {
+			if len(b.relaxations(p, t.Name, t.configs)) > 0 {
 				ready[t] = false
 				errs = cmp.Or(errs, fmt.Errorf("broker %d of the source lacks the new topic configs", broker.NodeID))
 			}

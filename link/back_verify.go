@@ -21,7 +21,7 @@ func (s *sender) readBack(ctx context.Context, list []*outgoing) (progressed boo
 		return false
 	}
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes = int32(2 * s.roundBytes)
+	req.MaxBytes = int32(s.roundBytes + s.roundBytes/2)
 	var outOfRange []*outgoing
 	throttle, err := fetchAll(ctx, s.broker, req, list, func(p *outgoing, row *kmsg.FetchRequestTopicPartition) kafkaproto.TopicID {
 		p.readAt = max(p.readAt, p.mark.At)
@@ -78,15 +78,18 @@ func (s *sender) verifyBatches(p *outgoing, got *kmsg.FetchResponseTopicPartitio
 	return s.confirm(p, pending, sent.at, sent.timestamp)
 }
 
-// verify compares a batch of the source with the pending ones. If the source has already compacted it, only its header can be compared.
+// verify compares a batch of the source with the pending ones. If the source has already compacted it, or has replaced its timestamps,
+// only its header can be compared.
 func (s *sender) verify(p *outgoing, batch kafkaproto.Batch) error {
 	err := batch.CheckCRC()
 	if err != nil {
 		return err
 	}
 	records := batch.LastOffsetDelta() + 1
+	restamped := batch.TimestampType() == kafkaproto.LogAppendTime // someone has reverted the topic's config, until backSync replaces it
 	var digest *recordDigest
 	switch {
+	case restamped:
 	case p.sent != nil && p.sent.crc == batch.CRC() && p.sent.bytes == len(batch): // the source has stored the same bytes
 		digest = new(recordDigest(p.sent.Digest))
 	case batch.NumRecords() == records:
@@ -101,14 +104,18 @@ func (s *sender) verify(p *outgoing, batch kafkaproto.Batch) error {
 	}
 	pending, ok := p.mark.pendingOf(int64(records), digest)
 	if ok && batch.BaseSequence() == p.mark.sequence() {
-		return s.confirm(p, pending, int64(batch.BaseOffset()), batch.MaxTimestamp())
+		if restamped {
+			s.Logger.Warn("the link's source has replaced the timestamps of copied records", "link", s.opened.Name, "partition", p.String(), "records", records)
+			err = p.change(s.readers.Load(), func(m *copyMark) { m.Restamped += int64(records) })
+		}
+		return errors.Join(err, s.confirm(p, pending, int64(batch.BaseOffset()), batch.MaxTimestamp()))
 	}
 	p.unload()
 	if p.mismatchAt != p.version+1 { // the stored mark may explain it
 		p.mismatchAt = p.version + 1
 		return errMarkChanged
 	}
-	return stoppedError{fmt.Errorf("the source has changed, repeated or unknown copies at its offset %d: %s", batch.BaseOffset(), copyWholeTopic)}
+	return stoppedError{fmt.Errorf("the source has unknown copies at its offset %d: either it has changed them, or this cluster has lost its progress: %s", batch.BaseOffset(), copyWholeTopic)}
 }
 
 func (s *sender) confirm(p *outgoing, batch pendingBatch, at int64, timestamp kafkaproto.Timestamp) error {

@@ -311,7 +311,9 @@ func (r *runningLink) watchSource(ctx context.Context, l *controller.Link) error
 			err = errors.Join(err, storeErr)
 		}
 	}
-	if errors.Is(err, errSourceUnreachable) {
+	if errors.Is(err, errSourceUnreachable) && copiesBack(r.Quorum.Image()) {
+		err = fmt.Errorf("%w: the copy resumes when the source responds", err)
+	} else if errors.Is(err, errSourceUnreachable) {
 		err = fmt.Errorf("%w: if the source is retired, run `streambus link delete %s`", err, l.Name)
 	} else if r.copies("groups") {
 		err = errors.Join(err, r.checkMembers(ctx))
@@ -336,7 +338,10 @@ func (s *source) checkLateWrites(ctx context.Context, l *controller.Link) *findi
 	}
 	ctx, cancel := context.WithTimeout(ctx, lateWritesTimeout)
 	defer cancel()
-	topics, err := s.findLateWrites(ctx, record, copiesBack(s.Quorum.Image()))
+	if copiesBack(s.Quorum.Image()) {
+		f.note("warning: this ends the copy to the source, which lacks %d records, and the way back", s.gather(ctx).lag().RecordsBehind)
+	}
+	topics, err := s.findLateWrites(ctx, record, false)
 	f.object(s.lateWritesError(topics))
 	if errors.Is(err, errSourceUnreachable) && topics == "" {
 		f.note("warning: %v. None are known, but any since the link last reached it would be missed", err)

@@ -169,7 +169,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	startTask("metadata", metadataInterval, r.syncMetadata)
 	startTask("authorization", metadataInterval, r.syncAuthorization)
 	startTask("late_writes", metadataInterval, r.watchSource)
-	startTask("back", metadataInterval, r.syncBack)
+	startTask("back", metadataInterval, (&backSync{source: r.source}).sync)
 	startTask("groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
 	return r
 }

@@ -284,7 +284,8 @@ func newLinkDelete(a *app) *cobra.Command {
 		Use:   "delete NAME",
 		Short: "Delete a link and its credentials",
 		Long: `After a switch or a promotion, the topics are kept. Deleting a link that is still mirroring requires --delete-mirrors.
-Records that the source received after a switch must be saved first, with "link save". The other cluster is not changed.`,
+Records that the source received after a switch must be saved first, with "link save". The other cluster is not changed,
+except that the topic configs which "link back" has replaced there are restored. The deletion ends the way back.`,
 		Example: `  streambus link delete old`,
 	}
 	r := &cli.LinkRequest{}
