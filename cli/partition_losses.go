@@ -20,7 +20,8 @@ type PossibleLossesOptions struct {
 // PossibleLosses are sorted by topic and partition.
 type PossibleLosses []PossibleLoss
 
-// PossibleLoss is the latest election of a partition that may have lost acknowledged records.
+// PossibleLoss sums up the elections of a partition that may have lost acknowledged records: the latest time, the earliest offset and
+// the worst cause.
 type PossibleLoss struct {
 	Topic     string    `json:"topic"`
 	Partition int32     `json:"partition"`

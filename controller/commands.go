@@ -33,6 +33,10 @@ type CreateCluster struct {
 type TakeOver struct {
 	// SkipEpochs is set if the voters may have lost committed metadata (lost_history.go). Otherwise there are no events.
 	SkipEpochs bool
+	// Silence is a time in which no controller has granted a lease, or 0. The session of the broker Predecessor, whose node was the last
+	// active controller, is that much shorter (quorum/predecessor.go).
+	Predecessor int32
+	Silence     time.Duration
 }
 
 // RegisterBroker registers a broker as fenced, with a new broker epoch. In the same batch, every partition that it

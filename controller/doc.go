@@ -13,7 +13,7 @@
 //  1. sessions.go and brokers.go: a broker is fenced, registers or shuts down.
 //  2. elect.go: the new ISR and ELR, by Kafka's rules. Its first comment defines the terms.
 //  3. replica_marks.go and log_comparison.go: a replica that has restarted leads only after the logs have been compared.
-//     protectors.go adds the replicas that may have its unsynced records.
+//     protectors.go adds the replicas that may have its unsynced records, and ack_claims.go those that may have acks=1 records.
 //  4. silent_brokers.go and witnesses.go: the ISR does not shrink to brokers that may have failed too.
 //  5. lost_replicas.go and offline_replicas.go: a broker returns with an empty disk, or one of its directories fails.
 //  6. unclean_election.go and possible_loss.go: elections that may lose records.

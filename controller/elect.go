@@ -31,6 +31,7 @@ import (
 type election struct {
 	img           *Image
 	defaults      Defaults
+	assumesClaims bool           // see claimRules
 	activeBrokers map[int32]bool // Broker.Active in img, looked up once for all partitions
 	drained       map[int32]bool // brokers that are elected only as a last resort (drain.go)
 	resigning     map[int32]bool // drained brokers that must also give up their current leaderships
@@ -74,7 +75,7 @@ func (d *decision) election() election {
 		livenessByBroker[b.ID] = d.sessions.liveness(b.ID, d.runningTime, d.sessionTimeout())
 	}
 	return election{
-		img: d.img, defaults: d.defaults, activeBrokers: activeBrokers, drained: d.img.avoidedLeaders(),
+		img: d.img, defaults: d.defaults, assumesClaims: newClaimRules(d.img, d.defaults).assumes, activeBrokers: activeBrokers, drained: d.img.avoidedLeaders(),
 		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
 		now:       d.runningTime, sessions: d.sessions, alive: alive, liveness: livenessByBroker, reports: d.reports, departures: &d.departures,
 		uncleanChoices: d.uncleanChoices, successor: NoLeader, leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,

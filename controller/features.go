@@ -77,7 +77,7 @@ func (img *Image) FeaturesToRegister() []FeatureRange {
 	if img.level() == 0 {
 		return nil
 	}
-	return SupportedFeatures()
+	return append(SupportedFeatures(), claimsFeature)
 }
 
 // rangeOf returns the range of a feature in a list. A missing feature is supported only at level 0 (disabled).

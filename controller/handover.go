@@ -225,8 +225,9 @@ func (d *decision) concludeHandover(e election, t *Topic, p *Partition, h *pendi
 	}
 	next := e.withSuccessor(p, rules, h.cause, successor)
 	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+	d.handedOver[id] = !choice.LosesRecords && !choice.Unknown && choice.End >= 0
 	if choice.LosesRecords {
-		d.recordLoss(t.ID, next, LossHandover, kafkaproto.Offset(choice.End))
+		d.recordLossUnlessKept(t.ID, p, LossHandover, kafkaproto.Offset(choice.End), []int32{p.Leader})
 	}
 	return next
 }

@@ -112,14 +112,14 @@ func (e election) currentReport(topic kafkaproto.TopicID, p *Partition, broker i
 }
 
 // compareLogs orders logs from the least to the most complete: by the leader epoch of the last record, then by log end
-// offset, then by log start offset. The start offset only moves forward, so the higher one belongs to the later state.
-// Among logs with the same offsets, an intact one is more complete than one with corrupt ranges.
+// offset. Among logs that end alike, an intact one is more complete than one with corrupt ranges. The log start offset only
+// breaks a remaining tie, so that deleted records stay deleted.
 func compareLogs(a, b reportedLog) int {
 	byEpoch := 0
 	if len(a.Epochs) > 0 && len(b.Epochs) > 0 {
 		byEpoch = cmp.Compare(a.Epochs[0].Epoch, b.Epochs[0].Epoch)
 	}
-	return cmp.Or(byEpoch, cmp.Compare(a.End, b.End), cmp.Compare(a.Start, b.Start), cmp.Compare(a.integrity(), b.integrity()))
+	return cmp.Or(byEpoch, cmp.Compare(a.End, b.End), cmp.Compare(a.integrity(), b.integrity()), cmp.Compare(a.Start, b.Start))
 }
 
 // integrity is 1 for an intact log, and otherwise 0.
@@ -130,22 +130,24 @@ func (l reportedLog) integrity() int {
 	return 1
 }
 
-// contains reports whether l is a later state of the other log, which differs from it only by appends and by deletions
-// from the start.
+// contains reports whether l continues the other log. Each replica runs retention by itself, so either may start earlier.
 //
-//   - Both offsets of a log only move forward, so neither may be lower in l.
-//   - If other is empty, or l has deleted all of other's offsets, no records can conflict.
+//   - If l has deleted all of other's offsets, no records can conflict.
+//   - If other has deleted all its records, they were committed. l must know its own to be committed that far
+//     (but see extendsCandidates).
 //   - Otherwise l must have other's last leader epoch up to at least the same offset. Each epoch has one leader, so the
 //     logs are then identical up to that offset. Followers use the same test to detect divergence (KIP-101, KIP-279).
 //
 // For example, if other ends with epoch 0 at offset 100, a log in which epoch 0 ends at 100 and epoch 1 at 200 contains
 // it. A log in which epoch 0 ends at 99 does not, although it is longer: it has a different record at offset 99.
 func (l reportedLog) contains(other reportedLog) bool {
-	if l.Start < other.Start || l.End < other.End {
+	switch {
+	case l.End < other.End:
 		return false
-	}
-	if len(other.Epochs) == 0 || l.Start >= other.End {
+	case l.Start >= other.End:
 		return true
+	case len(other.Epochs) == 0:
+		return l.HighWatermark >= other.End
 	}
 	last := other.Epochs[0]
 	for _, e := range l.Epochs {
@@ -178,8 +180,7 @@ func (l reportedLog) contains(other reportedLog) bool {
 //   - History B: broker 2 fails before any follower has fetched from it. Broker 1 leads again in epoch 2, and commits
 //     its own offset 99 without appending a record. other must win.
 //
-// So l must have a later last epoch, must not have a lower log start offset (as in contains), and needs one of three
-// proofs against history B:
+// So l must have a later last epoch, and needs one of three proofs against history B:
 //
 //   - witness: l was in the ISR until the outage, so it has all committed records, like a candidate. In history B,
 //     broker 2 had left the ISR before offset 99 was committed, and a witness expires when that becomes possible.
@@ -190,7 +191,7 @@ func (l reportedLog) contains(other reportedLog) bool {
 //     offset on cannot be. In history B, the high watermark of broker 2 is at most 99. This proof would suffice if high
 //     watermarks were exact, but after a crash they may be far too low.
 func (l reportedLog) supersedes(other reportedLog, witness bool) bool {
-	if l.Start < other.Start || len(l.Epochs) == 0 || len(other.Epochs) == 0 || l.Epochs[0].Epoch <= other.Epochs[0].Epoch {
+	if len(l.Epochs) == 0 || len(other.Epochs) == 0 || l.Epochs[0].Epoch <= other.Epochs[0].Epoch {
 		return false
 	}
 	// laterEpochsStart is the offset at which l's records of epochs after other's last one begin.
@@ -284,6 +285,7 @@ type logComparison struct {
 	topic     kafkaproto.TopicID
 	partition *Partition
 	standings map[int32]standing // of the replicas on registered brokers
+	claims    ackClaims          // the relevant ones
 
 	missing   []int32 // those of them that have no current report, are offline or are not running
 	usable    []reportedLog
@@ -299,7 +301,7 @@ type logComparison struct {
 }
 
 func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) *logComparison {
-	return newLogComparison(e.img, topic, p, func(r int32) (reportedLog, bool) {
+	return newLogComparison(e.claims(), topic, p, func(r int32) (reportedLog, bool) {
 		l, ok := e.currentReport(topic, p, r)
 		return l, ok && !l.offline() && e.running(r)
 	})
@@ -307,13 +309,17 @@ func (e election) gatherReports(topic kafkaproto.TopicID, p *Partition) *logComp
 
 // newLogComparison classifies the replicas of a partition. Logs with corrupt ranges count as usable only if no trusted candidate is
 // intact: they may then have the most records, which a shorter log must not replace.
-func newLogComparison(img *Image, topic kafkaproto.TopicID, p *Partition, logOf func(broker int32) (reportedLog, bool)) *logComparison {
-	c := &logComparison{img: img, topic: topic, partition: p, standings: map[int32]standing{}}
+func newLogComparison(rules claimRules, topic kafkaproto.TopicID, p *Partition, logOf func(broker int32) (reportedLog, bool)) *logComparison {
+	img := rules.img
+	c := &logComparison{img: img, topic: topic, partition: p, standings: map[int32]standing{}, claims: rules.of(topic, p)}
 	for _, r := range p.Replicas {
 		if _, registered := img.Broker(r); !registered {
 			continue
 		}
 		c.standings[r] = img.standingOf(topic, p, r)
+		if c.standings[r] == standingProven && !p.inSync(r) && rules.behind(p, c.claims, r, false) {
+			c.standings[r] = standingBehind
+		}
 		l, ok := logOf(r)
 		switch {
 		case !ok:
@@ -373,7 +379,7 @@ func (c *logComparison) mustWait(d *decision, e election, rules topicRules) bool
 	if o.Reason != Electing && (!o.Temporary || d.runningTime.Sub(c.firstJoined) < d.defaults.ReturnWait) || !rules.unclean && c.longestIsCorrupt() {
 		return true
 	}
-	if len(c.missing) > 0 && c.best < standingRestarted && !c.corroborated() && d.runningTime.Sub(d.activeSince) < coldStartWait {
+	if len(c.missing) > 0 && c.best < standingBehind && !c.corroborated() && d.runningTime.Sub(d.activeSince) < coldStartWait {
 		return true
 	}
 	expected := func(r int32) bool { return e.running(r) && !e.offline(c.topic, c.partition, r) }
@@ -418,8 +424,8 @@ func (c *logComparison) reference() (reportedLog, bool) {
 		return reportedLog{}, false
 	}
 	logs := c.trusted
-	if c.best >= standingRestarted {
-		logs = slices.DeleteFunc(slices.Clone(logs), func(l reportedLog) bool { return c.standings[l.broker] < standingRestarted })
+	if c.best >= standingBehind {
+		logs = slices.DeleteFunc(slices.Clone(logs), func(l reportedLog) bool { return c.standings[l.broker] < standingBehind })
 	}
 	return slices.MaxFunc(logs, compareLogs), true
 }
@@ -430,11 +436,18 @@ func (c *logComparison) proveBest(d *decision, rules topicRules) {
 	best := c.bestReplicas()
 	if cause := c.possibleLoss(d.defaults, rules); cause != "" {
 		winner := c.usable[slices.IndexFunc(c.usable, func(l reportedLog) bool { return l.broker == best[0] })]
-		d.recordLoss(c.topic, c.partition, cause, winner.End)
+		var awaited []int32
+		if cause == LossHandover {
+			awaited = c.missingClaimants()
+		}
+		d.recordLossUnlessKept(c.topic, c.partition, cause, winner.End, awaited)
 	}
+	d.awardClaims(c.topic, c.partition, c.claims, best)
 	for _, r := range best {
 		if c.standings[r].candidate() {
-			d.emit(removeMark(c.topic, c.partition, r))
+			if c.img.storedMark(c.topic, c.partition, r) != unmarked {
+				d.emit(removeMark(c.topic, c.partition, r))
+			}
 			continue
 		}
 		next := *c.partition

@@ -159,6 +159,7 @@ func (d *decision) electForRegistration(e election, latest *Broker, c RegisterBr
 			e.emptyDisk = replaced && !found
 			e.mayLackRecords = e.emptyDisk || !c.Clean // Clean does not imply a clean shutdown
 			e.mark = e.markAtRegistration(t.ID, p, c, latest, c.AllUnflushed || unflushed[t.ID])
+			d.checkClaimedLog(e, t.ID, p, c, latest)
 			var next *Partition
 			switch {
 			case found && record.couldLead():

@@ -53,7 +53,8 @@ func (m *Machine) Image() *Image { return m.img }
 func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	d := &decision{
 		Machine: m, img: m.img, now: now, runningTime: now.Add(-in.Paused), level: m.img.level(),
-		uncleanChoices: map[kafkaproto.TopicPartition]uncleanChoice{},
+		uncleanChoices: map[kafkaproto.TopicPartition]uncleanChoice{}, handedOver: map[kafkaproto.TopicPartition]bool{},
+		claims: map[kafkaproto.TopicPartition]ackClaims{}, losses: map[kafkaproto.TopicPartition]storedLoss{},
 	}
 	reply := machine.Reply{Ticket: in.Ticket}
 	if in.Command == nil {
@@ -71,6 +72,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		d.events = nil
 		d.steps = handoverSteps{}
 	}
+	d.passOnClaims()
 	d.recordUncleanElections()
 	d.watchOwedChanges()
 	d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
@@ -131,6 +133,9 @@ type decision struct {
 	unsupported error // set if an event is above the level, which cancels the whole Step
 
 	uncleanChoices map[kafkaproto.TopicPartition]uncleanChoice
+	handedOver     map[kafkaproto.TopicPartition]bool       // the successor has all acknowledged records
+	claims         map[kafkaproto.TopicPartition]ackClaims  // those that the events change
+	losses         map[kafkaproto.TopicPartition]storedLoss // the same
 	steps          handoverSteps
 	shared         election // see sharedElection
 
@@ -175,7 +180,7 @@ func (d *decision) decide(c Command) (any, error) {
 		if c.SkipEpochs {
 			d.skipEpochs()
 		}
-		return nil, d.takeOver()
+		return nil, d.takeOver(c)
 	case RegisterBroker:
 		return d.registerBroker(c)
 	case UnfenceBroker:
@@ -188,6 +193,8 @@ func (d *decision) decide(c Command) (any, error) {
 		return nil, c.decide(d)
 	case ReportOfflineReplicas:
 		return nil, c.decide(d)
+	case UpdateClaims:
+		return c.decide(d)
 	case DismissLosses:
 		return nil, c.decide(d)
 	case HandoverResult:

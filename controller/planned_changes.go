@@ -107,6 +107,7 @@ func (d *decision) replaceLeader(e election, t *Topic, p *Partition, cause chang
 	case len(successors) == 0:
 		return nil, false
 	case !d.needsHandover(t, p):
+		d.handedOver[kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}] = d.img.brokerServes(p.Leader) && p.inSync(successors[0])
 		return e.withSuccessor(p, rules, cause, successors[0]), true
 	}
 	d.beginHandover(t.ID, p, cause, successors)

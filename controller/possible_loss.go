@@ -1,18 +1,18 @@
 package controller
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // An election that may lose acknowledged records says so in the metadata, in the decision that settles it. Health, the metric of unclean
-// elections and a leader's wait for the object store all follow from that record. A failover has none, although it can lose the last acks=1
-// records, because nothing shows whether there were any.
+// elections and a leader's wait for the object store all follow from that record. If the election did without replicas that are down, the
+// record is provisional: it is withdrawn once they have all returned with nothing to truncate. A failover within the ISR has a record only
+// when the former leader returns and truncates acks=1 records. Claims tell both (ack_claims.go).
 
 // LossCause says why an election may have lost records. Its text is stored.
 type LossCause string
@@ -23,31 +23,19 @@ const (
 	LossUnsynced LossCause = "unsynced"
 	// LossUnclean means that the election did without a replica that may have more committed records, or that its log is an older copy.
 	LossUnclean LossCause = "unclean"
-	// LossHandover means that a leader had to go before any follower had fetched all its acks=1 records, or has not returned in time.
+	// LossHandover means that a leader was replaced before its successor had fetched all its acks=1 records, or has not returned in time.
 	LossHandover LossCause = "handover"
 )
 
-// PossibleLoss records the latest election of a partition that may have lost acknowledged records.
+// PossibleLoss sums up the elections of a partition that may have lost acknowledged records, since the last dismissal.
 type PossibleLoss struct {
-	At    time.Time
-	From  kafkaproto.Offset // the end of the elected log, or -1 if it is unknown; lost records had offsets from here on
-	Cause LossCause
+	At    time.Time         // of the latest one
+	From  kafkaproto.Offset // the lowest end of an elected log, or -1 if one is unknown; lost records had offsets from here on
+	Cause LossCause         // the worst one
 }
 
-// Release 0.7.0 neither writes nor reads the cause.
-var possibleLossCodec = fieldCodec[PossibleLoss]{
-	format: func(l PossibleLoss) string { return fmt.Sprintf("%d %d %s", l.At.UnixMilli(), l.From, l.Cause) },
-	parse: func(text string) (l PossibleLoss, ok bool) {
-		var millis int64
-		fields, _ := fmt.Sscanf(text, "%d %d %s", &millis, &l.From, &l.Cause)
-		l.At = time.UnixMilli(millis).UTC()
-		l.Cause = cmp.Or(l.Cause, LossUnsynced)
-		return l, fields >= 2
-	},
-}
-
-func possibleLossOf(id kafkaproto.PartitionID) privateField[PossibleLoss] {
-	return possibleLossField.withKey(strconv.Itoa(int(id)))
+func possibleLossOf(id kafkaproto.PartitionID) privateField[storedLoss] {
+	return storedLossField.withKey(strconv.Itoa(int(id)))
 }
 
 // PossibleLosses returns the records of a topic, by partition.
@@ -65,15 +53,21 @@ func (u UnprovenReplicas) PossibleLosses(topic kafkaproto.TopicID) map[kafkaprot
 	return losses
 }
 
-// NewLosses returns the records that differ from those of an earlier image.
+// NewLosses returns the records to which an election has added since an earlier image, each with the cause of that election.
 func (u UnprovenReplicas) NewLosses(before *Image) map[kafkaproto.TopicPartition]PossibleLoss {
 	added := map[kafkaproto.TopicPartition]PossibleLoss{}
 	for name := range u.Image.ConfigNames(possibleLossConfig) {
 		topic, _ := kafkaproto.ParseTopicID(name) // recordLoss has formatted it
 		known := before.Config(possibleLossConfig, name)
 		for key, text := range u.Image.Config(possibleLossConfig, name) {
-			if id, err := strconv.Atoi(key); err == nil && known[key] != text {
-				added[kafkaproto.TopicPartition{Topic: topic, Partition: kafkaproto.PartitionID(id)}] = possibleLossField.decode(text)
+			id, err := strconv.Atoi(key)
+			if err != nil || known[key] == text {
+				continue
+			}
+			if stored := storedLossField.decode(text); stored.latest != amended {
+				l := stored.total()
+				l.Cause = stored.latest
+				added[kafkaproto.TopicPartition{Topic: topic, Partition: kafkaproto.PartitionID(id)}] = l
 			}
 		}
 	}
@@ -86,9 +80,72 @@ func (UnprovenReplicas) LossesChanged(c Changes) bool { return c.ConfigsOf(possi
 // recordLoss emits the record for a partition whose next or new leader has an epoch of at least p.LeaderEpoch. The object store has only
 // committed and synced records, so only LossUnclean can have given up some of those (rewinds.go).
 func (d *decision) recordLoss(topic kafkaproto.TopicID, p *Partition, cause LossCause, from kafkaproto.Offset) {
-	d.emit(possibleLossOf(p.ID).set(topic.String(), PossibleLoss{At: d.now, From: from, Cause: cause}))
+	d.recordLossUnlessKept(topic, p, cause, from, nil)
+}
+
+// recordLossUnlessKept is recordLoss for a loss that the awaited replicas can rule out. It gives each a claim, so that it will say.
+func (d *decision) recordLossUnlessKept(topic kafkaproto.TopicID, p *Partition, cause LossCause, from kafkaproto.Offset, awaited []int32) {
+	id := kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}
+	silent := func(r int32) bool {
+		return !slices.Contains(p.Replicas, r) || (d.defaults.ReturnWait == 0 && !d.img.opensClaims(r))
+	}
+	if slices.ContainsFunc(awaited, silent) {
+		awaited = nil
+	}
+	var refs []claimRef
+	for _, r := range awaited {
+		c, claimed := d.storedClaims(topic, p)[r]
+		if !claimed {
+			c = ackClaim{epoch: p.LeaderEpoch, log: logIntact, assumed: true}
+			if p.isProtector(r) {
+				c.log = logUnsynced
+			}
+		}
+		c.scope = scopeReported
+		refs = append(refs, claimRef{r, c.epoch})
+		d.setClaim(topic, p, r, c)
+	}
+	d.storeLoss(id, d.storedLoss(id).with(PossibleLoss{At: d.now, From: from, Cause: cause}, refs))
 	if t, ok := d.img.TopicByID(topic); ok && cause == LossUnclean {
 		d.recordRewind(t, p)
+	}
+}
+
+// withdrawLoss is called when the records that a replica has had under a claim have survived.
+func (d *decision) withdrawLoss(id kafkaproto.TopicPartition, broker int32, c ackClaim) {
+	ref := claimRef{broker, c.epoch}
+	if l := d.storedLoss(id); c.log != logSuspect && slices.Contains(l.awaited, ref) && !planted.Is(planted.LossNeverWithdrawn) {
+		d.storeLoss(id, l.without(ref))
+	}
+}
+
+// confirmLoss is called when they have not. The logs may diverge before the end of the elected one. A dismissed loss stays dismissed.
+func (d *decision) confirmLoss(id kafkaproto.TopicPartition, broker int32, c ackClaim, from kafkaproto.Offset) {
+	l := d.storedLoss(id)
+	if !slices.Contains(l.awaited, claimRef{broker, c.epoch}) {
+		return
+	}
+	if from < l.provisional.From || (l.provisional.From == kafkaproto.NoOffset && len(l.awaited) == 1) {
+		l.provisional.From = from
+		l.latest = amended
+		d.storeLoss(id, l)
+	}
+}
+
+// storedLoss returns the record of a partition, with the changes of this decision. It is zero if there is none.
+func (d *decision) storedLoss(id kafkaproto.TopicPartition) storedLoss {
+	if l, changed := d.losses[id]; changed {
+		return l
+	}
+	return possibleLossOf(id.Partition).get(d.img, id.Topic.String())
+}
+
+func (d *decision) storeLoss(id kafkaproto.TopicPartition, l storedLoss) {
+	d.losses[id] = l
+	if field := possibleLossOf(id.Partition); l.total().Cause == "" {
+		d.emit(field.remove(id.Topic.String()))
+	} else {
+		d.emit(field.set(id.Topic.String(), l))
 	}
 }
 
@@ -110,8 +167,12 @@ func (c *logComparison) possibleLoss(d Defaults, rules topicRules) LossCause {
 	// A witness has lost nothing. As a protector, it has every record that was committed without a sync.
 	protected := !c.lacksProtectors && slices.ContainsFunc(c.witnesses, c.partition.isProtector)
 	switch cause := c.outage(d, rules).lossIfIgnored(false); {
-	case cause != "", c.best >= standingCrashed:
+	case cause != "":
 		return cause
+	case c.best >= standingCrashed:
+		if slices.ContainsFunc(c.missingClaimants(), func(r int32) bool { return !c.claims[r].assumed }) {
+			return LossHandover
+		}
 	case c.best == standingStale, c.longestIsCorrupt():
 		return LossUnclean
 	case c.best == standingUnsynced && !protected:
@@ -122,9 +183,10 @@ func (c *logComparison) possibleLoss(d Defaults, rules topicRules) LossCause {
 
 // uncleanChoice is a leader that may lack acknowledged records.
 type uncleanChoice struct {
-	leader int32
-	end    kafkaproto.Offset
-	cause  LossCause
+	leader  int32
+	end     kafkaproto.Offset
+	cause   LossCause
+	awaited []int32 // the replicas that can rule the loss out
 }
 
 // noteUncleanChoice is called with the result of an unclean election, which the decision may still discard.
@@ -132,10 +194,17 @@ func (e election) noteUncleanChoice(rules topicRules, p *Partition, leader int32
 	if leader == NoLeader {
 		return
 	}
-	choice := uncleanChoice{leader, kafkaproto.NoOffset, LossUnclean}
+	choice := uncleanChoice{leader: leader, end: kafkaproto.NoOffset, cause: LossUnclean}
+	rules.unclean = false
+	o := e.defaults.outageOf(e.claims(), rules, p, e.up)
 	if e.standing(rules.topic, p, leader) >= standingCrashed {
-		rules.unclean = false
-		choice.cause = e.defaults.outageOf(e.img, rules, p, e.up).lossIfIgnored(e.forced)
+		choice.cause = o.lossIfIgnored(e.forced)
+	}
+	doubtful := func(r int32) bool {
+		return e.standing(rules.topic, p, r) < standingCrashed || e.offline(rules.topic, p, r)
+	}
+	if len(o.Lost) == 0 && !slices.ContainsFunc(o.Awaited, doubtful) {
+		choice.awaited = o.Awaited
 	}
 	if l, ok := e.currentReport(rules.topic, p, leader); ok {
 		choice.end = l.End
@@ -155,7 +224,7 @@ func (d *decision) recordUncleanElections() {
 		id := kafkaproto.TopicPartition{Topic: e.Topic, Partition: e.Partition.ID}
 		if choice, chosen := d.uncleanChoices[id]; chosen && choice.leader == e.Partition.Leader {
 			delete(d.uncleanChoices, id)
-			d.recordLoss(e.Topic, &e.Partition, choice.cause, choice.end)
+			d.recordLossUnlessKept(e.Topic, &e.Partition, choice.cause, choice.end, choice.awaited)
 		}
 		d.endRewind(id, &e.Partition)
 	}
@@ -186,7 +255,7 @@ func (c DismissLosses) decide(d *decision) error {
 	}
 	for _, l := range c.Losses {
 		field := possibleLossOf(l.ID.Partition)
-		if stored, ok := field.lookup(d.img.Config(possibleLossConfig, l.ID.Topic.String())); ok && stored.At.Equal(l.At) {
+		if stored, ok := field.lookup(d.img.Config(possibleLossConfig, l.ID.Topic.String())); ok && stored.total().At.Equal(l.At) {
 			d.emit(field.remove(l.ID.Topic.String()))
 		}
 	}

@@ -26,6 +26,7 @@ const (
 	PendingRolesConfig    ConfigKind = 113
 	deletedTopicsConfig   ConfigKind = 114
 	replicaMarksConfig    ConfigKind = 115
+	ackClaimsConfig       ConfigKind = 116
 	writerTokenConfig     ConfigKind = 117
 	restoreConfig         ConfigKind = 119
 	timelineConfig        ConfigKind = 120
@@ -75,6 +76,12 @@ var privateKinds = []privateKind{
 	{
 		kind:            replicaMarksConfig,
 		fields:          []anyField{replicaMarkField},
+		onRestore:       dropOnFullRestore,
+		onTopicDeletion: dropReplicaRecords,
+	},
+	{
+		kind:            ackClaimsConfig,
+		fields:          []anyField{ackClaimField},
 		onRestore:       dropOnFullRestore,
 		onTopicDeletion: dropReplicaRecords,
 	},
@@ -134,7 +141,7 @@ var privateKinds = []privateKind{
 	},
 	{
 		kind:            possibleLossConfig,
-		fields:          []anyField{possibleLossField},
+		fields:          []anyField{possibleLossField, storedLossField},
 		onRestore:       dropOnFullRestore,
 		onTopicDeletion: dropTopicResource,
 	},
@@ -147,13 +154,15 @@ var (
 	// Package takeover encodes and checks this snapshot.
 	originField = textField(OriginConfig, "metadata")
 
-	// The resource of these four is brokerResource, and the key is replicaKey.
+	// The resource of these five is brokerResource, and the key is replicaKey.
 	//
 	// An invalid record makes no replica eligible again, but elections still prefer the other replicas (Image.replicaEmpty).
 	lostReplicaField = newField(lostReplicasConfig, "", lostReplicaCodec, lostReplica{invalid: true})
 	// Ignoring an unknown mark could elect an unproven replica. It is read as markUnclean, so the replica leads only
 	// after a log comparison.
 	replicaMarkField = newField(replicaMarksConfig, "", replicaMarkCodec, markUnclean)
+	// An invalid claim makes elections wait, and withdraws no report.
+	ackClaimField = newField(ackClaimsConfig, "", ackClaimCodec, ackClaim{scope: scopePart, log: logSuspect, assumed: true})
 	// A slow mark is only a preference, so an invalid one is ignored. The broker's next report replaces it.
 	slowReplicaField = newField(slowReplicasConfig, "", slowReplicaCodec, slowReplica{})
 	// The value is the broker epoch in which the replica is offline. No broker has epoch 0.
@@ -226,7 +235,9 @@ var (
 	catalogKeyExpiresField = newField(catalogKeysConfig, "expires", timestampCodec, 0)
 
 	// The resource is a topic ID, and the key a partition. No election reads it.
+	// The first field reads only the total, as release 0.8.0 does.
 	possibleLossField = newField(possibleLossConfig, "", possibleLossCodec, PossibleLoss{})
+	storedLossField   = newField(possibleLossConfig, "", storedLossCodec, storedLoss{})
 )
 
 // brokerResource is the name of the resource that has the records of a broker's replicas.

@@ -92,22 +92,22 @@ func (c *logComparison) longestIsCorrupt() bool {
 	})
 }
 
-// extends is contains for another log that may have lost its end. Retention runs on each replica by itself, so a lower log start offset
-// must not disqualify the only log with the last records.
+// extends is contains for a longer log of a replica that was in sync.
 //
 // If the other log has no record left to compare with, the longer one wins, because its high watermark proves nothing after a crash. It
 // can have diverged only if a later leader has committed records and failed before it could replace the protectors. Those have
 // then expired on the candidates (extendsCandidates).
 func (l reportedLog) extends(other reportedLog) bool {
-	l.Start = max(l.Start, other.Start)
-	return l.End > other.End && l.contains(other)
+	return l.End > other.End && (len(other.Epochs) == 0 || l.contains(other))
 }
 
-// extendsCandidates reports whether a protector's log extends that of the best candidate. If all its records have expired, the other
-// candidates that end at the same offset stand in for it.
+// extendsCandidates reports whether the log of a protector, a witness or a trusted candidate extends that of the best candidate. If all
+// its records have expired, the other candidates that end at the same offset stand in for it.
 func (c *logComparison) extendsCandidates(l, best reportedLog) bool {
 	contradicts := func(other reportedLog) bool {
 		return best.Start == best.End && other.End == best.End && !l.extends(other)
 	}
-	return slices.Contains(c.reliedOn, l.broker) && l.extends(best) && !slices.ContainsFunc(c.trusted, contradicts)
+	s := c.standings[l.broker]
+	wasInSync := s >= standingUnsynced || s == standingWitness || slices.Contains(c.reliedOn, l.broker)
+	return wasInSync && l.extends(best) && !slices.ContainsFunc(c.trusted, contradicts)
 }

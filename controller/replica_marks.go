@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 
+	"github.com/streambus/streambus/internal/brokerepoch"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -15,14 +16,12 @@ import (
 // Usually a restart leaves no mark: the replica leaves the ISR, and rejoins it by fetching from the leader. But if it remains
 // a candidate, the controller marks it until it has rejoined the ISR or won a log comparison.
 //
-// The marks are private metadata (private_metadata.go), which every release replays. Release 0.7.0 reads those that it does not know as
-// markUnclean.
+// The marks are private metadata (private_metadata.go), which every release replays. A release reads those that it does not know as
+// markUnclean, as this one does with "stopped" of release 0.8.0.
 type replicaMark string
 
 const (
 	unmarked replicaMark = ""
-	// markStopped means that the broker has shut down cleanly, but another replica may have led after it.
-	markStopped replicaMark = "stopped"
 	// markKilled is markUnclean for a protector whose file system has kept running, and with it all unsynced writes.
 	markKilled replicaMark = "killed"
 	// markUnclean means that the broker crashed, or that its disk is a snapshot of the running broker. The controller
@@ -42,7 +41,7 @@ const (
 )
 
 // candidateMarks are ordered from the mildest to the worst.
-var candidateMarks = []replicaMark{markStopped, markKilled, markUnclean, markUnsynced, markRestored, markStale}
+var candidateMarks = []replicaMark{markKilled, markUnclean, markUnsynced, markRestored, markStale}
 
 // worse returns the worse of two marks of a candidate. A later run cannot prove that the log was complete before.
 func (m replicaMark) worse(other replicaMark) replicaMark {
@@ -182,30 +181,21 @@ func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c R
 	}
 	// A disk that was unmounted for a while has missed broker epochs but no records, so it is not stale (lost_replicas.go).
 	sameDirectories := latest != nil && shareDirectory(latest.Directories, c.Directories)
-	current := sameDirectories && c.Previous.Epoch == latest.Epoch
+	// The latest registration may be that of a process which ended before it learned its epoch, and so never served.
+	unused := sameDirectories && brokerepoch.SameLineage(latest.Incarnation, c.Incarnation)
+	current := unused || (sameDirectories && c.Previous.Epoch == latest.Epoch)
 	mark := markUnclean
 	switch {
-	case c.Previous.Epoch < 0, sameDirectories && c.Previous.Stale(latest):
+	case c.Previous.Epoch < 0, sameDirectories && !unused && c.Previous.Stale(latest):
 		mark = markStale
 	case unflushed || !c.Clean:
 		mark = markUnsynced
 	case current && c.Previous.CleanShutdown:
 		mark = unmarked
-		if e.defaults.ReturnWait > 0 && e.mayBeOutrun(topic, p, latest) {
-			mark = markStopped
-		}
 	case current && c.Killed && p.isProtector(c.ID):
 		mark = markKilled
 	}
 	return mark.worse(e.img.mark(topic, p, c.ID))
-}
-
-// mayBeOutrun reports whether another replica may have acks=1 records that a broker lacks after its clean shutdown.
-func (e election) mayBeOutrun(topic kafkaproto.TopicID, p *Partition, stopped *Broker) bool {
-	if t, _ := e.img.TopicByID(topic); t.Internal || stopped.ShuttingDown && p.ledLast(stopped.ID) {
-		return false
-	}
-	return slices.ContainsFunc(p.Replicas, func(r int32) bool { return r != stopped.ID && e.img.mayHaveLed(topic, p, r) })
 }
 
 // markToStore returns the mark to store for the registering broker's replica, given the partition before and after the

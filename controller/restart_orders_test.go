@@ -8,13 +8,19 @@ import (
 	"time"
 )
 
-// Every stop is clean. Brokers also stop again before the others have started, and the controller may start long before them.
+// Every stop is clean. Brokers also stop again before the others have started, and the controller may start long before them. The brokers
+// of odd seeds open claims, and the others run release 0.8.0.
 func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
-	for seed := range uint64(500) {
+	for seed := range uint64(1000) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		defaults := Defaults{MinInSyncReplicas: 1 + r.IntN(2), ReturnWait: time.Hour}
 		factor, elr := 2+r.IntN(2), r.IntN(4) > 0
 		s := newSite(t, defaults, elr, shuffledIDs(r, factor)...)
+		restart, claims := s.restart, seed%2 == 1
+		if claims {
+			s.listClaimsFeature()
+			restart = s.upgrade
+		}
 		acked, lost := s.ends[1], false
 		serve := func() {
 			p := *s.state()
@@ -22,6 +28,9 @@ func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
 				return
 			}
 			lost = lost || s.ends[p.Leader] < acked
+			if claims {
+				s.updateClaim(p.Leader, ClaimOpened, 0)
+			}
 			acked++
 			s.ends[p.Leader] = acked
 		}
@@ -30,6 +39,9 @@ func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
 				for _, id := range s.replicas {
 					if s.running[id] {
 						s.ends[id] = s.ends[p.Leader]
+						if claims && id != p.Leader {
+							s.updateClaim(id, ClaimKept, 0)
+						}
 					}
 				}
 			}
@@ -69,7 +81,7 @@ func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
 				s.do(FenceBroker{ID: id, Epoch: s.epoch(id)})
 				s.running[id] = false
 			default:
-				s.restart(id)
+				restart(id)
 			}
 			serve()
 			s.run([]time.Duration{0, siteTick, 2 * time.Second, 12 * time.Second}[r.IntN(4)])
@@ -83,7 +95,7 @@ func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
 		if !lost {
 			for _, id := range s.replicas {
 				if !s.running[id] {
-					s.restart(id)
+					restart(id)
 				}
 			}
 			s.run(30 * time.Second)

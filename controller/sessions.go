@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/testing/planted"
 )
 
 // sessionKey is the key of the timer that all sessions share. It fires when the earliest session would expire.
@@ -83,14 +84,28 @@ func (d *decision) alive(b *Broker) bool {
 }
 
 // takeOver gives each unfenced broker a full session in which to find the new controller, and starts the periodic
-// timers.
-func (d *decision) takeOver() error {
+// timers. The broker of a silent predecessor gets the rest of its session, but at least half of one.
+func (d *decision) takeOver(c TakeOver) error {
 	d.activeSince = d.runningTime
+	if planted.Is(planted.SessionEndsBeforeLease) {
+		c.Silence = d.sessionTimeout()
+	}
+	var earliest time.Time
 	for b := range d.img.Brokers() {
-		if !b.Fenced {
-			d.sessions[b.ID] = session{epoch: b.Epoch, last: d.runningTime}
-			d.setSessionTimer(d.runningTime.Add(d.sessionTimeout()))
+		if b.Fenced {
+			continue
 		}
+		s := session{epoch: b.Epoch, last: d.runningTime}
+		if b.ID == c.Predecessor {
+			s.last = s.last.Add(-min(c.Silence, d.sessionTimeout()/2))
+		}
+		d.sessions[b.ID] = s
+		if earliest.IsZero() || s.last.Before(earliest) {
+			earliest = s.last
+		}
+	}
+	if !earliest.IsZero() {
+		d.setSessionTimer(earliest.Add(d.sessionTimeout()))
 	}
 	d.scheduleRebalance()
 	if d.defaults.Handovers {

@@ -9,8 +9,8 @@ package controller
 // last running. Only a proven candidate is elected. Any other replica first has to win a comparison of the logs (log_comparison.go):
 //
 //	standing   the replica                                       if it is the best candidate running, the comparison waits for
-//	proven     is in sync, or has kept running                   nothing: there is no comparison
-//	restarted  has stopped cleanly, but may lack acks=1 records  the replicas that may have led after it, for ReturnWait
+//	proven     is in sync, kept running or stopped cleanly       nothing: there is no comparison
+//	behind     has all committed records, but maybe not acks=1   the replicas with claims (ack_claims.go), for ReturnWait
 //	crashed    has all records, unless its disk is a snapshot    a second candidate or a witness, if there is one
 //	unsynced   may have lost records that it had not synced      the replicas that may have synced them
 //	restored   has metadata that is older than its log           all candidates
@@ -43,7 +43,7 @@ const (
 	standingRestored
 	standingUnsynced
 	standingCrashed
-	standingRestarted
+	standingBehind
 	standingProven
 )
 
@@ -60,7 +60,7 @@ func (p *Partition) candidates() []int32 {
 	return slices.Concat(p.ISR, p.ELR)
 }
 
-// standingOf returns the standing of a broker's replica.
+// standingOf returns the standing of a broker's replica, apart from claims: it is never standingBehind.
 func (img *Image) standingOf(topic kafkaproto.TopicID, p *Partition, broker int32) standing {
 	if p.inSync(broker) {
 		return standingProven
@@ -93,18 +93,22 @@ func (m replicaMark) standing(protector bool) standing {
 		return standingCrashed
 	case markKilled:
 		return standingCrashed
-	case markStopped:
-		return standingRestarted
 	}
 	return standingProven
 }
 
-// standing is Image.standingOf after the change that causes the election.
+// standing returns that of a replica after the change that causes the election.
 func (e election) standing(topic kafkaproto.TopicID, p *Partition, broker int32) standing {
-	if broker == e.registering && slices.Contains(p.candidates(), broker) {
-		return e.mark.standing(p.isProtector(broker))
+	s := e.img.standingOf(topic, p, broker)
+	restarting := broker == e.registering && slices.Contains(p.candidates(), broker)
+	if restarting {
+		s = e.mark.standing(p.isProtector(broker))
 	}
-	return e.img.standingOf(topic, p, broker)
+	leaderGone := p.Leader == NoLeader || (p.Leader == e.leaving && !e.leavingServes) // otherwise it hands its records over
+	if s == standingProven && leaderGone && (restarting || !p.inSync(broker)) && e.claims().behind(p, e.claims().of(topic, p), broker, restarting) {
+		return standingBehind
+	}
+	return s
 }
 
 // chooseLeader returns the leader for a partition whose ISR and ELR are already updated, while p.Leader is still the
@@ -193,11 +197,11 @@ type Outage struct {
 
 // OutageOf applies the rules of elections to a partition without a leader. running reports whether a broker runs and can read its replica.
 func (d Defaults) OutageOf(img *Image, t *Topic, p *Partition, running func(broker int32) bool) Outage {
-	return d.outageOf(img, rulesOf(img, d, t), p, running)
+	return d.outageOf(newClaimRules(img, d), rulesOf(img, d, t), p, running)
 }
 
-func (d Defaults) outageOf(img *Image, rules topicRules, p *Partition, running func(broker int32) bool) Outage {
-	c := newLogComparison(img, rules.topic, p, func(r int32) (reportedLog, bool) { return reportedLog{broker: r}, running(r) })
+func (d Defaults) outageOf(claims claimRules, rules topicRules, p *Partition, running func(broker int32) bool) Outage {
+	c := newLogComparison(claims, rules.topic, p, func(r int32) (reportedLog, bool) { return reportedLog{broker: r}, running(r) })
 	return c.outage(d, rules)
 }
 
@@ -214,8 +218,8 @@ func (c *logComparison) outage(d Defaults, rules topicRules) Outage {
 	case c.best == standingProven, rules.unclean && len(c.usable) > 0:
 	case !c.best.candidate():
 		return Outage{Reason: NoCandidate, Awaited: removeIf(p.candidates(), c.reported), Lost: lost}
-	case c.best == standingRestarted:
-		o = Outage{Reason: AwaitsLastLeader, Awaited: missing(func(r int32) bool { return c.img.mayHaveLed(c.topic, p, r) }), Temporary: true}
+	case c.best == standingBehind:
+		o = Outage{Reason: AwaitsLastLeader, Awaited: c.missingClaimants(), Temporary: true}
 	case c.best == standingCrashed:
 		if !c.corroborated() && !slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return c.trustedAlone(d, rules, l.broker) }) {
 			o = Outage{Reason: AwaitsSecondLog, Awaited: candidates}
@@ -240,16 +244,10 @@ func (c *logComparison) outage(d Defaults, rules topicRules) Outage {
 	return o
 }
 
-// mayHaveLed reports whether a replica may have acks=1 records that it has not handed over. Besides the last leader in the metadata,
-// that is any candidate or witness that has stopped without a controlled shutdown since it was last in sync, because the controller may
-// have replaced it by a broker that had stopped too.
-func (img *Image) mayHaveLed(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
-	b, registered := img.Broker(broker)
-	if !registered {
-		return false
-	}
-	s := img.standingOf(topic, p, broker)
-	return s != standingLost && p.ledLast(broker) || s >= standingWitness && (!b.ShuttingDown || s != standingProven)
+// missingClaimants returns the replicas without a report that may have acknowledged records which the others lack.
+func (c *logComparison) missingClaimants() []int32 {
+	complete := removeIf(c.partition.Replicas, func(r int32) bool { return !c.reported(r) || c.standings[r] < standingCrashed })
+	return removeIf(c.claims.lackedBy(complete), c.reported)
 }
 
 func (p *Partition) ledLast(broker int32) bool {

@@ -118,6 +118,7 @@ var commandCodecs = []commandCodec{
 	codecOf[AddCatalogKey, none](func(c *coder, v *AddCatalogKey) { v.code(c) }, nil),
 	codecOf[ReportOfflineReplicas, none](func(c *coder, v *ReportOfflineReplicas) { (*ReportSlowReplicas)(v).code(c) }, nil),
 	codecOf[DismissLosses, none](func(c *coder, v *DismissLosses) { v.code(c) }, nil),
+	codecOf(func(c *coder, v *UpdateClaims) { v.code(c) }, func(c *coder, v *[]kafkaproto.TopicPartition) { sliceOf(c, v, codeTopicPartition) }),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -205,6 +206,8 @@ func commandKind(c Command) uint64 {
 		return 40
 	case DismissLosses:
 		return 41
+	case UpdateClaims:
+		return 42
 	}
 	return 0
 }
@@ -215,7 +218,7 @@ func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasCorrupted, BindStore, SwapWriterToken,
 		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas, SwapIcebergState,
-		AdvanceUploadEpoch, AddCatalogKey, ReportOfflineReplicas, DismissLosses:
+		AdvanceUploadEpoch, AddCatalogKey, ReportOfflineReplicas, DismissLosses, UpdateClaims:
 		return true
 	}
 	return false

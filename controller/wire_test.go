@@ -35,6 +35,7 @@ var exchanges = []struct {
 	{FenceBroker{ID: 3, Epoch: 4}, nil},
 	{ReplicasCorrupted{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
 	{ReportSlowReplicas{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
+	{UpdateClaims{1, 2, []ClaimUpdate{{kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}, Partition: 2}, 3, ClaimTruncated, 4, true}}}, []kafkaproto.TopicPartition{{Partition: 5}}},
 	{DismissLosses{[]DismissedLoss{{kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1}, Partition: 2}, time.UnixMilli(3)}}}, nil},
 	{RegisterBroker{ID: 1, Previous: &PreviousRun{Epoch: 2}, AllUnflushed: true, Killed: true}, RegisterBrokerResult{Epoch: 3}},
 	{ReportOfflineReplicas{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},

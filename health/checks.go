@@ -184,8 +184,8 @@ var (
 		"Start or repair the other voters first", ""}
 	wouldLoseMinISR = &Check{"would_lose_min_isr", Critical, "Partitions would fall below min ISR",
 		"Start the other replicas first, and wait for them to catch up", ""}
-	wouldLoseRecords = &Check{"would_lose_records", Critical, "All followers of partitions that this node leads are too far behind to take over",
-		"A shutdown now could lose acks=1 records. Wait until a follower has caught up, or slow the producers down", ""}
+	wouldLoseRecords = &Check{"would_lose_records", Critical, "No follower has all acknowledged records of partitions that this node leads",
+		"A shutdown now could lose acks=1 records. Start the other replicas and wait until one has caught up, or slow the producers down", ""}
 	noRedundancy = &Check{"no_redundancy", Critical, "There are too few replicas or voters to stop this node without downtime",
 		"Add replicas or voters, or accept the downtime with `--ignore no_redundancy`", ""}
 )

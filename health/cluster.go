@@ -190,8 +190,10 @@ type ReplicaFaults struct {
 	Unserved []PartitionIssue `json:"unserved,omitempty"`
 	// Suspended are the partitions that the node leads without authority, because it reaches neither the controller nor their replicas.
 	Suspended []PartitionIssue `json:"suspended,omitempty"`
-	// Behind are the partitions that the node leads, and whose followers are too far behind to take over without losing acks=1 records.
+	// Behind are the partitions that the node leads, and in which no follower has all records that it has acknowledged with acks=1.
 	Behind []PartitionIssue `json:"behind,omitempty"`
+	// Lagging are the partitions that the node leads, by the members of their ISRs that lack such records.
+	Lagging map[int32][]PartitionIssue `json:"lagging,omitempty"`
 	// Differing are the partitions in which the node's consistency check found a difference.
 	Differing []PartitionIssue `json:"differing,omitempty"`
 	// Corrupt are the partitions that the node leads, and in which consumers stop at corrupt offsets.

@@ -8,7 +8,7 @@ import (
 // maxPossibleLossAge is how long a possible loss is reported.
 const maxPossibleLossAge = 24 * time.Hour
 
-// PossibleLoss is an election that may have lost acknowledged records.
+// PossibleLoss sums up the elections of a partition that may have lost acknowledged records.
 type PossibleLoss struct {
 	Partition int32
 	At        time.Time
@@ -19,7 +19,7 @@ type PossibleLoss struct {
 var lossCauses = map[string]string{
 	"unsynced": ", after all replicas had crashed with unsynced records",
 	"unclean":  ", after an unclean election",
-	"handover": ", on a follower that lacked acks=1 records",
+	"handover": ", on a follower that may have lacked acks=1 records",
 }
 
 func (l PossibleLoss) detail() string {

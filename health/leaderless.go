@@ -34,7 +34,7 @@ const (
 	remedyRemount = "Restart a broker that has lost its log with its original disk"
 	remedyWait    = "A temporary wait ends by itself after `leader.election.return.wait.ms`"
 	remedyTrust   = "Where they wait for a second log and no disk was restored from a snapshot, " +
-		"`streambus config set broker --default leader.election.trust.crashed.replicas=true` elects the running replica, and loses nothing"
+		"`streambus config set broker --default leader.election.trust.crashed.replicas=true` elects the running replica, and loses no committed record"
 	remedyElecting = "An election normally takes a second. If it lasts, look for corrupt records in the logs of the replicas' nodes"
 	remedyUnclean  = "Only if the logs that they wait for are permanently lost, `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort: " +
 		"it elects the most complete running replica, so start all others first, and may lose records"

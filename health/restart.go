@@ -45,6 +45,11 @@ func CheckRestart(c *Cluster, id int32, o Options) (*Restart, error) {
 			fs.add(notCaughtUp, t.partitionObject(p), "ISR %v%s", p.ISR, p.slowCause([]int32{id}))
 		}
 	}
+	for i := range c.Nodes {
+		for _, issue := range c.Nodes[i].ReplicaFaults.Lagging[id] {
+			fs.add(notCaughtUp, Object{Kind: KindPartition, Name: issue.Topic, Partition: &issue.Partition}, "%s", issue.Detail)
+		}
+	}
 	for _, issue := range n.ReplicaFaults.Behind {
 		fs.add(wouldLoseRecords, Object{Kind: KindPartition, Name: issue.Topic, Partition: &issue.Partition}, "%s", issue.Detail)
 	}

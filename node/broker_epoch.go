@@ -54,6 +54,18 @@ func (s *brokerSession) previousRun() (run controller.PreviousRun, current bool)
 	return run, run.CleanShutdown && registered && run.Epoch == latest.Epoch
 }
 
+// continueLineage applies brokerepoch.Notes.ContinueLineage, unless a directory is an older copy.
+func (s *brokerSession) continueLineage(incarnation [16]byte, previous controller.PreviousRun) [16]byte {
+	n := s.node
+	latest, registered := n.quorum.Image().Broker(n.settings.nodeID)
+	for _, d := range n.dirs {
+		if registered && d.engine != nil && previous.Epoch == latest.Epoch {
+			incarnation = d.epochNotes().ContinueLineage(incarnation, latest.Epoch, latest.Incarnation)
+		}
+	}
+	return incarnation
+}
+
 func (s *brokerSession) storeIncarnation(d *directory, incarnation [16]byte) {
 	s.warnIfNotStored(d, d.epochNotes().StoreIncarnation(incarnation))
 }

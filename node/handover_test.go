@@ -301,6 +301,10 @@ func TestRestartCheckPredictsTheLossOfAShutdown(t *testing.T) {
 		if !warns() {
 			t.Error("the check does not warn of a follower that falls behind")
 		}
+		follower, err := c.nodes[1].monitor.CheckRestart(t.Context(), 3, health.Options{})
+		if ready := c.nodes[3].monitor.CaughtUp(); err != nil || follower.CaughtUp || ready == nil {
+			t.Errorf("the follower is in the ISR, but behind: %+v, %v; readiness: %v", follower, err, ready)
+		}
 		stopNode(t, c.nodes[2])
 		acknowledged()
 		image := c.nodes[1].quorum.Image()

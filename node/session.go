@@ -73,6 +73,7 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 func (s *brokerSession) firstRegistration(previous controller.PreviousRun) controller.RegisterBroker {
 	n := s.node
 	cmd := s.registration(!n.lost.records, previous)
+	cmd.Incarnation = s.continueLineage(cmd.Incarnation, previous)
 	switch {
 	case !cmd.Clean:
 	case slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites):

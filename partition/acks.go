@@ -223,7 +223,7 @@ func (p *Partition) completeOrEnqueue(pd *pendingAppend) {
 //  3. acks=0 waits for nothing.
 //  4. This node no longer leads, or its log directory has failed. p.leader is stale, and a new leader may truncate the
 //     records. The result names the current leader.
-//  5. The records have reached the offset that the acks require (replication.Leader.Target), and no successor has been chosen that lacks them.
+//  5. The records have reached the offset that the acks require (replication.Leader.Target), and neither a handover nor a missing claim withholds the ack.
 //  6. The leader has lost its authority (authority.go), so the append would probably wait for its timeout. This comes
 //     after case 5, because records that have reached their target are acknowledged even without a lease.
 //

@@ -63,6 +63,9 @@ func (m *Manager) apply(next *controller.Image, c controller.Changes) {
 	m.applied = true
 	m.proposals.logs.metadataChanged(c)     // reports the logs of leaderless partitions (log_reports.go)
 	m.proposals.disks.metadataChanged(s, c) // reports replicas on slow disks (slow_disks.go)
+	if (controller.AckClaims{Image: next}).Changed(c) {
+		m.claims.scheduleSweep()
+	}
 }
 
 // inheritedSettings returns the dynamic broker configs and the feature on which all topics depend. Only a change of one

@@ -7,6 +7,16 @@ import "github.com/streambus/streambus/kafkaproto"
 // Deprecated: Use the Leading field of [Partition.Status].
 func (p *Partition) Leads() bool { return p.Status().Leading }
 
+// LacksSuccessor reports whether this node leads the partition, and all its in-sync followers are so far behind that a shutdown would
+// probably lose acks=1 records.
+//
+// Deprecated: Use [Manager.Backlogs].
+func (p *Partition) LacksSuccessor() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.isrState != nil && p.allFarBehind(p.followersInSync())
+}
+
 // Deprecated: Use [Partition.Precedes].
 func Precedes(p, q *Partition) bool { return p.Precedes(q) }
 

@@ -115,6 +115,7 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 		f.corruptAt = f.sent.Offset
 	}
 	if resp.Err == nil && resp.Diverging == nil {
+		f.verifyClaim(resp.LogStart)
 		resp.Err = f.dropUnverifiableLog(resp.LogStart)
 	}
 	var action replication.Action

@@ -20,6 +20,7 @@ type followerState struct {
 	metadataLeader leaderHint
 	fetcher        *fetcher    // guarded by Partition.mu
 	inISR          atomic.Bool // according to the metadata; selects the fetcher
+	claimed        atomic.Bool // the replica's claim is not closed yet (ack_claims.go); changes under Partition.mu
 	relies         atomic.Bool // on the ISR to protect unsynced records (adaptive.go); changes under Partition.mu
 
 	// machine decides what to fetch and where to truncate. Only the fetcher drives it, but other goroutines read its
@@ -77,6 +78,7 @@ func (p *Partition) becomeFollower(leader leaderHint, inISR bool) {
 	f := &followerState{p: p, metadataLeader: leader, corruptAt: kafkaproto.NoOffset}
 	f.inISR.Store(inISR)
 	p.stepDown(errNotLeader, leader, f)
+	f.beginVerification()
 	m.fetchers.add(f)
 }
 

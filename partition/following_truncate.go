@@ -25,7 +25,11 @@ var (
 // offset.
 func (f *followerState) applyTruncation(now time.Time, a replication.Action) {
 	p := f.p
+	allowed := f.mayTruncate(a)
 	switch ends := p.log().Ends(); {
+	case !allowed:
+		f.update(func(r *replication.Follower) { r.Failed(now) })
+		return
 	case a.To < ends.Local && a.Do == replication.DoReset:
 		p.manager.replaceLog(f, a.To)
 		return

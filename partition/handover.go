@@ -246,7 +246,7 @@ func (h *partitionHandover) failover() handover.Choice {
 	if h.Optional || len(h.Successors) == 0 {
 		return handover.Choice{Successor: handover.NoSuccessor}
 	}
-	return handover.Choice{Successor: h.Successors[0]}
+	return handover.Choice{Successor: h.Successors[0], End: int64(kafkaproto.NoOffset)}
 }
 
 // choose completes the input of handoverProgress.choose. p.mu is held.
@@ -312,9 +312,13 @@ func (p *Partition) noteAcknowledged(next kafkaproto.Offset) {
 	p.acknowledged = max(p.acknowledged, next)
 }
 
-// withholdsAck reports whether an append that has reached its target must still wait, because the chosen successor lacks it. p.mu is held.
+// withholdsAck reports whether an append that has reached its target must still wait, because the chosen successor lacks it, or because
+// the controller does not know yet that this leader has such records. p.mu is held.
 func (p *Partition) withholdsAck(pd *pendingAppend) bool {
-	return p.handover != nil && pd.acks == replication.AcksLeader && pd.nextOffset > p.handover.successorEnd
+	if pd.acks != replication.AcksLeader {
+		return false
+	}
+	return (p.handover != nil && pd.nextOffset > p.handover.successorEnd) || p.awaitsClaim(pd)
 }
 
 // allFarBehind reports whether each of the followers lacks acknowledged records, and has for some time. p.mu is held.
@@ -326,15 +330,4 @@ func (p *Partition) allFarBehind(followers []int32) bool {
 	return !slices.ContainsFunc(followers, func(id int32) bool {
 		return p.leader.EndOf(id) >= min(p.acknowledged, p.writtenEnd) || now.Sub(p.isrState.isr.LastCaughtUp(id)) < maxSuccessorLag
 	})
-}
-
-// LacksSuccessor reports whether this node leads the partition, and all its in-sync followers are so far behind that a shutdown would
-// probably lose acks=1 records.
-func (p *Partition) LacksSuccessor() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.isrState == nil {
-		return false
-	}
-	return p.allFarBehind(slices.DeleteFunc(slices.Clone(p.isrState.isr.Members()), func(id int32) bool { return id == p.manager.nodeID }))
 }

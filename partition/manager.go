@@ -114,6 +114,7 @@ type Manager struct {
 	diskless     *diskless.Service
 	replica      replicaSettings
 	proposals    proposalSender
+	claims       claimSender
 	fetchers     fetcherManager
 	corruption   corruptionChecker
 	moves        moveScheduler
@@ -181,6 +182,8 @@ func NewManager(o Options) *Manager {
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config, o.CPUBusy)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.proposals.m, m.fetchers.m, m.corruption.m, m.moves.m = m, m, m, m
+	m.claims.m = m
+	m.claims.note.open(m)
 	m.proposals.logs.m = m
 	m.proposals.offline.m = m
 	m.corruption.uncleanStart = o.Unproven
@@ -269,6 +272,7 @@ func (m *Manager) Close() {
 	m.authority.close()
 	m.fetchers.close()
 	m.proposals.close()
+	m.claims.close()
 	m.corruption.close()
 	m.proposals.logs.close()
 	m.proposals.offline.close()

@@ -67,6 +67,7 @@ type Partition struct {
 	appending         int32             // the producers' appends between admitLocked in appendToLog and endAppend
 	acknowledged      kafkaproto.Offset // no record from here on has been acknowledged with acks=1
 	replicatedAt      time.Duration     // the last such acknowledgement at which all earlier ones were committed
+	claim             claimState        // see ack_claims.go
 	handover          *handoverState    // nil unless the leadership is being handed over
 	held              completionList    // see admission.go
 	flushing          *flushWaiter      // nil unless an append is traced; see AppendTimes
@@ -125,6 +126,9 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	failed := p.Dir().Failed()
 	p.mu.Lock()
 	known := p.highWatermark()
+	if !p.leading {
+		p.acknowledged = ends.Next // by an earlier leader
+	}
 	old := p.clearRole()
 	p.unvalidated.Store(false)
 	p.startISR(a)
@@ -134,8 +138,8 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 		LogStart: ends.Start, KnownHighWatermark: known, Held: hold != notHeld,
 	}), true, ends.Written
 	p.unavailable = failed
-	p.acknowledged = ends.Next // by an earlier leader
 	p.metadataLeader, p.logStart = leaderHint{self, a.Epoch}, ends.Start
+	p.resumeNotedClaim()
 	n := p.collectNotifications(true, true)
 	p.mu.Unlock()
 	p.roleMu.Unlock()
@@ -176,6 +180,7 @@ func (p *Partition) highWatermark() kafkaproto.Offset {
 func (p *Partition) clearRole() *followerState {
 	p.lastHighWatermark = p.highWatermark()
 	p.Gate.reset()
+	p.endClaimEpoch()
 	old := p.follower
 	p.leading, p.isrState, p.follower = false, nil, nil
 	return old

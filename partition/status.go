@@ -75,6 +75,7 @@ func (m *Manager) newPartition(id kafkaproto.TopicPartition, at logLocation, t *
 		// Records that the log has lost below its checkpointed high watermark are in tiered storage, or were corrupt.
 		lastHighWatermark: min(at.log.HighWatermark(), ends.Written),
 		metadataLeader:    leaderHint{controller.NoLeader, kafkaproto.NoLeaderEpoch},
+		writtenEnd:        ends.Written, claim: claimState{end: ends.Written, idleLimit: minClaimIdle, noted: m.claims.note.hadAtStart(id)},
 	}
 	p.verifications.p = p
 	p.Gate.p = p

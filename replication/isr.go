@@ -64,6 +64,7 @@ type followerProgress struct {
 	brokerEpoch        int64
 	positions          kafkaproto.Positions // reported in its last fetch
 	lastCaughtUpTime   time.Time            // when it is last known to have had all of the leader's records
+	joinTime           time.Time            // when it last became a member of the ISR
 	lastFetchTime      time.Time            // ignores repeated fetch offsets while it is behind
 	lastFetchLeaderEnd kafkaproto.Offset    // the leader's written position at lastFetchTime
 	toFile             flushTimer
@@ -171,10 +172,10 @@ func (s *ISR) applyDecision(d Decided, now time.Time) {
 		if known := s.find(id); known != nil {
 			t = *known
 		}
-		if slices.Contains(d.ISR, id) && !slices.Contains(s.decided.ISR, id) && now.After(t.lastCaughtUpTime) {
+		if slices.Contains(d.ISR, id) && !slices.Contains(s.decided.ISR, id) {
 			// A replica may join before it has reached the leader's log end offset. Without this grace period, it would
 			// be removed again immediately.
-			t.lastCaughtUpTime = now
+			t.joinTime = now
 		}
 		if !slices.Contains(d.ISR, id) && slices.Contains(s.decided.ISR, id) {
 			t.removed = true
@@ -242,11 +243,12 @@ func (s *ISR) RecordFetch(now time.Time, id int32, brokerEpoch int64, p kafkapro
 	return newRegistration, nil
 }
 
-// isCaughtUp reports whether a replica has all of the leader's records, or had them within the last View.Lag. The first
+// isCaughtUp reports whether a replica has all of the leader's records, or had them or joined within the last View.Lag. The first
 // term keeps the follower of an idle partition in the ISR: its fetches skip the partition, so lastCaughtUpTime does not
 // advance.
 func (t *followerProgress) isCaughtUp(v View) bool {
-	return t.written() == v.LeaderEnd || !t.lastCaughtUpTime.IsZero() && v.Now.Sub(t.lastCaughtUpTime) <= v.Lag
+	recent := func(at time.Time) bool { return !at.IsZero() && v.Now.Sub(at) <= v.Lag }
+	return t.written() == v.LeaderEnd || recent(t.lastCaughtUpTime) || recent(t.joinTime)
 }
 
 // flushStalled reports whether a replica has had written records that have not reached its counted offset for longer

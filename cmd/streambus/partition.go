@@ -132,12 +132,14 @@ func newPartitionLosses(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "losses [TOPIC[:PARTITIONS]...]",
 		Short: "List or dismiss the elections that may have lost records",
-		Long: `Lists the latest election of each partition that may have lost acknowledged records, and the offset from which it reused offsets.
+		Long: `Lists each partition whose elections may have lost acknowledged records since the last dismissal: the time of the latest, the
+earliest offset that was reused, and the worst cause.
 
 The cause is "unsynced" if all replicas had crashed with unsynced records, "unclean" if the election did without a replica that may
-have had more, and "handover" if a leader had to go before any follower had all its acks=1 records, or did not return in time.
+have had more, and "handover" if a leader was replaced before its successor had all its acks=1 records, or did not return in time.
 
-Health reports each for a day, as records_possibly_lost. --dismiss removes the listed entries, and so ends that finding.`,
+Health reports each for a day, as records_possibly_lost. An entry is withdrawn if the replicas that the election did without return
+with nothing to truncate. --dismiss removes the listed entries, and so ends that finding.`,
 		Example: `  streambus partition losses
   streambus partition losses orders:0 --dismiss
   streambus partition losses --all --dismiss`,

@@ -1,7 +1,7 @@
 // Package brokerepoch records in a log directory in which broker epoch it last served, so that a start can tell a clean shutdown, a crash and
 // an old snapshot apart. The node and the simulator share it, so that the simulator's crashes between the steps of a start test this code.
 //
-// A start calls CompleteRegistration, reads Epoch, calls StoreIncarnation, registers, and calls StoreEpoch. A failed write is safe: the old
+// A start calls CompleteRegistration, reads Epoch, calls ContinueLineage and StoreIncarnation, registers, and calls StoreEpoch. A failed write is safe: the old
 // note only makes the controller distrust the next start.
 package brokerepoch
 
@@ -62,6 +62,34 @@ func (n Notes) cacheNote(epoch int64) string { return strconv.FormatInt(epoch, 1
 // DistrustCache follows a failed write or sync, after which the kernel may have dropped unwritten pages.
 func (n Notes) DistrustCache() error { return n.Dir.SetNote(noteCache, "") }
 
+// lineageStart is where the lineage begins in an incarnation. Starts that follow one another without a known registration share it.
+const lineageStart = 8
+
+// SameLineage reports whether the process of the later incarnation started from the directories of the earlier one, which never served.
+func SameLineage(a, b [16]byte) bool {
+	lineage := [16 - lineageStart]byte(a[lineageStart:])
+	return lineage != [16 - lineageStart]byte{} && lineage == [16 - lineageStart]byte(b[lineageStart:])
+}
+
+func (n Notes) incarnation() (incarnation [16]byte, ok bool) {
+	decoded, err := hex.DecodeString(n.Dir.Note(noteIncarnation))
+	if err != nil || len(decoded) != len(incarnation) {
+		return incarnation, false
+	}
+	return [16]byte(decoded), true
+}
+
+// ContinueLineage returns a new, random incarnation with the lineage of the last process, if that had begun a registration which is not the
+// broker's latest one. The controller may still commit it, and would then take the directory for a snapshot that has missed an epoch. A
+// directory that is already known to have missed one begins a new lineage, or a snapshot would pass the second time that it is restored.
+func (n Notes) ContinueLineage(incarnation [16]byte, latestEpoch int64, latest [16]byte) [16]byte {
+	epoch, _ := n.Epoch()
+	if last, ok := n.incarnation(); ok && last != latest && epoch == latestEpoch {
+		copy(incarnation[lineageStart:], last[lineageStart:])
+	}
+	return incarnation
+}
+
 // StoreIncarnation precedes a registration.
 func (n Notes) StoreIncarnation(incarnation [16]byte) error {
 	return n.Dir.SetNote(noteIncarnation, hex.EncodeToString(incarnation[:]))
@@ -83,11 +111,12 @@ func (n Notes) storeEpoch(epoch int64, cleanShutdown bool) error {
 	return n.Dir.SetNote(noteEpoch, note)
 }
 
-// CompleteRegistration stores the epoch of the broker's latest registration if the last process made it, and did not live to store it. It
+// CompleteRegistration stores the epoch of the broker's latest registration if a process of the last lineage made it, and did not live to store it. It
 // must precede StoreIncarnation, which overwrites the evidence. A snapshot from between the two notes is then treated like any other snapshot
 // of the running broker.
 func (n Notes) CompleteRegistration(epoch int64, incarnation [16]byte) error {
-	if stored, _ := n.Epoch(); stored >= epoch || n.Dir.Note(noteIncarnation) != hex.EncodeToString(incarnation[:]) {
+	stored, _ := n.Epoch()
+	if last, ok := n.incarnation(); stored >= epoch || !ok || (last != incarnation && !SameLineage(last, incarnation)) {
 		return nil
 	}
 	return n.storeEpoch(epoch, false) // the page cache of that process is unknown

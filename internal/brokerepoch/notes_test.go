@@ -42,3 +42,26 @@ func TestOnlyAKnownPageCacheKeepsTheWritesOfACrash(t *testing.T) {
 		}
 	}
 }
+
+func TestLineageContinuesOnlyAfterAnUnknownRegistration(t *testing.T) {
+	noted, other, fresh := [16]byte{1, 15: 1}, [16]byte{2, 15: 2}, [16]byte{3, 15: 3}
+	for name, c := range map[string]struct {
+		latestEpoch int64
+		latest      [16]byte
+		continues   bool
+	}{
+		"it may still be committed": {7, other, true},
+		"it is the latest":          {7, noted, false},
+		"a snapshot":                {8, other, false},
+	} {
+		n := Notes{Dir: noteMap{}}
+		for _, err := range []error{n.StoreEpoch(7, false), n.StoreIncarnation(noted)} {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := n.ContinueLineage(fresh, c.latestEpoch, c.latest); SameLineage(got, noted) != c.continues || got[0] != fresh[0] {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}

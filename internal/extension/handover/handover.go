@@ -61,7 +61,7 @@ type Response struct {
 type Choice struct {
 	Index     int   `json:"index"` // in Request.Partitions
 	Successor int32 `json:"successor"`
-	End       int64 `json:"end"` // of the successor's log
+	End       int64 `json:"end"` // of the successor's log, or -1 if the broker no longer knows it
 	// LosesRecords is set if the leader has acknowledged records from End on.
 	LosesRecords bool `json:"loses_records,omitempty"`
 

@@ -103,6 +103,14 @@ const (
 	HandoverSkipped
 	// SuccessorBehind: a leader hands over to a follower that has reached the high watermark, but not the end of the log.
 	SuccessorBehind
+	// AcksWithoutClaim: a leader acknowledges uncommitted records with acks=1 without telling the controller.
+	AcksWithoutClaim
+	// TruncationUnreported: a former leader truncates acknowledged records without telling the controller.
+	TruncationUnreported
+	// LossNeverWithdrawn: a possible loss stays on record although the last leader has returned with nothing to truncate.
+	LossNeverWithdrawn
+	// SessionEndsBeforeLease: a new controller shortens its predecessor's session by more than the voters' silence.
+	SessionEndsBeforeLease
 	bugs
 )
 
@@ -128,6 +136,7 @@ var names = [bugs]string{
 	"adaptive falls back too late", "adaptive transaction unsynced", "adaptive replica trusted after a crash",
 	"adaptive protector removed", "adaptive protectors replaced early",
 	"handover skipped", "handover to a successor that is behind",
+	"acks=1 without a claim", "acks=1 truncation unreported", "acks=1 loss never withdrawn", "session ends before the lease",
 }
 
 func (b Bug) String() string { return names[b] }

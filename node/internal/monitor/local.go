@@ -176,14 +176,27 @@ func (l *Local) Status(ctx context.Context) health.NodeStatus {
 	if stalls := l.stalls(); len(stalls) > 0 && l.ctx.Err() == nil {
 		return l.stalledStatus(stalls)
 	}
+	measured := make(chan health.ReplicaFaults, 1)
+	if l.ctx.Err() == nil {
+		go func() { measured <- l.sources.Load().backlogs(ctx) }()
+	}
 	l.collections.Wait(ctx)
+	var backlogs health.ReplicaFaults
+	select {
+	case backlogs = <-measured:
+	case <-ctx.Done():
+	case <-l.ctx.Done():
+	}
 	switch {
 	case l.ctx.Err() != nil:
 		return l.newStatus(health.NodeStopping)
 	case ctx.Err() != nil:
 		return timedOut(statusTimeout)
 	}
-	return *l.last.Load()
+	status := *l.last.Load()
+	status.ReplicaFaults.Behind = backlogs.Behind
+	status.ReplicaFaults.Lagging = backlogs.Lagging
+	return status
 }
 
 func (l *Local) stalls() []health.Stall {

@@ -48,25 +48,30 @@ func (m *Monitor) servesWithoutController() error {
 	return errors.New("the broker reaches no active controller and no other broker")
 }
 
-// CaughtUp returns an error until this broker has been in the ISR of all its partitions that have a leader, and nil from then on: a readiness
-// probe must not take a serving broker out of rotation because one replica falls behind.
+// CaughtUp returns an error until this broker has been in the ISR of all its partitions that have a leader, with all their
+// acknowledged records, and nil from then on: a readiness probe must not take a serving broker out of rotation because one replica falls behind.
 func (m *Monitor) CaughtUp() error {
 	if m.caughtUp.Load() {
 		return nil
 	}
 	behind := 0
-	for t := range m.o.Quorum.Image().Topics() {
+	image := m.o.Quorum.Image()
+	for t := range image.Topics() {
 		for _, p := range t.Partitions {
 			if catchingUp(p, m.o.NodeID) && !slices.Contains(p.Adding, m.o.NodeID) {
 				behind++
 			}
 		}
 	}
-	if behind > 0 && (controller.SlowReplicas{Image: m.o.Quorum.Image()}).Marked(m.o.NodeID) {
+	if behind > 0 && (controller.SlowReplicas{Image: image}).Marked(m.o.NodeID) {
 		return fmt.Errorf("disk_slow: %d replicas are not in sync, and those on a slow disk stay out until it recovers", behind)
 	}
 	if behind > 0 {
 		return fmt.Errorf("catching up: %d replicas are not in sync yet", behind)
+	}
+	err := m.checkBacklog(image)
+	if err != nil {
+		return err
 	}
 	m.caughtUp.Store(true)
 	return nil

@@ -11,7 +11,7 @@ import (
 )
 
 // addLeaderFaults checks this node's replicas of the partitions that it leads according to the metadata, or that have no
-// leader. It adds those that are offline, and the leaders whose logs have holes or whose followers are far behind.
+// leader. It adds those that are offline, and the leaders whose logs have holes.
 // It omits followers, which repair themselves.
 func (s *Sources) addLeaderFaults(faults *health.ReplicaFaults) {
 	for t := range s.Image().Topics() {
@@ -25,9 +25,6 @@ func (s *Sources) addLeaderFaults(faults *health.ReplicaFaults) {
 			}
 			if p.Leader != s.NodeID {
 				continue
-			}
-			if replica, err := s.Partitions.Partition(id); err == nil && replica.LacksSuccessor() {
-				faults.Behind = append(faults.Behind, health.PartitionIssue{Topic: t.Name, Partition: int32(p.ID), Detail: "no follower has caught up for several seconds"})
 			}
 			blocking, skipped := s.holeRanges(id, p.LeaderEpoch)
 			faults.Corrupt = appendRanges(faults.Corrupt, t.Name, p.ID, blocking)
