@@ -33,6 +33,7 @@ func limitCommitIndex(rpc raft.RPC) {
 // moment. The main loop gets a copy, which resets its election timer.
 func (t *transport) handleHeartbeat(rpc raft.RPC) {
 	heartbeat := rpc.Command.(*raft.AppendEntriesRequest)
+	t.contacts.received(rpc)
 	r := t.q.raft.Load() // nil while Raft starts
 	if r != nil {
 		if term := r.CurrentTerm(); heartbeat.Term < term || heartbeat.Term == term && r.State() == raft.Follower {

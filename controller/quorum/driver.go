@@ -105,7 +105,7 @@ type driver struct {
 	heartbeatSeen    bool // a heartbeat has arrived since the driver started
 
 	leadership chan bool             // Raft's notifications that this node has gained or lost the leadership
-	barrier    chan uint64           // result of awaitBarrier: the term to take over in, or 0 if it was lost
+	barrier    chan succession       // result of awaitBarrier
 	finished   chan *callBatch       // a batch that is committed or has failed
 	timerKeys  chan string           // keys of timers that fired
 	calls      chan *call            // commands
@@ -126,7 +126,7 @@ func newDriver(q *Quorum) *driver {
 		started:    q.options.Env.Clock.Now(),
 		timers:     map[string]env.Timer{},
 		leadership: make(chan bool, 16),
-		barrier:    make(chan uint64, 16),
+		barrier:    make(chan succession, 16),
 		finished:   make(chan *callBatch, 1),
 		timerKeys:  make(chan string, 16),
 		calls:      make(chan *call, maxQueuedCalls),
@@ -158,8 +158,8 @@ func (d *driver) run() {
 		select {
 		case leads := <-d.leadership:
 			d.leadershipChanged(leads)
-		case term := <-d.barrier:
-			d.takeOver(term)
+		case s := <-d.barrier:
+			d.takeOver(s)
 		case r := <-d.finished:
 			d.finishBatch(r)
 		case key := <-d.timerKeys:
@@ -227,6 +227,12 @@ func (d *driver) leadershipChanged(leads bool) {
 	}
 }
 
+// succession is the result of awaitBarrier.
+type succession struct {
+	term    uint64 // to take over in, or 0 if it was lost
+	command controller.TakeOver
+}
+
 // awaitBarrier waits until this node has applied every entry that earlier leaders committed, and then triggers
 // takeOver. A machine that started earlier would make decisions on outdated metadata.
 //
@@ -245,8 +251,12 @@ func (d *driver) awaitBarrier() {
 	if !d.q.bootstrapper.mayLead(term) || term != 0 && !d.q.divergence.allowsTakeover() {
 		term = 0
 	}
+	s := succession{term: term}
+	if term != 0 {
+		s.command = d.q.transport.elections.takeOverCommand(term)
+	}
 	select {
-	case d.barrier <- term:
+	case d.barrier <- s:
 	case <-d.q.closing:
 	}
 }
@@ -267,15 +277,18 @@ func (d *driver) dropMachine() {
 // takeOver makes this node the active controller by starting a state machine on the committed image. If the term has
 // been lost again meanwhile, every node ignores the machine's batches (fsm.Apply). In a new cluster, the first batch
 // creates the cluster, and after a jump of the term it skips epochs. Commands are accepted only after it is committed.
-func (d *driver) takeOver(term uint64) {
-	if term == 0 || d.inFlight != nil || d.q.divergence.found() {
+func (d *driver) takeOver(s succession) {
+	if s.term == d.term {
+		s.command = controller.TakeOver{} // an earlier machine of this term may have granted leases
+	}
+	if s.term == 0 || d.inFlight != nil || d.q.divergence.found() {
 		return // for a batch in flight, finishBatch repeats the takeover
 	}
-	d.term = term
+	d.term = s.term
 	defaults := d.q.options.Defaults
 	defaults.Handovers = d.q.options.ServeClient != nil // otherwise the nodes have no brokers to ask
 	d.machine = controller.NewMachine(d.q.fsm.image.Load(), defaults)
-	d.step(controller.Input{Command: controller.TakeOver{}})
+	d.step(controller.Input{Command: s.command})
 	d.mustProbeMembers = true
 	switch image := d.machine.Image(); {
 	case image.ClusterID() == "":

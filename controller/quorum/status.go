@@ -23,6 +23,9 @@ type nodeStatus struct {
 	// CallerEpoch is the latest broker epoch in which the caller was unfenced, according to this node's log. It is set
 	// only on request, and only while this node has no leader (rule 2 in vote_guard.go).
 	CallerEpoch int64 `json:"callerEpoch"`
+	// SilenceMillis is the time since this node's last contact with a leader of a term before LeaderTerm (predecessor.go).
+	LeaderTerm    uint64 `json:"leaderTerm,omitempty"`
+	SilenceMillis int64  `json:"silenceMs,omitempty"`
 }
 
 // logPosition identifies the last entry of a Raft log.
@@ -67,6 +70,11 @@ func (s *inboundConn) status(f frame) frame {
 	q := s.q
 	status := nodeStatus{Process: q.options.process, Log: q.store.lastPosition()}
 	_, _, status.HasLeader = q.Leader()
+	if r := q.raft.Load(); r != nil {
+		term, silence := q.transport.contacts.silence(r.CurrentTerm())
+		status.LeaderTerm = term
+		status.SilenceMillis = silence.Milliseconds()
+	}
 	if caller, ok := q.findMember(raft.ServerID(s.caller.serverID())); ok {
 		status.CallerAddress = string(caller.Address)
 	}

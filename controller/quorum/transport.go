@@ -30,6 +30,7 @@ type transport struct {
 	votes           *voteGuard
 	electionTimeout electionTimeout
 	elections       elections
+	contacts        leaderContacts
 	gate            addressGate
 	messages        chan raft.RPC
 	closing         chan struct{}
@@ -58,6 +59,7 @@ func newTransport(s *stream, q *Quorum, votes *voteGuard, log hclog.Logger) *tra
 		q:                q,
 		stream:           s,
 		elections:        elections{q: q},
+		contacts:         leaderContacts{current: leaderContact{at: time.Now()}},
 		gate:             addressGate{inFlight: map[delivery]bool{}},
 		progress:         &q.progress,
 		pendingVotes:     map[raft.ServerID]int{},
@@ -82,6 +84,7 @@ func (t *transport) forward() {
 	for {
 		select {
 		case m := <-t.NetworkTransport.Consumer():
+			t.contacts.received(m)
 			t.votes.filter(m)
 			limitCommitIndex(m)
 			if t.admitSnapshot(m) {
