@@ -38,7 +38,8 @@ type checks struct {
 	txns               transactionChecks
 	queue              queueChecks
 	exposures          []exposure
-	reportedLosses     int       // partitions that have lost an acknowledged record under `adaptive`
+	reportedLosses     int // partitions that have lost an acknowledged record under `adaptive`
+	lossReports        lossCounts
 	live               *liveness // nil outside the liveness phase
 }
 
@@ -59,6 +60,7 @@ type partHistory struct {
 	complete    completeReplicas
 	streak      writeStreak
 	planned     plannedChanges
+	losses      lossHistory
 	overwritten bool // an offset that was acknowledged with acks=all was acknowledged again, for another record
 	forced      bool // an operator has requested an unclean election
 }
@@ -112,6 +114,9 @@ func (c *checks) part(id kafkaproto.TopicPartition) *partHistory {
 			if t.id == id.Topic {
 				h.rules, h.ours = t.rules, true
 			}
+		}
+		if w := c.s.stranded; w != nil && w.id == id {
+			h.rules.minISR = w.plan.minISR
 		}
 		c.parts[id] = h
 	}
@@ -189,6 +194,7 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		id := kafkaproto.TopicPartition{Topic: change.Topic, Partition: change.Partition.ID}
 		if before, known := old.Partition(id); known {
 			c.changed(id, cmp.Or(latest[id], before), &change.Partition)
+			c.noteRemovedClaims(id, old, &change.Partition)
 			if was := cmp.Or(latest[id], before); was.LeaderEpoch != change.Partition.LeaderEpoch {
 				c.epochEnded(id, was, &change.Partition, old, brokers)
 			}
@@ -199,6 +205,7 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		}
 		latest[id] = &change.Partition
 	}
+	c.checkClaims(old, next, changes)
 }
 
 func (c *checks) changed(id kafkaproto.TopicPartition, old, p *controller.Partition) {

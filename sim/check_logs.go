@@ -40,8 +40,8 @@ func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkapro
 		return
 	}
 	at := h.compared[l]
-	if log, ok := l.engineOf(id).Log(id); ok && (id.Topic == c.s.shared || c.s.store != nil) {
-		at = max(at, log.Ends().Local) // its coordinators delete what they don't need, or the store has it
+	if log, ok := l.engineOf(id).Log(id); ok && (id.Topic == c.s.shared || c.s.store != nil || c.s.isStranded(id)) {
+		at = max(at, log.Ends().Local) // its coordinators or retention delete records, or the store has them
 	}
 	if high <= at {
 		return
@@ -196,6 +196,7 @@ func openAside(d *disk, path string) (*log.Engine, func(), error) {
 func (c *checks) checkEnd() {
 	c.compareReplicas()
 	for _, h := range c.order() {
+		c.checkLossReport(h)
 		c.checkEndOf(h)
 	}
 	c.txns.checkEnd()
@@ -210,6 +211,9 @@ func (c *checks) checkEndOf(h *partHistory) {
 		return // its topic was deleted
 	}
 	n := c.s.node(known.Leader)
+	if c.s.isStranded(h.id) {
+		return // checkLossReport allows for its retention
+	}
 	if h.waived == lostThreeRacks && n != nil {
 		c.checkAfterLoss(h, known)
 	}

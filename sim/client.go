@@ -102,13 +102,22 @@ func (l *process) produce(id kafkaproto.TopicPartition, records []byte, first st
 		reply(partition.AppendResult{Err: err})
 		return
 	}
+	l.s.check.part(id).losses.noteRequest(acks)
 	go p.Append(partition.AppendRequest{
 		Records: records, Acks: acks, Timeout: 3 * time.Second, Client: true, Version: 13, CurrentLeaderEpoch: -1,
 		Done: func(r partition.AppendResult) {
 			reply(r)
-			if r.Err == nil && acks == replication.AcksLeader {
+			if r.Err == nil {
 				ack := leaderAck{kafkaproto.Batch(records).PartitionLeaderEpoch(), r.BaseOffset, first}
-				l.s.later(0, "acknowledged", func() { l.s.check.part(id).planned.acks = append(l.s.check.part(id).planned.acks, ack) })
+				l.s.later(0, "acknowledged", func() {
+					h := l.s.check.part(id)
+					if acks == replication.AcksLeader {
+						h.planned.acks = append(h.planned.acks, ack)
+					}
+					if l.alive { // the syncs of a dead process succeed, and have no effect
+						h.losses.noteAck(ack.offset, ack.value)
+					}
+				})
 			}
 			if r.Err == nil && acks == replication.AcksAll {
 				l.s.after(0, &event{owner: l.n, process: l, what: "acknowledged", do: func() { l.s.acknowledged(l, id, r.BaseOffset) }})

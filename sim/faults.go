@@ -115,6 +115,10 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 		s.later((dice{s, streamRejections, 0}).between(from, until)-s.now(), "fault", s.rejectRandomNode)
 	}
 	s.scheduleAdaptiveFaults(from, until)
+	if s.stranded != nil {
+		d := dice{s, streamStranded, 0}
+		s.later(d.between(from, until)-s.now(), "fault", func() { s.stranded.strand(randomStranding(d)) })
+	}
 	if s.plan.powered {
 		s.later(d.between(from+(until-from)/3, until)-s.now(), "power failure", func() {
 			if d.percent(30) {
@@ -244,7 +248,12 @@ func (s *Sim) restart(n *node, d dice) {
 	if n.process == nil || n.dedicated || s.tooManyDown() {
 		return
 	}
-	stopping := n.process
+	n.stopFor(d.between(500*time.Millisecond, 4*time.Second))
+}
+
+// stopFor shuts a node down, and starts it after a delay or, if that is later, once it has stopped.
+func (n *node) stopFor(delay time.Duration) {
+	s, stopping := n.s, n.process
 	n.shutDown()
 	var again func()
 	again = func() {
@@ -256,7 +265,7 @@ func (s *Sim) restart(n *node, d dice) {
 			s.later(200*time.Millisecond, "restart", again)
 		}
 	}
-	s.later(d.between(500*time.Millisecond, 4*time.Second), "restart", again)
+	s.later(delay, "restart", again)
 }
 
 // cutFor cuts links: all of a node's, with or without those to clients; one direction; or those between two nodes.
@@ -354,6 +363,9 @@ func (s *Sim) powerFailure() {
 func (s *Sim) endFaults() {
 	s.note("fault", "all faults end")
 	s.armed = armed{}
+	if s.stranded != nil {
+		s.stranded.calm = true
+	}
 	clear(s.net.cut)
 	clear(s.net.slow)
 	clear(s.net.rejections)

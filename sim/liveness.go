@@ -266,6 +266,10 @@ func (v *liveness) owes(id kafkaproto.TopicPartition, p *controller.Partition, s
 // if it failed well before the quorum did.
 func (v *liveness) followed(id kafkaproto.TopicPartition, p *controller.Partition, leader *node, service service) bool {
 	settled := v.s.plan.outage.staged
+	fetching := v.count(p, func(n *node) bool { return n != leader && v.canFetch(n, leader) })
+	if fetching == 0 && v.minISR(id, p) > 1 {
+		return false // an eligible replica may have replaced the leader
+	}
 	following, stopped := 0, 0
 	for _, r := range p.Replicas {
 		switch n, member := v.s.node(r), slices.Contains(p.ISR, r); {

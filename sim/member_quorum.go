@@ -261,6 +261,7 @@ func (l *process) leaseEnd() time.Time {
 func (l *process) Submit(ctx context.Context, cmd controller.Command) (any, error) {
 	result := make(chan outcome, 1)
 	l.s.after(0, &event{owner: l.n, process: l, what: "submit", do: func() {
+		l.s.check.noteClaimUpdates(cmd)
 		l.try(cmd, 0, func() bool { return ctx.Err() != nil }, func(v any, err error) { result <- outcome{value: v, err: err} })
 	}})
 	select {

@@ -86,6 +86,7 @@ type process struct {
 
 // quorumMember is a process's part of the quorum (member_quorum.go).
 type quorumMember struct {
+	contact     time.Duration // when it last helped a controller to grant a lease, or started
 	leader      int32
 	term        uint64
 	fed         uint64            // index of the last batch that was received
@@ -149,6 +150,7 @@ func (n *node) start() {
 	l.clock.jump.Store(int64(n.jump))
 	l.watchedClock = pause.Watch(l.clock, func(time.Duration) {})
 	l.image = controller.NewImage()
+	l.contact = n.s.now()
 	l.received = l.image
 	n.process = l
 	n.s.note(n.name(), "starts, process %d", l.no)
@@ -281,6 +283,7 @@ func (n *node) kill(power bool) {
 		how = "loses power"
 	}
 	n.s.note(n.name(), "%s", how)
+	n.s.check.noteTails(l)
 	l.exit()
 	old := n.loseDisk(power)
 	l.end()
@@ -336,6 +339,7 @@ func (n *node) shutDown() {
 	stop := func() {
 		if !handed && l.alive {
 			handed = true
+			n.s.check.noteTails(l)
 			l.end()
 		}
 	}

@@ -57,6 +57,7 @@ type plan struct {
 	snapshotGap    int
 	topics         []topicPlan
 	cleanups       []cleanupPlan
+	stranded       *strandedPlan // nil: no such topic
 	groupShards    int
 	producers      int
 	membersOf      []int  // members of each group
@@ -164,6 +165,9 @@ func makePlan(o Options) plan {
 	if d := featureDice(o.Seed, streamDirectories); d.percent(25) && p.outage == nil && !p.elastic {
 		p.addDirectoryFaults(d)
 	}
+	if d := featureDice(o.Seed, streamStranded); d.percent(40) {
+		p.stranded = makeStrandedPlan(d)
+	}
 	if o.Adaptive {
 		p.useAdaptive()
 	}
@@ -266,6 +270,9 @@ func (p *plan) text() string {
 	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
 	fmt.Fprintf(&b, "topics with cleanup: %+v\n", p.cleanups)
 	fmt.Fprintf(&b, "faults: %s; %d periods with late requests, %d with refused connections\n", p.faults, p.faults.lateRequests, p.faults.rejections)
+	if p.stranded != nil {
+		fmt.Fprintf(&b, "topic %s: %+v\n", strandedTopic, *p.stranded)
+	}
 	if p.outage != nil {
 		fmt.Fprintf(&b, "outage: %s\n", p.outage)
 	}

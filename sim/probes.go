@@ -161,6 +161,7 @@ func (r *prober) produce(p *probe, as *producer, done func(any, error)) {
 		return
 	}
 	r.s.check.sending(p.id, values)
+	r.s.check.part(p.id).losses.noteRequest(as.acks)
 	r.request(p, func(l *process, reply func(any, error)) {
 		part, err := l.manager.Partition(p.id)
 		if err != nil {
@@ -169,7 +170,14 @@ func (r *prober) produce(p *probe, as *producer, done func(any, error)) {
 		}
 		part.Append(partition.AppendRequest{
 			Records: records, Acks: as.acks, Timeout: probeTimeout, Client: true, Version: 13, CurrentLeaderEpoch: -1,
-			Done: func(res partition.AppendResult) { reply(res.BaseOffset, res.Err) },
+			Done: func(res partition.AppendResult) {
+				reply(res.BaseOffset, res.Err)
+				r.s.later(0, "acknowledged", func() {
+					if res.Err == nil && l.alive {
+						r.s.check.part(p.id).losses.noteAck(res.BaseOffset, values[0])
+					}
+				})
+			},
 		})
 	}, func(v any, err error) {
 		if err != nil {

@@ -177,15 +177,19 @@ func (q *quorum) elect() {
 	}
 	q.depose()
 	n := able[q.dice().below(len(able))]
+	predecessor := q.leader
 	q.term += 1 + uint64(q.dice().below(2))
 	q.leader = n.process
+	if predecessor != nil {
+		predecessor.contact = q.s.now()
+	}
 	q.since = q.s.now()
 	q.s.note("quorum", "node %d leads in term %d", n.id, q.term)
 	q.notifyAll()
 	term := q.term
 	q.s.later(q.dice().latency(time.Millisecond, 40*time.Millisecond), "barrier", func() {
 		if q.term == term {
-			q.takeOver()
+			q.takeOver(q.takeOverCommand(predecessor))
 		}
 	})
 }
@@ -254,10 +258,10 @@ func (q *quorum) apply(data []byte, term uint64) error {
 }
 
 // takeOver starts a controller's machine on the committed image.
-func (q *quorum) takeOver() {
+func (q *quorum) takeOver(c controller.TakeOver) {
 	q.failHeld()
 	q.machine = controller.NewMachine(q.image, q.s.plan.defaults())
-	q.step(controller.Input{Command: controller.TakeOver{}})
+	q.step(controller.Input{Command: c})
 	q.ready = true
 	if q.image.ClusterID() == "" {
 		q.waiting = append([]*command{{cmd: q.s.plan.bootstrapCommand()}}, q.waiting...)
@@ -313,6 +317,9 @@ func (q *quorum) decide() {
 			q.held[q.ticket] = c
 		}
 		res := q.step(controller.Input{Ticket: q.ticket, Command: c.cmd, Timer: c.timer})
+		if c.timer != "" {
+			q.s.check.sessionsExpired(res.Records)
+		}
 		q.s.check.moved(q.machine.Image(), c.cmd, res.Records)
 		if err := q.machine.Replay(res.Records); err != nil {
 			q.s.check.fail("the controller's decision on %T does not fit its own image: %v", c.cmd, err)
@@ -349,6 +356,7 @@ func (q *quorum) verified(r *proposal, index uint64) {
 		fail(r.calls, errRetry)
 		return
 	}
+	q.noteContacts()
 	r.sendReplies(index)
 }
 
@@ -378,10 +386,11 @@ func (q *quorum) commit(r *proposal) {
 	q.flight = nil
 	if err := q.apply(r.data, q.term); err != nil {
 		fail(r.calls, errRetry)
-		q.takeOver()
+		q.takeOver(controller.TakeOver{})
 		return
 	}
 	q.machine.Committed(q.image)
+	q.noteContacts()
 	r.sendReplies(q.index)
 	q.send(r)
 	q.decide()

@@ -27,6 +27,7 @@ const (
 	streamDirectories
 	streamRejections
 	streamAdaptive
+	streamStranded
 )
 
 type streamKey struct {

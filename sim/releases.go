@@ -19,10 +19,11 @@ func newestLevel() int16 {
 
 // features are those that the process supports.
 func (l *process) features() []controller.FeatureRange {
-	all := controller.SupportedFeatures()
-	if l.older {
-		all[slices.IndexFunc(all, isOwnFeature)].Max--
+	if !l.older {
+		return l.newest().FeaturesToRegister()
 	}
+	all := controller.SupportedFeatures()
+	all[slices.IndexFunc(all, isOwnFeature)].Max--
 	return all
 }
 

@@ -33,6 +33,7 @@ type Result struct {
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
 	reportedLosses     int
+	lossReports        lossCounts
 	parallelCopies     int64
 	Length             time.Duration
 	// Disturbed is set if a step took so long, in real time, that Go may have preempted a goroutine in the middle of
@@ -89,7 +90,7 @@ func (s *Sim) result(o Options) Result {
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
 		parallelCopies: s.check.parallelCopies.Load(), reportedLosses: s.check.reportedLosses,
 		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, rejected: s.check.rejected, survived: s.check.survived,
-		handovers: s.check.handovers, Disturbed: s.slowest >= slice,
+		lossReports: s.check.lossReports, handovers: s.check.handovers, Disturbed: s.slowest >= slice,
 	}
 }
 
@@ -110,6 +111,9 @@ func (s *Sim) run() {
 	s.addSharers()
 	for _, w := range s.cleanups {
 		w.next()
+	}
+	if s.stranded != nil {
+		s.stranded.next()
 	}
 	s.compareNowAndThen()
 	if s.plan.operated() {
@@ -167,6 +171,7 @@ func (s *Sim) run() {
 	}
 	s.runUntil(s.now()+time.Second, nil)
 	s.check.compareDisks(nil)
+	s.check.awaitClosedClaims()
 	s.check.checkEnd()
 }
 
@@ -234,6 +239,9 @@ func (s *Sim) createTopics() bool {
 		}
 		c.Topics = append(c.Topics, create)
 		c.IDs = append(c.IDs, id)
+	}
+	if s.plan.stranded != nil {
+		s.addStrandedTopic(&c)
 	}
 	done := false
 	s.nodes[1].process.submit(c, func(v any, err error) {

@@ -13,7 +13,7 @@ func scripted(seed uint64, broker policy, t topicPlan, script func(*Sim), change
 	p.config = makeConfig(&planDice{seed: seed}, broker)
 	t.name, t.partitions, t.replicas = "t0", 1, 3
 	p.topics, p.script = []topicPlan{t}, script
-	p.faults.directories = nil
+	p.faults.directories, p.stranded = nil, nil
 	for _, change := range changes {
 		change(&p)
 	}
@@ -150,14 +150,14 @@ func TestReplacedLeaderStopsServingAfterConnectionReset(t *testing.T) {
 	}
 }
 
-// Below min.insync.replicas, a leader that is alone in the ISR can be replaced cleanly, by an eligible replica.
+// Below min.insync.replicas, a leader that is alone in the ISR can be replaced cleanly, by an eligible replica that has waited for it.
 func TestLeaderReplacedByEligibleReplicaStopsServing(t *testing.T) {
 	r := scripted(3510, always, topicPlan{rules: topicRules{minISR: 2}}, func(s *Sim) {
 		replicas := s.known(s.topics[0].partition(0)).Replicas
 		s.later(1*time.Second, "fault", func() { s.reject(s.node(replicas[2]), 4*time.Second) })
 		s.later(3*time.Second, "fault", func() { s.reject(s.node(replicas[1]), 2*time.Second) })
-		s.later(5*time.Second, "fault", func() { s.reject(s.node(replicas[0]), 2*sessionTime) })
-	}, func(p *plan) { p.nodes, p.length = 5, 12*time.Second })
+		s.later(5*time.Second, "fault", func() { s.reject(s.node(replicas[0]), 4*sessionTime) })
+	}, func(p *plan) { p.nodes, p.length = 5, 18*time.Second })
 	mustHold(t, r)
 	if r.rejected == 0 {
 		t.Error("no leader was replaced")

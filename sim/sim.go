@@ -42,6 +42,7 @@ type Sim struct {
 	armed     armed
 	internalTopics
 	cleanups    []*cleanupWriter
+	stranded    *strandedWriter // nil without that topic
 	sharers     []*sharer
 	movers      []*mover
 	moverOf     map[kafkaproto.ProducerID]*mover

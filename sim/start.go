@@ -116,8 +116,13 @@ func (l *process) previousRun() (run controller.PreviousRun, current bool) {
 
 func (l *process) register(previous controller.PreviousRun) {
 	c := controller.RegisterBroker{
-		ID: l.n.id, Clean: true, Incarnation: [16]byte{byte(l.n.id), byte(l.no), 1}, Features: l.features(),
+		ID: l.n.id, Clean: true, Incarnation: [16]byte{byte(l.n.id), byte(l.no), 1, 15: byte(l.no)}, Features: l.features(),
 		Listeners: []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}},
+	}
+	if latest, registered := l.newest().Broker(l.n.id); registered && previous.Epoch == latest.Epoch {
+		for _, d := range l.dirs {
+			c.Incarnation = d.epochNotes().ContinueLineage(c.Incarnation, latest.Epoch, latest.Incarnation)
+		}
 	}
 	var dirs []*log.Directory
 	for _, d := range l.dirs {
@@ -179,8 +184,12 @@ func (l *process) watch() {
 }
 
 func (l *process) unfence() {
-	if l.n.lostDirectory && l.manager.Whole() {
-		l.n.lostDirectory = false
+	if l.n.lostDirectory {
+		go func() { // Whole waits for an Apply, which may be waiting for the simulated disk
+			if l.manager.Whole() {
+				l.s.after(0, &event{owner: l.n, process: l, what: "replicas exist", do: func() { l.n.lostDirectory = false }})
+			}
+		}()
 	}
 	l.submit(controller.UnfenceBroker{ID: l.n.id, Epoch: l.epoch}, func(_ any, err error) {
 		l.s.note(l.n.name(), "serves, epoch %d: %v", l.epoch, err)
