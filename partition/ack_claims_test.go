@@ -2,10 +2,10 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -14,7 +14,7 @@ func (c *testCluster) claimed(id kafkaproto.TopicPartition, node int32) bool {
 }
 
 func TestSteadyWritesKeepOneClaim(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c, p := behindCluster(t, "always", 1, 2)
 		before := c.image()
 		time.Sleep(time.Minute)
@@ -41,7 +41,7 @@ func TestSteadyWritesKeepOneClaim(t *testing.T) {
 func TestFormerLeaderReportsTheRecordsThatItTruncates(t *testing.T) {
 	for name, withController := range map[string]bool{"stored claim": true, "noted claim": false} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
 				c := startCluster(t, "always", "replica.lag.time.max.ms=3600000")
 				id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", 1, 2)}
 				c.mustProduce(id, "one")

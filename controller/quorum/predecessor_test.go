@@ -2,14 +2,15 @@ package quorum
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func TestSilenceCountsFromTheLastChanceOfALease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
 		c := &leaderContacts{current: leaderContact{at: time.Now()}}
 		request := func(term uint64) { c.received(raft.RPC{Command: &raft.AppendEntriesRequest{Term: term}}) }
 		expect := func(what string, raftTerm uint64, want time.Duration) {
