@@ -73,20 +73,24 @@ func (n *claimNote) update(opening []*Partition) (failed []*Partition, remain bo
 	}
 	text := strings.Join(words, ",")
 	var err error
+	unwritten := map[*Dir]bool{}
 	for _, d := range n.m.dirs {
 		if d.Failed() == nil && d.Directory != nil && d.Directory.Note(noteClaims) != text {
-			err = errors.Join(err, d.Directory.SetNote(noteClaims, text))
+			writeErr := d.Directory.SetNote(noteClaims, text)
+			unwritten[d] = writeErr != nil
+			err = errors.Join(err, writeErr)
 		}
 	}
 	n.m.reportRetry("note_claims", err)
 	n.exist = text != "" || err != nil
-	if err != nil {
-		return opening, true
-	}
 	for _, p := range opening {
-		p.proceedWithNotedClaim()
+		if unwritten[p.Dir()] { // a start reads the notes of all directories, so one that is full delays only its own partitions
+			failed = append(failed, p)
+		} else {
+			p.proceedWithNotedClaim()
+		}
 	}
-	return nil, n.exist
+	return failed, n.exist
 }
 
 // markClaimNoted reports whether the replica is a leader that waits for its claim.

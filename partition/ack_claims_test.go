@@ -1,12 +1,15 @@
 package partition
 
 import (
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 func (c *testCluster) claimed(id kafkaproto.TopicPartition, node int32) bool {
@@ -66,4 +69,39 @@ func TestFormerLeaderReportsTheRecordsThatItTruncates(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFullDiskDelaysNoClaimOfAnotherDirectory(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=3600000")
+		faults := env.NewFaultFS(env.NewMem())
+		e := env.Env{Clock: env.System().Clock, Rand: env.System().Rand, FS: faults}
+		full, err := log.OpenDirectory(e, "full", 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		engine, err := log.Open(log.Options{Directory: full, Env: e, FileBytes: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := c.nodes[1]
+		n.crash(false)
+		n.more = []Dir{{Path: "full", Directory: full, Engine: engine}}
+		n.start()
+		defer func() {
+			n.close()
+			_ = engine.Close()
+			_ = full.Close()
+		}()
+		id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", 1, 2)}
+		c.mustProduce(id, "one")
+
+		faults.Set(env.FaultHooks{Create: func(string) error { return syscall.ENOSPC }})
+		c.net.isolate(2, true)
+		c.net.isolate(1, true)
+		got := c.produceTo(1, id, 1, batch("two"))
+		if note := n.dir.Note(noteClaims); got.Err != nil || note != claimWord(id) {
+			t.Errorf("in the directory %q: %v, with the note %q", c.on(1, id).Dir().Path, got.Err, note)
+		}
+	})
 }

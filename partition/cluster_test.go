@@ -62,6 +62,7 @@ type clusterNode struct {
 	set   []string  // overrides the cluster's properties at the next start
 	walIO log.WALIO // likewise
 	clock env.Clock // likewise, unless it is nil
+	more  []Dir     // follow its own directory at the next start
 
 	frozen       bool // it gets no metadata, but reaches the other brokers
 	leaseExpired atomic.Bool
@@ -215,8 +216,8 @@ func (n *clusterNode) start() {
 	n.outside.Unlock()
 	n.c.mu.Lock()
 	n.manager = NewManager(Options{
-		Env: e, NodeID: n.id, Dirs: []Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, Config: cfg, Quorum: n, Peers: link{n}, Carrier: n.carrier,
-		Lease: n.lease, Stopped: n.c.net.isDead, CPUBusy: n.c.cpuBusy.Load,
+		Env: e, NodeID: n.id, Dirs: append([]Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, n.more...), Config: cfg, Quorum: n, Peers: link{n},
+		Carrier: n.carrier, Lease: n.lease, Stopped: n.c.net.isDead, CPUBusy: n.c.cpuBusy.Load,
 		Events: Events{
 			Offline:  func(ids []kafkaproto.TopicPartition, err error) { t.Errorf("offline: %v: %v", ids, err) },
 			Retrying: func(operation string, _ error, _ ...any) { n.retried.Store(operation, true) },
