@@ -137,6 +137,17 @@ func TestReturnOfTheLastLeaderSettlesTheReport(t *testing.T) {
 	}
 }
 
+func TestReportIsWithdrawnIfTheLastLeaderLeadsAgain(t *testing.T) {
+	s := claimSite(t, 1, 2)
+	s.strand(1, 2)
+	s.updateClaim(2, ClaimKept, 0)
+	s.shutDown(2)
+	s.upgrade(1)
+	s.wantLeader(1)
+	s.updateClaim(1, ClaimOpened, 0)
+	s.wantLoss("", 0)
+}
+
 func TestReportKeepsTheEarliestOffsetAndTheWorstCause(t *testing.T) {
 	s := claimSite(t, 1, 2)
 	unclean := storedLoss{}.with(PossibleLoss{At: s.now, From: 10, Cause: LossUnclean}, nil)

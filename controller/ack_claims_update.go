@@ -72,7 +72,7 @@ func (c UpdateClaims) decide(d *decision) (outdated []kafkaproto.TopicPartition,
 			d.replaceClaims(u.ID.Topic, p, []int32{c.BrokerID})
 		}
 		if u.Change == ClaimOpened {
-			d.setClaim(u.ID.Topic, p, c.BrokerID, ackClaim{epoch: p.LeaderEpoch, scope: scopeWhole, log: logIntact})
+			d.inheritClaim(u.ID.Topic, p, c.BrokerID, ackClaim{epoch: p.LeaderEpoch, scope: scopeWhole, log: logIntact})
 		} else {
 			d.closeClaim(p, c.BrokerID, u)
 		}
