@@ -114,6 +114,7 @@ var CommandRules = []Rule[string]{
 	},
 	{[]string{"DismissLosses"}, "Needs the time of each record."},
 	{[]string{"UnfenceBroker", "FenceBroker", "ReplicasCorrupted", "ReportSlowReplicas", "ReportOfflineReplicas"}, "Needs the broker epoch."},
+	{[]string{"UpdateClaims"}, "Needs the broker epoch, and each partition's leader epoch. A broker sends one at a time."},
 	{[]string{"ReportLogs"}, "Needs the broker epoch, and each partition's leader epoch."},
 	{[]string{"AlterPartition"}, "Needs the broker epoch, the leader epoch and the partition epoch."},
 	{[]string{"AllocateProducerIDs"}, "Needs the broker epoch. A copy wastes a block of ids."},
