@@ -49,7 +49,9 @@ func (c *leaderContacts) record(term uint64, leader raft.ServerID) {
 		return
 	}
 	if term > c.term {
-		c.earlier = c.current
+		if !c.earlier.at.After(c.current.at) { // a former leader may have called since
+			c.earlier = c.current
+		}
 		if c.leading {
 			c.earlier.at = contact.at
 		}
