@@ -253,3 +253,53 @@ func TestSilentPredecessorGetsTheRestOfItsSession(t *testing.T) {
 		s.wantLeader(2)
 	}
 }
+
+func TestOutOfSyncReplicaDoesNotBringBackDeletedRecords(t *testing.T) {
+	o := newOutage(t, Defaults{MinInSyncReplicas: 2}, 1, 2, 3)
+	o.fence(1)
+	o.wait(10 * time.Second)
+	o.fence(2, 3)
+	o.startUnclean(1, 2, 3)
+	o.reportLog(1, LogReport{End: 101, HighWatermark: 100, Epochs: []EpochEnd{{0, 101}}})
+	o.reportLog(2, LogReport{Start: 100, End: 100})
+	o.reportLog(3, LogReport{Start: 100, End: 100})
+	if leader := o.state().Leader; leader != 2 && leader != 3 {
+		t.Errorf("the leader is %d", leader)
+	}
+}
+
+func TestStoppedMarkOfEarlierReleaseEndsWithTheWait(t *testing.T) {
+	s := newSite(t, returnsInTime, true, 1, 2)
+	s.shutDown(2, 1)
+	s.restart(2)
+	s.replay([]Event{replicaMarkField.withKey(replicaKey(outagePartition.Topic, s.state())).set(brokerResource(2), markStopped)})
+	s.run(returnsInTime.ReturnWait - time.Second)
+	s.wantLeader(NoLeader)
+	s.run(2 * time.Second)
+	s.wantLeader(2)
+	if mark := s.machine.Image().storedMark(outagePartition.Topic, s.state(), 2); mark != unmarked {
+		t.Errorf("the leader has the mark %q", mark)
+	}
+}
+
+func TestWithdrawnReportDoesNotRenewAnEarlierLoss(t *testing.T) {
+	s := claimSite(t, 1, 2)
+	loss := func() PossibleLoss {
+		return UnprovenReplicas{s.machine.Image()}.PossibleLosses(outagePartition.Topic)[0]
+	}
+	s.strand(1, 2)
+	s.upgrade(1)
+	s.updateClaim(1, ClaimTruncated, 100)
+	confirmed := loss()
+	p := *s.state()
+	p.ISR, p.ELR = []int32{1, 2}, nil
+	p.PartitionEpoch++
+	s.replay([]Event{&PartitionChanged{Topic: outagePartition.Topic, Partition: p}})
+	s.run(time.Hour)
+	s.strand(2, 1)
+	s.upgrade(2)
+	s.updateClaim(2, ClaimKept, 0)
+	if got := loss(); got != confirmed || got.Cause == "" {
+		t.Errorf("the report is %+v, want %+v", got, confirmed)
+	}
+}

@@ -401,8 +401,8 @@ func (c *logComparison) bestReplicas() (brokers []int32) {
 			// Two trusted candidates corroborate each other, so a witness then needs the same proof as any other
 			// replica.
 			witness := len(c.trusted) == 1 && slices.Contains(c.witnesses, l.broker)
-			extends := c.extendsCandidates(l, reference)
-			return l.broker != reference.broker && !extends && !l.contains(reference) && !l.supersedes(reference, witness)
+			continues := (l.contains(reference) || l.supersedes(reference, witness)) && !c.undoesDeletion(l, reference)
+			return l.broker != reference.broker && !c.extendsCandidates(l, reference) && !continues
 		})
 	}
 	winner := slices.MaxFunc(contenders, compareLogs)
@@ -415,6 +415,14 @@ func (c *logComparison) bestReplicas() (brokers []int32) {
 		return []int32{winner.broker}
 	}
 	return brokers
+}
+
+// undoesDeletion reports whether a log that no acknowledged record depends on starts before the reference. Its replica was out of sync, so it
+// may have missed a DeleteRecords request.
+func (c *logComparison) undoesDeletion(l, reference reportedLog) bool {
+	_, claimed := c.claims[l.broker]
+	needed := claimed || c.standings[l.broker] >= standingWitness || c.partition.ledLast(l.broker) || slices.Contains(c.reliedOn, l.broker)
+	return l.Start < reference.Start && !needed
 }
 
 // reference returns the best log among the trusted candidates, or among those that cannot be snapshots if there are any. There is none

@@ -127,9 +127,9 @@ func (d *decision) confirmLoss(id kafkaproto.TopicPartition, broker int32, c ack
 	}
 	if from < l.provisional.From || (l.provisional.From == kafkaproto.NoOffset && len(l.awaited) == 1) {
 		l.provisional.From = from
-		l.latest = amended
-		d.storeLoss(id, l)
 	}
+	l.final = l.final.merge(l.provisional)
+	d.storeLoss(id, l.without(claimRef{broker, c.epoch}))
 }
 
 // storedLoss returns the record of a partition, with the changes of this decision. It is zero if there is none.

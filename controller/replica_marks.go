@@ -17,11 +17,13 @@ import (
 // a candidate, the controller marks it until it has rejoined the ISR or won a log comparison.
 //
 // The marks are private metadata (private_metadata.go), which every release replays. A release reads those that it does not know as
-// markUnclean, as this one does with "stopped" of release 0.8.0.
+// markUnclean.
 type replicaMark string
 
 const (
 	unmarked replicaMark = ""
+	// markStopped is what release 0.8.0 has stored after some clean shutdowns. It has no effect, because claims replace it.
+	markStopped replicaMark = "stopped"
 	// markKilled is markUnclean for a protector whose file system has kept running, and with it all unsynced writes.
 	markKilled replicaMark = "killed"
 	// markUnclean means that the broker crashed, or that its disk is a snapshot of the running broker. The controller
@@ -55,7 +57,7 @@ var replicaMarkCodec = fieldCodec[replicaMark]{
 	format: func(m replicaMark) string { return string(m) },
 	parse: func(text string) (replicaMark, bool) {
 		m := replicaMark(text)
-		return m, slices.Contains(candidateMarks, m) || m == markWitness
+		return m, slices.Contains(candidateMarks, m) || m == markWitness || m == markStopped
 	},
 }
 
