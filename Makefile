@@ -359,7 +359,7 @@ bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and wri
 bench-headline: RESULTS := bin/results/headline/$(shell date +%Y%m%d-%H%M%S)
 bench-headline: ## Measure the README's table, and rewrite it unless LOADS or ARGS is set (idle Linux, root; ROUNDS=3, BEFORE=binary, NOISE=1, LOADS=stream, RESULTS=dir)
 	@rm -f '$(BIN)' && $(MAKE) --no-print-directory build # a binary that was just built has more resident pages, as after `make run`
-	@go build -o bin/ ./bench/compare ./bench/availability ./bench/tail
+	@go build -o bin/ ./bench/compare ./bench/availability
 	@exec bin/compare -headline='$(or $(LOADS),default)' -streambus='$(BIN)' -before='$(BEFORE)' -results='$(RESULTS)' -disk=cloud \
 	  -rounds=$(or $(ROUNDS),3) -duration=30s $(if $(NOISE),-noise) $(ARGS)
 	@$(if $(LOADS)$(ARGS),,bin/compare -publish=. -results='$(RESULTS)')

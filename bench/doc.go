@@ -20,5 +20,4 @@
 //   - internal/fleet simulates many small clients.
 //   - internal/kafkajars downloads the Kafka release for the comparisons.
 //   - internal/paced has fixed-rate clients that use little CPU.
-//   - tail explains the slowest percent of a running cluster's Produce requests.
 package bench

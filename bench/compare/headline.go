@@ -287,9 +287,6 @@ func (u *headlineRun) measureRound(ctx context.Context, l headlineLoad, y *syste
 	if u.perfDir != "" && y.name != onKafka {
 		u.meter.profiles = u.perfDir + "/" + l.name + "-" + y.name
 	}
-	if l.traceable {
-		fmt.Fprintln(u.log, "  to trace it:", y.tailCommand())
-	}
 	v, err := l.run(ctx, u, y)
 	return v, errors.Join(err, ctx.Err())
 }

@@ -38,7 +38,6 @@ type headlineLoad struct {
 	name          string
 	run           roundFunc
 	large         bool // it runs on the large volume
-	traceable     bool // its latency is worth tracing
 	ownCluster    bool // it has one round, without the system's nodes
 	omitsBaseline bool
 }
@@ -49,7 +48,7 @@ func headlineLoads() []headlineLoad {
 	loads := []headlineLoad{
 		{name: "idle", run: runIdle, ownCluster: true},
 		{name: "wait", run: runWaitingProducer},
-		{name: "latency", run: runLatency, traceable: true},
+		{name: "latency", run: runLatency},
 		{name: "sustained", run: runSustained},
 		{name: "stream", run: runStream(uncompressed)},
 		{name: "sustained-large", run: runSustained, large: true},
@@ -61,7 +60,7 @@ func headlineLoads() []headlineLoad {
 		loads = append(loads, headlineLoad{name: "stream-" + codec, run: runStream(codec)}, headlineLoad{name: "consume-" + codec, run: runConsumer(codec)})
 	}
 	return append(loads,
-		headlineLoad{name: "fleet", run: runFleet, traceable: true},
+		headlineLoad{name: "fleet", run: runFleet},
 		headlineLoad{name: "failover", run: runFailover, ownCluster: true, omitsBaseline: true})
 }
 

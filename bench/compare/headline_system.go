@@ -230,22 +230,4 @@ func (y *system) stop(failed bool) (err error) {
 	return err
 }
 
-// tailCommand returns the command that traces the system's slowest requests.
-func (y *system) tailCommand() string {
-	var ports, admins []string
-	for _, n := range y.node.nodes() {
-		_, port, _ := strings.Cut(n.place.address(0), ":")
-		ports = append(ports, port)
-		admins = append(admins, n.place.address(2))
-	}
-	command := "bin/tail -ports " + strings.Join(ports, ",")
-	if y.name == onKafka {
-		return command
-	}
-	if y.policy() == onAlways {
-		command += " -syncs"
-	}
-	return command + " -admin " + strings.Join(admins, ",")
-}
-
 func (r *running) isKafka() bool { return slices.Contains(r.Args(), "kafka.Kafka") }

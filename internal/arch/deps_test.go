@@ -44,7 +44,6 @@ var modules = map[string]struct {
 	"golang.org/x/sync/singleflight":          {[]string{"internal/multiplex"}, "one dial for all who wait"},
 	"golang.org/x/sync/errgroup":              {nil, "fan-outs with a limit on concurrency"},
 	"golang.org/x/sys":                        {[]string{"internal/env", "internal/resources", "internal/socket", "broker", "bench/compare", "bench/availability", "bench/internal"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},
-	"golang.org/x/exp/trace":                  {[]string{"bench/tail"}, "reads execution traces; Pebble requires the module anyway"},
 	"golang.org/x/net":                        {[]string{"node"}, "limits the connections of the admin port during the start"},
 	"golang.org/x/term":                       {[]string{"cli", "cmd/streambus"}, "terminal detection and password prompts"},
 	"github.com/jcmturner/gokrb5":             {[]string{"security/kerberos", "internal/testing/kerberostest"}, "Kerberos messages, keytabs and encryption"},
