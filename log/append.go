@@ -27,7 +27,10 @@ func (l *Log) Append(a Append) (Appended, error) {
 	if !usesReserve && !a.NoWait {
 		e.disk.throttle.wait(e.env.Clock, e.rewrite.stop, len(a.Data))
 	}
-	if err := e.flow.admit(&a, usesReserve); err != nil {
+	err := e.flow.admit(flowRequest{
+		bytes: int64(len(a.Data)), backlog: int64(a.Backlog), priority: a.hasPriority(), noWait: a.NoWait, usesReserve: usesReserve,
+	})
+	if err != nil {
 		if a.Origin == OriginClient && !a.Follower {
 			l.Refused(a.Data)
 		}
@@ -47,6 +50,9 @@ func (l *Log) Append(a Append) (Appended, error) {
 	e.counts.appendedBytes.Add(int64(len(a.Data)))
 	return r, nil
 }
+
+// hasPriority reports whether the append is admitted before those of producers.
+func (a *Append) hasPriority() bool { return a.Priority || a.Origin == OriginCoordinator }
 
 // maxRejectedProducers limits the number of producers for which a log remembers the first rejected batch.
 const maxRejectedProducers = 1000

@@ -164,7 +164,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
 	e.files.spares.tails = map[uint32]tail{}
-	e.flow.init(&o, e.disk.admits)
+	e.flow.init(o.UnsealedMaxBytes, o.RecentBytes, e.disk.admits)
 	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.rewrite.e = e, e, e, e, e
 	e.disk.e = e
 	e.Syncs.e = e
@@ -415,7 +415,7 @@ func (e *Engine) Stats() Stats {
 	slices.SortFunc(s.Quarantined, kafkaproto.TopicPartition.Compare)
 	e.rewrite.addStats(&s)
 	s.Size += s.LiveBytes
-	s.QueuedBytes, s.UnsealedBytes = e.flow.inFlight.Load(), e.flow.unsealed.Load()
+	s.QueuedBytes, s.UnsealedBytes = e.flow.queuedBytes(), e.flow.unsealedBytes()
 	c := &e.counts
 	s.Appends, s.AppendedBytes = c.appends.Load(), c.appendedBytes.Load()
 	s.Frames, s.WrittenBytes, s.Writes = c.frames.Load(), c.writtenBytes.Load(), c.writes.Load()

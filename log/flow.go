@@ -55,16 +55,26 @@ type flow struct {
 	credit    [numFlowClasses]int64     // bytes that the queue may admit although the class has no capacity
 }
 
+// flowRequest describes an append that asks for admission.
+type flowRequest struct {
+	bytes       int64
+	backlog     int64 // estimate of the bytes that the caller is trying to append
+	priority    bool  // it comes from a follower or a coordinator
+	noWait      bool  // it is admitted whatever the capacity
+	usesReserve bool  // it may be written to a full disk
+}
+
 type flowWaiter struct {
 	bytes       int64
 	usesReserve bool
 	result      chan error
 }
 
-func (f *flow) init(o *Options, usable func(usesReserve bool) error) {
+// init sets the limits. usable returns why the engine rejects an append, or nil.
+func (f *flow) init(maxUnsealed, recentBytes int64, usable func(usesReserve bool) error) {
 	f.usable = usable
-	f.maxUnsealed = o.UnsealedMaxBytes
-	f.window.init(o.RecentBytes)
+	f.maxUnsealed = maxUnsealed
+	f.window.init(recentBytes)
 	f.maxQueued.Store(f.window.max)
 }
 
@@ -88,19 +98,19 @@ func (f *flow) hasCapacity(class flowClass) bool {
 }
 
 // admit waits until the append may be queued, and counts its bytes as in flight. It stops waiting when the engine rejects such appends.
-func (f *flow) admit(a *Append, usesReserve bool) error {
-	if err := f.usable(usesReserve); err != nil {
+func (f *flow) admit(r flowRequest) error {
+	if err := f.usable(r.usesReserve); err != nil {
 		return err
 	}
-	n, class := int64(len(a.Data)), flowProducer
-	if a.Priority || a.Origin == OriginCoordinator {
+	n, class := r.bytes, flowProducer
+	if r.priority {
 		class = flowPriority
 	}
-	if a.NoWait || !f.congested.Load() && f.hasCapacity(class) {
+	if r.noWait || !f.congested.Load() && f.hasCapacity(class) {
 		f.inFlight.Add(n)
 		return nil
 	}
-	w, err := f.overtakeOrEnqueue(class, n, max(n, int64(a.Backlog)), usesReserve)
+	w, err := f.overtakeOrEnqueue(class, n, max(n, r.backlog), r.usesReserve)
 	if w == nil {
 		return err
 	}
@@ -211,3 +221,15 @@ func (f *flow) sealed(n int64) {
 	f.unsealed.Add(-n)
 	f.wake()
 }
+
+// queuedBytes returns the bytes that are admitted and not yet written.
+func (f *flow) queuedBytes() int64 { return f.inFlight.Load() }
+
+// unsealedBytes returns the size of the WAL files that are not sealed, the active one included.
+func (f *flow) unsealedBytes() int64 { return f.unsealed.Load() }
+
+// windowBytes returns the current limit of the bytes that are admitted and not yet synced.
+func (f *flow) windowBytes() int64 { return f.window.bytes.Load() }
+
+// isCongested reports whether an append waits, or has recently overtaken others.
+func (f *flow) isCongested() bool { return f.congested.Load() }

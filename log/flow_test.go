@@ -20,9 +20,9 @@ type testFlow struct {
 // saturatedFlow returns a flow whose window is filled with unsynced bytes.
 func saturatedFlow() *testFlow {
 	f := &testFlow{admitted: make(chan string, 10_000)}
-	f.init(&Options{UnsealedMaxBytes: 1 << 40}, func(usesReserve bool) error {
+	f.init(1<<40, 0, func(usesReserve bool) error {
 		if f.full && !usesReserve {
-			return ErrFull
+			return errDiskFull
 		}
 		return nil
 	})
@@ -30,12 +30,14 @@ func saturatedFlow() *testFlow {
 	return f
 }
 
-var flowData = make([]byte, 8<<20)
+var errDiskFull = errors.New("the disk is full")
 
-func (f *testFlow) start(name string, bytes int, a Append) {
-	a.Data = flowData[:bytes]
+var coordinator = flowRequest{priority: true, usesReserve: true}
+
+func (f *testFlow) start(name string, bytes int, a flowRequest) {
+	a.bytes = int64(bytes)
 	go func() {
-		if err := f.admit(&a, a.Origin == OriginCoordinator); errors.Is(err, ErrFull) {
+		if err := f.admit(a); errors.Is(err, errDiskFull) {
 			name += " rejected"
 		}
 		f.admitted <- name
@@ -58,7 +60,7 @@ func (f *testFlow) want(t *testing.T, names ...string) {
 }
 
 // flood starts appends until one waits.
-func (f *testFlow) flood(bytes int, a Append) {
+func (f *testFlow) flood(bytes int, a flowRequest) {
 	for f.start("flood", bytes, a); len(f.take()) > 0; {
 		f.start("flood", bytes, a)
 	}
@@ -78,18 +80,18 @@ func (f *testFlow) drain(t *testing.T) {
 func TestFollowersAndCoordinatorsDoNotWaitForProducers(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
-		f.flood(4<<10, Append{})
-		f.start("follower", 8<<20, Append{Priority: true})
+		f.flood(4<<10, flowRequest{})
+		f.start("follower", 8<<20, flowRequest{priority: true})
 		if got := f.take(); !slices.Contains(got, "follower") { // the flood's small append follows on its credit
 			t.Errorf("admitted %q", got)
 		}
-		f.start("coordinator", 8<<20, Append{Origin: OriginCoordinator})
-		f.start("link", 8<<20, Append{Follower: true, Origin: OriginReplication})
+		f.start("coordinator", 8<<20, coordinator)
+		f.start("link", 8<<20, flowRequest{})
 		f.want(t, "coordinator")
 
-		f.flood(1<<20, Append{Priority: true})
-		f.start("commit", 200, Append{Origin: OriginCoordinator})
-		f.start("light producer", 200, Append{})
+		f.flood(1<<20, flowRequest{priority: true})
+		f.start("commit", 200, coordinator)
+		f.start("light producer", 200, flowRequest{})
 		f.want(t, "commit", "light producer")
 		f.drain(t)
 	})
@@ -99,9 +101,9 @@ func TestLightAppendOvertakesAFlood(t *testing.T) {
 	for _, bytes := range []int{16 << 10, 100 << 10, 1 << 20} {
 		testwait.Bubble(t, func(t *testing.T) {
 			f := saturatedFlow()
-			f.flood(bytes, Append{Backlog: 4 * bytes})
-			f.start("smaller", bytes/2, Append{Backlog: 2 * bytes})
-			f.start("not pipelined", bytes, Append{})
+			f.flood(bytes, flowRequest{backlog: 4 * int64(bytes)})
+			f.start("smaller", bytes/2, flowRequest{backlog: 2 * int64(bytes)})
+			f.start("not pipelined", bytes, flowRequest{})
 			f.want(t, "smaller", "not pipelined")
 			f.drain(t)
 		})
@@ -111,9 +113,9 @@ func TestLightAppendOvertakesAFlood(t *testing.T) {
 func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
-		f.start("first", 8<<20, Append{})
-		f.start("second", 8<<20, Append{})
-		f.flood(64<<10, Append{})
+		f.start("first", 8<<20, flowRequest{})
+		f.start("second", 8<<20, flowRequest{})
+		f.flood(64<<10, flowRequest{})
 		if admitted := f.inFlight.Load(); admitted == 0 || admitted > lowestMaxWindow/4 {
 			t.Errorf("%d bytes overtook", admitted)
 		}
@@ -131,7 +133,7 @@ func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
 func TestProducersGetAFifthBesideSaturatingFollowers(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		const bytes = 8 << 20
-		appends := map[string]Append{"producer": {}, "follower": {Priority: true}}
+		appends := map[string]flowRequest{"producer": {}, "follower": {priority: true}}
 		f := saturatedFlow()
 		for range 12 {
 			f.start("producer", bytes, appends["producer"])
@@ -157,8 +159,8 @@ func TestFullDiskRejectsOnlyTheWaitersThatMayNotUseTheReserve(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
 		f.unsynced.Add(lowestMaxWindow)
-		f.start("producer", 8<<20, Append{})
-		f.start("coordinator", 8<<20, Append{Origin: OriginCoordinator})
+		f.start("producer", 8<<20, flowRequest{})
+		f.start("coordinator", 8<<20, coordinator)
 		f.full = true
 		f.rejectWaiters()
 		f.want(t, "producer rejected")

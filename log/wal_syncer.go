@@ -114,7 +114,7 @@ func (s *syncer) published(p position, bytes, deferred int64) {
 	s.unsynced += bytes
 	s.deferred += deferred
 	s.e.write.publishedEnd.Store(uint64(p))
-	if s.deferred >= s.e.flow.window.bytes.Load()/2 {
+	if s.deferred >= s.e.flow.windowBytes()/2 {
 		s.requestLocked(p) // or appends would wait for the timer
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -82,20 +83,38 @@ func TestASyncThatFailsDuringListenersAdvancesNothing(t *testing.T) {
 	})
 }
 
+// smallWindow is the size to which slow syncs shrink the window.
+const smallWindow = 1 << 20
+
+// startAdmission asks for the admission of an append that is too large to overtake, and releases it at once. The channel is empty while it waits.
+func startAdmission(e *Engine) chan error {
+	admitted := make(chan error, 1)
+	go func() {
+		bytes := e.flow.windowBytes()
+		err := e.flow.admit(flowRequest{bytes: bytes})
+		if err == nil {
+			e.flow.release(bytes)
+		}
+		admitted <- err
+	}()
+	synctest.Wait()
+	return admitted
+}
+
 // The writer requests the sync after its callbacks. By then a sync for another caller may have covered the append, and no further one follows.
 func TestASyncThatPrecedesItsRequestReleasesTheWindow(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(func(o *Options) {
 			o.FlushPolicy = FlushAlways
-			o.FileBytes = 16 * minWindow
-			o.UnsealedMaxBytes = 64 * minWindow
+			o.FileBytes = 16 * smallWindow
+			o.UnsealedMaxBytes = 64 * smallWindow
 		})
 		l := mustLog(t, e, topic(1, 0))
 		flush(t, e)
 		synctest.Wait()
-		e.flow.window.max = minWindow
+		e.flow.written(0, e.flow.windowBytes()-smallWindow) // no sync covers these bytes
 		written, resume := make(chan error), make(chan struct{})
-		_, err := l.Append(Append{Data: spec{size: minWindow}.batch(t), Done: func(err error) {
+		_, err := l.Append(Append{Data: spec{size: smallWindow}.batch(t), Done: func(err error) {
 			written <- err
 			<-resume
 		}})
@@ -105,10 +124,10 @@ func TestASyncThatPrecedesItsRequestReleasesTheWindow(t *testing.T) {
 		close(resume)
 		synctest.Wait()
 
-		next := spec{size: minWindow}.batch(t)
+		next := spec{size: smallWindow}.batch(t)
 		admitted := make(chan error, 1)
 		go func() {
-			_, err := l.Append(Append{Data: next})
+			_, err := l.Append(Append{Data: next, Backlog: 4 * smallWindow}) // too large to overtake
 			admitted <- err
 		}()
 		if synctest.Wait(); len(admitted) == 0 {
@@ -123,24 +142,29 @@ func TestDeferredRecordsOccupyTheWindowUntilTheirSync(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) {
 			o.FlushPolicy = FlushAlways
-			o.FileBytes = 16 * minWindow
+			o.FileBytes = 16 * smallWindow
 		})
 		l := mustLog(t, e, topic(1, 0))
 		flush(t, e)
 		synctest.Wait()
-		e.flow.window.bytes.Store(minWindow)
+		e.flow.written(0, smallWindow)
+		e.flow.synced(smallWindow, time.Hour)
+		if n := e.flow.windowBytes(); n != smallWindow {
+			t.Fatalf("a slow sync has left a window of %d bytes", n)
+		}
 		l.DeferSyncs(true)
 		g := w.syncGate(nil)
-		mustAppend(t, l, spec{size: minWindow})
+		mustAppend(t, l, spec{size: smallWindow})
 		<-g.at // although the clock stands still
 		synctest.Wait()
-		if e.flow.hasCapacity(flowProducer) {
+		if len(startAdmission(e)) > 0 {
 			t.Error("a whole window is unsynced, and further appends are admitted")
 		}
 		close(g.pass)
 		synctest.Wait()
-		if n := e.flow.unsynced.Load(); n != 0 {
-			t.Errorf("%d bytes occupy the window after their sync", n)
+		must(t, e.flow.admit(flowRequest{bytes: e.flow.windowBytes() - 1, noWait: true}))
+		if len(startAdmission(e)) == 0 {
+			t.Error("bytes occupy the window after their sync")
 		}
 	})
 }
