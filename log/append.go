@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/flow"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
@@ -27,8 +28,8 @@ func (l *Log) Append(a Append) (Appended, error) {
 	if !usesReserve && !a.NoWait {
 		e.disk.throttle.wait(e.env.Clock, e.rewrite.stop, len(a.Data))
 	}
-	err := e.flow.admit(flowRequest{
-		bytes: int64(len(a.Data)), backlog: int64(a.Backlog), priority: a.hasPriority(), noWait: a.NoWait, usesReserve: usesReserve,
+	err := e.flow.Admit(flow.Request{
+		Bytes: int64(len(a.Data)), Backlog: int64(a.Backlog), Priority: a.hasPriority(), NoWait: a.NoWait, UsesReserve: usesReserve,
 	})
 	if err != nil {
 		if a.Origin == OriginClient && !a.Follower {
@@ -43,7 +44,7 @@ func (l *Log) Append(a Append) (Appended, error) {
 	r, err := l.append(&a)
 	l.mu.Unlock()
 	if err != nil || r.Duplicate {
-		e.flow.release(int64(len(a.Data)))
+		e.flow.Release(int64(len(a.Data)))
 		return r, err
 	}
 	e.counts.appends.Add(1)

@@ -5,14 +5,15 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/flow"
 )
 
 func TestNoWaitAppendIgnoresBackPressure(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		e := newWorld(t).open(func(*Options) {})
 		l := mustLog(t, e, topic(1, 0))
-		window := e.flow.windowBytes()
-		must(t, e.flow.admit(flowRequest{bytes: window}))
+		window := e.flow.WindowBytes()
+		must(t, e.flow.Admit(flow.Request{Bytes: window}))
 		appended := make(chan bool, 2)
 		for _, noWait := range []bool{false, true} {
 			data := spec{n: 1}.batch(t)
@@ -24,9 +25,9 @@ func TestNoWaitAppendIgnoresBackPressure(t *testing.T) {
 		if synctest.Wait(); len(appended) != 1 || !<-appended {
 			t.Error("exactly the append with NoWait must have returned")
 		}
-		e.flow.release(window)
-		if synctest.Wait(); e.flow.queuedBytes() != 0 {
-			t.Errorf("%d bytes remain in flight", e.flow.queuedBytes())
+		e.flow.Release(window)
+		if synctest.Wait(); e.flow.QueuedBytes() != 0 {
+			t.Errorf("%d bytes remain in flight", e.flow.QueuedBytes())
 		}
 	})
 }

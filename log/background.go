@@ -134,7 +134,7 @@ func (b *background) jobPressure() float64 {
 // sealPressure rises as the next WAL file fills, because appends block when that is full (flow).
 func (b *background) sealPressure() float64 {
 	fileBytes := float64(b.e.opts.FileBytes)
-	return max((float64(b.e.flow.unsealedBytes())-fileBytes)/(fileBytes/4), b.jobPressure())
+	return max((float64(b.e.flow.UnsealedBytes())-fileBytes)/(fileBytes/4), b.jobPressure())
 }
 
 // backlogGrowth tracks by how much a backlog has grown while its job was working. That shows sooner than the backlog's

@@ -81,7 +81,7 @@ func (d *diskMonitor) check() {
 	}
 	headroom := s.Free - s.Reserve
 	d.headroom.Store(headroom)
-	e.flow.limitQueued(headroom)
+	e.flow.LimitQueued(headroom)
 	d.throttle.update(headroom, e.background.excessDead.Load() > 0 || e.background.blockedDead.Load() > 0)
 	d.low.Store(s.Low())
 	d.set(!s.Admits(diskspace.Producer, 0), !s.Admits(diskspace.Coordinator, 0), uint64(s.Free))
@@ -97,7 +97,7 @@ func (d *diskMonitor) set(full, exhausted bool, free uint64) {
 	wasExhausted := d.exhausted.Swap(exhausted)
 	wasFull := d.full.Swap(full)
 	if wasFull != full || wasExhausted != exhausted {
-		d.e.flow.rejectWaiters() // appends that wait for a seal must fail now: there may be no seal while the disk is full
+		d.e.flow.RejectWaiters() // appends that wait for a seal must fail now: there may be no seal while the disk is full
 	}
 	if report := d.e.opts.Events.Full; report != nil && wasFull != full {
 		report(full, free)

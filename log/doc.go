@@ -71,7 +71,7 @@
 //
 //	API             engine, log, admin, types, errors, tune, deprecated
 //	Directory       directory*, moves (replicas between directories), disk (free space and the reserve)
-//	Writing         append, flow* (back-pressure), wal_*, publish (applies written frames), positions, truncate*, sync_meter
+//	Writing         append, space_throttle, wal_*, publish (applies written frames), positions, truncate*, sync_meter
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       state, transactions, repair*
 //	Files           control (record bodies), position, scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
@@ -96,7 +96,7 @@
 //	compaction   which records compaction by key removes
 //
 // Of the others, ring (for direct writes) and mapped (for buffered files) keep recent WAL data in memory, iosched schedules background
-// work between the WAL's syncs, and parity restores damaged pages.
+// work between the WAL's syncs, parity restores damaged pages, and flow admits appends (back-pressure).
 //
 // # Tests of the whole engine
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/flow"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -35,7 +36,7 @@ type Engine struct {
 	files       *fileTable
 	index       *index
 	queue       *queue
-	flow        flow
+	flow        flow.Control
 	write       writer
 	sync        syncer
 	zeroer      zeroer
@@ -164,7 +165,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.files.background = &e.background
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
 	e.files.spares.tails = map[uint32]tail{}
-	e.flow.init(o.UnsealedMaxBytes, o.RecentBytes, e.disk.admits)
+	e.flow.Init(o.UnsealedMaxBytes, o.RecentBytes, e.disk.admits)
 	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.rewrite.e = e, e, e, e, e
 	e.disk.e = e
 	e.Syncs.e = e
@@ -220,7 +221,7 @@ func (e *Engine) Close() error {
 	e.maintenance.close()
 	e.pushHighWatermarks()
 	e.queue.close(asStorageError(ErrClosed))
-	e.flow.rejectWaiters()
+	e.flow.RejectWaiters()
 	<-e.write.stopped
 	e.write.finish()
 	e.seal.close()
@@ -256,7 +257,7 @@ func (e *Engine) fail(cause error) {
 		return
 	}
 	close(e.failedNow)
-	e.flow.rejectWaiters()
+	e.flow.RejectWaiters()
 	// This runs on another goroutine, because the caller may hold a log's lock.
 	go func() {
 		e.sync.wakeWaiters()
@@ -415,7 +416,7 @@ func (e *Engine) Stats() Stats {
 	slices.SortFunc(s.Quarantined, kafkaproto.TopicPartition.Compare)
 	e.rewrite.addStats(&s)
 	s.Size += s.LiveBytes
-	s.QueuedBytes, s.UnsealedBytes = e.flow.queuedBytes(), e.flow.unsealedBytes()
+	s.QueuedBytes, s.UnsealedBytes = e.flow.QueuedBytes(), e.flow.UnsealedBytes()
 	c := &e.counts
 	s.Appends, s.AppendedBytes = c.appends.Load(), c.appendedBytes.Load()
 	s.Frames, s.WrittenBytes, s.Writes = c.frames.Load(), c.writtenBytes.Load(), c.writes.Load()

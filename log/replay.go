@@ -680,7 +680,7 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 	}
 	f.salt, f.dirSynced, f.end, f.sequence = s.salt, true, end, r.lastSequence
 	e.files.list(f.id, uint32(end))
-	e.flow.addUnsealed(format.AlignUp(end))
+	e.flow.AddUnsealed(format.AlignUp(end))
 	r.loss.storeHoles(f.id)
 	e.seal.add(f)
 	if r.sealEach && !r.stopped {

@@ -359,7 +359,7 @@ func (s *sealer) seal(f *file) error {
 	s.e.counts.seals.Add(1)
 	s.finish(f, b) // callers of wait rely on everything above
 	s.checkLive(captures)
-	s.e.flow.sealed(format.AlignUp(f.end))
+	s.e.flow.Sealed(format.AlignUp(f.end))
 	if s.e.opts.Events.Sealed != nil {
 		s.e.opts.Events.Sealed(f.id, f.end, entries)
 	}

@@ -38,7 +38,7 @@ const (
 
 // sortingYields reports whether producers need the disk more than the space that the headers of small frames take.
 func (b *background) sortingYields() bool {
-	return (b.scheduler.WAL.Saturated() || b.e.flow.isCongested()) && b.waiters.Load() == 0 && b.spacePressure(b.headerBytes.Load()) < 1
+	return (b.scheduler.WAL.Saturated() || b.e.flow.IsCongested()) && b.waiters.Load() == 0 && b.spacePressure(b.headerBytes.Load()) < 1
 }
 
 // sortingBlocks reports whether other work waits for the files or the space of the running steps.

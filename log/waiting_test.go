@@ -277,7 +277,7 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 				}
 			}
 		}()
-		testwait.Idle(t, "back-pressure", func() bool { return e.flow.isCongested() })
+		testwait.Idle(t, "back-pressure", func() bool { return e.flow.IsCongested() })
 		w.advance(time.Second)
 		testwait.Idle(t, "full", e.Full)
 		within(t, "append to a full disk", func() {

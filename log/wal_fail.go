@@ -61,7 +61,7 @@ func (w *writer) rejectQueued(items []item, plans []framePlan, later []item, err
 			undo[i].done(err)
 		}
 	}
-	w.e.flow.release(released)
+	w.e.flow.Release(released)
 	if w.e.Failed() == nil {
 		w.e.queue.setRejection(nil)
 	}

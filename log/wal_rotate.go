@@ -68,7 +68,7 @@ func (w *writer) activate(f *file, pos int64) {
 	w.preallocated = f.preallocated
 	w.io.direct.Store(f.direct != nil)
 	w.e.files.recent.newest.Store(f.id)
-	w.e.flow.addUnsealed(pos)
+	w.e.flow.AddUnsealed(pos)
 	w.e.counts.written[causeWAL].Add(pos)
 	w.e.seal.noteOtherFrames(f.id, pos-format.FileHeaderLen, nil)
 	w.e.sync.addFile(f)

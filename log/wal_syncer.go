@@ -114,7 +114,7 @@ func (s *syncer) published(p position, bytes, deferred int64) {
 	s.unsynced += bytes
 	s.deferred += deferred
 	s.e.write.publishedEnd.Store(uint64(p))
-	if s.deferred >= s.e.flow.windowBytes()/2 {
+	if s.deferred >= s.e.flow.WindowBytes()/2 {
 		s.requestLocked(p) // or appends would wait for the timer
 	}
 }
@@ -421,7 +421,7 @@ func (s *syncer) completeSync(target position, bytes, deferred int64) {
 	s.markDue = s.markDue || bytes > 0 || s.e.flushPolicy() != FlushNever
 	s.done.Broadcast()
 	s.mu.Unlock()
-	s.e.flow.synced(bytes+deferred, s.lastTook)
+	s.e.flow.Synced(bytes+deferred, s.lastTook)
 	for _, f := range done {
 		s.e.files.release(f)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/flow"
 )
 
 // inSyncListener returns an engine and two logs. The listener of the first is reporting a sync, and returns when resume is closed.
@@ -90,10 +91,10 @@ const smallWindow = 1 << 20
 func startAdmission(e *Engine) chan error {
 	admitted := make(chan error, 1)
 	go func() {
-		bytes := e.flow.windowBytes()
-		err := e.flow.admit(flowRequest{bytes: bytes})
+		bytes := e.flow.WindowBytes()
+		err := e.flow.Admit(flow.Request{Bytes: bytes})
 		if err == nil {
-			e.flow.release(bytes)
+			e.flow.Release(bytes)
 		}
 		admitted <- err
 	}()
@@ -112,7 +113,7 @@ func TestASyncThatPrecedesItsRequestReleasesTheWindow(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		flush(t, e)
 		synctest.Wait()
-		e.flow.written(0, e.flow.windowBytes()-smallWindow) // no sync covers these bytes
+		e.flow.Written(0, e.flow.WindowBytes()-smallWindow) // no sync covers these bytes
 		written, resume := make(chan error), make(chan struct{})
 		_, err := l.Append(Append{Data: spec{size: smallWindow}.batch(t), Done: func(err error) {
 			written <- err
@@ -147,9 +148,9 @@ func TestDeferredRecordsOccupyTheWindowUntilTheirSync(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		flush(t, e)
 		synctest.Wait()
-		e.flow.written(0, smallWindow)
-		e.flow.synced(smallWindow, time.Hour)
-		if n := e.flow.windowBytes(); n != smallWindow {
+		e.flow.Written(0, smallWindow)
+		e.flow.Synced(smallWindow, time.Hour)
+		if n := e.flow.WindowBytes(); n != smallWindow {
 			t.Fatalf("a slow sync has left a window of %d bytes", n)
 		}
 		l.DeferSyncs(true)
@@ -162,7 +163,7 @@ func TestDeferredRecordsOccupyTheWindowUntilTheirSync(t *testing.T) {
 		}
 		close(g.pass)
 		synctest.Wait()
-		must(t, e.flow.admit(flowRequest{bytes: e.flow.windowBytes() - 1, noWait: true}))
+		must(t, e.flow.Admit(flow.Request{Bytes: e.flow.WindowBytes() - 1, NoWait: true}))
 		if len(startAdmission(e)) == 0 {
 			t.Error("bytes occupy the window after their sync")
 		}

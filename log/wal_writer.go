@@ -422,7 +422,7 @@ func (w *writer) writeFrames(items []item, plans []framePlan) error {
 		w.sequence -= uint64(len(plans)) // none of the frames is valid
 		return err
 	}
-	w.e.flow.addUnsealed(pos - w.pos)
+	w.e.flow.AddUnsealed(pos - w.pos)
 	w.sinceDiskCheck += pos - w.pos
 	w.sinceSync += pos - w.pos
 	w.io.observe(pos - w.pos)
@@ -522,7 +522,7 @@ func (w *writer) publish(items []item, plans []framePlan) {
 			}
 		}
 	}
-	e.flow.written(released, w.unsynced-unsyncedBefore+w.deferred)
+	e.flow.Written(released, w.unsynced-unsyncedBefore+w.deferred)
 	clear(w.payloads)
 	for i, f := range w.notify {
 		f()

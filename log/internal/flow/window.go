@@ -1,4 +1,4 @@
-package log
+package flow
 
 import (
 	"sync/atomic"
@@ -16,25 +16,25 @@ const (
 	minSyncTarget    = 16 * time.Millisecond
 )
 
-// flowWindow limits the bytes that are admitted and not yet synced.
+// syncWindow limits the bytes that are admitted and not yet synced.
 //
 // Every append waits for the sync in progress and then for its own, and both include the data of all other appends. A fixed limit that
 // keeps a fast disk busy, such as 64 MiB, makes that half a second on a volume of 125 MB/s. So the window shrinks while large syncs exceed
 // their target time, and grows otherwise. The excess then waits for admission, where it delays only the clients that sent it.
-type flowWindow struct {
+type syncWindow struct {
 	bytes atomic.Int64
 	max   int64
 	// smallSync is the time of a sync with little data. Without it, a disk with a high latency would look saturated.
 	smallSync time.Duration
 }
 
-func (w *flowWindow) init(recentBytes int64) {
+func (w *syncWindow) init(recentBytes int64) {
 	w.max = min(max(recentBytes/4, lowestMaxWindow), highestMaxWindow)
 	w.bytes.Store(w.max)
 }
 
 // observe adjusts the window after a sync of n bytes.
-func (w *flowWindow) observe(n int64, took time.Duration) {
+func (w *syncWindow) observe(n int64, took time.Duration) {
 	window := w.bytes.Load()
 	small := n < minWindow || window == minWindow // a flood has no smaller syncs than those of the smallest window
 	switch {

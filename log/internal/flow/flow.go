@@ -1,17 +1,17 @@
-package log
-
-// Back-pressure
+// Package flow is the back-pressure of the storage engine: it decides when an append may enter the write queue. It counts bytes, and knows
+// neither logs nor files. Log.Append calls Control.Admit, and the writer, the syncer and the sealer report their progress.
 //
 // All logs of a directory share the write queue and each sync, so a flood of appends delays all other appends in two ways: they wait
-// for admission behind it, and then for a sync of its data. flow bounds both:
+// for admission behind it, and then for a sync of its data. Control bounds both:
 //
 //   - Priority. Appends of followers and coordinators have a queue of their own, which is served first, and a window that is half again as
 //     large. Followers that catch up could thus take all capacity, so waiting producers earn one byte per priorityWeight bytes of that class.
 //   - Overtaking. While a class has no capacity, its small appends skip the queue, within an allowance of a quarter of the window
 //     (resources.Overtaking). The allowance is renewed only when the class has capacity, so it cannot starve the queue.
-//   - The window. The admitted bytes are limited to what the disk syncs in a short time (flowWindow).
+//   - The window. The admitted bytes are limited to what the disk syncs in a short time (syncWindow).
 //
 // Each queue is FIFO, and a release wakes only the appends that it admits.
+package flow
 
 import (
 	"container/list"
@@ -28,21 +28,21 @@ const minQueued = 2 << 20
 // priorityWeight lets followers keep up with producers that saturate all nodes, up to a replication factor of 5.
 const priorityWeight = 4
 
-// flowClass is the priority of an append. The lowest value is served first.
-type flowClass int
+// priorityClass is the priority of an append. The lowest value is served first.
+type priorityClass int
 
 const (
-	flowPriority flowClass = iota
-	flowProducer
-	numFlowClasses
+	classPriority priorityClass = iota
+	classProducer
+	numClasses
 )
 
-// flow is the engine's back-pressure. Appends wait for its capacity before they take any lock.
-type flow struct {
+// Control is the engine's back-pressure. Appends wait for its capacity before they take any lock.
+type Control struct {
 	usable      func(usesReserve bool) error
 	maxUnsealed int64
 	maxQueued   atomic.Int64 // limit of inFlight, for the free disk space
-	window      flowWindow   // limit of inFlight + unsynced
+	window      syncWindow   // limit of inFlight + unsynced
 	inFlight    atomic.Int64 // admitted, not yet written
 	unsynced    atomic.Int64 // written with FlushAlways or flushDeferred, not yet synced
 	unsealed    atomic.Int64 // in files that are not sealed, the active one included
@@ -50,46 +50,46 @@ type flow struct {
 	// congested is set while an append waits, or an allowance is partly used. Otherwise neither admission nor release takes mu.
 	congested atomic.Bool
 	mu        sync.Mutex
-	queues    [numFlowClasses]list.List // of *flowWaiter
-	overtaken [numFlowClasses]int64     // bytes
-	credit    [numFlowClasses]int64     // bytes that the queue may admit although the class has no capacity
+	queues    [numClasses]list.List // of *waiter
+	overtaken [numClasses]int64     // bytes
+	credit    [numClasses]int64     // bytes that the queue may admit although the class has no capacity
 }
 
-// flowRequest describes an append that asks for admission.
-type flowRequest struct {
-	bytes       int64
-	backlog     int64 // estimate of the bytes that the caller is trying to append
-	priority    bool  // it comes from a follower or a coordinator
-	noWait      bool  // it is admitted whatever the capacity
-	usesReserve bool  // it may be written to a full disk
+// Request describes an append that asks for admission.
+type Request struct {
+	Bytes       int64
+	Backlog     int64 // estimate of the bytes that the caller is trying to append
+	Priority    bool  // it comes from a follower or a coordinator
+	NoWait      bool  // it is admitted whatever the capacity
+	UsesReserve bool  // it may be written to a full disk
 }
 
-type flowWaiter struct {
+type waiter struct {
 	bytes       int64
 	usesReserve bool
 	result      chan error
 }
 
-// init sets the limits. usable returns why the engine rejects an append, or nil.
-func (f *flow) init(maxUnsealed, recentBytes int64, usable func(usesReserve bool) error) {
+// Init sets the limits. usable returns why the engine rejects an append, or nil.
+func (f *Control) Init(maxUnsealed, recentBytes int64, usable func(usesReserve bool) error) {
 	f.usable = usable
 	f.maxUnsealed = maxUnsealed
 	f.window.init(recentBytes)
 	f.maxQueued.Store(f.window.max)
 }
 
-// limitQueued keeps admitted appends from reaching far into the reserve. headroom is the free space above it.
-func (f *flow) limitQueued(headroom int64) {
+// LimitQueued keeps admitted appends from reaching far into the reserve. headroom is the free space above it.
+func (f *Control) LimitQueued(headroom int64) {
 	f.maxQueued.Store(max(headroom/2, minQueued))
 	f.wake()
 }
 
 // hasCapacity reports whether another append may be admitted. It ignores the size of that append, so a request that is
 // larger than a limit is still admitted when the engine is idle.
-func (f *flow) hasCapacity(class flowClass) bool {
+func (f *Control) hasCapacity(class priorityClass) bool {
 	window := f.window.bytes.Load()
 	maxQueued := f.maxQueued.Load()
-	if class == flowPriority {
+	if class == classPriority {
 		window += window / 2
 		maxQueued += maxQueued / 2
 	}
@@ -97,20 +97,20 @@ func (f *flow) hasCapacity(class flowClass) bool {
 	return queued < maxQueued && queued+f.unsynced.Load() < window && f.unsealed.Load() < f.maxUnsealed
 }
 
-// admit waits until the append may be queued, and counts its bytes as in flight. It stops waiting when the engine rejects such appends.
-func (f *flow) admit(r flowRequest) error {
-	if err := f.usable(r.usesReserve); err != nil {
+// Admit waits until the append may be queued, and counts its bytes as in flight. It stops waiting when the engine rejects such appends.
+func (f *Control) Admit(r Request) error {
+	if err := f.usable(r.UsesReserve); err != nil {
 		return err
 	}
-	n, class := r.bytes, flowProducer
-	if r.priority {
-		class = flowPriority
+	n, class := r.Bytes, classProducer
+	if r.Priority {
+		class = classPriority
 	}
-	if r.noWait || !f.congested.Load() && f.hasCapacity(class) {
+	if r.NoWait || !f.congested.Load() && f.hasCapacity(class) {
 		f.inFlight.Add(n)
 		return nil
 	}
-	w, err := f.overtakeOrEnqueue(class, n, max(n, r.backlog), r.usesReserve)
+	w, err := f.overtakeOrEnqueue(class, n, max(n, r.Backlog), r.UsesReserve)
 	if w == nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (f *flow) admit(r flowRequest) error {
 }
 
 // overtakeOrEnqueue returns nil if the append need not wait.
-func (f *flow) overtakeOrEnqueue(class flowClass, n, backlog int64, usesReserve bool) (*flowWaiter, error) {
+func (f *Control) overtakeOrEnqueue(class priorityClass, n, backlog int64, usesReserve bool) (*waiter, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.congested.Store(true) // before the counts are read: a concurrent release either is seen here, or calls grant
@@ -132,7 +132,7 @@ func (f *flow) overtakeOrEnqueue(class flowClass, n, backlog int64, usesReserve 
 	case f.overtaken[class]+n <= resources.Overtaking(allowance, backlog):
 		f.overtaken[class] += n
 	default:
-		w := &flowWaiter{bytes: n, usesReserve: usesReserve, result: make(chan error, 1)}
+		w := &waiter{bytes: n, usesReserve: usesReserve, result: make(chan error, 1)}
 		f.queues[class].PushBack(w)
 		return w, nil
 	}
@@ -141,23 +141,23 @@ func (f *flow) overtakeOrEnqueue(class flowClass, n, backlog int64, usesReserve 
 }
 
 // addAdmitted counts n bytes as in flight. The lock is held.
-func (f *flow) addAdmitted(class flowClass, n int64) {
+func (f *Control) addAdmitted(class priorityClass, n int64) {
 	f.inFlight.Add(n)
-	if class == flowPriority && f.queues[flowProducer].Len() > 0 {
-		f.credit[flowProducer] += n / priorityWeight
+	if class == classPriority && f.queues[classProducer].Len() > 0 {
+		f.credit[classProducer] += n / priorityWeight
 	}
 }
 
 // grant admits the waiting appends for which there is capacity. The lock is held.
-func (f *flow) grant() {
+func (f *Control) grant() {
 	congested := false
-	for class := range numFlowClasses {
+	for class := range numClasses {
 		q := &f.queues[class]
 		if f.hasCapacity(class) {
 			f.overtaken[class], f.credit[class] = 0, 0
 		}
 		for q.Len() > 0 {
-			w := q.Front().Value.(*flowWaiter)
+			w := q.Front().Value.(*waiter)
 			if w.bytes <= f.credit[class] {
 				f.credit[class] -= w.bytes
 			} else if !f.hasCapacity(class) {
@@ -172,7 +172,7 @@ func (f *flow) grant() {
 	f.congested.Store(congested)
 }
 
-func (f *flow) wake() {
+func (f *Control) wake() {
 	if f.congested.Load() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -180,14 +180,14 @@ func (f *flow) wake() {
 	}
 }
 
-// rejectWaiters fails the waiting appends that the engine no longer accepts.
-func (f *flow) rejectWaiters() {
+// RejectWaiters fails the waiting appends that the engine no longer accepts.
+func (f *Control) RejectWaiters() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for class := range f.queues {
 		q := &f.queues[class]
 		for next := q.Front(); next != nil; {
-			element, w := next, next.Value.(*flowWaiter)
+			element, w := next, next.Value.(*waiter)
 			next = next.Next()
 			if err := f.usable(w.usesReserve); err != nil {
 				q.Remove(element)
@@ -197,39 +197,39 @@ func (f *flow) rejectWaiters() {
 	}
 }
 
-// release releases n admitted bytes that will not be written.
-func (f *flow) release(n int64) { f.written(n, 0) }
+// Release releases n admitted bytes that will not be written.
+func (f *Control) Release(n int64) { f.Written(n, 0) }
 
-// written releases n admitted bytes, of which some count until they are synced.
-func (f *flow) written(n, unsynced int64) {
+// Written releases n admitted bytes, of which some count until they are synced.
+func (f *Control) Written(n, unsynced int64) {
 	f.unsynced.Add(unsynced)
 	f.inFlight.Add(-n)
 	f.wake()
 }
 
-// synced records a sync that covered n such bytes. Only the syncer calls it.
-func (f *flow) synced(n int64, took time.Duration) {
+// Synced records a sync that covered n such bytes. Only the syncer calls it.
+func (f *Control) Synced(n int64, took time.Duration) {
 	f.window.observe(n, took)
 	f.unsynced.Add(-n)
 	f.wake()
 }
 
-func (f *flow) addUnsealed(n int64) { f.unsealed.Add(n) }
+func (f *Control) AddUnsealed(n int64) { f.unsealed.Add(n) }
 
-// sealed records that n bytes of WAL files have been sealed.
-func (f *flow) sealed(n int64) {
+// Sealed records that n bytes of WAL files have been sealed.
+func (f *Control) Sealed(n int64) {
 	f.unsealed.Add(-n)
 	f.wake()
 }
 
-// queuedBytes returns the bytes that are admitted and not yet written.
-func (f *flow) queuedBytes() int64 { return f.inFlight.Load() }
+// QueuedBytes returns the bytes that are admitted and not yet written.
+func (f *Control) QueuedBytes() int64 { return f.inFlight.Load() }
 
-// unsealedBytes returns the size of the WAL files that are not sealed, the active one included.
-func (f *flow) unsealedBytes() int64 { return f.unsealed.Load() }
+// UnsealedBytes returns the size of the WAL files that are not sealed, the active one included.
+func (f *Control) UnsealedBytes() int64 { return f.unsealed.Load() }
 
-// windowBytes returns the current limit of the bytes that are admitted and not yet synced.
-func (f *flow) windowBytes() int64 { return f.window.bytes.Load() }
+// WindowBytes returns the current limit of the bytes that are admitted and not yet synced.
+func (f *Control) WindowBytes() int64 { return f.window.bytes.Load() }
 
-// isCongested reports whether an append waits, or has recently overtaken others.
-func (f *flow) isCongested() bool { return f.congested.Load() }
+// IsCongested reports whether an append waits, or has recently overtaken others.
+func (f *Control) IsCongested() bool { return f.congested.Load() }

@@ -1,4 +1,4 @@
-package log
+package flow
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 
 // testFlow records the order in which appends are admitted.
 type testFlow struct {
-	flow
+	Control
 	admitted chan string
 	full     bool
 }
@@ -20,7 +20,7 @@ type testFlow struct {
 // saturatedFlow returns a flow whose window is filled with unsynced bytes.
 func saturatedFlow() *testFlow {
 	f := &testFlow{admitted: make(chan string, 10_000)}
-	f.init(1<<40, 0, func(usesReserve bool) error {
+	f.Init(1<<40, 0, func(usesReserve bool) error {
 		if f.full && !usesReserve {
 			return errDiskFull
 		}
@@ -32,12 +32,12 @@ func saturatedFlow() *testFlow {
 
 var errDiskFull = errors.New("the disk is full")
 
-var coordinator = flowRequest{priority: true, usesReserve: true}
+var coordinator = Request{Priority: true, UsesReserve: true}
 
-func (f *testFlow) start(name string, bytes int, a flowRequest) {
-	a.bytes = int64(bytes)
+func (f *testFlow) start(name string, bytes int, a Request) {
+	a.Bytes = int64(bytes)
 	go func() {
-		if err := f.admit(a); errors.Is(err, errDiskFull) {
+		if err := f.Admit(a); errors.Is(err, errDiskFull) {
 			name += " rejected"
 		}
 		f.admitted <- name
@@ -60,7 +60,7 @@ func (f *testFlow) want(t *testing.T, names ...string) {
 }
 
 // flood starts appends until one waits.
-func (f *testFlow) flood(bytes int, a flowRequest) {
+func (f *testFlow) flood(bytes int, a Request) {
 	for f.start("flood", bytes, a); len(f.take()) > 0; {
 		f.start("flood", bytes, a)
 	}
@@ -69,8 +69,8 @@ func (f *testFlow) flood(bytes int, a flowRequest) {
 // drain writes and syncs everything until no append waits.
 func (f *testFlow) drain(t *testing.T) {
 	for f.inFlight.Load()+f.unsynced.Load() > 0 {
-		f.release(f.inFlight.Load())
-		f.synced(f.unsynced.Load(), 0)
+		f.Release(f.inFlight.Load())
+		f.Synced(f.unsynced.Load(), 0)
 	}
 	if f.congested.Load() {
 		t.Error("still congested")
@@ -80,18 +80,18 @@ func (f *testFlow) drain(t *testing.T) {
 func TestFollowersAndCoordinatorsDoNotWaitForProducers(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
-		f.flood(4<<10, flowRequest{})
-		f.start("follower", 8<<20, flowRequest{priority: true})
+		f.flood(4<<10, Request{})
+		f.start("follower", 8<<20, Request{Priority: true})
 		if got := f.take(); !slices.Contains(got, "follower") { // the flood's small append follows on its credit
 			t.Errorf("admitted %q", got)
 		}
 		f.start("coordinator", 8<<20, coordinator)
-		f.start("link", 8<<20, flowRequest{})
+		f.start("link", 8<<20, Request{})
 		f.want(t, "coordinator")
 
-		f.flood(1<<20, flowRequest{priority: true})
+		f.flood(1<<20, Request{Priority: true})
 		f.start("commit", 200, coordinator)
-		f.start("light producer", 200, flowRequest{})
+		f.start("light producer", 200, Request{})
 		f.want(t, "commit", "light producer")
 		f.drain(t)
 	})
@@ -101,9 +101,9 @@ func TestLightAppendOvertakesAFlood(t *testing.T) {
 	for _, bytes := range []int{16 << 10, 100 << 10, 1 << 20} {
 		testwait.Bubble(t, func(t *testing.T) {
 			f := saturatedFlow()
-			f.flood(bytes, flowRequest{backlog: 4 * int64(bytes)})
-			f.start("smaller", bytes/2, flowRequest{backlog: 2 * int64(bytes)})
-			f.start("not pipelined", bytes, flowRequest{})
+			f.flood(bytes, Request{Backlog: 4 * int64(bytes)})
+			f.start("smaller", bytes/2, Request{Backlog: 2 * int64(bytes)})
+			f.start("not pipelined", bytes, Request{})
 			f.want(t, "smaller", "not pipelined")
 			f.drain(t)
 		})
@@ -113,17 +113,17 @@ func TestLightAppendOvertakesAFlood(t *testing.T) {
 func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
-		f.start("first", 8<<20, flowRequest{})
-		f.start("second", 8<<20, flowRequest{})
-		f.flood(64<<10, flowRequest{})
+		f.start("first", 8<<20, Request{})
+		f.start("second", 8<<20, Request{})
+		f.flood(64<<10, Request{})
 		if admitted := f.inFlight.Load(); admitted == 0 || admitted > lowestMaxWindow/4 {
 			t.Errorf("%d bytes overtook", admitted)
 		}
-		f.written(f.inFlight.Load(), f.inFlight.Load())
+		f.Written(f.inFlight.Load(), f.inFlight.Load())
 		f.want(t)
-		f.synced(f.unsynced.Load()-lowestMaxWindow+1, 0)
+		f.Synced(f.unsynced.Load()-lowestMaxWindow+1, 0)
 		f.want(t, "first")
-		f.release(8 << 20)
+		f.Release(8 << 20)
 		f.want(t, "second")
 		f.drain(t)
 	})
@@ -133,7 +133,7 @@ func TestWaitingAppendsAreAdmittedInOrderAndNeverStarve(t *testing.T) {
 func TestProducersGetAFifthBesideSaturatingFollowers(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		const bytes = 8 << 20
-		appends := map[string]flowRequest{"producer": {}, "follower": {priority: true}}
+		appends := map[string]Request{"producer": {}, "follower": {Priority: true}}
 		f := saturatedFlow()
 		for range 12 {
 			f.start("producer", bytes, appends["producer"])
@@ -145,8 +145,8 @@ func TestProducersGetAFifthBesideSaturatingFollowers(t *testing.T) {
 				admitted[name]++
 				f.start(name, bytes, appends[name])
 			}
-			f.written(f.inFlight.Load(), f.inFlight.Load())
-			f.synced(2*bytes, 0)
+			f.Written(f.inFlight.Load(), f.inFlight.Load())
+			f.Synced(2*bytes, 0)
 		}
 		if want := admitted["follower"] / priorityWeight; want < 30 || admitted["producer"] < want-1 || admitted["producer"] > want+1 {
 			t.Errorf("admitted %v", admitted)
@@ -159,10 +159,10 @@ func TestFullDiskRejectsOnlyTheWaitersThatMayNotUseTheReserve(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f := saturatedFlow()
 		f.unsynced.Add(lowestMaxWindow)
-		f.start("producer", 8<<20, flowRequest{})
+		f.start("producer", 8<<20, Request{})
 		f.start("coordinator", 8<<20, coordinator)
 		f.full = true
-		f.rejectWaiters()
+		f.RejectWaiters()
 		f.want(t, "producer rejected")
 		f.drain(t)
 		f.want(t, "coordinator")
@@ -171,7 +171,7 @@ func TestFullDiskRejectsOnlyTheWaitersThatMayNotUseTheReserve(t *testing.T) {
 
 // One window meets each disk in turn, so it must also recover from the previous one.
 func TestWindowKeepsSyncsShortAndTheDiskBusy(t *testing.T) {
-	var w flowWindow
+	var w syncWindow
 	w.init(0)
 	for _, disk := range []struct {
 		name           string
