@@ -93,7 +93,7 @@ func (x logEntry) verify() (lost hole, err error) {
 	b := make(kafkaproto.Batch, kafkaproto.BatchHeaderLen)
 	for end := int64(x.pos) + int64(x.length); lost.pos < end; lost.pos += int64(len(b)) {
 		b = b[:kafkaproto.BatchHeaderLen]
-		if err = readFull(f.handle, b, lost.pos); err == nil && !x.isPlausibleHeader(b, lost.pos) {
+		if err = readFull(f.handle, b, lost.pos); err == nil && !isPlausibleHeader(&x.entry, b, lost.pos) {
 			err = format.ErrFrameShape
 		}
 		if err == nil {

@@ -101,12 +101,12 @@ func decodeRetention(v []byte) (s storedRetention, incarnation uint64, err error
 func (x *index) loadRetention(logs map[tp]*Log) error {
 	return x.scan([]byte{indexkey.Retention}, []byte{indexkey.Retention + 1}, func(k, v []byte) (bool, error) {
 		id, keyErr := indexkey.DecodeLog(k)
-		stored, incarnation, err := decodeRetention(v)
+		limits, incarnation, err := decodeRetention(v)
 		if err := errors.Join(keyErr, err); err != nil {
 			return false, err
 		}
 		if l := logs[id]; l != nil && l.incarnation == incarnation {
-			l.expiry.stored = unique.Make(stored)
+			l.expiry.stored = unique.Make(limits)
 		}
 		return true, nil
 	})

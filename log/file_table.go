@@ -3,9 +3,7 @@ package log
 import (
 	"cmp"
 	"container/list"
-	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -96,10 +94,6 @@ type fileTable struct {
 	recent     *recentData  // likewise
 	background *background  // likewise
 }
-
-// errUnlinked means that a file was unlinked, or a frame erased, after its entry was looked up. Its records are dead, or
-// a rewrite has copied them to another file, so the caller must repeat the lookup.
-var errUnlinked = errors.New("the file was removed")
 
 // maxRetries is how often a lookup is repeated after errUnlinked.
 const maxRetries = 10
@@ -406,16 +400,4 @@ func listFiles(f env.FS, dir string, kind format.FileKind) ([]uint32, error) {
 	}
 	slices.SortFunc(ids, cmp.Compare[uint32])
 	return ids, nil
-}
-
-// readFull reads len(p) bytes at off. The error is io.ErrUnexpectedEOF if the file is too short, and wraps errReadFailed otherwise.
-func readFull(f env.File, p []byte, off int64) error {
-	n, err := f.ReadAt(p, off)
-	if n == len(p) {
-		return nil
-	}
-	if err == nil || errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
-	}
-	return fmt.Errorf("%w: %w", errReadFailed, err)
 }

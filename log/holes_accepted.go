@@ -44,7 +44,7 @@ func (e *Engine) AcceptHoles(selected func(kafkaproto.TopicPartition) bool) erro
 		l.mu.Lock()
 		for _, h := range l.rare().holes {
 			if h.last >= l.start && (h.accepted || accept && h.entry.length == 0) {
-				names = append(names, h.name(l.id))
+				names = append(names, holeName(l.id, &h))
 			}
 		}
 		l.mu.Unlock()
@@ -72,7 +72,7 @@ func (e *Engine) markAcceptedHoles() {
 		l.mu.Lock()
 		if holes := slices.Clone(l.rare().holes); len(holes) > 0 {
 			for i := range holes {
-				holes[i].accepted = accepted[holes[i].name(l.id)]
+				holes[i].accepted = accepted[holeName(l.id, &holes[i])]
 			}
 			l.mutableRare().holes = holes
 		}
@@ -81,4 +81,4 @@ func (e *Engine) markAcceptedHoles() {
 }
 
 // name returns the hole's item in noteAcceptedHoles.
-func (h *hole) name(id tp) string { return fmt.Sprintf("%s:%d-%d", id, h.first, h.last) }
+func holeName(id tp, h *hole) string { return fmt.Sprintf("%s:%d-%d", id, h.first, h.last) }

@@ -3,11 +3,8 @@ package log
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -86,16 +83,6 @@ func openIndex(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, err
 // inspectIndex opens the index read-only. Corruption fails only the reads that meet it.
 func inspectIndex(f env.FS, dir string) (*index, error) {
 	return openIndex(dir, indexOptions(f, true), pebbledb.Owner{OnCorruption: func(error) {}})
-}
-
-// isDisk reports whether an error comes from the disk or its network, from permissions, or from a lack of descriptors
-// or memory. Rebuilding the index would not help in those cases.
-func isDisk(err error) bool {
-	causes := []error{
-		fs.ErrPermission, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
-		syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, syscall.ETIMEDOUT, syscall.ENOTCONN,
-	}
-	return env.IsNoSpace(err) || isIO(err) || slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 func (x *index) close() error { return x.db.Close() }

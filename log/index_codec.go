@@ -2,18 +2,12 @@ package log
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/producer"
 	"github.com/streambus/streambus/log/internal/varint"
-)
-
-const (
-	indexVersion = 3
-	// importedIndexVersion adds linked files. Only directories that were imported have it.
-	importedIndexVersion = 4
 )
 
 // entry locates the batches with the offsets from base to last: the payload of one frame, or a prefix of it if the log
@@ -126,120 +120,17 @@ func (r *run) add(e *entry) {
 	r.maxTime = max(r.maxTime, e.maxTime)
 }
 
-func encodeAborted(b []byte, a *AbortedTxn) []byte {
+func encodeAborted(b []byte, a *producer.AbortedTxn) []byte {
 	b = binary.AppendVarint(b, int64(a.Producer))
 	b = binary.AppendVarint(b, int64(a.First))
 	return binary.AppendVarint(b, int64(a.LastStable))
 }
 
-func decodeAborted(last offset, v []byte) (AbortedTxn, error) {
+func decodeAborted(last offset, v []byte) (producer.AbortedTxn, error) {
 	r := varint.Reader{Rest: v}
-	a := AbortedTxn{Producer: kafkaproto.ProducerID(r.Int()), First: offset(r.Int()), Last: last, LastStable: offset(r.Int())}
+	a := producer.AbortedTxn{Producer: kafkaproto.ProducerID(r.Int()), First: offset(r.Int()), Last: last, LastStable: offset(r.Int())}
 	if r.Bad || len(r.Rest) > 0 {
 		return a, indexkey.ErrMalformed
 	}
 	return a, nil
-}
-
-// fileInfo is the index's record of a sealed WAL file, a sorted file or a linked file.
-type fileInfo struct {
-	id        uint32
-	kind      format.FileKind
-	end       int64  // where the last frame ends
-	sequence  uint64 // of its last frame, 0 in a sorted file
-	live      int64  // bytes of batches that are still part of a log: the sum of the file's runs
-	runs      int    // number of the file's runs
-	deletions bool   // the file has control records that delete logs
-	sourceWAL uint32 // a WAL file's own number; for a sorted file, the newest sourceWAL in its table
-	total     int64  // bytes of batches when a sorted file was written
-	fileStats        // stored under a key of its own
-}
-
-func (f *fileInfo) encode(b []byte) []byte {
-	b = append(b, byte(f.kind))
-	b = binary.AppendUvarint(b, uint64(f.end))
-	b = binary.AppendUvarint(b, f.sequence)
-	b = binary.AppendUvarint(b, uint64(f.live))
-	b = binary.AppendUvarint(b, uint64(f.runs))
-	b = binary.AppendUvarint(append(b, flagByte(f.deletions)), uint64(f.sourceWAL))
-	return binary.AppendUvarint(b, uint64(f.total))
-}
-
-// existsIn reports whether the file is in the list of its kind.
-func (f *fileInfo) existsIn(wal, sorted []uint32) bool {
-	ids := wal
-	if f.kind == format.FileSorted {
-		ids = sorted
-	}
-	_, found := slices.BinarySearch(ids, f.id)
-	return found
-}
-
-func (f *fileInfo) name() string { return f.kind.Name(f.id) }
-
-func (f *fileInfo) decode(key, v []byte) error {
-	if len(key) != 5 {
-		return indexkey.ErrMalformed
-	}
-	f.id = binary.BigEndian.Uint32(key[1:])
-	r := varint.Reader{Rest: v}
-	f.kind = format.FileKind(r.Byte())
-	f.end, f.sequence, f.live, f.runs = int64(r.Uint()), r.Uint(), int64(r.Uint()), int(r.Uint())
-	f.deletions, f.sourceWAL = r.Byte() == 1, uint32(r.Uint())
-	f.total = int64(r.Uint())
-	if f.kind > format.FileLinked || r.Bad || len(r.Rest) > 0 {
-		return indexkey.ErrMalformed
-	}
-	return nil
-}
-
-// engineState records how far the index covers the WAL: up to and including the file sealed.
-type engineState struct {
-	version   uint64
-	directory [16]byte
-	sealed    uint32
-	end       int64
-	sequence  uint64
-	// newest is the newest WAL file whose directory entry was durable, or 0 after a clean shutdown. WAL files list only
-	// older ones, so without this field recovery would not notice that the newest one is missing.
-	newest uint32
-	// hasDeltas indicates that indexkey.Delta may be in use; see index_producers.go.
-	hasDeltas bool
-}
-
-// durable returns a position below which the index knows the WAL to be durable. It names the newest file only after a sync of its first frame.
-func (s *engineState) durable() position {
-	if s.newest == 0 {
-		return 0
-	}
-	return format.At(s.newest, format.FileHeaderLen+format.FrameHeaderLen)
-}
-
-func (s *engineState) encode() []byte {
-	b := binary.AppendUvarint(nil, s.version)
-	b = append(b, s.directory[:]...)
-	b = binary.AppendUvarint(b, uint64(s.sealed))
-	b = binary.AppendUvarint(b, uint64(s.end))
-	b = binary.AppendUvarint(b, s.sequence)
-	b = binary.AppendUvarint(b, uint64(s.newest))
-	if s.hasDeltas {
-		b = append(b, 1)
-	}
-	return b
-}
-
-func (s *engineState) decode(v []byte) error {
-	r := varint.Reader{Rest: v}
-	s.version = r.Uint()
-	if len(r.Rest) < 16 {
-		return indexkey.ErrMalformed
-	}
-	copy(s.directory[:], r.Rest)
-	r.Rest = r.Rest[16:]
-	s.sealed, s.end, s.sequence, s.newest = uint32(r.Uint()), int64(r.Uint()), r.Uint(), uint32(r.Uint())
-	s.hasDeltas = len(r.Rest) > 0 && r.Byte() == 1
-	if r.Bad || len(r.Rest) > 0 {
-		return indexkey.ErrMalformed
-	}
-	return nil
 }

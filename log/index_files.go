@@ -55,19 +55,12 @@ func (s *fileStats) encode() []byte {
 	for _, v := range [...]int64{int64(s.untieredAt), int64(s.unerasedAt), s.erasure.live, s.erasure.listed, s.erasure.freed} {
 		b = binary.AppendUvarint(b, uint64(v))
 	}
-	b = append(b, flagByte(s.erasure.hasRemnants), flagByte(s.sort.settled), s.sort.level, byte(s.sort.class))
+	b = append(b, varint.Flag(s.erasure.hasRemnants), varint.Flag(s.sort.settled), s.sort.level, byte(s.sort.class))
 	b = binary.AppendUvarint(b, uint64(s.sort.logs))
 	if s.corrupt {
 		b = append(b, 1)
 	}
 	return b
-}
-
-func flagByte(set bool) byte {
-	if set {
-		return 1
-	}
-	return 0
 }
 
 func (s *fileStats) decode(v []byte) error {
@@ -89,36 +82,6 @@ func (s *fileStats) decode(v []byte) error {
 	s.corrupt = len(r.Rest) > 0 && r.Byte() == 1
 	if r.Bad {
 		return indexkey.ErrMalformed
-	}
-	return nil
-}
-
-// extent is a range of offsets of a log.
-type extent struct {
-	log         tp
-	first, last offset
-}
-
-func (x extent) append(b []byte) []byte {
-	b = indexkey.OfLog(b, indexkey.Run, x.log)
-	b = binary.AppendUvarint(b, uint64(x.first))
-	return binary.AppendUvarint(b, uint64(x.last-x.first))
-}
-
-func decodeExtents(v []byte, each func(extent)) error {
-	for len(v) > 0 {
-		id, err := indexkey.DecodeLog(v)
-		if err != nil {
-			return err
-		}
-		r := varint.Reader{Rest: v[indexkey.LogLen:]}
-		x := extent{log: id, first: offset(r.Uint())}
-		x.last = x.first + offset(r.Uint())
-		if r.Bad {
-			return indexkey.ErrMalformed
-		}
-		each(x)
-		v = r.Rest
 	}
 	return nil
 }

@@ -12,14 +12,6 @@ import (
 // Releases up to 0.2.0 would read the base alone. So a clean shutdown merges all deltas, and until then engineState has a field that
 // makes those releases rebuild the index.
 
-// snapshot encodes the state for the index. Every result must be stored, in order.
-func (s *logState) snapshot() (encoded []byte, delta bool) {
-	if s.table == nil {
-		return s.encode(), false
-	}
-	return s.table.Snapshot(s.encodeEpochs())
-}
-
 // setState stores the result of snapshot.
 func (b *indexChange) setState(id tp, encoded []byte, delta bool) {
 	deltas := &b.s.e.index.hasDeltas

@@ -3,7 +3,6 @@ package log
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -108,13 +107,6 @@ func (e *Engine) dropIndex(reason error) error {
 		return err
 	}
 	return ignoreMissing(e.fs.Remove(filepath.Join(e.dir, rebuildMarker)))
-}
-
-func ignoreMissing(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }
 
 // markIncomplete makes the next startup resume or restart the rebuild if this one is interrupted. The partial index would otherwise look

@@ -31,10 +31,6 @@ const (
 	removalLog // the log was deleted, and its meta is deletedMeta
 )
 
-var deletedMeta = meta{start: 1 << 62, next: 1 << 62}
-
-func (m *meta) isDeleted() bool { return m.incarnation == 0 && m.start == deletedMeta.start }
-
 // pendingRemovals holds those of an index.
 type pendingRemovals struct {
 	mu   sync.Mutex

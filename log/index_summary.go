@@ -346,7 +346,7 @@ func (b *indexChange) appendSections(m summary, id tp, first, last offset) (summ
 }
 
 func (s *section) encode() []byte {
-	b := []byte{flagByte(s.loose) | flagByte(s.irregular)<<1}
+	b := []byte{varint.Flag(s.loose) | varint.Flag(s.irregular)<<1}
 	b = binary.AppendVarint(b, int64(s.first-s.from))
 	for _, v := range [...]int64{int64(s.first - s.base), int64(s.last - s.first), s.bytes, int64(s.runs)} {
 		b = binary.AppendUvarint(b, uint64(v))

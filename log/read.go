@@ -388,7 +388,7 @@ func (c *collector) addBefore(h *hole, e *entry) (err error) {
 		intact.length = min(e.length, uint32(h.pos)-e.pos)
 		err = c.addEntry(&intact, int64(e.pos))
 	} else if len(c.out.Spans) == 0 {
-		err = h.err(c.l.id)
+		err = holeError(c.l.id, h)
 	}
 	c.full = true
 	return err
@@ -398,7 +398,7 @@ func (c *collector) addBefore(h *hole, e *entry) (err error) {
 func (c *collector) checkHoles(from offset) error {
 	for _, h := range c.holes {
 		if from >= h.first && from <= h.last && len(c.out.Spans) == 0 {
-			return h.err(c.l.id)
+			return holeError(c.l.id, &h)
 		}
 	}
 	return nil

@@ -4,12 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"math"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -90,19 +88,6 @@ func (s *spanFile) probe(pos int64, n int) error {
 		}
 	}
 	return nil
-}
-
-// isDataLoss reports whether an error indicates that the stored bytes are wrong, missing or unreadable. File systems
-// with checksums return EBADMSG or EUCLEAN.
-func isDataLoss(err error) bool {
-	const euclean = syscall.Errno(117) // Linux only
-	if errors.Is(err, errUnlinked) {
-		return false
-	}
-	losses := []error{ErrCorrupt, io.ErrUnexpectedEOF, fs.ErrNotExist, syscall.EIO, syscall.ENODATA, syscall.EBADMSG, euclean}
-	return slices.ContainsFunc(losses, func(loss error) bool {
-		return errors.Is(err, loss)
-	})
 }
 
 // failedRange covers the failed reads of a file.

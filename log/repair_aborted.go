@@ -69,13 +69,13 @@ func (l *Log) repairAborted(force bool) error {
 // cleanedFiles returns the files that have cleaned runs of a log, and whether all of them are checked: by the index's record, or by
 // being in unstored.
 func (x *index) cleanedFiles(id tp, unstored []uint32) (files []uint32, checked bool, err error) {
-	stored, err := x.get(indexkey.OfLog(nil, indexkey.Checked, id))
+	value, err := x.get(indexkey.OfLog(nil, indexkey.Checked, id))
 	if err != nil {
 		return nil, false, err
 	}
 	known := slices.Clone(unstored)
-	for ; len(stored) >= 4; stored = stored[4:] {
-		known = append(known, binary.BigEndian.Uint32(stored))
+	for ; len(value) >= 4; value = value[4:] {
+		known = append(known, binary.BigEndian.Uint32(value))
 	}
 	checked = true
 	err = x.runs(id, 0, 1<<62, func(r *run) (bool, error) {

@@ -66,9 +66,9 @@ func (x *index) compareSummaries() (difference string, err error) {
 			}
 		}
 	}
-	stored, err := x.storedSummaries()
-	if err == nil && !x.summaries.stale && !maps.EqualFunc(stored, logs, slices.Equal) {
-		difference = fmt.Sprintf("the index has the summaries %+v, and the memory %+v", stored, logs)
+	inIndex, err := x.storedSummaries()
+	if err == nil && !x.summaries.stale && !maps.EqualFunc(inIndex, logs, slices.Equal) {
+		difference = fmt.Sprintf("the index has the summaries %+v, and the memory %+v", inIndex, logs)
 	}
 	return difference, err
 }

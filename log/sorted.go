@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // A sorted file holds records that a rewrite has copied from several files. The records of each log are contiguous, in
@@ -36,7 +37,7 @@ func (r *sortedRun) append(dst []byte) []byte {
 	b = be.AppendUint64(b, uint64(r.first))
 	b = be.AppendUint64(b, uint64(r.last))
 	b = be.AppendUint32(b, r.sourceWAL)
-	return format.AppendControl(dst, format.CtlRun, r.log, append(b, flagByte(r.cleaned)))
+	return format.AppendControl(dst, format.CtlRun, r.log, append(b, varint.Flag(r.cleaned)))
 }
 
 func (r *sortedRun) String() string {

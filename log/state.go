@@ -91,29 +91,6 @@ func (s *logState) encodeEpochs() []byte {
 	return b
 }
 
-func appendTxns(b []byte, txns []AbortedTxn) []byte {
-	for _, a := range txns {
-		b = binary.AppendVarint(b, int64(a.Producer))
-		b = binary.AppendVarint(b, int64(a.First))
-		b = binary.AppendVarint(b, int64(a.Last))
-		b = binary.AppendVarint(b, int64(a.LastStable))
-	}
-	return b
-}
-
-func readTxns(r *varint.Reader, n int) []AbortedTxn {
-	var out []AbortedTxn
-	for range n {
-		if r.Bad {
-			return nil
-		}
-		out = append(out, AbortedTxn{
-			Producer: kafkaproto.ProducerID(r.Int()), First: offset(r.Int()), Last: offset(r.Int()), LastStable: offset(r.Int()),
-		})
-	}
-	return out
-}
-
 func (s *logState) decode(b []byte) error {
 	r := varint.Reader{Rest: b}
 	for n := r.Count(); n > 0 && !r.Bad; n-- {
@@ -126,43 +103,14 @@ func (s *logState) decode(b []byte) error {
 	return nil
 }
 
-// checkpoint is the body of a checkpoint record, which holds the whole state of a log. It is written before files are
-// unlinked that may have the only copy of some of this state.
-type checkpoint struct {
-	meta    meta
-	state   []byte
-	aborted []AbortedTxn
-	// prefix is rareState.deletedPrefix. It is written as a separate record (format.CtlStart), because older releases could
-	// not decode it as a part of the checkpoint.
-	prefix *segment
-	// tiered is Log.Tiered, in records of its own for the same reason.
-	tiered *Tiered
+// snapshot encodes the state for the index. Every result must be stored, in order.
+func (s *logState) snapshot() (encoded []byte, delta bool) {
+	if s.table == nil {
+		return s.encode(), false
+	}
+	return s.table.Snapshot(s.encodeEpochs())
 }
 
-func (c *checkpoint) encode() []byte {
-	b := c.meta.encode()
-	b = binary.AppendUvarint(b, uint64(len(c.state)))
-	b = append(b, c.state...)
-	b = binary.AppendUvarint(b, uint64(len(c.aborted)))
-	return appendTxns(b, c.aborted)
-}
+var deletedMeta = meta{start: 1 << 62, next: 1 << 62}
 
-func (c *checkpoint) decode(b []byte) error {
-	if len(b) < metaLen {
-		return errState
-	}
-	if err := c.meta.decode(b[:metaLen]); err != nil {
-		return err
-	}
-	r := varint.Reader{Rest: b[metaLen:]}
-	n := r.Count()
-	if r.Bad {
-		return errState
-	}
-	c.state, r.Rest = r.Rest[:n], r.Rest[n:]
-	c.aborted = readTxns(&r, r.Count())
-	if r.Bad || len(r.Rest) > 0 {
-		return errState
-	}
-	return nil
-}
+func (m *meta) isDeleted() bool { return m.incarnation == 0 && m.start == deletedMeta.start }

@@ -1,21 +1,10 @@
 package log
 
 import (
-	"errors"
 	"fmt"
-	"syscall"
 
 	"github.com/streambus/streambus/internal/env"
 )
-
-// errReadFailed marks any failure to read bytes that a file has according to its size. Recovery must not mistake such a
-// failure for a torn tail and end the WAL there.
-var errReadFailed = errors.New("read failed")
-
-// isIO reports whether err is an I/O error, which is no evidence about the contents of a file.
-func isIO(err error) bool {
-	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, errReadFailed)
-}
 
 // handleWriteError handles a write that has failed, possibly after writing a part of its frames.
 //

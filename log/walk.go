@@ -86,7 +86,7 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 		}
 	}
 	b := kafkaproto.Batch(w.buf[pos-w.at:][:kafkaproto.BatchHeaderLen])
-	if !w.ent.isPlausibleHeader(b, pos) {
+	if !isPlausibleHeader(w.ent, b, pos) {
 		return nil, failedEntry(w.f, w.ent, pos, format.ErrFrameShape)
 	}
 	w.large = batchSize(b) >= walkBuffer
@@ -94,7 +94,7 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 }
 
 // isPlausibleHeader reports whether b can be the header of the entry's batch at pos.
-func (e *entry) isPlausibleHeader(b kafkaproto.Batch, pos int64) bool {
+func isPlausibleHeader(e *entry, b kafkaproto.Batch, pos int64) bool {
 	return b.Magic() == 2 && b.Length() >= kafkaproto.BatchHeaderLen-12 && pos+batchSize(b) <= int64(e.pos)+int64(e.length) &&
 		b.BaseOffset() >= e.base && (b.LastOffset() <= e.last || b.LastOffsetDelta() >= 0)
 }

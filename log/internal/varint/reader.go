@@ -64,3 +64,11 @@ func (r *Reader) Take(n int) (b []byte) {
 	b, r.Rest = r.Rest[:n], r.Rest[n:]
 	return b
 }
+
+// Flag encodes a boolean as one byte.
+func Flag(set bool) byte {
+	if set {
+		return 1
+	}
+	return 0
+}
