@@ -184,12 +184,12 @@ func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset)
 // is loaded.
 func (l *Log) epochs() leaderepoch.Table {
 	if l.pendingEpoch.Epoch < 0 {
-		return l.state.epochs
+		return l.state.Epochs
 	}
-	if latest, _ := l.state.epochs.Latest(); l.pendingEpoch.Epoch <= latest {
-		return l.state.epochs
+	if latest, _ := l.state.Epochs.Latest(); l.pendingEpoch.Epoch <= latest {
+		return l.state.Epochs
 	}
-	return l.state.epochs.Assign(l.pendingEpoch.Epoch, l.pendingEpoch.Start)
+	return l.state.Epochs.Assign(l.pendingEpoch.Epoch, l.pendingEpoch.Start)
 }
 
 // LatestEpoch returns the latest leader epoch and its start offset, or -1 and -1 if there is none.

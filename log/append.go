@@ -7,6 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/flow"
 	"github.com/streambus/streambus/log/internal/producer"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // mergeBytes is the payload size up to which consecutive appends to a log are merged into one frame. A larger
@@ -75,7 +76,7 @@ func (l *Log) Refused(records []byte) {
 	if l.dead || l.load() != nil {
 		return
 	}
-	if p := l.state.producers().Assigned(b.ProducerID()); p != nil && p.Known() {
+	if p := l.state.Producers().Assigned(b.ProducerID()); p != nil && p.Known() {
 		return
 	}
 	i := producer.BatchOf(b, 0, 0)
@@ -168,7 +169,7 @@ func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkapro
 	i.Version = a.TransactionVersion
 	state := (*changed)[i.Producer]
 	if state == nil {
-		state = l.state.producers().Assigned(i.Producer)
+		state = l.state.Producers().Assigned(i.Producer)
 	}
 	if state == nil {
 		unknown := producer.NewEntry()
@@ -272,7 +273,7 @@ func (l *Log) stamp(a *Append, items []item) ([]item, offset) {
 	}
 	for i := range items {
 		if items[i].maxTime < 0 {
-			items[i].maxTime = writtenAt(l.e.env.Clock.Now().UnixMilli())
+			items[i].maxTime = stored.WrittenAt(l.e.env.Clock.Now().UnixMilli())
 		}
 	}
 	return items, next
@@ -291,6 +292,6 @@ func (l *Log) assignProducerState(data []byte, follower bool) {
 		}
 		delete(l.rare().firstRejected, b.ProducerID())
 		i := producer.BatchOf(b, b.BaseOffset(), b.LastOffset())
-		l.state.mutableProducers().Assign(&i, follower)
+		l.state.MutableProducers().Assign(&i, follower)
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // CheckAt reads about maxBytes of the log from an offset on, and verifies the framing and the CRCs of the batches. It
@@ -19,19 +21,19 @@ func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 		if err != nil || !ok {
 			return err
 		}
-		checked := int(x.length)
-		if l.e.linked.has(x.file) {
-			checked, err = l.e.checkLinkedAt(x.file, next, maxBytes)
+		checked := int(x.Length)
+		if l.e.linked.has(x.File) {
+			checked, err = l.e.checkLinkedAt(x.File, next, maxBytes)
 		} else {
 			err = x.check()
 		}
-		if errors.Is(err, errUnlinked) && retries < maxRetries {
+		if errors.Is(err, diskio.ErrUnlinked) && retries < maxRetries {
 			retries++
 			continue
 		} else if err != nil {
 			return err
 		}
-		next, maxBytes = x.last+1, maxBytes-checked
+		next, maxBytes = x.Last+1, maxBytes-checked
 	}
 	return nil
 }
@@ -39,7 +41,7 @@ func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 // logEntry is an entry of a log, or a chunk of a linked file. A truncation or a rewrite can make it stale at any time.
 type logEntry struct {
 	l *Log
-	entry
+	stored.Entry
 }
 
 // findLogEntry returns the entry that contains an offset, or else the next one above it.
@@ -55,13 +57,13 @@ func findLogEntry(o offset, l *Log) (logEntry, bool, error) {
 
 // parts returns the entry itself, or its chunks if it is a linked file.
 func (x logEntry) parts() (parts []logEntry, err error) {
-	if !x.l.e.linked.has(x.file) {
+	if !x.l.e.linked.has(x.File) {
 		return []logEntry{x}, nil
 	}
-	chunks, err := x.l.e.linked.chunks(x.file)
-	for _, p := range overlapping(chunks, x.l.Ends().Local, x.last) {
-		if p.within(&x.entry) {
-			parts = append(parts, logEntry{x.l, p.entry})
+	chunks, err := x.l.e.linked.chunks(x.File)
+	for _, p := range overlapping(chunks, x.l.Ends().Local, x.Last) {
+		if p.within(&x.Entry) {
+			parts = append(parts, logEntry{x.l, p.Entry})
 		}
 	}
 	return parts, err
@@ -70,7 +72,7 @@ func (x logEntry) parts() (parts []logEntry, err error) {
 // check verifies the entry, and adds a hole if it is corrupt.
 func (x logEntry) check() error {
 	lost, err := x.verify()
-	if !isDataLoss(err) {
+	if !diskio.IsDataLoss(err) {
 		return err
 	}
 	if errors.Is(err, ErrCorrupt) {
@@ -82,34 +84,34 @@ func (x logEntry) check() error {
 
 // verify reads and checks the batches one by one. With an error, it returns the part from the first invalid batch on.
 // Unlike other reads, it does not report failures to the readChecker, which is one of its callers.
-func (x logEntry) verify() (lost hole, err error) {
-	lost = hole{first: x.base, last: x.last, file: x.file, pos: int64(x.pos), entry: x.entry}
-	f, err := x.l.e.files.acquireEntry(&x.entry)
+func (x logEntry) verify() (lost stored.Hole, err error) {
+	lost = stored.Hole{First: x.Base, Last: x.Last, File: x.File, Pos: int64(x.Pos), Entry: x.Entry}
+	f, err := x.l.e.files.acquireEntry(&x.Entry)
 	if err != nil {
 		return lost, asStorageError(err)
 	}
 	defer x.l.e.files.release(f)
-	lost.kind = f.kind
+	lost.Kind = f.kind
 	b := make(kafkaproto.Batch, kafkaproto.BatchHeaderLen)
-	for end := int64(x.pos) + int64(x.length); lost.pos < end; lost.pos += int64(len(b)) {
+	for end := int64(x.Pos) + int64(x.Length); lost.Pos < end; lost.Pos += int64(len(b)) {
 		b = b[:kafkaproto.BatchHeaderLen]
-		if err = readFull(f.handle, b, lost.pos); err == nil && !isPlausibleHeader(&x.entry, b, lost.pos) {
+		if err = diskio.ReadFull(f.handle, b, lost.Pos); err == nil && !isPlausibleHeader(&x.Entry, b, lost.Pos) {
 			err = format.ErrFrameShape
 		}
 		if err == nil {
 			size := int(batchSize(b))
 			b = slices.Grow(b, size-len(b))[:size]
-			err = readFull(f.handle, b[kafkaproto.BatchHeaderLen:], lost.pos+kafkaproto.BatchHeaderLen)
+			err = diskio.ReadFull(f.handle, b[kafkaproto.BatchHeaderLen:], lost.Pos+kafkaproto.BatchHeaderLen)
 		}
 		if err == nil {
 			err = b.CheckCRC()
 		}
 		if err != nil {
-			return lost, entryError(f, &x.entry, lost.pos, err)
+			return lost, entryError(f, &x.Entry, lost.Pos, err)
 		}
-		lost.first = min(b.NextOffset(), x.last)
+		lost.First = min(b.NextOffset(), x.Last)
 	}
-	return hole{}, nil
+	return stored.Hole{}, nil
 }
 
 // isOutdated reports whether the log is known to have no records in the entry any more.
@@ -123,24 +125,24 @@ func (x logEntry) isOutdated() bool {
 // isLive reports whether the log still has records in the entry. The lock is held.
 func (x logEntry) isLive() (bool, error) {
 	l := x.l
-	if l.dead || x.last < l.start {
+	if l.dead || x.Last < l.start {
 		return false, nil
 	}
-	now, ok, err := l.find(max(x.base, l.start))
-	return ok && now.file == x.file && now.pos <= x.pos && now.pos+now.length >= x.pos+x.length, err
+	now, ok, err := l.find(max(x.Base, l.start))
+	return ok && now.File == x.File && now.Pos <= x.Pos && now.Pos+now.Length >= x.Pos+x.Length, err
 }
 
 func (x logEntry) inHole() bool {
 	x.l.mu.Lock()
 	defer x.l.mu.Unlock()
-	return slices.ContainsFunc(x.l.rare().holes, func(h hole) bool { return h.entry == x.entry || h.first <= x.base && h.last >= x.last })
+	return slices.ContainsFunc(x.l.rare().holes, func(h stored.Hole) bool { return h.Entry == x.Entry || h.First <= x.Base && h.Last >= x.Last })
 }
 
 // addHole adds or replaces the entry's hole, and reports it if it is new. It returns the corruption, or nil if the entry is outdated.
-func (x logEntry) addHole(lost hole, cause error) error {
+func (x logEntry) addHole(lost stored.Hole, cause error) error {
 	l := x.l
 	corruption := &CorruptionError{
-		File: l.e.filePath(lost.kind, x.file), Position: lost.pos, Known: true, Log: l.id, First: lost.first, Last: lost.last, Detail: cause.Error(),
+		File: l.e.filePath(lost.Kind, x.File), Position: lost.Pos, Known: true, Log: l.id, First: lost.First, Last: lost.Last, Detail: cause.Error(),
 	}
 	if c := (*CorruptionError)(nil); errors.As(cause, &c) {
 		corruption.Detail = c.Detail
@@ -175,7 +177,7 @@ func (x logEntry) removeHole() {
 // still use the old one. The lock is held.
 func (x logEntry) dropHole() bool {
 	holes := x.l.rare().holes
-	i := slices.IndexFunc(holes, func(h hole) bool { return h.entry == x.entry })
+	i := slices.IndexFunc(holes, func(h stored.Hole) bool { return h.Entry == x.Entry })
 	if i >= 0 {
 		x.l.mutableRare().holes = slices.Concat(holes[:i], holes[i+1:])
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -33,18 +34,18 @@ func readTxns(r *varint.Reader, n int) []AbortedTxn {
 // checkpoint is the body of a checkpoint record, which holds the whole state of a log. It is written before files are
 // unlinked that may have the only copy of some of this state.
 type checkpoint struct {
-	meta    meta
+	meta    stored.Meta
 	state   []byte
 	aborted []AbortedTxn
 	// prefix is rareState.deletedPrefix. It is written as a separate record (format.CtlStart), because older releases could
 	// not decode it as a part of the checkpoint.
-	prefix *segment
+	prefix *stored.Segment
 	// tiered is Log.Tiered, in records of its own for the same reason.
 	tiered *Tiered
 }
 
 func (c *checkpoint) encode() []byte {
-	b := c.meta.encode()
+	b := c.meta.Encode()
 	b = binary.AppendUvarint(b, uint64(len(c.state)))
 	b = append(b, c.state...)
 	b = binary.AppendUvarint(b, uint64(len(c.aborted)))
@@ -52,21 +53,21 @@ func (c *checkpoint) encode() []byte {
 }
 
 func (c *checkpoint) decode(b []byte) error {
-	if len(b) < metaLen {
-		return errState
+	if len(b) < stored.MetaLen {
+		return stored.ErrMalformedState
 	}
-	if err := c.meta.decode(b[:metaLen]); err != nil {
+	if err := c.meta.Decode(b[:stored.MetaLen]); err != nil {
 		return err
 	}
-	r := varint.Reader{Rest: b[metaLen:]}
+	r := varint.Reader{Rest: b[stored.MetaLen:]}
 	n := r.Count()
 	if r.Bad {
-		return errState
+		return stored.ErrMalformedState
 	}
 	c.state, r.Rest = r.Rest[:n], r.Rest[n:]
 	c.aborted = readTxns(&r, r.Count())
 	if r.Bad || len(r.Rest) > 0 {
-		return errState
+		return stored.ErrMalformedState
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/compaction"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Compaction by key (Kafka's log cleaner) keeps only the last record of each key in a log with LogConfig.Compact.
@@ -37,11 +38,11 @@ type TombstoneLimiter interface {
 // CleanedEnd returns the first offset in [from, upTo] that compaction by key has not cleaned.
 func (l *Log) CleanedEnd(from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	end := from
-	err := l.e.index.runs(l.id, from, upTo, func(r *run) (bool, error) {
-		if r.cleaned {
-			end = min(r.last+1, upTo)
+	err := l.e.index.runs(l.id, from, upTo, func(r *stored.Run) (bool, error) {
+		if r.Cleaned {
+			end = min(r.Last+1, upTo)
 		}
-		return r.cleaned, nil
+		return r.Cleaned, nil
 	})
 	return end, err
 }
@@ -65,7 +66,7 @@ func (j *job) clean(d *dirtyPart) ([]copyTask, error) {
 		Now: kafkaproto.Timestamp(j.e.env.Clock.Now().UnixMilli()), DeleteRetention: d.cfg.DeleteRetention, Bound: d.bound,
 	}
 	if err == nil {
-		rules.Last = d.l.state.producers().LastRecords()
+		rules.Last = d.l.state.Producers().LastRecords()
 	}
 	d.l.mu.Unlock()
 	if err != nil {
@@ -128,7 +129,7 @@ func (j *job) keys(d *dirtyPart) (m *compaction.Map, end offset, err error) {
 		aborted := abortedLoader{l: d.l, bound: d.bound}
 		all := copyTask{sortedRun: sortedRun{log: d.l.id, first: d.from, last: d.bound - 1}, skipBelow: d.start}
 		for i := range d.runs {
-			all.sources = append(all.sources, &source{run: d.runs[i]})
+			all.sources = append(all.sources, &source{Run: d.runs[i]})
 		}
 		full := false
 		err := j.read([]copyTask{all}, func(_ *copyTask, b kafkaproto.Batch, _ *format.FrameHeader) (err error) {
@@ -166,11 +167,11 @@ func (d *dirtyPart) copyTasks(end offset, filter func(kafkaproto.Batch) (kafkapr
 	next := offset(0)
 	for i := range d.runs {
 		r := d.runs[i]
-		if r.base >= end {
+		if r.Base >= end {
 			break
 		}
 		n := len(tasks)
-		if n == 0 || tasks[n-1].bytes+r.bytes > d.l.e.opts.SortedFileBytes {
+		if n == 0 || tasks[n-1].bytes+r.Bytes > d.l.e.opts.SortedFileBytes {
 			tasks = append(tasks, copyTask{
 				sortedRun: sortedRun{log: d.l.id, incarnation: d.incarnation, first: next},
 				class:     d.cfg.class(), filter: filter, cancelled: d.cancelled, skipBelow: d.start,
@@ -179,11 +180,11 @@ func (d *dirtyPart) copyTasks(end offset, filter func(kafkaproto.Batch) (kafkapr
 		}
 		last := &tasks[n-1]
 		last.extend(&r)
-		last.cleaned = true
-		next = r.last + 1
-		if end <= r.last {
+		last.Cleaned = true
+		next = r.Last + 1
+		if end <= r.Last {
 			rest := *last
-			rest.first, rest.cleaned, rest.bytes, rest.sameFile = end, r.cleaned, 0, true
+			rest.first, rest.Cleaned, rest.bytes, rest.sameFile = end, r.Cleaned, 0, true
 			rest.sources = last.sources[len(last.sources)-1:]
 			last.last = end - 1
 			tasks = append(tasks, rest)

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // dirtyPart describes how much of a log is cleaned, and how much is cleanable.
@@ -29,14 +31,14 @@ type dirtyPart struct {
 	incarnation uint64
 	truncations uint32
 	start       offset
-	exact       bool   // a plan; otherwise an estimate, which has no runs
-	runs        []run  // from the log's start up to bound
-	from        offset // first offset that is not cleaned
-	bound       offset // first uncleanable offset
-	clean       int64  // bytes below from
-	dirty       int64  // bytes in [from, bound)
-	waiting     int64  // bytes that would be cleanable if they were sealed
-	overdue     bool   // some of the waiting records are older than max.compaction.lag.ms
+	exact       bool         // a plan; otherwise an estimate, which has no runs
+	runs        []stored.Run // from the log's start up to bound
+	from        offset       // first offset that is not cleaned
+	bound       offset       // first uncleanable offset
+	clean       int64        // bytes below from
+	dirty       int64        // bytes in [from, bound)
+	waiting     int64        // bytes that would be cleanable if they were sealed
+	overdue     bool         // some of the waiting records are older than max.compaction.lag.ms
 }
 
 // ratio returns the dirty ratio. withWaiting includes the unsealed bytes.
@@ -88,7 +90,7 @@ func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, skipped error
 func (c *cleaner) plan(l *Log) (*dirtyPart, error) {
 	now := c.e.env.Clock.Now()
 	d, err := c.dirtyPart(l, now, true)
-	if err != nil || d == nil || slices.ContainsFunc(d.runs, func(r run) bool { return c.e.rewrite.faults.isUnreadable(r.file, now) }) {
+	if err != nil || d == nil || slices.ContainsFunc(d.runs, func(r stored.Run) bool { return c.e.rewrite.faults.isUnreadable(r.File, now) }) {
 		return nil, err
 	}
 	isDue, err := d.isDue(now)
@@ -113,7 +115,7 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time, exact bool) (*dirtyPart, erro
 	high, sealed, end := l.high, l.sealed, l.written
 	if usable && len(l.unsealed.entries) > 0 {
 		d.waiting = l.rolledBytes(now)
-		d.overdue = d.cfg.MaxCompactionLag > 0 && millis(l.unsealed.entries[0].maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
+		d.overdue = d.cfg.MaxCompactionLag > 0 && stored.Millis(l.unsealed.entries[0].MaxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
 	}
 	l.mu.Unlock()
 	if !usable || c.e.rewrite.faults.isCorrupt(l) {
@@ -132,16 +134,16 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time, exact bool) (*dirtyPart, erro
 	}
 	limit := min(sealed, stable)
 	lag := now.Add(-d.cfg.MinCompactionLag).UnixMilli()
-	return d, d.scan(limit, func(r *run) (bool, error) {
-		cleaned := d.dirty == 0 && r.cleaned
-		if r.last >= limit || !cleaned && d.cfg.MinCompactionLag > 0 && millis(r.maxTime) > lag {
+	return d, d.scan(limit, func(r *stored.Run) (bool, error) {
+		cleaned := d.dirty == 0 && r.Cleaned
+		if r.Last >= limit || !cleaned && d.cfg.MinCompactionLag > 0 && stored.Millis(r.MaxTime) > lag {
 			return false, nil
 		}
-		overdue := d.cfg.MaxCompactionLag > 0 && millis(r.maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
-		if c.e.linked.has(r.file) && r.last+1 == end && !overdue {
+		overdue := d.cfg.MaxCompactionLag > 0 && stored.Millis(r.MaxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
+		if c.e.linked.has(r.File) && r.Last+1 == end && !overdue {
 			return false, nil // Kafka's active segment, as long as nothing follows it
 		}
-		return true, d.add(r, r.last+1)
+		return true, d.add(r, r.Last+1)
 	})
 }
 
@@ -154,15 +156,15 @@ type dirtyCount struct {
 }
 
 // scan passes the log's runs below limit to visit, which adds them. An estimate skips the dirty runs that the last check has counted.
-func (d *dirtyPart) scan(limit offset, visit func(*run) (bool, error)) error {
+func (d *dirtyPart) scan(limit offset, visit func(*stored.Run) (bool, error)) error {
 	l := d.l
 	l.mu.Lock()
 	last := l.rare().dirtyCount
 	l.mu.Unlock()
 	usable := !d.exact && last.bytes > 0 && last.bound <= limit && last.incarnation == d.incarnation && last.truncations == d.truncations
 	resumes := false
-	err := l.e.index.runs(l.id, d.start, limit, func(r *run) (bool, error) {
-		resumes = usable && d.dirty == 0 && !r.cleaned && r.base == last.from
+	err := l.e.index.runs(l.id, d.start, limit, func(r *stored.Run) (bool, error) {
+		resumes = usable && d.dirty == 0 && !r.Cleaned && r.Base == last.from
 		if resumes {
 			return false, nil
 		}
@@ -183,12 +185,12 @@ func (d *dirtyPart) scan(limit offset, visit func(*run) (bool, error)) error {
 }
 
 // add adds the part of the next run that lies below bound, and was not added before.
-func (d *dirtyPart) add(r *run, bound offset) error {
-	bytes := r.bytes
-	if r.base < d.bound || r.last >= bound {
+func (d *dirtyPart) add(r *stored.Run, bound offset) error {
+	bytes := r.Bytes
+	if r.Base < d.bound || r.Last >= bound {
 		bytes = 0
-		err := d.l.e.index.entries(d.l.id, max(r.base, d.bound), bound, func(e *entry) (bool, error) {
-			bytes += int64(e.length)
+		err := d.l.e.index.entries(d.l.id, max(r.Base, d.bound), bound, func(e *stored.Entry) (bool, error) {
+			bytes += int64(e.Length)
 			return true, nil
 		})
 		if err != nil {
@@ -198,10 +200,10 @@ func (d *dirtyPart) add(r *run, bound offset) error {
 	switch {
 	case d.dirty > 0:
 		d.dirty += bytes
-	case r.cleaned:
+	case r.Cleaned:
 		d.clean += bytes
 	default:
-		d.from = r.base
+		d.from = r.Base
 		d.dirty = bytes
 	}
 	if d.exact {
@@ -216,7 +218,7 @@ func (d *dirtyPart) add(r *run, bound offset) error {
 func (l *Log) rolledBytes(now time.Time) int64 {
 	age := l.cfg.segmentTime()
 	bytes := payloadBytes(l.unsealed.entries)
-	old := age > 0 && millis(l.unsealed.entries[0].maxTime) <= now.Add(-age).UnixMilli()
+	old := age > 0 && stored.Millis(l.unsealed.entries[0].MaxTime) <= now.Add(-age).UnixMilli()
 	if old || l.cfg.SegmentBytes > 0 && bytes >= l.cfg.SegmentBytes {
 		return bytes
 	}
@@ -232,9 +234,9 @@ func (d *dirtyPart) exceedsMaxLag(now time.Time) (late bool, err error) {
 		return false, nil
 	}
 	e, from := d.l.e, max(d.from, d.start)
-	err = e.index.entries(d.l.id, from, d.bound, func(first *entry) (bool, error) {
-		if first.maxTime < limit {
-			late = first.maxTime >= 0
+	err = e.index.entries(d.l.id, from, d.bound, func(first *stored.Entry) (bool, error) {
+		if first.MaxTime < limit {
+			late = first.MaxTime >= 0
 			return false, nil
 		}
 		return false, e.walk(first, func(b kafkaproto.Batch, _ int64) (bool, error) {
@@ -242,7 +244,7 @@ func (d *dirtyPart) exceedsMaxLag(now time.Time) (late bool, err error) {
 			return b.LastOffset() < from, nil
 		})
 	})
-	if errors.Is(err, errUnlinked) {
+	if errors.Is(err, diskio.ErrUnlinked) {
 		return false, nil // the batch was moved or deleted; the next iteration checks again
 	}
 	return late, e.handleIndexError(err)

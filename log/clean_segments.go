@@ -3,6 +3,9 @@ package log
 import (
 	"errors"
 	"time"
+
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Compaction by key cleans only segments that Kafka would have closed (segments.go). The active segment keeps every
@@ -38,7 +41,7 @@ type cleanable struct {
 // search resumes there. Otherwise every check would read from disk for every compacted partition, even an idle one.
 type pendingSegment struct {
 	from, next offset // the offsets that were seen
-	segment    segment
+	segment    stored.Segment
 	closed     bool      // see segmentWalk
 	below      int64     // likewise
 	since      time.Time // when a search first saw it
@@ -86,13 +89,13 @@ func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 		seen = w.next
 		return true
 	}
-	olderThan := func(t int64, age time.Duration) bool { return millis(t) <= now.Add(-age).UnixMilli() }
+	olderThan := func(t int64, age time.Duration) bool { return stored.Millis(t) <= now.Add(-age).UnixMilli() }
 	w.ended = func() bool {
 		begin := max(from, known.end)
 		since := known.pending.firstSeen(begin, now)
-		aged := w.cfg.SegmentTime > 0 && now.Sub(since) >= w.cfg.SegmentTime && olderThan(w.segment.first, w.cfg.SegmentTime)
-		closed := w.next < w.end || aged || w.cfg.MaxCompactionLag > 0 && olderThan(w.segment.first, w.cfg.MaxCompactionLag)
-		young := w.cfg.MinCompactionLag > 0 && !olderThan(w.segment.maxTime, w.cfg.MinCompactionLag)
+		aged := w.cfg.SegmentTime > 0 && now.Sub(since) >= w.cfg.SegmentTime && olderThan(w.segment.First, w.cfg.SegmentTime)
+		closed := w.next < w.end || aged || w.cfg.MaxCompactionLag > 0 && olderThan(w.segment.First, w.cfg.MaxCompactionLag)
+		young := w.cfg.MinCompactionLag > 0 && !olderThan(w.segment.MaxTime, w.cfg.MinCompactionLag)
 		if !closed || young || w.next > stable {
 			known.pending = &pendingSegment{from: begin, next: seen, segment: w.segment, closed: w.closed, below: w.below, since: since}
 			return false
@@ -101,7 +104,7 @@ func (l *Log) cleanableEnd(stable offset, now time.Time) (offset, error) {
 		return true
 	}
 	err = w.run()
-	if err != nil && !errors.Is(err, errUnlinked) { // retention has overtaken the search; the next one continues
+	if err != nil && !errors.Is(err, diskio.ErrUnlinked) { // retention has overtaken the search; the next one continues
 		return 0, err
 	}
 	if known.end > cleaned || known.pending != nil {
@@ -127,16 +130,16 @@ func (d *dirtyPart) addClosedSegments(stable offset, now time.Time) error {
 	sealed := l.sealed
 	d.waiting = 0
 	for _, e := range l.unsealed.entries {
-		if e.base >= end {
+		if e.Base >= end {
 			break
 		}
-		d.waiting += int64(e.length)
+		d.waiting += int64(e.Length)
 	}
 	l.mu.Unlock()
-	return d.scan(min(end, sealed), func(r *run) (bool, error) {
-		if r.last >= sealed {
+	return d.scan(min(end, sealed), func(r *stored.Run) (bool, error) {
+		if r.Last >= sealed {
 			return false, nil
 		}
-		return r.last < end, d.add(r, min(r.last+1, end))
+		return r.Last < end, d.add(r, min(r.Last+1, end))
 	})
 }

@@ -193,7 +193,7 @@ func (c *cleaner) claim(j *job, due []dirtyPart) (plans []dirtyPart, skipped err
 	defer c.mu.Unlock()
 	for i := range plans {
 		d := &plans[i]
-		c.claimed[d.l.id] = d.runs[len(d.runs)-1].last + 1
+		c.claimed[d.l.id] = d.runs[len(d.runs)-1].Last + 1
 	}
 	return plans, nil
 }

@@ -5,16 +5,17 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // The control records whose bodies hold types of the engine. Package format has the others.
 
 // appendStart appends a record with the new log start offset. If that is inside a segment, prefix describes the part of
 // the segment below it. Older releases read only the offset.
-func appendStart(dst []byte, id tp, to offset, prefix *segment) []byte {
-	body := binary.BigEndian.AppendUint64(make([]byte, 0, 8+segmentLen), uint64(to))
+func appendStart(dst []byte, id tp, to offset, prefix *stored.Segment) []byte {
+	body := binary.BigEndian.AppendUint64(make([]byte, 0, 8+stored.SegmentLen), uint64(to))
 	if prefix != nil {
-		body = prefix.encode(body)
+		body = prefix.Encode(body)
 	}
 	return format.AppendControl(dst, format.CtlStart, id, body)
 }

@@ -179,7 +179,7 @@ func (m *copyTask) claimRemoved(previous *sortedFile) {
 	m.skipBelow = max(m.skipBelow, m.first)
 	for i := len(previous.table) - 1; i >= 0 && previous.table[i].log == m.log; i-- {
 		if entries := previous.entries[i]; len(entries) > 0 {
-			m.first = entries[len(entries)-1].last + 1
+			m.first = entries[len(entries)-1].Last + 1
 			return
 		}
 		m.first = previous.table[i].first

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"sort"
+
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How a copy is checked before it replaces its sources
@@ -32,15 +34,15 @@ var (
 
 // source is a run that a job reads, as it was in the index at the time of planning.
 type source struct {
-	run
+	stored.Run
 	handled      int64  // bytes of its batches that were passed to the writer or the filter, or skipped as deleted
 	deletedBelow offset // end of the last batch that was skipped as deleted
 }
 
 // findSource returns the source that contains a range of offsets in a file, or nil. sources are ordered by offset.
 func findSource(sources []*source, file uint32, base, last offset) *source {
-	i := sort.Search(len(sources), func(i int) bool { return sources[i].last >= last })
-	if i == len(sources) || sources[i].file != file || sources[i].base > base {
+	i := sort.Search(len(sources), func(i int) bool { return sources[i].Last >= last })
+	if i == len(sources) || sources[i].File != file || sources[i].Base > base {
 		return nil
 	}
 	return sources[i]
@@ -105,17 +107,17 @@ func (c *logCopy) check(e *Engine) error {
 	for _, s := range c.sources {
 		r, exists := current[s]
 		if !exists {
-			truncated = truncated || s.last >= start
+			truncated = truncated || s.Last >= start
 			continue
 		}
-		if truncated || r.base > s.base && start <= s.base {
+		if truncated || r.Base > s.Base && start <= s.Base {
 			return c.changed(&r)
 		}
-		truncated = r.last < s.last
-		if s.handled < r.bytes || s.deletedBelow > start {
+		truncated = r.Last < s.Last
+		if s.handled < r.Bytes || s.deletedBelow > start {
 			err := fmt.Errorf("%w: it accounts for %d of %d bytes of log %s, offsets %d-%d, in file %d",
-				errIncompleteCopy, s.handled, r.bytes, c.log, r.base, r.last, r.file)
-			return e.rewrite.faults.noteUnreadable(c.log, r.file, err)
+				errIncompleteCopy, s.handled, r.Bytes, c.log, r.Base, r.Last, r.File)
+			return e.rewrite.faults.noteUnreadable(c.log, r.File, err)
 		}
 	}
 	return nil
@@ -123,12 +125,12 @@ func (c *logCopy) check(e *Engine) error {
 
 // currentRuns returns the part of each source that is still in the index. It fails if the copy would replace any other
 // run.
-func (c *logCopy) currentRuns(x *index) (map[*source]run, error) {
-	current := map[*source]run{}
+func (c *logCopy) currentRuns(x *index) (map[*source]stored.Run, error) {
+	current := map[*source]stored.Run{}
 	for _, m := range c.tasks {
-		err := x.runs(c.log, m.first, m.last+1, func(r *run) (bool, error) {
-			s := findSource(c.sources, r.file, r.base, r.last)
-			if s == nil && r.sourceWAL > m.sourceWAL {
+		err := x.runs(c.log, m.first, m.last+1, func(r *stored.Run) (bool, error) {
+			s := findSource(c.sources, r.File, r.Base, r.Last)
+			if s == nil && r.SourceWAL > m.SourceWAL {
 				return true, nil // written after a truncation; the commit keeps it
 			}
 			if other, seen := current[s]; s == nil || seen && other != *r {
@@ -144,6 +146,6 @@ func (c *logCopy) currentRuns(x *index) (map[*source]run, error) {
 	return current, nil
 }
 
-func (c *logCopy) changed(r *run) error {
-	return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, c.log, r.base, r.last, r.file)
+func (c *logCopy) changed(r *stored.Run) error {
+	return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, c.log, r.Base, r.Last, r.File)
 }

@@ -71,14 +71,14 @@ func TestIncompleteCopyIsDiscarded(t *testing.T) {
 	t.Parallel()
 	for name, spoil := range map[string]func(t *testing.T, j *job, tasks []copyTask) []*sortedFile{
 		"a source is not read": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
-			id := tasks[0].sources[0].file
+			id := tasks[0].sources[0].File
 			j.e.files.forget(id) // reading now reports it as unlinked, which the job takes for dead records
 			defer j.e.files.add(id, format.FileWAL)
 			return writeCopy(t, j, tasks)
 		},
 		"live batches are skipped as deleted": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
 			j.kind = jobClean
-			tasks[0].skipBelow = tasks[0].sources[0].base + 1
+			tasks[0].skipBelow = tasks[0].sources[0].Base + 1
 			return writeCopy(t, j, tasks)
 		},
 		"a frame is not written": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {

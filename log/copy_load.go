@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -49,7 +50,7 @@ func (l *frameLoader) begin(tasks []copyTask) {
 	clear(l.prefetched)
 	for i := range tasks {
 		for _, s := range tasks[i].sources {
-			l.planned[s.file] += s.bytes
+			l.planned[s.File] += s.Bytes
 		}
 	}
 }
@@ -186,11 +187,11 @@ func (l *frameLoader) prefetch(file env.File, r *frameRead, w *iosched.Worker) {
 func (l *frameLoader) read(file env.File, r *frameRead, w *readWindow) {
 	if len(r.locations) == 1 {
 		f := &w.frames[r.locations[0].index]
-		f.loaded = readFull(file, w.data[f.at:][:f.size()], r.begin.Offset()) == nil
+		f.loaded = diskio.ReadFull(file, w.data[f.at:][:f.size()], r.begin.Offset()) == nil
 		return
 	}
 	l.scratch = slices.Grow(l.scratch[:0], int(r.end-r.begin))[:r.end-r.begin]
-	if readFull(file, l.scratch, r.begin.Offset()) != nil {
+	if diskio.ReadFull(file, l.scratch, r.begin.Offset()) != nil {
 		return
 	}
 	for _, p := range r.locations {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How a job reads its sources. It needs the frames ordered by log, but a WAL file has them in order of arrival. So it collects the entries
@@ -27,7 +29,7 @@ type readWindow struct {
 }
 
 type windowFrame struct {
-	entry
+	stored.Entry
 	task   *copyTask
 	at     int // in readWindow.data
 	loaded bool
@@ -38,7 +40,7 @@ type frameLocation struct {
 	index int
 }
 
-func (f *windowFrame) size() int { return format.FrameHeaderLen + int(f.length) }
+func (f *windowFrame) size() int { return format.FrameHeaderLen + int(f.Length) }
 
 // read calls each with the batches of the tasks, in order.
 func (j *job) read(tasks []copyTask, each batchFunc) error {
@@ -61,7 +63,7 @@ func (j *job) read(tasks []copyTask, each batchFunc) error {
 			from = m.first
 		}
 		var failed error
-		err := j.e.index.entries(m.log, from, m.last+1, func(e *entry) (bool, error) {
+		err := j.e.index.entries(m.log, from, m.last+1, func(e *stored.Entry) (bool, error) {
 			failed = j.addEntry(m, e, each)
 			if len(w.frames)%entriesPerYield == 0 {
 				j.worker.Yield()
@@ -81,19 +83,19 @@ func (w *readWindow) reset() {
 	w.bytes = 0
 }
 
-func (j *job) addEntry(m *copyTask, e *entry, each batchFunc) error {
+func (j *job) addEntry(m *copyTask, e *stored.Entry, each batchFunc) error {
 	w := &j.window
 	s := m.sourceOf(e)
 	if s == nil {
-		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.log, e.base, e.last, e.file)
+		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.log, e.Base, e.Last, e.File)
 	}
-	if e.last < m.skipBelow { // a large deletion has left the entry (index_removal.go)
-		s.handled += int64(e.length)
-		s.deletedBelow = e.last + 1
+	if e.Last < m.skipBelow { // a large deletion has left the entry (index_removal.go)
+		s.handled += int64(e.Length)
+		s.deletedBelow = e.Last + 1
 		return nil
 	}
-	linked := j.e.linked.has(e.file)
-	if linked || int64(w.bytes+len(w.frames)*windowFrameBytes)+int64(e.length) > w.limit {
+	linked := j.e.linked.has(e.File)
+	if linked || int64(w.bytes+len(w.frames)*windowFrameBytes)+int64(e.Length) > w.limit {
 		if err := j.flush(each); err != nil {
 			return err
 		}
@@ -101,8 +103,8 @@ func (j *job) addEntry(m *copyTask, e *entry, each batchFunc) error {
 	if linked {
 		return j.linkedEntry(m, e, each)
 	}
-	f := windowFrame{entry: *e, task: m, at: w.bytes}
-	w.order = append(w.order, frameLocation{format.At(e.file, int64(e.pos)-format.FrameHeaderLen), len(w.frames)})
+	f := windowFrame{Entry: *e, task: m, at: w.bytes}
+	w.order = append(w.order, frameLocation{format.At(e.File, int64(e.Pos)-format.FrameHeaderLen), len(w.frames)})
 	w.frames = append(w.frames, f)
 	w.bytes += f.size()
 	return nil
@@ -122,19 +124,19 @@ func (j *job) flush(each batchFunc) error {
 	for i := range w.frames {
 		f := &w.frames[i]
 		payload, err := j.verified(f, &h)
-		if errors.Is(err, errUnlinked) {
+		if errors.Is(err, diskio.ErrUnlinked) {
 			continue // the file was unlinked since the lookup; checkCopies confirms that its records are dead
 		}
 		if err != nil {
-			return j.e.rewrite.faults.noteUnreadable(f.task.log, f.file, err)
+			return j.e.rewrite.faults.noteUnreadable(f.task.log, f.File, err)
 		}
-		if h.MaxTime, err = j.e.files.resolveTime(f.file, h.MaxTime); err != nil {
-			h.MaxTime = writtenAt(j.e.env.Clock.Now().UnixMilli()) // later than the true time, so nothing expires too early
+		if h.MaxTime, err = j.e.files.resolveTime(f.File, h.MaxTime); err != nil {
+			h.MaxTime = stored.WrittenAt(j.e.env.Clock.Now().UnixMilli()) // later than the true time, so nothing expires too early
 		}
-		if err := f.task.eachBatch(&f.entry, payload, &h, each); err != nil {
+		if err := f.task.eachBatch(&f.Entry, payload, &h, each); err != nil {
 			return err
 		}
-		if err := j.pace(int64(f.length) / 2); err != nil {
+		if err := j.pace(int64(f.Length) / 2); err != nil {
 			return err
 		}
 	}
@@ -145,21 +147,21 @@ func (j *job) flush(each batchFunc) error {
 // the sorted file. A frame that is truncated, corrupt or not loaded is read again by itself.
 func (j *job) verified(f *windowFrame, h *format.FrameHeader) (payload []byte, err error) {
 	raw := j.window.data[f.at:][:f.size()]
-	if f.loaded && h.Decode(raw) == nil && h.Length == f.length && h.At == format.At(f.file, int64(f.pos)-format.FrameHeaderLen) &&
-		format.CheckFrame(h, raw[:format.FrameHeaderLen], raw[format.FrameHeaderLen:], format.SaltOf(j.e.files.directory, f.file)) == nil {
+	if f.loaded && h.Decode(raw) == nil && h.Length == f.Length && h.At == format.At(f.File, int64(f.Pos)-format.FrameHeaderLen) &&
+		format.CheckFrame(h, raw[:format.FrameHeaderLen], raw[format.FrameHeaderLen:], format.SaltOf(j.e.files.directory, f.File)) == nil {
 		return raw[format.FrameHeaderLen:], nil
 	}
-	source, err := j.e.files.acquireFor(&f.entry)
+	source, err := j.e.files.acquireFor(&f.Entry)
 	if err != nil {
 		return nil, err
 	}
 	defer j.e.files.release(source)
-	*h, payload, err = source.frame(&f.entry)
+	*h, payload, err = source.frame(&f.Entry)
 	if !errors.Is(err, ErrCorrupt) {
 		return payload, err
 	}
 	var proven bool
-	*h, payload, proven = source.provenPayload(&f.entry)
+	*h, payload, proven = source.provenPayload(&f.Entry)
 	if !proven {
 		return nil, err
 	}
@@ -167,11 +169,13 @@ func (j *job) verified(f *windowFrame, h *format.FrameHeader) (payload []byte, e
 }
 
 // sourceOf returns the source that an entry belongs to, nil if the entry is not part of the plan.
-func (m *copyTask) sourceOf(e *entry) *source { return findSource(m.sources, e.file, e.base, e.last) }
+func (m *copyTask) sourceOf(e *stored.Entry) *source {
+	return findSource(m.sources, e.File, e.Base, e.Last)
+}
 
 // eachBatch calls each with those batches of a verified payload that belong to the entry and to the task, and counts
 // them for checkCopies.
-func (m *copyTask) eachBatch(ent *entry, payload []byte, h *format.FrameHeader, each batchFunc) error {
+func (m *copyTask) eachBatch(ent *stored.Entry, payload []byte, h *format.FrameHeader, each batchFunc) error {
 	s := m.sourceOf(ent)
 	for rest := payload; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
@@ -179,7 +183,7 @@ func (m *copyTask) eachBatch(ent *entry, payload []byte, h *format.FrameHeader, 
 			return err
 		}
 		rest = tail
-		if b.BaseOffset() < max(ent.base, m.first) || b.LastOffset() > ent.last || b.BaseOffset() > m.last {
+		if b.BaseOffset() < max(ent.Base, m.first) || b.LastOffset() > ent.Last || b.BaseOffset() > m.last {
 			continue // truncated, or part of another task
 		}
 		if b.LastOffset() < m.skipBelow {
@@ -193,21 +197,21 @@ func (m *copyTask) eachBatch(ent *entry, payload []byte, h *format.FrameHeader, 
 }
 
 // frame reads the whole frame that an entry points into. A truncated entry is shorter than its frame.
-func (f *file) frame(ent *entry) (h format.FrameHeader, payload []byte, err error) {
-	pos := int64(ent.pos) - format.FrameHeaderLen
-	raw := make([]byte, format.FrameHeaderLen+int(ent.length))
-	if err := readFull(f.handle, raw, pos); err != nil {
+func (f *file) frame(ent *stored.Entry) (h format.FrameHeader, payload []byte, err error) {
+	pos := int64(ent.Pos) - format.FrameHeaderLen
+	raw := make([]byte, format.FrameHeaderLen+int(ent.Length))
+	if err := diskio.ReadFull(f.handle, raw, pos); err != nil {
 		return h, nil, failedEntry(f, ent, pos, err)
 	}
 	if err := h.Decode(raw); err != nil {
 		return h, nil, failedEntry(f, ent, pos, err)
 	}
-	if h.At != format.At(f.id, pos) || h.Length < ent.length {
+	if h.At != format.At(f.id, pos) || h.Length < ent.Length {
 		return h, nil, failedEntry(f, ent, pos, format.ErrFramePosition)
 	}
-	if h.Length > ent.length {
-		raw = append(raw, make([]byte, h.Length-ent.length)...)
-		if err := readFull(f.handle, raw[format.FrameHeaderLen+ent.length:], int64(ent.pos)+int64(ent.length)); err != nil {
+	if h.Length > ent.Length {
+		raw = append(raw, make([]byte, h.Length-ent.Length)...)
+		if err := diskio.ReadFull(f.handle, raw[format.FrameHeaderLen+ent.Length:], int64(ent.Pos)+int64(ent.Length)); err != nil {
 			return h, nil, failedEntry(f, ent, pos, err)
 		}
 	}

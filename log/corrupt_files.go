@@ -14,7 +14,9 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // FileFaults lists the files of a directory that need attention.
@@ -60,7 +62,7 @@ func (e *Engine) waitingForHoles(files map[uint32]*fileInfo) map[uint32]bool {
 	waiting := map[uint32]bool{}
 	for i := range runs {
 		if l, ok := logs[runs[i].log]; ok && !l.movable(&runs[i]) {
-			waiting[runs[i].file] = true
+			waiting[runs[i].File] = true
 		}
 	}
 	return waiting
@@ -116,19 +118,19 @@ func (p *picker) replaceCorrupt() (s step) {
 
 // provenPayload reads the batches of an entry whose frame is corrupt, and returns them with a substitute for its header. It fails unless the
 // index and the batches' own CRCs prove every byte: the offsets must be consecutive, and all batches must have the entry's leader epoch.
-func (f *file) provenPayload(e *entry) (h format.FrameHeader, payload []byte, ok bool) {
-	payload = make([]byte, e.length)
-	if readFull(f.handle, payload, int64(e.pos)) != nil {
+func (f *file) provenPayload(e *stored.Entry) (h format.FrameHeader, payload []byte, ok bool) {
+	payload = make([]byte, e.Length)
+	if diskio.ReadFull(f.handle, payload, int64(e.Pos)) != nil {
 		return h, nil, false
 	}
-	next := e.base
+	next := e.Base
 	for rest := payload; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
-		if err != nil || b.Magic() != 2 || b.CheckCRC() != nil || b.BaseOffset() != next || int32(b.PartitionLeaderEpoch()) != e.epoch {
+		if err != nil || b.Magic() != 2 || b.CheckCRC() != nil || b.BaseOffset() != next || int32(b.PartitionLeaderEpoch()) != e.Epoch {
 			return h, nil, false
 		}
 		next = b.NextOffset()
 		rest = tail
 	}
-	return format.FrameHeader{MaxTime: e.maxTime}, payload, next == e.last+1
+	return format.FrameHeader{MaxTime: e.MaxTime}, payload, next == e.Last+1
 }

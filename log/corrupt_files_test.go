@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // sortedDirectory returns a stopped engine and its only sorted file, which has all 20 records of two logs in one frame each.
@@ -37,7 +38,7 @@ func liveSortedFiles(e *Engine) []fileInfo {
 }
 
 // servedBatches returns the batches that can be read, and the offsets of the holes.
-func servedBatches(t *testing.T, e *Engine) (served map[tp][]modelBatch, holes []extent) {
+func servedBatches(t *testing.T, e *Engine) (served map[tp][]modelBatch, holes []stored.Extent) {
 	served = map[tp][]modelBatch{}
 	for _, id := range e.Logs() {
 		l, _ := e.Log(id)
@@ -53,7 +54,7 @@ func servedBatches(t *testing.T, e *Engine) (served map[tp][]modelBatch, holes [
 				read(h.First)
 			}
 			from = h.Last + 1
-			holes = append(holes, extent{id, h.First, h.Last})
+			holes = append(holes, stored.Extent{Log: id, First: h.First, Last: h.Last})
 		}
 		read(l.Ends().Written)
 	}
@@ -82,7 +83,7 @@ func withoutFrames(t *testing.T, e *Engine, all map[tp][]modelBatch, frames ...f
 		for _, b := range batches {
 			x, _, err := findLogEntry(b.base, l)
 			must(t, err)
-			at := format.At(x.file, int64(x.pos)-format.FrameHeaderLen)
+			at := format.At(x.File, int64(x.Pos)-format.FrameHeaderLen)
 			if !slices.ContainsFunc(frames, func(h format.FrameHeader) bool { return h.At == at }) {
 				rest[id] = append(rest[id], b)
 			}
@@ -257,7 +258,7 @@ func TestScrubberHasCorruptWALFilesReplaced(t *testing.T) {
 			live, dead := f.entry(f.kept, 1), f.entry(f.removed, 1)
 			f.delete()
 			pos, ok := map[string]int64{
-				"header": 20, "first frame": 165, "control frame": 290, "frame header": int64(live.pos) - 2, "dead batch": int64(dead.pos) + 100,
+				"header": 20, "first frame": 165, "control frame": 290, "frame header": int64(live.Pos) - 2, "dead batch": int64(dead.Pos) + 100,
 			}[part]
 			if ok {
 				flipBit(f.w, f.path, 8*pos)
@@ -276,7 +277,7 @@ func TestFileThatCannotBeCopiedIsReportedUntilItsRecordsAreGone(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
 		const leaderEpoch = 15
-		flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 0).pos)+leaderEpoch))
+		flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 0).Pos)+leaderEpoch))
 		scrubbed(t, f.w, f.e)
 		if err := f.e.Compact(); !errors.Is(err, ErrCorrupt) || len(f.e.FileFaults().Corrupt) != 1 {
 			t.Fatalf("the copy has returned %v, and the faults are %+v", err, f.e.FileFaults())
@@ -295,7 +296,7 @@ func TestFileIsReplacedAfterItsCorruptRecordsAreFetchedAgain(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
 		f := newSharedFile(t, 20_000)
-		flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 3).pos)+100))
+		flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 3).Pos)+100))
 		scrubbed(t, f.w, f.e)
 		mustRewrite(t, f.e)
 		if d := f.e.FileFaults(); len(d.Corrupt) > 0 || len(f.removed.Holes()) != 1 {
@@ -437,8 +438,8 @@ func TestUnreadableWALFileIsSetAside(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
 		w, entries := unsealedFiles(t)
-		name := fileName(entries[1].file)
-		overwriteWAL(t, w, entries[1].file, 0, make([]byte, len(mustRead(w, filepath.Join(testDir, walDir, name)))))
+		name := fileName(entries[1].File)
+		overwriteWAL(t, w, entries[1].File, 0, make([]byte, len(mustRead(w, filepath.Join(testDir, walDir, name)))))
 		mustBeSetAside(t, w, name)
 	})
 }
@@ -453,8 +454,8 @@ func TestZeroedNewestFileIsNoTornTail(t *testing.T) {
 		must(t, e.sealActive())
 		hit := appendDurably(t, l, 100)
 		w = w.crashed(false)
-		overwriteWAL(t, w, hit.file, 0, make([]byte, len(mustRead(w, e.filePath(format.FileWAL, hit.file)))))
-		mustBeSetAside(t, w, fileName(hit.file))
+		overwriteWAL(t, w, hit.File, 0, make([]byte, len(mustRead(w, e.filePath(format.FileWAL, hit.File)))))
+		mustBeSetAside(t, w, fileName(hit.File))
 	})
 }
 
@@ -464,7 +465,7 @@ func TestCorruptFirstFrameOfTheNewestFileLosesNoRecords(t *testing.T) {
 		for _, loseIndex := range []bool{false, true} {
 			w, entries := unsealedFiles(t)
 			w = w.crashed(loseIndex)
-			overwriteWAL(t, w, entries[2].file, 0, make([]byte, format.FileHeaderLen+format.FrameHeaderLen))
+			overwriteWAL(t, w, entries[2].File, 0, make([]byte, format.FileHeaderLen+format.FrameHeaderLen))
 			if n := len(readAll(t, mustLog(t, w.open(acceptingCorruption), topic(1, 0)), 0, 1<<20)); n != 3 {
 				t.Errorf("index lost %v: %d of 3 intact records are left", loseIndex, n)
 			}

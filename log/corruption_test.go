@@ -9,20 +9,21 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // corruptThirdEntry returns the world after a crash, with flipped bits in the log's third entry, and that entry.
-func (w *world) corruptThirdEntry(l *Log) (*world, entry) {
+func (w *world) corruptThirdEntry(l *Log) (*world, stored.Entry) {
 	w.t.Helper()
 	l.mu.Lock()
 	third := l.unsealed.entries[2]
 	l.mu.Unlock()
 	crashed := w.mem.CrashClone(vfs.CrashCloneCfg{})
-	f, err := crashed.OpenReadWrite(filepath.Join(testDir, walDir, fileName(third.file)))
+	f, err := crashed.OpenReadWrite(filepath.Join(testDir, walDir, fileName(third.File)))
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if _, err := f.WriteVAt([][]byte{{0xff, 0xff}}, int64(third.pos)+200); err != nil {
+	if _, err := f.WriteVAt([][]byte{{0xff, 0xff}}, int64(third.Pos)+200); err != nil {
 		w.t.Fatal(err)
 	}
 	_ = f.SyncData()
@@ -44,7 +45,7 @@ func TestCorruptSyncedFrameFailsOpenUnlessAccepted(t *testing.T) {
 		_, _, err := w2.tryOpen(nil)
 		var c *CorruptionError
 		if !errors.As(err, &c) || !errors.Is(err, ErrCorrupt) || !c.Known || c.Log != l.ID() || c.First != 4 || c.Last != 5 ||
-			c.Position != int64(third.pos)-format.FrameHeaderLen {
+			c.Position != int64(third.Pos)-format.FrameHeaderLen {
 			t.Fatalf("start: %v", err)
 		}
 		for range 2 {
@@ -168,9 +169,9 @@ func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 			last, _, err := e.index.before(cut, 20)
 			must(t, err)
 			closeEngine(t, e)
-			path := e.filePath(kind, last.file)
+			path := e.filePath(kind, last.File)
 			data, err := w.mem.ReadFile(path)
-			must(t, errors.Join(err, w.mem.WriteFileAtomic(path, data[:last.pos+last.length-1])))
+			must(t, errors.Join(err, w.mem.WriteFileAtomic(path, data[:last.Pos+last.Length-1])))
 
 			_, _, err = w.tryOpen(manual)
 			if logs, all := CorruptLogs(err); !errors.Is(err, ErrCorrupt) || all || len(logs) != 1 || logs[0] != cut {
@@ -179,12 +180,12 @@ func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 			closeEngine(t, w.open(func(o *Options) { o.AcceptCorruption = true }))
 			e = w.open(manual)
 			l := mustLog(t, e, cut)
-			if hole, found := l.FirstHole(); !found || hole != last.base {
-				t.Fatalf("hole at %d (%v), want %d", hole, found, last.base)
+			if hole, found := l.FirstHole(); !found || hole != last.Base {
+				t.Fatalf("hole at %d (%v), want %d", hole, found, last.Base)
 			}
-			must(t, l.Truncate(last.base)) // as a replica does that repairs itself
+			must(t, l.Truncate(last.Base)) // as a replica does that repairs itself
 			must(t, e.sealActive())
-			if want[cut] = want[cut][:last.base]; last.base == 0 {
+			if want[cut] = want[cut][:last.Base]; last.Base == 0 {
 				delete(want, cut)
 			}
 			mustEqual(t, "after the repair", contents(t, e), want)

@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Directory is a data directory that this process has locked, and that belongs to this node.
@@ -244,12 +245,12 @@ func (d *Directory) MarkForked() error {
 	return d.store(m)
 }
 
-// indexVersion returns the version that the directory's index has.
+// stored.IndexVersion returns the version that the directory's index has.
 func (d *Directory) indexVersion() uint64 {
 	if d.Imported() {
-		return importedIndexVersion
+		return stored.ImportedIndexVersion
 	}
-	return indexVersion
+	return stored.IndexVersion
 }
 
 // Path returns the path of the directory.

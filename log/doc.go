@@ -73,7 +73,7 @@
 //	Directory       directory*, moves (replicas between directories), disk (free space and the reserve)
 //	Writing         append, space_throttle, wal_*, publish (applies written frames), positions, truncate*, sync_meter
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
-//	Log state       state, transactions, repair*
+//	Log state       checkpoint, transactions, repair*
 //	Files           control (record bodies), position, scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
@@ -90,13 +90,14 @@
 //
 //	format       file headers, frames and control records
 //	indexkey     the keys of the index
+//	stored       the values of the index: entries, runs, holes, segments and the state of a log
 //	varint       the reader of the index's values and of stored state
 //	leaderepoch  the leader epochs of a log
 //	producer     the producers and transactions of a log: validation, the last stable offset, snapshots
 //	compaction   which records compaction by key removes
 //
 // Of the others, ring (for direct writes) and mapped (for buffered files) keep recent WAL data in memory, iosched schedules background
-// work between the WAL's syncs, parity restores damaged pages, and flow admits appends (back-pressure).
+// work between the WAL's syncs, parity restores damaged pages, flow admits appends (back-pressure), and diskio classifies I/O errors.
 //
 // # Tests of the whole engine
 //

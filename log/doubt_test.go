@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 func repairing(onlyReplicas ...tp) func(*Options) {
@@ -41,7 +42,7 @@ func TestOnlyReplicasStayInDoubtUnlessALaterFrameProvesThemComplete(t *testing.T
 		appendDurably(t, hasGap, 100)
 		appendDurably(t, complete, 100)
 		w = w.crashed(false)
-		overwriteWAL(t, w, hit.file, int64(hit.pos)+500, bytes.Repeat([]byte{0xff}, 4096))
+		overwriteWAL(t, w, hit.File, int64(hit.Pos)+500, bytes.Repeat([]byte{0xff}, 4096))
 
 		for _, options := range []func(*Options){repairing(endsEarly.id, hasGap.id, complete.id), largeWALFiles} {
 			e = w.open(options)
@@ -63,7 +64,7 @@ func TestOneCorruptBatchConcernsOnlyItsLog(t *testing.T) {
 		hit := appendDurably(t, l, 1000)
 		appendDurably(t, l, 100)
 		w = w.crashed(false)
-		overwriteWAL(t, w, hit.file, int64(hit.pos)+500, []byte{0xff})
+		overwriteWAL(t, w, hit.File, int64(hit.Pos)+500, []byte{0xff})
 		_, _, err := w.tryOpen(repairing(l.id))
 		mustBeNamed(t, err, l.id)
 		if doubt := w.open(repairing(idle.id)).opts.Directory.InDoubt(); len(doubt) > 0 {
@@ -80,7 +81,7 @@ func TestMissingFileOfAnOnlyReplicaCanBeRestored(t *testing.T) {
 			if sealed {
 				closeEngine(t, w.open(largeWALFiles))
 			}
-			path := filepath.Join(testDir, walDir, fileName(entries[1].file))
+			path := filepath.Join(testDir, walDir, fileName(entries[1].File))
 			must(t, w.mem.Rename(path, "/away"))
 			_, _, err := w.tryOpen(repairing(topic(1, 0)))
 			mustBeNamed(t, err, topic(1, 0))
@@ -98,7 +99,7 @@ type mixedDirectory struct {
 	w        *world
 	logs     []tp
 	records  map[tp][]modelBatch
-	unsealed []entry
+	unsealed []stored.Entry
 }
 
 func newMixedDirectory(t *testing.T) mixedDirectory {
@@ -112,7 +113,7 @@ func newMixedDirectory(t *testing.T) mixedDirectory {
 		m.logs = append(m.logs, mustLog(t, e, topic(n+1, 0)).id)
 	}
 	rng := rand.New(rand.NewPCG(1, 1))
-	write := func(batches int) (entries []entry) {
+	write := func(batches int) (entries []stored.Entry) {
 		for range batches {
 			skewed := min(rng.IntN(len(m.logs)), rng.IntN(len(m.logs))) // the last log is often idle
 			l, _ := e.Log(m.logs[skewed])
@@ -175,7 +176,7 @@ func TestRandomCorruptionNeverShortensAnOnlyReplicaSilently(t *testing.T) {
 			for range 1 + rng.IntN(2) {
 				hit := m.unsealed[rng.IntN(len(m.unsealed))]
 				garbage := bytes.Repeat([]byte{byte(rng.IntN(2) * 0xff)}, 1<<rng.IntN(13))
-				overwriteWAL(t, w, hit.file, int64(hit.pos)-format.FrameHeaderLen+int64(rng.IntN(300)), garbage)
+				overwriteWAL(t, w, hit.File, int64(hit.Pos)-format.FrameHeaderLen+int64(rng.IntN(300)), garbage)
 			}
 			only := m.logs[1+seed%3:]
 			e, _, err := w.tryOpen(repairing(only...))
@@ -200,12 +201,12 @@ func TestRandomCorruptionNeverShortensAnOnlyReplicaSilently(t *testing.T) {
 func TestIOErrorsWhileAcceptingCorruptionLoseNothingMore(t *testing.T) {
 	t.Parallel()
 	m := newMixedDirectory(t)
-	for _, hit := range []entry{m.unsealed[5], m.unsealed[len(m.unsealed)-15]} {
-		overwriteWAL(t, m.w, hit.file, int64(hit.pos), make([]byte, 2048))
+	for _, hit := range []stored.Entry{m.unsealed[5], m.unsealed[len(m.unsealed)-15]} {
+		overwriteWAL(t, m.w, hit.File, int64(hit.Pos), make([]byte, 2048))
 	}
 	// The end of a file: a start that seals this file and then fails leaves the next one with a sequence number that does not follow.
-	last := slices.IndexFunc(m.unsealed, func(e entry) bool { return e.file > m.unsealed[5].file }) - 1
-	overwriteWAL(t, m.w, m.unsealed[last].file, int64(m.unsealed[last].pos), make([]byte, 4096))
+	last := slices.IndexFunc(m.unsealed, func(e stored.Entry) bool { return e.File > m.unsealed[5].File }) - 1
+	overwriteWAL(t, m.w, m.unsealed[last].File, int64(m.unsealed[last].Pos), make([]byte, 4096))
 	type logSummary struct {
 		ends  Ends
 		holes [][2]offset
@@ -239,7 +240,7 @@ func TestIOErrorsWhileAcceptingCorruptionLoseNothingMore(t *testing.T) {
 		for _, l := range e.all() {
 			s := logSummary{ends: l.Ends()}
 			for _, h := range l.rare().holes {
-				s.holes = append(s.holes, [2]offset{h.first, h.last})
+				s.holes = append(s.holes, [2]offset{h.First, h.Last})
 			}
 			slices.SortFunc(s.holes, func(a, b [2]offset) int { return int(a[0] - b[0]) })
 			s.holes = slices.Compact(s.holes)

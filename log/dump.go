@@ -12,8 +12,10 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // WALDump is the readable content of a WAL file, for debugging. Positions are in bytes from the start of the file.
@@ -120,7 +122,7 @@ func (d *WALDump) read(s *scanner, off int64, limit int) error {
 	d.End = off
 	for off < s.size && (limit == 0 || len(d.Frames) < limit) {
 		h, payload, err := s.frame(off)
-		if isIO(err) {
+		if diskio.IsIO(err) {
 			return err
 		}
 		if err == nil {
@@ -269,10 +271,10 @@ func dumpCheckpoint(body []byte) string {
 	if err := c.decode(body); err != nil {
 		return err.Error()
 	}
-	var s logState
-	err := s.decode(c.state)
+	var s stored.LogState
+	err := s.Decode(c.state)
 	return orError(fmt.Sprintf("start %d, end %d, high watermark %d, %d epochs, %d producers, %d aborted transactions",
-		c.meta.start, c.meta.next, c.meta.high, len(s.epochs), s.producers().Size(), len(c.aborted)), err)
+		c.meta.Start, c.meta.Next, c.meta.High, len(s.Epochs), s.Producers().Size(), len(c.aborted)), err)
 }
 
 func orError(text string, err error) string {
@@ -361,7 +363,7 @@ func dumpKey(k, val []byte) IndexKey {
 
 func dumpTime(t int64) string {
 	if t < -1 {
-		return fmt.Sprintf("no timestamp, written at %d", millis(t))
+		return fmt.Sprintf("no timestamp, written at %d", stored.Millis(t))
 	}
 	return fmt.Sprintf("max timestamp %d", t)
 }
@@ -369,21 +371,21 @@ func dumpTime(t int64) string {
 func dumpValue(k, val []byte, last offset) (string, error) {
 	switch k[0] {
 	case indexkey.Entry:
-		var e entry
-		err := e.decode(last, val)
-		return fmt.Sprintf("from %d, %d bytes at %s, epoch %d, %s", e.base, e.length, format.At(e.file, int64(e.pos)), e.epoch, dumpTime(e.maxTime)), err
+		var e stored.Entry
+		err := e.Decode(last, val)
+		return fmt.Sprintf("from %d, %d bytes at %s, epoch %d, %s", e.Base, e.Length, format.At(e.File, int64(e.Pos)), e.Epoch, dumpTime(e.MaxTime)), err
 	case indexkey.Run:
-		var r run
-		err := r.decode(last, val)
-		return fmt.Sprintf("from %d, %d bytes in file %d, place %d, cleaned %v, %s", r.base, r.bytes, r.file, r.sourceWAL, r.cleaned, dumpTime(r.maxTime)), err
+		var r stored.Run
+		err := r.Decode(last, val)
+		return fmt.Sprintf("from %d, %d bytes in file %d, place %d, cleaned %v, %s", r.Base, r.Bytes, r.File, r.SourceWAL, r.Cleaned, dumpTime(r.MaxTime)), err
 	case indexkey.Aborted:
-		a, err := decodeAborted(last, val)
+		a, err := stored.DecodeAborted(last, val)
 		return fmt.Sprintf("producer %d from %d, last stable offset %d", a.Producer, a.First, a.LastStable), err
 	case indexkey.Meta:
-		var m meta
-		err := m.decode(val)
+		var m stored.Meta
+		err := m.Decode(val)
 		return fmt.Sprintf("start %d, end %d, high watermark %d, incarnation %d, checkpoint in %s, quarantined %d",
-			m.start, m.next, m.high, m.incarnation, fileName(m.checkpoint), m.quarantined), err
+			m.Start, m.Next, m.High, m.Incarnation, fileName(m.Checkpoint), m.Quarantined), err
 	case indexkey.Stats:
 		var s fileStats
 		id, err := indexkey.DecodeFile(k)
@@ -414,18 +416,18 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case indexkey.Contents:
 		runs := 0
 		id, err := indexkey.DecodeFile(k)
-		err = errors.Join(err, decodeExtents(val, func(extent) { runs++ }))
+		err = errors.Join(err, stored.DecodeExtents(val, func(stored.Extent) { runs++ }))
 		return fmt.Sprintf("file %d: written with %d runs", id, runs), err
 	case indexkey.State, indexkey.Delta:
-		var s logState
-		err := s.decode(val)
-		return fmt.Sprintf("%d epochs, %d producers", len(s.epochs), s.producers().Size()), err
+		var s stored.LogState
+		err := s.Decode(val)
+		return fmt.Sprintf("%d epochs, %d producers", len(s.Epochs), s.Producers().Size()), err
 	case indexkey.Segment:
-		if len(val) != 8+segmentLen {
+		if len(val) != 8+stored.SegmentLen {
 			return "", indexkey.ErrMalformed
 		}
-		s := decodeSegment(val[8:])
-		return fmt.Sprintf("start %d is inside a segment from %d, %d bytes below it, %s", binary.BigEndian.Uint64(val), s.base, s.bytes, dumpTime(s.maxTime)), nil
+		s := stored.DecodeSegment(val[8:])
+		return fmt.Sprintf("start %d is inside a segment from %d, %d bytes below it, %s", binary.BigEndian.Uint64(val), s.Base, s.Bytes, dumpTime(s.MaxTime)), nil
 	case indexkey.Tiered:
 		t, err := decodeTiered(val)
 		if err != nil {
@@ -433,16 +435,16 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		}
 		return fmt.Sprintf("log start %d, in the object store up to %d", t.Start, t.End), nil
 	case indexkey.Hole:
-		var h hole
-		err := h.decode(last, val)
-		return fmt.Sprintf("from %d, lost at %s", h.first, format.At(h.file, h.pos)), err
+		var h stored.Hole
+		err := h.Decode(last, val)
+		return fmt.Sprintf("from %d, lost at %s", h.First, format.At(h.File, h.Pos)), err
 	case indexkey.File:
 		var f fileInfo
 		err := f.decode(k, val)
 		return fmt.Sprintf("%s ends at %d, sequence %d, %d bytes live in %d runs, place %d, deletions %v", f.name(), f.end, f.sequence, f.live, f.runs, f.sourceWAL, f.deletions), err
 	default:
-		var s engineState
-		err := s.decode(val)
-		return fmt.Sprintf("format %d, directory %x, sealed up to %s at %d, sequence %d, newest file %s", s.version, s.directory, fileName(s.sealed), s.end, s.sequence, fileName(s.newest)), err
+		var s stored.EngineState
+		err := s.Decode(val)
+		return fmt.Sprintf("format %d, directory %x, sealed up to %s at %d, sequence %d, newest file %s", s.Version, s.Directory, fileName(s.Sealed), s.End, s.Sequence, fileName(s.Newest)), err
 	}
 }

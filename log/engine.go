@@ -404,7 +404,7 @@ func (e *Engine) Stats() Stats {
 		l.mu.Lock()
 		s.Logs++
 		if l.state != nil {
-			s.ProducerBytes += l.state.producers().Memory()
+			s.ProducerBytes += l.state.Producers().Memory()
 		}
 		s.MemoryEntries += len(l.unsealed.entries)
 		s.Size += payloadBytes(l.unsealed.entries)

@@ -42,6 +42,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 const (
@@ -190,7 +192,7 @@ func (c *rewriter) partlyLiveStep(done []*erasure) step {
 // erasureFailed decides between trying a file again and leaving it to reclamation.
 func (c *rewriter) erasureFailed(x *erasure, err error) {
 	mustCopy := errors.Is(err, errCopyInstead)
-	busy := errors.Is(err, errFileBusy) || errors.Is(err, errUnlinked)
+	busy := errors.Is(err, errFileBusy) || errors.Is(err, diskio.ErrUnlinked)
 	if !mustCopy && !busy {
 		c.report("erase records in "+x.info.name(), err)
 	}
@@ -204,7 +206,7 @@ func (c *rewriter) erasureFailed(x *erasure, err error) {
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if mustCopy || urgent && copyHelps || isDataLoss(err) {
+	if mustCopy || urgent && copyHelps || diskio.IsDataLoss(err) {
 		s.catalog.copyOnly(x.info.id)
 	} else {
 		s.catalog.postpone(x.info.id, c.e.env.Clock.Now().Add(delay))
@@ -219,7 +221,7 @@ func (x *erasure) run() (err error) {
 	defer func() {
 		x.e.files.release(f)
 		if f.unlinked.Load() {
-			err = errors.Join(errUnlinked, x.e.files.removeErasureList(f.path))
+			err = errors.Join(diskio.ErrUnlinked, x.e.files.removeErasureList(f.path))
 		}
 	}()
 	h, err := x.e.fs.OpenReadWrite(f.path)
@@ -336,8 +338,8 @@ func (x *erasure) checkpoint() error {
 			continue
 		}
 		l.mu.Lock()
-		hasHoles := slices.ContainsFunc(l.rare().holes, func(h hole) bool { return h.last >= l.start })
-		inMemory := slices.ContainsFunc(l.unsealed.entries, func(e entry) bool { return e.file == x.info.id && x.found.contains(int64(e.pos)) })
+		hasHoles := slices.ContainsFunc(l.rare().holes, func(h stored.Hole) bool { return h.Last >= l.start })
+		inMemory := slices.ContainsFunc(l.unsealed.entries, func(e stored.Entry) bool { return e.File == x.info.id && x.found.contains(int64(e.Pos)) })
 		if l.checkpoint <= x.info.sourceWAL {
 			outdated = append(outdated, l)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -34,11 +35,11 @@ func movedRun(t *testing.T) (f *sharedFile, stays, moved *Log, first, second uin
 	}
 	must(t, f.e.sealActive())
 	copyOut(t, f.e, 1)
-	first = f.entry(moved, 1).file
+	first = f.entry(moved, 1).File
 	must(t, errors.Join(moved.AdvanceStart(1), f.e.sealActive()))
 	f.passDeadline()
-	second = f.entry(moved, 1).file
-	if f.entry(stays, 0).file != first || second == first || len(erasureLists(f.w)) != 1 {
+	second = f.entry(moved, 1).File
+	if f.entry(stays, 0).File != first || second == first || len(erasureLists(f.w)) != 1 {
 		t.Fatalf("setup: files %d and %d, lists %v", first, second, erasureLists(f.w))
 	}
 	must(t, f.e.sealActive())
@@ -63,7 +64,7 @@ func TestErasedRunDoesNotHideTheLossOfItsCopy(t *testing.T) {
 func TestCorruptionBesideAnErasedRunSparesItsLog(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		f, stays, moved, first, _ := movedRun(t)
-		f.overwrite(f.e.filePath(format.FileSorted, first), int64(f.entry(stays, sharedFrames-1).pos)+1000, []byte("x"))
+		f.overwrite(f.e.filePath(format.FileSorted, first), int64(f.entry(stays, sharedFrames-1).Pos)+1000, []byte("x"))
 		if holes := f.w.crashed(true).open(acceptingRealBlocks).lookup(moved.id).Holes(); len(holes) > 0 {
 			t.Errorf("the intact log has holes: %+v", holes)
 		}
@@ -127,7 +128,7 @@ func TestReadChecksEachEntryOfAPinnedFile(t *testing.T) {
 		must(t, errors.Join(f.e.sealActive(), l.Truncate(2), f.e.sealActive(), f.e.Compact()))
 		c.out = out
 		defer out.Release()
-		if err := c.gather(); errors.Is(err, errUnlinked) {
+		if err := c.gather(); errors.Is(err, diskio.ErrUnlinked) {
 			return
 		}
 		if _, err := out.AppendVerified(nil); err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -84,7 +85,7 @@ func (w *fileEraser) clear(r erasedRange) error {
 	}
 	w.buf = slices.Grow(w.buf[:0], int(r.end-r.begin))[:r.end-r.begin]
 	env.Prefetch(w.handle, r.begin, r.end-r.begin) // instead of the kernel's read-ahead
-	if err := readFull(w.handle, w.buf, r.begin); err != nil {
+	if err := diskio.ReadFull(w.handle, w.buf, r.begin); err != nil {
 		return err
 	}
 	for off := r.begin; off < r.end; {

@@ -16,7 +16,9 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -155,7 +157,7 @@ func readErasureList(open func(string) (env.File, error), path string, salt uint
 	path += erasedSuffix
 	h, err := open(path)
 	if err != nil {
-		return erasureList{}, ignoreMissing(err)
+		return erasureList{}, diskio.IgnoreMissing(err)
 	}
 	defer func() { _ = h.Close() }()
 	size, err := h.Size()
@@ -163,8 +165,8 @@ func readErasureList(open func(string) (env.File, error), path string, salt uint
 		return erasureList{}, err
 	}
 	b := make([]byte, min(size, maxErasureListBytes))
-	if err := readFull(h, b, 0); err != nil {
-		return erasureList{}, fmt.Errorf("%w: %s: %w", errReadFailed, path, err)
+	if err := diskio.ReadFull(h, b, 0); err != nil {
+		return erasureList{}, fmt.Errorf("%w: %s: %w", diskio.ErrReadFailed, path, err)
 	}
 	l, err := decodeErasureList(b, salt)
 	if errors.Is(err, errErasureList) {
@@ -184,7 +186,7 @@ func (t *fileTable) writeErasureList(f *file, l erasureList) error {
 // removeErasureList removes the list of a file if that file is gone.
 func (t *fileTable) removeErasureList(path string) error {
 	if _, err := t.fs.Size(path + erasedSuffix); err != nil {
-		return ignoreMissing(err)
+		return diskio.IgnoreMissing(err)
 	}
 	if _, err := t.fs.Size(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -213,23 +215,23 @@ func (t *fileTable) findErasureLists(names []string) (found bool, err error) {
 	return found, err
 }
 
-// checkNotErased fails with errUnlinked if this process has erased an entry since the caller looked it up. The caller has a reference.
+// checkNotErased fails with diskio.ErrUnlinked if this process has erased an entry since the caller looked it up. The caller has a reference.
 //
 // The ranges of all files would not fit into memory, so they are kept only while the file is open.
-func (f *file) checkNotErased(e *entry) error {
+func (f *file) checkNotErased(e *stored.Entry) error {
 	if !f.hasErasures.Load() {
 		return nil
 	}
 	ranges := f.erased.Load()
 	if ranges == nil {
 		l, err := readErasureList(f.table.fs.Open, f.path, format.SaltOf(f.table.directory, f.id))
-		if err != nil && !isDataLoss(err) { // the loss of a list must not make the file's live records unreadable
+		if err != nil && !diskio.IsDataLoss(err) { // the loss of a list must not make the file's live records unreadable
 			return err
 		}
 		f.erased.CompareAndSwap(nil, &l.ranges)
 		ranges = &l.ranges
 	}
-	if ranges.contains(int64(e.pos)) {
+	if ranges.contains(int64(e.Pos)) {
 		return unlinkedError(f.id)
 	}
 	return nil

@@ -9,8 +9,10 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 var errLiveErased = errors.New("the erasure list overlaps a live frame")
@@ -71,12 +73,12 @@ func (x *erasure) liveEntries() (map[uint32]uint32, error) {
 	runs, err := index.runsIn(map[uint32]*fileInfo{id: x.info})
 	for i := 0; i < len(runs) && err == nil; i++ {
 		r := &runs[i]
-		var first entry
-		err = index.entries(r.log, r.base, r.last+1, func(e *entry) (bool, error) {
-			if e.file == id {
+		var first stored.Entry
+		err = index.entries(r.log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
+			if e.File == id {
 				first = cmp.Or(first, *e)
-				live[e.pos] = e.length
-				bytes += int64(e.length)
+				live[e.Pos] = e.Length
+				bytes += int64(e.Length)
 			}
 			return true, nil
 		})
@@ -92,13 +94,13 @@ func (x *erasure) liveEntries() (map[uint32]uint32, error) {
 }
 
 // checkLogStart notes a frame that has whole batches below the log start offset.
-func (x *erasure) checkLogStart(id tp, e *entry) error {
+func (x *erasure) checkLogStart(id tp, e *stored.Entry) error {
 	start, err := x.e.index.logStart(id)
-	if err != nil || start <= e.base || e.length == 0 {
+	if err != nil || start <= e.Base || e.Length == 0 {
 		return err
 	}
 	below, err := x.e.shorten(e, start)
-	if below.length > 0 {
+	if below.Length > 0 {
 		x.partlyLive[id] = true
 	}
 	return err
@@ -120,7 +122,7 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 	defer s.close()
 	for off := int64(format.FileHeaderLen); off < x.info.end; {
 		h, _, err := s.frame(off)
-		if err != nil && !isIO(err) {
+		if err != nil && !diskio.IsIO(err) {
 			err = s.corruptionAt(off, err)
 		}
 		if err = cmp.Or(err, x.e.usable()); err != nil {
@@ -134,7 +136,7 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 	return frames, x.e.seal.runJob(func() error {
 		b := x.e.seal.newChange()
 		if b.info(f.id) == nil {
-			return errUnlinked
+			return diskio.ErrUnlinked
 		}
 		b.set(indexkey.OfFile(indexkey.Frames, f.id), frames.encode())
 		return x.e.seal.ingest(b)

@@ -17,8 +17,10 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 func erasureLists(w *world) []string {
@@ -84,10 +86,10 @@ func (f *sharedFile) overwrite(path string, off int64, data []byte) {
 	must(f.t, errors.Join(err, h.SyncData(), h.Close()))
 }
 
-func (f *sharedFile) entry(l *Log, o offset) entry {
+func (f *sharedFile) entry(l *Log, o offset) stored.Entry {
 	x, _, err := findLogEntry(o, l)
 	must(f.t, err)
-	return x.entry
+	return x.Entry
 }
 
 func TestErasureCopiesNothing(t *testing.T) {
@@ -280,7 +282,7 @@ func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 		},
 		"zeros between two erased ranges": func(f *sharedFile) {
 			e := f.entry(f.kept, 3)
-			f.overwrite(f.path, int64(e.pos)-format.FrameHeaderLen, make([]byte, format.FrameHeaderLen+e.length))
+			f.overwrite(f.path, int64(e.Pos)-format.FrameHeaderLen, make([]byte, format.FrameHeaderLen+e.Length))
 		},
 	} {
 		testwait.Run(t, name, func(t *testing.T) {
@@ -377,7 +379,7 @@ func TestErasureDoesNotMapCorruption(t *testing.T) {
 		testwait.Run(t, name, func(t *testing.T) {
 			f := newSharedFile(t, 20_000)
 			setIndexKey(t, f.e, indexkey.OfFile(indexkey.Frames, 1), nil)
-			f.overwrite(f.path, int64(f.entry(f.removed, 3).pos)-format.FrameHeaderLen+at, []byte{2})
+			f.overwrite(f.path, int64(f.entry(f.removed, 3).Pos)-format.FrameHeaderLen+at, []byte{2})
 			f.delete()
 			var reported error
 			f.e.opts.Events.Trouble = func(_ string, err error) { reported = err }
@@ -411,7 +413,7 @@ func TestErasureWaitsForReaders(t *testing.T) {
 			t.Error("erasure has not resumed")
 		}
 		for _, when := range []string{"open", "closed"} {
-			if _, err := f.e.files.acquireFor(&stale); !errors.Is(err, errUnlinked) {
+			if _, err := f.e.files.acquireFor(&stale); !errors.Is(err, diskio.ErrUnlinked) {
 				t.Errorf("an erased entry of a file that is %s: %v", when, err)
 			}
 			f.e.files.maxOpen = 0

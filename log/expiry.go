@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -147,7 +148,7 @@ func (l *Log) expiresUpTo(to offset) (expires bool) {
 	cfg.RetentionBytes -= cfg.RetentionBytes / expiryLeadDivisor
 	w.added = func() bool { return w.next <= to }
 	w.ended = func() bool {
-		age := now - millis(w.segment.maxTime)
+		age := now - stored.Millis(w.segment.MaxTime)
 		due := cfg.exceeded(age, 0)
 		if !due && cfg.RetentionBytes >= 0 {
 			following, err := w.following()
@@ -270,7 +271,7 @@ func (b *indexChange) noteTiered(c *capture) error {
 	// Records that expired before their file was sealed are in no run, but its contents must cover them.
 	first, err := b.s.e.index.logStart(id)
 	if first < c.start {
-		b.contents = extent{id, first, c.start - 1}.append(b.contents)
+		b.contents = stored.Extent{Log: id, First: first, Last: c.start - 1}.Append(b.contents)
 	}
 	return err
 }
@@ -317,7 +318,7 @@ func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
 			return true, err // an older release has written it
 		}
 	}
-	err = decodeExtents(contents, func(x extent) { held = held || x.first < b.untiered[x.log] })
+	err = stored.DecodeExtents(contents, func(x stored.Extent) { held = held || x.First < b.untiered[x.Log] })
 	return held, err
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -283,7 +284,7 @@ func noticed(t *testing.T, w *world, want []kafkaproto.Batch) string {
 			}
 			for _, s := range r.Spans {
 				buf := make([]byte, s.Len)
-				_ = readFull(s.File, buf, s.Pos)
+				_ = diskio.ReadFull(s.File, buf, s.Pos)
 				b, _, err := kafkaproto.NextBatch(buf)
 				broken = broken || err != nil || b.CheckCRC() != nil
 				got = append(got, b)

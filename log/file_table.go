@@ -14,8 +14,10 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/ring"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 const (
@@ -95,7 +97,7 @@ type fileTable struct {
 	background *background  // likewise
 }
 
-// maxRetries is how often a lookup is repeated after errUnlinked.
+// maxRetries is how often a lookup is repeated after diskio.ErrUnlinked.
 const maxRetries = 10
 
 func fileName(id uint32) string { return format.FileWAL.Name(id) }
@@ -153,18 +155,18 @@ func (t *fileTable) lookup(id uint32) *file {
 }
 
 // acquireFor is acquireEntry that also reports a file that is missing or unreadable.
-func (t *fileTable) acquireFor(ent *entry) (*file, error) {
+func (t *fileTable) acquireFor(ent *stored.Entry) (*file, error) {
 	f, err := t.acquireEntry(ent)
 	if err != nil {
-		t.reportLoss(ent.file, int64(ent.pos), int64(ent.length), err)
+		t.reportLoss(ent.File, int64(ent.Pos), int64(ent.Length), err)
 		return nil, asStorageError(err)
 	}
 	return f, nil
 }
 
 // acquireEntry is acquire for reading an entry. Its bytes do not change until the reference is released.
-func (t *fileTable) acquireEntry(ent *entry) (*file, error) {
-	f, err := t.acquire(ent.file)
+func (t *fileTable) acquireEntry(ent *stored.Entry) (*file, error) {
+	f, err := t.acquire(ent.File)
 	if err != nil {
 		return nil, err
 	}
@@ -177,13 +179,13 @@ func (t *fileTable) acquireEntry(ent *entry) (*file, error) {
 
 // reportLoss is file.readFailed for callers that have no reference to the file. It ignores errors that indicate no data loss.
 func (t *fileTable) reportLoss(id uint32, pos, n int64, err error) {
-	if f := t.lookup(id); f != nil && isDataLoss(err) {
+	if f := t.lookup(id); f != nil && diskio.IsDataLoss(err) {
 		f.readFailed(pos, n, err)
 	}
 }
 
 func unlinkedError(id uint32) error {
-	return fmt.Errorf("%w: file %d: %w", ErrCorrupt, id, errUnlinked)
+	return fmt.Errorf("%w: file %d: %w", ErrCorrupt, id, diskio.ErrUnlinked)
 }
 
 // openAndRetain opens the file without the lock, so that a slow disk does not block the readers of other files.
@@ -330,7 +332,7 @@ func (t *fileTable) detach(id uint32) (f *file, unused bool) {
 // because those files take space and may contain deleted records.
 func (t *fileTable) removePaths(paths ...string) (err error) {
 	for _, path := range paths {
-		if failed := ignoreMissing(t.fs.Remove(path)); failed != nil {
+		if failed := diskio.IgnoreMissing(t.fs.Remove(path)); failed != nil {
 			err = failed
 			t.mu.Lock()
 			t.leftovers = append(t.leftovers, path)

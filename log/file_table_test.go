@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -31,7 +32,7 @@ func TestFileTableChangesDuringOpen(t *testing.T) {
 		during func(*fileTable) error
 		want   error
 	}{
-		"unlinked": {func(table *fileTable) error { return table.unlink(1) }, errUnlinked},
+		"unlinked": {func(table *fileTable) error { return table.unlink(1) }, diskio.ErrUnlinked},
 		"opened by another reader": {func(table *fileTable) error {
 			f, err := table.acquire(1)
 			if err == nil {
@@ -57,7 +58,7 @@ func TestFileTableChangesDuringOpen(t *testing.T) {
 			}
 			table.closeAll()
 			if f != nil {
-				if err := readFull(f.handle, make([]byte, 1), 0); err != nil {
+				if err := diskio.ReadFull(f.handle, make([]byte, 1), 0); err != nil {
 					t.Error(err)
 				}
 				table.release(f)
@@ -138,7 +139,7 @@ func TestFilesStayOpenUnderConcurrentReaders(t *testing.T) {
 		wg.Go(func() {
 			for i := range uint32(2000) {
 				f, err := table.acquire(i / (reader + 1) % files)
-				if errors.Is(err, errUnlinked) {
+				if errors.Is(err, diskio.ErrUnlinked) {
 					continue
 				}
 				if err != nil {

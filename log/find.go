@@ -5,6 +5,8 @@ import (
 	"math"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // FindTimestamp returns the first record below upTo whose timestamp is ts or later. It is exact inside compressed batches, too. It
@@ -34,10 +36,10 @@ type timeSearch struct {
 	// byHeader: min is the max timestamp in a batch's header, which sampled validation may not have compared with the records.
 	byHeader bool
 
-	from, end offset  // the log's start and the end of the search
-	bound     offset  // Log.sealed
-	entries   []entry // of Log.unsealed
-	retries   int     // number of restarts
+	from, end offset         // the log's start and the end of the search
+	bound     offset         // Log.sealed
+	entries   []stored.Entry // of Log.unsealed
+	retries   int            // number of restarts
 }
 
 func (s *timeSearch) begin(l *Log) error {
@@ -56,9 +58,9 @@ func (s *timeSearch) run(l *Log) (TimestampOffset, bool, error) {
 	}
 	var found TimestampOffset
 	ok := false
-	err := s.candidates(l, s.min, func(e *entry) (bool, error) {
+	err := s.candidates(l, s.min, func(e *stored.Entry) (bool, error) {
 		var err error
-		if l.e.linked.has(e.file) {
+		if l.e.linked.has(e.File) {
 			found, ok, err = s.inLinked(l, e)
 		} else {
 			found, ok, err = s.inEntry(l, e)
@@ -77,7 +79,7 @@ func (s *timeSearch) retry(l *Log, err error) bool {
 	if err == nil {
 		return false
 	}
-	if errors.Is(err, errUnlinked) && s.retries < maxRetries {
+	if errors.Is(err, diskio.ErrUnlinked) && s.retries < maxRetries {
 		s.retries++
 		return true
 	}
@@ -88,7 +90,7 @@ func (s *timeSearch) retry(l *Log, err error) bool {
 
 // candidates calls fn, in offset order, with the entries that may hold a record with a timestamp of min or later, until
 // fn returns false.
-func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, error)) error {
+func (s *timeSearch) candidates(l *Log, min int64, fn func(e *stored.Entry) (bool, error)) error {
 	x := l.e.index
 	sealed := s.end
 	if sealed > s.bound {
@@ -96,23 +98,23 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, erro
 	}
 	more := true
 	older := func(s *section) (bool, error) { return s.maxTime < min, nil }
-	err := x.summarizedRuns(l.id, s.from, sealed, older, func(r *run) (bool, error) {
-		if r.maxTime < min {
+	err := x.summarizedRuns(l.id, s.from, sealed, older, func(r *stored.Run) (bool, error) {
+		if r.MaxTime < min {
 			return true, nil
 		}
-		from, to := r.base, r.last+1
+		from, to := r.Base, r.Last+1
 		if from < s.from {
 			from = s.from
 		}
 		if to > sealed {
 			to = sealed
 		}
-		err := x.entries(l.id, from, to, func(e *entry) (bool, error) {
-			if e.maxTime < min {
+		err := x.entries(l.id, from, to, func(e *stored.Entry) (bool, error) {
+			if e.MaxTime < min {
 				return true, nil
 			}
 			e, err := l.e.validPart(e, s.bound)
-			if err != nil || e == nil || e.maxTime < min {
+			if err != nil || e == nil || e.MaxTime < min {
 				return true, err
 			}
 			more, err = fn(e)
@@ -123,8 +125,8 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, erro
 	if err != nil || !more {
 		return l.e.handleIndexError(err)
 	}
-	for i := search(s.entries, s.from); i < len(s.entries) && s.entries[i].base < s.end; i++ {
-		if s.entries[i].maxTime < min {
+	for i := search(s.entries, s.from); i < len(s.entries) && s.entries[i].Base < s.end; i++ {
+		if s.entries[i].MaxTime < min {
 			continue
 		}
 		if more, err := fn(&s.entries[i]); err != nil || !more {
@@ -135,7 +137,7 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *entry) (bool, erro
 }
 
 // inEntry looks for the record in the batches of one entry.
-func (s *timeSearch) inEntry(l *Log, e *entry) (found TimestampOffset, ok bool, err error) {
+func (s *timeSearch) inEntry(l *Log, e *stored.Entry) (found TimestampOffset, ok bool, err error) {
 	type location struct {
 		pos  int64
 		size int
@@ -205,15 +207,15 @@ func (s *timeSearch) largest(l *Log) (int64, error) {
 	if best == math.MaxInt64 {
 		return best, nil
 	}
-	err = s.candidates(l, best+1, func(e *entry) (bool, error) {
-		if e.maxTime <= best {
+	err = s.candidates(l, best+1, func(e *stored.Entry) (bool, error) {
+		if e.MaxTime <= best {
 			return true, nil
 		}
 		largestIn := s.largestIn
-		if l.e.linked.has(e.file) {
+		if l.e.linked.has(e.File) {
 			largestIn = s.largestInLinked
-		} else if e.last < s.end && e.base >= s.from {
-			best = e.maxTime
+		} else if e.Last < s.end && e.Base >= s.from {
+			best = e.MaxTime
 			return true, nil
 		}
 		m, err := largestIn(l, e)
@@ -235,9 +237,9 @@ func (s *timeSearch) largestOfWholeRuns(l *Log) (int64, error) {
 		}
 		return !c.irregular, nil
 	}
-	err := l.e.index.summarizedRuns(l.id, s.from, sealed, take, func(r *run) (bool, error) {
-		if r.base >= s.from && r.last < sealed && !l.e.linked.has(r.file) {
-			best = max(best, r.maxTime)
+	err := l.e.index.summarizedRuns(l.id, s.from, sealed, take, func(r *stored.Run) (bool, error) {
+		if r.Base >= s.from && r.Last < sealed && !l.e.linked.has(r.File) {
+			best = max(best, r.MaxTime)
 		}
 		return true, nil
 	})
@@ -245,7 +247,7 @@ func (s *timeSearch) largestOfWholeRuns(l *Log) (int64, error) {
 }
 
 // largestIn returns the largest timestamp in an entry that is only partly below upTo. It uses only batches that are wholly below.
-func (s *timeSearch) largestIn(l *Log, e *entry) (int64, error) {
+func (s *timeSearch) largestIn(l *Log, e *stored.Entry) (int64, error) {
 	best := int64(-1)
 	err := l.e.walk(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
 		if b.LastOffset() >= s.from && b.LastOffset() < s.end {

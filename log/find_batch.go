@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // BatchSearch selects a batch by its header.
@@ -37,8 +38,8 @@ func (q BatchSearch) First(l *Log) (found TimestampOffset, ok bool, err error) {
 		}
 		s.from = max(s.from, q.From)
 		q.From = s.from
-		err = s.candidates(l, int64(q.Since), func(e *entry) (more bool, err error) {
-			if l.e.linked.has(e.file) {
+		err = s.candidates(l, int64(q.Since), func(e *stored.Entry) (more bool, err error) {
+			if l.e.linked.has(e.File) {
 				found, ok, err = q.inLinked(l, e)
 			} else {
 				found, ok, err = q.inEntry(l, e)
@@ -51,7 +52,7 @@ func (q BatchSearch) First(l *Log) (found TimestampOffset, ok bool, err error) {
 	}
 }
 
-func (q BatchSearch) inEntry(l *Log, e *entry) (found TimestampOffset, ok bool, err error) {
+func (q BatchSearch) inEntry(l *Log, e *stored.Entry) (found TimestampOffset, ok bool, err error) {
 	err = l.e.walk(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
 		found, ok = q.Test(b)
 		return !ok, nil
@@ -59,16 +60,16 @@ func (q BatchSearch) inEntry(l *Log, e *entry) (found TimestampOffset, ok bool, 
 	return found, ok, err
 }
 
-func (q BatchSearch) inLinked(l *Log, e *entry) (found TimestampOffset, ok bool, err error) {
-	chunks, err := l.e.linked.chunks(e.file)
-	for _, p := range overlapping(chunks, q.From, min(e.last, q.UpTo-1)) {
-		if !p.within(e) || p.maxTime < int64(q.Since) {
+func (q BatchSearch) inLinked(l *Log, e *stored.Entry) (found TimestampOffset, ok bool, err error) {
+	chunks, err := l.e.linked.chunks(e.File)
+	for _, p := range overlapping(chunks, q.From, min(e.Last, q.UpTo-1)) {
+		if !p.within(e) || p.MaxTime < int64(q.Since) {
 			continue
 		}
 		if p.corruption != corruptionNone {
 			return found, false, l.e.linked.corruptionError(&p)
 		}
-		if found, ok, err = q.inEntry(l, &p.entry); ok || err != nil {
+		if found, ok, err = q.inEntry(l, &p.Entry); ok || err != nil {
 			break
 		}
 	}

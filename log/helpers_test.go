@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 )
 
 // testRand is a small deterministic generator that fits env.Rand.
@@ -267,7 +268,7 @@ func batchesOf(t testing.TB, r *Read) []kafkaproto.Batch {
 	total := 0
 	for _, s := range r.Spans {
 		buf := make([]byte, s.Len)
-		if err := readFull(s.File, buf, s.Pos); err != nil {
+		if err := diskio.ReadFull(s.File, buf, s.Pos); err != nil {
 			t.Fatal(err)
 		}
 		total += s.Len

@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // holeError returns the error of a read at a hole.
-func holeError(id tp, h *hole) error {
+func holeError(id tp, h *stored.Hole) error {
 	return &CorruptionError{
-		File: h.kind.Name(h.file), Position: h.pos, Known: true, Log: id, First: h.first, Last: h.last,
+		File: h.Kind.Name(h.File), Position: h.Pos, Known: true, Log: id, First: h.First, Last: h.Last,
 		Detail: "these offsets were lost to corruption",
 	}
 }
@@ -22,11 +23,11 @@ func (l *Log) FirstHole() (kafkaproto.Offset, bool) {
 	defer l.mu.Unlock()
 	first, found := offset(0), false
 	for _, h := range l.rare().holes {
-		if h.entry.length > 0 {
-			h.first = h.entry.base
+		if h.Entry.Length > 0 {
+			h.First = h.Entry.Base
 		}
-		if h.last >= l.start && (!found || h.first < first) {
-			first, found = h.first, true
+		if h.Last >= l.start && (!found || h.First < first) {
+			first, found = h.First, true
 		}
 	}
 	return max(first, l.start), found
@@ -35,12 +36,12 @@ func (l *Log) FirstHole() (kafkaproto.Offset, bool) {
 // truncateHoles removes the holes at or above a truncation offset, because new records will use these offsets. It
 // allocates a new list, because readers may still use the old one. The lock is held.
 func (l *Log) truncateHoles(to offset) {
-	var kept []hole
+	var kept []stored.Hole
 	for _, h := range l.rare().holes {
-		if h.first >= to {
+		if h.First >= to {
 			continue
 		}
-		h.last = min(h.last, to-1)
+		h.Last = min(h.Last, to-1)
 		kept = append(kept, h)
 	}
 	if len(l.rare().holes) > 0 {
@@ -49,7 +50,7 @@ func (l *Log) truncateHoles(to offset) {
 }
 
 // addHole adds a hole. It allocates a new list, because readers may still use the old one. The lock is held.
-func (l *Log) addHole(h hole) {
+func (l *Log) addHole(h stored.Hole) {
 	r := l.mutableRare()
 	r.holes = append(slices.Clone(r.holes), h)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // noteAcceptedHoles lists the holes whose records the operator has given up. The index cannot tell them from others,
@@ -26,8 +27,8 @@ func (l *Log) Holes() (holes []Hole) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, h := range l.rare().holes {
-		if h.last >= l.start {
-			holes = append(holes, Hole{First: h.first, Last: h.last, Accepted: h.accepted})
+		if h.Last >= l.start {
+			holes = append(holes, Hole{First: h.First, Last: h.Last, Accepted: h.Accepted})
 		}
 	}
 	slices.SortFunc(holes, func(a, b Hole) int { return cmp.Compare(a.First, b.First) })
@@ -43,7 +44,7 @@ func (e *Engine) AcceptHoles(selected func(kafkaproto.TopicPartition) bool) erro
 		accept := selected(l.id)
 		l.mu.Lock()
 		for _, h := range l.rare().holes {
-			if h.last >= l.start && (h.accepted || accept && h.entry.length == 0) {
+			if h.Last >= l.start && (h.Accepted || accept && h.Entry.Length == 0) {
 				names = append(names, holeName(l.id, &h))
 			}
 		}
@@ -72,7 +73,7 @@ func (e *Engine) markAcceptedHoles() {
 		l.mu.Lock()
 		if holes := slices.Clone(l.rare().holes); len(holes) > 0 {
 			for i := range holes {
-				holes[i].accepted = accepted[holeName(l.id, &holes[i])]
+				holes[i].Accepted = accepted[holeName(l.id, &holes[i])]
 			}
 			l.mutableRare().holes = holes
 		}
@@ -81,4 +82,4 @@ func (e *Engine) markAcceptedHoles() {
 }
 
 // name returns the hole's item in noteAcceptedHoles.
-func holeName(id tp, h *hole) string { return fmt.Sprintf("%s:%d-%d", id, h.first, h.last) }
+func holeName(id tp, h *stored.Hole) string { return fmt.Sprintf("%s:%d-%d", id, h.First, h.Last) }

@@ -12,7 +12,9 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // ImportedLog describes a partition in an Apache Kafka log directory.
@@ -112,11 +114,11 @@ func planImport(f env.FS, logs []ImportedLog) (t *linkTable, sources []string, e
 				return nil, nil, fmt.Errorf("import %s: invalid segment of %d bytes with offsets %d to %d in a log that ends at %d",
 					s.Path, s.Bytes, s.Base, next, l.End)
 			}
-			whole := entry{base: s.Base, last: next - 1, file: uint32(len(t.files) + 1), length: uint32(s.Bytes), epoch: -1}
-			if whole.maxTime, err = s.maxTime(f); err != nil {
+			whole := stored.Entry{Base: s.Base, Last: next - 1, File: uint32(len(t.files) + 1), Length: uint32(s.Bytes), Epoch: -1}
+			if whole.MaxTime, err = s.maxTime(f); err != nil {
 				return nil, nil, err
 			}
-			t.files = append(t.files, linkedFile{entry: whole, log: l.ID, cleaned: next <= l.Cleaned, index: s.Index})
+			t.files = append(t.files, linkedFile{Entry: whole, log: l.ID, cleaned: next <= l.Cleaned, index: s.Index})
 			sources = append(sources, s.Path)
 		}
 		t.logs = append(t.logs, tableLog{id: l.ID, checkpoint: l.checkpoint(), files: len(t.files) - before})
@@ -132,31 +134,31 @@ func (s *ImportedSegment) maxTime(f env.FS) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return writtenAt(info.ModTime().UnixMilli()), nil
+	return stored.WrittenAt(info.ModTime().UnixMilli()), nil
 }
 
 // checkpoint returns the initial state of the imported log.
 func (l *ImportedLog) checkpoint() checkpoint {
-	var s logState
+	var s stored.LogState
 	for _, e := range l.Epochs {
 		if e.Epoch >= 0 && e.Start <= l.End {
-			s.epochs = s.epochs.Assign(e.Epoch, e.Start)
+			s.Epochs = s.Epochs.Assign(e.Epoch, e.Start)
 		}
 	}
-	s.epochs = s.epochs.Advance(l.Start)
+	s.Epochs = s.Epochs.Advance(l.Start)
 	for i := range l.Producers {
-		s.mutableProducers().Extend(&l.Producers[i])
+		s.MutableProducers().Extend(&l.Producers[i])
 	}
 	aborted := slices.DeleteFunc(slices.Clone(l.Aborted), func(a AbortedTxn) bool { return a.Last < l.Start || a.Last >= l.End })
 	slices.SortFunc(aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.Last, b.Last) })
-	m := meta{incarnation: importedIncarnation, start: l.Start, next: l.End, high: min(max(l.HighWatermark, l.Start), l.End)}
-	return checkpoint{meta: m, state: s.encode(), aborted: aborted}
+	m := stored.Meta{Incarnation: importedIncarnation, Start: l.Start, Next: l.End, High: min(max(l.HighWatermark, l.Start), l.End)}
+	return checkpoint{meta: m, state: s.Encode(), aborted: aborted}
 }
 
 func linkSegments(f env.FS, dir string, files []linkedFile, sources []string, o ImportOptions) (err error) {
 	bytes := int64(0)
 	for i, from := range sources {
-		to, length := filepath.Join(dir, format.FileLinked.Name(files[i].file)), int64(files[i].length)
+		to, length := filepath.Join(dir, format.FileLinked.Name(files[i].File)), int64(files[i].Length)
 		if o.Copy {
 			err = copySegment(f, from, to, length)
 		} else {
@@ -187,7 +189,7 @@ func copySegment(f env.FS, from, to string, length int64) (err error) {
 	buf := make([]byte, min(length, scanWindow))
 	for pos := int64(0); pos < length; pos += int64(len(buf)) {
 		buf = buf[:min(length-pos, scanWindow)]
-		if err := readFull(in, buf, pos); err != nil {
+		if err := diskio.ReadFull(in, buf, pos); err != nil {
 			return fmt.Errorf("read %s at %d: %w", from, pos, err)
 		}
 		if _, err := out.WriteVAt([][]byte{buf}, pos); err != nil {
@@ -223,7 +225,7 @@ func (l *Log) ImportedEnd() (kafkaproto.Offset, bool) {
 // disk may be full.
 func FinishImport(f env.FS, dir string) error {
 	if err := f.Remove(filepath.Join(dir, linkedDir, sharedMarker)); err != nil {
-		return ignoreMissing(err)
+		return diskio.IgnoreMissing(err)
 	}
 	return f.SyncDir(filepath.Join(dir, linkedDir))
 }

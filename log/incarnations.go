@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -54,7 +55,7 @@ func (r *replay) noteIncarnation(h *format.FrameHeader, c *format.Control) error
 		if err := cp.decode(c.Body); err != nil {
 			return err
 		}
-		r.incarnations[c.Log] = max(r.incarnations[c.Log], cp.meta.incarnation)
+		r.incarnations[c.Log] = max(r.incarnations[c.Log], cp.meta.Incarnation)
 	}
 	return nil
 }
@@ -77,7 +78,7 @@ func (r *replay) controls(s *scanner, each func(*format.FrameHeader, *format.Con
 		s.sparse = true
 		for _, off := range s.surveyed {
 			h, payload, err := s.frame(int64(off))
-			if isIO(err) {
+			if diskio.IsIO(err) {
 				return false, fmt.Errorf("read %s at %d again: %w", s.path, off, err)
 			}
 			if err != nil {
@@ -93,7 +94,7 @@ func (r *replay) controls(s *scanner, each func(*format.FrameHeader, *format.Con
 	for off := int64(format.FileHeaderLen); off < limit; {
 		h, payload, err := s.frame(off)
 		if err != nil {
-			if isIO(err) {
+			if diskio.IsIO(err) {
 				return false, err
 			}
 			if skip, err := r.shouldSkip(format.At(s.id, off)); err != nil || !skip {

@@ -11,7 +11,9 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // index is the Pebble instance of a directory.
@@ -30,7 +32,7 @@ type index struct {
 	removals  pendingRemovals
 	runsRead  atomic.Int64 // by all scans, for the full-size test
 	garbage   indexGarbage
-	hasDeltas atomic.Bool // see engineState
+	hasDeltas atomic.Bool // see stored.EngineState
 }
 
 // errIndexLost means that the index is unusable and must be rebuilt.
@@ -71,7 +73,7 @@ func indexOptions(f env.FS, readOnly bool) *pebble.Options {
 func openIndex(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, error) {
 	owner.ErrClosed = asStorageError(ErrClosed)
 	db, err := pebbledb.Open(filepath.Join(dir, indexDir), o, owner)
-	if isDisk(err) {
+	if diskio.IsDisk(err) {
 		return nil, fmt.Errorf("open the index: %w", err)
 	}
 	if err != nil {
@@ -112,11 +114,11 @@ func indexReadError(err error) error {
 	return fmt.Errorf("read the index: %w", err)
 }
 
-// engineState returns the zero value for an empty index.
-func (x *index) engineState() (state engineState, err error) {
+// stored.EngineState returns the zero value for an empty index.
+func (x *index) engineState() (state stored.EngineState, err error) {
 	v, err := x.get([]byte{indexkey.Engine})
 	if err == nil && v != nil {
-		err = state.decode(v)
+		err = state.Decode(v)
 	}
 	return state, err
 }
@@ -146,7 +148,7 @@ func (x *index) aborted(id tp, from, upTo offset) (all []AbortedTxn, err error) 
 			if err != nil {
 				return false, err
 			}
-			a, err := decodeAborted(last, v)
+			a, err := stored.DecodeAborted(last, v)
 			all = append(all, a)
 			return true, err
 		})
@@ -156,21 +158,21 @@ func (x *index) aborted(id tp, from, upTo offset) (all []AbortedTxn, err error) 
 
 // entries calls fn with the entries of a log that overlap [from, upTo), until fn returns false. Each entry is valid
 // only during the call.
-func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error)) error {
+func (x *index) entries(id tp, from, upTo offset, fn func(e *stored.Entry) (bool, error)) error {
 	if from >= upTo {
 		return nil
 	}
-	var e entry
+	var e stored.Entry
 	return x.scan(indexkey.OfOffset(nil, indexkey.Entry, id, from), indexkey.AfterLog(nil, indexkey.Entry, id), func(k, v []byte) (bool, error) {
 		_, last, err := indexkey.DecodeOffset(k)
 		if err != nil {
 			return false, err
 		}
-		e = entry{}
-		if err := e.decode(last, v); err != nil {
+		e = stored.Entry{}
+		if err := e.Decode(last, v); err != nil {
 			return false, err
 		}
-		if e.base >= upTo {
+		if e.Base >= upTo {
 			return false, nil
 		}
 		return fn(&e)
@@ -182,7 +184,7 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 // It uses a single iterator, which sees a snapshot of the index. With two lookups, one for the entry at o and one for
 // the entry before it, a rewrite could replace the entries in between, and both would find nothing. Truncate would
 // then remove the whole log.
-func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
+func (x *index) before(id tp, o offset) (e stored.Entry, ok bool, err error) {
 	bounds := &pebble.IterOptions{LowerBound: indexkey.OfLog(nil, indexkey.Entry, id), UpperBound: indexkey.AfterLog(nil, indexkey.Entry, id)}
 	err = pebbledb.Iterate(x.db, bounds, func(it *pebble.Iterator) (err error) {
 		read := func() error {
@@ -194,12 +196,12 @@ func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
 			if err != nil {
 				return err
 			}
-			return e.decode(last, v)
+			return e.Decode(last, v)
 		}
 		if ok = it.SeekGE(indexkey.OfOffset(nil, indexkey.Entry, id, max(o, 0))); ok {
 			err = read()
 		}
-		if err == nil && (!ok || e.base >= o) {
+		if err == nil && (!ok || e.Base >= o) {
 			if ok = it.Prev(); ok {
 				err = read()
 			}
@@ -210,12 +212,12 @@ func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
 }
 
 // runs calls fn with the runs of a log that overlap [from, upTo), until fn returns false.
-func (x *index) runs(id tp, from, upTo offset, fn func(r *run) (bool, error)) error {
+func (x *index) runs(id tp, from, upTo offset, fn func(r *stored.Run) (bool, error)) error {
 	if from >= upTo {
 		return nil
 	}
-	return x.scanRuns(indexkey.OfOffset(nil, indexkey.Run, id, from), indexkey.AfterLog(nil, indexkey.Run, id), func(_ tp, r *run) (bool, error) {
-		if r.base >= upTo {
+	return x.scanRuns(indexkey.OfOffset(nil, indexkey.Run, id, from), indexkey.AfterLog(nil, indexkey.Run, id), func(_ tp, r *stored.Run) (bool, error) {
+		if r.Base >= upTo {
 			return false, nil
 		}
 		return fn(r)
@@ -223,11 +225,11 @@ func (x *index) runs(id tp, from, upTo offset, fn func(r *run) (bool, error)) er
 }
 
 // allRuns calls fn with the runs of all logs, one log after the other.
-func (x *index) allRuns(fn func(id tp, r *run) (bool, error)) error {
+func (x *index) allRuns(fn func(id tp, r *stored.Run) (bool, error)) error {
 	return x.scanRuns([]byte{indexkey.Run}, []byte{indexkey.Run + 1}, fn)
 }
 
-func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, error)) error {
+func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *stored.Run) (bool, error)) error {
 	read := int64(0)
 	defer func() { x.runsRead.Add(read) }()
 	return x.scan(lower, upper, func(k, v []byte) (bool, error) {
@@ -236,8 +238,8 @@ func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, erro
 		if err != nil {
 			return false, err
 		}
-		var r run
-		if err := r.decode(last, v); err != nil {
+		var r stored.Run
+		if err := r.Decode(last, v); err != nil {
 			return false, err
 		}
 		return fn(id, &r)
@@ -245,12 +247,12 @@ func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, erro
 }
 
 // holes returns the holes of all logs. A lookup for each log would take quadratic time (index_delete.go).
-func (x *index) holes() (map[tp][]hole, error) {
-	holes := map[tp][]hole{}
+func (x *index) holes() (map[tp][]stored.Hole, error) {
+	holes := map[tp][]stored.Hole{}
 	err := x.scan([]byte{indexkey.Hole}, []byte{indexkey.Hole + 1}, func(k, v []byte) (bool, error) {
-		var h hole
+		var h stored.Hole
 		id, last, err := indexkey.DecodeOffset(k)
-		err = errors.Join(err, h.decode(last, v))
+		err = errors.Join(err, h.Decode(last, v))
 		holes[id] = append(holes[id], h)
 		return true, err
 	})

@@ -29,7 +29,9 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 var errIndexOutdated = errors.New("the index is outdated or does not belong to these data files")
@@ -46,7 +48,7 @@ type indexComparison struct {
 	dir         string // of the WAL
 	directory   [16]byte
 	wal, sorted []uint32 // the files that exist
-	state       engineState
+	state       stored.EngineState
 	infos       map[uint32]*fileInfo
 	// skippedFrames is set after accepted corruption. The index may then end a file before its corrupt part.
 	skippedFrames bool
@@ -71,7 +73,7 @@ type fileRecord struct {
 
 // run returns an error only if a file could not be read.
 func (c *indexComparison) run() (d disagreement, err error) {
-	if c.state.sealed == 0 && c.state.newest == 0 {
+	if c.state.Sealed == 0 && c.state.Newest == 0 {
 		return d, nil // the index is empty
 	}
 	if err := c.readFirstFrames(); err != nil || c.newest == nil {
@@ -106,7 +108,7 @@ func (c *indexComparison) readFirstFrames() error {
 	c.records = map[fileRecord]uint32{}
 	c.unread = c.wal
 	for _, id := range slices.Backward(c.wal) {
-		sealed := id <= c.state.sealed
+		sealed := id <= c.state.Sealed
 		if c.newest != nil && sealed {
 			break
 		}
@@ -114,7 +116,7 @@ func (c *indexComparison) readFirstFrames() error {
 			continue
 		}
 		s, err := c.open(format.FileWAL, id)
-		if sealed && isDataLoss(err) {
+		if sealed && diskio.IsDataLoss(err) {
 			continue // left to the scrubber, because the startup does not need this file
 		}
 		if err != nil {
@@ -191,14 +193,14 @@ func (c *indexComparison) isGivenUp(kind format.FileKind, id uint32) (_ bool, er
 	if !named || err != nil {
 		return !named, err
 	}
-	return c.hasRecord(fileRecord{format.CtlUnlink, id}, c.state.sealed+1)
+	return c.hasRecord(fileRecord{format.CtlUnlink, id}, c.state.Sealed+1)
 }
 
 // checkUnsealed checks that the unsealed files are complete and unchanged, and continue where the index ends.
 func (c *indexComparison) checkUnsealed() (string, error) {
 	var predecessors []uint32
-	if c.state.newest > 0 {
-		predecessors = append(predecessors, c.state.newest)
+	if c.state.Newest > 0 {
+		predecessors = append(predecessors, c.state.Newest)
 	}
 	for _, s := range c.unsealed {
 		if s.hasErasures {
@@ -208,10 +210,10 @@ func (c *indexComparison) checkUnsealed() (string, error) {
 			continue
 		}
 		switch previous := s.first.Prev.File(); {
-		case previous > c.state.sealed:
+		case previous > c.state.Sealed:
 			predecessors = append(predecessors, previous)
 		case c.skippedFrames:
-		case previous < c.state.sealed, previous > 0 && s.first.Sequence != c.state.sequence:
+		case previous < c.state.Sealed, previous > 0 && s.first.Sequence != c.state.Sequence:
 			return fileName(s.id) + " does not continue where the index ends", nil
 		}
 	}
@@ -245,10 +247,10 @@ func (c *indexComparison) checkNeeded() (string, error) {
 
 // checkListed checks that the index has the files that the WAL lists. A sorted file may be missing if its record can be in an unsealed file.
 func (c *indexComparison) checkListed() (string, error) {
-	hasAllSorted := c.newest.first.Prev.File() <= c.state.sealed
+	hasAllSorted := c.newest.first.Prev.File() <= c.state.Sealed
 	for _, id := range slices.Sorted(maps.Keys(c.listed)) {
 		f, info := c.listed[id], c.infos[id]
-		indexed := id <= c.state.sealed
+		indexed := id <= c.state.Sealed
 		if f.kind == format.FileSorted {
 			indexed = hasAllSorted
 		}
@@ -268,7 +270,7 @@ func (c *indexComparison) checkListed() (string, error) {
 
 // checkSources checks that the sorted files which the index lacks, valid or not, were copied from files that it has sealed.
 func (c *indexComparison) checkSources() (string, error) {
-	if c.state.sealed == 0 {
+	if c.state.Sealed == 0 {
 		return "", nil // the replay builds the whole index
 	}
 	for _, id := range c.sorted {
@@ -276,14 +278,14 @@ func (c *indexComparison) checkSources() (string, error) {
 			continue
 		}
 		s, err := c.open(format.FileSorted, id)
-		if isDataLoss(err) {
+		if diskio.IsDataLoss(err) {
 			continue
 		}
 		if err != nil {
 			return "", err
 		}
 		s.close()
-		if newestSource(s.table) > c.state.sealed {
+		if newestSource(s.table) > c.state.Sealed {
 			return "it lacks the sources of " + format.FileSorted.Name(id), nil
 		}
 	}
@@ -292,8 +294,8 @@ func (c *indexComparison) checkSources() (string, error) {
 
 // checkLastSealed checks the end of the newest WAL file if that is sealed, as after a clean shutdown. No later file lists that end.
 func (c *indexComparison) checkLastSealed() (string, error) {
-	end := format.AlignUp(c.state.end)
-	if c.newest.id != c.state.sealed || c.newest.size == end {
+	end := format.AlignUp(c.state.End)
+	if c.newest.id != c.state.Sealed || c.newest.size == end {
 		return "", nil
 	}
 	differs, err := c.endsEarly()
@@ -309,7 +311,7 @@ func (c *indexComparison) checkLastSealed() (string, error) {
 // endsEarly reports whether the newest WAL file is shorter than the index says, but ends with a sync mark like a complete one. A file that
 // is cut off anywhere else is corrupt, and the index has the best account of what it held.
 func (c *indexComparison) endsEarly() (bool, error) {
-	if c.newest.id != c.state.sealed || c.newest.size >= c.state.end {
+	if c.newest.id != c.state.Sealed || c.newest.size >= c.state.End {
 		return false, nil
 	}
 	return c.hasFrameFrom(c.newest.size - format.FrameHeaderLen)
@@ -322,7 +324,7 @@ func (c *indexComparison) hasFrameFrom(off int64) (bool, error) {
 	}
 	defer s.close()
 	next, err := s.resync(off-1, s.size)
-	if isDataLoss(err) {
+	if diskio.IsDataLoss(err) {
 		return false, nil
 	}
 	return next < s.size, err
@@ -330,7 +332,7 @@ func (c *indexComparison) hasFrameFrom(off int64) (bool, error) {
 
 // lostEnd returns the last part of the WAL that the index knows, if no file has it.
 func (c *indexComparison) lostEnd() (*CorruptionError, error) {
-	last := max(c.state.sealed, c.state.newest)
+	last := max(c.state.Sealed, c.state.Newest)
 	if last > c.newest.id && !c.exists(format.FileWAL, last) {
 		return &CorruptionError{File: filepath.Join(c.dir, fileName(last)), Detail: errFileGone.Error()}, nil
 	}
@@ -372,7 +374,7 @@ func (c *indexComparison) validSorted() (files []format.FileEnd, err error) {
 // startup stores the number of its first WAL file before it writes more. If run has found no disagreement, the replay still suffices.
 func (c *indexComparison) missesStartup() (bool, error) {
 	for i, s := range c.unsealed { // newest first
-		if s.id <= c.state.newest || s.first == nil || s.first.Reason != format.EndRecovered {
+		if s.id <= c.state.Newest || s.first == nil || s.first.Reason != format.EndRecovered {
 			continue
 		}
 		if i == 0 {

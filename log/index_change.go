@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // indexChange collects the changes of the index that are ingested together: those of a WAL file or of a sorted file.
@@ -104,12 +105,12 @@ func (b *indexChange) commit() error {
 }
 
 // countRun adds a run to its file and to the summary of its log (sign +1), or subtracts it (-1). Every change of a run must call it.
-func (b *indexChange) countRun(id tp, r *run, sign int) {
+func (b *indexChange) countRun(id tp, r *stored.Run, sign int) {
 	b.countInSummary(id, r, sign)
-	if info := b.info(r.file); info != nil {
-		info.live += int64(sign) * r.bytes
+	if info := b.info(r.File); info != nil {
+		info.live += int64(sign) * r.Bytes
 		info.runs += sign
-		b.summaries.checksum += liveChecksum(r.file, int64(sign)*r.bytes)
+		b.summaries.checksum += liveChecksum(r.File, int64(sign)*r.Bytes)
 	}
 }
 
@@ -131,7 +132,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 		return nil, err
 	}
 	for _, h := range holes {
-		b.set(indexkey.OfOffset(nil, indexkey.Hole, h.log, h.hole.last), h.hole.encode())
+		b.set(indexkey.OfOffset(nil, indexkey.Hole, h.log, h.hole.Last), h.hole.Encode())
 	}
 	b.storeChecked()
 	b.set(indexkey.OfFile(indexkey.Contents, f.id), b.contents)
@@ -143,9 +144,9 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 		return nil, err
 	}
 	b.setFiles()
-	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}
+	state := stored.EngineState{Sealed: f.id, End: f.end, Sequence: f.sequence}
 	if newest := max(s.e.sync.syncedPosition().File(), s.storedNewest); newest > f.id {
-		state.newest = newest
+		state.Newest = newest
 	}
 	kv := s.engineKey(state)
 	b.set(kv.key, kv.value)
@@ -153,15 +154,15 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 }
 
 // storeNewestFile stores the number of the newest WAL file in the index.
-func (s *sealer) storeNewestFile(state engineState, newest uint32) error {
-	state.newest, s.storedNewest = newest, newest
+func (s *sealer) storeNewestFile(state stored.EngineState, newest uint32) error {
+	state.Newest, s.storedNewest = newest, newest
 	return s.e.index.ingest(&indexWrite{sets: []keyValue{s.engineKey(state)}})
 }
 
-func (s *sealer) engineKey(state engineState) keyValue {
-	state.version, state.directory = s.e.opts.Directory.indexVersion(), s.e.opts.Directory.ID()
-	state.hasDeltas = s.e.index.hasDeltas.Load()
-	return keyValue{[]byte{indexkey.Engine}, state.encode()}
+func (s *sealer) engineKey(state stored.EngineState) keyValue {
+	state.Version, state.Directory = s.e.opts.Directory.indexVersion(), s.e.opts.Directory.ID()
+	state.HasDeltas = s.e.index.hasDeltas.Load()
+	return keyValue{[]byte{indexkey.Engine}, state.Encode()}
 }
 
 func (b *indexChange) set(k, v []byte) { b.sets[k[0]] = append(b.sets[k[0]], keyValue{k, v}) }
@@ -208,7 +209,7 @@ func (b *indexChange) addCapture(c *capture) error {
 	if c.changes.started {
 		b.set(indexkey.OfLog(nil, indexkey.Segment, id), nil)
 		if c.prefix != nil {
-			b.set(indexkey.OfLog(nil, indexkey.Segment, id), c.prefix.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
+			b.set(indexkey.OfLog(nil, indexkey.Segment, id), c.prefix.Encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
 		}
 	}
 	if c.changes.tiered {
@@ -225,39 +226,39 @@ func (b *indexChange) addCapture(c *capture) error {
 	}
 	for i := range c.aborted {
 		a := &c.aborted[i]
-		b.set(indexkey.OfOffset(nil, indexkey.Aborted, id, a.Last), encodeAborted(nil, a))
+		b.set(indexkey.OfOffset(nil, indexkey.Aborted, id, a.Last), stored.EncodeAborted(nil, a))
 	}
 	// Entries in older files are already in the index. If a truncation has shortened one, trimRun looks it up again,
 	// because a rewrite may have copied it to another file meanwhile. Entries below the log start offset are dead.
 	// They must not enter the index, because a later truncation would remove their run but not the entries.
 	entries := c.entries
-	for len(entries) > 0 && (entries[0].file != b.f.id || entries[0].last < c.start) {
+	for len(entries) > 0 && (entries[0].File != b.f.id || entries[0].Last < c.start) {
 		entries = entries[1:]
 	}
-	var r run
+	var r stored.Run
 	for i := range entries {
-		r.add(&entries[i])
+		r.Add(&entries[i])
 	}
 	b.entries = append(b.entries, logEntries{id, entries})
 	b.addRun(id, &r)
 	if info := b.info(b.f.id); info != nil && len(entries) > 0 {
 		info.frames += int64(len(entries))
-		info.payload += r.bytes
-		b.contents = extent{id, r.base, r.last}.append(b.contents)
+		info.payload += r.Bytes
+		b.contents = stored.Extent{Log: id, First: r.Base, Last: r.Last}.Append(b.contents)
 	}
 	return nil
 }
 
-func (b *indexChange) setEntry(id tp, e *entry) {
-	key := b.arena.keep(indexkey.OfOffset(b.arena.reserve(indexkey.LogLen+8), indexkey.Entry, id, e.last))
-	b.set(key, b.arena.keep(e.encode(b.arena.reserve(maxEntryLen))))
+func (b *indexChange) setEntry(id tp, e *stored.Entry) {
+	key := b.arena.keep(indexkey.OfOffset(b.arena.reserve(indexkey.LogLen+8), indexkey.Entry, id, e.Last))
+	b.set(key, b.arena.keep(e.Encode(b.arena.reserve(stored.MaxEntryLen))))
 }
 
-func (b *indexChange) addRun(id tp, r *run) {
-	if r.bytes == 0 {
+func (b *indexChange) addRun(id tp, r *stored.Run) {
+	if r.Bytes == 0 {
 		return
 	}
-	b.set(indexkey.OfOffset(nil, indexkey.Run, id, r.last), r.encode(nil))
+	b.set(indexkey.OfOffset(nil, indexkey.Run, id, r.Last), r.Encode(nil))
 	b.countRun(id, r, +1)
 }
 
@@ -285,18 +286,18 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 	if !ch.deleted && !ch.started {
 		from = ch.truncated
 	}
-	err := b.s.e.index.runs(id, from, upTo, func(r *run) (bool, error) {
+	err := b.s.e.index.runs(id, from, upTo, func(r *stored.Run) (bool, error) {
 		b.noteRunRead()
-		truncated := ch.truncated >= 0 && r.last >= ch.truncated
-		below := ch.started && r.base < c.start
+		truncated := ch.truncated >= 0 && r.Last >= ch.truncated
+		below := ch.started && r.Base < c.start
 		if !ch.deleted && !below && !truncated {
 			return true, nil
 		}
 		b.countRun(id, r, -1)
 		if ch.deleted || truncated || c.start != oldStart || pending != removalNone {
-			b.markRemoved(c, r.file)
+			b.markRemoved(c, r.File)
 		}
-		if ch.deleted || truncated && r.base >= ch.truncated || below && r.last < c.start {
+		if ch.deleted || truncated && r.Base >= ch.truncated || below && r.Last < c.start {
 			return true, nil
 		}
 		return true, b.trimRun(c, r)
@@ -325,43 +326,43 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 }
 
 // trimRun stores the part of a run in an older file that remains after a truncation or a new log start offset.
-func (b *indexChange) trimRun(c *capture, r *run) error {
-	upTo := r.last + 1
+func (b *indexChange) trimRun(c *capture, r *stored.Run) error {
+	upTo := r.Last + 1
 	if c.changes.truncated >= 0 {
 		upTo = min(upTo, c.changes.truncated)
 	}
-	from := max(r.base, c.start)
-	var left run
-	err := b.s.e.index.entries(c.log.id, from, upTo, func(e *entry) (bool, error) {
-		if e.file != r.file {
+	from := max(r.Base, c.start)
+	var left stored.Run
+	err := b.s.e.index.entries(c.log.id, from, upTo, func(e *stored.Entry) (bool, error) {
+		if e.File != r.File {
 			return true, nil
 		}
-		if e.last >= upTo {
+		if e.Last >= upTo {
 			k, err := b.truncatedEntry(c, e, upTo)
-			if err != nil || k.length == 0 || k.last < from {
+			if err != nil || k.Length == 0 || k.Last < from {
 				return false, err
 			}
 			b.setEntry(c.log.id, k)
 			e = k
 		}
-		left.add(e)
+		left.Add(e)
 		return true, nil
 	})
-	left.runOrigin = r.runOrigin
+	left.RunOrigin = r.RunOrigin
 	b.addRun(c.log.id, &left)
 	return err
 }
 
 // truncatedEntry returns the part of an entry below to. The log has computed it already, but it is recomputed if
 // a rewrite has copied the entry to another file since.
-func (b *indexChange) truncatedEntry(c *capture, e *entry, to offset) (*entry, error) {
+func (b *indexChange) truncatedEntry(c *capture, e *stored.Entry, to offset) (*stored.Entry, error) {
 	for i := range c.entries {
-		if k := &c.entries[i]; k.file == e.file && k.pos == e.pos && k.last < to {
+		if k := &c.entries[i]; k.File == e.File && k.Pos == e.Pos && k.Last < to {
 			return k, nil
 		}
 	}
 	k, err := b.s.e.truncateEntry(c.log.id, e, to)
-	return &k.entry, err
+	return &k.Entry, err
 }
 
 // write sorts the keys and merges overlapping ranges, as an sstable requires. If a key was set twice, the later value

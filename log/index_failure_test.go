@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Closing the last iterator of an old version takes the mutex that Pebble holds when it finds a fatal error.
@@ -17,7 +18,7 @@ func TestIndexFailureReleasesReaders(t *testing.T) {
 	l := mustLog(t, e, topic(1, 0))
 	mustAppend(t, l, spec{n: 1, size: 10})
 	must(t, e.sealActive())
-	err := e.index.allRuns(func(tp, *run) (bool, error) {
+	err := e.index.allRuns(func(tp, *stored.Run) (bool, error) {
 		mustAppend(t, l, spec{n: 1, size: 10})
 		must(t, e.sealActive())
 		mustAppend(t, l, spec{n: 1, size: 10})

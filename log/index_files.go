@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -87,7 +88,7 @@ func (s *fileStats) decode(v []byte) error {
 }
 
 // extents returns ranges that cover all runs of some files, ordered by log and offset.
-func (x *index) extents(files map[uint32]*fileInfo) (all []extent, err error) {
+func (x *index) extents(files map[uint32]*fileInfo) (all []stored.Extent, err error) {
 	for _, id := range slices.Sorted(maps.Keys(files)) {
 		v, err := x.get(indexkey.OfFile(indexkey.Contents, id))
 		if err != nil {
@@ -96,24 +97,24 @@ func (x *index) extents(files map[uint32]*fileInfo) (all []extent, err error) {
 		if v == nil {
 			return x.searchExtents(files)
 		}
-		if err := decodeExtents(v, func(e extent) { all = append(all, e) }); err != nil {
+		if err := stored.DecodeExtents(v, func(e stored.Extent) { all = append(all, e) }); err != nil {
 			return nil, err
 		}
 	}
-	slices.SortFunc(all, func(a, b extent) int {
-		if a.log != b.log {
-			return a.log.Compare(b.log)
+	slices.SortFunc(all, func(a, b stored.Extent) int {
+		if a.Log != b.Log {
+			return a.Log.Compare(b.Log)
 		}
-		return int(a.first - b.first)
+		return int(a.First - b.First)
 	})
 	return all, nil
 }
 
 // searchExtents is extents for files of older releases. It scans all runs.
-func (x *index) searchExtents(files map[uint32]*fileInfo) (all []extent, err error) {
-	err = x.allRuns(func(id tp, r *run) (bool, error) {
-		if files[r.file] != nil {
-			all = append(all, extent{id, r.base, r.last})
+func (x *index) searchExtents(files map[uint32]*fileInfo) (all []stored.Extent, err error) {
+	err = x.allRuns(func(id tp, r *stored.Run) (bool, error) {
+		if files[r.File] != nil {
+			all = append(all, stored.Extent{Log: id, First: r.Base, Last: r.Last})
 		}
 		return true, nil
 	})
@@ -122,7 +123,7 @@ func (x *index) searchExtents(files map[uint32]*fileInfo) (all []extent, err err
 
 // sourceRun is a run of a file that is to be copied.
 type sourceRun struct {
-	run
+	stored.Run
 	log   tp
 	after offset // where the previous run of the log ends, 0 if there is none
 
@@ -141,8 +142,8 @@ func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error)
 	}
 	err = pebbledb.Iterate(x.db, nil, func(it *pebble.Iterator) (err error) {
 		for _, e := range extents {
-			if n := len(runs); n > 0 && runs[n-1].log == e.log {
-				e.first = max(e.first, runs[n-1].last+1) // extents may overlap
+			if n := len(runs); n > 0 && runs[n-1].log == e.Log {
+				e.First = max(e.First, runs[n-1].Last+1) // extents may overlap
 			}
 			if runs, err = appendRuns(runs, it, e, files); err != nil {
 				break
@@ -154,9 +155,9 @@ func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error)
 }
 
 // appendRuns appends the runs that end within an extent and belong to one of the files.
-func appendRuns(runs []sourceRun, it *pebble.Iterator, e extent, files map[uint32]*fileInfo) (_ []sourceRun, err error) {
-	it.SetBounds(indexkey.OfLog(nil, indexkey.Run, e.log), indexkey.OfOffset(nil, indexkey.Run, e.log, e.last+1))
-	from := indexkey.OfOffset(nil, indexkey.Run, e.log, e.first)
+func appendRuns(runs []sourceRun, it *pebble.Iterator, e stored.Extent, files map[uint32]*fileInfo) (_ []sourceRun, err error) {
+	it.SetBounds(indexkey.OfLog(nil, indexkey.Run, e.Log), indexkey.OfOffset(nil, indexkey.Run, e.Log, e.Last+1))
+	from := indexkey.OfOffset(nil, indexkey.Run, e.Log, e.First)
 	last := offset(-1)
 	if it.SeekLT(from) {
 		_, last, err = indexkey.DecodeOffset(it.Key())
@@ -165,7 +166,7 @@ func appendRuns(runs []sourceRun, it *pebble.Iterator, e extent, files map[uint3
 		return nil, err
 	}
 	for ok := it.SeekGE(from); ok; ok = it.Next() {
-		r := sourceRun{log: e.log, after: last + 1}
+		r := sourceRun{log: e.Log, after: last + 1}
 		if _, last, err = indexkey.DecodeOffset(it.Key()); err != nil {
 			return nil, err
 		}
@@ -173,10 +174,10 @@ func appendRuns(runs []sourceRun, it *pebble.Iterator, e extent, files map[uint3
 		if err != nil {
 			return nil, err
 		}
-		if err := r.decode(last, v); err != nil {
+		if err := r.Decode(last, v); err != nil {
 			return nil, err
 		}
-		if files[r.file] != nil {
+		if files[r.File] != nil {
 			runs = append(runs, r)
 		}
 	}

@@ -52,7 +52,7 @@ func (r *retention) skipByFirstSegment() bool {
 // noteFirstSegment is called after the walk has added batches. Compaction would change the result.
 func (r *retention) noteFirstSegment() {
 	if r.start == r.logStart && r.next <= r.sealed && !r.cfg.Compact {
-		r.first = firstSegment{r.incarnation, r.cfg.segmentRules(), r.logStart, r.next, r.segment.bytes - r.below, r.segment.maxTime}
+		r.first = firstSegment{r.incarnation, r.cfg.segmentRules(), r.logStart, r.next, r.segment.Bytes - r.below, r.segment.MaxTime}
 	}
 }
 

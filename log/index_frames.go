@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -26,9 +27,9 @@ func (f *mappedFrame) end() int64   { return format.AlignUp(int64(f.pos) + int64
 // frameMap is ordered by position once it is complete.
 type frameMap []mappedFrame
 
-func (m *frameMap) add(id tp, entries ...entry) {
+func (m *frameMap) add(id tp, entries ...stored.Entry) {
 	for i := range entries {
-		*m = append(*m, mappedFrame{id, entries[i].pos, entries[i].length})
+		*m = append(*m, mappedFrame{id, entries[i].Pos, entries[i].Length})
 	}
 }
 
@@ -110,7 +111,7 @@ func (b *indexChange) setFrameMap(captures []*capture) {
 	frames := slices.Clone(others.dropped)
 	for _, c := range captures {
 		for _, e := range c.entries {
-			if e.file == b.f.id {
+			if e.File == b.f.id {
 				frames.add(c.log.id, e)
 			}
 		}

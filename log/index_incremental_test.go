@@ -7,6 +7,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/producer"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 func TestSealIndexesOnlyChangedProducers(t *testing.T) {
@@ -23,11 +24,11 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 			must(t, e.sealActive())
 			v, err := e.index.get(indexkey.OfLog(nil, indexkey.Delta, l.id))
 			must(t, err)
-			var delta logState
+			var delta stored.LogState
 			if v != nil {
-				must(t, delta.decode(v))
+				must(t, delta.Decode(v))
 			}
-			if n := delta.producers().Size(); n != wantDelta {
+			if n := delta.Producers().Size(); n != wantDelta {
 				t.Errorf("%d producers in the delta, want %d", n, wantDelta)
 			}
 			after, _ := w.crashed(false).open(nil).Log(l.id)

@@ -2,6 +2,7 @@ package log
 
 import (
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // A log remembers a producer for a day after its last write. Writing all of them to the index with every WAL file would make departed
@@ -9,7 +10,7 @@ import (
 // and the producers that have written since. A new base is written after any other change of the table, and when the deltas add up to a
 // quarter of it: the producers in a delta may have departed too.
 //
-// Releases up to 0.2.0 would read the base alone. So a clean shutdown merges all deltas, and until then engineState has a field that
+// Releases up to 0.2.0 would read the base alone. So a clean shutdown merges all deltas, and until then stored.EngineState has a field that
 // makes those releases rebuild the index.
 
 // setState stores the result of snapshot.
@@ -27,27 +28,27 @@ func (b *indexChange) setState(id tp, encoded []byte, delta bool) {
 }
 
 // state reads the leader epochs and the producers of a log.
-func (x *index) state(id tp) (*logState, error) {
-	s := &logState{}
+func (x *index) state(id tp) (*stored.LogState, error) {
+	s := &stored.LogState{}
 	v, err := x.get(indexkey.OfLog(nil, indexkey.State, id))
 	if err != nil || v == nil {
 		return s, err
 	}
-	if err := s.decode(v); err != nil || !x.hasDeltas.Load() {
+	if err := s.Decode(v); err != nil || !x.hasDeltas.Load() {
 		return s, err
 	}
 	if v, err = x.get(indexkey.OfLog(nil, indexkey.Delta, id)); err != nil || v == nil {
 		return s, err
 	}
-	var delta logState
-	if err := delta.decode(v); err != nil {
+	var delta stored.LogState
+	if err := delta.Decode(v); err != nil {
 		return nil, err
 	}
-	if s.table == nil {
-		return nil, errState
+	if s.Table == nil {
+		return nil, stored.ErrMalformedState
 	}
-	s.epochs = delta.epochs
-	s.table.ApplyDelta(delta.producers())
+	s.Epochs = delta.Epochs
+	s.Table.ApplyDelta(delta.Producers())
 	return s, nil
 }
 
@@ -65,7 +66,7 @@ func (s *sealer) mergeDeltas() error {
 		}
 		state, err := x.state(id)
 		if err == nil {
-			b.setState(id, state.encode(), false)
+			b.setState(id, state.Encode(), false)
 		}
 		return true, err
 	})
@@ -76,7 +77,7 @@ func (s *sealer) mergeDeltas() error {
 	if err != nil {
 		return err
 	}
-	state.hasDeltas = false
-	b.set([]byte{indexkey.Engine}, state.encode())
+	state.HasDeltas = false
+	b.set([]byte{indexkey.Engine}, state.Encode())
 	return x.ingest(b.write())
 }

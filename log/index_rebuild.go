@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // rebuildMarker is the name of a file that makes the next startup rebuild the index.
@@ -28,7 +30,7 @@ func (e *Engine) handleIndexError(err error) error {
 }
 
 func isIndexCorruption(err error) bool {
-	return errors.Is(err, pebbledb.ErrCorrupt) && !isDisk(err) || errors.Is(err, indexkey.ErrMalformed) || errors.Is(err, errState)
+	return errors.Is(err, pebbledb.ErrCorrupt) && !diskio.IsDisk(err) || errors.Is(err, indexkey.ErrMalformed) || errors.Is(err, stored.ErrMalformedState)
 }
 
 // indexOwner returns the engine's reactions to Pebble's errors.
@@ -106,7 +108,7 @@ func (e *Engine) dropIndex(reason error) error {
 	if err := e.fs.SyncDir(e.dir); err != nil {
 		return err
 	}
-	return ignoreMissing(e.fs.Remove(filepath.Join(e.dir, rebuildMarker)))
+	return diskio.IgnoreMissing(e.fs.Remove(filepath.Join(e.dir, rebuildMarker)))
 }
 
 // markIncomplete makes the next startup resume or restart the rebuild if this one is interrupted. The partial index would otherwise look

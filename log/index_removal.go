@@ -19,6 +19,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // pendingRemoval describes the runs that the index still has below a log's start offset. A higher value includes the lower ones.
@@ -28,7 +29,7 @@ const (
 	removalNone    pendingRemoval = iota
 	removalExpired                // they have merely expired (expiry.go)
 	removalDeleted
-	removalLog // the log was deleted, and its meta is deletedMeta
+	removalLog // the log was deleted, and its meta is stored.DeletedMeta
 )
 
 // pendingRemovals holds those of an index.
@@ -131,7 +132,7 @@ func (b *indexChange) deferLog(id tp) {
 			b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.AfterLog(nil, kind, id))
 		}
 	}
-	b.set(indexkey.OfLog(nil, indexkey.Meta, id), deletedMeta.encode())
+	b.set(indexkey.OfLog(nil, indexkey.Meta, id), stored.DeletedMeta.Encode())
 }
 
 func (b *indexChange) deferStart(c *capture, pending pendingRemoval) {

@@ -29,6 +29,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/iosched"
 	"github.com/streambus/streambus/log/internal/parity"
 )
@@ -138,7 +139,7 @@ func (t *indexTables) removeObsolete(tables []string) (missing []string, err err
 	for _, name := range names {
 		_, current := slices.BinarySearch(tables, strings.TrimSuffix(name, paritySuffix))
 		if strings.Contains(name, paritySuffix) && !current {
-			err = errors.Join(err, ignoreMissing(t.e.fs.Remove(filepath.Join(t.dir, name))))
+			err = errors.Join(err, diskio.IgnoreMissing(t.e.fs.Remove(filepath.Join(t.dir, name))))
 		}
 	}
 	for _, table := range tables {
@@ -153,7 +154,7 @@ func (t *indexTables) removeObsolete(tables []string) (missing []string, err err
 func (t *indexTables) protect(path string, w *iosched.Worker) (size int, err error) {
 	table, _, err := t.readTable(t.e.fs.Open, path, w)
 	if err != nil {
-		return 0, ignoreMissing(err)
+		return 0, diskio.IgnoreMissing(err)
 	}
 	if err := t.e.index.db.VerifyTable(table); err != nil {
 		return len(table), err
@@ -190,7 +191,7 @@ func readParity(open func(string) (env.File, error), table string, w *iosched.Wo
 	return readWhole(open, table+paritySuffix, w, readFromStart)
 }
 
-func readFromStart(f env.File, data []byte) error { return readFull(f, data, 0) }
+func readFromStart(f env.File, data []byte) error { return diskio.ReadFull(f, data, 0) }
 
 // readTable returns zeros for the pages with bad sectors, which then look like any other damage. If the disk seems to have failed as a
 // whole, it returns the error, because that is no evidence against the table.
@@ -220,7 +221,7 @@ func (t *indexTables) readTable(open func(string) (env.File, error), path string
 func readPages(f env.File, data []byte, pages []int) (bad []int, _ error) {
 	for _, n := range pages {
 		page := parity.Page(data, n)
-		err := readFull(f, page, int64(n)*parity.PageBytes)
+		err := diskio.ReadFull(f, page, int64(n)*parity.PageBytes)
 		if err == nil {
 			continue
 		}
@@ -255,7 +256,7 @@ func (t *indexTables) repair(path string, cause error) (retry bool) {
 	if err == nil {
 		pages, err = parity.Restore(table, encoded)
 	}
-	if isDataLoss(err) || errors.Is(err, parity.ErrInvalid) || errors.Is(err, parity.ErrUnrecoverable) {
+	if diskio.IsDataLoss(err) || errors.Is(err, parity.ErrInvalid) || errors.Is(err, parity.ErrUnrecoverable) {
 		t.lost[path] = true
 		if bad > 0 { // which the caller does not report as corruption
 			t.e.scheduleRebuild(fmt.Errorf("%s: %w", filepath.Base(path), err))
@@ -354,7 +355,7 @@ func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (fai
 	for _, name := range tables {
 		path := filepath.Join(t.dir, name)
 		size, err := t.scrubTable(path, w)
-		if ignoreMissing(err) != nil {
+		if diskio.IgnoreMissing(err) != nil {
 			t.e.reportRetriable("check "+path, err)
 			failed = append(failed, name)
 		}
@@ -373,7 +374,7 @@ func (t *indexTables) scrubTable(path string, w *iosched.Worker) (size int, err 
 	}
 	corrupt := t.e.index.db.VerifyTable(table)
 	encoded, err := readParity(t.e.fs.OpenDisk, path, w)
-	if err != nil && !isDataLoss(err) {
+	if err != nil && !diskio.IsDataLoss(err) {
 		return len(table), err
 	}
 	missing := errors.Is(err, fs.ErrNotExist)

@@ -28,6 +28,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -58,10 +59,10 @@ type section struct {
 	irregular   bool // a run is in a linked file or has no timestamp, so its maxTime cannot stand for its records
 }
 
-func sectionOf(r *run) section {
+func sectionOf(r *stored.Run) section {
 	return section{
-		from: r.last, base: r.base, first: r.last, last: r.last, maxTime: r.maxTime, bytes: r.bytes, runs: 1,
-		irregular: r.sourceWAL == 0 || r.maxTime < 0,
+		from: r.Last, base: r.Base, first: r.Last, last: r.Last, maxTime: r.MaxTime, bytes: r.Bytes, runs: 1,
+		irregular: r.SourceWAL == 0 || r.MaxTime < 0,
 	}
 }
 
@@ -207,13 +208,13 @@ type summaryEdit struct {
 }
 
 // countInSummary is the part of countRun that maintains the log's summary.
-func (b *indexChange) countInSummary(id tp, r *run, sign int) {
+func (b *indexChange) countInSummary(id tp, r *stored.Run, sign int) {
 	all := &b.s.e.index.summaries
 	m := b.summaryEdits[id]
 	if m == nil {
 		old := all.of(id)
 		if old == nil {
-			if sign > 0 && mix(uint64(r.file)<<32^uint64(id.Partition)^binary.BigEndian.Uint64(id.Topic[:]))%probeOdds == 0 {
+			if sign > 0 && mix(uint64(r.File)<<32^uint64(id.Partition)^binary.BigEndian.Uint64(id.Topic[:]))%probeOdds == 0 {
 				all.markDue(id)
 			}
 			return
@@ -221,7 +222,7 @@ func (b *indexChange) countInSummary(id tp, r *run, sign int) {
 		m = &summaryEdit{old, map[int]*sectionEdit{}}
 		b.summaryEdits[id] = m
 	}
-	i := m.old.sectionFor(r.last)
+	i := m.old.sectionFor(r.Last)
 	d := m.edits[i]
 	if d == nil {
 		d = &sectionEdit{}
@@ -334,7 +335,7 @@ func (b *indexChange) appendSections(m summary, id tp, first, last offset) (summ
 	b.runsRead += x.summaries.limits.sectionRuns // the cost of the lookup
 	b.s.worker.Yield()
 	lower, upper := indexkey.OfOffset(nil, indexkey.Run, id, first), append(indexkey.OfOffset(nil, indexkey.Run, id, last), 0)
-	err := x.scanRuns(lower, upper, func(_ tp, r *run) (bool, error) {
+	err := x.scanRuns(lower, upper, func(_ tp, r *stored.Run) (bool, error) {
 		if len(m) == before || int(m[len(m)-1].runs) == x.summaries.limits.sectionRuns {
 			m = append(m, section{})
 		}
@@ -405,11 +406,11 @@ func (x *index) storedSummaries() (map[tp]summary, error) {
 
 // summarizedRuns is runs, but first offers each exact section within [from, upTo) to take. If that returns true, each does not see the runs
 // of the section. A rewrite may join runs meanwhile, so each may see one that begins in the section before.
-func (x *index) summarizedRuns(id tp, from, upTo offset, take func(*section) (bool, error), each func(*run) (bool, error)) error {
+func (x *index) summarizedRuns(id tp, from, upTo offset, take func(*section) (bool, error), each func(*stored.Run) (bool, error)) error {
 	m, more, scanned := x.summaries.of(id), true, 0
 	scan := func(upTo offset) error {
-		return x.runs(id, from, upTo, func(r *run) (_ bool, err error) {
-			from = r.last + 1
+		return x.runs(id, from, upTo, func(r *stored.Run) (_ bool, err error) {
+			from = r.Last + 1
 			scanned++
 			more, err = each(r)
 			return more, err
@@ -447,6 +448,6 @@ func (x *index) size(id tp, start, bound offset) (bytes int64, err error) {
 	}
 	err = x.summarizedRuns(id, start, bound,
 		func(s *section) (bool, error) { bytes += s.bytes; return true, nil },
-		func(r *run) (bool, error) { bytes += r.bytes; return true, nil })
+		func(r *stored.Run) (bool, error) { bytes += r.Bytes; return true, nil })
 	return bytes, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // suspendUpkeep keeps the sealer from completing removals and deriving summaries by itself, even when it is closed.
@@ -54,7 +55,7 @@ func checkSize(t testing.TB, l *Log) {
 		start, sealed, entries := l.start, l.sealed, l.unsealed.entries
 		l.mu.Unlock()
 		want := payloadBytes(entries[search(entries, start):])
-		err := l.e.index.runs(l.id, start, sealed, func(r *run) (bool, error) { want += r.bytes; return true, nil })
+		err := l.e.index.runs(l.id, start, sealed, func(r *stored.Run) (bool, error) { want += r.Bytes; return true, nil })
 		if size := l.Size(); size != want {
 			t.Errorf("log %s has the size %d, and its runs %d", l.id, size, want)
 		}
@@ -93,7 +94,7 @@ func checkFirstSegment(t testing.TB, l *Log) {
 	r.upTo = stored.next
 	r.ended = func() bool { return false }
 	must(t, r.run())
-	if r.segment.bytes-r.below != stored.bytes || r.segment.maxTime != stored.maxTime {
+	if r.segment.Bytes-r.below != stored.bytes || r.segment.MaxTime != stored.maxTime {
 		t.Errorf("log %s has the first segment %+v with %d deleted bytes, but %+v is stored", l.id, r.segment, r.below, stored)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/iosched"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // entriesPerYield is how many keys of the index background work reads or writes between two calls of Worker.Yield.
@@ -44,7 +45,7 @@ type indexWrite struct {
 // logEntries are entries of one log, in the order of their offsets.
 type logEntries struct {
 	log     tp
-	entries []entry
+	entries []stored.Entry
 }
 
 type keyRange struct{ start, end []byte }
@@ -149,7 +150,7 @@ func (w *indexWrite) keys() iter.Seq2[[]byte, []byte] {
 		for _, l := range w.entries {
 			for i := range l.entries {
 				e := &l.entries[i]
-				key, value = indexkey.OfOffset(key[:0], indexkey.Entry, l.log, e.last), e.encode(value[:0])
+				key, value = indexkey.OfOffset(key[:0], indexkey.Entry, l.log, e.Last), e.Encode(value[:0])
 				for ; len(sets) > 0 && bytes.Compare(sets[0].key, key) <= 0; sets = sets[1:] {
 					if !bytes.Equal(sets[0].key, key) && !yield(sets[0].key, sets[0].value) {
 						return

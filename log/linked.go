@@ -11,8 +11,10 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Linked files are segments of Apache Kafka that a directory has adopted through hard links (import.go). They are
@@ -93,11 +95,11 @@ func (k *linkedFiles) load(f env.FS, dir string, directory [16]byte) (*linkTable
 		return nil, err
 	}
 	for i := range t.logs {
-		var s logState
-		if err := s.decode(t.logs[i].state); err != nil {
+		var s stored.LogState
+		if err := s.Decode(t.logs[i].state); err != nil {
 			return nil, err
 		}
-		k.origins[t.logs[i].id] = logOrigin{t.logs[i].meta.next, s.epochs}
+		k.origins[t.logs[i].id] = logOrigin{t.logs[i].meta.Next, s.Epochs}
 	}
 	k.files, k.states = t.files, make([]linkState, len(t.files))
 	stored, err := k.readChecks(0, len(k.files))
@@ -146,7 +148,7 @@ func (k *linkedFiles) stats() (s LinkedStats) {
 		if state == linkDead {
 			continue
 		}
-		bytes := int64(k.files[i].length)
+		bytes := int64(k.files[i].Length)
 		s.Files, s.Bytes = s.Files+1, s.Bytes+bytes
 		if state != linkChecked {
 			s.UncheckedFiles, s.UncheckedBytes = s.UncheckedFiles+1, s.UncheckedBytes+bytes
@@ -163,7 +165,7 @@ func (k *linkedFiles) readChecks(pos int64, n int) (b []byte, err error) {
 	b = make([]byte, n)
 	h, err := k.fs.Open(filepath.Join(k.dir, checksFile))
 	if err != nil {
-		return b, ignoreMissing(err)
+		return b, diskio.IgnoreMissing(err)
 	}
 	defer closeInto(h, &err)
 	if _, err := h.ReadAt(b, pos); !errors.Is(err, io.EOF) {
@@ -236,18 +238,18 @@ const (
 )
 
 func (f *linkedFile) slotLen() int {
-	return slotHeaderLen + (int(f.length/f.chunkBytes())+spareChunks)*slotChunkLen
+	return slotHeaderLen + (int(f.Length/f.chunkBytes())+spareChunks)*slotChunkLen
 }
 
-func (f *linkedFile) slotChecksum(b []byte) uint32 { return crc32.Update(f.file, format.CRCTable, b) }
+func (f *linkedFile) slotChecksum(b []byte) uint32 { return crc32.Update(f.File, format.CRCTable, b) }
 
 // storeChunks writes the result of the first check to the file's slot. If the chunks do not fit, it empties the slot.
 func (k *linkedFiles) storeChunks(f *linkedFile, chunks []linkedChunk) error {
 	be := binary.BigEndian
 	b := be.AppendUint32(make([]byte, 4, f.slotLen()), uint32(len(chunks)))
 	for _, p := range chunks {
-		b = be.AppendUint64(be.AppendUint64(b, uint64(p.base)), uint64(p.maxTime))
-		b = append(be.AppendUint32(be.AppendUint32(b, p.pos), p.crc), byte(p.corruption))
+		b = be.AppendUint64(be.AppendUint64(b, uint64(p.Base)), uint64(p.MaxTime))
+		b = append(be.AppendUint32(be.AppendUint32(b, p.Pos), p.crc), byte(p.corruption))
 	}
 	be.PutUint32(b, f.slotChecksum(b[4:]))
 	if len(b) > f.slotLen() {
@@ -269,8 +271,8 @@ func (k *linkedFiles) storedChunks(f *linkedFile) ([]linkedChunk, error) {
 	}
 	var chunks []linkedChunk
 	for p := range slices.Chunk(b[slotHeaderLen:end], slotChunkLen) {
-		e := entry{base: offset(be.Uint64(p)), maxTime: int64(be.Uint64(p[8:])), pos: be.Uint32(p[16:])}
-		chunks = append(chunks, linkedChunk{entry: e, crc: be.Uint32(p[20:]), corruption: corruptionKind(p[24]), checked: true})
+		e := stored.Entry{Base: offset(be.Uint64(p)), MaxTime: int64(be.Uint64(p[8:])), Pos: be.Uint32(p[16:])}
+		chunks = append(chunks, linkedChunk{Entry: e, crc: be.Uint32(p[20:]), corruption: corruptionKind(p[24]), checked: true})
 	}
 	return f.complete(chunks), nil
 }

@@ -12,8 +12,10 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // linkCheck checks linked files.
@@ -43,7 +45,7 @@ func openUncached(f env.FS, path string, w *iosched.Worker) (env.File, error) {
 // it into holes, and returns it.
 func (c linkCheck) firstCheck(id uint32) ([]*CorruptionError, error) {
 	_, corrupt, err := c.runFirstCheck(id)
-	if errors.Is(err, errUnlinked) {
+	if errors.Is(err, diskio.ErrUnlinked) {
 		return nil, nil
 	}
 	return corrupt, err
@@ -96,17 +98,17 @@ func (c linkCheck) recheck(id uint32, from offset, bytes int) ([]*CorruptionErro
 	if err != nil {
 		return nil, err
 	}
-	chunks = overlapping(chunks, from, c.e.linked.file(id).last)
+	chunks = overlapping(chunks, from, c.e.linked.file(id).Last)
 	n := 0
 	for ; n < len(chunks) && bytes > 0; n++ {
-		bytes -= int(chunks[n].length)
+		bytes -= int(chunks[n].Length)
 	}
 	var corrupted []linkedChunk
 	err = c.e.linked.readChunks(chunks[:n], c.pace.worker, func(p *linkedChunk, _ []byte) error {
 		if p.corruption != corruptionNone {
 			corrupted = append(corrupted, *p)
 		}
-		return c.pace.after(int64(p.length))
+		return c.pace.after(int64(p.Length))
 	})
 	if err != nil {
 		return nil, err
@@ -122,15 +124,15 @@ func (k *linkedFiles) readChunks(chunks []linkedChunk, w *iosched.Worker, each f
 	if len(chunks) == 0 {
 		return nil
 	}
-	h, err := openUncached(k.fs, k.path(chunks[0].file), w)
+	h, err := openUncached(k.fs, k.path(chunks[0].File), w)
 	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case err == nil:
 		defer closeInto(h, &err)
 	case !missing:
 		return asStorageError(err)
-	case k.state(chunks[0].file) == linkDead:
-		return errUnlinked
+	case k.state(chunks[0].File) == linkDead:
+		return diskio.ErrUnlinked
 	}
 	var buf []byte
 	for _, p := range chunks {
@@ -138,8 +140,8 @@ func (k *linkedFiles) readChunks(chunks []linkedChunk, w *iosched.Worker, each f
 			p.corruption = corruptionMissing
 		}
 		if p.corruption == corruptionNone {
-			buf = slices.Grow(buf[:0], int(p.length))[:p.length]
-			switch err := readFull(h, buf, int64(p.pos)); {
+			buf = slices.Grow(buf[:0], int(p.Length))[:p.Length]
+			switch err := diskio.ReadFull(h, buf, int64(p.Pos)); {
 			case errors.Is(err, io.ErrUnexpectedEOF):
 				p.corruption = corruptionMissing
 			case err != nil:
@@ -170,7 +172,7 @@ func (p *linkedChunk) matches(batches []byte) bool {
 // corruptionError describes a corrupt chunk.
 func (k *linkedFiles) corruptionError(p *linkedChunk) *CorruptionError {
 	return &CorruptionError{
-		File: k.path(p.file), Position: int64(p.pos), Known: true, Log: k.file(p.file).log, First: p.base, Last: p.last, Detail: p.corruption.String(),
+		File: k.path(p.File), Position: int64(p.Pos), Known: true, Log: k.file(p.File).log, First: p.Base, Last: p.Last, Detail: p.corruption.String(),
 	}
 }
 
@@ -194,7 +196,7 @@ func (c linkCheck) makeHoles(chunks []linkedChunk) (corrupt []*CorruptionError, 
 // makeHole narrows a chunk to the offsets that are still part of the log, and adds a hole for them. It returns false if
 // there are none.
 func (c linkCheck) makeHole(p *linkedChunk) (bool, error) {
-	l := c.e.lookup(c.e.linked.file(p.file).log)
+	l := c.e.lookup(c.e.linked.file(p.File).log)
 	if l == nil {
 		return false, nil
 	}
@@ -203,13 +205,13 @@ func (c linkCheck) makeHole(p *linkedChunk) (bool, error) {
 	if l.dead {
 		return false, c.e.usable()
 	}
-	p.base = max(p.base, l.start)
-	e, ok, err := l.find(p.base)
-	if p.last = min(p.last, e.last); !ok || e.file != p.file || p.base > p.last {
+	p.Base = max(p.Base, l.start)
+	e, ok, err := l.find(p.Base)
+	if p.Last = min(p.Last, e.Last); !ok || e.File != p.File || p.Base > p.Last {
 		return false, err
 	}
-	if !slices.ContainsFunc(l.rare().holes, func(h hole) bool { return h.first <= p.base && h.last >= p.last }) {
-		l.addHole(hole{first: p.base, last: p.last, file: p.file, pos: int64(p.pos), kind: format.FileLinked})
+	if !slices.ContainsFunc(l.rare().holes, func(h stored.Hole) bool { return h.First <= p.Base && h.Last >= p.Last }) {
+		l.addHole(stored.Hole{First: p.Base, Last: p.Last, File: p.File, Pos: int64(p.Pos), Kind: format.FileLinked})
 	}
 	return true, nil
 }
@@ -288,7 +290,7 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 	}
 	err = s.checkLinked(c, id)
 	s.files++
-	if stopped := errors.Is(err, errStop); stopped || errors.Is(err, errUnlinked) {
+	if stopped := errors.Is(err, errStop); stopped || errors.Is(err, diskio.ErrUnlinked) {
 		return !stopped, nil
 	}
 	if isUnreadable(err) {
@@ -296,7 +298,7 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 			return s.checkLinked(linkCheck{s.e, readPace{worker: w, after: func(int64) error { return s.e.usable() }}}, id)
 		})
 	}
-	return true, s.reportUnreadable(id, 0, int64(s.e.linked.file(id).length), err)
+	return true, s.reportUnreadable(id, 0, int64(s.e.linked.file(id).Length), err)
 }
 
 func (s *scrubber) checkLinked(c linkCheck, id uint32) (err error) {
@@ -304,7 +306,7 @@ func (s *scrubber) checkLinked(c linkCheck, id uint32) (err error) {
 	switch s.e.linked.state(id) {
 	case linkDead:
 	case linkChecked:
-		corrupt, err = c.recheck(id, 0, int(s.e.linked.file(id).length))
+		corrupt, err = c.recheck(id, 0, int(s.e.linked.file(id).Length))
 	default:
 		corrupt, err = c.firstCheck(id)
 	}
@@ -325,8 +327,8 @@ func (e *Engine) checkLinkedAt(id uint32, from offset, bytes int) (int, error) {
 	}
 	chunks, err := e.linked.chunks(id)
 	f := e.linked.file(id)
-	if chunks = overlapping(chunks, from, f.last); len(chunks) == 0 {
+	if chunks = overlapping(chunks, from, f.Last); len(chunks) == 0 {
 		return 0, err
 	}
-	return int(f.length - chunks[0].pos), nil
+	return int(f.Length - chunks[0].Pos), nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 const (
@@ -28,22 +30,22 @@ const (
 // linkedChunk is a sequence of batches in a linked file. The chunks of a file cover all its bytes and offsets, so base
 // and last may belong to no record. maxTime is an upper bound.
 type linkedChunk struct {
-	entry
+	stored.Entry
 	checked    bool           // it comes from the first check, so the next two fields are valid
 	corruption corruptionKind // why it cannot be read
 	crc        uint32         // CRC32C of the prefixes of its batches
 }
 
 // chunkBytes returns the size at which a checked chunk ends: that of a WAL frame, or less in a small file.
-func (f *linkedFile) chunkBytes() uint32 { return min(mergeBytes, f.length/4+1) }
+func (f *linkedFile) chunkBytes() uint32 { return min(mergeBytes, f.Length/4+1) }
 
 // complete derives the end of each chunk from the start of the next.
 func (f *linkedFile) complete(chunks []linkedChunk) []linkedChunk {
-	last, end := f.last, f.length
+	last, end := f.Last, f.Length
 	for i := range slices.Backward(chunks) {
 		p := &chunks[i]
-		p.file, p.epoch, p.last, p.length = f.file, -1, last, end-p.pos
-		last, end = p.base-1, p.pos
+		p.File, p.Epoch, p.Last, p.Length = f.File, -1, last, end-p.Pos
+		last, end = p.Base-1, p.Pos
 	}
 	return chunks
 }
@@ -113,24 +115,24 @@ func (k *linkedFiles) chunks(id uint32) ([]linkedChunk, error) {
 // confirm them. Where the index is missing or wrong, all headers are read. A file that is known to be corrupt is
 // scanned in full.
 func (k *linkedFiles) divide(f *linkedFile) (chunks []linkedChunk, err error) {
-	size, err := k.fs.Size(k.path(f.file))
-	if err != nil || size < int64(f.length) || k.state(f.file) == linkCorrupt {
+	size, err := k.fs.Size(k.path(f.File))
+	if err != nil || size < int64(f.Length) || k.state(f.File) == linkCorrupt {
 		return k.scan(f, unpaced)
 	}
-	h, err := k.fs.Open(k.path(f.file))
+	h, err := k.fs.Open(k.path(f.File))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errUnlinked
+		return nil, diskio.ErrUnlinked
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer closeInto(h, &err)
-	d := divider{f: f, walker: newWalker(&file{handle: h}, &f.entry), hints: readHints(k.fs, f.index, offsetHintLen)}
+	d := divider{f: f, walker: newWalker(&file{handle: h}, &f.Entry), hints: readHints(k.fs, f.index, offsetHintLen)}
 	defer d.free()
-	step := max(f.chunkBytes(), f.length/maxUncheckedChunks)
-	for p, more := f.entry, true; more; {
-		chunks = append(chunks, linkedChunk{entry: p})
-		more = p.pos+step < f.length && (d.jump(&p, p.pos+step) || d.walk(&p, p.pos+step))
+	step := max(f.chunkBytes(), f.Length/maxUncheckedChunks)
+	for p, more := f.Entry, true; more; {
+		chunks = append(chunks, linkedChunk{Entry: p})
+		more = p.Pos+step < f.Length && (d.jump(&p, p.Pos+step) || d.walk(&p, p.Pos+step))
 	}
 	f.complete(chunks)
 	if name, ok := strings.CutSuffix(f.index, ".index"); ok {
@@ -157,16 +159,16 @@ type divider struct {
 	hints []byte
 }
 
-func (d *divider) jump(p *entry, to uint32) bool {
+func (d *divider) jump(p *stored.Entry, to uint32) bool {
 	for len(d.hints) > 0 && binary.BigEndian.Uint32(d.hints[4:]) < to {
 		d.hints = d.hints[offsetHintLen:]
 	}
 	if len(d.hints) == 0 {
 		return false
 	}
-	hinted, pos := d.f.base+offset(binary.BigEndian.Uint32(d.hints)), int64(binary.BigEndian.Uint32(d.hints[4:]))
+	hinted, pos := d.f.Base+offset(binary.BigEndian.Uint32(d.hints)), int64(binary.BigEndian.Uint32(d.hints[4:]))
 	base, last, next, ok := d.batch(pos)
-	if !ok || base <= p.base || base > hinted {
+	if !ok || base <= p.Base || base > hinted {
 		return false
 	}
 	// Where Kafka has appended several batches at once, the index may have the position of the first and the offset of the last.
@@ -175,18 +177,18 @@ func (d *divider) jump(p *entry, to uint32) bool {
 			return false
 		}
 	}
-	p.base, p.pos = base, uint32(pos)
+	p.Base, p.Pos = base, uint32(pos)
 	return true
 }
 
-func (d *divider) walk(p *entry, to uint32) bool {
-	for from, pos := p.base, int64(p.pos); ; {
+func (d *divider) walk(p *stored.Entry, to uint32) bool {
+	for from, pos := p.Base, int64(p.Pos); ; {
 		base, last, next, ok := d.batch(pos)
 		if !ok || base < from {
 			return false // the file ends or is corrupt, which a read of that position detects
 		}
 		if pos >= int64(to) {
-			p.base, p.pos = from, uint32(pos)
+			p.Base, p.Pos = from, uint32(pos)
 			return true
 		}
 		from, pos = last+1, next
@@ -207,27 +209,27 @@ func (d *divider) batch(pos int64) (base, last offset, end int64, ok bool) {
 
 // containsOffsets reports whether the offsets of a batch are within those of the file.
 func (f *linkedFile) containsOffsets(b kafkaproto.Batch) bool {
-	return b.BaseOffset() >= f.base && b.BaseOffset() <= b.LastOffset() && b.LastOffset() <= f.last
+	return b.BaseOffset() >= f.Base && b.BaseOffset() <= b.LastOffset() && b.LastOffset() <= f.Last
 }
 
 // applyTimeIndex lowers each chunk's maxTime to the bound that Kafka's .timeindex gives, so that a timestamp search
 // skips most chunks. It ignores an index that does not increase monotonically to the file's largest timestamp.
 func (f *linkedFile) applyTimeIndex(chunks []linkedChunk, hints []byte) {
 	timeOf := func(h []byte) int64 { return int64(binary.BigEndian.Uint64(h)) }
-	offsetOf := func(h []byte) offset { return f.base + offset(binary.BigEndian.Uint32(h[8:])) }
-	newest, last := int64(-1), f.base
+	offsetOf := func(h []byte) offset { return f.Base + offset(binary.BigEndian.Uint32(h[8:])) }
+	newest, last := int64(-1), f.Base
 	for h := range slices.Chunk(hints, timeHintLen) {
 		if timeOf(h) <= newest || offsetOf(h) < last {
 			return
 		}
 		newest, last = timeOf(h), offsetOf(h)
 	}
-	if newest != f.maxTime || last > f.last {
+	if newest != f.MaxTime || last > f.Last {
 		return
 	}
 	for h := range slices.Chunk(hints, timeHintLen) {
-		for ; len(chunks) > 0 && chunks[0].last <= offsetOf(h); chunks = chunks[1:] {
-			chunks[0].maxTime = timeOf(h)
+		for ; len(chunks) > 0 && chunks[0].Last <= offsetOf(h); chunks = chunks[1:] {
+			chunks[0].MaxTime = timeOf(h)
 		}
 	}
 }

@@ -6,46 +6,48 @@ import (
 	"sort"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How reads, searches, truncation, retention and compaction handle the entry of a linked file.
 
 // overlapping returns the chunks that overlap the offsets from first to last.
 func overlapping(chunks []linkedChunk, first, last offset) []linkedChunk {
-	chunks = chunks[sort.Search(len(chunks), func(i int) bool { return chunks[i].last >= first }):]
-	return chunks[:sort.Search(len(chunks), func(i int) bool { return chunks[i].base > last })]
+	chunks = chunks[sort.Search(len(chunks), func(i int) bool { return chunks[i].Last >= first }):]
+	return chunks[:sort.Search(len(chunks), func(i int) bool { return chunks[i].Base > last })]
 }
 
 // within clips a chunk to the file's entry, which may be truncated. It returns false if nothing is left.
-func (p *linkedChunk) within(ent *entry) bool {
-	if p.pos >= ent.length {
+func (p *linkedChunk) within(ent *stored.Entry) bool {
+	if p.Pos >= ent.Length {
 		return false
 	}
-	p.last, p.length = min(p.last, ent.last), min(p.length, ent.length-p.pos)
-	return p.base <= p.last
+	p.Last, p.Length = min(p.Last, ent.Last), min(p.Length, ent.Length-p.Pos)
+	return p.Base <= p.Last
 }
 
 // addWhole adds the requested batches of an entry, searching from the entry's start.
-func (c *collector) addWhole(e *entry) error {
-	if c.l.e.linked.has(e.file) {
+func (c *collector) addWhole(e *stored.Entry) error {
+	if c.l.e.linked.has(e.File) {
 		return c.addLinked(e)
 	}
-	return c.addEntry(e, int64(e.pos))
+	return c.addEntry(e, int64(e.Pos))
 }
 
 // addLinked adds the requested batches of a linked file. It ends the read before corruption, or fails if the read
 // starts there.
-func (c *collector) addLinked(e *entry) error {
-	chunks, err := c.l.e.linked.chunks(e.file)
+func (c *collector) addLinked(e *stored.Entry) error {
+	chunks, err := c.l.e.linked.chunks(e.File)
 	if err != nil {
 		return err
 	}
-	for _, p := range overlapping(chunks, c.out.Next, min(e.last, c.upTo-1)) {
+	for _, p := range overlapping(chunks, c.out.Next, min(e.Last, c.upTo-1)) {
 		if !p.within(e) {
 			continue
 		}
-		lost := func(h hole) bool { return h.first <= p.last && h.last >= max(p.base, c.out.Next) }
+		lost := func(h stored.Hole) bool { return h.First <= p.Last && h.Last >= max(p.Base, c.out.Next) }
 		if p.corruption == corruptionNone && slices.ContainsFunc(c.holes, lost) {
 			p.corruption = corruptionChanged
 		}
@@ -55,7 +57,7 @@ func (c *collector) addLinked(e *entry) error {
 			}
 			return c.l.e.linked.corruptionError(&p)
 		}
-		if err := c.addEntry(&p.entry, int64(p.pos)); err != nil || c.full {
+		if err := c.addEntry(&p.Entry, int64(p.Pos)); err != nil || c.full {
 			return err
 		}
 	}
@@ -63,16 +65,16 @@ func (c *collector) addLinked(e *entry) error {
 }
 
 // inLinked is inEntry for a linked file.
-func (s *timeSearch) inLinked(l *Log, e *entry) (found TimestampOffset, ok bool, err error) {
-	chunks, err := l.e.linked.chunks(e.file)
-	for _, p := range overlapping(chunks, s.from, min(e.last, s.end-1)) {
-		if !p.within(e) || p.maxTime < s.min {
+func (s *timeSearch) inLinked(l *Log, e *stored.Entry) (found TimestampOffset, ok bool, err error) {
+	chunks, err := l.e.linked.chunks(e.File)
+	for _, p := range overlapping(chunks, s.from, min(e.Last, s.end-1)) {
+		if !p.within(e) || p.MaxTime < s.min {
 			continue
 		}
 		if p.corruption != corruptionNone {
 			return found, false, l.e.linked.corruptionError(&p)
 		}
-		if found, ok, err = s.inEntry(l, &p.entry); ok || err != nil {
+		if found, ok, err = s.inEntry(l, &p.Entry); ok || err != nil {
 			break
 		}
 	}
@@ -80,17 +82,17 @@ func (s *timeSearch) inLinked(l *Log, e *entry) (found TimestampOffset, ok bool,
 }
 
 // largestInLinked is largestIn for a linked file. It searches backwards, because timestamps usually increase.
-func (s *timeSearch) largestInLinked(l *Log, e *entry) (int64, error) {
-	if e.base >= s.from && e.last < s.end && e.length == l.e.linked.file(e.file).length {
-		return e.maxTime, nil
+func (s *timeSearch) largestInLinked(l *Log, e *stored.Entry) (int64, error) {
+	if e.Base >= s.from && e.Last < s.end && e.Length == l.e.linked.file(e.File).Length {
+		return e.MaxTime, nil
 	}
 	best := int64(-1)
-	chunks, err := l.e.linked.chunks(e.file)
-	for _, p := range slices.Backward(overlapping(chunks, s.from, min(e.last, s.end-1))) {
-		if !p.within(e) || p.maxTime <= best || p.corruption != corruptionNone {
+	chunks, err := l.e.linked.chunks(e.File)
+	for _, p := range slices.Backward(overlapping(chunks, s.from, min(e.Last, s.end-1))) {
+		if !p.within(e) || p.MaxTime <= best || p.corruption != corruptionNone {
 			continue
 		}
-		t, err := s.largestIn(l, &p.entry)
+		t, err := s.largestIn(l, &p.Entry)
 		if err != nil {
 			return -1, err
 		}
@@ -101,25 +103,25 @@ func (s *timeSearch) largestInLinked(l *Log, e *entry) (int64, error) {
 
 // shortenLinked is Engine.shorten for a linked file. It keeps the maxTime of the whole file, which it would have to
 // read to lower it. It reads no batch at or above to, because a repair truncates a log exactly where corruption starts.
-func (e *Engine) shortenLinked(ent *entry, to offset) (shortenedEntry, error) {
-	k := shortenedEntry{entry: *ent}
-	k.length, k.last = 0, ent.base-1
-	chunks, err := e.linked.chunks(ent.file)
-	for _, p := range slices.Backward(overlapping(chunks, ent.base, min(ent.last, to-1))) {
+func (e *Engine) shortenLinked(ent *stored.Entry, to offset) (shortenedEntry, error) {
+	k := shortenedEntry{Entry: *ent}
+	k.Length, k.Last = 0, ent.Base-1
+	chunks, err := e.linked.chunks(ent.File)
+	for _, p := range slices.Backward(overlapping(chunks, ent.Base, min(ent.Last, to-1))) {
 		if !p.within(ent) {
 			continue
 		}
 		if p.corruption != corruptionNone {
-			k.length, k.last = p.pos+p.length, min(p.last, to-1)
+			k.Length, k.Last = p.Pos+p.Length, min(p.Last, to-1)
 			break
 		}
-		err = e.walk(&p.entry, func(b kafkaproto.Batch, pos int64) (bool, error) {
+		err = e.walk(&p.Entry, func(b kafkaproto.Batch, pos int64) (bool, error) {
 			if b.LastOffset() < to {
-				k.length, k.last = uint32(pos+batchSize(b)), b.LastOffset()
+				k.Length, k.Last = uint32(pos+batchSize(b)), b.LastOffset()
 			}
 			return b.NextOffset() < to, nil
 		})
-		if err != nil || k.length > 0 {
+		if err != nil || k.Length > 0 {
 			break
 		}
 	}
@@ -128,24 +130,24 @@ func (e *Engine) shortenLinked(ent *entry, to offset) (shortenedEntry, error) {
 
 // addLinked adds a linked file as the segment that it was in Kafka, without reading it. The next batch starts a new
 // segment.
-func (w *segmentWalk) addLinked(e *entry) error {
+func (w *segmentWalk) addLinked(e *stored.Entry) error {
 	w.closed = true
-	err := w.addBatch(max(e.base, w.next), e.last, int64(e.length), e.maxTime)
+	err := w.addBatch(max(e.Base, w.next), e.Last, int64(e.Length), e.MaxTime)
 	w.closed = true
 	return err
 }
 
 // linkedEntry reads the batches of a task from a linked file. It performs the file's first check if necessary.
-func (j *job) linkedEntry(m *copyTask, ent *entry, each batchFunc) error {
+func (j *job) linkedEntry(m *copyTask, ent *stored.Entry, each batchFunc) error {
 	check := linkCheck{j.e, readPace{j.pace, j.worker}}
-	chunks, err := check.checkedChunks(ent.file)
+	chunks, err := check.checkedChunks(ent.File)
 	if err == nil {
-		err = j.e.linked.readChunks(overlapping(chunks, m.first, min(ent.last, m.last)), j.worker, func(p *linkedChunk, batches []byte) error {
+		err = j.e.linked.readChunks(overlapping(chunks, m.first, min(ent.Last, m.last)), j.worker, func(p *linkedChunk, batches []byte) error {
 			if p.corruption == corruptionNone {
 				if err := j.pace(int64(len(batches))); err != nil {
 					return err
 				}
-				return m.eachBatch(ent, batches, &format.FrameHeader{MaxTime: ent.maxTime}, each)
+				return m.eachBatch(ent, batches, &format.FrameHeader{MaxTime: ent.MaxTime}, each)
 			}
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.
@@ -153,19 +155,19 @@ func (j *job) linkedEntry(m *copyTask, ent *entry, each batchFunc) error {
 			if err != nil {
 				return err
 			}
-			if p.last < max(start, p.base) {
-				m.sourceOf(ent).handled += int64(p.length) // it has no offsets that are still part of the log
+			if p.Last < max(start, p.Base) {
+				m.sourceOf(ent).handled += int64(p.Length) // it has no offsets that are still part of the log
 				return nil
 			}
 			return j.e.rewrite.faults.noteCorrupt(m.log, j.e.linked.corruptionError(p))
 		})
 	}
-	if errors.Is(err, errUnlinked) {
+	if errors.Is(err, diskio.ErrUnlinked) {
 		return nil // its records are dead
 	}
-	if isIO(err) {
-		j.e.files.reportLoss(ent.file, 0, int64(ent.length), err)
-		return j.e.rewrite.faults.noteUnreadable(m.log, ent.file, err)
+	if diskio.IsIO(err) {
+		j.e.files.reportLoss(ent.File, 0, int64(ent.Length), err)
+		return j.e.rewrite.faults.noteUnreadable(m.log, ent.File, err)
 	}
 	return err
 }

@@ -6,8 +6,10 @@ import (
 	"io/fs"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // corruptionKind is the reason why a chunk of a linked file is corrupt. The values are stored on disk.
@@ -65,8 +67,8 @@ func (b *scannedBatch) header() kafkaproto.Batch { return b.raw[:] }
 
 // scan returns the checked chunks of a file.
 func (k *linkedFiles) scan(f *linkedFile, pace readPace) (_ []linkedChunk, err error) {
-	s := &linkScan{f: f, epochs: k.origins[f.log].epochs, next: f.base}
-	h, err := openUncached(k.fs, k.path(f.file), pace.worker)
+	s := &linkScan{f: f, epochs: k.origins[f.log].epochs, next: f.Base}
+	h, err := openUncached(k.fs, k.path(f.File), pace.worker)
 	switch {
 	case err == nil:
 		defer closeInto(h, &err)
@@ -74,11 +76,11 @@ func (k *linkedFiles) scan(f *linkedFile, pace readPace) (_ []linkedChunk, err e
 		if err != nil {
 			return nil, err
 		}
-		s.in = scanner{handle: h, size: min(size, int64(f.length))}
+		s.in = scanner{handle: h, size: min(size, int64(f.Length))}
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
-	case k.state(f.file) == linkDead:
-		return nil, errUnlinked
+	case k.state(f.File) == linkDead:
+		return nil, diskio.ErrUnlinked
 	}
 	for pos := int64(0); pos < s.in.size; {
 		next, err := s.step(pos)
@@ -91,7 +93,7 @@ func (k *linkedFiles) scan(f *linkedFile, pace readPace) (_ []linkedChunk, err e
 		pos = next
 	}
 	s.acceptHeld()
-	if s.in.size < int64(f.length) {
+	if s.in.size < int64(f.Length) {
 		s.addCorruption(s.in.size, corruptionMissing)
 	}
 	return f.complete(s.chunks), nil
@@ -210,12 +212,12 @@ func (s *linkScan) acceptHeld() {
 	b, pos, n := s.held.header(), uint32(s.held.pos), len(s.chunks)
 	switch {
 	case n == 0:
-		s.begin(s.f.base, pos, corruptionNone)
-	case s.chunks[n-1].corruption != corruptionNone || pos-s.chunks[n-1].pos >= s.f.chunkBytes():
+		s.begin(s.f.Base, pos, corruptionNone)
+	case s.chunks[n-1].corruption != corruptionNone || pos-s.chunks[n-1].Pos >= s.f.chunkBytes():
 		s.begin(b.BaseOffset(), pos, corruptionNone)
 	}
 	p := &s.chunks[len(s.chunks)-1]
-	p.maxTime, p.crc = max(p.maxTime, int64(b.MaxTimestamp())), crc32.Update(p.crc, format.CRCTable, b[:kafkaproto.PrefixLen])
+	p.MaxTime, p.crc = max(p.MaxTime, int64(b.MaxTimestamp())), crc32.Update(p.crc, format.CRCTable, b[:kafkaproto.PrefixLen])
 	s.next, s.oddEpoch = b.NextOffset(), s.hasUnexpectedEpoch(b)
 	s.held = scannedBatch{}
 }
@@ -224,10 +226,10 @@ func (s *linkScan) acceptHeld() {
 func (s *linkScan) addCorruption(pos int64, f corruptionKind) {
 	if n := len(s.chunks); n == 0 || s.chunks[n-1].corruption == corruptionNone {
 		s.begin(s.next, uint32(pos), f)
-		s.chunks[n].maxTime = s.f.maxTime
+		s.chunks[n].MaxTime = s.f.MaxTime
 	}
 }
 
 func (s *linkScan) begin(base offset, pos uint32, f corruptionKind) {
-	s.chunks = append(s.chunks, linkedChunk{entry: entry{base: base, pos: pos, maxTime: -1}, checked: true, corruption: f})
+	s.chunks = append(s.chunks, linkedChunk{Entry: stored.Entry{Base: base, Pos: pos, MaxTime: -1}, checked: true, corruption: f})
 }

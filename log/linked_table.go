@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -33,9 +34,9 @@ type tableLog struct {
 // linkedFile is an imported Kafka segment. Its entry covers all offsets up to the next segment, including those without
 // a record.
 type linkedFile struct {
-	entry
+	stored.Entry
 	log     tp
-	cleaned bool   // see runOrigin
+	cleaned bool   // see stored.RunOrigin
 	index   string // ImportedSegment.Index
 	slot    int64  // position of its chunks in the checks file
 }
@@ -60,7 +61,7 @@ func (t *linkTable) encode(directory [16]byte) []byte {
 		b = appendSized(b, l.checkpoint.encode())
 		b = binary.AppendUvarint(b, uint64(l.files))
 		for _, f := range files[:l.files] {
-			for _, v := range [...]int64{int64(f.base), int64(f.last - f.base), int64(f.length), f.maxTime} {
+			for _, v := range [...]int64{int64(f.Base), int64(f.Last - f.Base), int64(f.Length), f.MaxTime} {
 				b = binary.AppendVarint(b, v)
 			}
 			b = appendSized(appendFlag(b, f.cleaned), []byte(f.index))
@@ -87,10 +88,10 @@ func decodeLinkTable(b []byte, directory [16]byte) (*linkTable, error) {
 		}
 		l.files = r.Count()
 		for i := 0; i < l.files && !r.Bad; i++ {
-			f := linkedFile{log: l.id, entry: entry{file: uint32(len(t.files) + 1), epoch: -1, base: offset(r.Int())}}
-			f.last, f.length, f.maxTime = f.base+offset(r.Int()), uint32(r.Int()), r.Int()
+			f := linkedFile{log: l.id, Entry: stored.Entry{File: uint32(len(t.files) + 1), Epoch: -1, Base: offset(r.Int())}}
+			f.Last, f.Length, f.MaxTime = f.Base+offset(r.Int()), uint32(r.Int()), r.Int()
 			f.cleaned, f.index = r.Byte() == 1, string(r.Take(r.Count()))
-			r.Bad = r.Bad || f.base < 0 || f.last < f.base
+			r.Bad = r.Bad || f.Base < 0 || f.Last < f.Base
 			t.files = append(t.files, f)
 		}
 		t.logs = append(t.logs, l)

@@ -22,6 +22,7 @@ import (
 	"github.com/streambus/streambus/log/internal/compaction"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 func countSegmentReads(w *world) *atomic.Int64 {
@@ -263,7 +264,7 @@ func TestReaderRepeatsNothingAfterChunksChange(t *testing.T) {
 		r, err := l.Read(ReadRequest{UpTo: k.End, MaxBytes: 1, MinOneBatch: true, Cursor: &cursor})
 		must(t, err)
 		r.Release()
-		if must(t, e.CheckLinked(nil)); e.linked.cached(1)[0].last == cursor.entry.last {
+		if must(t, e.CheckLinked(nil)); e.linked.cached(1)[0].Last == cursor.entry.Last {
 			t.Fatal("the bounds are the same")
 		}
 		r, err = l.Read(ReadRequest{From: r.Next, UpTo: k.End, MaxBytes: 1 << 20, Cursor: &cursor})
@@ -287,7 +288,7 @@ func TestFirstCheckFindsEachFlippedBitOfABatch(t *testing.T) {
 				chunks, err := e.linked.scan(e.linked.file(1), unpaced)
 				must(t, err)
 				bad := slices.DeleteFunc(chunks, func(p linkedChunk) bool { return p.corruption == corruptionNone })
-				if len(bad) != 1 || bad[0].base != b.BaseOffset() || bad[0].last != b.LastOffset() {
+				if len(bad) != 1 || bad[0].Base != b.BaseOffset() || bad[0].Last != b.LastOffset() {
 					t.Errorf("batch %d, bit %d: %+v", i, bit, bad)
 				}
 				k.flip(i, bit)
@@ -496,7 +497,7 @@ func FuzzLinkedFileChunks(f *testing.F) {
 	k := plainKafkaLog(newWorld(f), 1, 9, 1)
 	f.Add([]byte(slices.Concat(k.batches...)), mustRead(k.w, k.Segments[0].Index))
 	f.Fuzz(func(t *testing.T, data, index []byte) {
-		file := linkedFile{entry: entry{file: 1, last: 40, length: uint32(max(len(data), 1))}, index: "/0.index"}
+		file := linkedFile{Entry: stored.Entry{File: 1, Last: 40, Length: uint32(max(len(data), 1))}, index: "/0.index"}
 		k := linkedFiles{fs: env.NewMem(), dir: "/", files: []linkedFile{file}, states: make([]linkState, 1)}
 		must(t, errors.Join(k.fs.WriteFileAtomic(k.path(1), data), k.fs.WriteFileAtomic("/0.index", index), k.fs.WriteFileAtomic("/0.timeindex", index)))
 		divided, err := k.divide(&file)
@@ -505,12 +506,12 @@ func FuzzLinkedFileChunks(f *testing.F) {
 		for _, chunks := range [][]linkedChunk{divided, checked} {
 			next, pos := offset(0), int64(0)
 			for _, p := range chunks {
-				if p.base != next || int64(p.pos) != pos || p.length == 0 || p.last < p.base-1 {
+				if p.Base != next || int64(p.Pos) != pos || p.Length == 0 || p.Last < p.Base-1 {
 					t.Fatalf("%+v", chunks)
 				}
-				next, pos = p.last+1, pos+int64(p.length)
+				next, pos = p.Last+1, pos+int64(p.Length)
 			}
-			if next != 41 || pos != int64(file.length) {
+			if next != 41 || pos != int64(file.Length) {
 				t.Fatalf("%+v", chunks)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
 	"github.com/streambus/streambus/log/internal/producer"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Log is the log of one partition, comparable to Kafka's UnifiedLog. It has no goroutine and no file descriptor of its
@@ -44,7 +45,7 @@ type Log struct {
 	// truncated entry.
 	unsealed      unsealed
 	sealed        offset
-	state         *logState
+	state         *stored.LogState
 	pendingEpoch  leaderepoch.Entry // assigned, but its record is not written yet; epoch -1 if there is none
 	truncations   uint32            // incremented by each truncation, so that code without the lock can detect one
 	touched       uint32            // WAL file whose changes to this log are not captured yet; 0 if there is none
@@ -73,10 +74,10 @@ type offsets struct {
 
 // rareState is state that few logs have. It is allocated on demand, so that the others need no memory for it.
 type rareState struct {
-	holes         []hole                                   // replaced, never modified, so readers may keep the slice
+	holes         []stored.Hole                            // replaced, never modified, so readers may keep the slice
 	firstRejected map[kafkaproto.ProducerID]producer.Batch // the first rejected batch of each unknown producer; see Log.Refused
 	drained       chan struct{}                            // closed when written has reached next
-	deletedPrefix *segment                                 // the part of the first segment that is below the log start offset; see segments.go
+	deletedPrefix *stored.Segment                          // the part of the first segment that is below the log start offset; see segments.go
 	cleanable     cleanable                                // see clean_segments.go
 	dirtyCount    dirtyCount                               // see clean_plan.go
 	cleanPauses   int                                      // see PauseCompaction
@@ -200,7 +201,7 @@ func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 	l.mu.Lock()
 	l.high = hw
 	if l.state != nil {
-		l.state.table.DropReplicated(hw)
+		l.state.Table.DropReplicated(hw)
 	}
 	note := !l.highQueued && !l.dead
 	l.highQueued = true

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 var (
@@ -175,7 +176,7 @@ func segmentsOf(t testing.TB, l *Log) (all []modelSegment) {
 	size, err := w.following()
 	must(t, err)
 	w.ended = func() bool {
-		all = append(all, modelSegment{w.segment.bytes, w.next})
+		all = append(all, modelSegment{w.segment.Bytes, w.next})
 		w.total = 0 // so that it is measured again
 		if following, err := w.following(); err != nil || w.walked+following != size {
 			t.Fatalf("log %s has %d bytes, but %d below offset %d and %d from there on: %v", l.id, size, w.walked, w.next, following, err)
@@ -186,7 +187,7 @@ func segmentsOf(t testing.TB, l *Log) (all []modelSegment) {
 	if w.walked != size {
 		t.Fatalf("%d bytes are left of log %s", size-w.walked, l.id)
 	}
-	if w.below > 0 && w.segment.bytes == w.below {
+	if w.below > 0 && w.segment.Bytes == w.below {
 		all = append(all, modelSegment{w.below, w.next})
 	}
 	return all
@@ -742,12 +743,12 @@ func (s *simulation) dump() map[string][]byte {
 	live := map[uint32]int64{}
 	err := s.e.index.scan([]byte{0}, []byte{0xff}, func(k, v []byte) (bool, error) {
 		if k[0] == indexkey.Run {
-			var r run
+			var r stored.Run
 			_, last, _ := indexkey.DecodeOffset(k)
-			if err := r.decode(last, v); err != nil {
+			if err := r.Decode(last, v); err != nil {
 				return false, err
 			}
-			live[r.file] += r.bytes
+			live[r.File] += r.Bytes
 		}
 		if !slices.Contains([]byte{indexkey.Engine, indexkey.File, indexkey.Stats, indexkey.Retention, indexkey.Contents, indexkey.Frames,
 			indexkey.Garbage, indexkey.Section, indexkey.Checksum, indexkey.FirstSegment}, k[0]) {

@@ -24,7 +24,7 @@ func TestPackedProducersStayIdempotent(t *testing.T) {
 			}
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			if n := l.state.table.PackedCount(); n != producer.MinNewToPack {
+			if n := l.state.Table.PackedCount(); n != producer.MinNewToPack {
 				t.Errorf("%s: %d producers are packed", when, n)
 			}
 		})

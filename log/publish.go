@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/producer"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // changes describes what one WAL file has changed in a log, apart from new records. Sealing the file applies the same
@@ -91,7 +92,7 @@ func (l *Log) rewindEmpty(to offset) error {
 	l.start = to
 	l.changes.started = true
 	l.unsealed.dropBelow(to)
-	l.state.table.Reset()
+	l.state.Table.Reset()
 	l.setDeletedPrefix(nil)
 	l.setTiered(nil)
 	return nil
@@ -101,22 +102,22 @@ func (l *Log) rewindEmpty(to offset) error {
 func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
 	// This replica was the leader in the latest epoch but wrote nothing, and now receives records of an earlier epoch
 	// as a follower. The empty epoch must be removed, or those records would be attributed to it.
-	if latest, start := l.state.epochs.Latest(); start >= end && b.PartitionLeaderEpoch() >= 0 && b.PartitionLeaderEpoch() < latest {
-		l.state.epochs = l.state.epochs.Truncate(end)
+	if latest, start := l.state.Epochs.Latest(); start >= end && b.PartitionLeaderEpoch() >= 0 && b.PartitionLeaderEpoch() < latest {
+		l.state.Epochs = l.state.Epochs.Truncate(end)
 		l.changes.state = true
 	}
 	if epoch := b.PartitionLeaderEpoch(); epoch >= 0 && epoch < l.pendingEpoch.Epoch && b.LastOffset() >= l.pendingEpoch.Start {
 		l.pendingEpoch.Epoch = -1 // the same case, if the epoch's record could not be written
 	}
-	if epoch, _ := l.state.epochs.Latest(); b.PartitionLeaderEpoch() > epoch {
-		l.state.epochs = l.state.epochs.Assign(b.PartitionLeaderEpoch(), b.BaseOffset())
+	if epoch, _ := l.state.Epochs.Latest(); b.PartitionLeaderEpoch() > epoch {
+		l.state.Epochs = l.state.Epochs.Assign(b.PartitionLeaderEpoch(), b.BaseOffset())
 		l.changes.state = true
 	}
 	if b.ProducerID() < 0 {
 		return
 	}
 	i := producer.BatchOf(b, b.BaseOffset(), b.LastOffset())
-	l.state.mutableProducers().Publish(&i)
+	l.state.MutableProducers().Publish(&i)
 	l.changes.state = true
 }
 
@@ -230,7 +231,7 @@ func (l *Log) applyControlLocked(h *format.FrameHeader, c *format.Control, repla
 	case format.CtlTruncate:
 		return l.applyTruncate(offset(c.Int()), decodeReopened(c.Body[8:])...)
 	case format.CtlStart:
-		l.applyStart(offset(c.Int()), decodeSegment(c.Body[8:]))
+		l.applyStart(offset(c.Int()), stored.DecodeSegment(c.Body[8:]))
 	case format.CtlLogStart:
 		l.applyTieredStart(offset(c.Int()))
 	case format.CtlTieredEnd:
@@ -270,7 +271,7 @@ func (e *Engine) applyCreate(h *format.FrameHeader, id tp) {
 	defer l.mu.Unlock()
 	l.touch(h.At.File())
 	if l.state == nil {
-		l.state = &logState{}
+		l.state = &stored.LogState{}
 	}
 	l.created, l.incarnation, l.checkpoint = true, h.Sequence, h.At.File()
 	l.changes.state = true
@@ -308,15 +309,15 @@ func (l *Log) applyDelete() {
 	}
 	l.dead = true
 	l.wakeDrained()
-	l.unsealed, l.state = unsealed{}, &logState{}
+	l.unsealed, l.state = unsealed{}, &stored.LogState{}
 	l.changes.deleted = true
 }
 
 func (l *Log) applyEpoch(c *format.Control) {
 	epoch := kafkaproto.LeaderEpoch(int32(uint32(c.Int() >> 32)))
 	start := offset(binary.BigEndian.Uint64(c.Body[4:]))
-	if latest, _ := l.state.epochs.Latest(); epoch > latest {
-		l.state.epochs = l.state.epochs.Assign(epoch, start)
+	if latest, _ := l.state.Epochs.Latest(); epoch > latest {
+		l.state.Epochs = l.state.Epochs.Assign(epoch, start)
 		l.changes.state = true
 	}
 	if l.pendingEpoch.Epoch <= epoch {
@@ -330,7 +331,7 @@ func (l *Log) applyHigh(hw offset) {
 
 // applyStart advances the local log start offset. If that is inside a segment, prefix is the part of the segment below
 // it, and otherwise nil. A start offset above the log end offset leaves an empty log that continues there.
-func (l *Log) applyStart(to offset, prefix *segment) {
+func (l *Log) applyStart(to offset, prefix *stored.Segment) {
 	if to < l.start || to == l.start && prefix == nil {
 		return
 	}
@@ -343,18 +344,18 @@ func (l *Log) applyStart(to offset, prefix *segment) {
 	l.changes.erased = l.changes.erased || !l.expiry.covers(l.start, to)
 	l.start = to
 	l.unsealed.dropBelow(to)
-	l.state.table.ForgetAbortedBelow(to)
+	l.state.Table.ForgetAbortedBelow(to)
 	if l.written < to {
 		l.written, l.next = to, max(l.next, to)
 		l.truncations++
-		l.state.table.Reset() // the skipped offsets may hold markers and later sequence numbers
+		l.state.Table.Reset() // the skipped offsets may hold markers and later sequence numbers
 		l.changes.state = true
 	}
 	l.forgetEpochs()
 }
 
 // setDeletedPrefix sets the part of the first segment that is below the log start offset, or nil if there is none.
-func (l *Log) setDeletedPrefix(prefix *segment) {
+func (l *Log) setDeletedPrefix(prefix *stored.Segment) {
 	if prefix != nil || l.rare().deletedPrefix != nil {
 		l.mutableRare().deletedPrefix = prefix
 		l.changes.started = true // so that the index is updated
@@ -379,36 +380,36 @@ func (l *Log) applyCheckpoint(h *format.FrameHeader, c *format.Control, replayin
 
 // restore sets the log's state to a checkpoint's.
 func (l *Log) restore(cp *checkpoint) error {
-	s := &logState{}
-	if err := s.decode(cp.state); err != nil {
+	s := &stored.LogState{}
+	if err := s.Decode(cp.state); err != nil {
 		return err
 	}
 	l.created = true
-	l.incarnation = cp.meta.incarnation
-	l.highLogged = cp.meta.high
-	l.setQuarantined(cp.meta.quarantined)
-	if cp.meta.next < l.written {
-		if err := l.applyTruncate(cp.meta.next); err != nil {
+	l.incarnation = cp.meta.Incarnation
+	l.highLogged = cp.meta.High
+	l.setQuarantined(cp.meta.Quarantined)
+	if cp.meta.Next < l.written {
+		if err := l.applyTruncate(cp.meta.Next); err != nil {
 			return err
 		}
 	}
-	l.written = cp.meta.next
+	l.written = cp.meta.Next
 	l.setDeletedPrefix(nil) // the records after the checkpoint set both
 	l.setTiered(nil)
-	if cp.meta.start < l.start {
+	if cp.meta.Start < l.start {
 		// The frames replayed so far belong to an earlier incarnation.
-		l.start, l.changes.started = cp.meta.start, true
+		l.start, l.changes.started = cp.meta.Start, true
 		l.unsealed.dropBelow(l.start)
 	}
-	l.applyStart(cp.meta.start, nil)
+	l.applyStart(cp.meta.Start, nil)
 	if len(cp.aborted) > 0 {
-		s.mutableProducers().Aborted = cp.aborted
+		s.MutableProducers().Aborted = cp.aborted
 	}
 	if !l.e.emptyIndex {
 		// For sealed files the index is authoritative, and the checkpoint may be stale: compaction by key may have
 		// removed markers since. An aborted transaction without its marker would make all later records of its producer
 		// count as aborted.
-		s.table.ForgetAbortedBelow(l.sealed)
+		s.Table.ForgetAbortedBelow(l.sealed)
 	}
 	l.state = s
 	return nil

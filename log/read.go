@@ -8,6 +8,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pagecache"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // largeRead is the MaxBytes from which a read expects large batches, and so first reads a single batch header instead
@@ -18,7 +20,7 @@ const largeRead = 256 << 10
 type Cursor struct {
 	log         *Log // the log of entry; after a move between directories, the reader uses another Log
 	next        offset
-	entry       entry
+	entry       stored.Entry
 	pos         int64
 	truncations uint32
 	changes     uint32 // index.changes before the read
@@ -46,7 +48,7 @@ const maxFollowing = 16
 func (l *Log) Read(r ReadRequest) (*Read, error) {
 	for retries := 0; ; retries++ {
 		out, err := l.read(&r)
-		if retries == maxRetries || !errors.Is(err, errUnlinked) {
+		if retries == maxRetries || !errors.Is(err, diskio.ErrUnlinked) {
 			return out, err
 		}
 		if r.Cursor != nil {
@@ -142,14 +144,14 @@ type collector struct {
 	r              *ReadRequest
 	out            *Read
 	upTo           offset
-	bound          offset  // Log.sealed: the index is not used from this offset on
-	entries        []entry // of Log.unsealed
+	bound          offset         // Log.sealed: the index is not used from this offset on
+	entries        []stored.Entry // of Log.unsealed
 	truncations    uint32
 	changes        uint32
-	holes          []hole
+	holes          []stored.Hole
 	ahead          *lookAhead
 	remainingBytes int
-	last           entry // the entry of the last span
+	last           stored.Entry // the entry of the last span
 	lastEnd        int64
 	full           bool
 	following      []batchEnd // the batches from followingAt on whose headers are already known
@@ -198,11 +200,11 @@ func (c *collector) gather() error {
 		c.ahead, cursor.ahead = cursor.ahead, nil // c modifies it, so the cursor must not keep it if this read fails
 	}
 	if c.continues(cursor) {
-		c.following, c.followingAt = cursor.following, filePos{cursor.entry.file, cursor.pos}
+		c.following, c.followingAt = cursor.following, filePos{cursor.entry.File, cursor.pos}
 		if err := c.addEntry(&cursor.entry, cursor.pos); err != nil || c.full {
 			return err
 		}
-		from = cursor.entry.last + 1
+		from = cursor.entry.Last + 1
 	}
 	if err := c.checkHoles(from); err != nil {
 		return err
@@ -212,7 +214,7 @@ func (c *collector) gather() error {
 			return c.l.e.handleIndexError(err)
 		}
 	}
-	for i := search(c.entries, from); i < len(c.entries) && !c.full && c.entries[i].base < c.upTo; i++ {
+	for i := search(c.entries, from); i < len(c.entries) && !c.full && c.entries[i].Base < c.upTo; i++ {
 		if err := c.addWhole(&c.entries[i]); err != nil {
 			return err
 		}
@@ -230,28 +232,28 @@ func (c *collector) follows(cursor *Cursor) bool {
 
 // continues reports whether the read starts inside the entry in which the cursor's last one ended.
 func (c *collector) continues(cursor *Cursor) bool {
-	return c.follows(cursor) && cursor.next > cursor.entry.base && cursor.next <= cursor.entry.last && cursor.pos < int64(cursor.entry.pos)+int64(cursor.entry.length)
+	return c.follows(cursor) && cursor.next > cursor.entry.Base && cursor.next <= cursor.entry.Last && cursor.pos < int64(cursor.entry.Pos)+int64(cursor.entry.Length)
 }
 
 // addEntry adds the requested batches of an entry. pos is the start of the entry, or a later batch if all earlier ones
 // are below From. The entry may repeat batches that the read has already taken from the cursor's entry, if they were
 // copied or divided differently since.
-func (c *collector) addEntry(e *entry, pos int64) error {
-	if h := c.firstHoleUpTo(e.last); h != nil {
+func (c *collector) addEntry(e *stored.Entry, pos int64) error {
+	if h := c.firstHoleUpTo(e.Last); h != nil {
 		return c.addBefore(h, e)
 	}
-	end := int64(e.pos) + int64(e.length)
-	whole := e.base >= c.out.Next || pos > int64(e.pos)
-	if whole && e.last < c.upTo && end-pos <= int64(c.remainingBytes) {
-		return c.add(e, pos, end, e.last+1)
+	end := int64(e.Pos) + int64(e.Length)
+	whole := e.Base >= c.out.Next || pos > int64(e.Pos)
+	if whole && e.Last < c.upTo && end-pos <= int64(c.remainingBytes) {
+		return c.add(e, pos, end, e.Last+1)
 	}
 	return c.addPart(e, pos, whole)
 }
 
 // addPart is addEntry for a read that needs only a part of the entry, and so has to find batch boundaries.
-func (c *collector) addPart(e *entry, pos int64, started bool) error {
+func (c *collector) addPart(e *stored.Entry, pos int64, started bool) error {
 	p := part{c: c, begin: pos, end: pos, next: -1, started: started}
-	if at := (filePos{e.file, pos}); at != c.followingAt || !p.addKnown() {
+	if at := (filePos{e.File, pos}); at != c.followingAt || !p.addKnown() {
 		if err := p.walk(e); err != nil {
 			return err
 		}
@@ -303,7 +305,7 @@ func (p *part) addKnown() bool {
 }
 
 // walk takes batches by reading their headers from the file. It also remembers the next ones for the cursor.
-func (p *part) walk(e *entry) error {
+func (p *part) walk(e *stored.Entry) error {
 	c := p.c
 	f, err := c.l.e.files.acquireFor(e)
 	if err != nil {
@@ -333,7 +335,7 @@ func (c *collector) noteFollowing(w *walker, pos int64) {
 	if c.r.Cursor == nil {
 		return
 	}
-	c.following, c.followingAt = c.r.Cursor.following[:0], filePos{w.ent.file, pos}
+	c.following, c.followingAt = c.r.Cursor.following[:0], filePos{w.ent.File, pos}
 	c.r.Cursor.following = nil // c reuses its memory, so the cursor must not keep it even if this read fails
 	for len(c.following) < maxFollowing && pos < w.end && w.isBuffered(pos) {
 		b, err := w.header(pos)
@@ -345,7 +347,7 @@ func (c *collector) noteFollowing(w *walker, pos int64) {
 	}
 }
 
-func (c *collector) add(e *entry, begin, end int64, next offset) error {
+func (c *collector) add(e *stored.Entry, begin, end int64, next offset) error {
 	f, err := c.pin(e)
 	if f == nil {
 		c.full = true
@@ -371,9 +373,9 @@ func (c *collector) add(e *entry, begin, end int64, next offset) error {
 }
 
 // firstHoleUpTo returns the first hole between the batches that were found so far and an offset, or nil.
-func (c *collector) firstHoleUpTo(last offset) (first *hole) {
+func (c *collector) firstHoleUpTo(last offset) (first *stored.Hole) {
 	for i := range c.holes {
-		if h := &c.holes[i]; h.last >= c.out.Next && h.first <= last && (first == nil || h.first < first.first) {
+		if h := &c.holes[i]; h.Last >= c.out.Next && h.First <= last && (first == nil || h.First < first.First) {
 			first = h
 		}
 	}
@@ -381,12 +383,12 @@ func (c *collector) firstHoleUpTo(last offset) (first *hole) {
 }
 
 // addBefore ends the read at a hole that lies before an entry or inside it. The read fails if it has no batch before the hole.
-func (c *collector) addBefore(h *hole, e *entry) (err error) {
-	if h.first > max(e.base, c.out.Next) && h.file == e.file && h.pos > int64(e.pos) {
+func (c *collector) addBefore(h *stored.Hole, e *stored.Entry) (err error) {
+	if h.First > max(e.Base, c.out.Next) && h.File == e.File && h.Pos > int64(e.Pos) {
 		intact := *e
-		intact.last = h.first - 1
-		intact.length = min(e.length, uint32(h.pos)-e.pos)
-		err = c.addEntry(&intact, int64(e.pos))
+		intact.Last = h.First - 1
+		intact.Length = min(e.Length, uint32(h.Pos)-e.Pos)
+		err = c.addEntry(&intact, int64(e.Pos))
 	} else if len(c.out.Spans) == 0 {
 		err = holeError(c.l.id, h)
 	}
@@ -397,7 +399,7 @@ func (c *collector) addBefore(h *hole, e *entry) (err error) {
 // checkHoles fails if the first requested offset is in a hole.
 func (c *collector) checkHoles(from offset) error {
 	for _, h := range c.holes {
-		if from >= h.first && from <= h.last && len(c.out.Spans) == 0 {
+		if from >= h.First && from <= h.Last && len(c.out.Spans) == 0 {
 			return holeError(c.l.id, &h)
 		}
 	}
@@ -413,7 +415,7 @@ func (c *collector) remember() {
 	if c.out.Next >= c.bound {
 		c.ahead = nil
 	}
-	if (c.followingAt != filePos{c.last.file, c.lastEnd}) {
+	if (c.followingAt != filePos{c.last.File, c.lastEnd}) {
 		c.following = c.following[:0]
 	}
 	*cursor = Cursor{

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/pagecache"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // ReadQueue implements pagecache.File.
@@ -30,15 +31,15 @@ func (f *file) isBeingBuffered() bool {
 
 // loadHeaders loads the n bytes at pos of an entry, and the rest of a small one, which would otherwise need a read for each header. A linked file
 // has only one log, so the kernel's read-ahead suits it.
-func (f *file) loadHeaders(e *entry, pos, n int64) {
+func (f *file) loadHeaders(e *stored.Entry, pos, n int64) {
 	if f.kind == format.FileLinked || f.table == nil || f.table.recent == nil || f.isBeingBuffered() || f.direct != nil && !f.direct.Evicted(pos+n) {
 		return
 	}
 	if env.IsCached(env.Span{File: &f.spans, Pos: pos, Len: int(n)}) {
 		return
 	}
-	if e.length <= sortedFrameBytes {
-		n = int64(e.pos) + int64(e.length) - pos
+	if e.Length <= sortedFrameBytes {
+		n = int64(e.Pos) + int64(e.Length) - pos
 	}
 	env.Prefetch(&f.spans, pos, n)
 }

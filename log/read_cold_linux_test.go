@@ -22,7 +22,7 @@ func TestColdReadsLoadOnlyTheirOwnBytes(t *testing.T) {
 			l := mustLog(t, e.Engine, topic(1, 0))
 			first, _, err := findLogEntry(0, l)
 			must(t, err)
-			f, err := e.files.acquire(first.file)
+			f, err := e.files.acquire(first.File)
 			must(t, err)
 			must(t, f.handle.DropCache())
 			r, err := l.Read(ReadRequest{UpTo: 1 << 60, MaxBytes: 1 << 20})

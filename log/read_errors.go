@@ -12,7 +12,9 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How failed reads lead to the detection of corruption. Most reads happen outside the engine, through spans, and one
@@ -44,7 +46,7 @@ type spanFile struct {
 // ReadAt fills p, or reports and returns an error. The error is never io.EOF, which callers would mistake for the end
 // of the span.
 func (s *spanFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := readFull(s.File, p, off); err != nil {
+	if err := diskio.ReadFull(s.File, p, off); err != nil {
 		s.owner.readFailed(off, int64(len(p)), err)
 		return 0, asStorageError(fmt.Errorf("read %s at %d: %w", s.owner.path, off, err))
 	}
@@ -97,8 +99,8 @@ type failedRange struct {
 	cause      error
 }
 
-func (r *failedRange) overlaps(e *entry) bool {
-	return int64(e.pos)-format.FrameHeaderLen < r.end && int64(e.pos)+int64(e.length) > r.begin
+func (r *failedRange) overlaps(e *stored.Entry) bool {
+	return int64(e.Pos)-format.FrameHeaderLen < r.end && int64(e.Pos)+int64(e.Length) > r.begin
 }
 
 // readChecker is the goroutine that verifies entries after failed reads. It has no timer while no entry is failing.
@@ -219,7 +221,7 @@ func (c *readChecker) checkRange(id uint32, r failedRange) error {
 	}
 	extents, err := c.extentsIn(id)
 	for _, x := range extents {
-		if l := c.e.lookup(x.log); l != nil && err == nil {
+		if l := c.e.lookup(x.Log); l != nil && err == nil {
 			err = c.checkExtent(l, x, id, &r)
 		}
 	}
@@ -227,22 +229,22 @@ func (c *readChecker) checkRange(id uint32, r failedRange) error {
 }
 
 // extentsIn returns offset ranges that include all live records of a file.
-func (c *readChecker) extentsIn(id uint32) (extents []extent, err error) {
+func (c *readChecker) extentsIn(id uint32) (extents []stored.Extent, err error) {
 	if c.e.linked.has(id) {
 		f := c.e.linked.file(id)
-		return []extent{{f.log, f.base, f.last}}, nil
+		return []stored.Extent{{Log: f.log, First: f.Base, Last: f.Last}}, nil
 	}
 	for _, l := range c.e.all() { // before the index, to which a seal moves entries
-		x := extent{l.id, -1, -1}
+		x := stored.Extent{Log: l.id, First: -1, Last: -1}
 		l.mu.Lock()
 		for _, e := range l.unsealed.entries {
-			if e.file == id {
-				x.first = minOffset(x.first, e.base)
-				x.last = e.last
+			if e.File == id {
+				x.First = minOffset(x.First, e.Base)
+				x.Last = e.Last
 			}
 		}
 		l.mu.Unlock()
-		if x.first >= 0 {
+		if x.First >= 0 {
 			extents = append(extents, x)
 		}
 	}
@@ -254,19 +256,19 @@ func (c *readChecker) extentsIn(id uint32) (extents []extent, err error) {
 	}
 	runs, err := c.e.index.runsIn(map[uint32]*fileInfo{id: info})
 	for _, r := range runs {
-		extents = append(extents, extent{r.log, r.base, r.last})
+		extents = append(extents, stored.Extent{Log: r.log, First: r.Base, Last: r.Last})
 	}
 	return extents, c.e.handleIndexError(err)
 }
 
-func (c *readChecker) checkExtent(l *Log, x extent, id uint32, r *failedRange) error {
-	for next := x.first; next <= x.last && c.e.usable() == nil; {
+func (c *readChecker) checkExtent(l *Log, x stored.Extent, id uint32, r *failedRange) error {
+	for next := x.First; next <= x.Last && c.e.usable() == nil; {
 		found, ok, err := findLogEntry(next, l)
 		if err != nil || !ok {
 			return ignoreClosed(err)
 		}
-		next = found.last + 1
-		if found.file != id {
+		next = found.Last + 1
+		if found.File != id {
 			continue
 		}
 		parts, err := found.parts()
@@ -274,13 +276,13 @@ func (c *readChecker) checkExtent(l *Log, x extent, id uint32, r *failedRange) e
 			return err
 		}
 		for _, part := range parts {
-			if !r.overlaps(&part.entry) {
+			if !r.overlaps(&part.Entry) {
 				continue
 			}
 			if part.inHole() {
 				return nil
 			}
-			if _, err := part.verify(); isDataLoss(err) {
+			if _, err := part.verify(); diskio.IsDataLoss(err) {
 				c.watch(part, confirmDelay)
 				return nil
 			}
@@ -304,12 +306,12 @@ func (c *readChecker) recheck(f failingEntry) {
 	}
 	lost, err := f.verify()
 	switch {
-	case err == nil || errors.Is(err, errUnlinked):
+	case err == nil || errors.Is(err, diskio.ErrUnlinked):
 		f.removeHole()
 		return
 	case f.isOutdated():
 		return
-	case isDataLoss(err):
+	case diskio.IsDataLoss(err):
 		_ = f.addHole(lost, err) // it reports the corruption
 	}
 	c.watch(f.logEntry, min(2*f.delay, maxRecheckDelay))

@@ -1,5 +1,7 @@
 package log
 
+import "github.com/streambus/streambus/log/internal/stored"
+
 // Limits on the resources that a read holds until it is released: memory for its spans, and descriptors for its files.
 // A fetch response keeps its reads until the client has received it, which can take minutes.
 
@@ -14,8 +16,8 @@ func (r *ReadRequest) spanLimit() int {
 }
 
 // pin returns a file that stays open until the read is released. It returns nil if the read must end instead.
-func (c *collector) pin(ent *entry) (*file, error) {
-	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == ent.file {
+func (c *collector) pin(ent *stored.Entry) (*file, error) {
+	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == ent.File {
 		if err := c.out.files[n-1].checkNotErased(ent); err != nil {
 			return nil, asStorageError(err)
 		}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -71,7 +72,7 @@ func eachFile(t *testing.T, dir string, visit func(path string) error) {
 		if err == nil && !entry.IsDir() {
 			err = visit(path)
 		}
-		return ignoreMissing(err)
+		return diskio.IgnoreMissing(err)
 	}))
 }
 
@@ -211,7 +212,7 @@ func TestATailIsTrimmedOnceItsHardLinkIsGone(t *testing.T) {
 		if size, err := e.fs.Size(path); err != nil || size > 1<<20 != linked {
 			t.Errorf("linked: %t; the file has %d bytes: %v", linked, size, err)
 		}
-		must(t, ignoreMissing(os.Remove(link)))
+		must(t, diskio.IgnoreMissing(os.Remove(link)))
 	}
 }
 

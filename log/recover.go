@@ -11,8 +11,10 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // recover opens the index, replays the unsealed files (replay.go), and starts a new WAL file that records where the WAL
@@ -54,12 +56,12 @@ func (e *Engine) recover(ctx context.Context) error {
 	}
 	r := &replay{
 		e: e, state: state, sortedIDs: sorted, table: table, loss: loss,
-		unlinking: map[uint32]bool{}, unusable: map[uint32]bool{}, corruptFrames: map[tp][]hole{},
+		unlinking: map[uint32]bool{}, unusable: map[uint32]bool{}, corruptFrames: map[tp][]stored.Hole{},
 	}
 	r.progress = replayProgress{reported: began, interrupted: ctx.Err}
-	e.seal.sealed, e.seal.storedNewest = state.sealed, state.newest
-	r.durable = state.durable()
-	r.lastSequence, r.maxSequence = state.sequence, state.sequence
+	e.seal.sealed, e.seal.storedNewest = state.Sealed, state.Newest
+	r.durable = state.Durable()
+	r.lastSequence, r.maxSequence = state.Sequence, state.Sequence
 	if err := r.run(ids); err != nil {
 		return err
 	}
@@ -131,17 +133,17 @@ func (u *unlinker) createdByStart(f fileInfo) bool {
 
 // openIndex opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
 // which the replay of all files then rebuilds.
-func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
+func (e *Engine) openIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	reason, err := e.fs.ReadFile(filepath.Join(e.dir, rebuildMarker))
 	switch {
 	case err == nil && string(reason) == interruptedReason && !e.opts.AcceptCorruption:
 		e.resumed = &groupID{} // loadIndex sets it, or fails
 	case err == nil:
 		if err := e.rebuildIndex(fmt.Errorf("%w: %s", errIndexLost, reason)); err != nil {
-			return engineState{}, err
+			return stored.EngineState{}, err
 		}
 	case !errors.Is(err, fs.ErrNotExist):
-		return engineState{}, err
+		return stored.EngineState{}, err
 	}
 	state, err := e.tryIndex(ids, sorted)
 	if err == nil {
@@ -154,7 +156,7 @@ func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
 }
 
 // checkIndex replaces an index that disagrees with the files (index_agreement.go). A resumed rebuild has its own check.
-func (e *Engine) checkIndex(state engineState, ids, sorted []uint32, loss *acceptedLoss) (engineState, error) {
+func (e *Engine) checkIndex(state stored.EngineState, ids, sorted []uint32, loss *acceptedLoss) (stored.EngineState, error) {
 	if e.resumed != nil {
 		return state, nil
 	}
@@ -175,13 +177,13 @@ func (e *Engine) checkIndex(state engineState, ids, sorted []uint32, loss *accep
 }
 
 // replaceIndex opens an empty index in place of the current one.
-func (e *Engine) replaceIndex(reason error, ids, sorted []uint32) (engineState, error) {
+func (e *Engine) replaceIndex(reason error, ids, sorted []uint32) (stored.EngineState, error) {
 	if e.index != nil {
 		_ = e.index.close()
 		e.index = nil
 	}
 	if err := e.rebuildIndex(reason); err != nil {
-		return engineState{}, err
+		return stored.EngineState{}, err
 	}
 	return e.tryIndex(ids, sorted)
 }
@@ -198,7 +200,7 @@ func (e *Engine) rebuildIndex(reason error) error {
 	return e.fs.MkdirAll(filepath.Join(e.dir, indexDir))
 }
 
-func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
+func (e *Engine) tryIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	o := indexOptions(e.fs, false)
 	o.FS = scheduledFS{o.FS, e.background.index, &e.counts.written[causeIndex]}
 	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
@@ -206,12 +208,12 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
 	x, err := openIndex(e.dir, o, e.indexOwner())
 	if err != nil {
-		return engineState{}, err
+		return stored.EngineState{}, err
 	}
 	e.index = x
 	x.summaries.limits = e.opts.indexLimits
 	state, err := e.loadIndex(ids, sorted)
-	if err != nil && !isDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, pebbledb.ErrRetry) {
+	if err != nil && !diskio.IsDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, pebbledb.ErrRetry) {
 		err = fmt.Errorf("%w: %w", errIndexLost, err)
 	}
 	return state, err
@@ -220,7 +222,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 var errOtherDirectory = errors.New("the index belongs to another directory")
 
 // loadIndex reads a few dozen bytes for each file and each log. Everything else is read from the index when it is needed.
-func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) {
+func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err error) {
 	if e.resumed != nil {
 		*e.resumed, err = e.index.rebuildProgress()
 	}
@@ -231,22 +233,22 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 	if err != nil || v == nil {
 		return state, err
 	}
-	if err := state.decode(v); err != nil {
+	if err := state.Decode(v); err != nil {
 		return state, err
 	}
-	if state.directory != e.opts.Directory.ID() && state.version <= importedIndexVersion {
+	if state.Directory != e.opts.Directory.ID() && state.Version <= stored.ImportedIndexVersion {
 		return state, errOtherDirectory
 	}
-	if state.version > e.opts.Directory.indexVersion() {
-		return state, fmt.Errorf("%w: index version %d", ErrNewerFormat, state.version)
+	if state.Version > e.opts.Directory.indexVersion() {
+		return state, fmt.Errorf("%w: index version %d", ErrNewerFormat, state.Version)
 	}
-	if state.version < e.opts.Directory.indexVersion() {
-		return state, fmt.Errorf("%w: it has the older version %d", errIndexLost, state.version)
+	if state.Version < e.opts.Directory.indexVersion() {
+		return state, fmt.Errorf("%w: it has the older version %d", errIndexLost, state.Version)
 	}
-	if state.sealed == 0 && e.opts.Directory.Imported() && e.resumed == nil {
+	if state.Sealed == 0 && e.opts.Directory.Imported() && e.resumed == nil {
 		return state, errors.New("the index build was interrupted") // replay.insertTable needs an empty one
 	}
-	e.index.hasDeltas.Store(state.hasDeltas)
+	e.index.hasDeltas.Store(state.HasDeltas)
 	if err := e.loadFiles(ids, sorted); err != nil {
 		return state, err
 	}
@@ -255,16 +257,16 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 		if err != nil {
 			return false, err
 		}
-		var m meta
-		if err := m.decode(v); err != nil {
+		var m stored.Meta
+		if err := m.Decode(v); err != nil {
 			return false, err
 		}
-		if m.isDeleted() {
+		if m.IsDeleted() {
 			e.index.removals.apply(map[tp]pendingRemoval{id: removalLog})
 			return true, nil
 		}
 		e.logs[id] = e.logOf(id, &m)
-		e.logs[id].since.lastChange = state.sealed
+		e.logs[id].since.lastChange = state.Sealed
 		e.sorted.invalidate()
 		return true, nil
 	})
@@ -280,24 +282,24 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state engineState, err error) 
 func (x *index) loadDeletedPrefixes(logs map[tp]*Log) error {
 	return x.scan([]byte{indexkey.Segment}, []byte{indexkey.Segment + 1}, func(k, v []byte) (bool, error) {
 		id, err := indexkey.DecodeLog(k)
-		if err != nil || len(v) != 8+segmentLen {
+		if err != nil || len(v) != 8+stored.SegmentLen {
 			return false, errors.Join(err, indexkey.ErrMalformed)
 		}
 		if l := logs[id]; l != nil && l.start == offset(binary.BigEndian.Uint64(v)) {
-			l.mutableRare().deletedPrefix = decodeSegment(v[8:])
+			l.mutableRare().deletedPrefix = stored.DecodeSegment(v[8:])
 		}
 		return true, nil
 	})
 }
 
-func (e *Engine) logOf(id tp, m *meta) *Log {
+func (e *Engine) logOf(id tp, m *stored.Meta) *Log {
 	l := e.newLog(id)
-	l.start, l.next, l.written, l.flushed = m.start, m.next, m.next, m.next
-	l.sealed, l.high, l.highLogged = m.next, m.high, m.high
-	l.incarnation = m.incarnation
-	l.checkpoint = m.checkpoint
-	l.setQuarantined(m.quarantined)
-	l.created = m.incarnation > 0
+	l.start, l.next, l.written, l.flushed = m.Start, m.Next, m.Next, m.Next
+	l.sealed, l.high, l.highLogged = m.Next, m.High, m.High
+	l.incarnation = m.Incarnation
+	l.checkpoint = m.Checkpoint
+	l.setQuarantined(m.Quarantined)
+	l.created = m.Incarnation > 0
 	return l
 }
 
@@ -354,7 +356,7 @@ func (r *replay) startNewFile(ids []uint32) error {
 		return err
 	}
 	w.stopped = make(chan struct{})
-	last := max(r.state.sealed, r.highestListed, uint32(len(e.linked.files)))
+	last := max(r.state.Sealed, r.highestListed, uint32(len(e.linked.files)))
 	for _, all := range [][]uint32{ids, r.sortedIDs} {
 		if n := len(all); n > 0 {
 			last = max(last, all[n-1])
@@ -363,7 +365,7 @@ func (r *replay) startNewFile(ids []uint32) error {
 	w.lastFile.Store(uint64(last))
 	w.sequence = max(r.maxSequence, r.lastSequence)
 	reason := format.EndRecovered
-	if len(ids) == 0 && r.state.sealed == 0 {
+	if len(ids) == 0 && r.state.Sealed == 0 {
 		reason = format.EndFirst
 	}
 	f, pos, err := w.create(&format.WALEnd{Prev: r.end, Sequence: r.lastSequence, Reason: reason})

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -83,7 +84,7 @@ func (u *unlinker) findTails() error {
 			continue
 		}
 		size, err := t.fs.Size(t.path(f.kind, f.id))
-		if err := errors.Join(ignoreMissing(err), u.e.usable()); err != nil {
+		if err := errors.Join(diskio.IgnoreMissing(err), u.e.usable()); err != nil {
 			return err
 		}
 		found := tail{end: f.end, bytes: size - f.end}
@@ -105,7 +106,7 @@ func (u *unlinker) trimTails(staleBefore time.Time) (err error) {
 		if !noSpace && tails[id].since.After(staleBefore) && !u.e.seal.stays(id) {
 			continue
 		}
-		failed := ignoreMissing(t.trim(t.path(format.FileWAL, id), tails[id].end, t.background.removal))
+		failed := diskio.IgnoreMissing(t.trim(t.path(format.FileWAL, id), tails[id].end, t.background.removal))
 		if failed == nil {
 			t.takeTail(id, staleBefore)
 		} else if !errors.Is(failed, env.ErrHardLinked) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/diskio"
 )
 
 // fill appends until n files have been sealed.
@@ -140,7 +141,7 @@ func TestWritesToRecycledFileEndAtBlockBoundary(t *testing.T) {
 			must(t, e.waitWritten(item{noSync: true, build: func() []byte {
 				pos = e.write.pos
 				rest = make([]byte, env.BlockSize-pos%env.BlockSize+more)
-				err = readFull(f.handle, rest, pos)
+				err = diskio.ReadFull(f.handle, rest, pos)
 				return nil
 			}}))
 			must(t, err)

@@ -64,14 +64,14 @@ func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
 	}
 	l.mu.Lock()
 	for id, d := range found {
-		p := l.state.producers().Written(id)
+		p := l.state.Producers().Written(id)
 		if p == nil { // the log was deleted or emptied meanwhile
 			continue
 		}
 		tiered := d.OpenFrom() < l.start && l.rare().logStart(l.start) != l.start
 		removed := d.LastOffset() < 0 && d.OpenFrom() < max(l.start, cleanedEnd) && !tiered
 		if removed || d.LastOffset() >= 0 && p.LastOffset() < 0 {
-			l.state.mutableProducers().Correct(id, d)
+			l.state.MutableProducers().Correct(id, d)
 			l.changes.state = true // the checkpoint alone does not store it in the index
 		}
 	}
@@ -85,13 +85,13 @@ func (l *Log) uncheckedTxns(
 ) (found map[kafkaproto.ProducerID]*producer.Entry, from offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.load() != nil || len(l.state.producers().OpenTxns()) == 0 {
+	if l.load() != nil || len(l.state.Producers().OpenTxns()) == 0 {
 		return nil, 0
 	}
 	found = map[kafkaproto.ProducerID]*producer.Entry{}
 	from = l.written
-	for _, txn := range l.state.table.OpenTxns() {
-		d := l.state.table.Written(txn.Producer)
+	for _, txn := range l.state.Table.OpenTxns() {
+		d := l.state.Table.Written(txn.Producer)
 		mustRead := d.LastOffset() < 0 || txn.First < cleanedEnd // compaction may have removed the retained batches
 		if _, known := lastBatches[txn.Producer]; mustRead && (!known || txn.First < cleanedEnd) {
 			from = min(from, max(txn.First, l.start))

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // The index must list an aborted transaction exactly as long as its marker has a record. Compaction by key may keep
@@ -78,12 +80,12 @@ func (x *index) cleanedFiles(id tp, unstored []uint32) (files []uint32, checked 
 		known = append(known, binary.BigEndian.Uint32(value))
 	}
 	checked = true
-	err = x.runs(id, 0, 1<<62, func(r *run) (bool, error) {
-		if r.cleaned && !slices.Contains(files, r.file) {
-			files = append(files, r.file)
-			checked = checked && slices.Contains(known, r.file)
+	err = x.runs(id, 0, 1<<62, func(r *stored.Run) (bool, error) {
+		if r.Cleaned && !slices.Contains(files, r.File) {
+			files = append(files, r.File)
+			checked = checked && slices.Contains(known, r.File)
 		}
-		return r.cleaned, nil // like CleanedEnd
+		return r.Cleaned, nil // like CleanedEnd
 	})
 	return files, checked, err
 }
@@ -118,8 +120,8 @@ func (b *indexChange) setChecked(id tp, files []uint32) {
 
 // dropAbortedWithoutMarker is dropAborted for the entries that the index already has.
 func (b *indexChange) dropAbortedWithoutMarker(id tp, from, to offset) error {
-	var entries []entry
-	err := b.s.e.index.entries(id, from, to, func(e *entry) (bool, error) {
+	var entries []stored.Entry
+	err := b.s.e.index.entries(id, from, to, func(e *stored.Entry) (bool, error) {
 		entries = append(entries, *e)
 		return true, nil
 	})
@@ -130,7 +132,7 @@ func (b *indexChange) dropAbortedWithoutMarker(id tp, from, to offset) error {
 }
 
 // dropAborted drops the aborted transactions that end between from and to, if their markers are not among the entries.
-func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error {
+func (b *indexChange) dropAborted(id tp, from, to offset, entries []stored.Entry) error {
 	if from >= to {
 		return nil
 	}
@@ -150,7 +152,7 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error
 
 // markerFinder looks up transaction markers. It remembers those of the last entry, so lookups in offset order read each entry once.
 type markerFinder struct {
-	entry      entry
+	entry      stored.Entry
 	markers    []offset // those that still have their record
 	corrupt    bool
 	anyCorrupt bool // of all entries so far
@@ -159,9 +161,9 @@ type markerFinder struct {
 
 // isRemoved reports whether the marker at an offset is known to have no record. A corrupt entry proves nothing, and dropping the
 // transaction would expose aborted records.
-func (m *markerFinder) isRemoved(e *Engine, entries []entry, at offset) (bool, error) {
+func (m *markerFinder) isRemoved(e *Engine, entries []stored.Entry, at offset) (bool, error) {
 	i := search(entries, at)
-	if i == len(entries) || entries[i].base > at {
+	if i == len(entries) || entries[i].Base > at {
 		return true, nil
 	}
 	if m.entry != entries[i] {
@@ -173,22 +175,22 @@ func (m *markerFinder) isRemoved(e *Engine, entries []entry, at offset) (bool, e
 	return !found && !m.corrupt, nil
 }
 
-func (m *markerFinder) load(e *Engine, ent *entry) error {
+func (m *markerFinder) load(e *Engine, ent *stored.Entry) error {
 	f, err := e.files.acquireFor(ent)
 	if err != nil {
 		return err
 	}
 	defer e.files.release(f)
-	m.entry = entry{}
+	m.entry = stored.Entry{}
 	m.markers = m.markers[:0]
-	m.buf = slices.Grow(m.buf[:0], int(ent.length))[:ent.length]
-	if err := readFull(f.handle, m.buf, int64(ent.pos)); err != nil {
-		return failedEntry(f, ent, int64(ent.pos), err)
+	m.buf = slices.Grow(m.buf[:0], int(ent.Length))[:ent.Length]
+	if err := diskio.ReadFull(f.handle, m.buf, int64(ent.Pos)); err != nil {
+		return failedEntry(f, ent, int64(ent.Pos), err)
 	}
-	size, cause := verifyBatches(m.buf, ent.base, ent.last+1)
+	size, cause := verifyBatches(m.buf, ent.Base, ent.Last+1)
 	if m.corrupt = cause != nil; m.corrupt {
 		m.anyCorrupt = true
-		f.readFailed(int64(ent.pos), int64(ent.length), cause)
+		f.readFailed(int64(ent.Pos), int64(ent.Length), cause)
 	}
 	for b := range kafkaproto.Batches(m.buf[:size]) {
 		if b.IsControl() && b.NumRecords() > 0 {

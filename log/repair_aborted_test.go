@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // manyAborts is enough for several frames of markers.
@@ -87,7 +88,7 @@ func TestRepairOnceNoticesCompactionByOlderRelease(t *testing.T) {
 		t.Fatal("compaction has not recorded its files")
 	}
 	setIndexKey(t, e, key, record)
-	setIndexKey(t, e, indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2}))
+	setIndexKey(t, e, indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), stored.EncodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2}))
 	l = restarted(t, w, l)
 	wantAborted(t, 1)("as the older release left it", l)
 	l.RepairOnce()

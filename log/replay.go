@@ -10,7 +10,9 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Replay: recovering the logs from unsealed WAL files at startup
@@ -61,7 +63,7 @@ import (
 // replay is the state of one replay.
 type replay struct {
 	e     *Engine
-	state engineState // how far the index covers the WAL
+	state stored.EngineState // how far the index covers the WAL
 	// rebuild is set if the replay's history is incomplete, because files were unlinked once they had no live records,
 	// or because records were erased or moved to sorted files. This happens only if the index was lost. Offset gaps then prove no
 	// loss.
@@ -99,13 +101,13 @@ type replay struct {
 	heldEntries int                                      // in toInsert
 	inserted    groupID                                  // the last group that is in the index or in batch
 	batch       runBatch
-	cleaned     map[tp]extent          // for each log, a range with all runs that were compacted by key
+	cleaned     map[tp]stored.Extent   // for each log, a range with all runs that were compacted by key
 	derived     map[uint32][]sortedRun // see replay_table.go; it does not change once files are loaded
 	unusable    map[uint32]bool        // valid files that could not be loaded
 
 	// See replay_holes.go.
-	claims        map[tp][]extent
-	corruptFrames map[tp][]hole
+	claims        map[tp][]stored.Extent
+	corruptFrames map[tp][]stored.Hole
 
 	loss *acceptedLoss // see replay_corruption.go
 
@@ -146,7 +148,7 @@ func (r *replay) run(ids []uint32) error {
 		r.e.provisional = &provisionalEntries{}
 		defer func() { r.e.provisional = nil }()
 	}
-	r.end = format.At(r.state.sealed, r.state.end)
+	r.end = format.At(r.state.Sealed, r.state.End)
 	unsealed := r.skipSealed()
 	r.loading = prefetch(r.e, r.toLoad, func(f pendingFile) readSortedFile { return r.readSorted(f.listed()) })
 	defer r.loading.close()
@@ -181,8 +183,8 @@ func (r *replay) run(ids []uint32) error {
 // prepare performs the first two steps. A resumed rebuild performs them as if no file were sealed (replay_resume.go).
 func (r *replay) prepare(ids []uint32) error {
 	if r.e.resumed != nil {
-		defer func(sealed uint32) { r.state.sealed = sealed }(r.state.sealed)
-		r.state.sealed = 0
+		defer func(sealed uint32) { r.state.Sealed = sealed }(r.state.Sealed)
+		r.state.Sealed = 0
 		r.inserted = *r.e.resumed
 		r.rebuild = true
 		r.hasRebuildKeys = true
@@ -194,7 +196,7 @@ func (r *replay) prepare(ids []uint32) error {
 		return err
 	}
 	r.progress.total = len(r.chain)
-	if r.state.sealed == 0 {
+	if r.state.Sealed == 0 {
 		r.progress.total += len(r.sortedIDs)
 	}
 	if err := r.excludeUnlinking(); err != nil {
@@ -211,7 +213,7 @@ func (r *replay) open(ids []uint32) error {
 	dir := filepath.Join(r.e.dir, walDir)
 	var all []*scanner
 	for _, id := range ids {
-		if id <= r.state.sealed {
+		if id <= r.state.Sealed {
 			r.addSealed(id)
 			continue
 		}
@@ -305,13 +307,13 @@ func (r *replay) chooseFiles(all []*scanner) error {
 		}
 	}
 	for _, f := range r.listed {
-		r.rebuild = r.rebuild || f.ID > r.state.sealed && !r.inChain(f.ID)
+		r.rebuild = r.rebuild || f.ID > r.state.Sealed && !r.inChain(f.ID)
 	}
 	for _, s := range r.chain {
 		r.rebuild = r.rebuild || s.hasErasures
 		if s.first != nil && s.first.Prev != 0 {
 			prev := s.first.Prev.File()
-			r.rebuild = r.rebuild || prev > r.state.sealed && !r.inChain(prev)
+			r.rebuild = r.rebuild || prev > r.state.Sealed && !r.inChain(prev)
 		}
 	}
 	return nil
@@ -344,7 +346,7 @@ func (r *replay) validEnd(s *scanner) int64 {
 // These files had no live records. But the sorted file that replaced their records may have been unlinked already, so
 // replaying them could restore records that compaction has removed. startNewFile unlinks them later.
 func (r *replay) excludeUnlinking() error {
-	if r.state.sealed > 0 || r.neverSorted() {
+	if r.state.Sealed > 0 || r.neverSorted() {
 		return nil
 	}
 	if err := r.survey(); err != nil {
@@ -388,7 +390,7 @@ func (r *replay) isUnlinking(id uint32) (bool, error) {
 // That need not be corruption, because a crash may have occurred before the file's directory entry was durable.
 // reportCorruption decides once D is known.
 func (r *replay) checkMissingBefore(before uint32) error {
-	from, _ := slices.BinarySearchFunc(r.listed, max(r.state.sealed, r.missingChecked)+1, func(f format.FileEnd, id uint32) int { return cmp.Compare(f.ID, id) })
+	from, _ := slices.BinarySearchFunc(r.listed, max(r.state.Sealed, r.missingChecked)+1, func(f format.FileEnd, id uint32) int { return cmp.Compare(f.ID, id) })
 	for _, f := range r.listed[from:] {
 		if f.ID >= before {
 			break
@@ -458,7 +460,7 @@ func (r *replay) checkSequence(s *scanner) error {
 	if s.first == nil || r.stopped || s.first.Prev == 0 || s.first.Prev.File() != r.end.File() || s.first.Sequence == r.lastSequence {
 		return nil
 	}
-	skipping := r.loss.recorded || r.end.File() == r.state.sealed && r.e.opts.Directory.LostRecords()
+	skipping := r.loss.recorded || r.end.File() == r.state.Sealed && r.e.opts.Directory.LostRecords()
 	if skipping && r.end < s.first.Prev {
 		return nil
 	}
@@ -491,7 +493,7 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 			err = errSequence
 		}
 		if err != nil {
-			if isIO(err) {
+			if diskio.IsIO(err) {
 				return end, fmt.Errorf("read %s at %d: %w", s.path, off, err)
 			}
 			cause := err
@@ -580,7 +582,7 @@ func (r *replay) apply(s *scanner, h *format.FrameHeader, payload []byte) error 
 			return err
 		}
 	}
-	r.noteClaim(extent{l.id, claim, h.First - 1})
+	r.noteClaim(stored.Extent{Log: l.id, First: claim, Last: h.First - 1})
 	// Offsets count as missing if the claim starts above the log end offset. A frame whose gap exceeded the header field
 	// is exempt, because its claim is unknown. So is a log whose end offset is still 0, unless frames have been skipped
 	// as corrupt.
@@ -608,9 +610,9 @@ func (r *replay) apply(s *scanner, h *format.FrameHeader, payload []byte) error 
 // noteHole reports offsets that the frame h shows to be lost, and turns them into a hole if corruption is accepted. The
 // lock is held.
 func (r *replay) noteHole(l *Log, h *format.FrameHeader, first, last offset, cause error) error {
-	lost := hole{first: first, last: last, file: h.At.File(), pos: h.At.Offset()}
+	lost := stored.Hole{First: first, Last: last, File: h.At.File(), Pos: h.At.Offset()}
 	r.noteInvalid(&CorruptionError{
-		File: r.e.filePath(format.FileWAL, lost.file), Position: lost.pos, Known: true, Log: l.id, First: first, Last: last, Detail: cause.Error(),
+		File: r.e.filePath(format.FileWAL, lost.File), Position: lost.Pos, Known: true, Log: l.id, First: first, Last: last, Detail: cause.Error(),
 	})
 	if !r.e.opts.AcceptCorruption {
 		return nil
@@ -633,7 +635,7 @@ func (a *acceptedLoss) storeHoles(file uint32) {
 		holes := l.rare().holes
 		l.mu.Unlock()
 		for _, h := range holes {
-			if h.file == file {
+			if h.File == file {
 				a.e.seal.noteHole(file, id, h)
 			}
 		}
@@ -641,7 +643,7 @@ func (a *acceptedLoss) storeHoles(file uint32) {
 	clear(a.withHoles)
 }
 
-func (s *sealer) noteHole(file uint32, id tp, h hole) {
+func (s *sealer) noteHole(file uint32, id tp, h stored.Hole) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.holes[file] = append(s.holes[file], logHole{id, h})
@@ -745,7 +747,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		}
 	}
 	var newestMissing *CorruptionError
-	if newest := r.state.newest; newest > 0 && !slices.Contains(ids, newest) {
+	if newest := r.state.Newest; newest > 0 && !slices.Contains(ids, newest) {
 		newestMissing = &CorruptionError{File: r.e.filePath(format.FileWAL, newest), Detail: errFileGone.Error()}
 		report(newestMissing)
 	}
@@ -754,7 +756,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		return err
 	}
 	for _, c := range incomplete {
-		if info := r.e.seal.catalog.infos[c.file]; info.existsIn(ids, r.sortedIDs) && len(errs) < maxReportedCorruptions {
+		if info := r.e.seal.catalog.infos[c.File]; info.existsIn(ids, r.sortedIDs) && len(errs) < maxReportedCorruptions {
 			report(c.corruption(r.e))
 		}
 	}
@@ -767,7 +769,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		}
 	}
 	if newestMissing != nil {
-		r.loss.skipUnknown(format.At(r.state.newest, 0))
+		r.loss.skipUnknown(format.At(r.state.Newest, 0))
 		if err := r.loss.accept(newestMissing); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 func largeWALFiles(o *Options) {
@@ -26,7 +27,7 @@ func acceptingCorruption(o *Options) {
 }
 
 // appendDurably appends one record of the given size, and returns its entry.
-func appendDurably(t *testing.T, l *Log, size int) entry {
+func appendDurably(t *testing.T, l *Log, size int) stored.Entry {
 	t.Helper()
 	mustAppend(t, l, spec{size: size})
 	flush(t, l.e)
@@ -61,7 +62,7 @@ func TestCorruptRangeOverSeveralFramesMayAffectAnyLog(t *testing.T) {
 		appendDurably(t, first, 5000)
 		appendDurably(t, first, 100)
 		w = w.crashed(false)
-		overwriteWAL(t, w, hit.file, int64(hit.pos)+500, bytes.Repeat([]byte{0xff}, 4096))
+		overwriteWAL(t, w, hit.File, int64(hit.Pos)+500, bytes.Repeat([]byte{0xff}, 4096))
 		_, _, err := w.tryOpen(largeWALFiles)
 		mustBeNamed(t, err, second.id)
 	})
@@ -77,7 +78,7 @@ func TestCorruptFrameHeaderDoesNotBlameAnotherLog(t *testing.T) {
 		appendDurably(t, other, 100)
 		w = w.crashed(false)
 		const lowByteOfPartition = 51
-		overwriteWAL(t, w, hit.file, int64(hit.pos)-format.FrameHeaderLen+lowByteOfPartition, []byte{1})
+		overwriteWAL(t, w, hit.File, int64(hit.Pos)-format.FrameHeaderLen+lowByteOfPartition, []byte{1})
 		_, _, err := w.tryOpen(largeWALFiles)
 		mustBeNamed(t, err, l.id)
 	})
@@ -106,7 +107,7 @@ func TestReadErrorAfterAcceptedCorruptionDiscardsNothing(t *testing.T) {
 			appendDurably(t, other, 100)
 		}
 		base = base.crashed(false)
-		overwriteWAL(t, base, hit.file, int64(hit.pos)+500, []byte{0xff})
+		overwriteWAL(t, base, hit.File, int64(hit.Pos)+500, []byte{0xff})
 		for nth := 1; ; nth++ {
 			w := base.crashed(false)
 			failed := failNthRead(w, nth)
@@ -158,9 +159,9 @@ func TestAcceptedLossOfTheFirstRecordsIsAHole(t *testing.T) {
 				appendDurably(t, l, 100)
 				w = w.crashed(false)
 				if !creationToo {
-					from = int64(hit.pos)
+					from = int64(hit.Pos)
 				}
-				overwriteWAL(t, w, hit.file, from, make([]byte, int64(hit.pos+hit.length)-from))
+				overwriteWAL(t, w, hit.File, from, make([]byte, int64(hit.Pos+hit.Length)-from))
 				for _, options := range []func(*Options){acceptingCorruption, largeWALFiles} {
 					e = w.open(options)
 					l, ok := e.Log(l.id)
@@ -193,7 +194,7 @@ func TestAcceptedLossBeforeAnOffsetGapIsAHole(t *testing.T) {
 		flush(t, e)
 		appendDurably(t, l, 100)
 		w = w.crashed(false)
-		overwriteWAL(t, w, lost.file, int64(lost.pos), make([]byte, lost.length))
+		overwriteWAL(t, w, lost.File, int64(lost.Pos), make([]byte, lost.Length))
 		for _, options := range []func(*Options){acceptingCorruption, largeWALFiles} {
 			e = w.open(options)
 			l, _ := e.Log(l.id)
@@ -206,7 +207,7 @@ func TestAcceptedLossBeforeAnOffsetGapIsAHole(t *testing.T) {
 }
 
 // unsealedFiles returns the disk after a crash that left three unsealed files, with one record of topic 1 each.
-func unsealedFiles(t *testing.T) (*world, [3]entry) {
+func unsealedFiles(t *testing.T) (*world, [3]stored.Entry) {
 	w := newWorld(t)
 	closeEngine(t, w.open(largeWALFiles)) // so that the index is not empty
 	e := w.open(func(o *Options) {
@@ -214,7 +215,7 @@ func unsealedFiles(t *testing.T) (*world, [3]entry) {
 		o.FileBytes, o.UnsealedMaxBytes = 4<<10, 1<<20
 	})
 	l := mustLog(t, e, topic(1, 0))
-	var entries [3]entry
+	var entries [3]stored.Entry
 	var crashed *world
 	must(t, e.seal.runJob(func() error { // which keeps the sealer busy
 		for i := range entries {
@@ -231,7 +232,7 @@ func TestAcceptedLossOfAnUnsealedFileIsAHole(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
 		w, entries := unsealedFiles(t)
-		must(t, w.mem.Remove(filepath.Join(testDir, walDir, fileName(entries[1].file))))
+		must(t, w.mem.Remove(filepath.Join(testDir, walDir, fileName(entries[1].File))))
 		l := mustLog(t, w.open(acceptingCorruption), topic(1, 0))
 		if hole, found := l.FirstHole(); !found || hole != 1 || l.Ends().Written != 3 {
 			t.Fatalf("hole at %d (%v), ends %+v", hole, found, l.Ends())
@@ -249,7 +250,7 @@ func TestAcceptedCorruptionOfTheNewestFileHeaderKeepsItsRecords(t *testing.T) {
 		hit := appendDurably(t, l, 100)
 		appendDurably(t, l, 100)
 		w = w.crashed(false)
-		overwriteWAL(t, w, hit.file, 0, make([]byte, format.FileHeaderLen+format.FrameHeaderLen))
+		overwriteWAL(t, w, hit.File, 0, make([]byte, format.FileHeaderLen+format.FrameHeaderLen))
 		_, _, err := w.tryOpen(largeWALFiles)
 		mustBeNamed(t, err, l.id)
 		for _, options := range []func(*Options){acceptingCorruption, largeWALFiles} {

@@ -14,14 +14,18 @@ package log
 //
 // Only memory records which entries are provisional, so a rebuild that has created one cannot be resumed.
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/streambus/streambus/log/internal/stored"
+)
 
 // notResumableReason replaces interruptedReason in rebuildMarker.
 const notResumableReason = "the last rebuild did not finish, and has truncated a log within an erased or corrupt frame\n"
 
 // provisionalEntry is the result of a truncation whose batch boundary could not be read.
 type provisionalEntry struct {
-	entry
+	stored.Entry
 	log   tp
 	cause error
 }
@@ -30,10 +34,10 @@ type provisionalEntry struct {
 type provisionalEntries struct{ entries []provisionalEntry }
 
 // truncateEntry is shorten for a truncation that is being applied. During a rebuild the result may be provisional.
-func (e *Engine) truncateEntry(id tp, ent *entry, to offset) (shortenedEntry, error) {
+func (e *Engine) truncateEntry(id tp, ent *stored.Entry, to offset) (shortenedEntry, error) {
 	k, cause := e.shorten(ent, to)
 	p := e.provisional
-	if p == nil || !errors.Is(cause, ErrCorrupt) || e.linked.has(ent.file) {
+	if p == nil || !errors.Is(cause, ErrCorrupt) || e.linked.has(ent.File) {
 		return k, cause
 	}
 	if len(p.entries) == 0 { // before the index can receive the entry
@@ -42,9 +46,9 @@ func (e *Engine) truncateEntry(id tp, ent *entry, to offset) (shortenedEntry, er
 			return k, err
 		}
 	}
-	k.entry = *ent
-	k.last = to - 1
-	p.entries = append(p.entries, provisionalEntry{k.entry, id, cause})
+	k.Entry = *ent
+	k.Last = to - 1
+	p.entries = append(p.entries, provisionalEntry{k.Entry, id, cause})
 	return k, nil
 }
 
@@ -77,6 +81,6 @@ func (p *provisionalEntry) isLive(e *Engine) (bool, error) {
 	if !l.created { // see deleteUncreated
 		return false, nil
 	}
-	now, ok, err := l.find(max(p.base, l.start))
-	return ok && now.file == p.file && now.pos == p.pos && now.length == p.length, err
+	now, ok, err := l.find(max(p.Base, l.start))
+	return ok && now.File == p.File && now.Pos == p.Pos && now.Length == p.Length, err
 }

@@ -8,13 +8,15 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // sortedFrame is an engine whose only sorted file has offsets 0-19 of a log in one frame, and the live records of another log.
 type sortedFrame struct {
 	*sharedFile
-	frame entry
+	frame stored.Entry
 }
 
 func newSortedFrame(t *testing.T) *sortedFrame {
@@ -23,8 +25,8 @@ func newSortedFrame(t *testing.T) *sortedFrame {
 	f.removed = fillForSorting(t, f.e, "", 1)
 	mustRewrite(t, f.e)
 	f.frame = f.entry(f.removed, 0)
-	f.path = f.e.filePath(format.FileSorted, f.frame.file)
-	if files := liveSortedFiles(f.e); len(files) != 1 || files[0].id != f.frame.file || f.frame.last != 19 {
+	f.path = f.e.filePath(format.FileSorted, f.frame.File)
+	if files := liveSortedFiles(f.e); len(files) != 1 || files[0].id != f.frame.File || f.frame.Last != 19 {
 		t.Fatalf("the entry is %+v, and the sorted files are %+v", f.frame, files)
 	}
 	f.kept = mustLog(t, f.e, topic(3, 0))
@@ -49,9 +51,9 @@ func (f *sortedFrame) advanceStart(to offset) {
 
 // erase erases the dead frame, and stops the engine.
 func (f *sortedFrame) erase() {
-	_, err := f.e.rewrite.erase(&step{files: []*fileInfo{{id: f.frame.file}}, smallHoles: true}, false)
+	_, err := f.e.rewrite.erase(&step{files: []*fileInfo{{id: f.frame.File}}, smallHoles: true}, false)
 	must(f.t, err)
-	if _, err := f.e.shorten(&f.frame, 1); !errors.Is(err, errUnlinked) {
+	if _, err := f.e.shorten(&f.frame, 1); !errors.Is(err, diskio.ErrUnlinked) {
 		f.t.Fatalf("the frame is not erased: %v", err)
 	}
 	f.want = contents(f.t, f.e)
@@ -60,7 +62,7 @@ func (f *sortedFrame) erase() {
 
 // copyRunAt copies the log's run with an offset to a new sorted file, and unlinks the dead files.
 func (f *sortedFrame) copyRunAt(o offset) {
-	id := f.entry(f.removed, o).file
+	id := f.entry(f.removed, o).File
 	files := f.e.seal.sealedFiles(false)
 	s := step{kind: jobPurge, only: map[uint32]map[tp]bool{id: {f.removed.id: true}}}
 	s.add(&files[slices.IndexFunc(files, func(info fileInfo) bool { return info.id == id })])
@@ -133,7 +135,7 @@ func TestRebuildRejectsATruncationWithinACorruptLiveFrame(t *testing.T) {
 		f.truncate(10)
 		f.seal()
 		closeEngine(t, f.e)
-		f.overwrite(f.path, int64(f.frame.pos), make([]byte, 100))
+		f.overwrite(f.path, int64(f.frame.Pos), make([]byte, 100))
 		for checks, interrupted := 0, true; interrupted; checks++ {
 			left := checks
 			w := f.w.crashed(true)

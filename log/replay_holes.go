@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How recovery turns accepted corruption of sealed files into holes. Without holes, consumers would skip the lost
@@ -18,17 +19,17 @@ import (
 // incompleteRun is a run that extends beyond the end of its truncated or missing file.
 type incompleteRun struct {
 	sourceRun
-	intact run // the entries that are still in the file
-	lost   hole
+	intact stored.Run // the entries that are still in the file
+	lost   stored.Hole
 }
 
 func (c *incompleteRun) corruption(e *Engine) *CorruptionError {
 	cause := errFileShort
-	if c.lost.pos == 0 {
+	if c.lost.Pos == 0 {
 		cause = errFileGone
 	}
 	return &CorruptionError{
-		File: e.filePath(c.lost.kind, c.file), Position: c.lost.pos, Known: true, Log: c.log, First: c.lost.first, Last: c.lost.last,
+		File: e.filePath(c.lost.Kind, c.File), Position: c.lost.Pos, Known: true, Log: c.log, First: c.lost.First, Last: c.lost.Last,
 		Detail: cause.Error(),
 	}
 }
@@ -45,15 +46,15 @@ func (r *replay) findIncompleteRuns(sizes map[uint32]int64) (incomplete []incomp
 		return nil, err
 	}
 	for _, x := range runs {
-		size := sizes[x.file]
+		size := sizes[x.File]
 		c := incompleteRun{sourceRun: x}
-		err := r.e.index.entries(x.log, x.base, x.last+1, func(e *entry) (bool, error) {
-			if int64(e.pos)+int64(e.length) <= size {
-				c.intact.add(e)
+		err := r.e.index.entries(x.log, x.Base, x.Last+1, func(e *stored.Entry) (bool, error) {
+			if int64(e.Pos)+int64(e.Length) <= size {
+				c.intact.Add(e)
 				return true, nil
 			}
-			c.intact.runOrigin = x.runOrigin
-			c.lost = hole{first: e.base, last: x.last, file: x.file, pos: size, kind: files[x.file].kind}
+			c.intact.RunOrigin = x.RunOrigin
+			c.lost = stored.Hole{First: e.Base, Last: x.Last, File: x.File, Pos: size, Kind: files[x.File].kind}
 			incomplete = append(incomplete, c)
 			return false, nil
 		})
@@ -72,10 +73,10 @@ func (r *replay) markIncompleteRuns(incomplete []incompleteRun) error {
 	}
 	change := r.e.seal.newChange()
 	for _, c := range incomplete {
-		change.set(indexkey.OfOffset(nil, indexkey.Hole, c.log, c.last), c.lost.encode())
-		change.set(indexkey.OfOffset(nil, indexkey.Run, c.log, c.last), nil)
-		change.del(indexkey.OfOffset(nil, indexkey.Entry, c.log, c.lost.first), indexkey.OfOffset(nil, indexkey.Entry, c.log, c.last+1))
-		change.countRun(c.log, &c.run, -1)
+		change.set(indexkey.OfOffset(nil, indexkey.Hole, c.log, c.Last), c.lost.Encode())
+		change.set(indexkey.OfOffset(nil, indexkey.Run, c.log, c.Last), nil)
+		change.del(indexkey.OfOffset(nil, indexkey.Entry, c.log, c.lost.First), indexkey.OfOffset(nil, indexkey.Entry, c.log, c.Last+1))
+		change.countRun(c.log, &c.Run, -1)
 		change.addRun(c.log, &c.intact)
 		if l := r.e.lookup(c.log); l != nil {
 			l.addHole(c.lost)
@@ -90,19 +91,19 @@ func (r *replay) markIncompleteRuns(incomplete []incompleteRun) error {
 }
 
 // noteClaim records that an intact file accounts for some offsets.
-func (r *replay) noteClaim(x extent) {
-	if !r.e.opts.AcceptCorruption || x.first > x.last {
+func (r *replay) noteClaim(x stored.Extent) {
+	if !r.e.opts.AcceptCorruption || x.First > x.Last {
 		return
 	}
 	if r.claims == nil {
-		r.claims = map[tp][]extent{}
+		r.claims = map[tp][]stored.Extent{}
 	}
-	claims := r.claims[x.log]
-	if n := len(claims); n > 0 && claims[n-1].last+1 == x.first { // or there would be one for each run of the directory
-		claims[n-1].last = x.last
+	claims := r.claims[x.Log]
+	if n := len(claims); n > 0 && claims[n-1].Last+1 == x.First { // or there would be one for each run of the directory
+		claims[n-1].Last = x.Last
 		return
 	}
-	r.claims[x.log] = append(claims, x)
+	r.claims[x.Log] = append(claims, x)
 }
 
 // noteRun records what an inserted run accounts for. Its corrupt frames become holes only at the end, because they may be dead: a later
@@ -112,29 +113,29 @@ func (r *replay) noteRun(f *sortedFile, run int) {
 	t := &f.table[run]
 	for _, lost := range f.holes {
 		h := lost.hole
-		if lost.log != t.log || h.first < t.first || h.last > t.last {
+		if lost.log != t.log || h.First < t.first || h.Last > t.last {
 			continue
 		}
-		h.kind = format.FileSorted
+		h.Kind = format.FileSorted
 		r.corruptFrames[t.log] = append(r.corruptFrames[t.log], h)
-		var rest []extent
+		var rest []stored.Extent
 		for _, x := range r.claims[t.log] {
-			rest = append(rest, extent{t.log, x.first, min(x.last, h.first-1)}, extent{t.log, max(x.first, h.last+1), x.last})
+			rest = append(rest, stored.Extent{Log: t.log, First: x.First, Last: min(x.Last, h.First-1)}, stored.Extent{Log: t.log, First: max(x.First, h.Last+1), Last: x.Last})
 		}
 		if rest != nil {
-			r.claims[t.log] = slices.DeleteFunc(rest, func(x extent) bool { return x.first > x.last })
+			r.claims[t.log] = slices.DeleteFunc(rest, func(x stored.Extent) bool { return x.First > x.Last })
 		}
 	}
 }
 
 // corruptFrameIn returns a corrupt range of a sorted file that has some of the offsets.
-func (r *replay) corruptFrameIn(x extent) (hole, bool) {
-	for _, h := range r.corruptFrames[x.log] {
-		if h.first <= x.last && h.last >= x.first {
+func (r *replay) corruptFrameIn(x stored.Extent) (stored.Hole, bool) {
+	for _, h := range r.corruptFrames[x.Log] {
+		if h.First <= x.Last && h.Last >= x.First {
 			return h, true
 		}
 	}
-	return hole{}, false
+	return stored.Hole{}, false
 }
 
 // truncateClaims drops the claims at or above an offset. They would hide the loss of records that reuse these offsets.
@@ -144,9 +145,9 @@ func (r *replay) truncateClaims(id tp, to offset) {
 		return
 	}
 	for i := range claims {
-		claims[i].last = min(claims[i].last, to-1)
+		claims[i].Last = min(claims[i].Last, to-1)
 	}
-	r.claims[id] = slices.DeleteFunc(claims, func(x extent) bool { return x.first > x.last })
+	r.claims[id] = slices.DeleteFunc(claims, func(x stored.Extent) bool { return x.First > x.Last })
 }
 
 // markLostOffsets adds the holes at the end of a rebuild; for other replays see apply. All replayed files must be sealed: sealing a file
@@ -164,12 +165,12 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 		for _, x := range lost {
 			h, found := r.corruptFrameIn(x)
 			if !found {
-				h = hole{file: at.File(), pos: at.Offset()}
+				h = stored.Hole{File: at.File(), Pos: at.Offset()}
 			}
-			h.first = x.first
-			h.last = x.last
+			h.First = x.First
+			h.Last = x.Last
 			l.addHole(h)
-			change.set(indexkey.OfOffset(nil, indexkey.Hole, l.id, h.last), h.encode())
+			change.set(indexkey.OfOffset(nil, indexkey.Hole, l.id, h.Last), h.Encode())
 		}
 		l.mu.Unlock()
 		if err != nil {
@@ -183,17 +184,17 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 }
 
 // lostOffsets returns the offsets of a log that no entry, hole or claim accounts for. The log's lock is held.
-func (r *replay) lostOffsets(l *Log) (lost []extent, err error) {
-	known := []extent{{l.id, 0, l.start - 1}}
+func (r *replay) lostOffsets(l *Log) (lost []stored.Extent, err error) {
+	known := []stored.Extent{{Log: l.id, First: 0, Last: l.start - 1}}
 	wasLinked := false
-	add := func(e *entry) (bool, error) {
-		linked := r.e.linked.has(e.file) // Kafka's cleaner leaves gaps around its segments
+	add := func(e *stored.Entry) (bool, error) {
+		linked := r.e.linked.has(e.File) // Kafka's cleaner leaves gaps around its segments
 		last := &known[len(known)-1]
-		_, corrupt := r.corruptFrameIn(extent{l.id, last.last + 1, e.base - 1})
-		if e.base <= last.last+1 || ((linked || wasLinked) && !corrupt) {
-			last.last = max(last.last, e.last)
+		_, corrupt := r.corruptFrameIn(stored.Extent{Log: l.id, First: last.Last + 1, Last: e.Base - 1})
+		if e.Base <= last.Last+1 || ((linked || wasLinked) && !corrupt) {
+			last.Last = max(last.Last, e.Last)
 		} else {
-			known = append(known, extent{l.id, e.base, e.last})
+			known = append(known, stored.Extent{Log: l.id, First: e.Base, Last: e.Last})
 		}
 		wasLinked = linked
 		return true, nil
@@ -202,17 +203,17 @@ func (r *replay) lostOffsets(l *Log) (lost []extent, err error) {
 		return nil, err
 	}
 	for _, h := range l.rare().holes {
-		known = append(known, extent{l.id, h.first, h.last})
+		known = append(known, stored.Extent{Log: l.id, First: h.First, Last: h.Last})
 	}
 	known = append(known, r.claims[l.id]...)
-	known = append(known, extent{l.id, l.written, l.written})
-	slices.SortFunc(known, func(a, b extent) int { return cmp.Compare(a.first, b.first) })
+	known = append(known, stored.Extent{Log: l.id, First: l.written, Last: l.written})
+	slices.SortFunc(known, func(a, b stored.Extent) int { return cmp.Compare(a.First, b.First) })
 	next := l.start
 	for _, x := range known {
-		if next < x.first && x.first <= l.written {
-			lost = append(lost, extent{l.id, next, x.first - 1})
+		if next < x.First && x.First <= l.written {
+			lost = append(lost, stored.Extent{Log: l.id, First: next, Last: x.First - 1})
 		}
-		next = max(next, x.last+1)
+		next = max(next, x.Last+1)
 	}
 	return lost, nil
 }

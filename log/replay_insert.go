@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // maxBatchEntries limits the memory of a batch to about 40 MB.
@@ -73,11 +74,11 @@ func (r *replay) isAppend(t *sortedRun) bool {
 func (x *runBatch) appendRuns(f *sortedFile, runs []int) {
 	for _, i := range runs {
 		t := &f.table[i]
-		var sum run
+		var sum stored.Run
 		for k := range f.entries[i] {
-			sum.add(&f.entries[i][k])
+			sum.Add(&f.entries[i][k])
 		}
-		sum.runOrigin = t.runOrigin
+		sum.RunOrigin = t.RunOrigin
 		x.change.addRun(t.log, &sum)
 		x.appended[t.log] = append(x.appended[t.log], logEntries{t.log, f.entries[i]})
 	}
@@ -102,7 +103,7 @@ func (r *replay) ingestBatch() error {
 		l.mu.Lock()
 		m := l.meta()
 		l.mu.Unlock()
-		b.set(indexkey.OfLog(nil, indexkey.Meta, id), m.encode())
+		b.set(indexkey.OfLog(nil, indexkey.Meta, id), m.Encode())
 	}
 	if !r.e.opts.AcceptCorruption {
 		progress := r.inserted.progressKey()

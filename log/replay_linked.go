@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Recovery of linked files. Their table acts as the oldest WAL file and is never unlinked. An index rebuild starts from
@@ -33,17 +34,17 @@ func (r *replay) openLinked() error {
 	}
 	for i := range k.files {
 		f := &k.files[i]
-		info, present := e.seal.catalog.infos[f.file], exists(f.file)
-		if info == nil && (present || k.state(f.file) != linkDead) {
+		info, present := e.seal.catalog.infos[f.File], exists(f.File)
+		if info == nil && (present || k.state(f.File) != linkDead) {
 			info = f.info() // without live bytes, so it will be unlinked
 			e.seal.catalog.put(info)
 		}
 		if info != nil {
-			e.files.add(f.file, format.FileLinked)
+			e.files.add(f.File, format.FileLinked)
 		}
 		if info != nil && info.live > 0 && !present {
-			lost := linkedChunk{entry: f.entry, corruption: corruptionMissing}
-			k.remember(f.file, []linkedChunk{lost})
+			lost := linkedChunk{Entry: f.Entry, corruption: corruptionMissing}
+			k.remember(f.File, []linkedChunk{lost})
 			r.missingLinks = append(r.missingLinks, lost)
 		}
 	}
@@ -51,7 +52,7 @@ func (r *replay) openLinked() error {
 }
 
 func (f *linkedFile) info() *fileInfo {
-	return &fileInfo{id: f.file, kind: format.FileLinked, end: int64(f.length), total: int64(f.length)}
+	return &fileInfo{id: f.File, kind: format.FileLinked, end: int64(f.Length), total: int64(f.Length)}
 }
 
 // insertTable inserts the logs into the empty index as they were imported, except for dead files.
@@ -65,27 +66,27 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 		}
 		e.logs[l.id] = e.logOf(l.id, &l.meta)
 		e.sorted.invalidate()
-		b.set(indexkey.OfLog(nil, indexkey.Meta, l.id), l.meta.encode())
+		b.set(indexkey.OfLog(nil, indexkey.Meta, l.id), l.meta.Encode())
 		b.set(indexkey.OfLog(nil, indexkey.State, l.id), l.state)
 		aborted := l.aborted
 		for _, f := range files {
-			dead := e.linked.state(f.file) == linkDead
+			dead := e.linked.state(f.File) == linkDead
 			if !dead {
-				b.infos[f.file] = f.info()
-				b.setEntry(l.id, &f.entry)
-				b.addRun(l.id, &run{f.base, f.last, f.file, int64(f.length), f.maxTime, runOrigin{cleaned: f.cleaned}})
+				b.infos[f.File] = f.info()
+				b.setEntry(l.id, &f.Entry)
+				b.addRun(l.id, &stored.Run{Base: f.Base, Last: f.Last, File: f.File, Bytes: int64(f.Length), MaxTime: f.MaxTime, RunOrigin: stored.RunOrigin{Cleaned: f.cleaned}})
 			}
 			// A file is unlinked only after a checkpoint has recorded which of its markers still count.
-			needed := !dead || exists(f.file)
-			for ; len(aborted) > 0 && aborted[0].Last <= f.last; aborted = aborted[1:] {
+			needed := !dead || exists(f.File)
+			for ; len(aborted) > 0 && aborted[0].Last <= f.Last; aborted = aborted[1:] {
 				if needed {
-					b.set(indexkey.OfOffset(nil, indexkey.Aborted, l.id, aborted[0].Last), encodeAborted(nil, &aborted[0]))
+					b.set(indexkey.OfOffset(nil, indexkey.Aborted, l.id, aborted[0].Last), stored.EncodeAborted(nil, &aborted[0]))
 				}
 			}
 		}
 	}
 	b.setFiles()
-	state := e.seal.engineKey(engineState{})
+	state := e.seal.engineKey(stored.EngineState{})
 	b.set(state.key, state.value)
 	b.updateCatalog()
 	return e.index.ingest(b.write())

@@ -7,6 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Lost frames normally appear as an offset gap before the next data frame of their log. Two cases hide that gap:
@@ -31,11 +32,11 @@ func (r *replay) compareCheckpoint(l *Log, h *format.FrameHeader, c *format.Cont
 		return nil // for a rebuild see markLostOffsets
 	}
 	var cp checkpoint
-	var state logState
+	var state stored.LogState
 	if err := cp.decode(c.Body); err != nil {
 		return err
 	}
-	if err := state.decode(cp.state); err != nil {
+	if err := state.Decode(cp.state); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -44,15 +45,15 @@ func (r *replay) compareCheckpoint(l *Log, h *format.FrameHeader, c *format.Cont
 		return err
 	}
 	if r.loss.lastUnknown != 0 && !r.rebuild {
-		end := min(l.written, cp.meta.next)
-		if first := firstDifference(l.state.epochs, state.epochs, max(l.start, cp.meta.start), end); first < end {
+		end := min(l.written, cp.meta.Next)
+		if first := firstDifference(l.state.Epochs, state.Epochs, max(l.start, cp.meta.Start), end); first < end {
 			if err := r.noteHole(l, h, first, end-1, errReplaced); err != nil {
 				return err
 			}
 		}
 	}
-	if first := max(l.written, cp.meta.start); first < cp.meta.next {
-		return r.noteHole(l, h, first, cp.meta.next-1, errGap)
+	if first := max(l.written, cp.meta.Start); first < cp.meta.Next {
+		return r.noteHole(l, h, first, cp.meta.Next-1, errGap)
 	}
 	return nil
 }
@@ -79,5 +80,5 @@ func (a *acceptedLoss) mayBeReplaced(l *Log, payload []byte) bool {
 		return false
 	}
 	b, _, err := kafkaproto.NextBatch(payload)
-	return err != nil || b.PartitionLeaderEpoch() != l.state.epochs.At(l.written-1)
+	return err != nil || b.PartitionLeaderEpoch() != l.state.Epochs.At(l.written-1)
 }

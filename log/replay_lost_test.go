@@ -8,17 +8,18 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // destroyFrames overwrites the WAL from the end of one entry to the end of a later one.
-func destroyFrames(t *testing.T, w *world, after, through entry) {
+func destroyFrames(t *testing.T, w *world, after, through stored.Entry) {
 	t.Helper()
-	from := int64(after.pos + after.length)
-	overwriteWAL(t, w, after.file, from, bytes.Repeat([]byte{0xff}, int(int64(through.pos+through.length)-from)))
+	from := int64(after.Pos + after.Length)
+	overwriteWAL(t, w, after.File, from, bytes.Repeat([]byte{0xff}, int(int64(through.Pos+through.Length)-from)))
 }
 
 // replicateDurably is appendDurably for a follower.
-func replicateDurably(t *testing.T, l *Log, epoch kafkaproto.LeaderEpoch) entry {
+func replicateDurably(t *testing.T, l *Log, epoch kafkaproto.LeaderEpoch) stored.Entry {
 	t.Helper()
 	mustAppend(t, l, spec{size: 100, follower: true, base: l.Ends().Next, leader: epoch})
 	flush(t, l.e)
@@ -44,8 +45,8 @@ func TestCheckpointDoesNotHideLostRecords(t *testing.T) {
 
 		for _, options := range []func(*Options){repairing(l.id, complete.id), largeWALFiles} {
 			e = w.open(options)
-			if at, ok := mustLog(t, e, l.id).FirstHole(); !ok || at != lost.base {
-				t.Errorf("hole at %d (%v), want one at %d", at, ok, lost.base)
+			if at, ok := mustLog(t, e, l.id).FirstHole(); !ok || at != lost.Base {
+				t.Errorf("hole at %d (%v), want one at %d", at, ok, lost.Base)
 			}
 			if got := e.opts.Directory.InDoubt(); !slices.Equal(got, []tp{l.id}) {
 				t.Errorf("in doubt: %v", got)
@@ -66,7 +67,7 @@ func TestLostTruncationLeavesAHoleInAReplicatedLog(t *testing.T) {
 		replicateDurably(t, only, 1)
 		replicateDurably(t, diverged, 1)
 		uncommitted := replicateDurably(t, diverged, 1)
-		must(t, diverged.Truncate(uncommitted.base))
+		must(t, diverged.Truncate(uncommitted.Base))
 		replacement := replicateDurably(t, diverged, 2)
 		next := replicateDurably(t, diverged, 2)
 		replicateDurably(t, steady, 1)
@@ -81,8 +82,8 @@ func TestLostTruncationLeavesAHoleInAReplicatedLog(t *testing.T) {
 		}
 		for _, options := range []func(*Options){refetching, largeWALFiles} {
 			e = w.open(options)
-			if at, ok := mustLog(t, e, diverged.id).FirstHole(); !ok || at != next.base {
-				t.Errorf("hole at %d (%v), want one at %d", at, ok, next.base)
+			if at, ok := mustLog(t, e, diverged.id).FirstHole(); !ok || at != next.Base {
+				t.Errorf("hole at %d (%v), want one at %d", at, ok, next.Base)
 			}
 			for _, id := range []tp{steady.id, only.id} {
 				if at, ok := mustLog(t, e, id).FirstHole(); ok {
@@ -93,7 +94,7 @@ func TestLostTruncationLeavesAHoleInAReplicatedLog(t *testing.T) {
 		}
 		// The follower's next fetch then names the old epoch, whose end the leader corrects.
 		l := mustLog(t, w.open(largeWALFiles), diverged.id)
-		must(t, l.Truncate(next.base))
+		must(t, l.Truncate(next.Base))
 		if _, hole := l.FirstHole(); hole || l.LastRecordEpoch() != 1 {
 			t.Errorf("after the truncation: hole %v, last epoch %d", hole, l.LastRecordEpoch())
 		}
@@ -108,14 +109,14 @@ func TestCheckpointDoesNotHideALostTruncation(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		replicateDurably(t, l, 1)
 		uncommitted := replicateDurably(t, l, 1)
-		must(t, l.Truncate(uncommitted.base))
+		must(t, l.Truncate(uncommitted.Base))
 		replacement := replicateDurably(t, l, 2)
 		writeCheckpoint(t, l)
 		replicateDurably(t, l, 2)
 		w = w.crashed(false)
 		destroyFrames(t, w, uncommitted, replacement)
-		if at, ok := mustLog(t, w.open(acceptingCorruption), l.id).FirstHole(); !ok || at != uncommitted.base {
-			t.Errorf("hole at %d (%v), want one at %d", at, ok, uncommitted.base)
+		if at, ok := mustLog(t, w.open(acceptingCorruption), l.id).FirstHole(); !ok || at != uncommitted.Base {
+			t.Errorf("hole at %d (%v), want one at %d", at, ok, uncommitted.Base)
 		}
 	})
 }
@@ -128,7 +129,7 @@ func TestReplayedTruncationRemovesAHoleForGood(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		kept, lost := replicateDurably(t, l, 1), replicateDurably(t, l, 1)
 		replicateDurably(t, l, 1)
-		must(t, l.Truncate(lost.base))
+		must(t, l.Truncate(lost.Base))
 		replicateDurably(t, l, 2)
 		replicateDurably(t, l, 2)
 		w = w.crashed(false)

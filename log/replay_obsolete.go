@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -40,7 +41,7 @@ func (r *replay) isDead(kind format.FileKind, id uint32) bool {
 		return true
 	case kind == format.FileSorted:
 		return !r.unusable[id] && r.loss.lastUnknown == 0
-	case id <= r.state.sealed && !r.e.emptyIndex: // indexComparison has found the proof
+	case id <= r.state.Sealed && !r.e.emptyIndex: // indexComparison has found the proof
 		return true
 	}
 	_, listed := r.ends[id]
@@ -110,7 +111,7 @@ func (e *Engine) setAside(path string) error {
 		return err
 	}
 	e.reportRetriable("a data file was set aside", fmt.Errorf("%w: %s is unusable, and may hold records", ErrCorrupt, target))
-	return errors.Join(ignoreMissing(e.fs.Rename(path+erasedSuffix, target+erasedSuffix)), e.fs.SyncDir(dir), e.fs.SyncDir(filepath.Dir(path)))
+	return errors.Join(diskio.IgnoreMissing(e.fs.Rename(path+erasedSuffix, target+erasedSuffix)), e.fs.SyncDir(dir), e.fs.SyncDir(filepath.Dir(path)))
 }
 
 // listSetAside returns the names of the files that were set aside in a data directory.

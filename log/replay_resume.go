@@ -3,7 +3,7 @@ package log
 // How an interrupted rebuild resumes
 //
 // A rebuild applies WAL files and groups of sorted runs in one fixed order (replay_sorted.go). Each change of the index stores how far it
-// has come: a seal does so in engineState, and a batch of runs in indexkey.Rebuild. Each also stores the logs that it has changed. So after a
+// has come: a seal does so in stored.EngineState, and a batch of runs in indexkey.Rebuild. Each also stores the logs that it has changed. So after a
 // crash the index holds a prefix of that order, and the logs are loaded from it as at any start.
 //
 // What the replay has read ahead is not in the index: the files that were about to be unlinked, the incarnations, and the tables of the
@@ -29,8 +29,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 var errFilesChanged = errors.New("the data files have changed since the last rebuild was interrupted")
@@ -72,7 +74,7 @@ func (r *replay) markResumable() error {
 	}
 	r.hasRebuildKeys = true
 	digest := keyValue{digestKey(), r.digest}
-	return r.e.index.ingest(&indexWrite{sets: []keyValue{groupID{}.progressKey(), digest, r.e.seal.engineKey(engineState{})}})
+	return r.e.index.ingest(&indexWrite{sets: []keyValue{groupID{}.progressKey(), digest, r.e.seal.engineKey(stored.EngineState{})}})
 }
 
 // digestKey stores replay.digest. No file has the number 0.
@@ -103,7 +105,7 @@ func (r *replay) computeDigest() error {
 			continue
 		}
 		list, err := r.e.fs.ReadFile(filepath.Join(dir, name))
-		if err != nil && !isDataLoss(err) { // the file's scanner deals with an unreadable list
+		if err != nil && !diskio.IsDataLoss(err) { // the file's scanner deals with an unreadable list
 			return err
 		}
 		h.Write([]byte(name))
@@ -129,7 +131,7 @@ func (r *replay) checkResumed() error {
 		}
 	}
 	for _, s := range r.chain {
-		if s.id <= r.state.sealed {
+		if s.id <= r.state.Sealed {
 			prefix = append(prefix, s.id)
 		}
 	}
@@ -145,7 +147,7 @@ func (r *replay) checkResumed() error {
 // skipSealed registers the files of the chain that an interrupted rebuild has sealed, and returns the others.
 func (r *replay) skipSealed() []*scanner {
 	rest := r.chain
-	for ; len(rest) > 0 && rest[0].id <= r.state.sealed; rest = rest[1:] {
+	for ; len(rest) > 0 && rest[0].id <= r.state.Sealed; rest = rest[1:] {
 		r.addSealed(rest[0].id)
 		r.progress.done++
 	}

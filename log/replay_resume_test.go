@@ -118,7 +118,7 @@ func rebuildProgressOf(t *testing.T, w *world) string {
 	state, _ := x.engineState()
 	group, _ := x.rebuildProgress()
 	must(t, x.close())
-	return fmt.Sprint(state.sealed, group)
+	return fmt.Sprint(state.Sealed, group)
 }
 
 // openUntilSignal returns nil if the start takes more than the given number of checks for a signal.

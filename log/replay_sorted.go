@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How recovery finds the records that a rewrite has copied to sorted files. A sorted file is valid if a durable record
@@ -42,7 +43,7 @@ func (p pendingFile) compare(other pendingFile) int { return p.next.compare(othe
 // nextGroup returns the first group of a file that follows the last inserted one, and false if there is none.
 func (r *replay) nextGroup(file uint32, table []sortedRun) (next groupID, found bool) {
 	for i := range table {
-		g := groupID{table[i].sourceWAL, file}
+		g := groupID{table[i].SourceWAL, file}
 		if g.compare(r.inserted) > 0 && (!found || g.compare(next) < 0) {
 			next = g
 			found = true
@@ -54,8 +55,8 @@ func (r *replay) nextGroup(file uint32, table []sortedRun) (next groupID, found 
 // openSorted registers the sorted files that are in the index. If the index is rebuilt, it registers all valid ones and
 // prepares toLoad.
 func (r *replay) openSorted() error {
-	r.e.emptyIndex = r.state.sealed == 0
-	r.cleaned = map[tp]extent{}
+	r.e.emptyIndex = r.state.Sealed == 0
+	r.cleaned = map[tp]stored.Extent{}
 	if !r.e.emptyIndex {
 		for _, id := range r.sortedIDs {
 			if info := r.e.seal.catalog.infos[id]; info != nil {
@@ -137,14 +138,14 @@ func (r *replay) readTable(c format.FileEnd) []sortedRun {
 // noteCleaned extends replay.cleaned over the runs of a table.
 func (r *replay) noteCleaned(table []sortedRun) {
 	for _, t := range table {
-		if !t.cleaned {
+		if !t.Cleaned {
 			continue
 		}
 		if x, ok := r.cleaned[t.log]; ok {
-			t.first = min(t.first, x.first)
-			t.last = max(t.last, x.last)
+			t.first = min(t.first, x.First)
+			t.last = max(t.last, x.Last)
 		}
-		r.cleaned[t.log] = extent{t.log, t.first, t.last}
+		r.cleaned[t.log] = stored.Extent{Log: t.log, First: t.first, Last: t.last}
 	}
 }
 
@@ -246,7 +247,7 @@ func (r *replay) addSorted(read readSortedFile) (*sortedFile, error) {
 	f.corrupt = f.corrupt || len(read.skipped) > 0
 	for _, lost := range f.holes { // the file's table identifies their logs
 		c := &CorruptionError{
-			File: r.e.filePath(format.FileSorted, f.id), Position: lost.hole.pos, Known: true, Log: lost.log, First: lost.hole.first, Last: lost.hole.last,
+			File: r.e.filePath(format.FileSorted, f.id), Position: lost.hole.Pos, Known: true, Log: lost.log, First: lost.hole.First, Last: lost.hole.Last,
 			Detail: format.ErrFrameChecksum.Error(),
 		}
 		if err := r.loss.accept(c); err != nil {
@@ -356,7 +357,7 @@ func (r *replay) insertRuns(before uint32) error {
 func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
 	for i := range f.table {
 		switch t := &f.table[i]; {
-		case t.sourceWAL != sourceWAL:
+		case t.SourceWAL != sourceWAL:
 		case t.incarnation < r.incarnations[t.log]:
 			r.e.seal.noteSkipped(f.id)
 		default:
@@ -372,13 +373,13 @@ func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
 func (r *replay) dropRevivedAborted() error {
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
-		lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.first), indexkey.OfOffset(nil, indexkey.Aborted, x.log, x.last+1)
+		lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, x.Log, x.First), indexkey.OfOffset(nil, indexkey.Aborted, x.Log, x.Last+1)
 		err := r.e.index.scan(lower, upper, func(k, v []byte) (bool, error) {
 			_, marker, err := indexkey.DecodeOffset(k)
 			if err != nil {
 				return false, err
 			}
-			a, err := decodeAborted(marker, v)
+			a, err := stored.DecodeAborted(marker, v)
 			if err != nil {
 				return false, err
 			}
@@ -386,14 +387,14 @@ func (r *replay) dropRevivedAborted() error {
 			// its records must stay aborted. So the entry is dropped only if the whole transaction lies in cleaned
 			// runs, which have no aborted records.
 			cleaned := true
-			err = r.e.index.runs(x.log, a.First, marker+1, func(o *run) (bool, error) {
-				cleaned = o.cleaned
+			err = r.e.index.runs(x.Log, a.First, marker+1, func(o *stored.Run) (bool, error) {
+				cleaned = o.Cleaned
 				return cleaned, nil
 			})
 			if err != nil || !cleaned {
 				return true, err
 			}
-			return true, b.dropAbortedWithoutMarker(x.log, marker, marker+1)
+			return true, b.dropAbortedWithoutMarker(x.Log, marker, marker+1)
 		})
 		if err != nil {
 			return err

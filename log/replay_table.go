@@ -17,6 +17,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -38,7 +39,7 @@ func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
 		r.derived[f.ID] = table
 		for i := range table {
 			run := derivedRun{sortedRun: &table[i]}
-			run.sourceWAL, run.before = r.filesAround(run.incarnation)
+			run.SourceWAL, run.before = r.filesAround(run.incarnation)
 			byLog[run.log] = append(byLog[run.log], run)
 		}
 	}
@@ -50,8 +51,8 @@ func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
 	for range valid {
 		for _, other := range tables.next() {
 			for _, run := range byLog[other.log] {
-				if other.first <= run.last && other.sourceWAL < run.before {
-					run.sourceWAL = max(run.sourceWAL, other.sourceWAL)
+				if other.first <= run.last && other.SourceWAL < run.before {
+					run.SourceWAL = max(run.SourceWAL, other.SourceWAL)
 				}
 			}
 		}
@@ -63,7 +64,7 @@ func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
 func (r *replay) tableOfFrames(f format.FileEnd) (table []sortedRun, err error) {
 	s, err := openScanner(r.e.openForRecovery, r.e.filePath(format.FileSorted, f.ID), r.e.opts.Directory.ID())
 	if err != nil {
-		return nil, ignoreMissing(err)
+		return nil, diskio.IgnoreMissing(err)
 	}
 	defer s.close()
 	if err := s.restoreTable(int64(f.End)); err != nil || s.table != nil { // the first read has merely failed

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -90,7 +91,7 @@ type salvagedFile struct {
 func (f *salvagedFile) ReadAt(p []byte, off int64) (int, error) {
 	if !f.unreadable.overlaps(f.path, off, off+int64(len(p))) {
 		n, err := f.File.ReadAt(p, off)
-		if !isDataLoss(err) {
+		if !diskio.IsDataLoss(err) {
 			return n, err
 		}
 	}
@@ -109,7 +110,7 @@ func (f *salvagedFile) readInBlock(p []byte, off int64) (int, error) {
 	b := fileBlock{f.path, off - off%env.BlockSize}
 	for attempt := 0; attempt < blockReadAttempts && !f.unreadable.has(b); attempt++ {
 		n, err := f.File.ReadAt(p, off)
-		if !isDataLoss(err) {
+		if !diskio.IsDataLoss(err) {
 			return n, err
 		}
 	}

@@ -93,7 +93,7 @@ func TestUnreadableNewestFileIsNoTornTail(t *testing.T) {
 		for _, loseIndex := range []bool{false, true} {
 			w, entries := unsealedFiles(t)
 			w = w.crashed(loseIndex)
-			name := fileName(entries[2].file)
+			name := fileName(entries[2].File)
 			disk := unreadableRange{path: filepath.Join(testDir, walDir, name), end: 1 << 30}
 			refetching := func(o *Options) { acceptingCorruption(o); o.Refetch = true }
 			for _, c := range []struct {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 const (
@@ -242,7 +244,7 @@ func (m *maintenance) decide(l *Log, now time.Time) (_ *retention, quarantineOve
 			return nil, over
 		}
 		err := r.decide()
-		if errors.Is(err, errUnlinked) && retries < maxRetries {
+		if errors.Is(err, diskio.ErrUnlinked) && retries < maxRetries {
 			continue
 		}
 		if err != nil {
@@ -326,7 +328,7 @@ func (r *retention) mayExpire() bool {
 
 // skipBySegment is skipUntilDue for the part of the current segment that the walk has read.
 func (r *retention) skipBySegment() bool {
-	return r.skipUntilDue(r.segment.maxTime, r.segment.bytes-r.below, r.maxFollowing())
+	return r.skipUntilDue(r.segment.MaxTime, r.segment.Bytes-r.below, r.maxFollowing())
 }
 
 // skipUntilDue reports whether the first part of a segment is within all limits, and if so sets retentionSkip. newest is negative if
@@ -367,7 +369,7 @@ func (r *retention) expire() bool {
 // isDue reports whether the complete segment is to be deleted if that many bytes follow it.
 func (r *retention) isDue(following int64) bool {
 	held := r.next > r.held && following < r.cfg.HoldBytes
-	return r.next <= r.bound && !held && r.cfg.exceeded(r.now-millis(r.segment.maxTime), following)
+	return r.next <= r.bound && !held && r.cfg.exceeded(r.now-stored.Millis(r.segment.MaxTime), following)
 }
 
 // exceeded reports whether a segment is beyond a limit of retention. age is that of its newest record in milliseconds, and following the
@@ -387,9 +389,9 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		return nil, monotime.Of(now).Sub(l.rare().quarantinedAt) >= l.e.opts.QuarantineTime
 	}
 	if l.state != nil {
-		before := l.state.producers().Size()
-		l.state.table.Expire(now.Add(-l.e.producerExpiration()).UnixMilli())
-		if l.state.producers().Size() < before {
+		before := l.state.Producers().Size()
+		l.state.Table.Expire(now.Add(-l.e.producerExpiration()).UnixMilli())
+		if l.state.Producers().Size() < before {
 			l.changes.state = true // stored with the log's next change or checkpoint
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Copies are grouped by the time at which they expire, so that all records of a sorted file become dead together.
@@ -63,11 +65,11 @@ func (c *rewriter) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
 		return neverExpires, nil
 	}
 	if prefix != nil {
-		return newExpiryForecast(cfg, l.Size()+prefix.bytes, millis(prefix.first), now), nil
+		return newExpiryForecast(cfg, l.Size()+prefix.Bytes, stored.Millis(prefix.First), now), nil
 	}
 	first := now
-	err := c.e.index.entries(l.id, start, sealed, func(e *entry) (bool, error) {
-		first = millis(e.maxTime)
+	err := c.e.index.entries(l.id, start, sealed, func(e *stored.Entry) (bool, error) {
+		first = stored.Millis(e.MaxTime)
 		return false, nil
 	})
 	return newExpiryForecast(cfg, l.Size(), first, now), c.e.handleIndexError(err)
@@ -96,7 +98,7 @@ func (c *rewriter) forecast(runs []sourceRun, logs map[tp]sourceLog) (err error)
 			return err
 		}
 		r.class = logs[r.log].cfg.class()
-		r.remaining = max(r.remaining, forecast.remaining(millis(r.maxTime), now))
+		r.remaining = max(r.remaining, forecast.remaining(stored.Millis(r.MaxTime), now))
 	}
 	return nil
 }
@@ -109,7 +111,7 @@ func (c *rewriter) setExpiryGroups(runs []sourceRun) {
 	total := int64(0)
 	unassigned := map[tp]int64{}
 	for i := range runs {
-		unassigned[runs[i].log] += runs[i].bytes
+		unassigned[runs[i].log] += runs[i].Bytes
 	}
 	for i := range runs {
 		r := &runs[i]
@@ -120,10 +122,10 @@ func (c *rewriter) setExpiryGroups(runs []sourceRun) {
 			parts = append(parts, expiringRun{class: r.class})
 		}
 		partOf[i] = len(parts) - 1
-		parts[partOf[i]].bytes += r.bytes
+		parts[partOf[i]].bytes += r.Bytes
 		parts[partOf[i]].remaining = r.remaining
-		unassigned[r.log] -= r.bytes
-		total += r.bytes
+		unassigned[r.log] -= r.Bytes
+		total += r.Bytes
 	}
 	// A file is rewritten halfway to the deadline. Half of that time is left for the error of the estimate.
 	slack := float64(o.ExpiryDelay.Milliseconds() + o.DeletionDeadline.Milliseconds()/4)

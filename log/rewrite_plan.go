@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Planning turns the files of a step into the runs to write.
@@ -41,11 +42,11 @@ func (m *copyTask) sortState() sortState {
 	return sortState{level: m.to.level, class: m.class, logs: m.to.logs}
 }
 
-func (m *copyTask) extend(r *run) {
-	m.last = r.last
-	m.runOrigin = r.runOrigin
-	m.sources = append(m.sources, &source{run: *r})
-	m.bytes += r.bytes
+func (m *copyTask) extend(r *stored.Run) {
+	m.last = r.Last
+	m.RunOrigin = r.RunOrigin
+	m.sources = append(m.sources, &source{Run: *r})
+	m.bytes += r.Bytes
 }
 
 func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m.to == o.to }
@@ -88,7 +89,7 @@ type sourceLog struct {
 	cfg         *LogConfig
 	incarnation uint64
 	exists      bool
-	holes       []hole // above its start
+	holes       []stored.Hole // above its start
 }
 
 func (c *rewriter) sourceLog(id tp) sourceLog {
@@ -98,14 +99,14 @@ func (c *rewriter) sourceLog(id tp) sourceLog {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	holes := slices.DeleteFunc(slices.Clone(l.rare().holes), func(h hole) bool { return h.last < l.start })
+	holes := slices.DeleteFunc(slices.Clone(l.rare().holes), func(h stored.Hole) bool { return h.Last < l.start })
 	return sourceLog{l, l.cfg, l.incarnation, !l.dead && l.created, holes}
 }
 
 // movable reports whether a run may be copied. Runs next to a hole may not: their copy would claim the hole's offsets,
 // and an index rebuild would mistake it for an ordinary gap.
 func (l *sourceLog) movable(r *sourceRun) bool {
-	return l.exists && !slices.ContainsFunc(l.holes, func(h hole) bool { return h.last+1 >= r.after && h.first <= r.last+1 })
+	return l.exists && !slices.ContainsFunc(l.holes, func(h stored.Hole) bool { return h.Last+1 >= r.after && h.First <= r.Last+1 })
 }
 
 // stepPlan is the work of a step.
@@ -131,7 +132,7 @@ func (c *rewriter) plan(s step) (p stepPlan, err error) {
 	logs := map[tp]sourceLog{}
 	pinned := map[uint32]bool{}
 	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
-		if s.only != nil && !s.only[r.file][r.log] {
+		if s.only != nil && !s.only[r.File][r.log] {
 			return true
 		}
 		l, ok := logs[r.log]
@@ -139,15 +140,15 @@ func (c *rewriter) plan(s step) (p stepPlan, err error) {
 			l = c.sourceLog(r.log)
 			logs[r.log] = l
 		}
-		if s.kind == jobReclaim && r.base < claimed[r.log] {
+		if s.kind == jobReclaim && r.Base < claimed[r.log] {
 			c.cleaner.noteBlocking()
 		}
-		stays := !l.movable(&r) || r.base < claimed[r.log] || c.faults.isUnreadable(r.file, now)
-		pinned[r.file] = pinned[r.file] || stays
+		stays := !l.movable(&r) || r.Base < claimed[r.log] || c.faults.isUnreadable(r.File, now)
+		pinned[r.File] = pinned[r.File] || stays
 		return stays
 	})
 	if !s.kind.sorts() { // copying the other runs of a pinned file would free nothing
-		runs = slices.DeleteFunc(runs, func(r sourceRun) bool { return pinned[r.file] })
+		runs = slices.DeleteFunc(runs, func(r sourceRun) bool { return pinned[r.File] })
 	}
 	if err := c.forecast(runs, logs); err != nil {
 		return p, err
@@ -186,14 +187,14 @@ func joinRuns(runs []sourceRun, logs map[tp]sourceLog, maxBytes int64) (tasks []
 		r := &runs[i]
 		if n := len(tasks); n > 0 {
 			m := &tasks[n-1]
-			if m.log == r.log && m.last+1 == r.after && m.cleaned == r.cleaned && m.to == r.to && m.bytes+r.bytes <= maxBytes {
-				m.extend(&r.run)
+			if m.log == r.log && m.last+1 == r.after && m.Cleaned == r.Cleaned && m.to == r.to && m.bytes+r.Bytes <= maxBytes {
+				m.extend(&r.Run)
 				continue
 			}
 		}
 		l := logs[r.log]
 		m := copyTask{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: r.class, to: r.to}
-		m.extend(&r.run)
+		m.extend(&r.Run)
 		tasks = append(tasks, m)
 	}
 	sortByClass(tasks)

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // rewriting sets thresholds at which little data triggers a rewrite.
@@ -93,7 +94,7 @@ func mustRewrite(t *testing.T, e *Engine) {
 
 func runsOf(t *testing.T, e *Engine, id tp) (n int) {
 	t.Helper()
-	err := e.index.runs(id, 0, 1<<62, func(*run) (bool, error) { n++; return true, nil })
+	err := e.index.runs(id, 0, 1<<62, func(*stored.Run) (bool, error) { n++; return true, nil })
 	if err != nil {
 		t.Fatal(err)
 	}

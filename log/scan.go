@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -65,7 +66,7 @@ func openScanner(open func(string) (env.File, error), path string, directory [16
 		return nil, errors.Join(err, h.Close())
 	}
 	s.firstErr = s.readFirst()
-	if errors.Is(s.firstErr, ErrNewerFormat) || isIO(s.firstErr) {
+	if errors.Is(s.firstErr, ErrNewerFormat) || diskio.IsIO(s.firstErr) {
 		return nil, errors.Join(fmt.Errorf("%s: %w", s.path, s.firstErr), h.Close())
 	}
 	if err := s.readErasures(); err != nil {
@@ -188,10 +189,10 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 			s.buf = make([]byte, want)
 		}
 		s.buf, s.at = s.buf[:want], off
-		if err := readFull(s.handle, s.buf, off); err != nil {
+		if err := diskio.ReadFull(s.handle, s.buf, off); err != nil {
 			s.buf = s.buf[:0]
-			if !errors.Is(err, errReadFailed) { // the file has become shorter
-				err = fmt.Errorf("%w: %w", errReadFailed, err)
+			if !errors.Is(err, diskio.ErrReadFailed) { // the file has become shorter
+				err = fmt.Errorf("%w: %w", diskio.ErrReadFailed, err)
 			}
 			return nil, err
 		}
@@ -261,7 +262,7 @@ func (s *scanner) resync(off, limit int64) (int64, error) {
 		if candidate%format.FrameAlign == 0 {
 			if _, _, err := s.frame(candidate); err == nil {
 				return candidate, nil
-			} else if isIO(err) {
+			} else if diskio.IsIO(err) {
 				return limit, err
 			}
 		}
@@ -278,7 +279,7 @@ func (s *scanner) eachIntact(off, limit int64, each func(h *format.FrameHeader, 
 		case err == nil:
 			err = each(&h, payload)
 			off += h.Span()
-		case !isIO(err):
+		case !diskio.IsIO(err):
 			off, err = s.resync(off, limit)
 		}
 		if err != nil {

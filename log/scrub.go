@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -158,7 +159,7 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 		return s.linkedFile(info.id)
 	}
 	corrupt, err := s.readFile(info)
-	if errors.Is(err, errStop) || errors.Is(err, errUnlinked) {
+	if errors.Is(err, errStop) || errors.Is(err, diskio.ErrUnlinked) {
 		return !errors.Is(err, errStop), nil
 	}
 	s.files++
@@ -168,7 +169,7 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 	return true, err
 }
 
-func isUnreadable(err error) bool { return isDataLoss(err) || errors.Is(err, fs.ErrPermission) }
+func isUnreadable(err error) bool { return diskio.IsDataLoss(err) || errors.Is(err, fs.ErrPermission) }
 
 // confirmUnreadable marks a file as corrupt if it fails again after a pause. A short outage must not cause a copy.
 func (s *scrubber) confirmUnreadable(info fileInfo) (more bool, err error) {
@@ -195,7 +196,7 @@ func (s *scrubber) readFile(info fileInfo) (corrupt bool, err error) {
 		defer r.close()
 	}
 	if f.unlinked.Load() { // its erasure list may have been removed before the scanner read it
-		return false, errUnlinked
+		return false, diskio.ErrUnlinked
 	}
 	if err != nil {
 		return false, s.reportUnreadable(info.id, 0, info.end, err)
@@ -222,7 +223,7 @@ func (s *scrubber) readFrames(f *file, r *scanner, end int64) (corrupt bool, err
 			off = next
 			continue
 		}
-		if err != nil && isIO(err) {
+		if err != nil && diskio.IsIO(err) {
 			return corrupt, s.reportUnreadable(f.id, off, end, err)
 		}
 		if err != nil {
@@ -253,7 +254,7 @@ func (s *scrubber) open(path string) (env.File, error) { return openUncached(s.e
 
 // reportUnreadable passes the remainder of a file to the readChecker if err indicates data loss, and returns err.
 func (s *scrubber) reportUnreadable(id uint32, from, end int64, err error) error {
-	if isDataLoss(err) {
+	if diskio.IsDataLoss(err) {
 		s.dropCache(id) // or the check might not reach the disk
 		s.e.files.reportLoss(id, from, end-from, err)
 	}
@@ -296,16 +297,16 @@ func (s *scrubber) noteCorruption(c *CorruptionError, end int64) {
 	live := false
 	for next := c.First; next <= c.Last; {
 		e, ok, err := findLogEntry(next, l)
-		if err != nil || !ok || e.base > c.Last {
+		if err != nil || !ok || e.Base > c.Last {
 			break
 		}
-		next = e.last + 1
-		if e.file != id || int64(e.pos) < c.Position || int64(e.pos) >= end {
+		next = e.Last + 1
+		if e.File != id || int64(e.Pos) < c.Position || int64(e.Pos) >= end {
 			continue // these records are stored outside the corrupt range
 		}
 		live = true
 		s.dropCache(id)
-		err = l.CheckAt(e.base, 1)
+		err = l.CheckAt(e.Base, 1)
 		if corrupt := (*CorruptionError)(nil); errors.As(err, &corrupt) {
 			s.o.Damaged(corrupt.Log, corrupt.First)
 			return // CheckAt has reported it

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // found is a report of the scrubber.
@@ -162,7 +163,7 @@ func TestScrubFindsEveryLogInACorruptRange(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.FileBytes = 32 << 10 })
 			logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))}
-			var entries []entry
+			var entries []stored.Entry
 			for _, l := range logs {
 				entries = append(entries, appendDurably(t, l, 1000))
 			}
@@ -171,8 +172,8 @@ func TestScrubFindsEveryLogInACorruptRange(t *testing.T) {
 				appendDurably(t, intact, 5000)
 			}
 			testwait.Idle(t, "seals", func() bool { return e.Stats().Seals >= 1 })
-			from := int64(entries[0].pos) - format.FrameHeaderLen + skipped
-			overwriteWAL(t, w, entries[0].file, from, bytes.Repeat([]byte{0xff}, int(int64(entries[2].pos)+500-from)))
+			from := int64(entries[0].Pos) - format.FrameHeaderLen + skipped
+			overwriteWAL(t, w, entries[0].File, from, bytes.Repeat([]byte{0xff}, int(int64(entries[2].Pos)+500-from)))
 			scrubbed(t, w, e)
 			for range 5 {
 				w.advance(time.Minute)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -53,7 +54,7 @@ func (s *scrubber) watchFailed(name string, check func(*iosched.Worker) error) {
 		for delay := confirmDelay; s.wait(delay); delay = min(2*delay, unreadableRetryDelay) {
 			worker.Resume()
 			err := check(worker)
-			if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, errUnlinked) {
+			if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, diskio.ErrUnlinked) {
 				return
 			}
 			failed.add(name, true)

@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Sealing: how full WAL files get into the index.
@@ -52,7 +53,7 @@ type sealer struct {
 	holes        map[uint32][]logHole
 	others       map[uint32]otherFrames
 	sealed       uint32
-	storedNewest uint32 // engineState.newest as stored at startup
+	storedNewest uint32 // stored.EngineState.Newest as stored at startup
 	closed       bool
 	stopped      chan struct{}
 	failed       error // why the last attempt failed
@@ -79,9 +80,9 @@ type capture struct {
 	state   []byte // nil if unchanged
 	delta   bool   // state is a delta
 	start   offset
-	prefix  *segment // see rareState.deletedPrefix
+	prefix  *stored.Segment // see rareState.deletedPrefix
 	tiered  *Tiered
-	entries []entry
+	entries []stored.Entry
 	aborted []AbortedTxn
 
 	retention []byte // see storedRetention; nil if unchanged
@@ -90,7 +91,7 @@ type capture struct {
 // logHole is a hole together with its log.
 type logHole struct {
 	log  tp
-	hole hole
+	hole stored.Hole
 }
 
 func (s *sealer) init() {
@@ -132,14 +133,14 @@ func (s *sealer) capture(l *Log) {
 	c := &capture{log: l, changes: l.changes, start: l.start, prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
 	if !l.dead {
 		m := l.meta()
-		c.meta = m.encode()
+		c.meta = m.Encode()
 		if l.changes.retention {
 			c.retention = l.expiry.stored.Value().encode(l.incarnation)
 		}
 		c.entries = l.unsealed.upTo(id)
 		if l.changes.state && l.state != nil {
-			c.state, c.delta = l.state.snapshot()
-			c.aborted = l.state.producers().Aborted
+			c.state, c.delta = l.state.Snapshot()
+			c.aborted = l.state.Producers().Aborted
 		}
 	}
 	l.touched, l.changes = 0, noChanges
@@ -148,10 +149,10 @@ func (s *sealer) capture(l *Log) {
 	s.captures[id] = append(s.captures[id], c)
 }
 
-func (l *Log) meta() meta {
-	return meta{
-		incarnation: l.incarnation, start: l.start, next: l.written, high: l.highLogged,
-		checkpoint: l.checkpoint, quarantined: l.rare().quarantined,
+func (l *Log) meta() stored.Meta {
+	return stored.Meta{
+		Incarnation: l.incarnation, Start: l.start, Next: l.written, High: l.highLogged,
+		Checkpoint: l.checkpoint, Quarantined: l.rare().quarantined,
 	}
 }
 
@@ -442,10 +443,10 @@ func (l *Log) dropIndexedEntries(sealed uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if known := l.unsealed.upTo(sealed); len(known) > 0 && l.truncatedIn <= sealed {
-		l.sealed = known[len(known)-1].last + 1
+		l.sealed = known[len(known)-1].Last + 1
 		l.unsealed.dropFirst(len(known))
 	}
 	if l.state != nil {
-		l.state.table.ForgetAbortedBelow(l.sealed)
+		l.state.Table.ForgetAbortedBelow(l.sealed)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // checkLive compares the live bytes of each file with its runs in the index, if assertions are on. A file with too few live bytes would
@@ -17,8 +18,8 @@ func (s *sealer) checkLive(captures []*capture) {
 		return
 	}
 	live := map[uint32]int64{}
-	err := s.e.index.allRuns(func(_ tp, r *run) (bool, error) {
-		live[r.file] += r.bytes
+	err := s.e.index.allRuns(func(_ tp, r *stored.Run) (bool, error) {
+		live[r.File] += r.Bytes
 		return true, nil
 	})
 	if err != nil {
@@ -47,8 +48,8 @@ func (x *index) compareSummaries() (difference string, err error) {
 	x.summaries.mu.RUnlock()
 	for id, m := range logs {
 		scanned := make(summary, len(m))
-		err := x.runs(id, 0, math.MaxInt64, func(r *run) (bool, error) {
-			scanned[m.sectionFor(r.last)].add(sectionOf(r))
+		err := x.runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
+			scanned[m.sectionFor(r.Last)].add(sectionOf(r))
 			return true, nil
 		})
 		if err != nil {
@@ -86,7 +87,7 @@ func (c *capture) describe() string {
 	}
 	for i := range c.entries {
 		e := &c.entries[i]
-		out += " [" + itoa(int64(e.base)) + "-" + itoa(int64(e.last)) + " file " + itoa(int64(e.file)) + " " + itoa(int64(e.length)) + "B]"
+		out += " [" + itoa(int64(e.Base)) + "-" + itoa(int64(e.Last)) + " file " + itoa(int64(e.File)) + " " + itoa(int64(e.Length)) + "B]"
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // The engine's background work must not block appends, or take the processors from them.
@@ -19,12 +20,12 @@ func TestASealTakesNoMemoryForAFrame(t *testing.T) {
 		e := newWorld(t).open(nil)
 		c := capture{log: mustLog(t, e, topic(1, 0)), changes: noChanges, meta: []byte{1}}
 		for o := range offset(frames) {
-			c.entries = append(c.entries, entry{base: o + 1, last: o + 1, file: 7, length: 100})
+			c.entries = append(c.entries, stored.Entry{Base: o + 1, Last: o + 1, File: 7, Length: 100})
 		}
 		b := e.seal.newChange()
 		b.f = &file{id: 7}
-		b.setEntry(c.log.id, &entry{file: 6})
-		b.setEntry(c.log.id, &entry{last: 5, file: 6}) // the later one wins
+		b.setEntry(c.log.id, &stored.Entry{File: 6})
+		b.setEntry(c.log.id, &stored.Entry{Last: 5, File: 6}) // the later one wins
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		if err := b.addCapture(&c); err != nil {
@@ -52,7 +53,7 @@ func TestLogsThatFillAlikeDoNotGrowTogether(t *testing.T) {
 		for i := range logs {
 			capacity := cap(logs[i].entries)
 			pos += 232
-			if logs[i].add(entry{pos: pos}); cap(logs[i].entries) != capacity {
+			if logs[i].add(stored.Entry{Pos: pos}); cap(logs[i].entries) != capacity {
 				grown++
 			}
 		}

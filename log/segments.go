@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Kafka stores each partition in segment files, and deletes old records a whole segment at a time. This engine has no
@@ -19,7 +21,7 @@ import (
 // after records are copied to other files, and on each replica. Kafka starts a new segment with a batch
 // (LogSegment.shouldRoll) if
 //
-//   - the segment would grow beyond segment.bytes with it, or
+//   - the segment would grow beyond stored.Segment.Bytes with it, or
 //   - its largest timestamp is more than segment.ms above that of the segment's first batch, or
 //   - its offsets are more than 2^31-1 above the segment's base offset.
 //
@@ -27,23 +29,23 @@ import (
 // log start offset to a boundary, but DeleteRecords may put it in the middle of a segment. rareState.deletedPrefix then
 // stores the size and timestamps of the deleted part, because the next boundary depends on them.
 
-// resolveTime returns t, unless that is -1 (see writtenAt). It then returns the file's modification time.
+// resolveTime returns t, unless that is -1 (see stored.WrittenAt). It then returns the file's modification time.
 func (files *fileTable) resolveTime(id uint32, t int64) (int64, error) {
 	if t != -1 {
 		return t, nil
 	}
 	f := files.lookup(id)
 	if f == nil {
-		return 0, errUnlinked
+		return 0, diskio.ErrUnlinked
 	}
 	info, err := files.fs.VFS().Stat(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, errUnlinked
+		return 0, diskio.ErrUnlinked
 	}
 	if err != nil {
 		return 0, asStorageError(err)
 	}
-	return writtenAt(info.ModTime().UnixMilli()), nil
+	return stored.WrittenAt(info.ModTime().UnixMilli()), nil
 }
 
 // segmentWalk reads a log from its start and divides it into segments. It uses the totals in the index as far as
@@ -56,9 +58,9 @@ type segmentWalk struct {
 	end    offset // of the log
 	upTo   offset // the walk ends before the batch that contains this offset
 
-	entries []entry // those that are not sealed
+	entries []stored.Entry // those that are not sealed
 
-	segment segment
+	segment stored.Segment
 	closed  bool   // the segment accepts no further batch; see addLinked
 	below   int64  // bytes of the segment that lie below the log's start
 	next    offset // everything below has been added, or is below the log's start
@@ -78,7 +80,7 @@ type segmentWalk struct {
 func newSegmentWalk(l *Log) *segmentWalk {
 	w := &segmentWalk{l: l, cfg: l.cfg, sealed: l.sealed, end: l.next, upTo: math.MaxInt64, entries: l.unsealed.entries, next: l.start}
 	if prefix := l.rare().deletedPrefix; prefix != nil {
-		w.segment, w.below = *prefix, prefix.bytes
+		w.segment, w.below = *prefix, prefix.Bytes
 	}
 	return w
 }
@@ -86,7 +88,7 @@ func newSegmentWalk(l *Log) *segmentWalk {
 // skipTo makes the walk begin at a segment boundary above the log start. It must be called before run.
 func (w *segmentWalk) skipTo(boundary offset) {
 	w.next = boundary
-	w.segment = segment{}
+	w.segment = stored.Segment{}
 	w.below = 0
 }
 
@@ -107,7 +109,7 @@ func (w *segmentWalk) following() (int64, error) {
 }
 
 // run reads the log and calls added and ended. If a rewrite moves records during the walk and their old file is unlinked, the error
-// wraps errUnlinked, and the caller restarts.
+// wraps diskio.ErrUnlinked, and the caller restarts.
 func (w *segmentWalk) run() error {
 	err := w.walk()
 	if errors.Is(err, errStop) {
@@ -117,7 +119,7 @@ func (w *segmentWalk) run() error {
 }
 
 func (w *segmentWalk) walk() error {
-	err := w.l.e.index.summarizedRuns(w.l.id, w.next, w.sealed, w.addSection, func(r *run) (bool, error) { return true, w.addRun(r) })
+	err := w.l.e.index.summarizedRuns(w.l.id, w.next, w.sealed, w.addSection, func(r *stored.Run) (bool, error) { return true, w.addRun(r) })
 	if err != nil {
 		return err
 	}
@@ -131,8 +133,8 @@ func (w *segmentWalk) walk() error {
 }
 
 // runEntries calls fn with the valid entries of a run.
-func (w *segmentWalk) runEntries(r *run, fn func(*entry) error) error {
-	return w.l.e.index.entries(w.l.id, r.base, min(r.last+1, w.sealed), func(e *entry) (bool, error) {
+func (w *segmentWalk) runEntries(r *stored.Run, fn func(*stored.Entry) error) error {
+	return w.l.e.index.entries(w.l.id, r.Base, min(r.Last+1, w.sealed), func(e *stored.Entry) (bool, error) {
 		e, err := w.l.e.validPart(e, w.sealed)
 		if err != nil || e == nil {
 			return false, err
@@ -149,37 +151,37 @@ func (w *segmentWalk) addSection(s *section) (bool, error) {
 	return true, w.add(s.last, s.bytes, s.maxTime)
 }
 
-func (w *segmentWalk) addRun(r *run) error {
-	if r.base >= w.next && r.last < w.sealed && !w.l.e.linked.has(r.file) {
-		t, err := w.l.e.files.resolveTime(r.file, r.maxTime)
+func (w *segmentWalk) addRun(r *stored.Run) error {
+	if r.Base >= w.next && r.Last < w.sealed && !w.l.e.linked.has(r.File) {
+		t, err := w.l.e.files.resolveTime(r.File, r.MaxTime)
 		if err != nil {
 			return err
 		}
-		if w.fits(r.last, r.bytes, t) {
-			return w.add(r.last, r.bytes, t)
+		if w.fits(r.Last, r.Bytes, t) {
+			return w.add(r.Last, r.Bytes, t)
 		}
 	}
 	return w.runEntries(r, w.addEntry)
 }
 
-func (w *segmentWalk) addEntry(e *entry) error {
-	left := int64(e.length)
-	if e.last < w.next {
+func (w *segmentWalk) addEntry(e *stored.Entry) error {
+	left := int64(e.Length)
+	if e.Last < w.next {
 		return nil
 	}
-	if w.l.e.linked.has(e.file) {
+	if w.l.e.linked.has(e.File) {
 		return w.addLinked(e)
 	}
-	t, err := w.l.e.files.resolveTime(e.file, e.maxTime)
+	t, err := w.l.e.files.resolveTime(e.File, e.MaxTime)
 	if err != nil {
 		return err
 	}
-	if e.base >= w.next && w.fits(e.last, left, t) {
-		return w.add(e.last, left, t)
+	if e.Base >= w.next && w.fits(e.Last, left, t) {
+		return w.add(e.Last, left, t)
 	}
 	err = w.l.e.walk(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
-		if b.BaseOffset() >= w.next && w.fits(e.last, left, t) {
-			return false, w.add(e.last, left, t)
+		if b.BaseOffset() >= w.next && w.fits(e.Last, left, t) {
+			return false, w.add(e.Last, left, t)
 		}
 		size := batchSize(b)
 		left -= size
@@ -192,26 +194,26 @@ func (w *segmentWalk) addEntry(e *entry) error {
 		}
 		return true, w.addBatch(b.BaseOffset(), b.LastOffset(), size, at)
 	})
-	if errors.Is(err, ErrCorrupt) && !errors.Is(err, errUnlinked) && left > 0 {
-		return w.addBatch(max(e.base, w.next), e.last, left, t) // corrupt records expire like others
+	if errors.Is(err, ErrCorrupt) && !errors.Is(err, diskio.ErrUnlinked) && left > 0 {
+		return w.addBatch(max(e.Base, w.next), e.Last, left, t) // corrupt records expire like others
 	}
 	return err
 }
 
 // addBatch adds one batch. Kafka never divides a batch between segments.
 func (w *segmentWalk) addBatch(base, last offset, size, at int64) error {
-	if w.segment.bytes > 0 && !w.fitsSegment(last, size, at) {
+	if w.segment.Bytes > 0 && !w.fitsSegment(last, size, at) {
 		w.next = base
 		if err := w.finish(); err != nil {
 			return err
 		}
-		w.segment, w.below = segment{}, 0
+		w.segment, w.below = stored.Segment{}, 0
 	}
 	if last >= w.upTo {
 		return errStop
 	}
-	if w.segment.bytes == 0 {
-		w.segment, w.closed = segment{base: base, first: at, maxTime: at}, false
+	if w.segment.Bytes == 0 {
+		w.segment, w.closed = stored.Segment{Base: base, First: at, MaxTime: at}, false
 	}
 	return w.add(last, size, at)
 }
@@ -219,19 +221,19 @@ func (w *segmentWalk) addBatch(base, last offset, size, at int64) error {
 // fits reports whether all batches up to last belong to the current segment, so that they can be added without reading
 // them.
 func (w *segmentWalk) fits(last offset, bytes, maxTime int64) bool {
-	return last < w.upTo && w.segment.bytes > 0 && w.fitsSegment(last, bytes, maxTime)
+	return last < w.upTo && w.segment.Bytes > 0 && w.fitsSegment(last, bytes, maxTime)
 }
 
 func (w *segmentWalk) fitsSegment(last offset, bytes, maxTime int64) bool {
 	s := &w.segment
-	if w.closed || w.cfg.SegmentBytes > 0 && s.bytes+bytes > w.cfg.SegmentBytes || last-s.base > math.MaxInt32 {
+	if w.closed || w.cfg.SegmentBytes > 0 && s.Bytes+bytes > w.cfg.SegmentBytes || last-s.Base > math.MaxInt32 {
 		return false
 	}
 	age := w.cfg.segmentTime()
-	if age <= 0 || s.first >= 0 && maxTime < 0 {
+	if age <= 0 || s.First >= 0 && maxTime < 0 {
 		return true
 	}
-	return millis(maxTime)-millis(s.first) <= (age - w.jitter(age)).Milliseconds()
+	return stored.Millis(maxTime)-stored.Millis(s.First) <= (age - w.jitter(age)).Milliseconds()
 }
 
 // jitter returns the time by which segment.jitter.ms shortens a segment. Kafka chooses it at random when it rolls the
@@ -242,14 +244,14 @@ func (w *segmentWalk) jitter(age time.Duration) time.Duration {
 		return 0
 	}
 	h := fnv.New64a()
-	_, _ = h.Write(indexkey.OfOffset(nil, indexkey.Entry, w.l.id, w.segment.base))
+	_, _ = h.Write(indexkey.OfOffset(nil, indexkey.Entry, w.l.id, w.segment.Base))
 	return time.Duration(h.Sum64()%uint64(limit)) * time.Millisecond
 }
 
 func (w *segmentWalk) add(last offset, bytes, maxTime int64) error {
 	s := &w.segment
-	s.bytes += bytes
-	s.maxTime = max(s.maxTime, maxTime)
+	s.Bytes += bytes
+	s.MaxTime = max(s.MaxTime, maxTime)
 	w.walked += bytes
 	w.next = last + 1
 	if w.added != nil && !w.added() {
@@ -259,7 +261,7 @@ func (w *segmentWalk) add(last offset, bytes, maxTime int64) error {
 }
 
 func (w *segmentWalk) finish() error {
-	if w.ended != nil && w.segment.bytes > w.below && !w.ended() {
+	if w.ended != nil && w.segment.Bytes > w.below && !w.ended() {
 		return errStop
 	}
 	return nil
@@ -275,7 +277,7 @@ func (c *LogConfig) segmentTime() time.Duration {
 
 // segmentBelow returns the part below an offset of the segment that contains it. It returns nil if a segment starts
 // there, or if the records are unreadable.
-func (l *Log) segmentBelow(to offset) *segment {
+func (l *Log) segmentBelow(to offset) *stored.Segment {
 	for retries := 0; retries < maxRetries; retries++ {
 		l.mu.Lock()
 		if to <= l.start || to > l.next || l.usable() != nil {
@@ -286,10 +288,10 @@ func (l *Log) segmentBelow(to offset) *segment {
 		l.mu.Unlock()
 		w.upTo = to
 		err := w.run()
-		if err == nil && w.segment.bytes > 0 && !w.closed {
+		if err == nil && w.segment.Bytes > 0 && !w.closed {
 			return &w.segment
 		}
-		if !errors.Is(err, errUnlinked) {
+		if !errors.Is(err, diskio.ErrUnlinked) {
 			return nil // unreadable records must remain deletable
 		}
 	}

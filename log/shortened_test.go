@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // TestShortenedEntryIsDroppedWhenTruncationIsSealed: the part of an entry that a truncation leaves may be in a sorted file with a
@@ -16,17 +17,17 @@ func TestShortenedEntryIsDroppedWhenTruncationIsSealed(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		left := entry{base: 0, last: 3, file: 21}
-		next := entry{base: 4, last: 5, file: 20}
-		later := entry{base: 6, last: 7, file: 22}
+		left := stored.Entry{Base: 0, Last: 3, File: 21}
+		next := stored.Entry{Base: 4, Last: 5, File: 20}
+		later := stored.Entry{Base: 6, Last: 7, File: 22}
 		for _, c := range []struct {
-			entries, captured, kept []entry
+			entries, captured, kept []stored.Entry
 			sealed                  offset
 		}{
-			{[]entry{left}, []entry{left}, nil, 4},
-			{[]entry{left, next}, []entry{left, next}, nil, 6},
-			{[]entry{left, next, later}, []entry{left, next}, []entry{later}, 6},
-			{[]entry{left, later}, []entry{left}, []entry{later}, 4},
+			{[]stored.Entry{left}, []stored.Entry{left}, nil, 4},
+			{[]stored.Entry{left, next}, []stored.Entry{left, next}, nil, 6},
+			{[]stored.Entry{left, next, later}, []stored.Entry{left, next}, []stored.Entry{later}, 6},
+			{[]stored.Entry{left, later}, []stored.Entry{left}, []stored.Entry{later}, 4},
 		} {
 			l.unsealed, l.sealed, l.truncatedIn = unsealed{entries: c.entries, shortened: true}, 0, 20
 			if got := l.unsealed.upTo(20); !slices.Equal(got, c.captured) {
@@ -49,21 +50,21 @@ func TestShortenedEntryIsDroppedWhenTruncationIsSealed(t *testing.T) {
 
 // A shortened entry stays marked as shortened when it is truncated again, and is removed by a truncation below it.
 func TestUnsealedTruncateKeepsShortenedEntry(t *testing.T) {
-	part := func(last offset) *entry { return &entry{base: 10, last: last, file: 21} }
+	part := func(last offset) *stored.Entry { return &stored.Entry{Base: 10, Last: last, File: 21} }
 	var u unsealed
-	u.add(entry{base: 30, last: 39, file: 20})
+	u.add(stored.Entry{Base: 30, Last: 39, File: 20})
 	for _, step := range []struct {
 		to        offset
-		left      *entry
+		left      *stored.Entry
 		sealed    offset
-		entries   []entry
+		entries   []stored.Entry
 		shortened bool
 	}{
-		{to: 20, left: part(19), sealed: 30, entries: []entry{*part(19)}, shortened: true},
-		{to: 15, left: part(14), sealed: 10, entries: []entry{*part(14)}, shortened: true},
-		{to: 15, sealed: 10, entries: []entry{*part(14)}, shortened: true},
+		{to: 20, left: part(19), sealed: 30, entries: []stored.Entry{*part(19)}, shortened: true},
+		{to: 15, left: part(14), sealed: 10, entries: []stored.Entry{*part(14)}, shortened: true},
+		{to: 15, sealed: 10, entries: []stored.Entry{*part(14)}, shortened: true},
 		{to: 10, sealed: 10},
-		{to: 5, left: &entry{base: 0, last: 4, file: 20}, sealed: 0, entries: []entry{{base: 0, last: 4, file: 20}}},
+		{to: 5, left: &stored.Entry{Base: 0, Last: 4, File: 20}, sealed: 0, entries: []stored.Entry{{Base: 0, Last: 4, File: 20}}},
 	} {
 		u.truncate(step.to, step.left, step.sealed)
 		if !slices.Equal(u.entries, step.entries) || u.shortened != step.shortened {

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/diskio"
 )
 
 const (
@@ -272,11 +273,11 @@ func (f *sizedIndexFile) Close() error {
 func evict(dir string) error {
 	return filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return ignoreMissing(err)
+			return diskio.IgnoreMissing(err)
 		}
 		f, err := env.NewOSFS().Open(path)
 		if err != nil {
-			return ignoreMissing(err)
+			return diskio.IgnoreMissing(err)
 		}
 		defer f.Close()
 		return f.DropCache()

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // sizedGenerator writes the keys of an index in order, to tables that are ingested together.
@@ -30,11 +31,11 @@ type sizedGenerator struct {
 	table  *sstable.Writer
 }
 
-var sizedState = (&logState{epochs: leaderepoch.Table{{Epoch: 0, Start: 0}}}).encode()
+var sizedState = (&stored.LogState{Epochs: leaderepoch.Table{{Epoch: 0, Start: 0}}}).Encode()
 
-func (y *sizedLayout) meta(log int) meta {
+func (y *sizedLayout) meta(log int) stored.Meta {
 	end := offset(y.batches(log) * sizedBatchRecords)
-	return meta{incarnation: 1, next: end, high: end, checkpoint: y.lastWAL}
+	return stored.Meta{Incarnation: 1, Next: end, High: end, Checkpoint: y.lastWAL}
 }
 
 // generate writes the index and the last WAL file, as a clean shutdown leaves them.
@@ -49,11 +50,11 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g.eachFile(indexkey.Contents, last, func(f *sizedFile) []byte {
 		contents := []byte{}
 		for _, r := range y.table(f) {
-			contents = extent{r.log, r.first, r.last}.append(contents)
+			contents = stored.Extent{Log: r.log, First: r.first, Last: r.last}.Append(contents)
 		}
 		return contents
 	})
-	g.eachLog(indexkey.Meta, func(i int) []byte { m := y.meta(i); return m.encode() })
+	g.eachLog(indexkey.Meta, func(i int) []byte { m := y.meta(i); return m.Encode() })
 	g.eachFile(indexkey.Stats, last, func(f *sizedFile) []byte { return f.fileStats.encode() })
 	g.eachFile(indexkey.Frames, nil, func(f *sizedFile) []byte {
 		var frames frameMap
@@ -64,8 +65,8 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	})
 	g.eachLog(indexkey.State, func(int) []byte { return sizedState })
 	g.writeRuns()
-	state := engineState{version: indexVersion, directory: y.directory, sealed: last.id, end: last.end, sequence: last.sequence}
-	g.set([]byte{indexkey.Engine}, state.encode())
+	state := stored.EngineState{Version: stored.IndexVersion, Directory: y.directory, Sealed: last.id, End: last.end, Sequence: last.sequence}
+	g.set([]byte{indexkey.Engine}, state.Encode())
 	must(t, g.table.Close())
 	must(t, pebbledb.DB(x.db).Ingest(context.Background(), g.tables))
 	must(t, x.close())
@@ -135,8 +136,8 @@ func (g *sizedGenerator) writeEntries() {
 			frames = p.appendRun(frames[:0], i)
 			for _, frame := range frames {
 				e := g.y.entry(p.f, frame)
-				key = indexkey.OfOffset(key[:0], indexkey.Entry, sizedLog(i), e.last)
-				value = e.encode(value[:0])
+				key = indexkey.OfOffset(key[:0], indexkey.Entry, sizedLog(i), e.Last)
+				value = e.Encode(value[:0])
 				g.set(key, value)
 			}
 		}
@@ -150,9 +151,9 @@ func (g *sizedGenerator) writeRuns() {
 			if i < f.fromLog || i >= f.toLog {
 				continue
 			}
-			if r := g.y.run(f, i); r.bytes > 0 {
-				key = indexkey.OfOffset(key[:0], indexkey.Run, sizedLog(i), r.last)
-				value = r.encode(value[:0])
+			if r := g.y.run(f, i); r.Bytes > 0 {
+				key = indexkey.OfOffset(key[:0], indexkey.Run, sizedLog(i), r.Last)
+				value = r.Encode(value[:0])
 				g.set(key, value)
 			}
 		}

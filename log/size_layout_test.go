@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 const (
@@ -268,26 +269,26 @@ func (y *sizedLayout) frames(f *sizedFile, begin, end int64) (frames []sizedFram
 	return frames
 }
 
-func (y *sizedLayout) entry(f *sizedFile, frame sizedFrame) entry {
-	return entry{
-		base: offset(frame.from * sizedBatchRecords), last: offset(frame.to*sizedBatchRecords - 1), maxTime: y.timeOf(frame.log, frame.to-1),
-		file: f.id, pos: uint32(frame.pos + format.FrameHeaderLen), length: uint32((frame.to - frame.from) * sizedBatchBytes),
+func (y *sizedLayout) entry(f *sizedFile, frame sizedFrame) stored.Entry {
+	return stored.Entry{
+		Base: offset(frame.from * sizedBatchRecords), Last: offset(frame.to*sizedBatchRecords - 1), MaxTime: y.timeOf(frame.log, frame.to-1),
+		File: f.id, Pos: uint32(frame.pos + format.FrameHeaderLen), Length: uint32((frame.to - frame.from) * sizedBatchBytes),
 	}
 }
 
 // run returns the run of a log in a file. It has no bytes if there is none.
-func (y *sizedLayout) run(f *sizedFile, log int) run {
+func (y *sizedLayout) run(f *sizedFile, log int) stored.Run {
 	from, to := y.batchesBefore(log, f.fromStep), y.batchesBefore(log, f.toStep)
-	return run{
-		base: offset(from * sizedBatchRecords), last: offset(to*sizedBatchRecords - 1), file: f.id, bytes: (to - from) * sizedBatchBytes,
-		maxTime: y.timeOf(log, to-1), runOrigin: runOrigin{sourceWAL: f.sourceWAL},
+	return stored.Run{
+		Base: offset(from * sizedBatchRecords), Last: offset(to*sizedBatchRecords - 1), File: f.id, Bytes: (to - from) * sizedBatchBytes,
+		MaxTime: y.timeOf(log, to-1), RunOrigin: stored.RunOrigin{SourceWAL: f.sourceWAL},
 	}
 }
 
 func (y *sizedLayout) table(f *sizedFile) (table []sortedRun) {
 	for i := f.fromLog; i < f.toLog; i++ {
-		if r := y.run(f, i); r.bytes > 0 {
-			table = append(table, sortedRun{log: sizedLog(i), incarnation: 1, first: r.base, last: r.last, runOrigin: r.runOrigin})
+		if r := y.run(f, i); r.Bytes > 0 {
+			table = append(table, sortedRun{log: sizedLog(i), incarnation: 1, first: r.Base, last: r.Last, RunOrigin: r.RunOrigin})
 		}
 	}
 	return table
@@ -361,8 +362,8 @@ func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, frame sizedFr
 	}
 	e := y.entry(f, frame)
 	h := format.FrameHeader{
-		Kind: format.FrameData, At: format.At(f.id, frame.pos), Sequence: f.firstSequence, Log: sizedLog(frame.log), First: e.base, Last: e.last,
-		MaxTime: e.maxTime, Batches: uint32(frame.to - frame.from), Length: e.length,
+		Kind: format.FrameData, At: format.At(f.id, frame.pos), Sequence: f.firstSequence, Log: sizedLog(frame.log), First: e.Base, Last: e.Last,
+		MaxTime: e.MaxTime, Batches: uint32(frame.to - frame.from), Length: e.Length,
 	}
 	if !y.sorted {
 		h.Sequence += 1 + uint64(frame.pos-f.dataStart)/(format.FrameHeaderLen+sizedBatchBytes)
@@ -373,8 +374,8 @@ func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, frame sizedFr
 	crc := format.FrameChecksum(format.SaltOf(y.directory, f.id), raw[:])
 	records := y.template.RecordBytes()
 	for k := frame.from; k < frame.to; k++ {
-		at := int64(e.pos) + (k-frame.from)*sizedBatchBytes
-		if pos < int64(e.pos) || pos < at+kafkaproto.BatchHeaderLen && at < pos+int64(len(p)) {
+		at := int64(e.Pos) + (k-frame.from)*sizedBatchBytes
+		if pos < int64(e.Pos) || pos < at+kafkaproto.BatchHeaderLen && at < pos+int64(len(p)) {
 			header := y.batchHeader(frame.log, k)
 			crc = crc32.Update(crc, format.CRCTable, header[:kafkaproto.PrefixLen])
 			put(header, at)

@@ -25,6 +25,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
@@ -126,7 +127,7 @@ func (n *sizedNode) start() {
 	n.logs, err = n.e.CreateLogs(ids, n.limits(sizedAge-time.Hour, -1))
 	must(n.t, err)
 	for i, l := range n.logs {
-		if epoch, _ := l.LatestEpoch(); epoch != 0 || l.Ends().Next < n.y.meta(i).next {
+		if epoch, _ := l.LatestEpoch(); epoch != 0 || l.Ends().Next < n.y.meta(i).Next {
 			n.t.Fatalf("log %d has epoch %d and %+v", i, epoch, l.Ends())
 		}
 	}
@@ -338,7 +339,7 @@ func (n *sizedNode) upload() {
 			r.Background()
 			n.disk.skipPayload.Store(true)
 			for _, s := range r.Spans {
-				must(n.t, readFull(s.File, buf[:s.Len], s.Pos))
+				must(n.t, diskio.ReadFull(s.File, buf[:s.Len], s.Pos))
 			}
 			n.disk.skipPayload.Store(false)
 			total += r.Bytes

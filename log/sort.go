@@ -24,6 +24,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 const (
@@ -60,13 +61,13 @@ func (m fileLimits) tolerableBytes() int64 { return m.runBytes / 8 * 3 }
 // runShape measures the contiguous parts of a run.
 type runShape struct{ bytes, parts, end int64 }
 
-func (s *runShape) add(e *entry) {
-	gap := int64(e.pos) - s.end
-	if s.parts == 0 || gap > max(2*format.FrameHeaderLen+format.FrameAlign, int64(e.length)/frameBytesPerGap) {
+func (s *runShape) add(e *stored.Entry) {
+	gap := int64(e.Pos) - s.end
+	if s.parts == 0 || gap > max(2*format.FrameHeaderLen+format.FrameAlign, int64(e.Length)/frameBytesPerGap) {
 		s.parts++
 	}
-	s.bytes += int64(e.length)
-	s.end = int64(e.pos) + int64(e.length)
+	s.bytes += int64(e.Length)
+	s.end = int64(e.Pos) + int64(e.Length)
 }
 
 func (m fileLimits) isLong(s runShape) bool { return s.bytes >= s.parts*m.longBytes() }

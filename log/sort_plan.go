@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // A record expires soon if that happens by the next retention check, or within this fraction of its age.
@@ -22,9 +23,9 @@ func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*fileInfo) []
 	expiring, longest := map[uint32]int64{}, map[uint32]time.Duration{}
 	for i := range runs {
 		r := &runs[i]
-		if r.remaining <= float64(max(interval.Milliseconds(), (now.UnixMilli()-millis(r.maxTime))/agePerRemaining)) {
-			expiring[r.file] += r.bytes
-			longest[r.file] = max(longest[r.file], time.Duration(r.remaining)*time.Millisecond)
+		if r.remaining <= float64(max(interval.Milliseconds(), (now.UnixMilli()-stored.Millis(r.MaxTime))/agePerRemaining)) {
+			expiring[r.File] += r.Bytes
+			longest[r.File] = max(longest[r.File], time.Duration(r.remaining)*time.Millisecond)
 		}
 	}
 	c.e.seal.mu.Lock()
@@ -34,7 +35,7 @@ func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*fileInfo) []
 			delete(files, id)
 		}
 	}
-	return slices.DeleteFunc(runs, func(r sourceRun) bool { return files[r.file] == nil })
+	return slices.DeleteFunc(runs, func(r sourceRun) bool { return files[r.File] == nil })
 }
 
 // dropLong returns the runs to copy, and the files that keep their long runs and are settled afterwards. A file that is pinned stays anyway,
@@ -44,7 +45,7 @@ func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned
 	long := map[uint32]int64{}
 	for i := range runs {
 		r := &runs[i]
-		f := files[r.file]
+		f := files[r.File]
 		if f.sealedByProcess() && f.staying == 0 && !pinned[f.id] {
 			continue // the seal has decided
 		}
@@ -53,7 +54,7 @@ func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned
 			return nil, nil, err
 		}
 		if r.long {
-			long[f.id] += r.bytes
+			long[f.id] += r.Bytes
 		}
 		worker.Yield()
 	}
@@ -67,20 +68,20 @@ func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned
 	// The original of a copy has a deletion deadline, unless its log is internal. Without erasure, that would copy the long runs after all.
 	erases := c.e.seal.erases()
 	return slices.DeleteFunc(runs, func(r sourceRun) bool {
-		return r.long && (stays[r.file] || pinned[r.file]) || stays[r.file] && !erases && r.class != classInternal
+		return r.long && (stays[r.File] || pinned[r.File]) || stays[r.File] && !erases && r.class != classInternal
 	}), settled, nil
 }
 
 func (c *rewriter) isLong(r *sourceRun, f *fileInfo) (bool, error) {
 	limits := c.e.opts.fileLimits()
-	if f.kind != format.FileWAL || r.bytes < limits.longBytes() {
-		return r.bytes >= limits.longBytes(), nil
+	if f.kind != format.FileWAL || r.Bytes < limits.longBytes() {
+		return r.Bytes >= limits.longBytes(), nil
 	}
 	var shape runShape
 	long := true
-	err := c.e.index.entries(r.log, r.base, r.last+1, func(e *entry) (bool, error) {
+	err := c.e.index.entries(r.log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
 		shape.add(e)
-		long = limits.isLong(runShape{bytes: r.bytes, parts: shape.parts})
+		long = limits.isLong(runShape{bytes: r.Bytes, parts: shape.parts})
 		return long, nil
 	})
 	return long, c.e.handleIndexError(err)
@@ -104,7 +105,7 @@ func (s *step) quietLevel() (level uint8) {
 func (s *step) markQuiet(runs []sourceRun, limits fileLimits) {
 	bytes := map[tp]int64{}
 	for i := range runs {
-		bytes[runs[i].log] += runs[i].bytes
+		bytes[runs[i].log] += runs[i].Bytes
 	}
 	level, below := s.quietLevel(), limits.longBytes()
 	if s.cramped {

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // The sizes of these tests are 1/64 of the real ones, except that files hold fewer batches.
@@ -79,9 +80,9 @@ func (r *sortRun) produce(files, size int) {
 
 // parts returns the number of contiguous parts of a log.
 func (r *sortRun) parts(l *Log) (n int) {
-	var last entry
-	must(r.t, r.e.index.entries(l.id, 0, 1<<60, func(e *entry) (bool, error) {
-		if e.file != last.file || e.pos-last.pos-last.length >= format.FrameHeaderLen+format.FrameAlign {
+	var last stored.Entry
+	must(r.t, r.e.index.entries(l.id, 0, 1<<60, func(e *stored.Entry) (bool, error) {
+		if e.File != last.File || e.Pos-last.Pos-last.Length >= format.FrameHeaderLen+format.FrameAlign {
 			n++
 		}
 		last = *e
@@ -429,7 +430,7 @@ func TestTheQuietestLogsAreMergedAmongManyOthers(t *testing.T) {
 		}
 		first, _, err := findLogEntry(0, quiet)
 		must(t, err)
-		if got := r.e.seal.catalog.infos[first.file].sort; got.level != 2 {
+		if got := r.e.seal.catalog.infos[first.File].sort; got.level != 2 {
 			t.Errorf("the quiet log starts in a file with the state %+v", got)
 		}
 	})

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -18,7 +20,7 @@ import (
 const sortedFrameBytes = 64 << 10
 
 // sortedRun is a row of a sorted file's table. It asserts that this file has all of the log's records at the offsets
-// from first to last, as of the WAL file sourceWAL (runOrigin).
+// from first to last, as of the WAL file sourceWAL (stored.RunOrigin).
 //
 // first is the end of the preceding records, which may be below the run's first record. So the run also claims the
 // unused offsets in between. Otherwise an index rebuild could restore truncated records there, if the file with the
@@ -27,7 +29,7 @@ type sortedRun struct {
 	log         tp
 	incarnation uint64 // of the log when the records were written
 	first, last offset
-	runOrigin
+	stored.RunOrigin
 }
 
 func (r *sortedRun) append(dst []byte) []byte {
@@ -36,12 +38,12 @@ func (r *sortedRun) append(dst []byte) []byte {
 	b = be.AppendUint64(b, r.incarnation)
 	b = be.AppendUint64(b, uint64(r.first))
 	b = be.AppendUint64(b, uint64(r.last))
-	b = be.AppendUint32(b, r.sourceWAL)
-	return format.AppendControl(dst, format.CtlRun, r.log, append(b, varint.Flag(r.cleaned)))
+	b = be.AppendUint32(b, r.SourceWAL)
+	return format.AppendControl(dst, format.CtlRun, r.log, append(b, varint.Flag(r.Cleaned)))
 }
 
 func (r *sortedRun) String() string {
-	return fmt.Sprintf("offsets %d to %d, place %d, cleaned %v, incarnation %d", r.first, r.last, r.sourceWAL, r.cleaned, r.incarnation)
+	return fmt.Sprintf("offsets %d to %d, place %d, cleaned %v, incarnation %d", r.first, r.last, r.SourceWAL, r.Cleaned, r.incarnation)
 }
 
 func decodeTable(payload []byte) (table []sortedRun, err error) {
@@ -56,7 +58,7 @@ func decodeTable(payload []byte) (table []sortedRun, err error) {
 		be := binary.BigEndian
 		r := sortedRun{
 			log: c.Log, incarnation: be.Uint64(c.Body), first: offset(be.Uint64(c.Body[8:])), last: offset(be.Uint64(c.Body[16:])),
-			runOrigin: runOrigin{be.Uint32(c.Body[24:]), c.Body[28]&1 != 0},
+			RunOrigin: stored.RunOrigin{SourceWAL: be.Uint32(c.Body[24:]), Cleaned: c.Body[28]&1 != 0},
 		}
 		if r.first < 0 || r.last < r.first {
 			return nil, format.ErrControl
@@ -71,7 +73,7 @@ type sortedFile struct {
 	id      uint32
 	end     int64
 	table   []sortedRun
-	entries [][]entry
+	entries [][]stored.Entry
 	file    *file
 	tasks   []copyTask // from which the table was built; set from writing until checkCopies
 	sort    sortState  // zero after a recovery
@@ -88,16 +90,16 @@ func (f *sortedFile) sourceWAL() uint32 { return newestSource(f.table) }
 
 func newestSource(table []sortedRun) (newest uint32) {
 	for i := range table {
-		newest = max(newest, table[i].sourceWAL)
+		newest = max(newest, table[i].SourceWAL)
 	}
 	return newest
 }
 
 // entryOf returns the index entry of a data frame.
-func entryOf(h *format.FrameHeader) entry {
-	return entry{
-		base: h.First, last: h.Last, maxTime: h.MaxTime, file: h.At.File(),
-		pos: uint32(h.At.Offset() + format.FrameHeaderLen), length: h.Length, epoch: h.Epoch,
+func entryOf(h *format.FrameHeader) stored.Entry {
+	return stored.Entry{
+		Base: h.First, Last: h.Last, MaxTime: h.MaxTime, File: h.At.File(),
+		Pos: uint32(h.At.Offset() + format.FrameHeaderLen), Length: h.Length, Epoch: h.Epoch,
 	}
 }
 
@@ -152,7 +154,7 @@ func loadSorted(e *Engine, listed format.FileEnd, derived []sortedRun, accept fu
 
 // readFrames builds the entries by verifying every frame.
 func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error {
-	f.entries = make([][]entry, len(f.table))
+	f.entries = make([][]stored.Entry, len(f.table))
 	f.erasedTails = map[int]bool{}
 	at, corruptFrom := 0, int64(-1) // the run of the last frame with an intact header, and where the corruption after it starts
 	erased := false                 // frames were erased since that frame
@@ -185,14 +187,14 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 			}
 		}
 		switch {
-		case isIO(err):
+		case diskio.IsIO(err):
 			return err
 		case err != nil && accept == nil:
 			return s.corruptionAt(off, err)
 		case headerIntact:
 			accept(s.corruptionAt(off, err))
 			skipTo(i, h.First)
-			f.holes = append(f.holes, logHole{h.Log, hole{first: h.First, last: h.Last, file: f.id, pos: off}})
+			f.holes = append(f.holes, logHole{h.Log, stored.Hole{First: h.First, Last: h.Last, File: f.id, Pos: off}})
 		case err != nil:
 			accept(s.corruptionAt(off, err))
 			if corruptFrom < 0 {
@@ -217,15 +219,15 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 
 // claim returns the offsets that the file accounts for in a run. Those of an erased tail were truncated or copied, so a later file must
 // account for them, or they are lost with that file.
-func (f *sortedFile) claim(run int) extent {
+func (f *sortedFile) claim(run int) stored.Extent {
 	r, entries := &f.table[run], f.entries[run]
 	switch {
 	case !f.erasedTails[run]:
-		return extent{r.log, r.first, r.last}
+		return stored.Extent{Log: r.log, First: r.first, Last: r.last}
 	case len(entries) == 0:
-		return extent{r.log, r.first, r.first - 1}
+		return stored.Extent{Log: r.log, First: r.first, Last: r.first - 1}
 	}
-	return extent{r.log, r.first, entries[len(entries)-1].last}
+	return stored.Extent{Log: r.log, First: r.first, Last: entries[len(entries)-1].Last}
 }
 
 // addHoles records the offsets that were lost between two intact frames: the last one of the run from, and the one that
@@ -233,14 +235,14 @@ func (f *sortedFile) claim(run int) extent {
 func (f *sortedFile) addHoles(from, to int, next offset, pos int64) {
 	for i := from; i <= to && i < len(f.table); i++ {
 		r := &f.table[i]
-		h := hole{first: r.first, last: r.last, file: f.id, pos: pos}
+		h := stored.Hole{First: r.first, Last: r.last, File: f.id, Pos: pos}
 		if n := len(f.entries[i]); n > 0 {
-			h.first = f.entries[i][n-1].last + 1
+			h.First = f.entries[i][n-1].Last + 1
 		}
 		if i == to {
-			h.last = next - 1
+			h.Last = next - 1
 		}
-		if h.first <= h.last {
+		if h.First <= h.Last {
 			f.holes = append(f.holes, logHole{r.log, h})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How a rewrite atomically replaces records with their copies
@@ -116,7 +117,7 @@ func (b *indexChange) addSortedFile(f *sortedFile) {
 	}
 	var contents []byte
 	for _, r := range f.table {
-		contents = extent{r.log, r.first, r.last}.append(contents)
+		contents = stored.Extent{Log: r.log, First: r.first, Last: r.last}.Append(contents)
 	}
 	b.set(indexkey.OfFile(indexkey.Contents, f.id), contents)
 	if len(f.holes) == 0 {
@@ -148,8 +149,8 @@ type replacement struct {
 	b        *indexChange
 	f        *sortedFile
 	id       tp
-	runs     []int // indexes of the log's runs in the file's table, in order
-	replaced []run // the runs that they were copied from
+	runs     []int        // indexes of the log's runs in the file's table, in order
+	replaced []stored.Run // the runs that they were copied from
 	// end is the offset after the last replaced entry, or -1 if the index has none of the originals left. Copied
 	// records at or above it have been truncated since.
 	end offset
@@ -182,7 +183,7 @@ func (b *indexChange) replace(f *sortedFile, runs []int, rebuilding bool) error 
 			return err
 		}
 	}
-	if rebuilding || p.end < 0 || !slices.ContainsFunc(runs, func(i int) bool { return f.table[i].cleaned }) {
+	if rebuilding || p.end < 0 || !slices.ContainsFunc(runs, func(i int) bool { return f.table[i].Cleaned }) {
 		return nil
 	}
 	return b.extendChecked(p.id, f.id)
@@ -192,7 +193,7 @@ func (b *indexChange) replace(f *sortedFile, runs []int, rebuilding bool) error 
 // the same index change: without the marker, a consumer would treat all later records of the producer as aborted.
 func (b *indexChange) dropCleanedAborted(f *sortedFile, i int, end offset) error {
 	r := &f.table[i]
-	if !r.cleaned {
+	if !r.Cleaned {
 		return nil
 	}
 	return b.dropAborted(r.log, r.first, min(r.last+1, end), f.entries[i])
@@ -208,9 +209,9 @@ func (p *replacement) findReplaced() error {
 		if p.rebuilding {
 			upTo = 1 << 62
 		}
-		err := p.b.s.e.index.runs(p.id, r.first, upTo, func(o *run) (bool, error) {
-			if o.file != p.f.id && o.sourceWAL <= r.sourceWAL && !found[o.last] {
-				found[o.last] = true
+		err := p.b.s.e.index.runs(p.id, r.first, upTo, func(o *stored.Run) (bool, error) {
+			if o.File != p.f.id && o.SourceWAL <= r.SourceWAL && !found[o.Last] {
+				found[o.Last] = true
 				p.replaced = append(p.replaced, *o)
 			}
 			return true, nil
@@ -228,26 +229,26 @@ func (p *replacement) findReplaced() error {
 // In a rebuild, a run also replaces strictly older entries at higher offsets. Those were truncated before the run's
 // records were written, but the file with the truncation record may have been unlinked. An entry with the same source
 // WAL file is exempt, because it may simply continue the run.
-func (p *replacement) replaces(o *run, e *entry) bool {
+func (p *replacement) replaces(o *stored.Run, e *stored.Entry) bool {
 	return slices.ContainsFunc(p.runs, func(i int) bool {
 		r := &p.f.table[i]
-		return e.base >= r.first && (e.base <= r.last && o.sourceWAL <= r.sourceWAL || p.rebuilding && o.sourceWAL < r.sourceWAL)
+		return e.Base >= r.first && (e.Base <= r.last && o.SourceWAL <= r.SourceWAL || p.rebuilding && o.SourceWAL < r.SourceWAL)
 	})
 }
 
 // replacesAll reports whether one copied run replaces all entries of the old run o. It is false in a rebuild.
-func (p *replacement) replacesAll(o *run) bool {
+func (p *replacement) replacesAll(o *stored.Run) bool {
 	return !p.rebuilding && slices.ContainsFunc(p.runs, func(i int) bool {
 		r := &p.f.table[i]
-		return o.base >= r.first && o.last <= r.last && o.sourceWAL <= r.sourceWAL
+		return o.Base >= r.first && o.Last <= r.last && o.SourceWAL <= r.SourceWAL
 	})
 }
 
 // truncationOffset returns the offset at which a copied run starts inside an entry of an old run, or -1 if none does.
 // This occurs only in a rebuild, and implies that the entry was truncated there.
-func (p *replacement) truncationOffset(o *run, e *entry) offset {
+func (p *replacement) truncationOffset(o *stored.Run, e *stored.Entry) offset {
 	for _, i := range p.runs {
-		if r := &p.f.table[i]; p.rebuilding && e.base < r.first && e.last >= r.first && o.sourceWAL <= r.sourceWAL {
+		if r := &p.f.table[i]; p.rebuilding && e.Base < r.first && e.Last >= r.first && o.SourceWAL <= r.SourceWAL {
 			return r.first
 		}
 	}
@@ -260,47 +261,47 @@ func (p *replacement) removeReplaced() error {
 	for i := range p.replaced {
 		o := &p.replaced[i]
 		b.countRun(p.id, o, -1)
-		b.markDeleted(p.id, o.file) // a later deletion would not find the original any more
-		b.set(indexkey.OfOffset(nil, indexkey.Run, p.id, o.last), nil)
+		b.markDeleted(p.id, o.File) // a later deletion would not find the original any more
+		b.set(indexkey.OfOffset(nil, indexkey.Run, p.id, o.Last), nil)
 		if p.replacesAll(o) { // the usual case, which must not cost the sealer a lookup for each frame
-			p.removeEntries(o.base, o.last)
-			p.end = max(p.end, o.last+1)
+			p.removeEntries(o.Base, o.Last)
+			p.end = max(p.end, o.Last+1)
 			continue
 		}
-		var left run
+		var left stored.Run
 		first := offset(-1) // first and last delimit adjacent entries to remove
 		flush := func() {
-			left.runOrigin = o.runOrigin
+			left.RunOrigin = o.RunOrigin
 			b.addRun(p.id, &left)
-			left = run{}
+			left = stored.Run{}
 		}
 		last, seen := offset(-1), 0
-		err := b.s.e.index.entries(p.id, o.base, o.last+1, func(e *entry) (bool, error) {
+		err := b.s.e.index.entries(p.id, o.Base, o.Last+1, func(e *stored.Entry) (bool, error) {
 			if seen++; seen%entriesPerYield == 0 {
 				b.s.worker.Yield()
 			}
 			switch {
-			case e.file != o.file:
+			case e.File != o.File:
 			case p.replaces(o, e):
 				flush()
 				if first < 0 {
-					first = e.base // no key lies between base and last, and ranges of adjacent runs can then be merged
+					first = e.Base // no key lies between base and last, and ranges of adjacent runs can then be merged
 				}
-				last = e.last
-				p.end = max(p.end, e.last+1)
+				last = e.Last
+				p.end = max(p.end, e.Last+1)
 			default:
 				p.removeEntries(first, last)
 				first = -1
 				if to := p.truncationOffset(o, e); to >= 0 {
-					p.removeEntries(e.last, e.last)
+					p.removeEntries(e.Last, e.Last)
 					k, err := b.s.e.truncateEntry(p.id, e, to)
-					if err != nil || k.length == 0 {
+					if err != nil || k.Length == 0 {
 						return err == nil, err
 					}
-					e = &k.entry
+					e = &k.Entry
 					b.setEntry(p.id, e)
 				}
-				left.add(e)
+				left.Add(e)
 			}
 			return true, nil
 		})
@@ -321,36 +322,36 @@ func (p *replacement) removeEntries(first, last offset) {
 
 // insertRun inserts the part of a copied run in [start, end), which excludes deleted and truncated records.
 func (p *replacement) insertRun(i int, start, end offset) error {
-	var r run
+	var r stored.Run
 	for k := range p.f.entries[i] {
 		e := p.f.entries[i][k]
-		if e.last < start {
+		if e.Last < start {
 			continue
 		}
-		if e.base >= end {
+		if e.Base >= end {
 			break
 		}
-		if e.last >= end {
+		if e.Last >= end {
 			left, err := p.b.s.e.shorten(&e, end)
 			if err != nil {
 				return err
 			}
-			if left.length == 0 || left.last < start {
+			if left.Length == 0 || left.Last < start {
 				break
 			}
-			e = left.entry
+			e = left.Entry
 		}
 		p.b.setEntry(p.id, &e)
-		r.add(&e)
+		r.Add(&e)
 	}
-	r.runOrigin = p.f.table[i].runOrigin
+	r.RunOrigin = p.f.table[i].RunOrigin
 	p.b.addRun(p.id, &r)
 	// Records may have been deleted since they were copied, also within the first frame.
 	entries := p.f.entries[i]
-	deleted := r.bytes < payloadBytes(entries)
-	if !deleted && len(entries) > 0 && entries[0].base < start {
+	deleted := r.Bytes < payloadBytes(entries)
+	if !deleted && len(entries) > 0 && entries[0].Base < start {
 		below, err := p.b.s.e.shorten(&entries[0], start)
-		deleted = err != nil || below.length > 0
+		deleted = err != nil || below.Length > 0
 	}
 	if deleted {
 		p.b.markDeleted(p.id, p.f.id)
@@ -364,9 +365,9 @@ func (x *index) logStart(id tp) (offset, error) {
 	if err != nil || v == nil {
 		return 0, err
 	}
-	var m meta
-	err = m.decode(v)
-	return m.start, err
+	var m stored.Meta
+	err = m.Decode(v)
+	return m.Start, err
 }
 
 // bytes returns the size of all records in the file.

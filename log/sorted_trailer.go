@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
@@ -19,13 +21,13 @@ func (f *sortedFile) encodeTrailer() []byte {
 		b = binary.AppendUvarint(b, uint64(len(entries)))
 		next := f.table[i].first
 		for _, e := range entries {
-			b = binary.AppendUvarint(b, uint64(e.length))
-			b = binary.AppendUvarint(b, uint64(e.base-next))
-			b = binary.AppendUvarint(b, uint64(e.last-e.base))
-			b = binary.AppendVarint(b, e.maxTime-maxTime)
-			b = binary.AppendVarint(b, int64(e.epoch))
-			next = e.last + 1
-			maxTime = e.maxTime
+			b = binary.AppendUvarint(b, uint64(e.Length))
+			b = binary.AppendUvarint(b, uint64(e.Base-next))
+			b = binary.AppendUvarint(b, uint64(e.Last-e.Base))
+			b = binary.AppendVarint(b, e.MaxTime-maxTime)
+			b = binary.AppendVarint(b, int64(e.Epoch))
+			next = e.Last + 1
+			maxTime = e.MaxTime
 		}
 	}
 	b = format.AppendControl(nil, format.CtlFrames, tp{}, b)
@@ -48,7 +50,7 @@ func (s *scanner) trailer(end int64) (frames, table []byte, err error) {
 		return nil, nil, err
 	}
 	h, payload, err := s.frame(end)
-	if isIO(err) {
+	if diskio.IsIO(err) {
 		return nil, nil, err
 	}
 	if err != nil || h.Kind != format.FrameControl {
@@ -67,7 +69,7 @@ func (s *scanner) restoreTable(end int64) error {
 		return nil
 	}
 	_, table, err := s.trailer(end)
-	if isIO(err) {
+	if diskio.IsIO(err) {
 		return err
 	}
 	s.table, _ = decodeTable(table)
@@ -79,9 +81,9 @@ func (s *scanner) restoreTable(end int64) error {
 //
 // If the erasure list is invalid, the entries include the erased frames. Those are dead, so the replay removes them again
 // (replay_erased.go).
-func (s *scanner) readTrailer(end int64) ([][]entry, error) {
+func (s *scanner) readTrailer(end int64) ([][]stored.Entry, error) {
 	frames, _, err := s.trailer(end)
-	if isIO(err) {
+	if diskio.IsIO(err) {
 		return nil, err
 	}
 	if len(frames) == 0 {
@@ -100,20 +102,20 @@ func (f *sortedFile) narrowHoles(s *scanner) error {
 	for i, entries := range listed {
 		intact := f.entries[i]
 		for _, e := range entries {
-			if len(intact) > 0 && intact[0].pos == e.pos {
+			if len(intact) > 0 && intact[0].Pos == e.Pos {
 				intact = intact[1:]
 				continue
 			}
-			f.holes = append(f.holes, logHole{f.table[i].log, hole{first: e.base, last: e.last, file: f.id, pos: int64(e.pos) - format.FrameHeaderLen}})
+			f.holes = append(f.holes, logHole{f.table[i].log, stored.Hole{First: e.Base, Last: e.Last, File: f.id, Pos: int64(e.Pos) - format.FrameHeaderLen}})
 		}
 	}
 	return nil
 }
 
 // decodeTrailer returns nil unless the frames agree with the table, and fill the file up to end.
-func (s *scanner) decodeTrailer(body []byte, end int64) [][]entry {
+func (s *scanner) decodeTrailer(body []byte, end int64) [][]stored.Entry {
 	r := varint.Reader{Rest: body}
-	runs := make([][]entry, len(s.table))
+	runs := make([][]stored.Entry, len(s.table))
 	off := s.firstEnd
 	maxTime := int64(0)
 	for i := range s.table {
@@ -121,23 +123,23 @@ func (s *scanner) decodeTrailer(body []byte, end int64) [][]entry {
 		if count > uint64(len(r.Rest)) {
 			return nil
 		}
-		runs[i] = make([]entry, 0, count)
+		runs[i] = make([]stored.Entry, 0, count)
 		next := s.table[i].first
 		for range count {
-			e := entry{file: s.id, pos: uint32(off + format.FrameHeaderLen), length: uint32(r.Uint())}
-			e.base = next + offset(r.Uint())
-			e.last = e.base + offset(r.Uint())
-			e.maxTime = maxTime + r.Int()
-			e.epoch = int32(r.Int())
-			if e.base < next || e.last < e.base || e.last > s.table[i].last {
+			e := stored.Entry{File: s.id, Pos: uint32(off + format.FrameHeaderLen), Length: uint32(r.Uint())}
+			e.Base = next + offset(r.Uint())
+			e.Last = e.Base + offset(r.Uint())
+			e.MaxTime = maxTime + r.Int()
+			e.Epoch = int32(r.Int())
+			if e.Base < next || e.Last < e.Base || e.Last > s.table[i].last {
 				return nil
 			}
 			if !s.erased.ranges.contains(off) {
 				runs[i] = append(runs[i], e)
 			}
-			off = format.AlignUp(off + format.FrameHeaderLen + int64(e.length))
-			next = e.last + 1
-			maxTime = e.maxTime
+			off = format.AlignUp(off + format.FrameHeaderLen + int64(e.Length))
+			next = e.Last + 1
+			maxTime = e.MaxTime
 		}
 	}
 	if r.Bad || off != end {

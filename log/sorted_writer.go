@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // sortedWriter builds the frames of a sorted file, in the buffer of its output. The caller adds the batches of one run after the other, in the
@@ -30,7 +31,7 @@ func createSorted(j *job, table []sortedRun, class diskspace.Class, direct bool)
 	}
 	directory := e.opts.Directory.ID()
 	w := &sortedWriter{
-		out:  sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, format.FileSorted)},
+		out:  sortedFile{id: id, table: table, entries: make([][]stored.Entry, len(table)), file: e.files.add(id, format.FileSorted)},
 		salt: format.SaltOf(directory, id),
 	}
 	if j.kind.sorts() {
@@ -82,7 +83,7 @@ func (w *sortedWriter) add(b kafkaproto.Batch, from *format.FrameHeader) error {
 		}
 	}
 	if h.Length == 0 {
-		w.openFrame(format.FrameHeader{Kind: format.FrameData, Log: w.out.table[w.run].log, First: b.BaseOffset(), MaxTime: writtenAt(0)})
+		w.openFrame(format.FrameHeader{Kind: format.FrameData, Log: w.out.table[w.run].log, First: b.BaseOffset(), MaxTime: stored.WrittenAt(0)})
 	}
 	w.append(b)
 	h.Length += uint32(len(b))
@@ -90,7 +91,7 @@ func (w *sortedWriter) add(b kafkaproto.Batch, from *format.FrameHeader) error {
 	h.Last, h.Epoch = b.LastOffset(), int32(b.PartitionLeaderEpoch())
 	t := int64(b.MaxTimestamp())
 	if t < 0 {
-		t = writtenAt(millis(from.MaxTime))
+		t = stored.WrittenAt(stored.Millis(from.MaxTime))
 	}
 	h.MaxTime = max(h.MaxTime, t)
 	h.Sequence = max(h.Sequence, from.Sequence)

@@ -7,6 +7,7 @@ import (
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Tiered describes the part of a log that is in an object store. Such a log has a log start offset and a local log
@@ -72,17 +73,17 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 		if l.next > t.End || t.Start > t.End {
 			return nil, kafkaproto.ErrOffsetOutOfRange.With("log %s ends at %d and cannot continue at %d", l.id, l.next, t.End)
 		}
-		state := logState{}
+		state := stored.LogState{}
 		for _, e := range epochs {
-			state.epochs = append(state.epochs, leaderepoch.Entry{Epoch: e.Epoch, Start: e.Start})
+			state.Epochs = append(state.Epochs, leaderepoch.Entry{Epoch: e.Epoch, Start: e.Start})
 		}
 		for i := range producers {
-			state.mutableProducers().Restore(&producers[i])
+			state.MutableProducers().Restore(&producers[i])
 		}
 		l.next = t.End
 		body := appendTiered(nil, l.id, &t)
 		body = appendStart(body, l.id, t.End, nil)
-		return format.AppendControl(body, format.CtlState, l.id, state.encode()), nil
+		return format.AppendControl(body, format.CtlState, l.id, state.Encode()), nil
 	})
 }
 
@@ -90,30 +91,30 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 func (c Carried) Take(t Tiered, epochs []EpochStart) error {
 	l := c.l
 	return l.writeControl(never, func() ([]byte, error) {
-		state := logState{table: l.state.table}
+		state := stored.LogState{Table: l.state.Table}
 		for _, e := range epochs {
-			state.epochs = append(state.epochs, leaderepoch.Entry{Epoch: e.Epoch, Start: e.Start})
+			state.Epochs = append(state.Epochs, leaderepoch.Entry{Epoch: e.Epoch, Start: e.Start})
 		}
-		return format.AppendControl(appendTiered(nil, l.id, &t), format.CtlState, l.id, state.encode()), nil
+		return format.AppendControl(appendTiered(nil, l.id, &t), format.CtlState, l.id, state.Encode()), nil
 	})
 }
 
 // CopyProducers replaces the producer state of a complete copy with that of its original. The copied batches are not enough to rebuild it,
 // because a producer's last batch may be only in the object store.
 func (c Carried) CopyProducers(original *Log) error {
-	state := logState{}
+	state := stored.LogState{}
 	original.mu.Lock()
 	err := original.load()
 	if err == nil {
-		state.table = original.state.producers().CloneWritten()
+		state.Table = original.state.Producers().CloneWritten()
 	}
 	original.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	return c.l.writeControl(never, func() ([]byte, error) {
-		state.epochs = c.l.state.epochs
-		return format.AppendControl(nil, format.CtlState, c.l.id, state.encode()), nil
+		state.Epochs = c.l.state.Epochs
+		return format.AppendControl(nil, format.CtlState, c.l.id, state.Encode()), nil
 	})
 }
 
@@ -171,12 +172,12 @@ func (l *Log) noteTieredStart(to offset) {
 
 // applyState replaces the epochs and producers.
 func (l *Log) applyState(body []byte) error {
-	s := &logState{}
-	if err := s.decode(body); err != nil {
+	s := &stored.LogState{}
+	if err := s.Decode(body); err != nil {
 		return err
 	}
-	if aborted := l.state.producers().Aborted; len(aborted) > 0 {
-		s.mutableProducers().Aborted = aborted // neither the record nor the index has them
+	if aborted := l.state.Producers().Aborted; len(aborted) > 0 {
+		s.MutableProducers().Aborted = aborted // neither the record nor the index has them
 	}
 	l.state, l.changes.state = s, true
 	return nil
@@ -184,8 +185,8 @@ func (l *Log) applyState(body []byte) error {
 
 // forgetEpochs removes the leader epochs that ended below the log start offset.
 func (l *Log) forgetEpochs() {
-	if e := l.state.epochs.Advance(l.rare().logStart(l.start)); len(e) != len(l.state.epochs) || len(e) > 0 && e[0] != l.state.epochs[0] {
-		l.state.epochs = e
+	if e := l.state.Epochs.Advance(l.rare().logStart(l.start)); len(e) != len(l.state.Epochs) || len(e) > 0 && e[0] != l.state.Epochs[0] {
+		l.state.Epochs = e
 		l.changes.state = true
 	}
 }

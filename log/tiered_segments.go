@@ -10,6 +10,8 @@ import (
 	"sort"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Bookmark caches the segments that earlier calls have found, so that the cost of a call does not grow with the log. The zero value is
@@ -47,12 +49,12 @@ func (c Carried) SegmentEnd(from kafkaproto.Offset, mark *Bookmark) (end kafkapr
 		return 0, 0, false, err
 	}
 	if list := k.above(from); len(list) > 0 {
-		return list[0].end, kafkaproto.Timestamp(millis(list[0].maxTime)), true, nil
+		return list[0].end, kafkaproto.Timestamp(stored.Millis(list[0].maxTime)), true, nil
 	}
-	if k.open.segment.bytes <= k.open.below {
+	if k.open.segment.Bytes <= k.open.below {
 		return 0, 0, false, nil
 	}
-	return k.end, kafkaproto.Timestamp(millis(k.open.segment.maxTime)), false, nil
+	return k.end, kafkaproto.Timestamp(stored.Millis(k.open.segment.MaxTime)), false, nil
 }
 
 // Complete returns the number and total size of the closed segments that end above an offset.
@@ -75,7 +77,7 @@ func (m *Bookmark) extend(l *Log, above offset) (*knownSegments, error) {
 		if err == nil && len(m.known.above(above)) == 0 {
 			err = m.known.walk(w, above)
 		}
-		if retries == maxRetries || !errors.Is(err, errUnlinked) { // a rewrite has moved records
+		if retries == maxRetries || !errors.Is(err, diskio.ErrUnlinked) { // a rewrite has moved records
 			return m.known, err
 		}
 	}
@@ -112,7 +114,7 @@ func (k *knownSegments) walk(w *segmentWalk, above offset) error {
 		if w.next == w.end {
 			return true
 		}
-		closed := closedSegment{end: w.next, maxTime: w.segment.maxTime, bytes: w.segment.bytes, total: w.segment.bytes}
+		closed := closedSegment{end: w.next, maxTime: w.segment.MaxTime, bytes: w.segment.Bytes, total: w.segment.Bytes}
 		if n := len(k.closed); n > 0 {
 			closed.total += k.closed[n-1].total
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // The read-only methods of Carried, the view of a log that tiered storage and backups use.
@@ -61,14 +62,14 @@ func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	l.mu.Unlock()
 	n := payloadBytes(entries[search(entries, start):])
 	take := func(s *section) (bool, error) { n += s.bytes; return true, nil }
-	err := l.e.index.summarizedRuns(l.id, start, bound, take, func(r *run) (bool, error) {
-		if r.base < from { // a run can span a whole file
-			return true, l.e.index.entries(l.id, start, min(r.last+1, bound), func(e *entry) (bool, error) {
-				n += payloadBytes([]entry{*e})
+	err := l.e.index.summarizedRuns(l.id, start, bound, take, func(r *stored.Run) (bool, error) {
+		if r.Base < from { // a run can span a whole file
+			return true, l.e.index.entries(l.id, start, min(r.Last+1, bound), func(e *stored.Entry) (bool, error) {
+				n += payloadBytes([]stored.Entry{*e})
 				return true, nil
 			})
 		}
-		n += r.bytes
+		n += r.Bytes
 		return true, nil
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Producers returns the state of all producers that the log knows, sorted by id.
@@ -16,7 +17,7 @@ func (l *Log) Producers() []ProducerState {
 	if l.load() != nil {
 		return nil
 	}
-	return l.state.producers().DescribeAll()
+	return l.state.Producers().DescribeAll()
 }
 
 // Producer returns the state of one producer, and false if the log does not know it.
@@ -26,7 +27,7 @@ func (l *Log) Producer(id kafkaproto.ProducerID) (ProducerState, bool) {
 	if l.load() != nil {
 		return ProducerState{}, false
 	}
-	return l.state.producers().Describe(id)
+	return l.state.Producers().Describe(id)
 }
 
 // TransactionOpen reports whether the producer has an open transaction with that epoch in this log.
@@ -39,10 +40,10 @@ func (l *Log) TransactionOpen(id kafkaproto.ProducerID, epoch kafkaproto.Produce
 func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.load() != nil || len(l.state.producers().OpenTxns()) == 0 {
+	if l.load() != nil || len(l.state.Producers().OpenTxns()) == 0 {
 		return kafkaproto.NoOffset, false
 	}
-	return l.state.producers().OpenTxns()[0].First, true
+	return l.state.Producers().OpenTxns()[0].First, true
 }
 
 // LastStable returns the last stable offset for a high watermark. read_committed consumers may read below it. If hw is
@@ -55,7 +56,7 @@ func (l *Log) LastStable(hw kafkaproto.Offset) kafkaproto.Offset {
 	if l.load() != nil {
 		return l.start
 	}
-	return min(hw, max(l.state.table.LastStable(hw), l.rare().logStart(l.start)))
+	return min(hw, max(l.state.Table.LastStable(hw), l.rare().logStart(l.start)))
 }
 
 // Aborted returns the aborted transactions that overlap the offsets [from, to), sorted by first offset. A transaction
@@ -72,7 +73,7 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 	}
 	// Markers below bound are looked up in the index, and the others in memory. A seal may run after the lock is
 	// released and put a transaction in both, so each source is used only on its own side of bound.
-	bound, recent := l.unsealed.indexedUpTo(l.sealed), l.state.producers().Aborted
+	bound, recent := l.unsealed.indexedUpTo(l.sealed), l.state.Producers().Aborted
 	l.mu.Unlock()
 	out, stopped, err := l.sealedAborted(from, bound, to)
 	if err != nil {
@@ -84,7 +85,7 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 		}
 	}
 	if planted.Is(planted.AbortedForgotten) {
-		_, start := l.state.epochs.Latest()
+		_, start := l.state.Epochs.Latest()
 		out = slices.DeleteFunc(out, func(a AbortedTxn) bool { return a.Last < start })
 	}
 	slices.SortStableFunc(out, func(a, b AbortedTxn) int { return int(a.First - b.First) })
@@ -104,7 +105,7 @@ func (l *Log) sealedAborted(from, bound, to offset) (out []AbortedTxn, stopped b
 		if err != nil {
 			return false, err
 		}
-		a, err := decodeAborted(last, v)
+		a, err := stored.DecodeAborted(last, v)
 		if err != nil {
 			return false, err
 		}
@@ -130,10 +131,10 @@ func IsAborted(b kafkaproto.Batch, aborted []AbortedTxn) bool {
 func (l *Log) expireIdleProducers(now time.Time, short bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dead || l.deleting || l.state == nil || l.state.producers().Size() == 0 {
+	if l.dead || l.deleting || l.state == nil || l.state.Producers().Size() == 0 {
 		return
 	}
-	if l.state.table.ExpireIdle(now, min(l.high, l.written), short) {
+	if l.state.Table.ExpireIdle(now, min(l.high, l.written), short) {
 		l.changes.state = true
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/producer"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // endTxn appends a transaction marker and moves the high watermark past it.
@@ -52,7 +53,7 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 		}
 		acrossRestarts(t, w, l, wantAborted(t, 0))
 
-		stale := keyValue{indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
+		stale := keyValue{indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), stored.EncodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
 		must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{stale}}) }))
 		wantAborted(t, 1)("as an earlier release left it", l)
 		Repair(l)
@@ -168,7 +169,7 @@ func TestHighWatermarkFreesClosedTransactions(t *testing.T) {
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if _, kept := l.state.table.CompletedFrom(l.written - 1); kept {
+		if _, kept := l.state.Table.CompletedFrom(l.written - 1); kept {
 			t.Error("the last transaction is kept in memory")
 		}
 	})

@@ -7,7 +7,9 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Truncate removes all records at or above the offset to. The log then ends at to. If to is inside a batch, or follows
@@ -210,10 +212,10 @@ func (l *Log) wakeDrained() {
 func (l *Log) truncationEnd(to offset) (offset, error) {
 	for retries := 0; ; retries++ {
 		end, err := l.findTruncationEnd(to)
-		if to <= l.start && isDataLoss(err) {
+		if to <= l.start && diskio.IsDataLoss(err) {
 			return l.start, nil // no live record remains, so the batch boundaries do not matter
 		}
-		if retries == maxRetries || !errors.Is(err, errUnlinked) {
+		if retries == maxRetries || !errors.Is(err, diskio.ErrUnlinked) {
 			return end, err
 		}
 	}
@@ -225,49 +227,49 @@ func (l *Log) findTruncationEnd(to offset) (offset, error) {
 		if err != nil || !ok {
 			return 0, err
 		}
-		if e.last < limit && !l.e.linked.has(e.file) { // the last offsets of a linked file may belong to no record
-			return e.last + 1, nil
+		if e.Last < limit && !l.e.linked.has(e.File) { // the last offsets of a linked file may belong to no record
+			return e.Last + 1, nil
 		}
 		k, err := l.e.shorten(&e, limit)
 		if err != nil {
 			return 0, err
 		}
-		if k.length > 0 {
-			return k.last + 1, nil
+		if k.Length > 0 {
+			return k.Last + 1, nil
 		}
-		to = e.base
+		to = e.Base
 	}
 }
 
 // shortenedEntryAt returns the part below to of the entry that spans to, or nil if there is none. The lock is held.
-func (l *Log) shortenedEntryAt(to offset) (*entry, error) {
+func (l *Log) shortenedEntryAt(to offset) (*stored.Entry, error) {
 	for retries := 0; ; retries++ {
 		e, ok, err := l.find(to)
-		if err != nil || !ok || e.base >= to {
+		if err != nil || !ok || e.Base >= to {
 			return nil, err
 		}
 		left, err := l.e.truncateEntry(l.id, &e, to)
 		for env.IsNoDescriptor(err) && l.e.files.awaitDescriptor() { // the truncation is in the WAL, so an error would fail the engine
 			left, err = l.e.truncateEntry(l.id, &e, to)
 		}
-		if to <= l.start && isDataLoss(err) {
-			e.last = to - 1 // the whole part is below the log start offset, so its length does not matter
+		if to <= l.start && diskio.IsDataLoss(err) {
+			e.Last = to - 1 // the whole part is below the log start offset, so its length does not matter
 			return &e, nil
 		}
-		if err == nil && left.length > 0 {
-			return &left.entry, nil
+		if err == nil && left.Length > 0 {
+			return &left.Entry, nil
 		}
-		if retries == maxRetries || !errors.Is(err, errUnlinked) {
+		if retries == maxRetries || !errors.Is(err, diskio.ErrUnlinked) {
 			return nil, err
 		}
 	}
 }
 
 // entryBefore returns the last entry that starts below to. Only its part below limit is valid. The lock is held.
-func (l *Log) entryBefore(to offset) (e entry, limit offset, ok bool, err error) {
+func (l *Log) entryBefore(to offset) (e stored.Entry, limit offset, ok bool, err error) {
 	entries := l.unsealed.entries
 	i := search(entries, to)
-	if i < len(entries) && entries[i].base < to {
+	if i < len(entries) && entries[i].Base < to {
 		return entries[i], to, true, nil
 	}
 	if i > 0 {
@@ -279,11 +281,11 @@ func (l *Log) entryBefore(to offset) (e entry, limit offset, ok bool, err error)
 }
 
 // find returns the entry that contains the offset o, or else the next entry above it. The lock is held.
-func (l *Log) find(o offset) (entry, bool, error) {
-	var found entry
+func (l *Log) find(o offset) (stored.Entry, bool, error) {
+	var found stored.Entry
 	ok := false
 	err := retryRepaired(func() error {
-		return l.e.index.entries(l.id, o, l.sealed, func(e *entry) (bool, error) {
+		return l.e.index.entries(l.id, o, l.sealed, func(e *stored.Entry) (bool, error) {
 			found, ok = *e, true
 			return false, nil
 		})
@@ -303,15 +305,15 @@ func (l *Log) find(o offset) (entry, bool, error) {
 // An entry can span that bound. The index reflects a truncation only once the WAL file with its record is sealed. If
 // a rewrite copies the log's records before the truncation and installs the copy after it, the copy may have merged
 // valid and truncated batches into one entry.
-func (e *Engine) validPart(ent *entry, bound offset) (*entry, error) {
-	if ent.last < bound {
+func (e *Engine) validPart(ent *stored.Entry, bound offset) (*stored.Entry, error) {
+	if ent.Last < bound {
 		return ent, nil
 	}
 	k, err := e.shorten(ent, bound)
-	if err != nil || k.length == 0 {
+	if err != nil || k.Length == 0 {
 		return nil, err
 	}
-	return &k.entry, nil
+	return &k.Entry, nil
 }
 
 // applyTruncate applies a truncation at to, which is a batch boundary. reopen lists the committed transactions from the
@@ -329,8 +331,8 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 		l.pendingEpoch.Epoch = -1
 	}
 	if to >= l.written {
-		if epoch, start := l.state.epochs.Latest(); epoch >= 0 && start >= to {
-			l.state.epochs, l.changes.state = l.state.epochs.Truncate(to), true
+		if epoch, start := l.state.Epochs.Latest(); epoch >= 0 && start >= to {
+			l.state.Epochs, l.changes.state = l.state.Epochs.Truncate(to), true
 		}
 		return nil
 	}
@@ -348,7 +350,7 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 	l.e.unlink.noteDeletion(l, to, l.written)
 	l.unsealed.truncate(to, left, l.sealed)
 	if left != nil {
-		l.sealed = min(l.sealed, left.base)
+		l.sealed = min(l.sealed, left.Base)
 	}
 	l.sealed = min(l.sealed, to)
 	l.changes.truncated, l.truncatedIn = minOffset(l.changes.truncated, to), l.touched
@@ -356,11 +358,11 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 	l.truncations++
 	l.retentionSkip = retentionSkip{}
 	l.written, l.flushed = to, min(l.flushed, to)
-	l.state.epochs = l.state.epochs.Truncate(to)
+	l.state.Epochs = l.state.Epochs.Truncate(to)
 	if len(open) > 0 {
-		l.state.mutableProducers() // creates the table in which they are reopened
+		l.state.MutableProducers() // creates the table in which they are reopened
 	}
-	l.state.table.Truncate(to, open)
+	l.state.Table.Truncate(to, open)
 	return nil
 }
 
@@ -373,7 +375,7 @@ func (l *Log) reopenedAborts(to offset) ([]AbortedTxn, error) {
 	}
 	out, err := l.e.index.aborted(l.id, to, bound)
 	out = slices.DeleteFunc(out, func(a AbortedTxn) bool { return a.First >= to })
-	for _, a := range l.state.producers().Aborted {
+	for _, a := range l.state.Producers().Aborted {
 		if a.Last >= to && a.First < to && (a.Last >= bound || !slices.ContainsFunc(out, func(b AbortedTxn) bool { return a.Last == b.Last })) {
 			out = append(out, a)
 		}
@@ -391,28 +393,28 @@ func minOffset(a, b offset) offset {
 
 // shortenedEntry is the remainder of a truncated entry. Its length is 0 if no batch is left.
 type shortenedEntry struct {
-	entry
+	stored.Entry
 }
 
 // shorten returns the part of an entry whose batches end below to.
-func (e *Engine) shorten(ent *entry, to offset) (shortenedEntry, error) {
-	if e.linked.has(ent.file) {
+func (e *Engine) shorten(ent *stored.Entry, to offset) (shortenedEntry, error) {
+	if e.linked.has(ent.File) {
 		return e.shortenLinked(ent, to)
 	}
-	k := shortenedEntry{entry: *ent}
-	k.length, k.maxTime, k.last = 0, -1, ent.base-1
+	k := shortenedEntry{Entry: *ent}
+	k.Length, k.MaxTime, k.Last = 0, -1, ent.Base-1
 	err := e.walk(ent, func(b kafkaproto.Batch, _ int64) (bool, error) {
 		if b.LastOffset() >= to {
 			return false, nil
 		}
-		k.length += uint32(12 + b.Length())
-		k.last = b.LastOffset()
-		k.maxTime = max(k.maxTime, int64(b.MaxTimestamp()))
-		k.epoch = int32(b.PartitionLeaderEpoch())
+		k.Length += uint32(12 + b.Length())
+		k.Last = b.LastOffset()
+		k.MaxTime = max(k.MaxTime, int64(b.MaxTimestamp()))
+		k.Epoch = int32(b.PartitionLeaderEpoch())
 		return true, nil
 	})
-	if k.maxTime < 0 && ent.maxTime < 0 {
-		k.maxTime = ent.maxTime
+	if k.MaxTime < 0 && ent.MaxTime < 0 {
+		k.MaxTime = ent.MaxTime
 	}
 	if err != nil {
 		return k, fmt.Errorf("truncate log at %d: %w", to, err)

@@ -71,7 +71,7 @@ func TestRepeatedTruncationsLeaveNoTraceInTransactions(t *testing.T) {
 					step = "expire producers"
 					l.mu.Lock()
 					must(t, l.load())
-					l.state.table.Expire(1 << 62)
+					l.state.Table.Expire(1 << 62)
 					l.mu.Unlock()
 				case n < 15:
 					step = "high watermark"

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
@@ -114,7 +115,7 @@ func (t *Truncation) planFromState() (*txnSearch, error) {
 	for _, txn := range aborted {
 		t.first = min(t.first, txn.First)
 	}
-	if closed, complete := l.state.producers().CompletedFrom(t.to); complete {
+	if closed, complete := l.state.Producers().CompletedFrom(t.to); complete {
 		for _, txn := range closed {
 			if txn.First < t.to {
 				t.committed[txn.Producer] = txn.First // including an aborted one is harmless
@@ -276,7 +277,7 @@ func (s *txnSearch) scanRemoved(from, upTo offset) error {
 			txn.searchUntil = s.limitAfter(b)
 		}
 	})
-	if !isDataLoss(err) {
+	if !diskio.IsDataLoss(err) {
 		return err
 	}
 	s.anyProducer = true

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // A log is truncated while its records are being copied to a sorted file. The index reflects the truncation only once
@@ -131,9 +132,9 @@ func TestTruncatedEntryBelowLogStartIsNotIndexed(t *testing.T) {
 		for range 2 {
 			mustAppend(t, l, spec{n: 3, size: 100})
 			must(e.sealActive())
-			must(e.index.entries(l.id, 0, 1<<60, func(x *entry) (bool, error) {
-				if x.last < 4 {
-					t.Errorf("the index has %d to %d, the log starts at 4", x.base, x.last)
+			must(e.index.entries(l.id, 0, 1<<60, func(x *stored.Entry) (bool, error) {
+				if x.Last < 4 {
+					t.Errorf("the index has %d to %d, the log starts at 4", x.Base, x.Last)
 				}
 				return true, nil
 			}))

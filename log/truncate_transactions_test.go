@@ -144,7 +144,7 @@ func TestTruncationReopensTransactionOfExpiredProducer(t *testing.T) {
 	mustAppend(t, l, spec{pid: 7, txn: true})
 	endTxn(t, l, kafkaproto.ControlCommit, 7, 1)
 	l.mu.Lock()
-	l.state.table.Expire(1 << 62)
+	l.state.Table.Expire(1 << 62)
 	l.mu.Unlock()
 	must(t, l.Truncate(3))
 	acrossRestarts(t, w, l, wantStable(t, 2))
@@ -222,7 +222,7 @@ func TestTruncationOutlastsReadErrors(t *testing.T) {
 			bad, _, err := findLogEntry(0, l)
 			must(t, err)
 			w.fault.Set(env.FaultHooks{ReadAt: func(name string, pos int64) error {
-				if strings.HasSuffix(name, format.FileWAL.Name(bad.file)) && pos == int64(bad.pos) {
+				if strings.HasSuffix(name, format.FileWAL.Name(bad.File)) && pos == int64(bad.Pos) {
 					return syscall.EIO
 				}
 				return nil
@@ -339,7 +339,7 @@ func TestBatchesEndAtWrongBaseOffset(t *testing.T) {
 	l := transactionWithFiller(t, w)
 	bad, _, err := findLogEntry(2, l)
 	must(t, err)
-	flipBit(w, l.e.filePath(format.FileWAL, bad.file), 8*int64(bad.pos)+32)
+	flipBit(w, l.e.filePath(format.FileWAL, bad.File), 8*int64(bad.Pos)+32)
 	var offsets []offset
 	var failure error
 	for b, err := range l.Batches(0, 6) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How deletions reach the index, and how files without live records leave the disk.
@@ -53,7 +54,7 @@ type unlinker struct {
 
 // deletion records that a control record in a WAL file has deleted offsets of a log.
 type deletion struct {
-	extent
+	stored.Extent
 	file     uint32
 	unsealed int64 // bytes of the deleted records that were not in the index
 }
@@ -69,12 +70,12 @@ func (u *unlinker) noteDeletion(l *Log, first, end offset) {
 	if first >= end {
 		return
 	}
-	d := deletion{extent: extent{l.id, first, end - 1}, file: l.touched}
+	d := deletion{Extent: stored.Extent{Log: l.id, First: first, Last: end - 1}, file: l.touched}
 	entries := l.unsealed.entries
 	var dropped frameMap
-	for i := search(entries, first); i < len(entries) && entries[i].base < end; i++ {
-		d.unsealed += int64(entries[i].length)
-		if entries[i].file == l.touched {
+	for i := search(entries, first); i < len(entries) && entries[i].Base < end; i++ {
+		d.unsealed += int64(entries[i].Length)
+		if entries[i].File == l.touched {
 			dropped.add(l.id, entries[i])
 		}
 	}
@@ -88,7 +89,7 @@ func (u *unlinker) noteDeletion(l *Log, first, end offset) {
 // noteEndOfDelay is called for a change that drops no record of a log, but ends the delay of its expired ones (expiry.go). The log's lock
 // is held.
 func (u *unlinker) noteEndOfDelay(l *Log) {
-	u.report(deletion{extent: extent{l.id, 0, -1}, file: l.touched})
+	u.report(deletion{Extent: stored.Extent{Log: l.id, First: 0, Last: -1}, file: l.touched})
 }
 
 func (u *unlinker) report(d deletion) {
@@ -217,13 +218,13 @@ func (u *unlinker) sealDeletions(delay time.Duration) error {
 // count adds a deletion to dead. For a part of a run it assumes records of equal size.
 func (u *unlinker) count(d deletion) error {
 	u.dead[d.file] += d.unsealed
-	return u.e.index.runs(d.log, d.first, d.last+1, func(r *run) (bool, error) {
-		share := float64(min(r.last, d.last)-max(r.base, d.first)+1) / float64(r.last-r.base+1)
-		if r.last <= d.last {
+	return u.e.index.runs(d.Log, d.First, d.Last+1, func(r *stored.Run) (bool, error) {
+		share := float64(min(r.Last, d.Last)-max(r.Base, d.First)+1) / float64(r.Last-r.Base+1)
+		if r.Last <= d.Last {
 			share = 1
 		}
-		u.dead[r.file] += int64(share * float64(r.bytes))
-		u.counted += int64(share * float64(r.bytes))
+		u.dead[r.File] += int64(share * float64(r.Bytes))
+		u.counted += int64(share * float64(r.Bytes))
 		return u.counted < u.e.opts.FileBytes, nil
 	})
 }
@@ -397,7 +398,7 @@ func appendCheckpoint(body []byte, l *Log) []byte {
 		body = appendTiered(body, l.id, cp.tiered)
 	}
 	if cp.prefix != nil {
-		body = appendStart(body, l.id, cp.meta.start, cp.prefix)
+		body = appendStart(body, l.id, cp.meta.Start, cp.prefix)
 	}
 	return body
 }
@@ -412,14 +413,14 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 		return checkpoint{}, false
 	}
 	bound := l.unsealed.indexedUpTo(l.sealed)
-	cp := checkpoint{meta: l.meta(), state: l.state.encode(), prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
+	cp := checkpoint{meta: l.meta(), state: l.state.Encode(), prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
 	var err error
 	cp.aborted, err = l.e.index.aborted(l.id, l.start, bound)
 	if err != nil {
 		l.e.fail(l.e.handleIndexError(err))
 		return cp, false
 	}
-	for _, a := range l.state.producers().Aborted {
+	for _, a := range l.state.Producers().Aborted {
 		if a.Last >= bound {
 			cp.aborted = append(cp.aborted, a)
 		}
@@ -488,8 +489,8 @@ func (u *unlinker) referenced(files []uint32) map[uint32]bool {
 	for _, l := range u.e.all() {
 		l.mu.Lock()
 		for _, x := range l.unsealed.upTo(newest) {
-			if candidates[x.file] {
-				out[x.file] = true
+			if candidates[x.File] {
+				out[x.File] = true
 			}
 		}
 		l.mu.Unlock()

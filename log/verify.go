@@ -14,8 +14,10 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Report is the result of Verify.
@@ -68,7 +70,7 @@ type verifier struct {
 	frames map[position]verified // data frames by where their payload begins
 	infos  map[uint32]*fileInfo
 	claims map[tp]sortedClaims
-	state  engineState
+	state  stored.EngineState
 	linked linkedFiles
 	// directory is the directory's id, which is part of the frames' checksums.
 	directory [16]byte
@@ -76,7 +78,7 @@ type verifier struct {
 	// nothing.
 	rebuilding bool
 	gaps       map[tp]*gapFinder
-	holes      map[tp][]hole // nil until a gapFinder needs them
+	holes      map[tp][]stored.Hole // nil until a gapFinder needs them
 	// skippedFrames is Directory.LostRecords.
 	skippedFrames bool
 	// open is the file that was read last for the digests.
@@ -134,7 +136,7 @@ func (v *verifier) run() error {
 	usable := err == nil
 	if !usable {
 		v.problem(err)
-		v.state = engineState{}
+		v.state = stored.EngineState{}
 		v.infos = v.listedSorted(ids)
 	}
 	if err := v.files(ids); err != nil {
@@ -161,7 +163,7 @@ func (v *verifier) setAside() error {
 // compareIndex returns an error if the index disagrees with the files, and so says nothing about them.
 func (v *verifier) compareIndex(ids []uint32) error {
 	const rebuilt = "%w; the next start rebuilds it"
-	if v.state != (engineState{}) && v.directory != [16]byte{} && v.state.directory != v.directory {
+	if v.state != (stored.EngineState{}) && v.directory != [16]byte{} && v.state.Directory != v.directory {
 		return fmt.Errorf(rebuilt, errOtherDirectory)
 	}
 	if v.rebuilding {
@@ -235,7 +237,7 @@ func (v *verifier) openIndex() (*index, error) {
 	if err == nil {
 		var state []byte
 		if state, err = x.get([]byte{indexkey.Engine}); err == nil && state != nil {
-			err = v.state.decode(state)
+			err = v.state.Decode(state)
 		}
 	}
 	if err == nil {
@@ -250,12 +252,12 @@ func (v *verifier) openIndex() (*index, error) {
 // files reads the WAL files. Sealed files must be intact up to their end. In the others, invalid data is corruption
 // only below the position that is known to be durable, and a torn tail otherwise.
 func (v *verifier) files(ids []uint32) error {
-	durable := v.state.durable()
+	durable := v.state.Durable()
 	var open []*CorruptionError
 	newest, ends := v.listed(ids)
 	for _, id := range ids {
 		info, sealed := v.infos[id]
-		if id <= v.state.sealed && !sealed {
+		if id <= v.state.Sealed && !sealed {
 			continue // it has no live data, and the next startup removes it
 		}
 		end, named := ends[id]
@@ -291,7 +293,7 @@ func (v *verifier) files(ids []uint32) error {
 			v.problem(&CorruptionError{File: v.path(id), Detail: errFileGone.Error()})
 		}
 	}
-	if newest := v.state.newest; newest > 0 && !slices.Contains(ids, newest) {
+	if newest := v.state.Newest; newest > 0 && !slices.Contains(ids, newest) {
 		v.problem(&CorruptionError{File: v.path(newest), Detail: errFileGone.Error()})
 	}
 	for _, c := range open {
@@ -347,7 +349,7 @@ func (v *verifier) listed(ids []uint32) (newest uint32, ends map[uint32]int64) {
 	for _, id := range slices.Backward(ids) {
 		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
 		if err != nil {
-			if isDisk(err) { // report it now, because it may not recur when files reads the file again
+			if diskio.IsDisk(err) { // report it now, because it may not recur when files reads the file again
 				v.problem(err)
 			}
 			continue
@@ -381,13 +383,13 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 		}
 	}
 	line := 0 // of a sorted file's table
-	ends := map[extent]bool{}
+	ends := map[stored.Extent]bool{}
 	defer v.noteTable(s, ends)
 	for off := int64(format.FileHeaderLen); off < limit; {
 		h, _, err := s.frame(off)
 		if err != nil {
 			next, failed := limit, err
-			if !isIO(err) {
+			if !diskio.IsIO(err) {
 				next, failed = s.resync(off, limit)
 			}
 			if failed != nil { // unlike invalid data, a read error is a problem at any position
@@ -416,7 +418,7 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 		if h.Kind == format.FrameData {
 			v.frames[format.At(s.id, off+format.FrameHeaderLen)] = verified{h.Log, h.Length, h.First, h.Last, claimOf(s, &h, &line), s.kind}
 			if s.kind == format.FileSorted {
-				ends[extent{h.Log, h.Last, h.Last}] = true
+				ends[stored.Extent{Log: h.Log, First: h.Last, Last: h.Last}] = true
 			}
 		}
 		off += h.Span()
@@ -435,17 +437,17 @@ func (v *verifier) entries(x *index) error {
 		case indexkey.Run:
 			_, last, err := indexkey.DecodeOffset(k)
 			if err == nil {
-				err = new(run).decode(last, val)
+				err = new(stored.Run).Decode(last, val)
 			}
 			return true, err
 		case indexkey.Aborted:
 			_, last, err := indexkey.DecodeOffset(k)
 			if err == nil {
-				_, err = decodeAborted(last, val)
+				_, err = stored.DecodeAborted(last, val)
 			}
 			return true, err
 		case indexkey.State, indexkey.Delta:
-			return true, new(logState).decode(val)
+			return true, new(stored.LogState).Decode(val)
 		}
 		return true, nil
 	})
@@ -456,8 +458,8 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 	if err != nil {
 		return err
 	}
-	var e entry
-	if err := e.decode(last, val); err != nil {
+	var e stored.Entry
+	if err := e.Decode(last, val); err != nil {
 		return err
 	}
 	v.report.Entries++
@@ -465,21 +467,21 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 	if err != nil {
 		return err
 	}
-	if v.linked.has(e.file) {
+	if v.linked.has(e.File) {
 		gaps.skip(&e)
 		start, err := x.logStart(id)
 		if err != nil {
 			return err
 		}
 		if err := v.linkedEntry(id, &e, start); err != nil {
-			v.problem(fmt.Errorf("%s: %w", v.linked.path(e.file), err))
+			v.problem(fmt.Errorf("%s: %w", v.linked.path(e.File), err))
 		}
 		return nil
 	}
-	f, ok := v.frames[format.At(e.file, int64(e.pos))]
-	if !ok || f.log != id || e.base < f.first || e.last > f.last || e.length > f.length {
+	f, ok := v.frames[format.At(e.File, int64(e.Pos))]
+	if !ok || f.log != id || e.Base < f.first || e.Last > f.last || e.Length > f.length {
 		v.problem(&CorruptionError{
-			File: v.path(e.file), Position: int64(e.pos), Known: true, Log: id, First: e.base, Last: e.last,
+			File: v.path(e.File), Position: int64(e.Pos), Known: true, Log: id, First: e.Base, Last: e.Last,
 			Detail: "the frame does not match its index entry",
 		})
 		gaps.skip(&e)
@@ -489,8 +491,8 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 	if err != nil {
 		return err
 	}
-	if e.last >= gaps.meta.start { // a large deletion may have left lower entries (index_removal.go)
-		v.addToDigest(id, e.base, e.last, batches)
+	if e.Last >= gaps.meta.Start { // a large deletion may have left lower entries (index_removal.go)
+		v.addToDigest(id, e.Base, e.Last, batches)
 	}
 	gaps.add(&f, batches)
 	return nil
@@ -498,25 +500,25 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 
 // linkedEntry verifies a log's records in a linked file against the result of its first check, or performs the same
 // validation.
-func (v *verifier) linkedEntry(id tp, e *entry, start offset) error {
-	k, f := &v.linked, v.linked.file(e.file)
+func (v *verifier) linkedEntry(id tp, e *stored.Entry, start offset) error {
+	k, f := &v.linked, v.linked.file(e.File)
 	chunks, err := k.storedChunks(f)
-	if err == nil && (chunks == nil || k.state(e.file) != linkChecked) {
+	if err == nil && (chunks == nil || k.state(e.File) != linkChecked) {
 		chunks, err = k.scan(f, unpaced)
 	}
 	if err != nil {
 		return err
 	}
 	v.report.Files++
-	return k.readChunks(overlapping(chunks, start, e.last), nil, func(p *linkedChunk, batches []byte) error {
+	return k.readChunks(overlapping(chunks, start, e.Last), nil, func(p *linkedChunk, batches []byte) error {
 		if !p.within(e) {
 			return nil
 		}
-		if v.report.Bytes += int64(p.length); p.corruption != corruptionNone {
+		if v.report.Bytes += int64(p.Length); p.corruption != corruptionNone {
 			v.problem(k.corruptionError(p))
 			return nil
 		}
-		for batches = batches[:p.length]; len(batches) > 0; v.report.Batches++ {
+		for batches = batches[:p.Length]; len(batches) > 0; v.report.Batches++ {
 			b, rest, err := kafkaproto.NextBatch(batches)
 			if err != nil {
 				return err
@@ -530,17 +532,17 @@ func (v *verifier) linkedEntry(id tp, e *entry, start offset) error {
 }
 
 // read returns the batches of an entry.
-func (v *verifier) read(e *entry) ([]byte, error) {
-	if v.open == nil || v.openFile != e.file {
+func (v *verifier) read(e *stored.Entry) ([]byte, error) {
+	if v.open == nil || v.openFile != e.File {
 		v.closeFile()
-		f, err := v.fs.Open(v.path(e.file))
+		f, err := v.fs.Open(v.path(e.File))
 		if err != nil {
 			return nil, err
 		}
-		v.open, v.openFile = f, e.file
+		v.open, v.openFile = f, e.File
 	}
-	batches := make([]byte, e.length)
-	return batches, readFull(v.open, batches, int64(e.pos))
+	batches := make([]byte, e.Length)
+	return batches, diskio.ReadFull(v.open, batches, int64(e.Pos))
 }
 
 // addToDigest is called in the order of logs and offsets.
@@ -566,15 +568,15 @@ func (v *verifier) meta(x *index, k, val []byte) error {
 	if err != nil {
 		return err
 	}
-	var m meta
-	if err := m.decode(val); err != nil {
+	var m stored.Meta
+	if err := m.Decode(val); err != nil {
 		return err
 	}
-	if m.isDeleted() {
+	if m.IsDeleted() {
 		return nil
 	}
 	v.report.Logs++
-	if m.quarantined != 0 {
+	if m.Quarantined != 0 {
 		v.report.Quarantined = append(v.report.Quarantined, id)
 	}
 	gaps, err := v.gapFinder(x, id) // the keys of all entries come before this one

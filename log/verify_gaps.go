@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // How Verify classifies offsets that belong to no batch.
@@ -53,12 +54,12 @@ type sortedClaims struct {
 }
 
 // noteTable is called for each sorted file after its frames were read. ends has the last offset of each frame.
-func (v *verifier) noteTable(s *scanner, ends map[extent]bool) {
+func (v *verifier) noteTable(s *scanner, ends map[stored.Extent]bool) {
 	for _, r := range s.table {
 		c := v.claims[r.log]
-		if r.cleaned {
+		if r.Cleaned {
 			c.cleaned = true
-		} else if !ends[extent{r.log, r.last, r.last}] && !s.hasErasures {
+		} else if !ends[stored.Extent{Log: r.log, First: r.last, Last: r.last}] && !s.hasErasures {
 			c.incomplete = append(c.incomplete, r)
 		}
 		v.claims[r.log] = c
@@ -86,8 +87,8 @@ func claimOf(s *scanner, h *format.FrameHeader, line *int) offset {
 type gapFinder struct {
 	v           *verifier
 	log         tp
-	meta        meta
-	holes       []hole
+	meta        stored.Meta
+	holes       []stored.Hole
 	compacted   bool   // compaction by key has run on this replica
 	next        offset // end of what was seen or is explained
 	afterLinked bool
@@ -104,19 +105,19 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 	v.gaps[id] = g
 	value, err := x.get(indexkey.OfLog(nil, indexkey.Meta, id))
 	if err == nil && value != nil {
-		err = g.meta.decode(value)
+		err = g.meta.Decode(value)
 	}
 	if err != nil {
 		return nil, err
 	}
-	g.next = g.meta.start
-	if v.rebuilding || g.meta.incarnation == 0 { // the latter is the remnant of a deleted log (deleteUncreated)
+	g.next = g.meta.Start
+	if v.rebuilding || g.meta.Incarnation == 0 { // the latter is the remnant of a deleted log (deleteUncreated)
 		g.next = math.MaxInt64
 	}
-	err = x.runs(id, 0, math.MaxInt64, func(r *run) (bool, error) {
-		if r.cleaned {
+	err = x.runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
+		if r.Cleaned {
 			g.compacted = true
-			g.next = max(g.next, r.last+1)
+			g.next = max(g.next, r.Last+1)
 		}
 		return true, nil
 	})
@@ -131,9 +132,9 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 }
 
 // skip advances past an entry whose batches are not examined: a linked file, or a frame that was reported as corrupt.
-func (g *gapFinder) skip(e *entry) {
-	g.next = max(g.next, e.last+1)
-	g.afterLinked = g.v.linked.has(e.file)
+func (g *gapFinder) skip(e *stored.Entry) {
+	g.next = max(g.next, e.Last+1)
+	g.afterLinked = g.v.linked.has(e.File)
 }
 
 // add examines the batches of an entry.
@@ -157,8 +158,8 @@ func (g *gapFinder) add(f *verified, batches []byte) {
 
 // finish checks the end of the log.
 func (g *gapFinder) finish() {
-	if g.meta.next > g.next {
-		g.judge(g.meta.next-1, nil, nil)
+	if g.meta.Next > g.next {
+		g.judge(g.meta.Next-1, nil, nil)
 	}
 	if g.unexplained.Offsets > 0 {
 		g.v.report.Gaps = append(g.v.report.Gaps, g.unexplained)
@@ -169,13 +170,13 @@ func (g *gapFinder) finish() {
 // of the log.
 func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
 	first := g.next
-	if g.afterLinked || slices.ContainsFunc(g.holes, func(h hole) bool { return h.first <= last && h.last >= first }) {
+	if g.afterLinked || slices.ContainsFunc(g.holes, func(h stored.Hole) bool { return h.First <= last && h.Last >= first }) {
 		return
 	}
 	claimed := f != nil && f.claim <= first
 	appended := claimed && f.kind == format.FileWAL
 	uncopied := func(r sortedRun) bool {
-		return r.incarnation == g.meta.incarnation && r.last >= first && r.last <= last
+		return r.incarnation == g.meta.Incarnation && r.last >= first && r.last <= last
 	}
 	evidence := ""
 	switch {
@@ -184,7 +185,7 @@ func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
 		evidence = "compaction has not removed them, because the next batch has a record without a key"
 	case !appended && slices.ContainsFunc(g.v.claims[g.log].incomplete, uncopied):
 		evidence = "a sorted file that should contain them does not"
-	case !claimed && g.meta.incarnation != importedIncarnation:
+	case !claimed && g.meta.Incarnation != importedIncarnation:
 		evidence = "no file accounts for them"
 	}
 	switch {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // fillForSorting appends 20 batches of one record to each of two logs, in two files that are due for sorting. With a step of 2 they
@@ -27,7 +28,7 @@ func fillForSorting(t *testing.T, e *Engine, key string, step offset) *Log {
 }
 
 // loseRun installs an empty copy of the first run of the next step, as releases without checkCopies could.
-func loseRun(t *testing.T, e *Engine) (lost run) {
+func loseRun(t *testing.T, e *Engine) (lost stored.Run) {
 	t.Helper()
 	j, tasks := planStep(t, e)
 	w, err := createSorted(newJob(e, jobReclaim, false), []sortedRun{tasks[0].sortedRun}, 0, false)
@@ -35,7 +36,7 @@ func loseRun(t *testing.T, e *Engine) (lost run) {
 	f, err := w.finish()
 	must(t, err)
 	must(t, j.install([]*sortedFile{f}))
-	return run{base: tasks[0].sources[0].base, last: tasks[0].last}
+	return stored.Run{Base: tasks[0].sources[0].Base, Last: tasks[0].last}
 }
 
 func verifyStopped(t *testing.T, w *world, e *Engine) Report {
@@ -75,16 +76,16 @@ func TestVerifyReportsLostRecords(t *testing.T) {
 			}
 			report := verifyStopped(t, w, e)
 			if c.evidence == "" {
-				want := []Gaps{{l.id, lost.base, lost.last, int64(lost.last-lost.base) + 1}}
+				want := []Gaps{{l.id, lost.Base, lost.Last, int64(lost.Last-lost.Base) + 1}}
 				if !slices.Equal(report.Gaps, want) || len(report.Problems) > 0 {
 					t.Fatalf("gaps %v, want %v; problems %v", report.Gaps, want, report.Problems)
 				}
 				return
 			}
 			var gap *GapError
-			if len(report.Problems) != 1 || !errors.As(report.Problems[0], &gap) || gap.Log != l.id || gap.First != lost.base ||
-				gap.Last != lost.last || !strings.Contains(gap.Evidence, c.evidence) {
-				t.Fatalf("offsets %d-%d are lost; problems: %v", lost.base, lost.last, report.Problems)
+			if len(report.Problems) != 1 || !errors.As(report.Problems[0], &gap) || gap.Log != l.id || gap.First != lost.Base ||
+				gap.Last != lost.Last || !strings.Contains(gap.Evidence, c.evidence) {
+				t.Fatalf("offsets %d-%d are lost; problems: %v", lost.Base, lost.Last, report.Problems)
 			}
 		})
 	}

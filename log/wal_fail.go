@@ -62,7 +62,7 @@ func (l *Log) rollback() {
 	defer l.mu.Unlock()
 	l.next = l.written
 	if l.state != nil {
-		l.state.table.Rollback()
+		l.state.Table.Rollback()
 	}
 	l.wakeDrained()
 }

@@ -6,7 +6,9 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // walkBuffer is how many bytes of a frame are read at a time to find batch headers.
@@ -14,17 +16,17 @@ const walkBuffer = 16 << 10
 
 // walk calls fn with the header of each batch of an entry (only kafkaproto.BatchHeaderLen bytes) and its position in the file, until fn
 // returns false. The header is valid during the call.
-func (e *Engine) walk(ent *entry, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
+func (e *Engine) walk(ent *stored.Entry, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
 	f, err := e.files.acquireFor(ent)
 	if err != nil {
 		return err
 	}
 	defer e.files.release(f)
-	return walkFile(f, ent, int64(ent.pos), fn)
+	return walkFile(f, ent, int64(ent.Pos), fn)
 }
 
 // walkFile is Engine.walk for an open file, starting with the batch at pos.
-func walkFile(f *file, ent *entry, pos int64, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
+func walkFile(f *file, ent *stored.Entry, pos int64, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
 	w := newWalker(f, ent)
 	defer w.free()
 	for pos < w.end {
@@ -48,7 +50,7 @@ func batchSize(b kafkaproto.Batch) int64 { return 12 + int64(b.Length()) }
 // walker reads the batch headers of an entry through a pooled buffer.
 type walker struct {
 	f   *file
-	ent *entry
+	ent *stored.Entry
 	end int64 // of the entry
 	buf *[walkBuffer]byte
 	at  int64 // position in the file of the n bytes that buf holds
@@ -59,8 +61,8 @@ type walker struct {
 
 var walkBuffers = sync.Pool{New: func() any { return new([walkBuffer]byte) }}
 
-func newWalker(f *file, ent *entry) walker {
-	return walker{f: f, ent: ent, end: int64(ent.pos) + int64(ent.length), buf: walkBuffers.Get().(*[walkBuffer]byte)}
+func newWalker(f *file, ent *stored.Entry) walker {
+	return walker{f: f, ent: ent, end: int64(ent.Pos) + int64(ent.Length), buf: walkBuffers.Get().(*[walkBuffer]byte)}
 }
 
 func (w *walker) free() { walkBuffers.Put(w.buf) }
@@ -77,7 +79,7 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 			w.n = min(w.n, kafkaproto.BatchHeaderLen)
 		}
 		w.f.loadHeaders(w.ent, pos, w.n)
-		if err := readFull(w.f.handle, w.buf[:w.n], pos); err != nil {
+		if err := diskio.ReadFull(w.f.handle, w.buf[:w.n], pos); err != nil {
 			w.n = 0
 			return nil, failedEntry(w.f, w.ent, pos, err)
 		}
@@ -94,34 +96,34 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 }
 
 // isPlausibleHeader reports whether b can be the header of the entry's batch at pos.
-func isPlausibleHeader(e *entry, b kafkaproto.Batch, pos int64) bool {
-	return b.Magic() == 2 && b.Length() >= kafkaproto.BatchHeaderLen-12 && pos+batchSize(b) <= int64(e.pos)+int64(e.length) &&
-		b.BaseOffset() >= e.base && (b.LastOffset() <= e.last || b.LastOffsetDelta() >= 0)
+func isPlausibleHeader(e *stored.Entry, b kafkaproto.Batch, pos int64) bool {
+	return b.Magic() == 2 && b.Length() >= kafkaproto.BatchHeaderLen-12 && pos+batchSize(b) <= int64(e.Pos)+int64(e.Length) &&
+		b.BaseOffset() >= e.Base && (b.LastOffset() <= e.Last || b.LastOffsetDelta() >= 0)
 }
 
 // failedEntry reports an entry that could not be read to the readChecker, and returns its entryError.
-func failedEntry(f *file, ent *entry, pos int64, cause error) error {
-	f.readFailed(int64(ent.pos), int64(ent.length), cause)
+func failedEntry(f *file, ent *stored.Entry, pos int64, cause error) error {
+	f.readFailed(int64(ent.Pos), int64(ent.Length), cause)
 	return entryError(f, ent, pos, cause)
 }
 
 // entryError returns the error for an entry that could not be read: an I/O error, or a *CorruptionError.
-func entryError(f *file, ent *entry, pos int64, cause error) error {
-	if isIO(cause) {
+func entryError(f *file, ent *stored.Entry, pos int64, cause error) error {
+	if diskio.IsIO(cause) {
 		return asStorageError(fmt.Errorf("read %s at %d: %w", f.path, pos, cause))
 	}
-	return &CorruptionError{File: f.path, Position: pos, First: ent.base, Last: ent.last, Detail: cause.Error()}
+	return &CorruptionError{File: f.path, Position: pos, First: ent.Base, Last: ent.Last, Detail: cause.Error()}
 }
 
 // readBatch reads the whole batch at pos and checks its CRC.
-func (e *Engine) readBatch(ent *entry, pos int64, size int) (kafkaproto.Batch, error) {
+func (e *Engine) readBatch(ent *stored.Entry, pos int64, size int) (kafkaproto.Batch, error) {
 	f, err := e.files.acquireFor(ent)
 	if err != nil {
 		return nil, err
 	}
 	defer e.files.release(f)
 	buf := make([]byte, size)
-	if err := readFull(f.handle, buf, pos); err != nil {
+	if err := diskio.ReadFull(f.handle, buf, pos); err != nil {
 		return nil, failedEntry(f, ent, pos, err)
 	}
 	b, _, err := kafkaproto.NextBatch(buf)
