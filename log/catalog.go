@@ -71,6 +71,9 @@ const (
 	framesPerRun = 32
 	// maxCopyPerFreed is the maximum number of live bytes that reclamation copies to free one byte, unless the disk is full.
 	maxCopyPerFreed = 15
+	// largeWriteBytes is the mean size of a file's frames or runs from which remnants are cheap to clear. That reads and writes a block
+	// for each end of a frame, and so takes about as many disk operations as the frame itself.
+	largeWriteBytes = 128 << 10
 	// expiredRanks is the number of ranks of files with expired records.
 	expiredRanks = 8
 )

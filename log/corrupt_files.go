@@ -102,20 +102,6 @@ func (s *sealer) setCorrupt(id uint32, corrupt bool) error {
 	})
 }
 
-// replaceCorrupt takes one corrupt file, so that a file which cannot be copied holds up no other.
-func (p *picker) replaceCorrupt() (s step) {
-	for f := range p.catalog.files(p.catalog.corrupt) {
-		_, postponed := p.catalog.retryAt[f.id]
-		if f.live > 0 && !postponed {
-			p.extend(&s, f)
-		}
-		if len(s.files) > 0 {
-			break
-		}
-	}
-	return s
-}
-
 // provenPayload reads the batches of an entry whose frame is corrupt, and returns them with a substitute for its header. It fails unless the
 // index and the batches' own CRCs prove every byte: the offsets must be consecutive, and all batches must have the entry's leader epoch.
 func (f *file) provenPayload(e *stored.Entry) (h format.FrameHeader, payload []byte, ok bool) {

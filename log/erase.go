@@ -47,9 +47,6 @@ import (
 )
 
 const (
-	// largeWriteBytes is the mean size of a file's frames or runs from which remnants are cheap to clear. That reads and writes a block
-	// for each end of a frame, and so takes about as many disk operations as the frame itself.
-	largeWriteBytes = 32 * env.BlockSize
 	// maxCopyPerRemnant is how many live bytes are copied at the deadline, rather than overwrite one byte of remnants, which frees nothing.
 	maxCopyPerRemnant = 4
 	// busyRetryDelay is the maximum time after which the erasure of a file that was in use is repeated.

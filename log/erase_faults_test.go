@@ -2,7 +2,6 @@ package log
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -227,7 +226,7 @@ func TestPurgeSkipsACopyThatDoesNotFit(t *testing.T) {
 		for range 3 {
 			_, err := f.e.rewrite.round(false)
 			if err != nil {
-				t.Errorf("round: %v; postponed files: %v", err, slices.Collect(maps.Keys(f.e.seal.catalog.retryAt)))
+				t.Errorf("round: %v; %d dead bytes are postponed", err, f.e.seal.catalog.postponedDead)
 			}
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"hash/fnv"
 	"math"
 	"time"
 	"unique"
@@ -158,35 +157,6 @@ func (l *Log) expiresUpTo(to offset) (expires bool) {
 		return due && w.next < to
 	}
 	return w.run() == nil && expires
-}
-
-// topicSet is a Bloom filter of topics with one bit for each. A false match only makes a file be rewritten earlier.
-type topicSet uint64
-
-func topicSetOf(id tp) topicSet {
-	h := fnv.New32a()
-	_, _ = h.Write(id.Topic[:])
-	return 1 << (h.Sum32() % 64)
-}
-
-// onlyExpired reports whether the file has removed records, and all of them have merely expired.
-func (s *fileStats) onlyExpired() bool { return s.expiredTopics != 0 }
-
-// deadlineStart returns when the deletion deadline of a file with removed records starts, in seconds since 1970.
-func (m fileLimits) deadlineStart(f *fileInfo) uint32 {
-	if !f.onlyExpired() {
-		return f.deletedAt
-	}
-	latest := cmp.Or(f.untieredAt, math.MaxUint32)
-	return uint32(min(int64(f.deletedAt)+int64(m.expiryDelay/time.Second), int64(latest)))
-}
-
-// clampTimes keeps times that were stored while the clock was ahead from postponing the deadline.
-func (s *fileStats) clampTimes(now time.Time) {
-	limit := uint32(max(seconds(now), 1))
-	s.deletedAt = min(s.deletedAt, limit)
-	s.untieredAt = min(s.untieredAt, limit)
-	s.unerasedAt = min(s.unerasedAt, limit)
 }
 
 func (b *indexChange) now() uint32 { return uint32(max(seconds(b.s.e.env.Clock.Now()), 1)) }

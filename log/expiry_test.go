@@ -1,12 +1,10 @@
 package log
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/log/internal/format"
 )
 
 // expiryCase is a secret record in a file that stays mostly live, so that only the deletion deadline removes it from the disk.
@@ -195,35 +193,4 @@ func TestLowSpaceReclaimsExpiredRecordsAtOnce(t *testing.T) {
 			t.Error("the space was not reclaimed")
 		}
 	})
-}
-
-func TestPickerLimitsExpiredBytes(t *testing.T) {
-	t.Parallel()
-	for _, test := range []struct {
-		name    string
-		live    []int64 // of files of 1000 bytes; the rest has expired
-		erasure bool
-		want    []uint32
-	}{
-		{"erasure below its limit", []int64{1000, 1000, 900}, true, nil},
-		{"erasure above it: the newest, until it is met", []int64{1000, 1000, 900, 900, 900}, true, []uint32{4}},
-		{"erasure: the emptiest first", []int64{1000, 200, 450}, true, []uint32{1, 2}},
-		{"copying below its limit", []int64{1000, 1000, 100, 400}, false, nil},
-		{"copying above it: the emptiest, until it is met", []int64{1000, 200, 450, 450}, false, []uint32{1}},
-	} {
-		c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
-		for id, live := range test.live {
-			c.put(&fileInfo{id: uint32(id), kind: format.FileSorted, total: 1000, live: live, runs: 1, fileStats: fileStats{deletedAt: 50, expiredTopics: 1}})
-		}
-		c.setErasure(test.erasure)
-		p := picker{catalog: &c, reclaimBytes: 5000, reclaimSpace: 5000}
-		var got []uint32
-		s := p.pick()
-		for _, f := range s.files {
-			got = append(got, f.id)
-		}
-		if !slices.Equal(got, test.want) || len(got) > 0 && (s.kind == jobErase) != test.erasure {
-			t.Errorf("%s: job %d with files %v, want %v", test.name, s.kind, got, test.want)
-		}
-	}
 }

@@ -95,6 +95,12 @@ func (w *world) advance(d time.Duration) {
 
 func (w *world) env() env.Env { return env.Env{Clock: w.clock, Rand: w.rand, FS: w.fault} }
 
+// The sizes of a step that the tests expect from the picker: at most, and while sorting is behind.
+const (
+	wantStepFiles    = 32
+	wantBacklogFiles = 4
+)
+
 const testDir = "/data/one"
 
 func (w *world) tryOpen(change func(*Options)) (*Engine, *Directory, error) {

@@ -164,8 +164,8 @@ func newIOBase(t *testing.T) ioBase {
 	r := newIORun(t, env.NewMem(), &ioInjector{})
 	r.open()
 	r.create(ioKept)
-	for i := range 2 * maxStepFiles {
-		r.appendBatch(&r.logs[ioKept], spec{size: []int{1300, 10}[i/maxStepFiles], leader: 1}.batch(t), nil)
+	for i := range 2 * wantStepFiles {
+		r.appendBatch(&r.logs[ioKept], spec{size: []int{1300, 10}[i/wantStepFiles], leader: 1}.batch(t), nil)
 		must(t, r.e.sealActive())
 	}
 	closeEngine(t, r.e)

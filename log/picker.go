@@ -395,3 +395,21 @@ func (p *picker) backlogs() (reclaim, sort int64) {
 	}
 	return reclaim, p.sortBacklog()
 }
+
+// replaceCorrupt takes one corrupt file, so that a file which cannot be copied holds up no other.
+func (p *picker) replaceCorrupt() (s step) {
+	for f := range p.catalog.files(p.catalog.corrupt) {
+		_, postponed := p.catalog.retryAt[f.id]
+		if f.live > 0 && !postponed {
+			p.extend(&s, f)
+		}
+		if len(s.files) > 0 {
+			break
+		}
+	}
+	return s
+}
+
+func (s *step) takes(id uint32) bool {
+	return slices.ContainsFunc(s.files, func(f *fileInfo) bool { return f.id == id })
+}

@@ -51,18 +51,6 @@ func (m *copyTask) extend(r *stored.Run) {
 
 func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m.to == o.to }
 
-// retentionClass groups logs whose records have a similar lifetime. A sorted file holds one class, so its records
-// usually become dead together.
-type retentionClass int
-
-const (
-	classInternal retentionClass = iota
-	classCompacted
-	classUnlimited
-	classBySize
-	classByTime // and above: one class for each factor of four in retention time
-)
-
 func (c *LogConfig) class() retentionClass {
 	switch {
 	case c.Internal:
@@ -177,7 +165,7 @@ func (c *rewriter) setDestinations(s *step, runs []sourceRun) {
 			runs[i].class = classUnlimited // one class, and so one file
 		}
 	case s.kind != jobCombine: // which must reduce the number of files
-		s.markQuiet(runs, c.e.opts.fileLimits())
+		markQuiet(s, runs, c.e.opts.fileLimits())
 		c.setExpiryGroups(runs)
 	}
 }

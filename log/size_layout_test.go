@@ -141,7 +141,7 @@ func (y *sizedLayout) planSorted(fileBytes int64) {
 		for i := quiet; i < logs; i++ {
 			waiting += (y.batchesBefore(i, step+1) - y.batchesBefore(i, step)) * sizedBatchBytes
 		}
-		if waiting >= int64(logs-quiet)*limits.targetBytes() || step+1-merged == maxStepFiles || step+1 == y.steps {
+		if waiting >= int64(logs-quiet)*(2*limits.runBytes) || step+1-merged == wantStepFiles || step+1 == y.steps {
 			y.addSorted(sizedFile{fromStep: merged, toStep: step + 1, fromLog: quiet, toLog: logs}, source, fileBytes)
 			merged = step + 1
 			waiting = 0

@@ -161,10 +161,6 @@ func (c *rewriter) inputIsLeaving(running []*step) bool {
 	return false
 }
 
-func (s *step) takes(id uint32) bool {
-	return slices.ContainsFunc(s.files, func(f *fileInfo) bool { return f.id == id })
-}
-
 // maxStepBytes returns the largest input of a step of level 0 if memory is plentiful.
 func (c *rewriter) maxStepBytes() int64 {
 	o := &c.e.opts

@@ -91,13 +91,13 @@ func TestStepsAreLargerOnlyWhileSortingIsBehind(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		r := newSortRun(t)
 		c := &r.e.rewrite
-		for range backlogFiles + 2 {
+		for range wantBacklogFiles + 2 {
 			r.fillFile(4 * smallBatch)
 		}
 		usual, _, _ := c.pick(nil)
 		c.sortDeficit.Store(2 * maxSortDeficit)
 		behind, _, _ := c.pick(nil)
-		if len(usual.files) != 1 || len(behind.files) < backlogFiles-1 || len(behind.files) > backlogFiles || !behind.complete {
+		if len(usual.files) != 1 || len(behind.files) < wantBacklogFiles-1 || len(behind.files) > wantBacklogFiles || !behind.complete {
 			t.Errorf("a step takes %d files, and %d when sorting is behind", len(usual.files), len(behind.files))
 		}
 		r.work()

@@ -166,3 +166,17 @@ func (s *step) sparesNeeded() int {
 	}
 	return len(s.files) + 3
 }
+
+// quietLevel returns the level to which a step writes the runs that are still short, or 0 if they are settled.
+func (s *step) quietLevel() (level uint8) {
+	for _, f := range s.files {
+		switch {
+		case f.sort.settled:
+		case s.complete:
+			return f.sort.level + 1
+		default: // it has joined fewer runs than the next level expects
+			level = max(level, f.sort.level, 1)
+		}
+	}
+	return level
+}

@@ -87,22 +87,8 @@ func (c *rewriter) isLong(r *sourceRun, f *fileInfo) (bool, error) {
 	return long, c.e.handleIndexError(err)
 }
 
-// quietLevel returns the level to which a step writes the runs that are still short, or 0 if they are settled.
-func (s *step) quietLevel() (level uint8) {
-	for _, f := range s.files {
-		switch {
-		case f.sort.settled:
-		case s.complete:
-			return f.sort.level + 1
-		default: // it has joined fewer runs than the next level expects
-			level = max(level, f.sort.level, 1)
-		}
-	}
-	return level
-}
-
 // markQuiet sets the destination of each run. The runs are ordered by log.
-func (s *step) markQuiet(runs []sourceRun, limits fileLimits) {
+func markQuiet(s *step, runs []sourceRun, limits fileLimits) {
 	bytes := map[tp]int64{}
 	for i := range runs {
 		bytes[runs[i].log] += runs[i].Bytes

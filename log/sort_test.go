@@ -170,7 +170,7 @@ func TestQuietLogsAreMergedFurther(t *testing.T) {
 			r := newSortRun(t)
 			r.e.opts.PageCacheBytes = 4 * sortFileBytes
 			quiet, internal := mustLog(t, r.e, topic(2, 0)), logWith(t, r.e, 3, LogConfig{Internal: true})
-			for range 2*maxStepFiles + 6 {
+			for range 2*wantStepFiles + 6 {
 				r.append(quiet, 10)
 				r.append(internal, 10)
 				r.produce(1, size)
