@@ -66,7 +66,7 @@ type background struct {
 	purgeBlocked            atomic.Bool  // a step of sorting has a file that is due for a purge
 	headerBytes             atomic.Int64 // that sorting would free, as of the last maintenance
 	indexSublevels          atomic.Int32 // as of the last change of the index
-	excessDead              atomic.Int64 // picker.dueBytes as of the last maintenance
+	excessDead              atomic.Int64 // catalog.Picker.DueBytes as of the last maintenance
 	blockedDead             atomic.Int64 // likewise, those that would be due if no file were postponed
 	removalBacklog          atomic.Int64
 	readDeficit             atomic.Int64 // see backgroundSpan.ReadAt

@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/compaction"
 )
 
@@ -139,7 +140,7 @@ func (s *keyedEngine) clean() (cost cleanCost) {
 		cost.passes++
 	}
 	cost.read = s.read.Load()
-	cost.written = s.e.counts.written[jobCauses[jobClean]].Load()
+	cost.written = s.e.counts.written[jobCauses[catalog.JobClean]].Load()
 	return cost
 }
 

@@ -383,7 +383,7 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 				after := w.crashed(lost)
 				for i, id := range gone {
 					if i != removed { // files are unlinked in any order; only this one remains
-						_ = after.mem.Remove(e.filePath(e.seal.catalog.infos[id].kind, id))
+						_ = after.mem.Remove(e.filePath(e.seal.catalog.Infos[id].Kind, id))
 					}
 				}
 				mustEqual(t, fmt.Sprintf("of %v all but one at %d is gone, index lost: %v", gone, removed, lost), contents(t, after.open(options)), want)

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -102,7 +103,7 @@ func TestCleanerClaimsALimitedNumberOfRuns(t *testing.T) {
 	c := &s.e.rewrite.cleaner
 	due, _, err := c.due(logs)
 	must(t, err)
-	plans, err := c.claim(newJob(s.e, jobClean, false), due)
+	plans, err := c.claim(newJob(s.e, catalog.JobClean, false), due)
 	must(t, err)
 	c.release(plans, time.Now())
 	if len(due) != len(logs) || len(plans) != maxClaimedRuns/files {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 // logWithSpreadTransactions returns a compacted log whose transactions overlap each other, and the windows of an abortedLoader. Each
@@ -80,7 +81,7 @@ func TestPassStopsIfItsAbortedTransactionsAreRemoved(t *testing.T) {
 		batches := readAll(t, l, 0, 1<<20)
 		d, err := l.e.rewrite.cleaner.plan(l)
 		must(t, err)
-		tasks, err := newJob(l.e, jobClean, false).clean(d)
+		tasks, err := newJob(l.e, catalog.JobClean, false).clean(d)
 		must(t, err)
 		must(t, errors.Join(remove(l), l.e.sealActive()))
 		for i := 0; i < len(batches) && err == nil; i++ {

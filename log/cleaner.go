@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 // cleaner schedules compaction by key (clean.go) on up to log.cleaner.threads workers. Each works on different logs.
@@ -133,7 +135,7 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 	if len(due) == 0 {
 		return false, skipped
 	}
-	j := newJob(c.e, jobClean, background)
+	j := newJob(c.e, catalog.JobClean, background)
 	due, err = c.claim(j, due)
 	if len(due) == 0 {
 		return false, cmp.Or(err, skipped)

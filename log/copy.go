@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -26,7 +27,7 @@ const (
 // iteration of a cleaner.
 type job struct {
 	e          *Engine
-	kind       jobKind
+	kind       catalog.JobKind
 	background bool // configured rate limits apply
 	worker     *iosched.Worker
 	sorting    *sortPace // nil for other jobs
@@ -36,20 +37,20 @@ type job struct {
 	output     outputBuffers
 }
 
-func newJob(e *Engine, kind jobKind, background bool) *job {
+func newJob(e *Engine, kind catalog.JobKind, background bool) *job {
 	j := &job{e: e, kind: kind, background: background}
 	j.window.limit = e.opts.CopyBufferBytes
 	j.loader = frameLoader{gapBudget: initialGapBudget, prefetched: map[position]bool{}}
 	task := e.background.copying
 	switch {
-	case kind == jobClean:
+	case kind == catalog.JobClean:
 		j.window.limit /= 4
 		task = e.background.cleaning
-	case kind.sorts():
+	case kind.Sorts():
 		j.window.limit /= 4
 		j.sorting, task = newSortPace(e, kind)
 	}
-	if kind == jobSort {
+	if kind == catalog.JobSort {
 		j.window.limit = min(j.window.limit, recentWindowBytes)
 	}
 	j.worker = task.NewWorker()
@@ -99,28 +100,28 @@ func (j *job) rateLimit() int64 {
 	switch {
 	case !j.background:
 		return 0
-	case j.kind != jobClean && e.background.copying.Pressure() < 1:
+	case j.kind != catalog.JobClean && e.background.copying.Pressure() < 1:
 		return e.opts.CompactBytesPerSecond
-	case j.kind == jobClean && e.tuned.cleanRate.Load() > 0 && !e.Full(): // reclamation may be waiting for the claimed runs
+	case j.kind == catalog.JobClean && e.tuned.cleanRate.Load() > 0 && !e.Full(): // reclamation may be waiting for the claimed runs
 		return max(e.tuned.cleanRate.Load()/max(e.rewrite.cleaner.running.Load(), 1), 1)
 	}
 	return 0
 }
 
 // floor returns the free space that the job must leave when it copies logs of a class.
-func (j *job) floor(class retentionClass) int64 {
+func (j *job) floor(class catalog.RetentionClass) int64 {
 	disk := j.e.Disk()
-	if j.kind == jobClean && j.e.disk.outOfSpace() {
+	if j.kind == catalog.JobClean && j.e.disk.outOfSpace() {
 		return disk.Total
 	}
 	return disk.floor(j.spaceClass(class))
 }
 
-func (j *job) spaceClass(class retentionClass) diskspace.Class {
+func (j *job) spaceClass(class catalog.RetentionClass) diskspace.Class {
 	switch {
-	case j.kind.sorts() || j.kind == jobCombine:
+	case j.kind.Sorts() || j.kind == catalog.JobCombine:
 		return diskspace.Background
-	case j.kind == jobClean && class != classInternal:
+	case j.kind == catalog.JobClean && class != catalog.ClassInternal:
 		return diskspace.Cleaner
 	}
 	return diskspace.Reclaim
@@ -134,7 +135,7 @@ func (j *job) copy(tasks []copyTask) error {
 	j.loader.begin(tasks)
 	for len(tasks) > 0 {
 		n, bytes := nextFile(tasks, j.e.opts.SortedFileBytes)
-		if j.kind == jobClean && len(files) > 0 && written+bytes > j.e.opts.SortedFileBytes {
+		if j.kind == catalog.JobClean && len(files) > 0 && written+bytes > j.e.opts.SortedFileBytes {
 			err := j.install(files)
 			if err == nil && j.background {
 				err = j.e.rewrite.awaitUnlinker()
@@ -150,7 +151,7 @@ func (j *job) copy(tasks []copyTask) error {
 			return errors.Join(err, j.install(files))
 		}
 		tasks = tasks[n:]
-		if j.kind == jobClean && len(tasks) > 0 {
+		if j.kind == catalog.JobClean && len(tasks) > 0 {
 			tasks[0].claimRemoved(f)
 			if tasks[0].absorb(f) {
 				j.e.rewrite.report("remove an empty sorted file", j.e.files.unlink(f.id))

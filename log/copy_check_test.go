@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -22,7 +23,7 @@ func planStep(t *testing.T, e *Engine) (*job, []copyTask) {
 	if err != nil || len(tasks) == 0 {
 		t.Fatalf("%d moves, %v", len(tasks), err)
 	}
-	return newJob(e, s.kind, false), tasks
+	return newJob(e, s.Kind, false), tasks
 }
 
 func writeCopy(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
@@ -77,7 +78,7 @@ func TestIncompleteCopyIsDiscarded(t *testing.T) {
 			return writeCopy(t, j, tasks)
 		},
 		"live batches are skipped as deleted": func(t *testing.T, j *job, tasks []copyTask) []*sortedFile {
-			j.kind = jobClean
+			j.kind = catalog.JobClean
 			tasks[0].skipBelow = tasks[0].sources[0].Base + 1
 			return writeCopy(t, j, tasks)
 		},

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -22,7 +23,7 @@ import (
 // So the two concerns are separated. Reads span only as many gaps as a budget allows, the smallest first, which bounds
 // the bytes read. And where the job is going to make many small reads, it first has the kernel prefetch that block of
 // the file, once for all windows. The disk then sees each block once, as a large read, provided that the page cache can
-// hold the input (sortInputs).
+// hold the input (catalog.SortInputs).
 
 const (
 	// maxReadGap is the largest gap between two frames that is read over instead of starting another read.
@@ -135,11 +136,11 @@ func (j *job) isScattered(locations []frameLocation, gapLimit position) bool {
 	reads = max(reads, reads*j.loader.planned[id]/bytes)
 	j.e.seal.mu.Lock()
 	defer j.e.seal.mu.Unlock()
-	info := j.e.seal.catalog.infos[id]
-	if j.kind == jobClean { // each compacted log in the file may read it again
-		return info != nil && info.end/reads <= maxReadGap
+	info := j.e.seal.catalog.Infos[id]
+	if j.kind == catalog.JobClean { // each compacted log in the file may read it again
+		return info != nil && info.End/reads <= maxReadGap
 	}
-	return info != nil && info.end/reads <= prefetchBytes/2
+	return info != nil && info.End/reads <= prefetchBytes/2
 }
 
 // frameRead is one read of a file.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -46,13 +47,13 @@ func (f *windowFrame) size() int { return format.FrameHeaderLen + int(f.Length) 
 func (j *job) read(tasks []copyTask, each batchFunc) error {
 	w := &j.window
 	w.reset()
-	if j.kind == jobClean { // its input may exceed the page cache
+	if j.kind == catalog.JobClean { // its input may exceed the page cache
 		j.loader.begin(tasks)
 	}
 	for i := range tasks {
 		m := &tasks[i]
 		from := max(m.first, m.skipBelow)
-		if j.kind != jobClean { // the cleaner has set it
+		if j.kind != catalog.JobClean { // the cleaner has set it
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.
 			start, err := j.e.index.logStart(m.log)

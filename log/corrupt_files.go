@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -38,14 +39,14 @@ func (e *Engine) FileFaults() (faults FileFaults) {
 	waiting := e.waitingForHoles(files)
 	for _, id := range slices.Sorted(maps.Keys(files)) {
 		if !waiting[id] {
-			faults.Corrupt = append(faults.Corrupt, filepath.Join(walDir, files[id].name()))
+			faults.Corrupt = append(faults.Corrupt, filepath.Join(walDir, files[id].Name()))
 		}
 	}
 	return faults
 }
 
 // waitingForHoles returns those files that cannot be copied because they have records in or next to a hole of a log that is in use.
-func (e *Engine) waitingForHoles(files map[uint32]*fileInfo) map[uint32]bool {
+func (e *Engine) waitingForHoles(files map[uint32]*catalog.File) map[uint32]bool {
 	if len(files) == 0 {
 		return nil
 	}
@@ -78,12 +79,12 @@ func (e *Engine) refreshSetAside() []string {
 	return names
 }
 
-func (s *sealer) corruptFiles() map[uint32]*fileInfo {
+func (s *sealer) corruptFiles() map[uint32]*catalog.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	files := map[uint32]*fileInfo{}
-	for f := range s.catalog.files(s.catalog.corrupt) {
-		files[f.id] = f
+	files := map[uint32]*catalog.File{}
+	for f := range s.catalog.Files(s.catalog.Corrupt) {
+		files[f.ID] = f
 	}
 	return files
 }
@@ -92,7 +93,7 @@ func (s *sealer) corruptFiles() map[uint32]*fileInfo {
 func (s *sealer) setCorrupt(id uint32, corrupt bool) error {
 	return s.runJob(func() error {
 		s.mu.Lock()
-		s.catalog.modify([]uint32{id}, func(f *fileInfo) { f.corrupt = corrupt })
+		s.catalog.Modify([]uint32{id}, func(f *catalog.File) { f.Corrupt = corrupt })
 		s.mu.Unlock()
 		b := s.newChange()
 		if b.info(id) == nil {

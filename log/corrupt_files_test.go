@@ -15,12 +15,13 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // sortedDirectory returns a stopped engine and its only sorted file, which has all 20 records of two logs in one frame each.
-func sortedDirectory(t *testing.T) (*world, *Engine, fileInfo) {
+func sortedDirectory(t *testing.T) (*world, *Engine, catalog.File) {
 	w := newWorld(t)
 	e := w.open(manual)
 	fillForSorting(t, e, "", 1)
@@ -33,8 +34,8 @@ func sortedDirectory(t *testing.T) (*world, *Engine, fileInfo) {
 	return w, e, files[0]
 }
 
-func liveSortedFiles(e *Engine) []fileInfo {
-	return slices.DeleteFunc(e.seal.sealedFiles(false), func(f fileInfo) bool { return f.kind != format.FileSorted || f.live == 0 })
+func liveSortedFiles(e *Engine) []catalog.File {
+	return slices.DeleteFunc(e.seal.sealedFiles(false), func(f catalog.File) bool { return f.Kind != format.FileSorted || f.Live == 0 })
 }
 
 // servedBatches returns the batches that can be read, and the offsets of the holes.
@@ -62,11 +63,11 @@ func servedBatches(t *testing.T, e *Engine) (served map[tp][]modelBatch, holes [
 }
 
 // framesOf returns the data frames of a file.
-func framesOf(t *testing.T, w *world, e *Engine, f fileInfo) (frames []format.FrameHeader) {
-	s, err := openScanner(w.mem.Open, e.filePath(f.kind, f.id), e.files.directory)
+func framesOf(t *testing.T, w *world, e *Engine, f catalog.File) (frames []format.FrameHeader) {
+	s, err := openScanner(w.mem.Open, e.filePath(f.Kind, f.ID), e.files.directory)
 	must(t, err)
 	defer s.close()
-	must(t, s.eachIntact(format.FileHeaderLen, f.end, func(h *format.FrameHeader, _ []byte) error {
+	must(t, s.eachIntact(format.FileHeaderLen, f.End, func(h *format.FrameHeader, _ []byte) error {
 		if h.Kind == format.FrameData {
 			frames = append(frames, *h)
 		}
@@ -101,13 +102,13 @@ type sortedCorruption struct {
 	accept bool // a rebuild needs AcceptCorruption
 }
 
-func sortedCorruptions(f fileInfo, frames []format.FrameHeader) []sortedCorruption {
+func sortedCorruptions(f catalog.File, frames []format.FrameHeader) []sortedCorruption {
 	const (
 		table     = format.FileHeaderLen + format.FrameHeaderLen + 30
 		sequence  = 20
 		timestamp = format.FrameHeaderLen + 30
 	)
-	trailer := f.end + format.FrameHeaderLen + format.ControlHeaderLen
+	trailer := f.End + format.FrameHeaderLen + format.ControlHeaderLen
 	middle, last := frames[len(frames)/2], frames[len(frames)-1]
 	return []sortedCorruption{
 		{name: "header", bytes: []int64{20}},
@@ -116,7 +117,7 @@ func sortedCorruptions(f fileInfo, frames []format.FrameHeader) []sortedCorrupti
 		{name: "trailer", bytes: []int64{trailer}},
 		{name: "frame header", bytes: []int64{middle.At.Offset() + sequence}},
 		{name: "table and trailer", bytes: []int64{table, trailer}, accept: true},
-		{name: "table without a trailer", bytes: []int64{3, table}, cut: f.end, accept: true},
+		{name: "table without a trailer", bytes: []int64{3, table}, cut: f.End, accept: true},
 		{name: "batch and trailer", bytes: []int64{middle.At.Offset() + timestamp, trailer}, lost: []format.FrameHeader{middle}, accept: true},
 		{name: "batch, table and trailer", bytes: []int64{middle.At.Offset() + timestamp, table, trailer}, lost: []format.FrameHeader{middle}, accept: true},
 		{name: "batch", bytes: []int64{middle.At.Offset() + timestamp}, lost: []format.FrameHeader{middle}},
@@ -156,11 +157,11 @@ func forEachSortedCorruption(t *testing.T, check func(t *testing.T, what string,
 				files = files[:min(len(files), 2)]
 			}
 			for _, f := range files {
-				path := e.filePath(f.kind, f.id)
+				path := e.filePath(f.Kind, f.ID)
 				for _, d := range sortedCorruptions(f, framesOf(t, w, e, f)) {
 					corrupt := w.crashed(false)
 					d.apply(corrupt, path)
-					check(t, fmt.Sprintf("seed %d, %s, %s", seed, f.name(), d.name), corrupt, d, path, withoutFrames(t, e, all, d.lost...))
+					check(t, fmt.Sprintf("seed %d, %s, %s", seed, f.Name(), d.name), corrupt, d, path, withoutFrames(t, e, all, d.lost...))
 				}
 			}
 		})
@@ -318,7 +319,7 @@ func TestOnlyLastingReadErrorsMarkAFile(t *testing.T) {
 			e := w.open(manual)
 			left := failures
 			w.fault.Set(env.FaultHooks{ReadAt: func(path string, _ int64) error {
-				if !strings.HasSuffix(path, file.name()) || left == 0 {
+				if !strings.HasSuffix(path, file.Name()) || left == 0 {
 					return nil
 				}
 				left--
@@ -420,8 +421,8 @@ func TestUnreadableSortedFileIsSetAside(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		w, e, file := sortedDirectory(t)
 		w = w.crashed(true)
-		must(t, w.mem.WriteFileAtomic(e.filePath(file.kind, file.id), []byte(strings.Repeat("garbage ", int(file.end)))))
-		mustBeSetAside(t, w, file.name())
+		must(t, w.mem.WriteFileAtomic(e.filePath(file.Kind, file.ID), []byte(strings.Repeat("garbage ", int(file.End)))))
+		mustBeSetAside(t, w, file.Name())
 	})
 }
 
@@ -430,7 +431,7 @@ func TestSortedFileIsSetAsideIfTheWALFilesAfterItAreLost(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		w, _, file := sortedDirectory(t)
 		files := copyDir(w, walDir)
-		mustBeSetAside(t, w.with(walDir, dirCopy{file.name(): files[file.name()]}).crashed(true), file.name())
+		mustBeSetAside(t, w.with(walDir, dirCopy{file.Name(): files[file.Name()]}).crashed(true), file.Name())
 	})
 }
 

@@ -75,9 +75,9 @@
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       checkpoint, transactions, repair*
 //	Files           control (record bodies), position, scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
-//	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)
+//	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second)
 //	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
-//	Rewriting       picker, rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file, its writing and its commit)
+//	Rewriting       rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file, its writing and its commit)
 //	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_agreement, index_rebuild, doubt
 //	Corruption      check, read_errors, index_repair, scrub*, corrupt_files, holes, verify*, dump
@@ -95,6 +95,7 @@
 //	leaderepoch  the leader epochs of a log
 //	producer     the producers and transactions of a log: validation, the last stable offset, snapshots
 //	compaction   which records compaction by key removes
+//	catalog      the statistics of the files, and the pickers that choose the next step of rewriting
 //
 // Of the others, ring (for direct writes) and mapped (for buffered files) keep recent WAL data in memory, iosched schedules background
 // work between the WAL's syncs, parity restores damaged pages, flow admits appends (back-pressure), and diskio classifies I/O errors.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
@@ -387,10 +388,10 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		return fmt.Sprintf("start %d, end %d, high watermark %d, incarnation %d, checkpoint in %s, quarantined %d",
 			m.Start, m.Next, m.High, m.Incarnation, fileName(m.Checkpoint), m.Quarantined), err
 	case indexkey.Stats:
-		var s fileStats
+		var s catalog.Stats
 		id, err := indexkey.DecodeFile(k)
-		err = errors.Join(err, s.decode(val))
-		return fmt.Sprintf("file %d: %d frames, %d bytes, deleted records since %d, only expired %v", id, s.frames, s.payload, s.deletedAt, s.onlyExpired()), err
+		err = errors.Join(err, s.Decode(val))
+		return fmt.Sprintf("file %d: %d frames, %d bytes, deleted records since %d, only expired %v", id, s.Frames, s.Payload, s.DeletedAt, s.OnlyExpired()), err
 	case indexkey.Section:
 		var s section
 		err := s.decode(last, val)
@@ -439,9 +440,9 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		err := h.Decode(last, val)
 		return fmt.Sprintf("from %d, lost at %s", h.First, format.At(h.File, h.Pos)), err
 	case indexkey.File:
-		var f fileInfo
-		err := f.decode(k, val)
-		return fmt.Sprintf("%s ends at %d, sequence %d, %d bytes live in %d runs, place %d, deletions %v", f.name(), f.end, f.sequence, f.live, f.runs, f.sourceWAL, f.deletions), err
+		var f catalog.File
+		err := f.Decode(k, val)
+		return fmt.Sprintf("%s ends at %d, sequence %d, %d bytes live in %d runs, place %d, deletions %v", f.Name(), f.End, f.Sequence, f.Live, f.Runs, f.SourceWAL, f.Deletions), err
 	default:
 		var s stored.EngineState
 		err := s.Decode(val)

@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/flow"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -129,8 +130,8 @@ func (o *Options) setDefaults() error {
 	return nil
 }
 
-func (o *Options) fileLimits() fileLimits {
-	return fileLimits{o.CompactRunBytes, o.CompactDeadBytes, o.ExpiryDelay}
+func (o *Options) fileLimits() catalog.Limits {
+	return catalog.Limits{RunBytes: o.CompactRunBytes, DeadBytes: o.CompactDeadBytes, ExpiryDelay: o.ExpiryDelay}
 }
 
 func setDefault[T ~int64](v *T, def T) {

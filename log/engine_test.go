@@ -118,7 +118,7 @@ func TestSlowlyUnlinkedFilesAreNotReportedMissing(t *testing.T) {
 		gone := e.seal.dead()
 		sorted := false
 		for _, f := range e.seal.sealedFiles(true) {
-			sorted = sorted || f.kind == format.FileSorted && f.live == 0
+			sorted = sorted || f.Kind == format.FileSorted && f.Live == 0
 		}
 		if len(gone) < 2 || !sorted {
 			t.Fatalf("files that may go: %v, a sorted one among them: %v", gone, sorted)

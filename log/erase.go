@@ -9,7 +9,7 @@ package log
 //  2. Checkpoint their logs, as before a file is unlinked.
 //  3. Add their ranges to the file's erasure list, durably (erase_list.go). That is the commit point.
 //  4. Leave out the bytes that a reader or a socket still has (read_pins.go).
-//  5. Punch the holes (erase_holes.go), sync the file, and store the result in the index (erasureStats).
+//  5. Punch the holes (erase_holes.go), sync the file, and store the result in the index (catalog.ErasureStats).
 //
 // Invariants:
 //
@@ -26,7 +26,7 @@ package log
 //   - Bytes never change under a reader. Step 4 publishes the list, which makes later lookups of a listed entry fail and be repeated. It
 //     then requires that all earlier references are reads of other bytes, and that the kernel can evict the pages which would change.
 //   - Holes are large (minHoleBlocks), so that a write costs the same on an old file system as on a new one. The only exception is a disk
-//     without room for any copy (step.smallHoles).
+//     without room for any copy (catalog.Step.SmallHoles).
 //
 // The listed bytes outside the holes are remnants: small ranges, and the ends of large ones. Only a copy of the file frees their space.
 // At the deletion deadline they are overwritten with zeros, which takes a read and a write each, unless a copy is worth its cost. Where
@@ -42,6 +42,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -74,59 +75,59 @@ func (c *rewriter) disableErasure(reason error) {
 func (s *sealer) setErasure(enabled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.catalog.setErasure(enabled)
+	s.catalog.SetErasure(enabled)
 }
 
 func (s *sealer) erases() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.catalog.erasure
+	return s.catalog.Erasure
 }
 
 // erasure is the work on one file.
 type erasure struct {
 	*job
-	info           *fileInfo // when it began
+	info           *catalog.File // when it began
 	began          time.Time
 	start          uint32 // of the file's deletion deadline; 0: it has none
 	due            bool   // the deadline is near
 	final          bool   // the same, and no delay applies any more
-	smallHoles     bool   // see step.smallHoles
+	smallHoles     bool   // see catalog.Step.SmallHoles
 	clearsRemnants bool
 
 	old, found erasedRanges
 	logs       map[tp]bool // with frames in found
 	partlyLive map[tp]bool // logs with removed batches in a live frame of the file
 
-	result     erasureStats
+	result     catalog.ErasureStats
 	incomplete bool // readers have kept some bytes
 }
 
 // erase performs a step of erasure. It returns a step that copies the partly live frames which are due.
-func (c *rewriter) erase(s *step, background bool) (step, error) {
-	j := newJob(c.e, jobErase, background)
+func (c *rewriter) erase(s *catalog.Step, background bool) (catalog.Step, error) {
+	j := newJob(c.e, catalog.JobErase, background)
 	var done []*erasure
-	for _, f := range s.files {
-		x := c.newErasure(j, f.id)
+	for _, f := range s.Files {
+		x := c.newErasure(j, f.ID)
 		if x == nil {
 			continue
 		}
-		x.smallHoles = s.smallHoles
+		x.smallHoles = s.SmallHoles
 		switch err := x.run(); {
 		case err == nil:
 			done = append(done, x)
 			c.e.meters.reclamation.Advance()
 		case c.e.usable() != nil:
-			return step{}, c.e.usable()
+			return catalog.Step{}, c.e.usable()
 		case errors.Is(err, errors.ErrUnsupported):
 			c.disableErasure(err)
-			return step{}, nil
+			return catalog.Step{}, nil
 		default:
 			c.erasureFailed(x, err)
 		}
 	}
 	if len(done) == 0 {
-		return step{}, nil
+		return catalog.Step{}, nil
 	}
 	err := c.e.seal.runJob(func() error {
 		b := c.e.seal.newChange()
@@ -136,7 +137,7 @@ func (c *rewriter) erase(s *step, background bool) (step, error) {
 		return b.commit()
 	})
 	if err != nil {
-		return step{}, err
+		return catalog.Step{}, err
 	}
 	for _, x := range done {
 		if x.incomplete {
@@ -153,34 +154,34 @@ func (c *rewriter) newErasure(j *job, id uint32) *erasure {
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := s.catalog.infos[id]
-	if f == nil || f.live == 0 {
+	f := s.catalog.Infos[id]
+	if f == nil || f.Live == 0 {
 		return nil
 	}
-	x.info, x.start = f, s.catalog.deadlineStart(f)
-	isDue := func(start uint32) bool { return start != 0 && int64(start) <= seconds(c.purgeBefore()) }
+	x.info, x.start = f, s.catalog.DeadlineStart(f)
+	isDue := func(start uint32) bool { return start != 0 && int64(start) <= catalog.Seconds(c.purgeBefore()) }
 	x.due = isDue(x.start)
-	x.final = isDue(s.catalog.limits.deadlineStart(f))
+	x.final = isDue(s.catalog.Limits.DeadlineStart(f))
 	// After a deletion, or when space is low, the space is freed first, which is much faster. But a file's records expire at many
 	// times, and clearing all its remnants again at each deadline would cost more than clearing the new ones at once.
-	x.clearsRemnants = x.due || f.hasLargeWrites() && f.onlyExpired() && !c.e.disk.low.Load()
+	x.clearsRemnants = x.due || f.HasLargeWrites() && f.OnlyExpired() && !c.e.disk.low.Load()
 	return x
 }
 
 // partlyLiveStep returns a step for the files whose partly live frames are due, and postpones those for whose copy there is no space.
-func (c *rewriter) partlyLiveStep(done []*erasure) step {
-	rest := step{kind: jobPurge, only: map[uint32]map[tp]bool{}}
+func (c *rewriter) partlyLiveStep(done []*erasure) catalog.Step {
+	rest := catalog.Step{Kind: catalog.JobPurge, Only: map[uint32]map[tp]bool{}}
 	p := c.picker()
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
 	for _, x := range done {
-		switch f := p.catalog.infos[x.info.id]; {
+		switch f := p.Catalog.Infos[x.info.ID]; {
 		case f == nil || !x.final || len(x.partlyLive) == 0:
-		case f.live > p.reclaimSpace:
-			p.catalog.postpone(f.id, c.e.env.Clock.Now().Add(c.retryDelay()))
-		case rest.bytes+f.live <= p.reclaimSpace: // a later step takes the others
-			rest.add(f)
-			rest.only[f.id] = x.partlyLive
+		case f.Live > p.ReclaimSpace:
+			p.Catalog.Postpone(f.ID, c.e.env.Clock.Now().Add(c.retryDelay()))
+		case rest.Bytes+f.Live <= p.ReclaimSpace: // a later step takes the others
+			rest.Add(f)
+			rest.Only[f.ID] = x.partlyLive
 		}
 	}
 	return rest
@@ -191,27 +192,27 @@ func (c *rewriter) erasureFailed(x *erasure, err error) {
 	mustCopy := errors.Is(err, errCopyInstead)
 	busy := errors.Is(err, errFileBusy) || errors.Is(err, diskio.ErrUnlinked)
 	if !mustCopy && !busy {
-		c.report("erase records in "+x.info.name(), err)
+		c.report("erase records in "+x.info.Name(), err)
 	}
 	delay := c.retryDelay()
 	if busy {
 		delay = min(delay, busyRetryDelay)
 	}
-	urgent := x.start != 0 && int64(x.start) <= seconds(c.hurryBefore()) || c.e.disk.low.Load() && !busy
+	urgent := x.start != 0 && int64(x.start) <= catalog.Seconds(c.hurryBefore()) || c.e.disk.low.Load() && !busy
 	// A copy needs more space than a list. And the copy of a file with another link would neither free space nor remove a record.
 	copyHelps := !env.IsNoSpace(err) && !errors.Is(err, env.ErrHardLinked)
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if mustCopy || urgent && copyHelps || diskio.IsDataLoss(err) {
-		s.catalog.copyOnly(x.info.id)
+		s.catalog.CopyOnly(x.info.ID)
 	} else {
-		s.catalog.postpone(x.info.id, c.e.env.Clock.Now().Add(delay))
+		s.catalog.Postpone(x.info.ID, c.e.env.Clock.Now().Add(delay))
 	}
 }
 
 func (x *erasure) run() (err error) {
-	f, err := x.e.files.acquire(x.info.id) // a reference, so that the file is not recycled
+	f, err := x.e.files.acquire(x.info.ID) // a reference, so that the file is not recycled
 	if err != nil {
 		return err
 	}
@@ -230,7 +231,7 @@ func (x *erasure) run() (err error) {
 	if err != nil {
 		return err
 	}
-	if size, err := h.Size(); err != nil || size < x.info.end {
+	if size, err := h.Size(); err != nil || size < x.info.End {
 		return cmp.Or[error](err, &CorruptionError{File: f.path, Position: size, Detail: errFileShort.Error()})
 	}
 	if err := x.findDeadFrames(f); err != nil {
@@ -241,23 +242,23 @@ func (x *erasure) run() (err error) {
 
 // eraseFrames performs steps 2 to 5, and sets the result.
 func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
-	last := x.info.erasure
+	last := x.info.Erasure
 	all := x.old.union(x.found)
 	holes := x.holesIn(all, block)
-	if !x.isWorthwhile(holes.bytes() - last.freed) {
+	if !x.isWorthwhile(holes.bytes() - last.Freed) {
 		x.clearsRemnants = false
 		x.result = last
-		x.result.live = x.info.live
-		x.result.smallHoles = false
+		x.result.Live = x.info.Live
+		x.result.SmallHoles = false
 		return nil
 	}
 	var punched, remnants erasedRanges
-	resumes := last.listed == x.old.bytes() // the last erasure was complete, and the index has not been rebuilt since
+	resumes := last.Listed == x.old.bytes() // the last erasure was complete, and the index has not been rebuilt since
 	if resumes {
 		punched = x.old.largeHoles(block)
 	}
 	switch {
-	case x.clearsRemnants && resumes && !last.hasRemnants:
+	case x.clearsRemnants && resumes && !last.HasRemnants:
 		remnants = x.found.minus(holes)
 	case x.clearsRemnants:
 		remnants = all.minus(holes)
@@ -277,7 +278,7 @@ func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
 	if err := w.apply(holes.minus(punched), w.punch); err != nil {
 		return err
 	}
-	freed := max(holes.minus(w.skipped).bytes(), last.freed)
+	freed := max(holes.minus(w.skipped).bytes(), last.Freed)
 	if err := w.apply(remnants.minus(pinned), w.clear); err != nil {
 		return err
 	}
@@ -286,11 +287,11 @@ func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
 		return fmt.Errorf("sync %s: %w", w.handle.Name(), err)
 	}
 	x.incomplete = unpinned.bytes() < all.bytes() || len(w.skipped) > 0
-	x.result = erasureStats{live: x.info.live, listed: all.bytes(), hasRemnants: !x.clearsRemnants, smallHoles: x.smallHoles}
+	x.result = catalog.ErasureStats{Live: x.info.Live, Listed: all.bytes(), HasRemnants: !x.clearsRemnants, SmallHoles: x.smallHoles}
 	if x.incomplete {
 		x.result = last
 	}
-	x.result.freed = freed
+	x.result.Freed = freed
 	return nil
 }
 
@@ -304,13 +305,13 @@ func (x *erasure) holesIn(ranges erasedRanges, block int64) erasedRanges {
 // isWorthwhile reports whether to erase a file in which that frees the given bytes. If most dead bytes would stay, the file is going to be
 // copied anyway.
 func (x *erasure) isWorthwhile(freed int64) bool {
-	return x.due || x.smallHoles || freed > 0 && (2*freed >= x.info.deadBytes() || x.e.disk.low.Load())
+	return x.due || x.smallHoles || freed > 0 && (2*freed >= x.info.DeadBytes() || x.e.disk.low.Load())
 }
 
 // prefersCopy reports whether to meet the deadline by copying the file instead of clearing its remnants.
 func (x *erasure) prefersCopy(remnants erasedRanges, block int64) bool {
 	limit := max(maxCopyPerRemnant*remnants.bytes(), 2*block*int64(len(remnants)))
-	return x.final && x.info.live < limit && x.info.live <= x.e.rewrite.picker().reclaimSpace
+	return x.final && x.info.Live < limit && x.info.Live <= x.e.rewrite.picker().ReclaimSpace
 }
 
 // commitList performs steps 2 and 3.
@@ -323,7 +324,7 @@ func (x *erasure) commitList(f *file, all erasedRanges) error {
 		return err
 	}
 	x.e.counts.written[causeErase].Add(env.BlockSize)
-	return x.e.files.writeErasureList(f, erasureList{x.info.sequence, all})
+	return x.e.files.writeErasureList(f, erasureList{x.info.Sequence, all})
 }
 
 // checkpoint makes the state of the affected logs independent of their frames in the file.
@@ -336,8 +337,8 @@ func (x *erasure) checkpoint() error {
 		}
 		l.mu.Lock()
 		hasHoles := slices.ContainsFunc(l.rare().holes, func(h stored.Hole) bool { return h.Last >= l.start })
-		inMemory := slices.ContainsFunc(l.unsealed.entries, func(e stored.Entry) bool { return e.File == x.info.id && x.found.contains(int64(e.Pos)) })
-		if l.checkpoint <= x.info.sourceWAL {
+		inMemory := slices.ContainsFunc(l.unsealed.entries, func(e stored.Entry) bool { return e.File == x.info.ID && x.found.contains(int64(e.Pos)) })
+		if l.checkpoint <= x.info.SourceWAL {
 			outdated = append(outdated, l)
 		}
 		l.mu.Unlock()
@@ -358,31 +359,31 @@ func (x *erasure) checkpoint() error {
 
 // store adds the result to a change of the index.
 func (x *erasure) store(b *indexChange) {
-	info := b.info(x.info.id)
+	info := b.info(x.info.ID)
 	if info == nil {
 		return
 	}
-	x.e.counts.erased.Add(x.result.freed - x.info.erasure.freed)
-	info.erasure = x.result
-	info.scattered = info.scattered || x.smallHoles
+	x.e.counts.erased.Add(x.result.Freed - x.info.Erasure.Freed)
+	info.Erasure = x.result
+	info.Scattered = info.Scattered || x.smallHoles
 	if x.incomplete {
 		return
 	}
 	var later uint32 // the earliest time of a removal that this erasure has not seen, or 0 if there was none
 	b.s.mu.Lock()
-	if b.s.catalog.infos[info.id] != x.info {
-		later = uint32(seconds(x.began))
+	if b.s.catalog.Infos[info.ID] != x.info {
+		later = uint32(catalog.Seconds(x.began))
 	}
 	b.s.mu.Unlock()
-	if info.unerasedAt != 0 && (x.clearsRemnants || !info.hasLargeWrites()) {
-		info.unerasedAt = later
+	if info.UnerasedAt != 0 && (x.clearsRemnants || !info.HasLargeWrites()) {
+		info.UnerasedAt = later
 	}
-	if !x.clearsRemnants || len(x.partlyLive) > 0 || info.deletedAt == 0 {
+	if !x.clearsRemnants || len(x.partlyLive) > 0 || info.DeletedAt == 0 {
 		return
 	}
-	if info.deletedAt = later; later == 0 {
-		info.expiredTopics, info.untieredAt = 0, 0
-	} else if info.untieredAt != 0 {
-		info.untieredAt = later
+	if info.DeletedAt = later; later == 0 {
+		info.ExpiredTopics, info.UntieredAt = 0, 0
+	} else if info.UntieredAt != 0 {
+		info.UntieredAt = later
 	}
 }

@@ -12,14 +12,15 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
 // copyOut copies the live records out of a file, and unlinks it.
 func copyOut(t *testing.T, e *Engine, id uint32) {
-	s := step{kind: jobReclaim}
-	s.add(e.seal.catalog.infos[id])
+	s := catalog.Step{Kind: catalog.JobReclaim}
+	s.Add(e.seal.catalog.Infos[id])
 	must(t, errors.Join(e.rewrite.perform(&s, false), e.unlink.run()))
 }
 
@@ -91,8 +92,8 @@ func TestRebuildDoesNotAbortACommittedTransaction(t *testing.T) {
 				mustAppend(t, other, spec{size: 500_000})
 				must(t, f.e.sealActive())
 				if how == "erased" {
-					s := step{kind: jobSort} // moves only short runs
-					s.add(f.e.seal.catalog.infos[2])
+					s := catalog.Step{Kind: catalog.JobSort} // moves only short runs
+					s.Add(f.e.seal.catalog.Infos[2])
 					must(t, f.e.rewrite.perform(&s, false))
 					if f.passDeadline(); len(erasureLists(f.w)) != 1 {
 						t.Fatal("setup: nothing was erased")
@@ -226,7 +227,7 @@ func TestPurgeSkipsACopyThatDoesNotFit(t *testing.T) {
 		for range 3 {
 			_, err := f.e.rewrite.round(false)
 			if err != nil {
-				t.Errorf("round: %v; %d dead bytes are postponed", err, f.e.seal.catalog.postponedDead)
+				t.Errorf("round: %v; %d dead bytes are postponed", err, f.e.seal.catalog.PostponedDead)
 			}
 		}
 	})

@@ -43,7 +43,7 @@ func TestSmallRangesAreCopiedOrClearedButNotPunched(t *testing.T) {
 			f.w.fault.Set(env.FaultHooks{PunchHole: func(string) error { t.Error("a hole was punched"); return nil }})
 			mustRewrite(t, f.e)
 			f.passDeadline()
-			if s := f.e.Stats(); s.Compacted > 0 != copies || onDisk(f.w, "secret") || len(f.e.seal.catalog.deleted) > 0 {
+			if s := f.e.Stats(); s.Compacted > 0 != copies || onDisk(f.w, "secret") || len(f.e.seal.catalog.Deleted) > 0 {
 				t.Errorf("one frame in %d: %d bytes copied; on the disk: %v", n, s.Compacted, onDisk(f.w, "secret"))
 			}
 			mustEqual(t, "rebuilt", contents(t, f.w.crashed(true).open(realBlocks)), f.want)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
@@ -23,7 +24,7 @@ func (x *erasure) findDeadFrames(f *file) error {
 	if err != nil {
 		return err
 	}
-	if x.old = list.ranges; x.old.bytes() < x.info.erasure.listed {
+	if x.old = list.ranges; x.old.bytes() < x.info.Erasure.Listed {
 		return &CorruptionError{File: f.path + erasedSuffix, Detail: errErasureList.Error()}
 	}
 	frames, err := x.frameMap(f)
@@ -68,9 +69,9 @@ func (x *erasure) addSyncMark(frames frameMap) {
 // liveEntries returns the lengths of the file's entries by their positions. They must add up to its live bytes, which the index counts
 // independently. So a frame is no more likely to be erased by mistake than its file is to be unlinked.
 func (x *erasure) liveEntries() (map[uint32]uint32, error) {
-	index, id := x.e.index, x.info.id
+	index, id := x.e.index, x.info.ID
 	live, bytes := map[uint32]uint32{}, int64(0)
-	runs, err := index.runsIn(map[uint32]*fileInfo{id: x.info})
+	runs, err := index.runsIn(map[uint32]*catalog.File{id: x.info})
 	for i := 0; i < len(runs) && err == nil; i++ {
 		r := &runs[i]
 		var first stored.Entry
@@ -87,7 +88,7 @@ func (x *erasure) liveEntries() (map[uint32]uint32, error) {
 		}
 		x.worker.Yield()
 	}
-	if err == nil && bytes != x.info.live {
+	if err == nil && bytes != x.info.Live {
 		err = fmt.Errorf("%w: its entries have changed", errFileBusy)
 	}
 	return live, x.e.handleIndexError(err)
@@ -120,7 +121,7 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 		return nil, err
 	}
 	defer s.close()
-	for off := int64(format.FileHeaderLen); off < x.info.end; {
+	for off := int64(format.FileHeaderLen); off < x.info.End; {
 		h, _, err := s.frame(off)
 		if err != nil && !diskio.IsIO(err) {
 			err = s.corruptionAt(off, err)

@@ -9,6 +9,7 @@ import (
 	"unique"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
@@ -27,7 +28,7 @@ import (
 //     the expiry of records that the log had when its retention was lowered, which is how operators purge a topic.
 //
 // An explicit deletion also ends the delay of the log's expired records, or a deleted topic could stay on the disk for
-// days. The index no longer has their locations, so each file records their topics (fileStats.expiredTopics).
+// days. The index no longer has their locations, so each file records their topics (catalog.Stats.ExpiredTopics).
 //
 // In a tiered log, expiry removes only the local copy of a record. The record itself is deleted when the log start
 // offset passes it, and a follower does not know the reason for that. So every such advance ends the delay, but only
@@ -159,7 +160,7 @@ func (l *Log) expiresUpTo(to offset) (expires bool) {
 	return w.run() == nil && expires
 }
 
-func (b *indexChange) now() uint32 { return uint32(max(seconds(b.s.e.env.Clock.Now()), 1)) }
+func (b *indexChange) now() uint32 { return uint32(max(catalog.Seconds(b.s.e.env.Clock.Now()), 1)) }
 
 // exempt reports whether a log has no deletion deadline. Internal topics have none: nearly every WAL file has an outdated offset commit,
 // so all data would be written twice.
@@ -179,33 +180,33 @@ func (b *indexChange) markRemoved(c *capture, file uint32) {
 
 // markDeleted starts the deletion deadline of a file that holds bytes of a log to which the index no longer points.
 func (b *indexChange) markDeleted(id tp, file uint32) {
-	if info := b.info(file); info != nil && (info.deletedAt == 0 || info.onlyExpired()) && !b.exempt(id) {
+	if info := b.info(file); info != nil && (info.DeletedAt == 0 || info.OnlyExpired()) && !b.exempt(id) {
 		b.startDeadline(info)
 	}
 }
 
-func (b *indexChange) startDeadline(info *fileInfo) {
+func (b *indexChange) startDeadline(info *catalog.File) {
 	start := b.now()
-	if info.deletedAt != 0 {
+	if info.DeletedAt != 0 {
 		b.s.mu.Lock()
-		start = min(start, b.s.catalog.deadlineStart(info))
+		start = min(start, b.s.catalog.DeadlineStart(info))
 		b.s.mu.Unlock()
 	}
-	info.deletedAt = start
-	info.expiredTopics, info.untieredAt, info.unerasedAt = 0, 0, 0
+	info.DeletedAt = start
+	info.ExpiredTopics, info.UntieredAt, info.UnerasedAt = 0, 0, 0
 }
 
 // markExpired starts the deletion deadline of a file after the delay, unless it starts earlier anyway.
 func (b *indexChange) markExpired(id tp, file uint32) {
 	info := b.info(file)
-	if info == nil || info.deletedAt != 0 && !info.onlyExpired() || b.exempt(id) {
+	if info == nil || info.DeletedAt != 0 && !info.OnlyExpired() || b.exempt(id) {
 		return
 	}
-	if info.deletedAt == 0 {
-		info.deletedAt = b.now()
+	if info.DeletedAt == 0 {
+		info.DeletedAt = b.now()
 	}
-	info.expiredTopics |= topicSetOf(id)
-	info.unerasedAt = cmp.Or(info.unerasedAt, b.now())
+	info.ExpiredTopics |= catalog.TopicSetOf(id)
+	info.UnerasedAt = cmp.Or(info.UnerasedAt, b.now())
 }
 
 // endDelays starts the deletion deadline of the files with expired records of the topics in which the change deletes explicitly.
@@ -215,9 +216,9 @@ func (b *indexChange) endDelays() {
 	}
 	var ids []uint32
 	b.s.mu.Lock()
-	for f := range b.s.catalog.files(b.s.catalog.deleted) {
-		if f.expiredTopics&b.erased != 0 {
-			ids = append(ids, f.id)
+	for f := range b.s.catalog.Files(b.s.catalog.Deleted) {
+		if f.ExpiredTopics&b.erased != 0 {
+			ids = append(ids, f.ID)
 		}
 	}
 	b.s.mu.Unlock()
@@ -251,14 +252,14 @@ func (b *indexChange) endTieredDelays() error {
 	if len(b.untiered) == 0 {
 		return nil
 	}
-	var topics topicSet
+	var topics catalog.TopicSet
 	for id := range b.untiered {
-		topics |= topicSetOf(id)
+		topics |= catalog.TopicSetOf(id)
 	}
 	files := map[uint32]bool{}
-	consider := func(f *fileInfo) { files[f.id] = f.expiredTopics&topics != 0 && f.untieredAt == 0 }
+	consider := func(f *catalog.File) { files[f.ID] = f.ExpiredTopics&topics != 0 && f.UntieredAt == 0 }
 	b.s.mu.Lock()
-	for f := range b.s.catalog.files(b.s.catalog.deleted) {
+	for f := range b.s.catalog.Files(b.s.catalog.Deleted) {
 		consider(f)
 	}
 	b.s.mu.Unlock()
@@ -274,7 +275,7 @@ func (b *indexChange) endTieredDelays() error {
 			return err
 		}
 		if held {
-			b.info(id).untieredAt = b.now()
+			b.info(id).UntieredAt = b.now()
 		}
 	}
 	return nil

@@ -29,6 +29,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -49,7 +50,7 @@ type indexComparison struct {
 	directory   [16]byte
 	wal, sorted []uint32 // the files that exist
 	state       stored.EngineState
-	infos       map[uint32]*fileInfo
+	infos       map[uint32]*catalog.File
 	// skippedFrames is set after accepted corruption. The index may then end a file before its corrupt part.
 	skippedFrames bool
 
@@ -99,7 +100,7 @@ func (c *indexComparison) open(kind format.FileKind, id uint32) (*scanner, error
 }
 
 func (c *indexComparison) exists(kind format.FileKind, id uint32) bool {
-	return (&fileInfo{id: id, kind: kind}).existsIn(c.wal, c.sorted)
+	return (&catalog.File{ID: id, Kind: kind}).ExistsIn(c.wal, c.sorted)
 }
 
 // readFirstFrames sets newest, listed and unsealed.
@@ -230,16 +231,16 @@ func (c *indexComparison) checkUnsealed() (string, error) {
 func (c *indexComparison) checkNeeded() (string, error) {
 	var missing []uint32
 	for id, f := range c.infos {
-		if f.live > 0 && f.kind != format.FileLinked && !c.exists(f.kind, id) {
+		if f.Live > 0 && f.Kind != format.FileLinked && !c.exists(f.Kind, id) {
 			missing = append(missing, id)
 		}
 	}
 	slices.Sort(missing)
 	for _, id := range missing {
 		f := c.infos[id]
-		givenUp, err := c.isGivenUp(f.kind, id)
+		givenUp, err := c.isGivenUp(f.Kind, id)
 		if givenUp || err != nil {
-			return "it has records in " + f.name() + ", which is no longer part of the WAL", err
+			return "it has records in " + f.Name() + ", which is no longer part of the WAL", err
 		}
 	}
 	return "", nil
@@ -254,7 +255,7 @@ func (c *indexComparison) checkListed() (string, error) {
 		if f.kind == format.FileSorted {
 			indexed = hasAllSorted
 		}
-		if info != nil && (info.kind != f.kind || (info.end != f.end && !c.skippedFrames)) {
+		if info != nil && (info.Kind != f.kind || (info.End != f.end && !c.skippedFrames)) {
 			return "it describes another " + f.kind.Name(id), nil
 		}
 		if info != nil || !indexed || !c.exists(f.kind, id) {

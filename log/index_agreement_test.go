@@ -333,7 +333,7 @@ func TestMissingFileThatTheWALNeedsKeepsTheIndex(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
 		w, e, file := sortedDirectory(t)
-		must(t, w.mem.Remove(e.filePath(format.FileSorted, file.id)))
+		must(t, w.mem.Remove(e.filePath(format.FileSorted, file.ID)))
 		_, _, err := w.tryOpen(func(o *Options) {
 			o.Events.IndexRebuilt = func(reason error) { t.Errorf("the index was deleted: %v", reason) }
 		})

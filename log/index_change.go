@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -22,12 +23,12 @@ type indexChange struct {
 	candidates map[byte][]keyRange
 	// entries are those of f, in the order of their logs.
 	entries  []logEntries
-	infos    map[uint32]*fileInfo // of the files that change
-	unlinked []uint32             // files that the change removes from the index
-	contents []byte               // the extents of f
+	infos    map[uint32]*catalog.File // of the files that change
+	unlinked []uint32                 // files that the change removes from the index
+	contents []byte                   // the extents of f
 	markers  markerFinder
-	deleted  map[tp]bool // logs of which the change removes everything that the index has
-	erased   topicSet    // topics with explicit deletions, of logs that may have expired records on the disk
+	deleted  map[tp]bool      // logs of which the change removes everything that the index has
+	erased   catalog.TopicSet // topics with explicit deletions, of logs that may have expired records on the disk
 	// untiered has the new log start offset of the logs whose records have left an object store.
 	untiered map[tp]offset
 
@@ -40,20 +41,20 @@ type indexChange struct {
 // newChange returns an empty change of the index.
 func (s *sealer) newChange() *indexChange {
 	return &indexChange{
-		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, untiered: map[tp]offset{},
+		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*catalog.File{}, untiered: map[tp]offset{},
 		candidates: map[byte][]keyRange{}, removals: map[tp]pendingRemoval{}, summaryEdits: map[tp]*summaryEdit{},
 		summaries: summaryUpdate{logs: map[tp]summary{}, firstSegments: map[tp]firstSegment{}},
 	}
 }
 
 // info returns a file's info for modification, nil if there is none. It is a copy: the catalog must not change before the index has.
-func (b *indexChange) info(id uint32) *fileInfo {
+func (b *indexChange) info(id uint32) *catalog.File {
 	if info := b.infos[id]; info != nil {
 		return info
 	}
 	b.s.mu.Lock()
 	defer b.s.mu.Unlock()
-	if old := b.s.catalog.infos[id]; old != nil {
+	if old := b.s.catalog.Infos[id]; old != nil {
 		own := *old
 		b.infos[id] = &own
 	}
@@ -63,10 +64,10 @@ func (b *indexChange) info(id uint32) *fileInfo {
 // updateCatalog applies the change to the catalog after the index has ingested it. sealer.mu is held.
 func (b *indexChange) updateCatalog() {
 	for _, id := range slices.Sorted(maps.Keys(b.infos)) {
-		b.s.catalog.put(b.infos[id])
+		b.s.catalog.Put(b.infos[id])
 	}
 	for _, id := range b.unlinked {
-		b.s.catalog.remove(id)
+		b.s.catalog.Remove(id)
 	}
 }
 
@@ -82,7 +83,7 @@ func (b *indexChange) updateCatalogInParts() {
 		b.s.mu.Lock()
 		for _, id := range part {
 			if b.f == nil || id != b.f.id {
-				b.s.catalog.put(b.infos[id])
+				b.s.catalog.Put(b.infos[id])
 				delete(b.infos, id)
 			}
 		}
@@ -108,8 +109,8 @@ func (b *indexChange) commit() error {
 func (b *indexChange) countRun(id tp, r *stored.Run, sign int) {
 	b.countInSummary(id, r, sign)
 	if info := b.info(r.File); info != nil {
-		info.live += int64(sign) * r.Bytes
-		info.runs += sign
+		info.Live += int64(sign) * r.Bytes
+		info.Runs += sign
 		b.summaries.checksum += liveChecksum(r.File, int64(sign)*r.Bytes)
 	}
 }
@@ -120,9 +121,9 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	b.f = f
 	s.mu.Lock()
 	deletions, holes := s.deletes[f.id] > 0, s.holes[f.id]
-	b.unlinked = slices.Collect(maps.Keys(s.catalog.unlinked))
+	b.unlinked = slices.Collect(maps.Keys(s.catalog.Unlinked))
 	s.mu.Unlock()
-	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, sourceWAL: f.id}
+	b.infos[f.id] = &catalog.File{ID: f.id, End: f.end, Sequence: f.sequence, Deletions: deletions, SourceWAL: f.id}
 	for i := range captures {
 		if err := b.addCapture(captures[i]); err != nil {
 			return nil, err
@@ -176,8 +177,8 @@ func (b *indexChange) del(start, end []byte) {
 // setFiles writes the info of each file that changed, and removes the files that were unlinked.
 func (b *indexChange) setFiles() {
 	for id, info := range b.infos {
-		b.set(indexkey.OfFile(indexkey.File, id), info.encode(nil))
-		b.set(indexkey.OfFile(indexkey.Stats, id), info.fileStats.encode())
+		b.set(indexkey.OfFile(indexkey.File, id), info.Encode(nil))
+		b.set(indexkey.OfFile(indexkey.Stats, id), info.Stats.Encode())
 	}
 	for _, id := range b.unlinked {
 		for _, kind := range []byte{indexkey.File, indexkey.Stats, indexkey.Contents, indexkey.Frames} {
@@ -242,8 +243,8 @@ func (b *indexChange) addCapture(c *capture) error {
 	b.entries = append(b.entries, logEntries{id, entries})
 	b.addRun(id, &r)
 	if info := b.info(b.f.id); info != nil && len(entries) > 0 {
-		info.frames += int64(len(entries))
-		info.payload += r.Bytes
+		info.Frames += int64(len(entries))
+		info.Payload += r.Bytes
 		b.contents = stored.Extent{Log: id, First: r.Base, Last: r.Last}.Append(b.contents)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -16,7 +17,7 @@ import (
 // read them, so both may be missing.
 
 // extents returns ranges that cover all runs of some files, ordered by log and offset.
-func (x *index) extents(files map[uint32]*fileInfo) (all []stored.Extent, err error) {
+func (x *index) extents(files map[uint32]*catalog.File) (all []stored.Extent, err error) {
 	for _, id := range slices.Sorted(maps.Keys(files)) {
 		v, err := x.get(indexkey.OfFile(indexkey.Contents, id))
 		if err != nil {
@@ -39,7 +40,7 @@ func (x *index) extents(files map[uint32]*fileInfo) (all []stored.Extent, err er
 }
 
 // searchExtents is extents for files of older releases. It scans all runs.
-func (x *index) searchExtents(files map[uint32]*fileInfo) (all []stored.Extent, err error) {
+func (x *index) searchExtents(files map[uint32]*catalog.File) (all []stored.Extent, err error) {
 	err = x.allRuns(func(id tp, r *stored.Run) (bool, error) {
 		if files[r.File] != nil {
 			all = append(all, stored.Extent{Log: id, First: r.Base, Last: r.Last})
@@ -56,14 +57,14 @@ type sourceRun struct {
 	after offset // where the previous run of the log ends, 0 if there is none
 
 	// Set by planning.
-	class     retentionClass
+	class     catalog.RetentionClass
 	remaining float64 // milliseconds until it expires
 	long      bool
 	to        destination
 }
 
 // runsIn returns the runs of some files, ordered by log and offset, from one snapshot of the index.
-func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error) {
+func (x *index) runsIn(files map[uint32]*catalog.File) (runs []sourceRun, err error) {
 	extents, err := x.extents(files)
 	if err != nil {
 		return nil, err
@@ -83,7 +84,7 @@ func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error)
 }
 
 // appendRuns appends the runs that end within an extent and belong to one of the files.
-func appendRuns(runs []sourceRun, it *pebble.Iterator, e stored.Extent, files map[uint32]*fileInfo) (_ []sourceRun, err error) {
+func appendRuns(runs []sourceRun, it *pebble.Iterator, e stored.Extent, files map[uint32]*catalog.File) (_ []sourceRun, err error) {
 	it.SetBounds(indexkey.OfLog(nil, indexkey.Run, e.Log), indexkey.OfOffset(nil, indexkey.Run, e.Log, e.Last+1))
 	from := indexkey.OfOffset(nil, indexkey.Run, e.Log, e.First)
 	last := offset(-1)

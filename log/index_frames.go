@@ -102,7 +102,7 @@ func (s *sealer) noteOtherFrames(file uint32, bytes int64, dropped frameMap) {
 // setFrameMap stores the frame map of the WAL file that is sealed, if it accounts for every byte. It does not after a replay that has
 // skipped frames.
 func (b *indexChange) setFrameMap(captures []*capture) {
-	if b.s.e.opts.fileLimits().smallFrames(b.infos[b.f.id]) {
+	if b.s.e.opts.fileLimits().SmallFrames(b.infos[b.f.id]) {
 		return // see catalog.erasable
 	}
 	b.s.mu.Lock()

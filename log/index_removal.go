@@ -18,6 +18,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -110,7 +111,7 @@ func (b *indexChange) removeObsoleteKeys(c *capture) error {
 		return err
 	}
 	if (ch.deleted || ch.erased) && oldStart > 0 {
-		b.erased |= topicSetOf(id)
+		b.erased |= catalog.TopicSetOf(id)
 	}
 	// A recovery runs no jobs. endTieredDelays needs to know all files with expired records.
 	mayWait := b.isFull() && b.s.running

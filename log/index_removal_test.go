@@ -90,8 +90,8 @@ func TestPendingRemovalKeepsItsReason(t *testing.T) {
 			e := w.crashed(false).open(smallSections)
 			finishUpkeep(t, e)
 			for _, f := range e.seal.sealedFiles(false) {
-				if f.payload > 0 && (f.deletedAt == 0 || f.onlyExpired() != expired) {
-					t.Errorf("expired %v: file %d has %+v", expired, f.id, f.fileStats)
+				if f.Payload > 0 && (f.DeletedAt == 0 || f.OnlyExpired() != expired) {
+					t.Errorf("expired %v: file %d has %+v", expired, f.ID, f.Stats)
 				}
 			}
 		})

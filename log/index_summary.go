@@ -27,6 +27,7 @@ import (
 	"sort"
 	"sync"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 	"github.com/streambus/streambus/log/internal/varint"
@@ -371,10 +372,10 @@ func (s *section) decode(from offset, v []byte) error {
 }
 
 // loadSummaries loads the summaries, unless the files have changed since they were stored.
-func (x *index) loadSummaries(files map[uint32]*fileInfo) error {
+func (x *index) loadSummaries(files map[uint32]*catalog.File) error {
 	u := summaryUpdate{}
 	for _, f := range files {
-		u.checksum += liveChecksum(f.id, f.live)
+		u.checksum += liveChecksum(f.ID, f.Live)
 	}
 	stored, err := x.get([]byte{indexkey.Checksum})
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 var flagIOErrors = flag.String("log.io-errors", "", "K/N: divide the cases of the I/O error test into N parts, and run part K instead of a sample")
@@ -44,7 +45,7 @@ func testIOErrors(t *testing.T, mode WALIO) {
 	base.mode = mode
 	counter := &ioInjector{}
 	faultless := base.run(t, counter)
-	for _, kind := range []jobKind{jobReclaim, jobPurge, jobSort, jobMerge, jobCombine, jobClean, jobErase} {
+	for _, kind := range []catalog.JobKind{catalog.JobReclaim, catalog.JobPurge, catalog.JobSort, catalog.JobMerge, catalog.JobCombine, catalog.JobClean, catalog.JobErase} {
 		if !faultless.ran[kind] {
 			t.Fatalf("the workload does not run job %d, only %v", kind, faultless.ran)
 		}
@@ -145,7 +146,7 @@ type ioRun struct {
 	e          *Engine
 	stopped    *atomic.Bool // the engine's process has ended, so its file system injects nothing
 	logs       [ioLogs]ioLog
-	ran        map[jobKind]bool
+	ran        map[catalog.JobKind]bool
 	restarts   int
 	overlapped bool // two steps have run at once
 	mode       WALIO
@@ -174,7 +175,7 @@ func newIOBase(t *testing.T) ioBase {
 
 func newIORun(t *testing.T, disk *env.MemFS, in *ioInjector) *ioRun {
 	in.counts = map[ioSite]int{}
-	r := &ioRun{t: t, w: newWorld(t).on(disk), in: in, rng: rand.New(rand.NewPCG(1, 1)), ran: map[jobKind]bool{}}
+	r := &ioRun{t: t, w: newWorld(t).on(disk), in: in, rng: rand.New(rand.NewPCG(1, 1)), ran: map[catalog.JobKind]bool{}}
 	for i := range r.logs {
 		r.logs[i].crashLog = &crashLog{id: topic(i+1, 0)}
 	}
@@ -203,7 +204,7 @@ func (b ioBase) run(t *testing.T, in *ioInjector) *ioRun {
 }
 
 func (r *ioRun) workload() {
-	r.e.rewrite.stepCount = slices.Index(schedule[:], jobMerge)
+	r.e.rewrite.stepCount = slices.Index(catalog.Schedule[:], catalog.JobMerge)
 	r.rewrite(func() { r.append(ioKept) }) // merges and combines
 	r.appendToAll(5)
 	r.seal()
@@ -229,7 +230,7 @@ func (r *ioRun) workload() {
 	r.advanceStart(ioTruncated)
 	r.clean(func() { r.append(ioCompacted) })
 	r.w.clock.Advance(r.e.opts.DeletionDeadline)
-	r.e.rewrite.stepCount = slices.Index(schedule[:], jobPurge)
+	r.e.rewrite.stepCount = slices.Index(catalog.Schedule[:], catalog.JobPurge)
 	r.rewrite(func() { r.advanceStart(ioTruncated) }) // purges
 	r.overlapSteps()
 	r.erase()
@@ -418,7 +419,7 @@ func (r *ioRun) rewrite(meanwhile func()) {
 		if !r.job("rewrite", meanwhile, func() (err error) {
 			defer r.e.background.hurry()()
 			next, _, _ := r.e.rewrite.pick(nil)
-			r.ran[next.kind] = true
+			r.ran[next.Kind] = true
 			more, err = r.e.rewrite.round(false)
 			return err
 		}) {
@@ -452,14 +453,14 @@ func (r *ioRun) overlapSteps() {
 		r.appendToAll(5)
 		r.seal()
 	}
-	var first, second *step
+	var first, second *catalog.Step
 	r.step("overlap", func() (err error) {
 		sortedFileBytes := r.e.opts.SortedFileBytes
 		defer func() { r.e.opts.SortedFileBytes = sortedFileBytes }()
 		r.e.opts.SortedFileBytes = 1 // one file in each step
 		first, err = r.e.rewrite.next(nil, nil)
 		if first != nil {
-			second, err = r.e.rewrite.next([]*step{first}, nil)
+			second, err = r.e.rewrite.next([]*catalog.Step{first}, nil)
 		}
 		return err
 	})
@@ -480,7 +481,7 @@ func (r *ioRun) clean(meanwhile func()) {
 	for failures := 0; failures < 3 && !r.job("clean", meanwhile, clean); failures++ {
 		meanwhile = r.seal
 	}
-	r.ran[jobClean] = r.e.Stats().CleanedAway > 0
+	r.ran[catalog.JobClean] = r.e.Stats().CleanedAway > 0
 	r.tick()
 	r.compare()
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 // meters count the progress of the background jobs. All are periodic, because they find their work by running. Deciding that no step is
@@ -23,11 +24,11 @@ func isFailure(err error) bool {
 	return err != nil && !errors.Is(err, errStop) && !errors.Is(err, errSourcesChanged) && !errors.Is(err, ErrFull) && !env.IsNoSpace(err)
 }
 
-func (m *meters) of(kind jobKind) *jobs.Meter {
+func (m *meters) of(kind catalog.JobKind) *jobs.Meter {
 	switch {
-	case kind == jobClean:
+	case kind == catalog.JobClean:
 		return &m.cleaner
-	case kind.sorts():
+	case kind.Sorts():
 		return &m.sorting
 	}
 	return &m.reclamation
@@ -66,7 +67,7 @@ const sortGrace = 4 * time.Minute
 // sortQueue counts an appended byte as done once it no longer waits, whether it was sorted, has expired or needed no sorting. The input of
 // one step is not due, because sorting collects it by design.
 func (e *Engine) sortQueue(backlog int64) jobs.Queue {
-	due := max(backlog-e.rewrite.sortInputs().sortBytes, 0)
+	due := max(backlog-e.rewrite.sortInputs().SortBytes, 0)
 	return jobs.Queue{Done: e.counts.appendedBytes.Load() - due, Waiting: due, Due: due, Grace: sortGrace}
 }
 

@@ -639,10 +639,10 @@ func expireDeletions(e *Engine) {
 	e.seal.mu.Lock()
 	defer e.seal.mu.Unlock()
 	c := &e.seal.catalog
-	for f := range c.files(slices.Clone(c.deleted)) {
+	for f := range c.Files(slices.Clone(c.Deleted)) {
 		old := *f
-		old.deletedAt = 1
-		c.put(&old)
+		old.DeletedAt = 1
+		c.Put(&old)
 	}
 }
 
@@ -761,12 +761,12 @@ func (s *simulation) dump() map[string][]byte {
 	}
 	s.e.seal.mu.Lock()
 	defer s.e.seal.mu.Unlock()
-	for id, info := range s.e.seal.catalog.infos {
-		if info.live != live[id] {
-			s.t.Errorf("file %d: %d live bytes, its runs have %d", id, info.live, live[id])
+	for id, info := range s.e.seal.catalog.Infos {
+		if info.Live != live[id] {
+			s.t.Errorf("file %d: %d live bytes, its runs have %d", id, info.Live, live[id])
 		}
-		if info.live > 0 {
-			out[fmt.Sprintf("live bytes of %d", id)] = []byte(fmt.Sprint(info.live))
+		if info.Live > 0 {
+			out[fmt.Sprintf("live bytes of %d", id)] = []byte(fmt.Sprint(info.Live))
 		}
 	}
 	return out

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -249,12 +250,12 @@ func (c *readChecker) extentsIn(id uint32) (extents []stored.Extent, err error) 
 		}
 	}
 	c.e.seal.mu.Lock()
-	info := c.e.seal.catalog.infos[id]
+	info := c.e.seal.catalog.Infos[id]
 	c.e.seal.mu.Unlock()
 	if info == nil {
 		return extents, nil
 	}
-	runs, err := c.e.index.runsIn(map[uint32]*fileInfo{id: info})
+	runs, err := c.e.index.runsIn(map[uint32]*catalog.File{id: info})
 	for _, r := range runs {
 		extents = append(extents, stored.Extent{Log: r.log, First: r.Base, Last: r.Last})
 	}

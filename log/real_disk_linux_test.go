@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -163,7 +164,7 @@ func TestOnlyFilesWithSmallHolesAreCopiedAfterARestart(t *testing.T) {
 		e := openOnDisk(t, dir)
 		e.fill(1, 800_000/batchBytes, batchBytes)
 		e.delete(1)
-		must(t, e.rewrite.perform(&step{kind: jobErase, files: []*fileInfo{{id: 1}}, smallHoles: true}, false)) // as release 0.6.0 did
+		must(t, e.rewrite.perform(&catalog.Step{Kind: catalog.JobErase, Files: []*catalog.File{{ID: 1}}, SmallHoles: true}, false)) // as release 0.6.0 did
 		want := contents(t, e.Engine)
 		e.stop()
 		e = openOnDisk(t, dir)

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
@@ -111,7 +112,7 @@ func (u *unlinker) removeEmptyFiles() {
 		return
 	}
 	for _, f := range slices.Backward(files[len(files)-maxEmptyFiles:]) {
-		if f.total > 0 || !u.createdByStart(f) {
+		if f.Total > 0 || !u.createdByStart(f) {
 			return
 		}
 	}
@@ -122,8 +123,8 @@ func (u *unlinker) removeEmptyFiles() {
 
 // createdByStart reports whether a recovery created the file. It returns false for an unreadable file, which is left to
 // maintenance.
-func (u *unlinker) createdByStart(f fileInfo) bool {
-	s, err := openScanner(u.e.fs.Open, u.e.filePath(f.kind, f.id), u.e.opts.Directory.ID())
+func (u *unlinker) createdByStart(f catalog.File) bool {
+	s, err := openScanner(u.e.fs.Open, u.e.filePath(f.Kind, f.ID), u.e.opts.Directory.ID())
 	if err != nil {
 		return false
 	}
@@ -161,7 +162,7 @@ func (e *Engine) checkIndex(state stored.EngineState, ids, sorted []uint32, loss
 		return state, nil
 	}
 	c := indexComparison{
-		openFile: e.openForRecovery, dir: e.files.dir, directory: e.opts.Directory.ID(), wal: ids, sorted: sorted, state: state, infos: e.seal.catalog.infos,
+		openFile: e.openForRecovery, dir: e.files.dir, directory: e.opts.Directory.ID(), wal: ids, sorted: sorted, state: state, infos: e.seal.catalog.Infos,
 		skippedFrames: e.opts.Directory.LostRecords(),
 	}
 	d, err := c.run()
@@ -193,7 +194,7 @@ func (e *Engine) rebuildIndex(reason error) error {
 	e.resumed = nil
 	clear(e.logs)
 	e.sorted.invalidate()
-	e.seal.catalog = newCatalog(e.opts.fileLimits())
+	e.seal.catalog = catalog.New(e.opts.fileLimits())
 	if err := e.dropIndex(reason); err != nil {
 		return err
 	}
@@ -274,7 +275,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err 
 		return state, err
 	}
 	return state, errors.Join(e.loadHoles(), e.index.loadDeletedPrefixes(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage(),
-		e.index.loadRemovals(), e.index.loadSummaries(e.seal.catalog.infos))
+		e.index.loadRemovals(), e.index.loadSummaries(e.seal.catalog.Infos))
 }
 
 // loadDeletedPrefixes loads rareState.deletedPrefix of each log (see segments.go). It ignores a value that was stored
@@ -304,11 +305,11 @@ func (e *Engine) logOf(id tp, m *stored.Meta) *Log {
 }
 
 func (e *Engine) loadFiles(ids, sorted []uint32) error {
-	stats := map[uint32]fileStats{}
+	stats := map[uint32]catalog.Stats{}
 	err := e.index.scan([]byte{indexkey.Stats}, []byte{indexkey.Stats + 1}, func(k, v []byte) (bool, error) {
-		var s fileStats
+		var s catalog.Stats
 		id, err := indexkey.DecodeFile(k)
-		err = errors.Join(err, s.decode(v))
+		err = errors.Join(err, s.Decode(v))
 		stats[id] = s
 		return true, err
 	})
@@ -316,21 +317,21 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 		return err
 	}
 	err = e.index.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, v []byte) (bool, error) {
-		var f fileInfo
-		if err := f.decode(k, v); err != nil {
+		var f catalog.File
+		if err := f.Decode(k, v); err != nil {
 			return false, err
 		}
-		f.fileStats = stats[f.id]
-		delete(stats, f.id)
-		f.clampTimes(e.env.Clock.Now())
-		e.seal.catalog.put(&f)
-		if f.kind != format.FileLinked && !f.existsIn(ids, sorted) {
-			e.seal.catalog.markUnlinked(f.id)
+		f.Stats = stats[f.ID]
+		delete(stats, f.ID)
+		f.ClampTimes(e.env.Clock.Now())
+		e.seal.catalog.Put(&f)
+		if f.Kind != format.FileLinked && !f.ExistsIn(ids, sorted) {
+			e.seal.catalog.MarkUnlinked(f.ID)
 		}
 		return true, nil
 	})
 	for id := range stats {
-		e.seal.catalog.markUnlinked(id) // an older release has removed the file and left these keys
+		e.seal.catalog.MarkUnlinked(id) // an older release has removed the file and left these keys
 	}
 	return err
 }

@@ -80,16 +80,16 @@ func (u *unlinker) findTails() error {
 	}
 	t := u.e.files
 	for _, f := range u.e.seal.sealedFiles(false) {
-		if f.kind != format.FileWAL || f.sealedByProcess() {
+		if f.Kind != format.FileWAL || f.SealedByProcess() {
 			continue
 		}
-		size, err := t.fs.Size(t.path(f.kind, f.id))
+		size, err := t.fs.Size(t.path(f.Kind, f.ID))
 		if err := errors.Join(diskio.IgnoreMissing(err), u.e.usable()); err != nil {
 			return err
 		}
-		found := tail{end: f.end, bytes: size - f.end}
+		found := tail{end: f.End, bytes: size - f.End}
 		if found.isLarge() {
-			t.addOverdueTail(f.id, f.end)
+			t.addOverdueTail(f.ID, f.End)
 		}
 	}
 	u.foundTails = true
@@ -120,6 +120,6 @@ func (u *unlinker) trimTails(staleBefore time.Time) (err error) {
 func (s *sealer) stays(id uint32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := s.catalog.infos[id]
-	return f != nil && f.live > 0 && (f.sort.settled || f.staying > 0)
+	f := s.catalog.Infos[id]
+	return f != nil && f.Live > 0 && (f.Sort.Settled || f.Staying > 0)
 }

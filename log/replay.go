@@ -252,9 +252,9 @@ func (r *replay) open(ids []uint32) error {
 }
 
 func (r *replay) addSealed(id uint32) {
-	if info := r.e.seal.catalog.infos[id]; info != nil {
+	if info := r.e.seal.catalog.Infos[id]; info != nil {
 		r.e.files.add(id, format.FileWAL)
-		r.e.files.list(id, uint32(info.end))
+		r.e.files.list(id, uint32(info.End))
 	}
 }
 
@@ -732,18 +732,18 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		errs = append(errs, c)
 	}
 	sizes := map[uint32]int64{} // of the files that are too short
-	for _, info := range r.e.seal.catalog.infos {
-		if info.live == 0 || info.kind == format.FileLinked {
+	for _, info := range r.e.seal.catalog.Infos {
+		if info.Live == 0 || info.Kind == format.FileLinked {
 			continue
 		}
-		path := r.e.filePath(info.kind, info.id)
-		if !info.existsIn(ids, r.sortedIDs) {
+		path := r.e.filePath(info.Kind, info.ID)
+		if !info.ExistsIn(ids, r.sortedIDs) {
 			report(&CorruptionError{File: path, Detail: errFileGone.Error()})
-			sizes[info.id] = 0
+			sizes[info.ID] = 0
 		} else if size, err := r.e.fs.Size(path); err != nil {
 			return err
-		} else if size < info.end {
-			sizes[info.id] = size
+		} else if size < info.End {
+			sizes[info.ID] = size
 		}
 	}
 	var newestMissing *CorruptionError
@@ -756,7 +756,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		return err
 	}
 	for _, c := range incomplete {
-		if info := r.e.seal.catalog.infos[c.File]; info.existsIn(ids, r.sortedIDs) && len(errs) < maxReportedCorruptions {
+		if info := r.e.seal.catalog.Infos[c.File]; info.ExistsIn(ids, r.sortedIDs) && len(errs) < maxReportedCorruptions {
 			report(c.corruption(r.e))
 		}
 	}

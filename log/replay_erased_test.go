@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -26,7 +27,7 @@ func newSortedFrame(t *testing.T) *sortedFrame {
 	mustRewrite(t, f.e)
 	f.frame = f.entry(f.removed, 0)
 	f.path = f.e.filePath(format.FileSorted, f.frame.File)
-	if files := liveSortedFiles(f.e); len(files) != 1 || files[0].id != f.frame.File || f.frame.Last != 19 {
+	if files := liveSortedFiles(f.e); len(files) != 1 || files[0].ID != f.frame.File || f.frame.Last != 19 {
 		t.Fatalf("the entry is %+v, and the sorted files are %+v", f.frame, files)
 	}
 	f.kept = mustLog(t, f.e, topic(3, 0))
@@ -51,7 +52,7 @@ func (f *sortedFrame) advanceStart(to offset) {
 
 // erase erases the dead frame, and stops the engine.
 func (f *sortedFrame) erase() {
-	_, err := f.e.rewrite.erase(&step{files: []*fileInfo{{id: f.frame.File}}, smallHoles: true}, false)
+	_, err := f.e.rewrite.erase(&catalog.Step{Files: []*catalog.File{{ID: f.frame.File}}, SmallHoles: true}, false)
 	must(f.t, err)
 	if _, err := f.e.shorten(&f.frame, 1); !errors.Is(err, diskio.ErrUnlinked) {
 		f.t.Fatalf("the frame is not erased: %v", err)
@@ -64,8 +65,8 @@ func (f *sortedFrame) erase() {
 func (f *sortedFrame) copyRunAt(o offset) {
 	id := f.entry(f.removed, o).File
 	files := f.e.seal.sealedFiles(false)
-	s := step{kind: jobPurge, only: map[uint32]map[tp]bool{id: {f.removed.id: true}}}
-	s.add(&files[slices.IndexFunc(files, func(info fileInfo) bool { return info.id == id })])
+	s := catalog.Step{Kind: catalog.JobPurge, Only: map[uint32]map[tp]bool{id: {f.removed.id: true}}}
+	s.Add(&files[slices.IndexFunc(files, func(info catalog.File) bool { return info.ID == id })])
 	must(f.t, f.e.rewrite.perform(&s, false))
 	must(f.t, f.e.unlink.run())
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -37,9 +38,9 @@ func (c *incompleteRun) corruption(e *Engine) *CorruptionError {
 // findIncompleteRuns returns the runs that have lost entries, given the sizes of the files that are too short. A
 // missing file has size 0.
 func (r *replay) findIncompleteRuns(sizes map[uint32]int64) (incomplete []incompleteRun, err error) {
-	files := map[uint32]*fileInfo{}
+	files := map[uint32]*catalog.File{}
 	for id := range sizes {
-		files[id] = r.e.seal.catalog.infos[id]
+		files[id] = r.e.seal.catalog.Infos[id]
 	}
 	runs, err := r.e.index.runsIn(files)
 	if err != nil {
@@ -54,7 +55,7 @@ func (r *replay) findIncompleteRuns(sizes map[uint32]int64) (incomplete []incomp
 				return true, nil
 			}
 			c.intact.RunOrigin = x.RunOrigin
-			c.lost = stored.Hole{First: e.Base, Last: x.Last, File: x.File, Pos: size, Kind: files[x.File].kind}
+			c.lost = stored.Hole{First: e.Base, Last: x.Last, File: x.File, Pos: size, Kind: files[x.File].Kind}
 			incomplete = append(incomplete, c)
 			return false, nil
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -34,15 +35,15 @@ func (r *replay) openLinked() error {
 	}
 	for i := range k.files {
 		f := &k.files[i]
-		info, present := e.seal.catalog.infos[f.File], exists(f.File)
+		info, present := e.seal.catalog.Infos[f.File], exists(f.File)
 		if info == nil && (present || k.state(f.File) != linkDead) {
 			info = f.info() // without live bytes, so it will be unlinked
-			e.seal.catalog.put(info)
+			e.seal.catalog.Put(info)
 		}
 		if info != nil {
 			e.files.add(f.File, format.FileLinked)
 		}
-		if info != nil && info.live > 0 && !present {
+		if info != nil && info.Live > 0 && !present {
 			lost := linkedChunk{Entry: f.Entry, corruption: corruptionMissing}
 			k.remember(f.File, []linkedChunk{lost})
 			r.missingLinks = append(r.missingLinks, lost)
@@ -51,8 +52,8 @@ func (r *replay) openLinked() error {
 	return nil
 }
 
-func (f *linkedFile) info() *fileInfo {
-	return &fileInfo{id: f.File, kind: format.FileLinked, end: int64(f.Length), total: int64(f.Length)}
+func (f *linkedFile) info() *catalog.File {
+	return &catalog.File{ID: f.File, Kind: format.FileLinked, End: int64(f.Length), Total: int64(f.Length)}
 }
 
 // insertTable inserts the logs into the empty index as they were imported, except for dead files.

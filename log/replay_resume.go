@@ -126,8 +126,8 @@ func (r *replay) checkResumed() error {
 	}
 	var sealed, prefix []uint32
 	for _, f := range r.e.seal.sealedFiles(false) {
-		if f.kind == format.FileWAL {
-			sealed = append(sealed, f.id)
+		if f.Kind == format.FileWAL {
+			sealed = append(sealed, f.ID)
 		}
 	}
 	for _, s := range r.chain {

@@ -26,9 +26,9 @@ import (
 // removeTrailers leaves the sorted files of an engine as release 0.7.0 writes them.
 func removeTrailers(t *testing.T, w *world, e *Engine) {
 	for _, f := range e.seal.sealedFiles(false) {
-		path := e.filePath(f.kind, f.id)
-		if data, err := w.mem.ReadFile(path); err == nil && f.kind == format.FileSorted {
-			must(t, w.mem.WriteFileAtomic(path, data[:f.end]))
+		path := e.filePath(f.Kind, f.ID)
+		if data, err := w.mem.ReadFile(path); err == nil && f.Kind == format.FileSorted {
+			must(t, w.mem.WriteFileAtomic(path, data[:f.End]))
 		}
 	}
 }
@@ -49,11 +49,11 @@ func TestTrailerEqualsFrames(t *testing.T) {
 		e := w.open(manual)
 		files := 0
 		for _, info := range e.seal.sealedFiles(false) {
-			if info.kind != format.FileSorted || e.seal.catalog.unlinked[info.id] {
+			if info.Kind != format.FileSorted || e.seal.catalog.Unlinked[info.ID] {
 				continue
 			}
 			files++
-			listed, path := format.FileEnd{ID: info.id, End: uint32(info.end)}, e.filePath(info.kind, info.id)
+			listed, path := format.FileEnd{ID: info.ID, End: uint32(info.End)}, e.filePath(info.Kind, info.ID)
 			want, err := loadSorted(e, listed, nil, func(c *CorruptionError) { t.Error(c) })
 			must(t, err)
 			for _, hasTrailer := range []bool{true, false} {
@@ -62,7 +62,7 @@ func TestTrailerEqualsFrames(t *testing.T) {
 				if got.hasTrailer != hasTrailer || fmt.Sprint(got.entries, got.erased) != fmt.Sprint(want.entries, want.erased) {
 					t.Errorf("%s:\n got %+v\nwant %+v", path, got, want)
 				}
-				flipBit(w, path, 8*(info.end+format.FrameHeaderLen+format.ControlHeaderLen))
+				flipBit(w, path, 8*(info.End+format.FrameHeaderLen+format.ControlHeaderLen))
 			}
 		}
 		if files == 0 {

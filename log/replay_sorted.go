@@ -59,9 +59,9 @@ func (r *replay) openSorted() error {
 	r.cleaned = map[tp]stored.Extent{}
 	if !r.e.emptyIndex {
 		for _, id := range r.sortedIDs {
-			if info := r.e.seal.catalog.infos[id]; info != nil {
+			if info := r.e.seal.catalog.Infos[id]; info != nil {
 				r.e.files.add(id, format.FileSorted)
-				r.e.files.list(id, uint32(info.end))
+				r.e.files.list(id, uint32(info.End))
 			}
 		}
 		return nil
@@ -301,7 +301,7 @@ func (f *sortedFile) countEntries() int {
 
 // applySorted applies the record that makes a sorted file valid.
 func (r *replay) applySorted(c format.FileEnd) error {
-	if r.e.emptyIndex || r.e.seal.catalog.infos[c.ID] != nil {
+	if r.e.emptyIndex || r.e.seal.catalog.Infos[c.ID] != nil {
 		return nil
 	}
 	// The file may be absent from the index because it has been unlinked since, while the WAL file with this record was

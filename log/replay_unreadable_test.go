@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -64,14 +65,14 @@ func TestAcceptedCorruptionGivesUpOnlyUnreadableBlocks(t *testing.T) {
 			if kind == format.FileSorted {
 				mustRewrite(t, e)
 			}
-			files := slices.DeleteFunc(e.seal.sealedFiles(false), func(f fileInfo) bool { return f.kind != kind || f.live == 0 })
-			if len(files) == 0 || files[0].end < 2*env.BlockSize {
+			files := slices.DeleteFunc(e.seal.sealedFiles(false), func(f catalog.File) bool { return f.Kind != kind || f.Live == 0 })
+			if len(files) == 0 || files[0].End < 2*env.BlockSize {
 				t.Fatalf("the files of kind %d are %v", kind, files)
 			}
 			f := files[0]
 			all, _ := servedBatches(t, e)
-			for off := int64(0); off < f.end; off += env.BlockSize {
-				disk := unreadableRange{path: e.filePath(kind, f.id), begin: off, end: off + env.BlockSize, err: syscall.EIO}
+			for off := int64(0); off < f.End; off += env.BlockSize {
+				disk := unreadableRange{path: e.filePath(kind, f.ID), begin: off, end: off + env.BlockSize, err: syscall.EIO}
 				lost := slices.DeleteFunc(framesOf(t, w, e, f), func(h format.FrameHeader) bool {
 					return h.At.Offset() >= disk.end || h.At.Offset()+h.Span() <= disk.begin
 				})
@@ -79,7 +80,7 @@ func TestAcceptedCorruptionGivesUpOnlyUnreadableBlocks(t *testing.T) {
 				for _, options := range []func(*Options){acceptingCorruption, manual} {
 					restarted := bad.open(disk.with(options))
 					served, _ := servedBatches(t, restarted)
-					mustEqual(t, f.name(), served, withoutFrames(t, e, all, lost...))
+					mustEqual(t, f.Name(), served, withoutFrames(t, e, all, lost...))
 					closeEngine(t, restarted)
 				}
 			}

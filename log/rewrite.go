@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 // Background rewriting. Live frames are immutable, so every reorganization copies records to new sorted files:
@@ -155,13 +156,13 @@ func (c *rewriter) drain() error {
 }
 
 // picker returns a picker for the current state. It may be used while sealer.mu is held.
-func (c *rewriter) picker() picker {
+func (c *rewriter) picker() catalog.Picker {
 	e := c.e
 	disk := e.Disk()
-	return picker{
-		catalog: &e.seal.catalog, lowSpace: disk.Low, full: disk.Full, noInodes: e.disk.noInodes.Load(), purgeBefore: c.purgeBefore(),
-		cacheBytes: e.opts.PageCacheBytes, fileBytes: e.opts.FileBytes, reclaimBytes: e.opts.SortedFileBytes, sortInputs: c.sortInputs(),
-		reclaimSpace: e.disk.available(disk.floor(diskspace.Reclaim)), sortSpace: e.disk.available(disk.Reserve),
+	return catalog.Picker{
+		Catalog: &e.seal.catalog, LowSpace: disk.Low, Full: disk.Full, NoInodes: e.disk.noInodes.Load(), PurgeBefore: c.purgeBefore(),
+		CacheBytes: e.opts.PageCacheBytes, FileBytes: e.opts.FileBytes, ReclaimBytes: e.opts.SortedFileBytes, SortInputs: c.sortInputs(),
+		ReclaimSpace: e.disk.available(disk.floor(diskspace.Reclaim)), SortSpace: e.disk.available(disk.Reserve),
 	}
 }
 
@@ -181,24 +182,24 @@ func (c *rewriter) lockPlanning() {
 }
 
 // pick returns the next step beside the running ones, and the bytes that wait to be reclaimed and sorted.
-func (c *rewriter) pick(excluded map[jobKind]bool, running ...*step) (s step, reclaim, sort int64) {
+func (c *rewriter) pick(excluded map[catalog.JobKind]bool, running ...*catalog.Step) (s catalog.Step, reclaim, sort int64) {
 	p := c.picker()
-	p.excluded = excluded
-	p.stepCount = c.stepCount
-	if p.lowSpace && !c.wasLow {
+	p.Excluded = excluded
+	p.StepCount = c.stepCount
+	if p.LowSpace && !c.wasLow {
 		c.resumeAll()
 	}
-	c.wasLow = p.lowSpace
+	c.wasLow = p.LowSpace
 	now := c.e.env.Clock.Now()
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
-	p.catalog.resume(now)
-	p.catalog.resumeSorting(now)
-	reclaim, sort = p.backlogs()
-	s = p.pickBeside(running)
-	deadlineNear := p.catalog.deleted.countUpTo(c.hurryBefore()) > 0
-	c.e.background.deadlineNear.Store(deadlineNear && (s.kind != jobNone && s.reclaims() || slices.ContainsFunc(running, (*step).reclaims)))
-	c.e.background.purgeBlocked.Store(slices.ContainsFunc(running, p.blocksPurge))
+	p.Catalog.Resume(now)
+	p.Catalog.ResumeSorting(now)
+	reclaim, sort = p.Backlogs()
+	s = p.PickBeside(running)
+	deadlineNear := p.Catalog.Deleted.CountUpTo(c.hurryBefore()) > 0
+	c.e.background.deadlineNear.Store(deadlineNear && (s.Kind != catalog.JobNone && s.Reclaims() || slices.ContainsFunc(running, (*catalog.Step).Reclaims)))
+	c.e.background.purgeBlocked.Store(slices.ContainsFunc(running, p.BlocksPurge))
 	return s, reclaim, sort
 }
 
@@ -208,12 +209,12 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 	c.lockPlanning()
 	defer c.planning.Unlock()
 	results := make(chan stepResult)
-	var running []*step
+	var running []*catalog.Step
 	lasting := false
 	for {
 		c.compactIndex(running, background)
 		for err == nil {
-			var s *step
+			var s *catalog.Step
 			s, err = c.next(running, c.excluded(running, lasting))
 			if s == nil {
 				break
@@ -229,7 +230,7 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 		}
 		r := c.await(results, background, err)
 		lasting = lasting || r.step == nil
-		running = slices.DeleteFunc(running, func(s *step) bool { return s == r.step })
+		running = slices.DeleteFunc(running, func(s *catalog.Step) bool { return s == r.step })
 		err = errors.Join(err, r.err)
 		if len(running) == 0 {
 			return err == nil, err
@@ -247,25 +248,25 @@ func (c *rewriter) round(background bool) (more bool, err error) {
 }
 
 // noteIdleJobs counts as progress that no step of a job was picked. Only if no step runs at all does that show that none is failing.
-func (c *rewriter) noteIdleJobs(running []*step) {
+func (c *rewriter) noteIdleJobs(running []*catalog.Step) {
 	m := &c.e.meters
 	for _, meter := range [...]*jobs.Meter{&m.reclamation, &m.sorting} {
 		if len(running) == 0 {
 			meter.Finish(true)
-		} else if !slices.ContainsFunc(running, func(s *step) bool { return m.of(s.kind) == meter }) {
+		} else if !slices.ContainsFunc(running, func(s *catalog.Step) bool { return m.of(s.Kind) == meter }) {
 			meter.Advance()
 		}
 	}
 }
 
-func (c *rewriter) performMetered(s *step, background bool) error {
+func (c *rewriter) performMetered(s *catalog.Step, background bool) error {
 	err := c.perform(s, background)
-	c.e.meters.of(s.kind).Finish(!isFailure(err))
+	c.e.meters.of(s.Kind).Finish(!isFailure(err))
 	return err
 }
 
 type stepResult struct {
-	step *step
+	step *catalog.Step
 	err  error
 }
 
@@ -284,13 +285,13 @@ func (c *rewriter) await(results <-chan stepResult, background bool, failure err
 }
 
 // compactIndex drops the index's deleted keys if that is due. It can take minutes, so in the background the steps do not wait for it.
-func (c *rewriter) compactIndex(running []*step, background bool) {
+func (c *rewriter) compactIndex(running []*catalog.Step, background bool) {
 	if c.e.index.garbage.bytes.Load() < minIndexGarbage || background && c.compacting.IsLocked() {
 		return
 	}
-	space := c.picker().reclaimSpace
+	space := c.picker().ReclaimSpace
 	for _, s := range running {
-		space -= s.bytes
+		space -= s.Bytes
 	}
 	c.compacting.Lock()
 	compact := func() {
@@ -306,26 +307,26 @@ func (c *rewriter) compactIndex(running []*step, background bool) {
 
 // excluded returns the jobs that may not start beside the running steps. Sorting, merging and all other jobs are three lanes. Once a round
 // has lasted, each may run one step. While a cleaner waits, reclamation continues only for as long as sorting does.
-func (c *rewriter) excluded(running []*step, lasting bool) map[jobKind]bool {
-	excluded := map[jobKind]bool{}
+func (c *rewriter) excluded(running []*catalog.Step, lasting bool) map[catalog.JobKind]bool {
+	excluded := map[catalog.JobKind]bool{}
 	ending := len(running) > 0 && c.planningWaiters.Load() > 0
-	sorting := slices.ContainsFunc(running, func(s *step) bool { return s.kind.sorts() })
+	sorting := slices.ContainsFunc(running, func(s *catalog.Step) bool { return s.Kind.Sorts() })
 	leaving := sorting && !c.e.background.scheduler.CPUBusy() && c.inputIsLeaving(running)
-	for _, kind := range schedule {
+	for _, kind := range catalog.Schedule {
 		task := c.e.background.copying
-		if kind.sorts() {
+		if kind.Sorts() {
 			task = c.e.background.sorting
 		}
-		inLane := slices.ContainsFunc(running, func(s *step) bool { return s.kind == kind || !s.kind.sorts() && !kind.sorts() })
-		behind := task.Admits(len(running)) || (kind == jobSort && leaving)
+		inLane := slices.ContainsFunc(running, func(s *catalog.Step) bool { return s.Kind == kind || !s.Kind.Sorts() && !kind.Sorts() })
+		behind := task.Admits(len(running)) || (kind == catalog.JobSort && leaving)
 		admitted := (lasting && !inLane) || (len(running) < c.e.opts.CopyJobs && behind)
-		excluded[kind] = !admitted || ending && (kind.sorts() || !sorting)
+		excluded[kind] = !admitted || ending && (kind.Sorts() || !sorting)
 	}
 	return excluded
 }
 
 // next returns the step to start, or nil.
-func (c *rewriter) next(running []*step, excluded map[jobKind]bool) (*step, error) {
+func (c *rewriter) next(running []*catalog.Step, excluded map[catalog.JobKind]bool) (*catalog.Step, error) {
 	if len(running) > 0 && c.e.usable() != nil {
 		return nil, nil
 	}
@@ -334,15 +335,15 @@ func (c *rewriter) next(running []*step, excluded map[jobKind]bool) (*step, erro
 	}
 	b, appended := &c.e.background, c.e.counts.appendedBytes.Load()
 	s, reclaim, sort := c.pick(excluded, running...)
-	reclaims := slices.ContainsFunc(running, (*step).reclaims)
+	reclaims := slices.ContainsFunc(running, (*catalog.Step).Reclaims)
 	if sort == 0 {
 		c.sortDeficit.Store(0)
 	}
 	switch {
-	case s.kind != jobNone:
+	case s.Kind != catalog.JobNone:
 		b.copyGrowth.observe(reclaim, appended)
 		b.sortGrowth.observe(sort, appended)
-	case reclaims || excluded[jobReclaim]:
+	case reclaims || excluded[catalog.JobReclaim]:
 		return nil, nil
 	default:
 		b.copyGrowth.observe(0, 0)
@@ -357,10 +358,10 @@ func (c *rewriter) next(running []*step, excluded map[jobKind]bool) (*step, erro
 }
 
 // perform erases the files of a step, or plans it and writes and installs its copies.
-func (c *rewriter) perform(s *step, background bool) error {
-	if s.kind == jobErase {
+func (c *rewriter) perform(s *catalog.Step, background bool) error {
+	if s.Kind == catalog.JobErase {
 		rest, err := c.erase(s, background)
-		if err != nil || len(rest.files) == 0 {
+		if err != nil || len(rest.Files) == 0 {
 			return err
 		}
 		s = &rest
@@ -369,10 +370,10 @@ func (c *rewriter) perform(s *step, background bool) error {
 	if err != nil {
 		return err
 	}
-	j := newJob(c.e, s.kind, background)
-	if s.kind == jobSort {
+	j := newJob(c.e, s.Kind, background)
+	if s.Kind == catalog.JobSort {
 		c.prepareJournal(s)
-		j.sorting.finishWithin(s.bytes, c.headroom(s.files[0]))
+		j.sorting.finishWithin(s.Bytes, c.headroom(s.Files[0]))
 	}
 	err = j.copy(plan.tasks)
 	if err == nil {
@@ -383,7 +384,7 @@ func (c *rewriter) perform(s *step, background bool) error {
 		c.report("reclaim space or sort records", err) // a later step plans again
 	case err != nil:
 		return err
-	case s.kind.sorts() && len(plan.tasks) > 0:
+	case s.Kind.Sorts() && len(plan.tasks) > 0:
 		c.e.counts.sorts.Add(1)
 	}
 	c.postponeUnchanged(s)
@@ -391,15 +392,15 @@ func (c *rewriter) perform(s *step, background bool) error {
 }
 
 // postponeUnchanged postpones the files from which nothing could be copied, so that they do not block other candidates.
-func (c *rewriter) postponeUnchanged(done *step) {
+func (c *rewriter) postponeUnchanged(done *catalog.Step) {
 	until := c.e.env.Clock.Now().Add(c.retryDelay())
 	s := &c.e.seal
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range done.files {
-		deferred := done.kind.sorts() && s.catalog.sortAt[f.id] > 0
-		if s.catalog.infos[f.id] == f && !deferred {
-			s.catalog.postpone(f.id, until)
+	for _, f := range done.Files {
+		deferred := done.Kind.Sorts() && s.catalog.SortAt[f.ID] > 0
+		if s.catalog.Infos[f.ID] == f && !deferred {
+			s.catalog.Postpone(f.ID, until)
 		}
 	}
 }
@@ -415,7 +416,7 @@ func (c *rewriter) resumeAll() {
 	until := c.e.env.Clock.Now().Add(2 * retryDelay)
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
-	c.e.seal.catalog.resume(until)
+	c.e.seal.catalog.Resume(until)
 }
 
 // measureExcess is called at each maintenance. It lets a running step speed up if dead bytes accumulate meanwhile.
@@ -424,12 +425,12 @@ func (c *rewriter) measureExcess() {
 	p := c.picker()
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
-	toErase, toCopy := p.dueBytes()
-	_, toSort := p.backlogs()
-	headers := min(toSort, p.catalog.smallFramesLive) / sortedPerFreed
+	toErase, toCopy := p.DueBytes()
+	_, toSort := p.Backlogs()
+	headers := min(toSort, p.Catalog.SmallFramesLive) / sortedPerFreed
 	c.e.background.headerBytes.Store(headers)
 	c.e.background.excessDead.Store(toErase + toCopy + headers)
-	c.e.background.blockedDead.Store(min(p.excess(), 0) + p.catalog.postponedDead)
+	c.e.background.blockedDead.Store(min(p.Excess(), 0) + p.Catalog.PostponedDead)
 }
 
 // addStats fills in the sizes and backlogs.
@@ -440,10 +441,10 @@ func (c *rewriter) addStats(s *Stats) {
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
 	s.UnsealedFiles = len(c.e.seal.full) + 1
-	s.LiveBytes = p.catalog.live
-	s.Backlog.DeadBytes = p.catalog.dead
-	s.Backlog.OverdueFiles = p.catalog.deleted.countUpTo(overdue)
-	s.Backlog.Reclaim, s.Backlog.Sort = p.backlogs()
-	s.Backlog.Sort += p.catalog.waitingUnsorted
+	s.LiveBytes = p.Catalog.Live
+	s.Backlog.DeadBytes = p.Catalog.Dead
+	s.Backlog.OverdueFiles = p.Catalog.Deleted.CountUpTo(overdue)
+	s.Backlog.Reclaim, s.Backlog.Sort = p.Backlogs()
+	s.Backlog.Sort += p.Catalog.WaitingUnsorted
 	s.CompactionBacklog = s.Backlog.Reclaim + s.Backlog.Sort
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -61,7 +62,7 @@ func (c *rewriter) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
 	l.mu.Lock()
 	cfg, start, sealed, prefix := l.cfg, l.start, l.sealed, l.rare().deletedPrefix
 	l.mu.Unlock()
-	if cfg.class() < classBySize {
+	if cfg.class() < catalog.ClassBySize {
 		return neverExpires, nil
 	}
 	if prefix != nil {
@@ -77,7 +78,7 @@ func (c *rewriter) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
 
 // expiringRun holds the properties by which a run is grouped. Times are in milliseconds.
 type expiringRun struct {
-	class     retentionClass
+	class     catalog.RetentionClass
 	bytes     int64
 	remaining float64 // until it expires
 }
@@ -118,7 +119,7 @@ func (c *rewriter) setExpiryGroups(runs []sourceRun) {
 		if r.to.level > 0 {
 			continue
 		}
-		if i == 0 || r.log != runs[i-1].log || min(parts[len(parts)-1].bytes, unassigned[r.log]) >= o.fileLimits().longBytes() {
+		if i == 0 || r.log != runs[i-1].log || min(parts[len(parts)-1].bytes, unassigned[r.log]) >= o.fileLimits().LongBytes() {
 			parts = append(parts, expiringRun{class: r.class})
 		}
 		partOf[i] = len(parts) - 1

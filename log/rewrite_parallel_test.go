@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -222,7 +223,7 @@ func TestSealActiveRepeatsARequestThatAnotherWriteHasLost(t *testing.T) {
 
 // unfinishedCopy is a step of the metamorphic test whose files are written and not installed.
 type unfinishedCopy struct {
-	step  *step
+	step  *catalog.Step
 	job   *job
 	files []*sortedFile
 }
@@ -240,7 +241,7 @@ func (s *simulation) overlapCopies() {
 }
 
 func (s *simulation) startCopy() {
-	var running []*step
+	var running []*catalog.Step
 	for _, c := range s.copies {
 		running = append(running, c.step)
 	}
@@ -252,7 +253,7 @@ func (s *simulation) startCopy() {
 	plan, err := s.e.rewrite.plan(*next)
 	tasks := plan.tasks
 	must(s.t, err)
-	c := unfinishedCopy{step: next, job: newJob(s.e, next.kind, false)}
+	c := unfinishedCopy{step: next, job: newJob(s.e, next.Kind, false)}
 	for len(tasks) > 0 {
 		n, bytes := nextFile(tasks, s.e.opts.SortedFileBytes)
 		f, err := c.job.write(tasks[:n], bytes)

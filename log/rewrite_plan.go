@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -19,7 +20,7 @@ type copyTask struct {
 	sources []*source // ordered by offset
 	bytes   int64     // of the sources
 	kept    int64     // bytes that were given to the writer
-	class   retentionClass
+	class   catalog.RetentionClass
 	to      destination
 	// filter returns the part of a batch to copy. If filter is nil, all batches are copied.
 	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
@@ -31,15 +32,15 @@ type copyTask struct {
 // destination divides the copies of one class into files.
 type destination struct {
 	group int   // by expiry (rewrite_groups.go)
-	level uint8 // 0 for a settled file, and otherwise as in sortState
+	level uint8 // 0 for a settled file, and otherwise as in catalog.SortState
 	logs  int
 }
 
-func (m *copyTask) sortState() sortState {
+func (m *copyTask) sortState() catalog.SortState {
 	if m.to.level == 0 {
-		return sortState{settled: true}
+		return catalog.SortState{Settled: true}
 	}
-	return sortState{level: m.to.level, class: m.class, logs: m.to.logs}
+	return catalog.SortState{Level: m.to.level, Class: m.class, Logs: m.to.logs}
 }
 
 func (m *copyTask) extend(r *stored.Run) {
@@ -51,18 +52,18 @@ func (m *copyTask) extend(r *stored.Run) {
 
 func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m.to == o.to }
 
-func (c *LogConfig) class() retentionClass {
+func (c *LogConfig) class() catalog.RetentionClass {
 	switch {
 	case c.Internal:
-		return classInternal
+		return catalog.ClassInternal
 	case c.Compact:
-		return classCompacted
+		return catalog.ClassCompacted
 	case c.Delete && c.RetentionBytes >= 0:
-		return classBySize
+		return catalog.ClassBySize
 	case c.Delete && c.RetentionTime >= 0:
-		return classByTime + retentionClass(bits.Len64(uint64(c.RetentionTime/time.Minute))/2)
+		return catalog.ClassByTime + catalog.RetentionClass(bits.Len64(uint64(c.RetentionTime/time.Minute))/2)
 	}
-	return classUnlimited
+	return catalog.ClassUnlimited
 }
 
 func sortByClass(tasks []copyTask) {
@@ -104,11 +105,11 @@ type stepPlan struct {
 }
 
 // plan merges adjacent runs of a log. It runs within a round, so no cleaner claims runs meanwhile.
-func (c *rewriter) plan(s step) (p stepPlan, err error) {
-	files := map[uint32]*fileInfo{}
-	for _, f := range s.files {
-		if !c.wastesSpace(s.kind, f) {
-			files[f.id] = f
+func (c *rewriter) plan(s catalog.Step) (p stepPlan, err error) {
+	files := map[uint32]*catalog.File{}
+	for _, f := range s.Files {
+		if !c.wastesSpace(s.Kind, f) {
+			files[f.ID] = f
 		}
 	}
 	claimed := c.cleaner.claims() // before the runs are read: a pass that ends in between has replaced them
@@ -120,7 +121,7 @@ func (c *rewriter) plan(s step) (p stepPlan, err error) {
 	logs := map[tp]sourceLog{}
 	pinned := map[uint32]bool{}
 	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
-		if s.only != nil && !s.only[r.File][r.log] {
+		if s.Only != nil && !s.Only[r.File][r.log] {
 			return true
 		}
 		l, ok := logs[r.log]
@@ -128,20 +129,20 @@ func (c *rewriter) plan(s step) (p stepPlan, err error) {
 			l = c.sourceLog(r.log)
 			logs[r.log] = l
 		}
-		if s.kind == jobReclaim && r.Base < claimed[r.log] {
+		if s.Kind == catalog.JobReclaim && r.Base < claimed[r.log] {
 			c.cleaner.noteBlocking()
 		}
 		stays := !l.movable(&r) || r.Base < claimed[r.log] || c.faults.isUnreadable(r.File, now)
 		pinned[r.File] = pinned[r.File] || stays
 		return stays
 	})
-	if !s.kind.sorts() { // copying the other runs of a pinned file would free nothing
+	if !s.Kind.Sorts() { // copying the other runs of a pinned file would free nothing
 		runs = slices.DeleteFunc(runs, func(r sourceRun) bool { return pinned[r.File] })
 	}
 	if err := c.forecast(runs, logs); err != nil {
 		return p, err
 	}
-	if s.kind.sorts() {
+	if s.Kind.Sorts() {
 		runs, p.settled, err = c.dropLong(c.dropExpiring(runs, files), files, pinned)
 	}
 	c.setDestinations(&s, runs)
@@ -150,21 +151,21 @@ func (c *rewriter) plan(s step) (p stepPlan, err error) {
 }
 
 // wastesSpace reports whether the copy of a file would take space and free none, because the file also belongs to a copy of the directory.
-func (c *rewriter) wastesSpace(kind jobKind, f *fileInfo) bool {
-	path := c.e.filePath(f.kind, f.id)
-	if kind.sorts() {
+func (c *rewriter) wastesSpace(kind catalog.JobKind, f *catalog.File) bool {
+	path := c.e.filePath(f.Kind, f.ID)
+	if kind.Sorts() {
 		return env.HasOtherName(c.e.fs, path) || env.SharesBlocks(c.e.fs, path)
 	}
-	return kind == jobReclaim && env.HasOtherName(c.e.fs, path)
+	return kind == catalog.JobReclaim && env.HasOtherName(c.e.fs, path)
 }
 
-func (c *rewriter) setDestinations(s *step, runs []sourceRun) {
+func (c *rewriter) setDestinations(s *catalog.Step, runs []sourceRun) {
 	switch {
 	case c.e.disk.outOfSpace():
 		for i := range runs {
-			runs[i].class = classUnlimited // one class, and so one file
+			runs[i].class = catalog.ClassUnlimited // one class, and so one file
 		}
-	case s.kind != jobCombine: // which must reduce the number of files
+	case s.Kind != catalog.JobCombine: // which must reduce the number of files
 		markQuiet(s, runs, c.e.opts.fileLimits())
 		c.setExpiryGroups(runs)
 	}

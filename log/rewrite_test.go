@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -171,7 +172,7 @@ func TestReclamationFreesDeadSpace(t *testing.T) {
 		mustRewrite(t, e)
 		total := int64(0)
 		for _, f := range e.seal.sealedFiles(true) {
-			total += f.end
+			total += f.End
 		}
 		if live := e.Stats().LiveBytes; total > 3*live {
 			t.Errorf("%d bytes in files for %d live ones", total, live)
@@ -459,7 +460,7 @@ func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 			t.Fatal(err)
 		}
 		gone := e.seal.dead()
-		if !slices.ContainsFunc(gone, func(id uint32) bool { return e.seal.catalog.infos[id].kind == format.FileSorted }) {
+		if !slices.ContainsFunc(gone, func(id uint32) bool { return e.seal.catalog.Infos[id].Kind == format.FileSorted }) {
 			t.Fatalf("no sorted file is dead among %v", gone)
 		}
 		if err := checkpointDead(e, gone); err != nil {
@@ -494,16 +495,16 @@ func TestNewWALFileOmitsSortedFilesBeingUnlinked(t *testing.T) {
 
 func TestJobsKeepOnlyConfiguredRateLimits(t *testing.T) {
 	for name, c := range map[string]struct {
-		kind                jobKind
+		kind                catalog.JobKind
 		copyRate, cleanRate int64
 		behind              bool
 		want                time.Duration
 	}{
-		"sorting has no limit by default":    {kind: jobSort, cleanRate: 1e6},
-		"a configured limit":                 {kind: jobSort, copyRate: 1e6, want: 3 * time.Second},
-		"a backlog lifts it":                 {kind: jobSort, copyRate: 1e6, behind: true},
-		"the cleaner has no limit either":    {kind: jobClean, copyRate: 1e6},
-		"its configured limit always counts": {kind: jobClean, cleanRate: 1e6, behind: true, want: 3 * time.Second},
+		"sorting has no limit by default":    {kind: catalog.JobSort, cleanRate: 1e6},
+		"a configured limit":                 {kind: catalog.JobSort, copyRate: 1e6, want: 3 * time.Second},
+		"a backlog lifts it":                 {kind: catalog.JobSort, copyRate: 1e6, behind: true},
+		"the cleaner has no limit either":    {kind: catalog.JobClean, copyRate: 1e6},
+		"its configured limit always counts": {kind: catalog.JobClean, cleanRate: 1e6, behind: true, want: 3 * time.Second},
 	} {
 		testwait.Run(t, name, func(t *testing.T) {
 			e := newWorld(t).open(func(o *Options) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 // The producer's batch is still remembered, so no checkpoint follows the truncation: its record alone must reopen the transaction.
@@ -42,7 +43,7 @@ func TestCompactionIsNotInstalledAroundRollback(t *testing.T) {
 			must(t, e.sealActive())
 			dirty, err := e.rewrite.cleaner.dirtyPart(l, w.clock.Now(), true)
 			must(t, err)
-			j := newJob(e, jobClean, false)
+			j := newJob(e, catalog.JobClean, false)
 			tasks, err := j.clean(dirty)
 			must(t, err)
 			file, err := j.write(tasks, dirty.dirty)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -86,18 +87,18 @@ func (s *scanner) readErasures() (err error) {
 
 // checkStructure checks the parts of a file that are not among its frames: the header, the erasure list and the trailer. info is zero for a
 // file that is not in the index.
-func (s *scanner) checkStructure(info *fileInfo) (found []*CorruptionError, err error) {
-	if s.erasedErr != nil || s.erased.ranges.bytes() < info.erasure.listed {
+func (s *scanner) checkStructure(info *catalog.File) (found []*CorruptionError, err error) {
+	if s.erasedErr != nil || s.erased.ranges.bytes() < info.Erasure.Listed {
 		found = append(found, &CorruptionError{File: s.path + erasedSuffix, Detail: errErasureList.Error()})
 	}
 	if err := s.startErr(); err != nil {
 		found = append(found, s.corruptionAt(0, err))
 	}
 	if s.kind == format.FileSorted {
-		_, _, err = s.trailer(info.end)
+		_, _, err = s.trailer(info.End)
 	}
 	if errors.Is(err, errTrailer) {
-		return append(found, s.corruptionAt(info.end, err)), nil
+		return append(found, s.corruptionAt(info.End, err)), nil
 	}
 	return found, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
@@ -63,7 +64,7 @@ func (s *scrubber) run() {
 		s.began = s.e.env.Clock.Now()
 		s.total, s.files, s.bytes = 0, 0, 0
 		for _, f := range s.e.seal.sealedFiles(true) {
-			s.total += f.end - f.erasure.listed
+			s.total += f.End - f.Erasure.Listed
 		}
 		s.worker.Resume()
 		if !s.pass() {
@@ -121,18 +122,18 @@ func (s *scrubber) pass() bool {
 	if !more || !s.indexTables() {
 		return false
 	}
-	infos := slices.DeleteFunc(s.e.seal.sealedFiles(true), func(f fileInfo) bool { return read[f.id] })
+	infos := slices.DeleteFunc(s.e.seal.sealedFiles(true), func(f catalog.File) bool { return read[f.ID] })
 	if n := len(infos); n > 1 {
 		first := int(s.e.env.Rand.Uint64() % uint64(n))
 		infos = append(slices.Clone(infos[first:]), infos[:first]...)
 	}
 	for _, info := range infos {
 		more, err := s.file(info)
-		if more && info.kind != format.FileLinked && isUnreadable(err) {
+		if more && info.Kind != format.FileLinked && isUnreadable(err) {
 			more, err = s.confirmUnreadable(info)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a file that was unlinked meanwhile has no live records
-			s.e.reportRetriable("read "+info.name()+" again", err)
+			s.e.reportRetriable("read "+info.Name()+" again", err)
 		}
 		if !more {
 			return false
@@ -154,17 +155,17 @@ func (s *scrubber) indexTables() (more bool) {
 }
 
 // file checks one file, and marks it as corrupt or intact (corrupt_files.go). more is false if the engine is closed or fails meanwhile.
-func (s *scrubber) file(info fileInfo) (more bool, err error) {
-	if info.kind == format.FileLinked {
-		return s.linkedFile(info.id)
+func (s *scrubber) file(info catalog.File) (more bool, err error) {
+	if info.Kind == format.FileLinked {
+		return s.linkedFile(info.ID)
 	}
 	corrupt, err := s.readFile(info)
 	if errors.Is(err, errStop) || errors.Is(err, diskio.ErrUnlinked) {
 		return !errors.Is(err, errStop), nil
 	}
 	s.files++
-	if corrupt != info.corrupt && (corrupt || err == nil) { // only a complete read clears the mark
-		err = errors.Join(err, s.e.seal.setCorrupt(info.id, corrupt))
+	if corrupt != info.Corrupt && (corrupt || err == nil) { // only a complete read clears the mark
+		err = errors.Join(err, s.e.seal.setCorrupt(info.ID, corrupt))
 	}
 	return true, err
 }
@@ -172,26 +173,26 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 func isUnreadable(err error) bool { return diskio.IsDataLoss(err) || errors.Is(err, fs.ErrPermission) }
 
 // confirmUnreadable marks a file as corrupt if it fails again after a pause. A short outage must not cause a copy.
-func (s *scrubber) confirmUnreadable(info fileInfo) (more bool, err error) {
+func (s *scrubber) confirmUnreadable(info catalog.File) (more bool, err error) {
 	if !s.pause(confirmDelay) {
 		return false, nil
 	}
 	s.files--
 	more, err = s.file(info)
-	if isUnreadable(err) && !info.corrupt {
-		err = errors.Join(err, s.e.seal.setCorrupt(info.id, true))
+	if isUnreadable(err) && !info.Corrupt {
+		err = errors.Join(err, s.e.seal.setCorrupt(info.ID, true))
 	}
 	return more, err
 }
 
 // readFile reports whether any part of a file is corrupt.
-func (s *scrubber) readFile(info fileInfo) (corrupt bool, err error) {
-	f, err := s.e.files.acquire(info.id) // a reference, so that the file is not reused during the read
+func (s *scrubber) readFile(info catalog.File) (corrupt bool, err error) {
+	f, err := s.e.files.acquire(info.ID) // a reference, so that the file is not reused during the read
 	if err != nil {
-		return false, s.reportUnreadable(info.id, 0, info.end, err)
+		return false, s.reportUnreadable(info.ID, 0, info.End, err)
 	}
 	defer s.e.files.release(f)
-	r, err := openScanner(s.open, s.e.filePath(info.kind, info.id), s.e.opts.Directory.ID())
+	r, err := openScanner(s.open, s.e.filePath(info.Kind, info.ID), s.e.opts.Directory.ID())
 	if err == nil {
 		defer r.close()
 	}
@@ -199,10 +200,10 @@ func (s *scrubber) readFile(info fileInfo) (corrupt bool, err error) {
 		return false, diskio.ErrUnlinked
 	}
 	if err != nil {
-		return false, s.reportUnreadable(info.id, 0, info.end, err)
+		return false, s.reportUnreadable(info.ID, 0, info.End, err)
 	}
-	if r.size < info.end {
-		f.readFailed(r.size, info.end-r.size, io.ErrUnexpectedEOF)
+	if r.size < info.End {
+		f.readFailed(r.size, info.End-r.size, io.ErrUnexpectedEOF)
 	}
 	found, err := r.checkStructure(&info)
 	for _, c := range found {
@@ -211,7 +212,7 @@ func (s *scrubber) readFile(info fileInfo) (corrupt bool, err error) {
 	if err != nil {
 		return len(found) > 0, err
 	}
-	corrupt, err = s.readFrames(f, r, info.end)
+	corrupt, err = s.readFrames(f, r, info.End)
 	return corrupt || len(found) > 0, err
 }
 

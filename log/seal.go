@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -36,7 +37,7 @@ import (
 //   - Data that a file invalidates (truncated, below the log start offset, deleted) is removed from the index when that
 //     file is sealed, and not earlier. Until then readers must ignore the index at Log.sealed and above. A large
 //     deletion is removed even later (index_removal.go).
-//   - fileInfo.live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a value
+//   - catalog.File.Live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a value
 //     that is too low would destroy records.
 
 // sealer is the goroutine that changes the index: it seals WAL files, and adds the sorted files of rewrites.
@@ -68,7 +69,7 @@ type sealer struct {
 
 	upkeepQueued bool // see queueUpkeep
 
-	catalog   catalog
+	catalog   catalog.Catalog
 	lastStays atomic.Bool // sorting leaves most of the last sealed file in place
 }
 
@@ -103,7 +104,7 @@ func (s *sealer) init() {
 	s.skipped = map[uint32]bool{}
 	s.holes = map[uint32][]logHole{}
 	s.others = map[uint32]otherFrames{}
-	s.catalog = newCatalog(s.e.opts.fileLimits())
+	s.catalog = catalog.New(s.e.opts.fileLimits())
 }
 
 func (s *sealer) touch(l *Log, id uint32) {
@@ -195,16 +196,16 @@ func (s *sealer) progress() (sealed uint32, lagging bool) {
 }
 
 // sealedFiles returns the files in the index, sorted by number. It includes linked files only if linked is set.
-func (s *sealer) sealedFiles(linked bool) []fileInfo {
+func (s *sealer) sealedFiles(linked bool) []catalog.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var files []fileInfo
-	for _, f := range s.catalog.infos {
-		if linked || f.kind != format.FileLinked {
+	var files []catalog.File
+	for _, f := range s.catalog.Infos {
+		if linked || f.Kind != format.FileLinked {
 			files = append(files, *f)
 		}
 	}
-	slices.SortFunc(files, func(a, b fileInfo) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(files, func(a, b catalog.File) int { return cmp.Compare(a.ID, b.ID) })
 	return files
 }
 

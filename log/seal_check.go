@@ -29,15 +29,15 @@ func (s *sealer) checkLive(captures []*capture) {
 	invariants.Check(err != nil || difference == "", "%s", difference)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, info := range s.catalog.infos {
-		if info.live == live[id] {
+	for id, info := range s.catalog.Infos {
+		if info.Live == live[id] {
 			continue
 		}
 		details := ""
 		for i := range captures {
 			details += captures[i].describe()
 		}
-		invariants.Check(false, "file %d counts %d live bytes, its runs have %d, after sealing %d:%s", id, info.live, live[id], s.sealed, details)
+		invariants.Check(false, "file %d counts %d live bytes, its runs have %d, after sealing %d:%s", id, info.Live, live[id], s.sealed, details)
 	}
 }
 

@@ -122,7 +122,7 @@ func (d *sizedDisk) countOpen(n int) {
 func (d *sizedDisk) lookUp(name string) *sizedFile {
 	id, _, ok := parseFileName(filepath.Base(name))
 	files := d.layout.files
-	i, found := sort.Find(len(files), func(i int) int { return int(id) - int(files[i].id) })
+	i, found := sort.Find(len(files), func(i int) int { return int(id) - int(files[i].ID) })
 	if !ok || !found {
 		return nil
 	}
@@ -165,12 +165,12 @@ type sizedHandle struct {
 }
 
 func (h *sizedHandle) ReadAt(p []byte, pos int64) (int, error) {
-	if h.computed == nil || pos >= h.computed.end { // a trailer is stored
+	if h.computed == nil || pos >= h.computed.End { // a trailer is stored
 		n, err := h.File.ReadAt(p, pos)
 		h.d.access(h.Name(), pos, int64(n), false)
 		return n, err
 	}
-	n := min(int64(len(p)), h.computed.end-pos)
+	n := min(int64(len(p)), h.computed.End-pos)
 	h.d.access(h.Name(), pos, n, false)
 	if !h.d.skipPayload.Load() {
 		h.d.layout.read(p[:n], pos, h.computed)

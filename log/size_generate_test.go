@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
@@ -45,7 +46,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g := &sizedGenerator{t: t, y: y, x: x}
 	last := y.writeLastWAL(t, dir)
 	g.writeEntries()
-	g.eachFile(indexkey.File, last, func(f *sizedFile) []byte { return f.fileInfo.encode(nil) })
+	g.eachFile(indexkey.File, last, func(f *sizedFile) []byte { return f.File.Encode(nil) })
 	g.eachLog(indexkey.Retention, func(int) []byte { return unlimitedRetention.Value().encode(1) })
 	g.eachFile(indexkey.Contents, last, func(f *sizedFile) []byte {
 		contents := []byte{}
@@ -55,17 +56,17 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 		return contents
 	})
 	g.eachLog(indexkey.Meta, func(i int) []byte { m := y.meta(i); return m.Encode() })
-	g.eachFile(indexkey.Stats, last, func(f *sizedFile) []byte { return f.fileStats.encode() })
+	g.eachFile(indexkey.Stats, last, func(f *sizedFile) []byte { return f.Stats.Encode() })
 	g.eachFile(indexkey.Frames, nil, func(f *sizedFile) []byte {
 		var frames frameMap
-		for _, frame := range y.frames(f, 0, f.end) {
+		for _, frame := range y.frames(f, 0, f.End) {
 			frames = append(frames, mappedFrame{sizedLog(frame.log), uint32(frame.pos + format.FrameHeaderLen), uint32(frame.end() - frame.pos - format.FrameHeaderLen)})
 		}
 		return frames.encode()
 	})
 	g.eachLog(indexkey.State, func(int) []byte { return sizedState })
 	g.writeRuns()
-	state := stored.EngineState{Version: stored.IndexVersion, Directory: y.directory, Sealed: last.id, End: last.end, Sequence: last.sequence}
+	state := stored.EngineState{Version: stored.IndexVersion, Directory: y.directory, Sealed: last.ID, End: last.End, Sequence: last.Sequence}
 	g.set([]byte{indexkey.Engine}, state.Encode())
 	must(t, g.table.Close())
 	must(t, pebbledb.DB(x.db).Ingest(context.Background(), g.tables))
@@ -73,7 +74,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 }
 
 func (y *sizedLayout) writeLastWAL(t testing.TB, dir string) *sizedFile {
-	sequence := max(y.files[len(y.files)-1].sequence, 1)
+	sequence := max(y.files[len(y.files)-1].Sequence, 1)
 	var checkpoints []byte
 	for i := range y.rates {
 		cp := checkpoint{meta: y.meta(i), state: sizedState}
@@ -84,7 +85,7 @@ func (y *sizedLayout) writeLastWAL(t testing.TB, dir string) *sizedFile {
 	b = y.appendControlFrame(b, y.lastWAL, sequence+2, checkpoints)
 	must(t, os.MkdirAll(filepath.Join(dir, walDir), 0o700))
 	must(t, os.WriteFile(filepath.Join(dir, walDir, fileName(y.lastWAL)), b, 0o600))
-	return &sizedFile{fileInfo: fileInfo{id: y.lastWAL, end: int64(len(b)), sequence: sequence + 2, sourceWAL: y.lastWAL}}
+	return &sizedFile{File: catalog.File{ID: y.lastWAL, End: int64(len(b)), Sequence: sequence + 2, SourceWAL: y.lastWAL}}
 }
 
 func (g *sizedGenerator) set(key, value []byte) {
@@ -114,10 +115,10 @@ func (g *sizedGenerator) eachLog(kind byte, value func(log int) []byte) {
 // eachFile sets a key for each file of the layout, and for last unless that is nil.
 func (g *sizedGenerator) eachFile(kind byte, last *sizedFile, value func(*sizedFile) []byte) {
 	for _, f := range g.y.files {
-		g.set(indexkey.OfFile(kind, f.id), value(f))
+		g.set(indexkey.OfFile(kind, f.ID), value(f))
 	}
 	if last != nil {
-		g.set(indexkey.OfFile(kind, last.id), value(last))
+		g.set(indexkey.OfFile(kind, last.ID), value(last))
 	}
 }
 
@@ -178,10 +179,10 @@ func (y *sizedLayout) install(t testing.TB, generated, dir string, filled bool) 
 	}))
 	buf := make([]byte, scanWindow)
 	for _, f := range y.files {
-		h, err := os.Create(filepath.Join(dir, walDir, f.name()))
+		h, err := os.Create(filepath.Join(dir, walDir, f.Name()))
 		must(t, err)
-		for pos := int64(0); filled && pos < f.end; pos += scanWindow {
-			piece := buf[:min(scanWindow, f.end-pos)]
+		for pos := int64(0); filled && pos < f.End; pos += scanWindow {
+			piece := buf[:min(scanWindow, f.End-pos)]
 			y.read(piece, pos, f)
 			_, err := h.Write(piece)
 			must(t, err)
@@ -189,7 +190,7 @@ func (y *sizedLayout) install(t testing.TB, generated, dir string, filled bool) 
 		if filled {
 			must(t, h.Sync())
 		}
-		must(t, h.Truncate(f.end))
+		must(t, h.Truncate(f.End))
 		must(t, h.Close())
 	}
 }

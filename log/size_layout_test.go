@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -44,7 +45,7 @@ type sizedLayout struct {
 
 // sizedFile has the batches that some logs received in some steps. Both ranges exclude their end.
 type sizedFile struct {
-	fileInfo
+	catalog.File
 	fromStep, toStep int
 	fromLog, toLog   int
 	dataStart        int64 // the end of the first frame
@@ -130,9 +131,9 @@ func (y *sizedLayout) timeOf(log int, batch int64) int64 {
 }
 
 func (y *sizedLayout) planSorted(fileBytes int64) {
-	limits := fileLimits{runBytes: DefaultCompactRun}
+	limits := catalog.Limits{RunBytes: DefaultCompactRun}
 	logs := len(y.rates)
-	quiet := sort.Search(logs, func(i int) bool { return y.rates[i]*sizedBatchBytes < float64(limits.longBytes()) })
+	quiet := sort.Search(logs, func(i int) bool { return y.rates[i]*sizedBatchBytes < float64(limits.LongBytes()) })
 	merged, waiting := 0, int64(0)
 	for step := range y.steps {
 		y.lastWAL += sortStepWALFiles
@@ -141,7 +142,7 @@ func (y *sizedLayout) planSorted(fileBytes int64) {
 		for i := quiet; i < logs; i++ {
 			waiting += (y.batchesBefore(i, step+1) - y.batchesBefore(i, step)) * sizedBatchBytes
 		}
-		if waiting >= int64(logs-quiet)*(2*limits.runBytes) || step+1-merged == wantStepFiles || step+1 == y.steps {
+		if waiting >= int64(logs-quiet)*(2*limits.RunBytes) || step+1-merged == wantStepFiles || step+1 == y.steps {
 			y.addSorted(sizedFile{fromStep: merged, toStep: step + 1, fromLog: quiet, toLog: logs}, source, fileBytes)
 			merged = step + 1
 			waiting = 0
@@ -154,22 +155,22 @@ func (y *sizedLayout) addSorted(output sizedFile, source uint32, fileBytes int64
 	f := output
 	for i := output.fromLog; i < output.toLog; i++ {
 		if n := y.batchesIn(&f, i); n > 0 {
-			f.runs++
-			f.live += n * sizedBatchBytes
-			f.end += sortedRunBytes(n)
+			f.Runs++
+			f.Live += n * sizedBatchBytes
+			f.End += sortedRunBytes(n)
 		}
-		if f.live == 0 || f.live < fileBytes && i+1 < output.toLog {
+		if f.Live == 0 || f.Live < fileBytes && i+1 < output.toLog {
 			continue
 		}
 		y.lastWAL++
-		f.id = y.lastWAL
-		f.kind = format.FileSorted
+		f.ID = y.lastWAL
+		f.Kind = format.FileSorted
 		f.toLog = i + 1
-		f.sourceWAL = source
-		f.total = f.live
-		f.sort.settled = true
+		f.SourceWAL = source
+		f.Total = f.Live
+		f.Sort.Settled = true
 		f.firstSequence = 1
-		y.add(f, f.runs*(format.ControlHeaderLen+format.SortedRunLen))
+		y.add(f, f.Runs*(format.ControlHeaderLen+format.SortedRunLen))
 		f = output
 		f.fromLog = i + 1
 	}
@@ -182,24 +183,24 @@ func (y *sizedLayout) planWAL() {
 		f := sizedFile{fromStep: step, toStep: step + 1, toLog: len(y.rates), firstSequence: sequence + 1}
 		for i := range y.rates {
 			n := y.batchesBefore(i, step+1) - y.batchesBefore(i, step)
-			f.frames += n
-			f.runs += int(min(n, 1))
+			f.Frames += n
+			f.Runs += int(min(n, 1))
 		}
-		sequence += 1 + uint64(f.frames)
-		f.id = y.lastWAL
-		f.sourceWAL = f.id
-		f.sequence = sequence
-		f.live = f.frames * sizedBatchBytes
-		f.payload = f.live
-		f.end = f.live + f.frames*format.FrameHeaderLen
+		sequence += 1 + uint64(f.Frames)
+		f.ID = y.lastWAL
+		f.SourceWAL = f.ID
+		f.Sequence = sequence
+		f.Live = f.Frames * sizedBatchBytes
+		f.Payload = f.Live
+		f.End = f.Live + f.Frames*format.FrameHeaderLen
 		y.add(f, format.ControlHeaderLen+format.WALEndLen+step*format.FileEndLen)
 	}
 }
 
 func (y *sizedLayout) add(f sizedFile, firstPayload int) {
 	f.dataStart = format.FileHeaderLen + format.AlignUp(format.FrameHeaderLen+int64(firstPayload))
-	f.end += f.dataStart
-	y.runs += int64(f.runs)
+	f.End += f.dataStart
+	y.runs += int64(f.Runs)
 	y.files = append(y.files, &f)
 }
 
@@ -272,7 +273,7 @@ func (y *sizedLayout) frames(f *sizedFile, begin, end int64) (frames []sizedFram
 func (y *sizedLayout) entry(f *sizedFile, frame sizedFrame) stored.Entry {
 	return stored.Entry{
 		Base: offset(frame.from * sizedBatchRecords), Last: offset(frame.to*sizedBatchRecords - 1), MaxTime: y.timeOf(frame.log, frame.to-1),
-		File: f.id, Pos: uint32(frame.pos + format.FrameHeaderLen), Length: uint32((frame.to - frame.from) * sizedBatchBytes),
+		File: f.ID, Pos: uint32(frame.pos + format.FrameHeaderLen), Length: uint32((frame.to - frame.from) * sizedBatchBytes),
 	}
 }
 
@@ -280,8 +281,8 @@ func (y *sizedLayout) entry(f *sizedFile, frame sizedFrame) stored.Entry {
 func (y *sizedLayout) run(f *sizedFile, log int) stored.Run {
 	from, to := y.batchesBefore(log, f.fromStep), y.batchesBefore(log, f.toStep)
 	return stored.Run{
-		Base: offset(from * sizedBatchRecords), Last: offset(to*sizedBatchRecords - 1), File: f.id, Bytes: (to - from) * sizedBatchBytes,
-		MaxTime: y.timeOf(log, to-1), RunOrigin: stored.RunOrigin{SourceWAL: f.sourceWAL},
+		Base: offset(from * sizedBatchRecords), Last: offset(to*sizedBatchRecords - 1), File: f.ID, Bytes: (to - from) * sizedBatchBytes,
+		MaxTime: y.timeOf(log, to-1), RunOrigin: stored.RunOrigin{SourceWAL: f.SourceWAL},
 	}
 }
 
@@ -304,15 +305,15 @@ func (y *sizedLayout) head(f *sizedFile) []byte {
 	} else {
 		body = y.appendFileList(nil, y.files[:f.fromStep])
 	}
-	header := format.FileHeader{Kind: f.kind, ID: f.id, Directory: y.directory, Created: testTime.UnixMilli()}
-	return y.appendControlFrame(header.Encode(), f.id, f.firstSequence, body)
+	header := format.FileHeader{Kind: f.Kind, ID: f.ID, Directory: y.directory, Created: testTime.UnixMilli()}
+	return y.appendControlFrame(header.Encode(), f.ID, f.firstSequence, body)
 }
 
 // trailer returns the frame after the end of a sorted file.
 func (y *sizedLayout) trailer(f *sizedFile) []byte {
 	sorted := sortedFile{table: y.table(f)}
 	last := -1
-	for _, frame := range y.frames(f, 0, f.end) {
+	for _, frame := range y.frames(f, 0, f.End) {
 		if frame.log != last {
 			sorted.entries = append(sorted.entries, nil)
 		}
@@ -320,7 +321,7 @@ func (y *sizedLayout) trailer(f *sizedFile) []byte {
 		run := &sorted.entries[len(sorted.entries)-1]
 		*run = append(*run, y.entry(f, frame))
 	}
-	return y.controlFrame(format.At(f.id, f.end), 0, sorted.encodeTrailer())
+	return y.controlFrame(format.At(f.ID, f.End), 0, sorted.encodeTrailer())
 }
 
 // appendFileList appends the first records of the WAL file that follows some files.
@@ -328,13 +329,13 @@ func (y *sizedLayout) appendFileList(dst []byte, before []*sizedFile) []byte {
 	end := format.WALEnd{Reason: format.EndFirst}
 	var wal, sorted []byte
 	for _, f := range before {
-		record := format.AppendSorted(nil, format.FileEnd{ID: f.id, End: uint32(f.end)})
+		record := format.AppendSorted(nil, format.FileEnd{ID: f.ID, End: uint32(f.End)})
 		if y.sorted {
 			sorted = append(sorted, record...)
-			end = format.WALEnd{Prev: format.At(f.sourceWAL, format.FileHeaderLen), Sequence: 1, Reason: format.EndFull}
+			end = format.WALEnd{Prev: format.At(f.SourceWAL, format.FileHeaderLen), Sequence: 1, Reason: format.EndFull}
 		} else {
 			wal = append(wal, record[format.ControlHeaderLen:]...)
-			end = format.WALEnd{Prev: format.At(f.id, f.end), Sequence: f.sequence, Reason: format.EndFull}
+			end = format.WALEnd{Prev: format.At(f.ID, f.End), Sequence: f.Sequence, Reason: format.EndFull}
 		}
 	}
 	return append(format.AppendControl(dst, format.CtlEnd, tp{}, end.Append(nil, wal)), sorted...)
@@ -362,7 +363,7 @@ func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, frame sizedFr
 	}
 	e := y.entry(f, frame)
 	h := format.FrameHeader{
-		Kind: format.FrameData, At: format.At(f.id, frame.pos), Sequence: f.firstSequence, Log: sizedLog(frame.log), First: e.Base, Last: e.Last,
+		Kind: format.FrameData, At: format.At(f.ID, frame.pos), Sequence: f.firstSequence, Log: sizedLog(frame.log), First: e.Base, Last: e.Last,
 		MaxTime: e.MaxTime, Batches: uint32(frame.to - frame.from), Length: e.Length,
 	}
 	if !y.sorted {
@@ -371,7 +372,7 @@ func (y *sizedLayout) readFrame(p []byte, pos int64, f *sizedFile, frame sizedFr
 	}
 	var raw [format.FrameHeaderLen]byte
 	h.Encode(raw[:])
-	crc := format.FrameChecksum(format.SaltOf(y.directory, f.id), raw[:])
+	crc := format.FrameChecksum(format.SaltOf(y.directory, f.ID), raw[:])
 	records := y.template.RecordBytes()
 	for k := frame.from; k < frame.to; k++ {
 		at := int64(e.Pos) + (k-frame.from)*sizedBatchBytes

@@ -271,10 +271,10 @@ func (n *sizedNode) loseIndex() {
 	n.install()
 	must(n.t, os.RemoveAll(filepath.Join(n.dir, indexDir)))
 	for _, f := range n.y.files { // only a rebuild reads the trailers, and they take real blocks
-		if f.kind == format.FileSorted {
-			h, err := os.OpenFile(filepath.Join(n.dir, walDir, f.name()), os.O_WRONLY, 0)
+		if f.Kind == format.FileSorted {
+			h, err := os.OpenFile(filepath.Join(n.dir, walDir, f.Name()), os.O_WRONLY, 0)
 			must(n.t, err)
-			_, err = h.WriteAt(n.y.trailer(f), f.end)
+			_, err = h.WriteAt(n.y.trailer(f), f.End)
 			must(n.t, errors.Join(err, h.Close()))
 		}
 	}

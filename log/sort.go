@@ -23,6 +23,7 @@ package log
 import (
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -32,28 +33,28 @@ func (b *indexChange) setSortState() {
 	var long, longFrames int64
 	var sizes []int64
 	for _, l := range b.entries {
-		var shape runShape
+		var shape catalog.RunShape
 		for i := range l.entries {
-			shape.add(&l.entries[i])
+			shape.Add(&l.entries[i])
 		}
-		if limits.isLong(shape) {
-			long += shape.bytes
+		if limits.IsLong(shape) {
+			long += shape.Bytes
 			longFrames += int64(len(l.entries))
 		}
-		sizes = append(sizes, shape.bytes)
+		sizes = append(sizes, shape.Bytes)
 	}
 	remainder := *f // as it would be without the short runs, whose headers are then dead too
-	remainder.frames = longFrames
-	if limits.keepsLongRuns(&remainder, long-(f.frames-longFrames)*format.FrameHeaderLen) {
-		f.frames = longFrames
-		f.staying = long
-		f.sort.settled = long == f.live
+	remainder.Frames = longFrames
+	if limits.KeepsLongRuns(&remainder, long-(f.Frames-longFrames)*format.FrameHeaderLen) {
+		f.Frames = longFrames
+		f.Staying = long
+		f.Sort.Settled = long == f.Live
 		b.s.e.files.limitSpares(0)
-	} else if f.live > 0 {
-		f.sort.logs = min(f.runs, significantLogs(sizes, f.live))
+	} else if f.Live > 0 {
+		f.Sort.Logs = min(f.Runs, significantLogs(sizes, f.Live))
 	}
-	f.sealedAt = b.s.e.counts.writtenBytes.Load()
-	b.s.lastStays.Store(f.staying > 0)
+	f.SealedAt = b.s.e.counts.writtenBytes.Load()
+	b.s.lastStays.Store(f.Staying > 0)
 }
 
 // significantLogs returns the number of logs for which a step must wait, so that all but the quietest twentieth of the bytes reach half of
@@ -79,7 +80,7 @@ func (s *sealer) settle(ids []uint32) error {
 		b := s.newChange()
 		for _, id := range ids {
 			if info := b.info(id); info != nil {
-				info.sort = sortState{settled: true}
+				info.Sort = catalog.SortState{Settled: true}
 			}
 		}
 		return b.commit()

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -58,9 +59,9 @@ type sortPace struct {
 	suspended time.Duration
 }
 
-func newSortPace(e *Engine, kind jobKind) (*sortPace, *iosched.Task) {
+func newSortPace(e *Engine, kind catalog.JobKind) (*sortPace, *iosched.Task) {
 	p := &sortPace{e: e, ratio: sortedPerAppended, appended: e.counts.appendedBytes.Load(), carried: new(atomic.Int64)}
-	if kind == jobSort { // a slow merge must not make the next step of level 0 hurry
+	if kind == catalog.JobSort { // a slow merge must not make the next step of level 0 hurry
 		p.carried = &e.rewrite.sortDeficit
 	}
 	p.deficit = p.carried.Load()
@@ -139,21 +140,21 @@ func (c *rewriter) recentBytes() int64 {
 }
 
 // headroom returns how much producers can write before the start of a WAL file leaves the memory. It is at most 0 if that is past or unknown.
-func (c *rewriter) headroom(f *fileInfo) int64 {
-	if !f.sealedByProcess() {
+func (c *rewriter) headroom(f *catalog.File) int64 {
+	if !f.SealedByProcess() {
 		return 0
 	}
-	return c.recentBytes() - (c.e.counts.writtenBytes.Load() - f.sealedAt + f.end)
+	return c.recentBytes() - (c.e.counts.writtenBytes.Load() - f.SealedAt + f.End)
 }
 
 // inputIsLeaving reports whether a file that no step has taken has spent half of its time in memory.
-func (c *rewriter) inputIsLeaving(running []*step) bool {
-	p := picker{catalog: &c.e.seal.catalog, sortInputs: c.sortInputs()}
+func (c *rewriter) inputIsLeaving(running []*catalog.Step) bool {
+	p := catalog.Picker{Catalog: &c.e.seal.catalog, SortInputs: c.sortInputs()}
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
-	all, old := p.levelZero()
-	for f := range p.catalog.files(all[len(old):]) {
-		taken := slices.ContainsFunc(running, func(s *step) bool { return s.takes(f.id) })
+	all, old := p.LevelZero()
+	for f := range p.Catalog.Files(all[len(old):]) {
+		taken := slices.ContainsFunc(running, func(s *catalog.Step) bool { return s.Takes(f.ID) })
 		if !taken {
 			return c.headroom(f) < c.recentBytes()/2 && c.recentBytes() > 0
 		}
@@ -167,29 +168,29 @@ func (c *rewriter) maxStepBytes() int64 {
 	return max(sortStepFiles*o.SortedFileBytes, sortStepWALFiles*min(o.FileBytes, o.SortedFileBytes))
 }
 
-// sortInputs must be called without sealer.mu.
-func (c *rewriter) sortInputs() sortInputs {
+// catalog.SortInputs must be called without sealer.mu.
+func (c *rewriter) sortInputs() catalog.SortInputs {
 	e := c.e
-	in := sortInputs{
-		sortBytes:      c.maxStepBytes(),
-		freeCacheBytes: c.cache.bytes(),
-		idle:           e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
-		behind:         c.sortDeficit.Load() >= maxSortDeficit,
-		suspended:      e.background.sortingYields() || e.disk.outOfSpace() || !c.isConfigured(),
+	in := catalog.SortInputs{
+		SortBytes:      c.maxStepBytes(),
+		FreeCacheBytes: c.cache.bytes(),
+		Idle:           e.maintenance.idleTime() >= sortIdleTime || e.background.waiters.Load() > 0,
+		Behind:         c.sortDeficit.Load() >= maxSortDeficit,
+		Suspended:      e.background.sortingYields() || e.disk.outOfSpace() || !c.isConfigured(),
 	}
-	in.stretchedBytes = in.sortBytes
+	in.StretchedBytes = in.SortBytes
 	if e.opts.PageCacheBytes > 0 { // half is left for the appends during the step; see also copy_load.go
-		in.sortBytes = min(in.sortBytes, e.opts.PageCacheBytes/2)
-		in.stretchedBytes = min(in.stretchedBytes, in.freeCacheBytes/2)
+		in.SortBytes = min(in.SortBytes, e.opts.PageCacheBytes/2)
+		in.StretchedBytes = min(in.StretchedBytes, in.FreeCacheBytes/2)
 	}
-	in.shortOfMemory = in.stretchedBytes < c.maxStepBytes()
+	in.ShortOfMemory = in.StretchedBytes < c.maxStepBytes()
 	memory := c.recentBytes()
 	if memory > 0 {
-		in.recentAfter = max(e.counts.writtenBytes.Load()-memory, 0)
+		in.RecentAfter = max(e.counts.writtenBytes.Load()-memory, 0)
 	}
-	in.ampleBytes = in.sortBytes
+	in.AmpleBytes = in.SortBytes
 	if e.write.io.mode != WALBuffered {
-		in.ampleBytes = min(in.sortBytes, e.opts.RecentBytes/2)
+		in.AmpleBytes = min(in.SortBytes, e.opts.RecentBytes/2)
 	}
 	return in
 }
@@ -200,11 +201,11 @@ func (c *rewriter) isConfigured() bool {
 }
 
 // prepareJournal adapts the WAL to steps like this one.
-func (c *rewriter) prepareJournal(s *step) {
+func (c *rewriter) prepareJournal(s *catalog.Step) {
 	e := c.e
-	e.files.limitSpares(s.sparesNeeded())
-	needed := float64(s.input) * (1 + 1/sortedPerAppended) // with the appends during the step
-	if s.complete && needed > float64(e.opts.RecentBytes+e.opts.FileBytes) {
+	e.files.limitSpares(s.SparesNeeded())
+	needed := float64(s.Input) * (1 + 1/sortedPerAppended) // with the appends during the step
+	if s.Complete && needed > float64(e.opts.RecentBytes+e.opts.FileBytes) {
 		e.write.io.ringTooSmall.Store(true)
 	}
 }

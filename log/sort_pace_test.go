@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 func TestAStepUsesTheFreeMemoryToCopyOnce(t *testing.T) {
@@ -27,8 +28,8 @@ func TestAStepUsesTheFreeMemoryToCopyOnce(t *testing.T) {
 			r.produce(12, smallBatch/2)
 			copies := r.copiedShare()
 			for _, f := range r.e.seal.sealedFiles(false) {
-				if f.sort.level == 1 { // will be copied again
-					copies += float64(f.live) / float64(r.e.Stats().AppendedBytes)
+				if f.Sort.Level == 1 { // will be copied again
+					copies += float64(f.Live) / float64(r.e.Stats().AppendedBytes)
 				}
 			}
 			if copies < max(c.min, 0.7) || copies > c.max {
@@ -50,15 +51,15 @@ func TestSortingHurriesBeforeItsInputLeavesTheMemory(t *testing.T) {
 		first, _, _ := c.pick(nil)
 		for files, want := range []bool{false, false, false, true} {
 			r.fillFile(4 * smallBatch)
-			if admitted := !c.excluded([]*step{&first}, false)[jobSort]; admitted != want && files != 2 { // which is the boundary
+			if admitted := !c.excluded([]*catalog.Step{&first}, false)[catalog.JobSort]; admitted != want && files != 2 { // which is the boundary
 				t.Errorf("%d files wait, and a second step is admitted: %t", files+1, admitted)
 			}
 		}
 		r.e.background.scheduler.SetCPUBusy(true)
-		if !c.excluded([]*step{&first}, false)[jobSort] {
+		if !c.excluded([]*catalog.Step{&first}, false)[catalog.JobSort] {
 			t.Error("a second step is admitted without a spare processor")
 		}
-		if got := c.headroom(first.files[0]); got < sortFileBytes/2 || got > 3*sortFileBytes/2 {
+		if got := c.headroom(first.Files[0]); got < sortFileBytes/2 || got > 3*sortFileBytes/2 {
 			t.Errorf("producers can write %d bytes before the first file leaves the memory", got)
 		}
 	})
@@ -97,8 +98,8 @@ func TestStepsAreLargerOnlyWhileSortingIsBehind(t *testing.T) {
 		usual, _, _ := c.pick(nil)
 		c.sortDeficit.Store(2 * maxSortDeficit)
 		behind, _, _ := c.pick(nil)
-		if len(usual.files) != 1 || len(behind.files) < wantBacklogFiles-1 || len(behind.files) > wantBacklogFiles || !behind.complete {
-			t.Errorf("a step takes %d files, and %d when sorting is behind", len(usual.files), len(behind.files))
+		if len(usual.Files) != 1 || len(behind.Files) < wantBacklogFiles-1 || len(behind.Files) > wantBacklogFiles || !behind.Complete {
+			t.Errorf("a step takes %d files, and %d when sorting is behind", len(usual.Files), len(behind.Files))
 		}
 		r.work()
 		if deficit := c.sortDeficit.Load(); deficit != 0 || r.copiedShare() < 0.9 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -18,7 +19,7 @@ const finalShrink = 4
 
 // dropExpiring defers the files of which three quarters expire soon, and returns the runs of the others. A file is deferred only once,
 // because the forecast may be wrong.
-func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*fileInfo) []sourceRun {
+func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*catalog.File) []sourceRun {
 	now, interval := c.e.env.Clock.Now(), c.e.opts.RetentionInterval
 	expiring, longest := map[uint32]int64{}, map[uint32]time.Duration{}
 	for i := range runs {
@@ -31,7 +32,7 @@ func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*fileInfo) []
 	c.e.seal.mu.Lock()
 	defer c.e.seal.mu.Unlock()
 	for id, bytes := range expiring {
-		if 4*bytes >= 3*files[id].live && c.e.seal.catalog.deferSorting(id, now.Add(longest[id]+2*interval)) {
+		if 4*bytes >= 3*files[id].Live && c.e.seal.catalog.DeferSorting(id, now.Add(longest[id]+2*interval)) {
 			delete(files, id)
 		}
 	}
@@ -40,13 +41,13 @@ func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*fileInfo) []
 
 // dropLong returns the runs to copy, and the files that keep their long runs and are settled afterwards. A file that is pinned stays anyway,
 // so it keeps them too.
-func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned map[uint32]bool) (_ []sourceRun, settled []uint32, err error) {
+func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*catalog.File, pinned map[uint32]bool) (_ []sourceRun, settled []uint32, err error) {
 	limits, worker := c.e.opts.fileLimits(), c.e.background.copying.NewWorker()
 	long := map[uint32]int64{}
 	for i := range runs {
 		r := &runs[i]
 		f := files[r.File]
-		if f.sealedByProcess() && f.staying == 0 && !pinned[f.id] {
+		if f.SealedByProcess() && f.Staying == 0 && !pinned[f.ID] {
 			continue // the seal has decided
 		}
 		r.long, err = c.isLong(r, f)
@@ -54,13 +55,13 @@ func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned
 			return nil, nil, err
 		}
 		if r.long {
-			long[f.id] += r.Bytes
+			long[f.ID] += r.Bytes
 		}
 		worker.Yield()
 	}
 	stays := map[uint32]bool{}
 	for id, f := range files {
-		stays[id] = limits.keepsLongRuns(f, long[id])
+		stays[id] = limits.KeepsLongRuns(f, long[id])
 		if stays[id] && !pinned[id] {
 			settled = append(settled, id)
 		}
@@ -68,40 +69,40 @@ func (c *rewriter) dropLong(runs []sourceRun, files map[uint32]*fileInfo, pinned
 	// The original of a copy has a deletion deadline, unless its log is internal. Without erasure, that would copy the long runs after all.
 	erases := c.e.seal.erases()
 	return slices.DeleteFunc(runs, func(r sourceRun) bool {
-		return r.long && (stays[r.File] || pinned[r.File]) || stays[r.File] && !erases && r.class != classInternal
+		return r.long && (stays[r.File] || pinned[r.File]) || stays[r.File] && !erases && r.class != catalog.ClassInternal
 	}), settled, nil
 }
 
-func (c *rewriter) isLong(r *sourceRun, f *fileInfo) (bool, error) {
+func (c *rewriter) isLong(r *sourceRun, f *catalog.File) (bool, error) {
 	limits := c.e.opts.fileLimits()
-	if f.kind != format.FileWAL || r.Bytes < limits.longBytes() {
-		return r.Bytes >= limits.longBytes(), nil
+	if f.Kind != format.FileWAL || r.Bytes < limits.LongBytes() {
+		return r.Bytes >= limits.LongBytes(), nil
 	}
-	var shape runShape
+	var shape catalog.RunShape
 	long := true
 	err := c.e.index.entries(r.log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
-		shape.add(e)
-		long = limits.isLong(runShape{bytes: r.Bytes, parts: shape.parts})
+		shape.Add(e)
+		long = limits.IsLong(catalog.RunShape{Bytes: r.Bytes, Parts: shape.Parts})
 		return long, nil
 	})
 	return long, c.e.handleIndexError(err)
 }
 
 // markQuiet sets the destination of each run. The runs are ordered by log.
-func markQuiet(s *step, runs []sourceRun, limits fileLimits) {
+func markQuiet(s *catalog.Step, runs []sourceRun, limits catalog.Limits) {
 	bytes := map[tp]int64{}
 	for i := range runs {
 		bytes[runs[i].log] += runs[i].Bytes
 	}
-	level, below := s.quietLevel(), limits.longBytes()
-	if s.cramped {
-		below = limits.tolerableBytes()
+	level, below := s.QuietLevel(), limits.LongBytes()
+	if s.Cramped {
+		below = limits.TolerableBytes()
 	}
-	if s.final { // the next level gains nothing unless it is much smaller
-		below = min(below, s.bytes/int64(max(len(bytes), 1))/finalShrink)
+	if s.Final { // the next level gains nothing unless it is much smaller
+		below = min(below, s.Bytes/int64(max(len(bytes), 1))/finalShrink)
 	}
 	isQuiet := func(r *sourceRun) bool { return level > 0 && bytes[r.log] < below }
-	logs := map[retentionClass]int{}
+	logs := map[catalog.RetentionClass]int{}
 	for i := range runs {
 		if r := &runs[i]; isQuiet(r) && (i == 0 || r.log != runs[i-1].log) {
 			logs[r.class]++

@@ -128,7 +128,7 @@ func TestSortingDependsOnRunsAndNotOnBatches(t *testing.T) {
 			if got := r.copiedShare(); got > c.copies || got < 0.9*c.copies {
 				t.Errorf("each byte was copied %.2f times, want %.0f", got, c.copies)
 			}
-			if l := r.logs[0]; l.Size()/int64(r.parts(l)) < r.e.opts.fileLimits().longBytes() {
+			if l := r.logs[0]; l.Size()/int64(r.parts(l)) < r.e.opts.fileLimits().LongBytes() {
 				t.Errorf("%d bytes are in %d parts", l.Size(), r.parts(l))
 			}
 			r.checkRecovery()
@@ -304,7 +304,7 @@ func TestTheSortBacklogIncludesPostponedFiles(t *testing.T) {
 		before := r.e.Stats().Backlog.Sort
 		s, _, _ := r.e.rewrite.pick(nil)
 		r.e.rewrite.postponeUnchanged(&s)
-		if after := r.e.Stats().Backlog.Sort; len(s.files) == 0 || after != before {
+		if after := r.e.Stats().Backlog.Sort; len(s.Files) == 0 || after != before {
 			t.Errorf("the backlog went from %d to %d bytes", before, after)
 		}
 		r.clock.Advance(2 * retryDelay)
@@ -430,7 +430,7 @@ func TestTheQuietestLogsAreMergedAmongManyOthers(t *testing.T) {
 		}
 		first, _, err := findLogEntry(0, quiet)
 		must(t, err)
-		if got := r.e.seal.catalog.infos[first.File].sort; got.level != 2 {
+		if got := r.e.seal.catalog.Infos[first.File].Sort; got.Level != 2 {
 			t.Errorf("the quiet log starts in a file with the state %+v", got)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -75,9 +76,9 @@ type sortedFile struct {
 	table   []sortedRun
 	entries [][]stored.Entry
 	file    *file
-	tasks   []copyTask // from which the table was built; set from writing until checkCopies
-	sort    sortState  // zero after a recovery
-	holes   []logHole  // records lost to accepted corruption
+	tasks   []copyTask        // from which the table was built; set from writing until checkCopies
+	sort    catalog.SortState // zero after a recovery
+	holes   []logHole         // records lost to accepted corruption
 	// Set by loadSorted: the size of the erased frames, and the runs whose last frames may be among them.
 	erased      int64
 	erasedTails map[int]bool // only if its frames were read

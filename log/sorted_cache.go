@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 )
 
 // A file is cached if readers await at least one byte in cachedPerAwaited. Readers of a smaller share use the disk.
@@ -78,14 +79,14 @@ func (c *copyCache) takeAwaited(tasks []copyTask) (bytes int64) {
 }
 
 // keeps reports whether a file of that size with the tasks is written through the page cache.
-func (c *copyCache) keeps(kind jobKind, tasks []copyTask, bytes int64) bool {
+func (c *copyCache) keeps(kind catalog.JobKind, tasks []copyTask, bytes int64) bool {
 	first := &tasks[0]
 	switch {
-	case !c.suitsDirect || kind == jobClean || first.class == classInternal || first.class == classCompacted:
+	case !c.suitsDirect || kind == catalog.JobClean || first.class == catalog.ClassInternal || first.class == catalog.ClassCompacted:
 		return true
-	case first.to.level > 0 && c.bytes() >= mergeWindows*c.e.rewrite.maxStepBytes():
+	case first.to.level > 0 && c.bytes() >= catalog.MergeWindows*c.e.rewrite.maxStepBytes():
 		return true
-	case !kind.sorts():
+	case !kind.Sorts():
 		return false
 	}
 	return cachedPerAwaited*c.takeAwaited(tasks) >= bytes

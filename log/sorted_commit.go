@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -123,9 +124,9 @@ func (b *indexChange) addSortedFile(f *sortedFile) {
 	if len(f.holes) == 0 {
 		b.set(indexkey.OfFile(indexkey.Frames, f.id), f.frameMap().encode())
 	}
-	b.infos[f.id] = &fileInfo{id: f.id, kind: format.FileSorted, end: f.end, sourceWAL: f.sourceWAL(), total: f.bytes() + f.erased}
-	b.infos[f.id].sort = f.sort
-	b.infos[f.id].corrupt = f.corrupt
+	b.infos[f.id] = &catalog.File{ID: f.id, Kind: format.FileSorted, End: f.end, SourceWAL: f.sourceWAL(), Total: f.bytes() + f.erased}
+	b.infos[f.id].Sort = f.sort
+	b.infos[f.id].Corrupt = f.corrupt
 }
 
 // byLog divides indexes of the file's table into those of each log.

@@ -34,7 +34,7 @@ func createSorted(j *job, table []sortedRun, class diskspace.Class, direct bool)
 		out:  sortedFile{id: id, table: table, entries: make([][]stored.Entry, len(table)), file: e.files.add(id, format.FileSorted)},
 		salt: format.SaltOf(directory, id),
 	}
-	if j.kind.sorts() {
+	if j.kind.Sorts() {
 		w.out.file.sortedAt = e.counts.writtenBytes.Load()
 	}
 	w.output, err = createOutput(j, w.out.file.path, class, direct)

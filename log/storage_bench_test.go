@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -242,7 +243,7 @@ func BenchmarkStorageManyFiles(b *testing.B) {
 		e.files.add(id, format.FileWAL)
 		e.files.list(id, DefaultFileBytes)
 		e.seal.mu.Lock()
-		e.seal.catalog.put(&fileInfo{id: id, sourceWAL: id, end: DefaultFileBytes, live: DefaultFileBytes, runs: 100})
+		e.seal.catalog.Put(&catalog.File{ID: id, SourceWAL: id, End: DefaultFileBytes, Live: DefaultFileBytes, Runs: 100})
 		e.seal.mu.Unlock()
 	}
 	const n = 100

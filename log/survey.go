@@ -13,6 +13,7 @@ import (
 	"io/fs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -31,7 +32,7 @@ const (
 type survey struct {
 	e         *Engine
 	started   bool
-	remaining []fileInfo
+	remaining []catalog.File
 	found     bool // this survey has found a scattered file
 	// The extents of all files, in this survey and the previous one.
 	extents, previous int64
@@ -62,9 +63,9 @@ func (s *survey) step() error {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			failed = err
 		case isFilled:
-			filled = append(filled, files[i].id)
+			filled = append(filled, files[i].ID)
 		case isScattered:
-			scattered = append(scattered, files[i].id)
+			scattered = append(scattered, files[i].ID)
 		}
 	}
 	s.remaining = s.remaining[len(files):]
@@ -75,25 +76,25 @@ func (s *survey) isDue() bool {
 	s.e.seal.mu.Lock()
 	defer s.e.seal.mu.Unlock()
 	helped := s.found && (s.previous == 0 || s.extents < s.previous*7/8)
-	return !s.started || helped && len(s.e.seal.catalog.scattered) == 0
+	return !s.started || helped && len(s.e.seal.catalog.Scattered) == 0
 }
 
-func (s *survey) examine(f *fileInfo) (filled, scattered bool, err error) {
-	path := s.e.filePath(f.kind, f.id)
+func (s *survey) examine(f *catalog.File) (filled, scattered bool, err error) {
+	path := s.e.filePath(f.Kind, f.ID)
 	layout, err := env.LayoutOf(s.e.fs, path)
 	if err != nil {
 		return false, false, err
 	}
-	holes := max(f.end-layout.Allocated, 0)
-	scattered = layout.Extents > freeExtents+f.end/minMeanExtentBytes || s.previous > 0 && layout.Extents > freeExtents+f.end/targetExtentBytes
-	if holes > 0 || f.erasure.freed > 0 {
-		list, err := readErasureList(s.e.fs.Open, path, format.SaltOf(s.e.files.directory, f.id))
-		if err != nil || list.ranges.bytes() < f.erasure.listed {
+	holes := max(f.End-layout.Allocated, 0)
+	scattered = layout.Extents > freeExtents+f.End/minMeanExtentBytes || s.previous > 0 && layout.Extents > freeExtents+f.End/targetExtentBytes
+	if holes > 0 || f.Erasure.Freed > 0 {
+		list, err := readErasureList(s.e.fs.Open, path, format.SaltOf(s.e.files.directory, f.ID))
+		if err != nil || list.ranges.bytes() < f.Erasure.Listed {
 			return false, false, err // the scrubber has such a file rewritten
 		}
-		filled = f.erasure.freed-holes >= s.e.opts.CompactDeadBytes
+		filled = f.Erasure.Freed-holes >= s.e.opts.CompactDeadBytes
 		smallHoles := min(holes, list.ranges.bytes()) - list.ranges.largeHoles(env.BlockSize).bytes()
-		scattered = scattered || smallHoles*maxCopyPerFreed >= f.live
+		scattered = scattered || smallHoles*catalog.MaxCopyPerFreed >= f.Live
 	}
 	s.extents += layout.Extents
 	s.found = s.found || scattered
@@ -109,8 +110,8 @@ func (s *survey) mark(filled, scattered []uint32) error {
 	return seal.runJob(func() error {
 		seal.mu.Lock()
 		defer seal.mu.Unlock()
-		seal.catalog.modify(filled, func(f *fileInfo) { f.erasure = erasureStats{} })
-		seal.catalog.modify(scattered, func(f *fileInfo) { f.scattered = true })
+		seal.catalog.Modify(filled, func(f *catalog.File) { f.Erasure = catalog.ErasureStats{} })
+		seal.catalog.Modify(scattered, func(f *catalog.File) { f.Scattered = true })
 		return nil
 	})
 }

@@ -55,7 +55,7 @@ func cutDuringCompaction(t *testing.T, at offset) {
 	if err != nil || len(tasks) < 3 {
 		t.Fatalf("%d moves, %v", len(tasks), err)
 	}
-	f, err := newJob(e, from.kind, false).write(tasks, from.bytes)
+	f, err := newJob(e, from.Kind, false).write(tasks, from.Bytes)
 	if err != nil {
 		t.Fatal(err)
 	}

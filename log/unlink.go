@@ -236,12 +236,12 @@ func (u *unlinker) worthSealing() bool {
 	defer s.mu.Unlock()
 	total := int64(0)
 	for id, dead := range u.dead {
-		if f := s.catalog.infos[id]; f != nil && f.live > 0 && dead >= f.live {
+		if f := s.catalog.Infos[id]; f != nil && f.Live > 0 && dead >= f.Live {
 			return true
 		}
 		total += dead
 	}
-	return total >= min(o.FileBytes, max(o.CompactDeadBytes, s.catalog.live/20))
+	return total >= min(o.FileBytes, max(o.CompactDeadBytes, s.catalog.Live/20))
 }
 
 // sealActive begins a new WAL file, even if the active one is not full, and waits until everything before it is sealed.
@@ -432,8 +432,8 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 func (s *sealer) dead() (ids []uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for f := range s.catalog.files(s.catalog.empty) {
-		ids = append(ids, f.id)
+	for f := range s.catalog.Files(s.catalog.Empty) {
+		ids = append(ids, f.ID)
 	}
 	return ids
 }
@@ -451,22 +451,22 @@ func (s *sealer) removable(dead []uint32) []uint32 {
 	defer s.mu.Unlock()
 	removing := setOf(dead)
 	oldest := uint32(math.MaxUint32) // of the files that stay
-	for f := range s.catalog.files(s.catalog.present) {
-		if !removing[f.id] {
-			oldest = f.id
+	for f := range s.catalog.Files(s.catalog.Present) {
+		if !removing[f.ID] {
+			oldest = f.ID
 			break
 		}
 	}
 	return slices.DeleteFunc(dead, func(id uint32) bool {
-		info := s.catalog.infos[id]
-		return info.kind == format.FileSorted && info.total == 0 && id > oldest
+		info := s.catalog.Infos[id]
+		return info.Kind == format.FileSorted && info.Total == 0 && id > oldest
 	})
 }
 
 func (s *sealer) noteUnlinked(id uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.catalog.markUnlinked(id)
+	s.catalog.MarkUnlinked(id)
 }
 
 func setOf(ids []uint32) map[uint32]bool {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -124,19 +125,19 @@ func (d deadFiles) worthUnlinking(dependencies []dependency) deadFiles {
 // describe returns the catalog's information about dead files.
 func (u *unlinker) describe(ids []uint32) deadFiles {
 	e := u.e
-	purgeBefore := seconds(e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2))
+	purgeBefore := catalog.Seconds(e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2))
 	low := e.disk.low.Load()
 	e.seal.mu.Lock()
 	defer e.seal.mu.Unlock()
 	files := make(deadFiles, len(ids))
 	for i, id := range ids {
-		f := e.seal.catalog.infos[id]
-		hadRecords := f.deletedAt != 0 || f.payload > 0 || f.total > 0
-		overdue := f.deletedAt != 0 && int64(f.deletedAt) <= purgeBefore
+		f := e.seal.catalog.Infos[id]
+		hadRecords := f.DeletedAt != 0 || f.Payload > 0 || f.Total > 0
+		overdue := f.DeletedAt != 0 && int64(f.DeletedAt) <= purgeBefore
 		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them
 		files[i] = deadFile{
-			id: id, sourceWAL: f.sourceWAL, gain: max(f.allocated(), minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
-			due: overdue || unknown || f.corrupt || low && (hadRecords || e.Full()) || f.kind == format.FileLinked,
+			id: id, sourceWAL: f.SourceWAL, gain: max(f.Allocated(), minFileGain), deleted: f.DeletedAt != 0, deletions: f.Deletions,
+			due: overdue || unknown || f.Corrupt || low && (hadRecords || e.Full()) || f.Kind == format.FileLinked,
 		}
 	}
 	slices.SortFunc(files, func(a, b deadFile) int { return cmp.Or(cmp.Compare(a.sourceWAL, b.sourceWAL), cmp.Compare(a.id, b.id)) })

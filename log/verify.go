@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
@@ -68,7 +69,7 @@ type verifier struct {
 	dir    string
 	report Report
 	frames map[position]verified // data frames by where their payload begins
-	infos  map[uint32]*fileInfo
+	infos  map[uint32]*catalog.File
 	claims map[tp]sortedClaims
 	state  stored.EngineState
 	linked linkedFiles
@@ -200,7 +201,7 @@ func (v *verifier) comparison(ids []uint32) (*indexComparison, error) {
 }
 
 // listedSorted describes the valid sorted files without the index. Those that have no unlink record count as live.
-func (v *verifier) listedSorted(ids []uint32) map[uint32]*fileInfo {
+func (v *verifier) listedSorted(ids []uint32) map[uint32]*catalog.File {
 	c, err := v.comparison(ids)
 	var files []format.FileEnd
 	if err == nil {
@@ -209,9 +210,9 @@ func (v *verifier) listedSorted(ids []uint32) map[uint32]*fileInfo {
 	if err != nil {
 		v.problem(err)
 	}
-	infos := map[uint32]*fileInfo{}
+	infos := map[uint32]*catalog.File{}
 	for _, f := range files {
-		infos[f.ID] = &fileInfo{id: f.ID, kind: format.FileSorted, end: int64(f.End), live: 1}
+		infos[f.ID] = &catalog.File{ID: f.ID, Kind: format.FileSorted, End: int64(f.End), Live: 1}
 	}
 	return infos
 }
@@ -224,14 +225,14 @@ func (v *verifier) openIndex() (*index, error) {
 	if err != nil {
 		return nil, err
 	}
-	v.infos = map[uint32]*fileInfo{}
+	v.infos = map[uint32]*catalog.File{}
 	err = x.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, val []byte) (bool, error) {
-		var f fileInfo
-		err := f.decode(k, val)
-		if stats, getErr := x.get(indexkey.OfFile(indexkey.Stats, f.id)); stats != nil || getErr != nil {
-			err = errors.Join(err, getErr, f.fileStats.decode(stats))
+		var f catalog.File
+		err := f.Decode(k, val)
+		if stats, getErr := x.get(indexkey.OfFile(indexkey.Stats, f.ID)); stats != nil || getErr != nil {
+			err = errors.Join(err, getErr, f.Stats.Decode(stats))
 		}
-		v.infos[f.id] = &f
+		v.infos[f.ID] = &f
 		return true, err
 	})
 	if err == nil {
@@ -271,7 +272,7 @@ func (v *verifier) files(ids []uint32) error {
 		}
 		limit := s.size
 		if sealed {
-			limit = info.end
+			limit = info.End
 		} else if id < newest {
 			limit = end
 		}
@@ -289,7 +290,7 @@ func (v *verifier) files(ids []uint32) error {
 		}
 	}
 	for id, info := range v.infos {
-		if info.kind == format.FileWAL && info.live > 0 && !info.existsIn(ids, nil) {
+		if info.Kind == format.FileWAL && info.Live > 0 && !info.ExistsIn(ids, nil) {
 			v.problem(&CorruptionError{File: v.path(id), Detail: errFileGone.Error()})
 		}
 	}
@@ -310,12 +311,12 @@ func (v *verifier) files(ids []uint32) error {
 // not finish; these are ignored.
 func (v *verifier) sorted() error {
 	for id, info := range v.infos {
-		if info.kind != format.FileSorted {
+		if info.Kind != format.FileSorted {
 			continue
 		}
 		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
 		if errors.Is(err, fs.ErrNotExist) {
-			if info.live > 0 {
+			if info.Live > 0 {
 				v.problem(&CorruptionError{File: v.path(id), Detail: errFileGone.Error()})
 			}
 			continue
@@ -324,8 +325,8 @@ func (v *verifier) sorted() error {
 			v.problem(err)
 			continue
 		}
-		bad := v.file(s, min(info.end, s.size), new(position))
-		if s.size < info.end {
+		bad := v.file(s, min(info.End, s.size), new(position))
+		if s.size < info.End {
 			bad = append(bad, s.corruptionAt(s.size, errFileShort))
 		}
 		s.close()
@@ -337,11 +338,11 @@ func (v *verifier) sorted() error {
 }
 
 func (v *verifier) path(id uint32) string {
-	return filepath.Join(v.dir, walDir, v.info(id).kind.Name(id))
+	return filepath.Join(v.dir, walDir, v.info(id).Kind.Name(id))
 }
 
 // info treats an unknown file as a WAL file.
-func (v *verifier) info(id uint32) *fileInfo { return cmp.Or(v.infos[id], &fileInfo{}) }
+func (v *verifier) info(id uint32) *catalog.File { return cmp.Or(v.infos[id], &catalog.File{}) }
 
 // listed returns the newest WAL file with an intact first frame, and the ends of the files that this frame lists. After
 // its end, a file may have bytes of a write that failed on a full disk.

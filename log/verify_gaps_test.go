@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -31,7 +32,7 @@ func fillForSorting(t *testing.T, e *Engine, key string, step offset) *Log {
 func loseRun(t *testing.T, e *Engine) (lost stored.Run) {
 	t.Helper()
 	j, tasks := planStep(t, e)
-	w, err := createSorted(newJob(e, jobReclaim, false), []sortedRun{tasks[0].sortedRun}, 0, false)
+	w, err := createSorted(newJob(e, catalog.JobReclaim, false), []sortedRun{tasks[0].sortedRun}, 0, false)
 	must(t, err)
 	f, err := w.finish()
 	must(t, err)

@@ -1,6 +1,10 @@
 package log
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/streambus/streambus/log/internal/catalog"
+)
 
 // writeCause is the reason for a write to a file of the directory.
 type writeCause uint8
@@ -22,8 +26,8 @@ const (
 var causeNames = [numCauses]string{"wal", "sync", "zeros", "sort", "merge", "reclaim", "purge", "compaction", "erasure", "index"}
 
 var jobCauses = [...]writeCause{
-	jobReclaim: causeReclaim, jobPurge: causePurge, jobSort: causeSort, jobMerge: causeMerge, jobCombine: causeMerge, jobClean: causeClean,
-	jobErase: causeErase,
+	catalog.JobReclaim: causeReclaim, catalog.JobPurge: causePurge, catalog.JobSort: causeSort, catalog.JobMerge: causeMerge, catalog.JobCombine: causeMerge, catalog.JobClean: causeClean,
+	catalog.JobErase: causeErase,
 }
 
 // writtenBytes counts the bytes of each cause.

@@ -15,7 +15,7 @@ var pure = []string{"replication", "groups", "shares", "txns", "controller", "ba
 // pureLogParts are the pure packages of the storage engine. They may import each other, but neither the engine nor its other parts.
 var pureLogParts = []string{
 	"log/internal/compaction", "log/internal/format", "log/internal/indexkey", "log/internal/leaderepoch", "log/internal/producer",
-	"log/internal/stored", "log/internal/varint",
+	"log/internal/catalog", "log/internal/stored", "log/internal/varint",
 }
 
 // impure packages stand in the folder of a pure one and act all the same, with the reason.
