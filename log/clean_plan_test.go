@@ -39,7 +39,7 @@ func TestCleanerCheckReadsOnlyNewDirtyRuns(t *testing.T) {
 			}
 			before := addRuns(10)
 			size := l.Size() / 10
-			must(t, pebbledb.DB(e.index.db).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, 4), []byte{0xff}, pebble.NoSync))
+			must(t, pebbledb.DB(rawIndex(e.index)).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, 4), []byte{0xff}, pebble.NoSync))
 			if after := addRuns(3); after != before+3*size {
 				t.Errorf("%s: %d dirty bytes, and %d after three more batches of %d", name, before, after, size)
 			}

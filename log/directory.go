@@ -47,7 +47,6 @@ const (
 	metaFile    = "meta.properties"
 	metaVersion = 1
 	walDir      = "wal"
-	indexDir    = "index"
 
 	// importedMetaVersion is the version of a directory with linked files. Releases without linked files would see its
 	// logs as empty.

@@ -19,9 +19,9 @@ import (
 	"github.com/streambus/streambus/log/internal/format"
 )
 
-// Engine is the storage engine of one data directory. It has nine goroutines, whatever the number of logs: the writer
-// (wal_writer.go), two syncers (wal_syncer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
-// checker (read_errors.go), the writer of the index's parity (index_repair.go) and the rewriter (rewrite.go). Scrub adds the scrubber.
+// Engine is the storage engine of one data directory. It has ten goroutines, whatever the number of logs: the writer
+// (wal_writer.go), two syncers (wal_syncer.go), the zeroer (wal_zeroer.go), the sealer (seal.go), maintenance and its unlinking (retain.go), the read
+// checker (read_errors.go), the writer of the index's parity (index_parity.go) and the rewriter (rewrite.go). Scrub adds the scrubber.
 // Retention, the rewriter's steps and the workers for compaction by key (cleaner.go) run only while there is work.
 //
 // The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
@@ -178,7 +178,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.zeroer.init(e)
 	e.seal.init()
 	e.maintenance.init()
-	e.tables.init(e)
+	e.tables.init(e.fs, e.dir, &e.counts.written[causeIndex], e.reportRetriable, e.scheduleRebuild)
 	if err := e.recover(ctx); err != nil {
 		e.files.closeAll()
 		if e.index != nil {
@@ -206,7 +206,7 @@ func (e *Engine) start() {
 			run()
 		}()
 	}
-	e.wg.Go(e.tables.run)
+	e.wg.Go(e.maintainParity)
 	e.rewrite.workers.Go(e.rewrite.run)
 }
 
@@ -238,7 +238,9 @@ func (e *Engine) Close() error {
 	e.sync.releaseFiles()
 	e.files.closeAll()
 	err = errors.Join(err, e.index.close())
-	e.tables.close()
+	if e.Failed() == nil && !e.Full() {
+		e.tables.close()
+	}
 	return cmp.Or(e.Failed(), err)
 }
 

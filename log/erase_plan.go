@@ -12,7 +12,6 @@ import (
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -69,13 +68,13 @@ func (x *erasure) addSyncMark(frames frameMap) {
 // liveEntries returns the lengths of the file's entries by their positions. They must add up to its live bytes, which the index counts
 // independently. So a frame is no more likely to be erased by mistake than its file is to be unlinked.
 func (x *erasure) liveEntries() (map[uint32]uint32, error) {
-	index, id := x.e.index, x.info.ID
+	id := x.info.ID
 	live, bytes := map[uint32]uint32{}, int64(0)
-	runs, err := index.runsIn(map[uint32]*catalog.File{id: x.info})
+	runs, err := x.e.index.runsIn(map[uint32]*catalog.File{id: x.info})
 	for i := 0; i < len(runs) && err == nil; i++ {
 		r := &runs[i]
 		var first stored.Entry
-		err = index.entries(r.log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
+		err = x.e.index.entries(r.log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
 			if e.File == id {
 				first = cmp.Or(first, *e)
 				live[e.Pos] = e.Length
@@ -109,11 +108,8 @@ func (x *erasure) checkLogStart(id tp, e *stored.Entry) error {
 
 // frameMap returns the file's frame map. If the index has none, it reads the whole file, once.
 func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
-	v, err := x.e.index.get(indexkey.OfFile(indexkey.Frames, f.id))
-	if v != nil {
-		frames, err = decodeFrameMap(v)
-	}
-	if v != nil || err != nil {
+	frames, found, err := x.e.index.frames(f.id)
+	if found || err != nil {
 		return frames, x.e.handleIndexError(err)
 	}
 	s, err := openScanner(func(path string) (env.File, error) { return openUncached(x.e.fs, path, x.worker) }, f.path, x.e.files.directory)
@@ -139,7 +135,7 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 		if b.info(f.id) == nil {
 			return diskio.ErrUnlinked
 		}
-		b.set(indexkey.OfFile(indexkey.Frames, f.id), frames.encode())
+		b.setFrames(f.id, frames)
 		return x.e.seal.ingest(b)
 	})
 }

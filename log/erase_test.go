@@ -366,7 +366,7 @@ func TestFrameMapHasFramesThatDiedBeforeTheSeal(t *testing.T) {
 		must(t, remove(l))
 	}
 	must(t, e.sealActive())
-	v, err := e.index.get(indexkey.OfFile(indexkey.Frames, 1))
+	v, err := rawIndex(e.index).Get(indexkey.OfFile(indexkey.Frames, 1))
 	must(t, err)
 	if frames, err := decodeFrameMap(v); err != nil || len(frames) != 6 {
 		t.Errorf("%d frames, %v", len(frames), err)

@@ -2,17 +2,13 @@ package log
 
 import (
 	"cmp"
-	"encoding/binary"
-	"errors"
 	"math"
 	"time"
 	"unique"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
-	"github.com/streambus/streambus/log/internal/varint"
 )
 
 // Expiry and deletion: when the bytes of a removed record must leave the disk.
@@ -46,13 +42,6 @@ type expiryState struct {
 	upTo   offset                         // advancing the log start offset up to this offset is an expiry
 }
 
-// storedRetention is kept in the index, to notice a retention that was lowered around a restart. Without the key, as in the data of
-// older releases, the retention counts as lowered from no limit.
-type storedRetention struct {
-	time, bytes int64  // the limits of the last configuration; math.MaxInt64: none
-	loweredAt   offset // the log's end when a limit was last lowered
-}
-
 var unlimitedRetention = unique.Make(storedRetention{time: math.MaxInt64, bytes: math.MaxInt64})
 
 // configure records the limits of a new configuration. end is the log end offset.
@@ -78,39 +67,6 @@ func (x *expiryState) configure(c *LogConfig, end offset) (changed bool) {
 // covers reports whether an advance of the log start offset is an ordinary expiry.
 func (x *expiryState) covers(from, to offset) bool {
 	return from >= x.stored.Value().loweredAt && to <= x.upTo
-}
-
-func (s storedRetention) encode(incarnation uint64) []byte {
-	b := binary.AppendUvarint(nil, incarnation)
-	for _, v := range [...]int64{s.time, s.bytes, int64(s.loweredAt)} {
-		b = binary.AppendUvarint(b, uint64(v))
-	}
-	return b
-}
-
-func decodeRetention(v []byte) (s storedRetention, incarnation uint64, err error) {
-	r := varint.Reader{Rest: v}
-	incarnation = r.Uint()
-	s = storedRetention{time: int64(r.Uint()), bytes: int64(r.Uint()), loweredAt: offset(r.Uint())}
-	if r.Bad {
-		return s, 0, indexkey.ErrMalformed
-	}
-	return s, incarnation, nil
-}
-
-// loadRetention sets the stored retention of each log. It ignores the key of an earlier incarnation, which an older release has left.
-func (x *index) loadRetention(logs map[tp]*Log) error {
-	return x.scan([]byte{indexkey.Retention}, []byte{indexkey.Retention + 1}, func(k, v []byte) (bool, error) {
-		id, keyErr := indexkey.DecodeLog(k)
-		limits, incarnation, err := decodeRetention(v)
-		if err := errors.Join(keyErr, err); err != nil {
-			return false, err
-		}
-		if l := logs[id]; l != nil && l.incarnation == incarnation {
-			l.expiry.stored = unique.Make(limits)
-		}
-		return true, nil
-	})
 }
 
 // expiryDelayDeadlines is the default of Options.ExpiryDelay in deletion deadlines, so that a shorter deadline shortens both.
@@ -285,7 +241,7 @@ func (b *indexChange) endTieredDelays() error {
 func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
 	contents := b.contents
 	if file != b.f.id {
-		if contents, err = b.s.e.index.get(indexkey.OfFile(indexkey.Contents, file)); contents == nil {
+		if contents, err = b.s.e.index.contents(file); contents == nil {
 			return true, err // an older release has written it
 		}
 	}

@@ -389,8 +389,8 @@ func TestUnreadableStateIsNotTakenForEmpty(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{size: 10, leader: 3})
 		must(t, e.sealActive())
-		unreadable := keyValue{indexkey.OfLog(nil, indexkey.State, l.id), []byte{0xff}}
-		must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{unreadable}}) }))
+		unreadable := rawKey{indexkey.OfLog(nil, indexkey.State, l.id), []byte{0xff}}
+		must(t, e.seal.runJob(func() error { return ingestRaw(e.index, unreadable) }))
 		l.mu.Lock()
 		l.state = nil // as after a start
 		l.mu.Unlock()

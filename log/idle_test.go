@@ -29,7 +29,7 @@ func costsNow(t *testing.T, e *Engine) costs {
 	runtime.GC() // the second collection empties the pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	c := costs{goroutines: runtime.NumGoroutine(), heap: int(m.HeapAlloc) - int(pebbledb.DB(e.index.db).Metrics().BlockCache.Size)}
+	c := costs{goroutines: runtime.NumGoroutine(), heap: int(m.HeapAlloc) - int(pebbledb.DB(rawIndex(e.index)).Metrics().BlockCache.Size)}
 	if fds, err := os.ReadDir("/proc/self/fd"); err == nil {
 		c.files = len(fds)
 	}

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/iosched"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -35,8 +37,8 @@ type index struct {
 	hasDeltas atomic.Bool // see stored.EngineState
 }
 
-// errIndexLost means that the index is unusable and must be rebuilt.
-var errIndexLost = errors.New("the index is corrupt")
+// indexDir is the subdirectory of a data directory that holds the index.
+const indexDir = "index"
 
 const (
 	indexCache    = 4 << 20
@@ -69,9 +71,45 @@ func indexOptions(f env.FS, readOnly bool) *pebble.Options {
 	return o
 }
 
-// openIndex opens the Pebble instance. Errors other than those of the file system wrap errIndexLost.
-func openIndex(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, error) {
-	owner.ErrClosed = asStorageError(ErrClosed)
+// indexConfig has the parameters of an index that is opened for writing.
+type indexConfig struct {
+	fs          env.FS
+	dir         string // the data directory
+	cacheBytes  int64  // 0: the default
+	openFiles   int    // 0: the default
+	compactions int    // the maximum at a time; more than one run only if they fall behind
+	limits      indexLimits
+	task        *iosched.Task // schedules the compactions; nil: they run at full speed
+	written     *atomic.Int64 // counts their bytes
+	tables      *indexTables  // repairs corrupt tables
+
+	// The callbacks may run with Pebble's locks held, so they must not use the index.
+	errClosed    error                   // the error of calls after close
+	onCorruption func(error)             // a read or a compaction has met corruption that cannot be repaired
+	onFailure    func(cause error) error // Pebble has failed; the result is the error of all later calls
+}
+
+// openIndex opens or creates the index. Errors other than those of the file system wrap errIndexLost.
+func openIndex(c indexConfig) (*index, error) {
+	o := indexOptions(c.fs, false)
+	if c.task != nil {
+		o.FS = scheduledFS{o.FS, c.task, c.written}
+	}
+	o.CacheSize = cmp.Or(c.cacheBytes, o.CacheSize)
+	o.CompactionConcurrencyRange = func() (int, int) { return 1, c.compactions }
+	o.MaxOpenFiles = cmp.Or(c.openFiles, o.MaxOpenFiles)
+	x, err := openPebble(c.dir, o, pebbledb.Owner{
+		ErrClosed: c.errClosed, Repair: c.tables.repair, OnTablesChanged: c.tables.signal, OnCorruption: c.onCorruption, OnFailure: c.onFailure,
+	})
+	if err != nil {
+		return nil, err
+	}
+	x.summaries.limits = c.limits
+	c.tables.db = x.db
+	return x, nil
+}
+
+func openPebble(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, error) {
 	db, err := pebbledb.Open(filepath.Join(dir, indexDir), o, owner)
 	if diskio.IsDisk(err) {
 		return nil, fmt.Errorf("open the index: %w", err)
@@ -84,9 +122,13 @@ func openIndex(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, err
 
 // inspectIndex opens the index read-only. Corruption fails only the reads that meet it.
 func inspectIndex(f env.FS, dir string) (*index, error) {
-	return openIndex(dir, indexOptions(f, true), pebbledb.Owner{OnCorruption: func(error) {}})
+	return openPebble(dir, indexOptions(f, true), pebbledb.Owner{OnCorruption: func(error) {}})
 }
 
+// changeCount is incremented before and after each change, so it is odd during one.
+func (x *index) changeCount() uint32 { return x.changes.Load() }
+
+// close waits for the calls in progress, and fails later ones.
 func (x *index) close() error { return x.db.Close() }
 
 // sublevels returns the number of overlapping tables in L0, which grows if Pebble's compactions fall behind. It is 0 after a failure.
@@ -105,13 +147,6 @@ func (x *index) get(key []byte) (v []byte, err error) {
 		return err
 	})
 	return v, indexReadError(err)
-}
-
-func indexReadError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("read the index: %w", err)
 }
 
 // stored.EngineState returns the zero value for an empty index.
@@ -137,23 +172,6 @@ func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) er
 		return it.Error()
 	})
 	return errors.Join(fnErr, indexReadError(err))
-}
-
-// aborted returns the aborted transactions of a log whose markers are in [from, upTo).
-func (x *index) aborted(id tp, from, upTo offset) (all []AbortedTxn, err error) {
-	err = retryRepaired(func() error {
-		all = nil
-		return x.scan(indexkey.OfOffset(nil, indexkey.Aborted, id, from), indexkey.OfOffset(nil, indexkey.Aborted, id, upTo), func(k, v []byte) (bool, error) {
-			_, last, err := indexkey.DecodeOffset(k)
-			if err != nil {
-				return false, err
-			}
-			a, err := stored.DecodeAborted(last, v)
-			all = append(all, a)
-			return true, err
-		})
-	})
-	return all, err
 }
 
 // entries calls fn with the entries of a log that overlap [from, upTo), until fn returns false. Each entry is valid
@@ -260,4 +278,20 @@ func (x *index) holes() (map[tp][]stored.Hole, error) {
 		return nil, err
 	}
 	return holes, nil
+}
+
+// meta returns the stored meta of a log, or the zero value.
+func (x *index) meta(id tp) (m stored.Meta, err error) {
+	v, err := x.get(indexkey.OfLog(nil, indexkey.Meta, id))
+	if err != nil || v == nil {
+		return m, err
+	}
+	err = m.Decode(v)
+	return m, err
+}
+
+// logStart returns the local log start offset that is stored in the index.
+func (x *index) logStart(id tp) (offset, error) {
+	m, err := x.meta(id)
+	return m.Start, err
 }

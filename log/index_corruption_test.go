@@ -146,7 +146,7 @@ func TestFlippedIndexBitsAreRepaired(t *testing.T) {
 							t.Errorf("%s needs a rebuild", when)
 						}
 						closeEngine(t, e)
-						repairs += e.tables.repaired
+						repairs += e.tables.repairs()
 					}
 				}
 				if repairs == 0 {
@@ -162,7 +162,7 @@ func TestFlippedIndexBitsWithoutParityLeadToRebuild(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
 		original, want := randomDirectory(t, *flagSeed)
-		for _, path := range indexPaths(t, original, paritySuffix) {
+		for _, path := range indexPaths(t, original, parityFileSuffix) {
 			must(t, errors.Join(original.mem.Remove(path), original.mem.SyncDir(filepath.Dir(path))))
 		}
 		rng := rand.New(rand.NewPCG(*flagSeed, 2))
@@ -202,9 +202,8 @@ func largeTable(t *testing.T) (w *world, path string, want map[tp]string) {
 	want, err := describeLogs(e)
 	must(t, err)
 	closeEngine(t, e)
-	x, err := openIndex(testDir, indexOptions(w.mem, false), pebbledb.Owner{})
-	must(t, err)
-	must(t, errors.Join(x.db.Compact(t.Context(), []byte{0}, []byte{0xff}), x.close())) // or the next start might replace the table
+	x := openBareIndex(t, w.mem, testDir)
+	must(t, errors.Join(rawIndex(x).Compact(t.Context(), []byte{0}, []byte{0xff}), x.close())) // or the next start might replace the table
 	e.tables.close()
 	size := func(path string) int { return len(mustRead(w, path)) }
 	return w, slices.MaxFunc(indexPaths(t, w, pebbledb.TableSuffix), func(a, b string) int { return size(a) - size(b) }), want
@@ -247,26 +246,26 @@ func TestRepairOfIndexTable(t *testing.T) {
 			must(t, retryRepaired(func() error { return l.Truncate(251) }))
 		}
 		must(t, e.sealActive())
-		must(t, retryRepaired(func() error { return e.index.db.Compact(t.Context(), []byte{0}, []byte{0xff}) }))
-		if e.tables.repaired != 1 || e.Stats().IndexCorrupt {
-			t.Errorf("changes have caused %d repairs", e.tables.repaired)
+		must(t, retryRepaired(func() error { return rawIndex(e.index).Compact(t.Context(), []byte{0}, []byte{0xff}) }))
+		if e.tables.repairs() != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("changes have caused %d repairs", e.tables.repairs())
 		}
 
 		_, e = openCorrupt()
 		must(t, e.sealActive())
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{})
 		must(t, e.sealActive())
-		must(t, retryRepaired(func() error { return e.index.db.Compact(t.Context(), []byte{0}, []byte{0xff}) }))
-		if e.tables.repaired != 1 || e.Stats().IndexCorrupt {
-			t.Errorf("a compaction has caused %d repairs", e.tables.repaired)
+		must(t, retryRepaired(func() error { return rawIndex(e.index).Compact(t.Context(), []byte{0}, []byte{0xff}) }))
+		if e.tables.repairs() != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("a compaction has caused %d repairs", e.tables.repairs())
 		}
 
 		w, e = openCorrupt()
 		e.tables.scrub(nil, func(int64) bool { return true })
 		wantRepaired("scrub", w, e)
-		flipBit(w, path+paritySuffix, 200)
+		flipBit(w, path+parityFileSuffix, 200)
 		e.tables.scrub(nil, func(int64) bool { return true })
-		must(t, e.tables.update(nil))
+		must(t, e.tables.update(nil, e.mayWriteParity))
 		flipBit(w, path, entryBit)
 		scrubbed(t, w, e)
 		wantRepaired("scrub after corrupt parity", w, e)
@@ -317,13 +316,13 @@ func TestParityFollowsTheTables(t *testing.T) {
 			must(t, e.sealActive())
 			w.advance(time.Second)
 			w.advance(time.Second) // for the compactions that follow
-			want, err := e.index.db.Tables()
+			want, err := rawIndex(e.index).Tables()
 			must(t, err)
 			for i := range want {
-				want[i] = filepath.Join(e.tables.dir, want[i]+paritySuffix)
+				want[i] = filepath.Join(testDir, indexDir, want[i]+parityFileSuffix)
 			}
 			slices.Sort(want)
-			if got := indexPaths(t, w, paritySuffix); !slices.Equal(got, want) {
+			if got := indexPaths(t, w, parityFileSuffix); !slices.Equal(got, want) {
 				t.Fatalf("got %v, want %v", got, want)
 			}
 		}
@@ -449,14 +448,14 @@ func TestBadSectorsOfTheIndex(t *testing.T) {
 
 		_, e, _ := open(2)
 		wantLogs(t, "one sector", e, want)
-		if e.tables.repaired != 1 || e.Stats().IndexCorrupt {
-			t.Errorf("a read has caused %d repairs", e.tables.repaired)
+		if e.tables.repairs() != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("a read has caused %d repairs", e.tables.repairs())
 		}
 
 		_, e, _ = open(2, 3)
 		e.tables.scrub(nil, func(int64) bool { return true })
-		if _, err := describeLogs(e); err != nil || e.tables.repaired != 1 {
-			t.Errorf("the scrubber has made %d repairs: %v", e.tables.repaired, err)
+		if _, err := describeLogs(e); err != nil || e.tables.repairs() != 1 {
+			t.Errorf("the scrubber has made %d repairs: %v", e.tables.repairs(), err)
 		}
 
 		w, e, _ := open(2, 10)

@@ -20,24 +20,24 @@ import (
 // over the ranges of each kind, and moves only if it is behind. That also shows which ranges have no key between them, and can be merged.
 
 // delExisting is del for a range that is often empty. It takes effect in resolveDeletions.
-func (b *indexChange) delExisting(start, end []byte) {
+func (b *indexBatch) delExisting(start, end []byte) {
 	b.candidates[start[0]] = append(b.candidates[start[0]], keyRange{start, end})
 }
 
 // resolveDeletions deletes the keys in the ranges of delExisting. The index must not change between this call and the ingestion.
-func (b *indexChange) resolveDeletions() error {
+func (b *indexBatch) resolveDeletions() error {
 	for _, kind := range indexkey.LogKinds {
 		ranges := mergeKeyRanges(b.candidates[kind])
 		if len(ranges) == 0 {
 			continue
 		}
 		bounds := &pebble.IterOptions{LowerBound: ranges[0].start, UpperBound: ranges[len(ranges)-1].end}
-		err := pebbledb.Iterate(b.s.e.index.db, bounds, func(it *pebble.Iterator) error {
+		err := pebbledb.Iterate(b.x.db, bounds, func(it *pebble.Iterator) error {
 			adjacent := false // no key has been passed since the last deletion
 			it.First()
 			for i, r := range ranges {
 				if i%entriesPerYield == 0 {
-					b.s.worker.Yield()
+					b.worker.Yield()
 				}
 				if it.Valid() && bytes.Compare(it.Key(), r.start) < 0 {
 					adjacent = false

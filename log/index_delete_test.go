@@ -40,7 +40,7 @@ func TestSealOfManyDeletionsReadsAndWritesLittle(t *testing.T) {
 	const logs = 4000
 	w := newWorld(t)
 	e := w.open(manualWithLargeFiles)
-	ids, db := sealedLogs(t, e, logs), pebbledb.DB(e.index.db)
+	ids, db := sealedLogs(t, e, logs), pebbledb.DB(rawIndex(e.index))
 	recreated := ids[7]
 	must(t, e.DeleteLogs(slices.Delete(ids, logs/2, logs/2+1)...))
 	mustAppend(t, mustLog(t, e, recreated), spec{n: 2, size: 10})

@@ -19,7 +19,7 @@ import (
 // extents returns ranges that cover all runs of some files, ordered by log and offset.
 func (x *index) extents(files map[uint32]*catalog.File) (all []stored.Extent, err error) {
 	for _, id := range slices.Sorted(maps.Keys(files)) {
-		v, err := x.get(indexkey.OfFile(indexkey.Contents, id))
+		v, err := x.contents(id)
 		if err != nil {
 			return nil, err
 		}
@@ -50,21 +50,15 @@ func (x *index) searchExtents(files map[uint32]*catalog.File) (all []stored.Exte
 	return all, err
 }
 
-// sourceRun is a run of a file that is to be copied.
-type sourceRun struct {
+// logRun is a run together with its place in its log.
+type logRun struct {
 	stored.Run
 	log   tp
 	after offset // where the previous run of the log ends, 0 if there is none
-
-	// Set by planning.
-	class     catalog.RetentionClass
-	remaining float64 // milliseconds until it expires
-	long      bool
-	to        destination
 }
 
 // runsIn returns the runs of some files, ordered by log and offset, from one snapshot of the index.
-func (x *index) runsIn(files map[uint32]*catalog.File) (runs []sourceRun, err error) {
+func (x *index) runsIn(files map[uint32]*catalog.File) (runs []logRun, err error) {
 	extents, err := x.extents(files)
 	if err != nil {
 		return nil, err
@@ -84,7 +78,7 @@ func (x *index) runsIn(files map[uint32]*catalog.File) (runs []sourceRun, err er
 }
 
 // appendRuns appends the runs that end within an extent and belong to one of the files.
-func appendRuns(runs []sourceRun, it *pebble.Iterator, e stored.Extent, files map[uint32]*catalog.File) (_ []sourceRun, err error) {
+func appendRuns(runs []logRun, it *pebble.Iterator, e stored.Extent, files map[uint32]*catalog.File) (_ []logRun, err error) {
 	it.SetBounds(indexkey.OfLog(nil, indexkey.Run, e.Log), indexkey.OfOffset(nil, indexkey.Run, e.Log, e.Last+1))
 	from := indexkey.OfOffset(nil, indexkey.Run, e.Log, e.First)
 	last := offset(-1)
@@ -95,7 +89,7 @@ func appendRuns(runs []sourceRun, it *pebble.Iterator, e stored.Extent, files ma
 		return nil, err
 	}
 	for ok := it.SeekGE(from); ok; ok = it.Next() {
-		r := sourceRun{log: e.Log, after: last + 1}
+		r := logRun{log: e.Log, after: last + 1}
 		if _, last, err = indexkey.DecodeOffset(it.Key()); err != nil {
 			return nil, err
 		}
@@ -111,4 +105,19 @@ func appendRuns(runs []sourceRun, it *pebble.Iterator, e stored.Extent, files ma
 		}
 	}
 	return runs, it.Error()
+}
+
+// contents returns the encoded extents of a file, nil if an older release has written it.
+func (x *index) contents(file uint32) ([]byte, error) {
+	return x.get(indexkey.OfFile(indexkey.Contents, file))
+}
+
+// frames returns the frame map of a file, if the index has one.
+func (x *index) frames(file uint32) (frames frameMap, found bool, err error) {
+	v, err := x.get(indexkey.OfFile(indexkey.Frames, file))
+	if v == nil {
+		return nil, false, err
+	}
+	frames, err = decodeFrameMap(v)
+	return frames, true, err
 }

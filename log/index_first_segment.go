@@ -21,70 +21,29 @@ import (
 // firstSegment describes the batches from a log's start offset up to next, which all belong to one segment.
 type firstSegment struct {
 	incarnation uint64
-	rules       uint64 // see LogConfig.segmentRules
+	rules       uint64 // see hashRules
 	start, next offset
 	bytes       int64 // 0: nothing is known
 	maxTime     int64
 }
 
-// segmentRules returns a hash of the settings that determine the boundaries of segments.
-func (c *LogConfig) segmentRules() uint64 {
-	return mix(mix(mix(uint64(c.SegmentBytes))+uint64(c.segmentTime())) + uint64(c.SegmentJitter))
-}
+// hashRules returns firstSegment.rules for the settings that determine the boundaries of segments.
+func hashRules(bytes, age, jitter uint64) uint64 { return mix(mix(mix(bytes)+age) + jitter) }
 
-func (a *summaries) firstSegmentOf(id tp) firstSegment {
+// firstSegmentOf returns what is stored for a log, or the zero value.
+func (x *index) firstSegmentOf(id tp) firstSegment {
+	a := &x.summaries
 	a.mu.RLock()
 	defer a.mu.RUnlock()
 	return a.firstSegments[id]
 }
 
-// isValid reports whether f describes the log as it is now. A truncation that is not sealed yet has lowered r.sealed.
-func (r *retention) isValid(f firstSegment) bool {
-	return f.bytes > 0 && f.incarnation == r.incarnation && f.start == r.logStart && f.next <= r.sealed && f.rules == r.cfg.segmentRules()
-}
+// setFirstSegment stores the known part of a log's first segment. The log must have a summary.
+func (b *indexBatch) setFirstSegment(id tp, f firstSegment) { b.summaries.firstSegments[id] = f }
 
-// skipByFirstSegment is skipUntilDue for the stored part of the first segment.
-func (r *retention) skipByFirstSegment() bool {
-	f := r.l.e.index.summaries.firstSegmentOf(r.l.id)
-	return r.isValid(f) && r.skipUntilDue(f.maxTime, f.bytes, max(r.size-f.bytes, 0))
-}
-
-// noteFirstSegment is called after the walk has added batches. Compaction would change the result.
-func (r *retention) noteFirstSegment() {
-	if r.start == r.logStart && r.next <= r.sealed && !r.cfg.Compact {
-		r.first = firstSegment{r.incarnation, r.cfg.segmentRules(), r.logStart, r.next, r.segment.Bytes - r.below, r.segment.MaxTime}
-	}
-}
-
-// storeFirstSegments stores the results of walks that have deleted nothing.
-func (s *sealer) storeFirstSegments(walks []*retention) error {
-	return s.runJob(func() error {
-		b := s.newChange()
-		for _, r := range walks {
-			l := r.l
-			l.mu.Lock()
-			unchanged := !l.dead && l.truncations == r.truncations && l.cfg == r.cfg
-			l.mu.Unlock()
-			if unchanged && s.e.index.summaries.of(l.id) != nil {
-				b.summaries.firstSegments[l.id] = r.first
-			}
-		}
-		if len(b.summaries.firstSegments) == 0 {
-			return nil
-		}
-		s.worker.Resume()
-		return b.commit()
-	})
-}
-
-// isWorthStoring reports whether a walk that has deleted nothing has found something new.
-func (r *retention) isWorthStoring() bool {
-	all := &r.l.e.index.summaries
-	return r.first.bytes > 0 && all.of(r.l.id) != nil && all.firstSegmentOf(r.l.id) != r.first
-}
-
-func (b *indexChange) dropFirstSegment(id tp) {
-	if b.s.e.index.summaries.firstSegmentOf(id).bytes > 0 {
+// dropFirstSegment removes what is stored about a log's first segment.
+func (b *indexBatch) dropFirstSegment(id tp) {
+	if b.x.firstSegmentOf(id).bytes > 0 {
 		b.summaries.firstSegments[id] = firstSegment{}
 	}
 }

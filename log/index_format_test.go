@@ -18,7 +18,7 @@ func TestPreviousReleaseCanOpenIndex(t *testing.T) {
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
-		if got := pebbledb.DB(e.index.db).FormatMajorVersion(); got != releasedIndexFormat {
+		if got := pebbledb.DB(rawIndex(e.index)).FormatMajorVersion(); got != releasedIndexFormat {
 			t.Errorf("Pebble's format major version is %d: the release before can't open more than %d", got, releasedIndexFormat)
 		}
 	})

@@ -89,7 +89,10 @@ func (x *index) deletedBytes(w *indexWrite) (n int64) {
 	return n
 }
 
-// dropGarbage compacts the whole index if that is due and the result fits into space. Closing stop cancels the wait.
+// hasGarbage reports whether enough was deleted for dropGarbage to be worth calling.
+func (x *index) hasGarbage() bool { return x.garbage.bytes.Load() >= minIndexGarbage }
+
+// dropGarbage compacts the whole index if that is due and the result fits into space. Closing stop cancels the wait, without an error.
 func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
 	garbage := x.garbage.bytes.Load()
 	if garbage < minIndexGarbage {
@@ -117,7 +120,7 @@ func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
 	})
 	if ctx.Err() != nil {
 		x.garbage.bytes.Store(max(garbage, x.garbage.bytes.Load())) // for the next startup
-		return errStop
+		return nil
 	}
 	return err
 }

@@ -26,17 +26,19 @@ const (
 // step adds the entries of step n, and deletes those of the steps below keep.
 func (c *garbageCase) step(n, keep int) {
 	id := topic(1, 0)
-	b := c.e.seal.newChange()
+	var keys []rawKey
 	for i := range garbageKeys {
 		value := make([]byte, garbageRoundBytes/garbageKeys)
 		_, _ = c.rand.Read(value)
-		b.set(indexkey.OfOffset(nil, indexkey.Entry, id, offset(n*garbageKeys+i)), value)
+		keys = append(keys, rawKey{indexkey.OfOffset(nil, indexkey.Entry, id, offset(n*garbageKeys+i)), value})
 	}
-	b.set(indexkey.OfLog(nil, indexkey.Checked, topic(2, 0)), []byte{}) // a seal has keys of many kinds
+	must(c.t, c.e.seal.runJob(func() error { return ingestRaw(c.e.index, keys...) }))
+	b := c.e.seal.newChange()
+	b.setChecked(topic(2, 0), []uint32{1}) // a seal has keys of many kinds
 	if keep > 0 {
-		b.del(indexkey.OfLog(nil, indexkey.Entry, id), indexkey.OfOffset(nil, indexkey.Entry, id, offset(keep*garbageKeys)))
+		b.deleteEntries(id, 0, offset(keep*garbageKeys)-1)
 	}
-	must(c.t, c.e.seal.runJob(func() error { return c.e.index.ingest(b.write()) }))
+	must(c.t, c.e.seal.runJob(b.apply))
 	synctest.Wait()
 	must(c.t, c.e.Compact())
 	synctest.Wait()
@@ -44,8 +46,8 @@ func (c *garbageCase) step(n, keep int) {
 
 func (c *garbageCase) checkSize(rounds int) {
 	c.t.Helper()
-	size := pebbledb.DB(c.e.index.db).Metrics().Total().TablesSize
-	if live := int64(rounds) * garbageRoundBytes; size > live*8/5+minIndexGarbage {
+	size := pebbledb.DB(rawIndex(c.e.index)).Metrics().Total().TablesSize
+	if live := int64(rounds) * garbageRoundBytes; size > live*8/5+wantMinGarbage {
 		c.t.Fatalf("the index takes %d bytes for %d live ones", size, live)
 	}
 }

@@ -22,7 +22,7 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 		check := func(wantDelta int) {
 			t.Helper()
 			must(t, e.sealActive())
-			v, err := e.index.get(indexkey.OfLog(nil, indexkey.Delta, l.id))
+			v, err := rawIndex(e.index).Get(indexkey.OfLog(nil, indexkey.Delta, l.id))
 			must(t, err)
 			var delta stored.LogState
 			if v != nil {
@@ -54,8 +54,15 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 		want := l.Producers()
 		closeEngine(t, e)
 		e = w.open(nil)
-		if l, _ = e.Log(l.id); e.index.hasDeltas.Load() || !slices.Equal(l.Producers(), want) {
+		if l, _ = e.Log(l.id); indexHasDeltas(t, e) || !slices.Equal(l.Producers(), want) {
 			t.Error("a clean shutdown did not merge the delta")
 		}
 	})
+}
+
+func indexHasDeltas(t *testing.T, e *Engine) bool {
+	t.Helper()
+	state, err := e.index.engineState()
+	must(t, err)
+	return state.HasDeltas
 }

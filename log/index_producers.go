@@ -14,8 +14,8 @@ import (
 // makes those releases rebuild the index.
 
 // setState stores the result of snapshot.
-func (b *indexChange) setState(id tp, encoded []byte, delta bool) {
-	deltas := &b.s.e.index.hasDeltas
+func (b *indexBatch) setState(id tp, encoded []byte, delta bool) {
+	deltas := &b.x.hasDeltas
 	if delta {
 		deltas.Store(true)
 		b.set(indexkey.OfLog(nil, indexkey.Delta, id), encoded)
@@ -53,12 +53,11 @@ func (x *index) state(id tp) (*stored.LogState, error) {
 }
 
 // mergeDeltas replaces every base and its delta by a new base. It follows the last seal.
-func (s *sealer) mergeDeltas() error {
-	x := s.e.index
+func (x *index) mergeDeltas() error {
 	if !x.hasDeltas.Load() {
 		return nil
 	}
-	b := s.newChange()
+	b := x.newBatch(nil, nil) // it changes no run
 	err := x.scan([]byte{indexkey.Delta}, []byte{indexkey.Delta + 1}, func(k, _ []byte) (bool, error) {
 		id, err := indexkey.DecodeLog(k)
 		if err != nil {
@@ -79,5 +78,5 @@ func (s *sealer) mergeDeltas() error {
 	}
 	state.HasDeltas = false
 	b.set([]byte{indexkey.Engine}, state.Encode())
-	return x.ingest(b.write())
+	return b.apply()
 }

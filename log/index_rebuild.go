@@ -7,10 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/diskio"
-	"github.com/streambus/streambus/log/internal/indexkey"
-	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // rebuildMarker is the name of a file that makes the next startup rebuild the index.
@@ -19,7 +16,7 @@ const rebuildMarker = "index.rebuild"
 // handleIndexError returns err unchanged unless it indicates a corrupt index. In that case it schedules a rebuild for
 // the next startup, and returns a storage error that wraps errIndexLost.
 func (e *Engine) handleIndexError(err error) error {
-	if errors.Is(err, pebbledb.ErrRetry) {
+	if errors.Is(err, errRetry) {
 		return asStorageError(err)
 	}
 	if !isIndexCorruption(err) {
@@ -27,23 +24,6 @@ func (e *Engine) handleIndexError(err error) error {
 	}
 	e.scheduleRebuild(err)
 	return asStorageError(fmt.Errorf("%w: %w", errIndexLost, err))
-}
-
-func isIndexCorruption(err error) bool {
-	return errors.Is(err, pebbledb.ErrCorrupt) && !diskio.IsDisk(err) || errors.Is(err, indexkey.ErrMalformed) || errors.Is(err, stored.ErrMalformedState)
-}
-
-// indexOwner returns the engine's reactions to Pebble's errors.
-func (e *Engine) indexOwner() pebbledb.Owner {
-	return pebbledb.Owner{
-		Repair:          e.tables.repair,
-		OnTablesChanged: e.tables.signal,
-		OnCorruption:    func(err error) { _ = e.handleIndexError(err) },
-		OnFailure: func(cause error) error {
-			e.fail(fmt.Errorf("index: %w", cause))
-			return e.Failed()
-		},
-	}
 }
 
 // indexCorruption records that the index needs a rebuild.
@@ -80,7 +60,7 @@ func (e *Engine) scheduleRebuild(cause error) {
 // needsReopen reports whether a recovery has failed on corruption in the index that is now repaired, or on corruption in the old index,
 // which another attempt would rebuild, as it would after errFilesChanged. The index is closed.
 func (e *Engine) needsReopen(err error) bool {
-	repaired := errors.Is(err, pebbledb.ErrRetry) && e.tables.repaired > 0
+	repaired := errors.Is(err, errRetry) && e.tables.repairs() > 0
 	return (repaired || errors.Is(err, errFilesChanged) || e.indexCorruption.marked && !e.recovery.Rebuilt) && e.Failed() == nil
 }
 
@@ -97,8 +77,7 @@ func (e *Engine) OnIndexCorrupt(f func()) {
 // dropIndex removes a corrupt index.
 func (e *Engine) dropIndex(reason error) error {
 	e.indexCorruption = indexCorruption{}
-	clear(e.tables.lost) // the new tables have the same names
-	clear(e.tables.replaced)
+	e.tables.reset()
 	if e.opts.Events.IndexRebuilt != nil {
 		e.opts.Events.IndexRebuilt(reason)
 	}

@@ -12,13 +12,10 @@ package log
 // So a deleted log keeps a meta without an incarnation. Those releases delete such a log when they start (replay.deleteUncreated).
 
 import (
-	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
 
-	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -45,7 +42,17 @@ func (d *pendingRemovals) of(id tp) pendingRemoval {
 	return d.logs[id]
 }
 
-func (d *pendingRemovals) count() int {
+// logsToRemove returns the logs with a pending removal, in order.
+func (x *index) logsToRemove() []tp {
+	d := &x.removals
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(d.logs), tp.Compare)
+}
+
+// removalCount returns the number of pending removals.
+func (x *index) removalCount() int {
+	d := &x.removals
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.logs)
@@ -75,190 +82,53 @@ func (x *index) loadRemovals() error {
 }
 
 // pendingRemoval returns that of a log after the change so far.
-func (b *indexChange) pendingRemoval(id tp) pendingRemoval {
+func (b *indexBatch) pendingRemoval(id tp) pendingRemoval {
 	if pending, changed := b.removals[id]; changed {
 		return pending
 	}
-	return b.s.e.index.removals.of(id)
+	return b.x.removals.of(id)
 }
 
 // noteRunRead counts a run that the change has read.
-func (b *indexChange) noteRunRead() {
+func (b *indexBatch) noteRunRead() {
 	b.runsRead++
 	if b.runsRead%entriesPerYield == 0 {
-		b.s.worker.Yield()
+		b.worker.Yield()
 	}
 }
 
 // isFull reports whether the change should leave further logs to another one.
-func (b *indexChange) isFull() bool { return b.runsRead >= b.s.e.opts.indexLimits.changeRuns }
+func (b *indexBatch) isFull() bool { return b.runsRead >= b.x.summaries.limits.changeRuns }
 
-// removeObsoleteKeys removes the keys that the sealed file has invalidated: all keys of a deleted log, those below a
-// new log start offset, and those of truncated offsets.
-func (b *indexChange) removeObsoleteKeys(c *capture) error {
-	ch, id := &c.changes, c.log.id
-	pending := b.pendingRemoval(id)
-	switch {
-	case b.deleted[id]:
-		return nil // the capture of the log's deletion has removed everything already
-	case pending == removalLog:
-		return b.completeRemoval(id) // c belongs to a new log with that ID
-	case !ch.deleted && !ch.started && ch.truncated < 0 && (pending == removalNone || !ch.untiered):
-		return nil
-	}
-	oldStart, err := b.s.e.index.logStart(id)
-	if err != nil {
-		return err
-	}
-	if (ch.deleted || ch.erased) && oldStart > 0 {
-		b.erased |= catalog.TopicSetOf(id)
-	}
-	// A recovery runs no jobs. endTieredDelays needs to know all files with expired records.
-	mayWait := b.isFull() && b.s.running
-	switch {
-	case mayWait && ch.deleted:
-		b.deferLog(id)
-		return nil
-	case mayWait && ch.truncated < 0 && !ch.untiered && c.start > oldStart:
-		b.deferStart(c, pending)
-		return nil
-	}
-	return b.removeRuns(c, oldStart)
-}
-
-func (b *indexChange) deferLog(id tp) {
+// deferLog deletes a log, but leaves its runs and entries to a later batch.
+func (b *indexBatch) deferLog(id tp) {
 	b.removals[id] = removalLog
 	for _, kind := range indexkey.LogKinds {
 		if kind != indexkey.Entry && kind != indexkey.Run {
 			b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.AfterLog(nil, kind, id))
 		}
 	}
-	b.set(indexkey.OfLog(nil, indexkey.Meta, id), stored.DeletedMeta.Encode())
+	b.setMeta(id, stored.DeletedMeta.Encode())
 }
 
-func (b *indexChange) deferStart(c *capture, pending pendingRemoval) {
-	id := c.log.id
-	pending = max(pending, removalExpired)
-	if c.changes.erased {
+// deferStart leaves the runs and entries below a new log start offset to a later batch. deleted is false if they have merely expired.
+func (b *indexBatch) deferStart(id tp, start offset, deleted bool) {
+	pending := max(b.pendingRemoval(id), removalExpired)
+	if deleted {
 		pending = removalDeleted
 	}
 	b.removals[id] = pending
 	b.set(indexkey.OfLog(nil, indexkey.Removal, id), []byte{byte(pending)})
 	for _, kind := range []byte{indexkey.Aborted, indexkey.Hole} {
-		b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.OfOffset(nil, kind, id, c.start))
+		b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.OfOffset(nil, kind, id, start))
 	}
 }
 
-// completeRemoval removes the runs that a log has left in the index.
-func (b *indexChange) completeRemoval(id tp) error {
-	c := &capture{log: &Log{id: id}, changes: noChanges}
-	if b.pendingRemoval(id) == removalLog {
-		c.changes.deleted = true
-		b.set(indexkey.OfLog(nil, indexkey.Meta, id), nil) // this very change may have set it
-	}
-	start, err := b.s.e.index.logStart(id)
-	if err != nil {
-		return err
-	}
-	return b.removeRuns(c, start)
+// endRemoval records that the batch completes the pending removal of a log.
+func (b *indexBatch) endRemoval(id tp) {
+	b.removals[id] = removalNone
+	b.set(indexkey.OfLog(nil, indexkey.Removal, id), nil)
 }
 
-// A change that completes removals may rewrite the keys of all files, so it reads this many times indexLimits.changeRuns unless a seal is waiting.
-const changesPerCompletion = 16
-
-// completeRemovals completes as many removals as one change may read. A log whose runs cannot be read does not hold up the others.
-func (s *sealer) completeRemovals() (skipped error) {
-	d := &s.e.index.removals
-	d.mu.Lock()
-	ids := slices.SortedFunc(maps.Keys(d.logs), tp.Compare)
-	d.mu.Unlock()
-	for len(ids) > 0 {
-		b := s.newChange()
-		added, err := b.addRemovals(ids)
-		switch {
-		case err == nil:
-			return errors.Join(skipped, b.commitRemovals())
-		case added > 0:
-			ids = ids[:added] // the change is incomplete, so it is built again
-		default:
-			ids = ids[1:]
-		}
-		skipped = cmp.Or(skipped, err)
-	}
-	return skipped
-}
-
-// addRemovals adds logs to the change until it is full. It returns how many have succeeded.
-func (b *indexChange) addRemovals(ids []tp) (added int, _ error) {
-	for _, id := range ids {
-		if err := b.completeRemoval(id); err != nil {
-			return added, err
-		}
-		added++
-		_, sealWaits := b.s.progress()
-		if b.isFull() && (sealWaits || b.runsRead >= changesPerCompletion*b.s.e.opts.indexLimits.changeRuns) {
-			break
-		}
-	}
-	return added, nil
-}
-
-func (b *indexChange) commitRemovals() error {
-	if len(b.removals) == 0 {
-		return nil
-	}
-	if err := b.resolveDeletions(); err != nil {
-		return err
-	}
-	return b.commit()
-}
-
-// completeRemovalsOfCleaned completes those of the logs that compaction by key has copied to the files. A pass claims all offsets from 0 on,
-// but reads only those from the log start offset on, so checkCopies would reject it while the index has lower ones.
-func (s *sealer) completeRemovalsOfCleaned(files []*sortedFile) error {
-	s.worker.Resume()
-	b := s.newChange()
-	for _, f := range files {
-		for i := range f.tasks {
-			m := &f.tasks[i]
-			if m.filter == nil || b.pendingRemoval(m.log) == removalNone {
-				continue
-			}
-			if err := b.completeRemoval(m.log); err != nil {
-				return err
-			}
-		}
-	}
-	return b.commitRemovals()
-}
-
-// queueUpkeep queues the job that completes removals and derives summaries, if it has work. Only removals may use the
-// reserve of a full disk. sealer.mu is held.
-func (s *sealer) queueUpkeep() {
-	x := s.e.index
-	if !s.upkeepQueued && (x.removals.count() > 0 || !s.closed && !s.e.Full() && x.summaries.anyDue()) {
-		s.upkeepQueued = true
-		s.jobs = append(s.jobs, s.upkeep)
-	}
-}
-
-// upkeep makes one change, and queues itself again. After an error it waits for sealer.retry.
-func (s *sealer) upkeep() {
-	s.worker.Resume()
-	var err error
-	if s.e.index.removals.count() > 0 {
-		err = retryRepaired(s.completeRemovals)
-	} else {
-		err = s.summarize()
-	}
-	if err != nil && s.e.Failed() == nil {
-		s.e.reportRetriable("update the index", s.e.handleIndexError(err))
-	}
-	s.checkLive(nil)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.upkeepQueued = false
-	if err == nil {
-		s.queueUpkeep()
-	}
-}
+// changesRemovals reports whether the batch defers or completes a removal.
+func (b *indexBatch) changesRemovals() bool { return len(b.removals) > 0 }

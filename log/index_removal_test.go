@@ -22,8 +22,8 @@ func withPendingRemovals(t *testing.T, w *world, remove func(*Log) error) (*Engi
 		must(t, remove(l))
 	}
 	must(t, e.sealActive())
-	if live := e.Stats().LiveBytes; live != before/3*2 || e.index.removals.count() != 2 {
-		t.Fatalf("the seal has left %d of %d bytes, and %d pending removals", live, before, e.index.removals.count())
+	if live := e.Stats().LiveBytes; live != before/3*2 || e.index.removalCount() != 2 {
+		t.Fatalf("the seal has left %d of %d bytes, and %d pending removals", live, before, e.index.removalCount())
 	}
 	return e, logs
 }
@@ -33,13 +33,13 @@ func deleteLog(l *Log) error { return l.e.DeleteLogs(l.id) }
 func checkNoRecordKeys(t *testing.T, e *Engine) {
 	t.Helper()
 	for _, kind := range []byte{indexkey.Removal, indexkey.Entry, indexkey.Run, indexkey.Section} {
-		must(t, e.index.scan([]byte{kind}, []byte{kind + 1}, func(k, _ []byte) (bool, error) {
+		must(t, scanRaw(e.index, []byte{kind}, []byte{kind + 1}, func(k, _ []byte) (bool, error) {
 			t.Errorf("the index still has the key %q", k)
 			return false, nil
 		}))
 	}
-	if live := e.Stats().LiveBytes; live != 0 || e.index.removals.count() != 0 {
-		t.Errorf("%d live bytes and %d pending removals are left", live, e.index.removals.count())
+	if live := e.Stats().LiveBytes; live != 0 || e.index.removalCount() != 0 {
+		t.Errorf("%d live bytes and %d pending removals are left", live, e.index.removalCount())
 	}
 }
 
@@ -176,12 +176,11 @@ func TestUnreadableLogDoesNotHoldUpOtherRemovals(t *testing.T) {
 			e, logs := withPendingRemovals(t, newWorld(t), deleteLog)
 			broken, other := logs[1+unreadable].id, logs[2-unreadable].id
 			err := e.seal.runJob(func() error {
-				b := e.seal.newChange()
-				b.set(indexkey.OfOffset(nil, indexkey.Run, broken, 1000), []byte{0xff})
-				return errors.Join(e.index.ingest(b.write()), e.seal.completeRemovals())
+				malformed := rawKey{indexkey.OfOffset(nil, indexkey.Run, broken, 1000), []byte{0xff}}
+				return errors.Join(ingestRaw(e.index, malformed), e.seal.completeRemovals())
 			})
-			if !errors.Is(err, indexkey.ErrMalformed) || e.index.removals.of(broken) != removalLog || e.index.removals.of(other) != removalNone {
-				t.Errorf("%d removals are pending: %v", e.index.removals.count(), err)
+			if !errors.Is(err, indexkey.ErrMalformed) || e.seal.newChange().pendingRemoval(broken) != removalLog || e.seal.newChange().pendingRemoval(other) != removalNone {
+				t.Errorf("%d removals are pending: %v", e.index.removalCount(), err)
 			}
 		})
 	}

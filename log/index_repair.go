@@ -26,10 +26,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 	"github.com/streambus/streambus/log/internal/parity"
 )
@@ -44,11 +46,15 @@ const (
 	maxBadPages = 64
 )
 
-// indexTables maintains the parity of the index's tables, and repairs them.
+// indexTables maintains the parity of the index's tables, and repairs them. It outlives an index that is dropped and opened again.
 type indexTables struct {
-	e       *Engine
+	fs      env.FS
 	dir     string
-	changed chan struct{} // Pebble has added or removed a table
+	written *atomic.Int64
+	report  func(operation string, err error)
+	onLost  func(cause error)
+	db      *pebbledb.Handle // of the index that was opened last
+	changed chan struct{}    // Pebble has added or removed a table
 
 	mu       sync.Mutex      // held during a repair, which may run under any lock of the engine or of Pebble
 	lost     map[string]bool // paths of the tables that cannot be repaired
@@ -56,13 +62,34 @@ type indexTables struct {
 	repaired int
 }
 
-func (t *indexTables) init(e *Engine) {
-	t.e = e
-	t.dir = filepath.Join(e.dir, indexDir)
+// init prepares for the index of a data directory. written counts the bytes of parity. report receives repairs and retriable errors, and
+// onLost the corruption that needs a rebuild. Both may be called with the lock held.
+func (t *indexTables) init(fsys env.FS, dir string, written *atomic.Int64, report func(operation string, err error), onLost func(cause error)) {
+	t.fs = fsys
+	t.dir = filepath.Join(dir, indexDir)
+	t.written = written
+	t.report = report
+	t.onLost = onLost
 	t.changed = make(chan struct{}, 1)
 	t.lost = map[string]bool{}
 	t.replaced = map[string]bool{}
 }
+
+// reset forgets the tables of a dropped index, because the new ones have the same names. No index is open.
+func (t *indexTables) reset() {
+	clear(t.lost)
+	clear(t.replaced)
+}
+
+// repairs returns the number of repairs so far.
+func (t *indexTables) repairs() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.repaired
+}
+
+// changes receives a value when update has work.
+func (t *indexTables) changes() <-chan struct{} { return t.changed }
 
 func (t *indexTables) signal() {
 	select {
@@ -71,38 +98,15 @@ func (t *indexTables) signal() {
 	}
 }
 
-// run updates the parity files at most once per maintenance interval, and has no timer while the index does not change.
-func (t *indexTables) run() {
-	worker := t.e.background.index.NewWorker()
-	for {
-		select {
-		case <-t.changed:
-		case <-t.e.maintenance.stop:
-			return
-		}
-		timer := t.e.env.Clock.NewTimer(t.e.opts.MaintenanceInterval)
-		select {
-		case <-timer.C():
-		case <-t.e.maintenance.stop:
-			timer.Stop()
-			return
-		}
-		worker.Resume()
-		if err := t.update(worker); err != nil && t.e.usable() == nil && !env.IsNoSpace(err) {
-			t.e.reportRetriable("write the parity of the index", err)
-		}
-	}
-}
-
 // update protects the current tables, and removes the parity of the others. Pebble may reuse the number of a table that is not current yet.
-func (t *indexTables) update(w *iosched.Worker) error {
-	tables, err := t.e.index.db.Tables()
+func (t *indexTables) update(w *iosched.Worker, mayWrite func() bool) error {
+	tables, err := t.db.Tables()
 	if err != nil {
 		return err
 	}
 	missing, err := t.removeObsolete(tables)
 	for _, path := range missing {
-		if t.e.usable() != nil || t.e.Full() || t.isLost(path) {
+		if !mayWrite() || t.isLost(path) {
 			continue
 		}
 		_, failed := t.protect(path, w)
@@ -117,8 +121,8 @@ func (t *indexTables) update(w *iosched.Worker) error {
 
 // close protects the last tables, after the index was closed. It leaves any errors to the next run.
 func (t *indexTables) close() {
-	names, err := t.e.fs.List(t.dir)
-	if err != nil || t.e.Failed() != nil || t.e.Full() {
+	names, err := t.fs.List(t.dir)
+	if err != nil {
 		return
 	}
 	missing, _ := t.removeObsolete(slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, pebbledb.TableSuffix) }))
@@ -131,7 +135,7 @@ func (t *indexTables) close() {
 // removeObsolete removes the parity files, also unfinished ones, that belong to none of the tables. It returns the paths of the tables
 // without one.
 func (t *indexTables) removeObsolete(tables []string) (missing []string, err error) {
-	names, err := t.e.fs.List(t.dir)
+	names, err := t.fs.List(t.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +143,7 @@ func (t *indexTables) removeObsolete(tables []string) (missing []string, err err
 	for _, name := range names {
 		_, current := slices.BinarySearch(tables, strings.TrimSuffix(name, paritySuffix))
 		if strings.Contains(name, paritySuffix) && !current {
-			err = errors.Join(err, diskio.IgnoreMissing(t.e.fs.Remove(filepath.Join(t.dir, name))))
+			err = errors.Join(err, diskio.IgnoreMissing(t.fs.Remove(filepath.Join(t.dir, name))))
 		}
 	}
 	for _, table := range tables {
@@ -152,21 +156,21 @@ func (t *indexTables) removeObsolete(tables []string) (missing []string, err err
 
 // protect writes the parity of a table, unless that is corrupt or gone. It returns the table's size. w may be nil.
 func (t *indexTables) protect(path string, w *iosched.Worker) (size int, err error) {
-	table, _, err := t.readTable(t.e.fs.Open, path, w)
+	table, _, err := t.readTable(t.fs.Open, path, w)
 	if err != nil {
 		return 0, diskio.IgnoreMissing(err)
 	}
-	if err := t.e.index.db.VerifyTable(table); err != nil {
+	if err := t.db.VerifyTable(table); err != nil {
 		return len(table), err
 	}
 	encoded := parity.Compute(table)
-	write := func() { err = t.e.fs.WriteFileAtomic(path+paritySuffix, encoded) }
+	write := func() { err = t.fs.WriteFileAtomic(path+paritySuffix, encoded) }
 	if w != nil {
 		w.Do(write)
 	} else {
 		write()
 	}
-	t.e.counts.written[causeIndex].Add(int64(len(encoded)))
+	t.written.Add(int64(len(encoded)))
 	return len(table), err
 }
 
@@ -203,7 +207,7 @@ func (t *indexTables) readTable(open func(string) (env.File, error), path string
 	if !pebbledb.IsBadSector(err) {
 		return table, 0, err
 	}
-	table, err = readWhole(t.e.fs.OpenDisk, path, w, func(f env.File, data []byte) (err error) {
+	table, err = readWhole(t.fs.OpenDisk, path, w, func(f env.File, data []byte) (err error) {
 		pages := make([]int, (len(data)+parity.PageBytes-1)/parity.PageBytes)
 		for n := range pages {
 			pages[n] = n
@@ -243,14 +247,14 @@ func (t *indexTables) repair(path string, cause error) (retry bool) {
 	}
 	if t.replaced[path] && pebbledb.IsBadSector(cause) { // Pebble still reads the old file
 		t.lost[path] = true
-		t.e.scheduleRebuild(cause)
+		t.onLost(cause)
 		return false
 	}
-	table, bad, tableErr := t.readTable(t.e.fs.Open, path, nil)
+	table, bad, tableErr := t.readTable(t.fs.Open, path, nil)
 	if pebbledb.IsBadSector(cause) && (bad == 0 || tableErr != nil) {
 		return false // a mere I/O error
 	}
-	encoded, err := readParity(t.e.fs.Open, path, nil)
+	encoded, err := readParity(t.fs.Open, path, nil)
 	err = errors.Join(tableErr, err)
 	var pages []int
 	if err == nil {
@@ -259,7 +263,7 @@ func (t *indexTables) repair(path string, cause error) (retry bool) {
 	if diskio.IsDataLoss(err) || errors.Is(err, parity.ErrInvalid) || errors.Is(err, parity.ErrUnrecoverable) {
 		t.lost[path] = true
 		if bad > 0 { // which the caller does not report as corruption
-			t.e.scheduleRebuild(fmt.Errorf("%s: %w", filepath.Base(path), err))
+			t.onLost(fmt.Errorf("%s: %w", filepath.Base(path), err))
 		}
 		return false
 	}
@@ -270,17 +274,17 @@ func (t *indexTables) repair(path string, cause error) (retry bool) {
 		err = t.writePages(path, table, pages)
 	}
 	if err != nil {
-		t.e.reportRetriable("repair "+path, err)
+		t.report("repair "+path, err)
 	}
 	return true
 }
 
 // writePages writes the restored pages of a table. The lock is held.
 func (t *indexTables) writePages(path string, table []byte, pages []int) error {
-	f, err := t.e.fs.OpenReadWrite(path)
+	f, err := t.fs.OpenReadWrite(path)
 	switch {
 	case errors.Is(err, env.ErrHardLinked): // a copy of the directory must not change; a descriptor that Pebble has open stays corrupt
-		err = t.e.fs.WriteFileAtomic(path, table)
+		err = t.fs.WriteFileAtomic(path, table)
 		t.replaced[path] = t.replaced[path] || err == nil
 	case err == nil:
 		for i := 0; i < len(pages) && err == nil; i++ {
@@ -292,8 +296,8 @@ func (t *indexTables) writePages(path string, table []byte, pages []int) error {
 		return err
 	}
 	t.repaired++
-	t.e.reportRetriable("the index was corrupt and has been repaired: check the disk",
-		fmt.Errorf("%w: %s: %d pages from byte %d", ErrCorrupt, path, len(pages), pages[0]*parity.PageBytes))
+	t.report("the index was corrupt and has been repaired: check the disk",
+		fmt.Errorf("%w: %s: %d pages from byte %d", format.ErrCorrupt, path, len(pages), pages[0]*parity.PageBytes))
 	return nil
 }
 
@@ -308,32 +312,32 @@ func (t *indexTables) giveUp(path string, cause error) {
 	t.mu.Lock()
 	t.lost[path] = true
 	t.mu.Unlock()
-	t.e.scheduleRebuild(fmt.Errorf("%s: %w", filepath.Base(path), cause))
+	t.onLost(fmt.Errorf("%s: %w", filepath.Base(path), cause))
 }
 
 // verifySmall returns errIndexLost if the index is small, and has a table that its parity cannot restore. The rebuild is then short, and
-// spares the operator a second restart. Read errors are no evidence against a table.
-func (t *indexTables) verifySmall() error {
-	tables, _ := t.e.index.db.Tables()
+// spares the operator a second restart. Read errors are no evidence against a table. maxBytes defines small; 0 is the default.
+func (t *indexTables) verifySmall(maxBytes int64) error {
+	tables, _ := t.db.Tables()
 	total := int64(0)
 	for _, name := range tables {
-		size, _ := t.e.fs.Size(filepath.Join(t.dir, name))
+		size, _ := t.fs.Size(filepath.Join(t.dir, name))
 		total += size
-		if total > cmp.Or(t.e.opts.verifiedIndexBytes, maxVerifiedAtStart) {
+		if total > cmp.Or(maxBytes, maxVerifiedAtStart) {
 			return nil
 		}
 	}
 	for _, name := range tables {
 		path := filepath.Join(t.dir, name)
-		table, err := readWhole(t.e.fs.Open, path, nil, readFromStart)
+		table, err := readWhole(t.fs.Open, path, nil, readFromStart)
 		if err != nil {
 			continue
 		}
-		corrupt := t.e.index.db.VerifyTable(table)
+		corrupt := t.db.VerifyTable(table)
 		if !errors.Is(corrupt, pebbledb.ErrCorrupt) {
 			continue
 		}
-		encoded, err := readParity(t.e.fs.Open, path, nil)
+		encoded, err := readParity(t.fs.Open, path, nil)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -348,7 +352,7 @@ func (t *indexTables) verifySmall() error {
 // scrub checks each table on the disk. It calls pace with the bytes that it has read, and ends if that returns false. It returns the names of
 // the tables that it could neither check nor repair.
 func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (failed []string, more bool) {
-	tables, err := t.e.index.db.Tables()
+	tables, err := t.db.Tables()
 	if err != nil {
 		return nil, false // the engine is closed or has failed
 	}
@@ -356,7 +360,7 @@ func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (fai
 		path := filepath.Join(t.dir, name)
 		size, err := t.scrubTable(path, w)
 		if diskio.IgnoreMissing(err) != nil {
-			t.e.reportRetriable("check "+path, err)
+			t.report("check "+path, err)
 			failed = append(failed, name)
 		}
 		if !pace(int64(size)) {
@@ -368,12 +372,12 @@ func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (fai
 
 // scrubTable uses Pebble's checksums to decide whether a table or its parity is wrong.
 func (t *indexTables) scrubTable(path string, w *iosched.Worker) (size int, err error) {
-	table, _, err := t.readTable(t.e.fs.OpenDisk, path, w)
+	table, _, err := t.readTable(t.fs.OpenDisk, path, w)
 	if err != nil {
 		return 0, err
 	}
-	corrupt := t.e.index.db.VerifyTable(table)
-	encoded, err := readParity(t.e.fs.OpenDisk, path, w)
+	corrupt := t.db.VerifyTable(table)
+	encoded, err := readParity(t.fs.OpenDisk, path, w)
 	if err != nil && !diskio.IsDataLoss(err) {
 		return len(table), err
 	}
@@ -384,23 +388,13 @@ func (t *indexTables) scrubTable(path string, w *iosched.Worker) (size int, err 
 		return len(table), nil
 	case corrupt == nil:
 		defer t.signal()
-		return len(table), t.e.fs.Remove(path + paritySuffix)
+		return len(table), t.fs.Remove(path + paritySuffix)
 	case len(pages) == 0:
 		t.giveUp(path, corrupt)
 		return len(table), nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	defer t.e.index.db.Repaired()
+	defer t.db.Repaired()
 	return len(table), t.writePages(path, table, pages)
-}
-
-// retryRepaired repeats an operation that has met corruption which is now repaired. It is for callers whose errors fail the engine.
-func retryRepaired(operation func() error) error {
-	for retries := 0; ; retries++ {
-		err := operation()
-		if retries == maxRetries || !errors.Is(err, pebbledb.ErrRetry) {
-			return err
-		}
-	}
 }

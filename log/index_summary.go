@@ -8,9 +8,9 @@ package log
 //
 // A summary is optional, because readers scan the runs of a log without one. It has two sources:
 //
-//   - The sealer derives it from the runs, in a job of its own (summarize). It does so for a log that a reader has found to be large, or
+//   - The sealer derives it from the runs, in a job of its own (deriveSummaries). It does so for a log that a reader has found to be large, or
 //     that keeps growing. So an index rebuild and an upgrade need not know about summaries.
-//   - Every change of the index applies the runs that it adds and removes (indexChange.countRun), without reading others. That keeps the
+//   - Every change of the index applies the runs that it adds and removes (indexBatch.countRun), without reading others. That keeps the
 //     sums exact. But if it removes the run with an extreme value of a section, such as the largest timestamp, the old value is only a
 //     bound. The section is then loose. The sealer derives it again, as it does a section that has become too long.
 //
@@ -21,6 +21,7 @@ package log
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -124,7 +125,7 @@ type summaries struct {
 
 	mu   sync.RWMutex
 	logs map[tp]summary
-	due  map[tp]bool // the logs for summarize
+	due  map[tp]bool // the logs for deriveSummaries
 
 	firstSegments map[tp]firstSegment // guarded by mu too
 }
@@ -209,8 +210,8 @@ type summaryEdit struct {
 }
 
 // countInSummary is the part of countRun that maintains the log's summary.
-func (b *indexChange) countInSummary(id tp, r *stored.Run, sign int) {
-	all := &b.s.e.index.summaries
+func (b *indexBatch) countInSummary(id tp, r *stored.Run, sign int) {
+	all := &b.x.summaries
 	m := b.summaryEdits[id]
 	if m == nil {
 		old := all.of(id)
@@ -237,8 +238,8 @@ func (b *indexChange) countInSummary(id tp, r *stored.Run, sign int) {
 }
 
 // setSummaries adds the keys of the changed sections and of the checksum to the change.
-func (b *indexChange) setSummaries() {
-	all, u := &b.s.e.index.summaries, &b.summaries
+func (b *indexBatch) setSummaries() {
+	all, u := &b.x.summaries, &b.summaries
 	for id, m := range b.summaryEdits {
 		edited, growth := slices.Clone(m.old), int64(0)
 		for i, d := range m.edits {
@@ -270,7 +271,7 @@ func (b *indexChange) setSummaries() {
 }
 
 // setSections writes the differences between two summaries of a log.
-func (b *indexChange) setSections(id tp, old, next summary) {
+func (b *indexBatch) setSections(id tp, old, next summary) {
 	for len(old)+len(next) > 0 {
 		if len(next) == 0 || len(old) > 0 && old[0].from < next[0].from {
 			b.set(indexkey.OfOffset(nil, indexkey.Section, id, old[0].from), nil)
@@ -287,9 +288,10 @@ func (b *indexChange) setSections(id tp, old, next summary) {
 	}
 }
 
-// summarize derives the summaries that are due, as many as one change may read. A log that fails is due again once it is read or changed.
-func (s *sealer) summarize() error {
-	all, b := &s.e.index.summaries, s.newChange()
+// deriveSummaries derives the summaries that are due, as many as one batch may read, and reports whether any has changed. A log that fails
+// is due again once it is read or changed.
+func (b *indexBatch) deriveSummaries() (changed bool, _ error) {
+	all := &b.x.summaries
 	var failed error
 	for _, id := range all.takeDue() {
 		if b.runsRead > 0 && b.isFull() {
@@ -304,15 +306,12 @@ func (s *sealer) summarize() error {
 			b.summaries.logs[id] = derived
 		}
 	}
-	if len(b.summaries.logs) == 0 {
-		return failed
-	}
-	return errors.Join(failed, b.commit())
+	return len(b.summaries.logs) > 0, failed
 }
 
 // deriveSummary replaces the sections that are due. Without any sections, it reads all runs, and returns nil if they are few.
-func (b *indexChange) deriveSummary(id tp, old summary) (derived summary, err error) {
-	all := &b.s.e.index.summaries
+func (b *indexBatch) deriveSummary(id tp, old summary) (derived summary, err error) {
+	all := &b.x.summaries
 	if old == nil {
 		derived, err = b.appendSections(nil, id, 0, math.MaxInt64)
 		if len(derived) == 1 && int(derived[0].runs) < all.limits.summaryRuns() {
@@ -331,10 +330,10 @@ func (b *indexChange) deriveSummary(id tp, old summary) (derived summary, err er
 }
 
 // appendSections appends the sections of the runs whose last offsets are from first to last.
-func (b *indexChange) appendSections(m summary, id tp, first, last offset) (summary, error) {
-	x, before := b.s.e.index, len(m)
+func (b *indexBatch) appendSections(m summary, id tp, first, last offset) (summary, error) {
+	x, before := b.x, len(m)
 	b.runsRead += x.summaries.limits.sectionRuns // the cost of the lookup
-	b.s.worker.Yield()
+	b.worker.Yield()
 	lower, upper := indexkey.OfOffset(nil, indexkey.Run, id, first), append(indexkey.OfOffset(nil, indexkey.Run, id, last), 0)
 	err := x.scanRuns(lower, upper, func(_ tp, r *stored.Run) (bool, error) {
 		if len(m) == before || int(m[len(m)-1].runs) == x.summaries.limits.sectionRuns {
@@ -377,18 +376,18 @@ func (x *index) loadSummaries(files map[uint32]*catalog.File) error {
 	for _, f := range files {
 		u.checksum += liveChecksum(f.ID, f.Live)
 	}
-	stored, err := x.get([]byte{indexkey.Checksum})
+	sum, err := x.get([]byte{indexkey.Checksum})
 	if err != nil {
 		return err
 	}
-	valid := len(stored) == 8 && binary.BigEndian.Uint64(stored) == u.checksum
+	valid := len(sum) == 8 && binary.BigEndian.Uint64(sum) == u.checksum
 	if valid {
 		u.logs, err = x.storedSummaries()
 	}
 	if valid && err == nil {
 		u.firstSegments, err = x.storedFirstSegments()
 	}
-	x.summaries.stale = stored != nil && !valid
+	x.summaries.stale = sum != nil && !valid
 	x.summaries.apply(u)
 	return err
 }
@@ -404,6 +403,12 @@ func (x *index) storedSummaries() (map[tp]summary, error) {
 	})
 	return logs, err
 }
+
+// hasSummary reports whether a log has a summary.
+func (x *index) hasSummary(id tp) bool { return x.summaries.of(id) != nil }
+
+// summariesDue reports whether deriveSummaries has work.
+func (x *index) summariesDue() bool { return x.summaries.anyDue() }
 
 // summarizedRuns is runs, but first offers each exact section within [from, upTo) to take. If that returns true, each does not see the runs
 // of the section. A rewrite may join runs meanwhile, so each may see one that begins in the section before.
@@ -451,4 +456,37 @@ func (x *index) size(id tp, start, bound offset) (bytes int64, err error) {
 		func(s *section) (bool, error) { bytes += s.bytes; return true, nil },
 		func(r *stored.Run) (bool, error) { bytes += r.Bytes; return true, nil })
 	return bytes, err
+}
+
+// compareSummaries describes a summary that differs from the runs of its log, or from its keys. The index must not change meanwhile.
+func (x *index) compareSummaries() (difference string, err error) {
+	x.summaries.mu.RLock()
+	logs := maps.Clone(x.summaries.logs)
+	x.summaries.mu.RUnlock()
+	for id, m := range logs {
+		scanned := make(summary, len(m))
+		err := x.runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
+			scanned[m.sectionFor(r.Last)].add(sectionOf(r))
+			return true, nil
+		})
+		if err != nil {
+			return "", err
+		}
+		for i, s := range m {
+			want := scanned[i]
+			if s.loose {
+				want.add(s) // which must widen the bounds to those of s, and no further
+				want.bytes, want.runs = scanned[i].bytes, scanned[i].runs
+			}
+			want.from, want.loose, want.irregular = s.from, s.loose, want.irregular || s.irregular
+			if s != want {
+				return fmt.Sprintf("log %s has the section %+v, but its runs are %+v", id, s, scanned[i]), nil
+			}
+		}
+	}
+	inIndex, err := x.storedSummaries()
+	if err == nil && !x.summaries.stale && !maps.EqualFunc(inIndex, logs, slices.Equal) {
+		difference = fmt.Sprintf("the index has the summaries %+v, and the memory %+v", inIndex, logs)
+	}
+	return difference, err
 }

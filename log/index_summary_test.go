@@ -2,6 +2,7 @@ package log
 
 import (
 	"math"
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,10 +27,10 @@ func suspendUpkeep(e *Engine) {
 func finishUpkeep(t testing.TB, e *Engine) {
 	t.Helper()
 	must(t, e.seal.runJob(func() (err error) {
-		for err == nil && e.index.removals.count() > 0 {
+		for err == nil && e.index.removalCount() > 0 {
 			err = e.seal.completeRemovals()
 		}
-		for err == nil && e.index.summaries.anyDue() {
+		for err == nil && e.index.summariesDue() {
 			err = e.seal.summarize()
 		}
 		return err
@@ -87,15 +88,15 @@ func checkFirstSegment(t testing.TB, l *Log) {
 	l.mu.Lock()
 	r := &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, incarnation: l.incarnation}
 	l.mu.Unlock()
-	stored := l.e.index.summaries.firstSegmentOf(l.id)
-	if !r.isValid(stored) {
+	first := l.e.index.firstSegmentOf(l.id)
+	if !r.isValid(first) {
 		return
 	}
-	r.upTo = stored.next
+	r.upTo = first.next
 	r.ended = func() bool { return false }
 	must(t, r.run())
-	if r.segment.Bytes-r.below != stored.bytes || r.segment.MaxTime != stored.maxTime {
-		t.Errorf("log %s has the first segment %+v with %d deleted bytes, but %+v is stored", l.id, r.segment, r.below, stored)
+	if r.segment.Bytes-r.below != first.bytes || r.segment.MaxTime != first.maxTime {
+		t.Errorf("log %s has the first segment %+v with %d deleted bytes, but %+v is stored", l.id, r.segment, r.below, first)
 	}
 }
 
@@ -121,9 +122,9 @@ func TestGrowingLogGetsASummaryThatFollowsIt(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(smallSections)
 		l := mustLog(t, e, topic(1, 0))
-		for runs := 0; len(e.index.summaries.of(l.id)) < 10; runs++ { // no reader asks for it
-			if runs > 5*probeOdds {
-				t.Fatalf("%d runs have the summary %+v", runs, e.index.summaries.of(l.id))
+		for runs := 0; countSections(t, e.index, l.id) < 10; runs++ { // no reader asks for it
+			if runs > 5*wantProbeOdds {
+				t.Fatalf("%d runs have %d sections", runs, countSections(t, e.index, l.id))
 			}
 			appendRunsTo(t, 1, l)
 			e.seal.retry()
@@ -136,7 +137,7 @@ func TestGrowingLogGetsASummaryThatFollowsIt(t *testing.T) {
 			checkSummaries(t, e)
 			checkSize(t, l)
 		}
-		if e.Stats().SortedFiles == 0 || e.index.summaries.of(l.id) == nil {
+		if e.Stats().SortedFiles == 0 || !e.index.hasSummary(l.id) {
 			t.Error("the small files were not merged, or the summary is gone")
 		}
 	})
@@ -145,9 +146,10 @@ func TestGrowingLogGetsASummaryThatFollowsIt(t *testing.T) {
 // imitateOlderRelease makes an engine forget the summaries, so that it neither updates nor removes their keys.
 func imitateOlderRelease(e *Engine) {
 	suspendUpkeep(e)
-	clear(e.index.summaries.logs)
-	clear(e.index.summaries.firstSegments)
-	e.index.summaries.stale = true
+	for _, name := range []string{"logs", "firstSegments"} {
+		reflect.ValueOf(privateField(e.index, "summaries", name)).Elem().Clear()
+	}
+	*privateField(e.index, "summaries", "stale").(*bool) = true
 }
 
 func TestSummariesAreDiscardedAfterAnOlderReleaseHasChangedRuns(t *testing.T) {
@@ -174,7 +176,7 @@ func TestSummariesAreDiscardedAfterAnOlderReleaseHasChangedRuns(t *testing.T) {
 			closeEngine(t, e)
 			for range 2 { // the summary of the first log must not make the keys of the other one valid again
 				e = w.open(smallSections)
-				if kept := e.index.summaries.of(other.id) != nil; kept != (change == nil) {
+				if kept := e.index.hasSummary(other.id); kept != (change == nil) {
 					t.Errorf("after %s: the summary is kept: %v", name, kept)
 				}
 				l, _ = e.Log(l.id)
@@ -197,11 +199,11 @@ func TestSummaryReplacesTheRunsOfItsSections(t *testing.T) {
 		appendRunsTo(t, 24, l)
 		batch := l.Size() / 24
 		finishUpkeep(t, e)
-		var malformed []keyValue
+		var malformed []rawKey
 		for _, last := range []offset{5, 6, 17, 18} {
-			malformed = append(malformed, keyValue{indexkey.OfOffset(nil, indexkey.Run, l.id, last), []byte{0xff}})
+			malformed = append(malformed, rawKey{indexkey.OfOffset(nil, indexkey.Run, l.id, last), []byte{0xff}})
 		}
-		must(t, e.index.ingest(&indexWrite{sets: malformed}))
+		must(t, ingestRaw(e.index, malformed...))
 		closeEngine(t, e)
 
 		e = w.open(smallSections)
@@ -267,7 +269,7 @@ func TestStoredFirstSegmentDoesNotOutliveAChange(t *testing.T) {
 			must(t, err)
 			after.NoteHighWatermark(10)
 			start := after.e.maintenance.newStart(after, testTime)
-			if read := after.e.index.runsRead.Load(); change == nil && (start >= 0 || read > 0) || change != nil && start < 9 {
+			if read := runsRead(after.e.index).Load(); change == nil && (start >= 0 || read > 0) || change != nil && start < 9 {
 				t.Errorf("after %s: the log would start at %d; %d runs were read", name, start, read)
 			}
 		})
@@ -288,8 +290,8 @@ func TestDeletionBySizeMeasuresTheLogOnce(t *testing.T) {
 			"retention": func() bool { return e.maintenance.newStart(l, testTime) == want },
 			"follower":  func() bool { return l.expiresUpTo(want) },
 		} {
-			before := e.index.runsRead.Load()
-			if correct, read := decide(), e.index.runsRead.Load()-before; !correct || read > 3*segments {
+			before := runsRead(e.index).Load()
+			if correct, read := decide(), runsRead(e.index).Load()-before; !correct || read > 3*segments {
 				t.Errorf("%s has read %d runs of %d; correct: %v", name, read, segments, correct)
 			}
 		}

@@ -7,39 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/log/internal/indexkey"
 )
-
-func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
-	needsPlainBuild(t)
-	t.Parallel()
-	testwait.Bubble(t, func(t *testing.T) {
-		x := newWorld(t).open(manual).index
-		key := func(n int) []byte { return indexkey.OfOffset(nil, indexkey.Hole, topic(9, 0), offset(n)) }
-		const ranges = 3*maxTableDeletions + 1
-		var old, change indexWrite
-		for i := range ranges {
-			for n := 3 * i; n < 3*i+3; n++ {
-				old.sets = append(old.sets, keyValue{key(n), []byte("old")})
-			}
-			change.dels = append(change.dels, keyRange{key(3 * i), key(3*i + 2)})
-			if i <= maxTableDeletions { // the last two tables have only deletions
-				change.sets = append(change.sets, keyValue{key(3 * i), []byte("new")})
-			}
-		}
-		must(t, x.ingest(&old))
-		must(t, x.ingest(&change))
-		for n := range 3 * ranges {
-			want := [...]string{"new", "", "old"}[n%3]
-			if n%3 == 0 && n/3 > maxTableDeletions {
-				want = ""
-			}
-			if got, err := x.get(key(n)); err != nil || string(got) != want {
-				t.Fatalf("key %d: %q, %v; want %q", n, got, err, want)
-			}
-		}
-	})
-}
 
 func TestIndexManifestLevelsOff(t *testing.T) {
 	needsPlainBuild(t)

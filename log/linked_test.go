@@ -82,7 +82,7 @@ func TestOnlyImportedDirectoriesHaveTheNewerVersions(t *testing.T) {
 			}
 			e := w.open(nil)
 			must(t, e.opts.Directory.SetClusterID("c"))
-			v, err := e.index.get([]byte{indexkey.Engine})
+			v, err := rawIndex(e.index).Get([]byte{indexkey.Engine})
 			must(t, err)
 			if got := fmt.Sprintf("%.9s %d", mustRead(w, filepath.Join(testDir, metaFile)), v[0]); got != want {
 				t.Errorf("imported %v: %s, want %s", imported, got, want)

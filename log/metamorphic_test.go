@@ -741,7 +741,7 @@ func (s *simulation) dump() map[string][]byte {
 	finishUpkeep(s.t, s.e)
 	out := map[string][]byte{}
 	live := map[uint32]int64{}
-	err := s.e.index.scan([]byte{0}, []byte{0xff}, func(k, v []byte) (bool, error) {
+	err := scanRaw(s.e.index, []byte{0}, []byte{0xff}, func(k, v []byte) (bool, error) {
 		if k[0] == indexkey.Run {
 			var r stored.Run
 			_, last, _ := indexkey.DecodeOffset(k)

@@ -1,20 +1,17 @@
 package log
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"unique"
 
-	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -148,7 +145,7 @@ func (e *Engine) openIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	}
 	state, err := e.tryIndex(ids, sorted)
 	if err == nil {
-		err = e.tables.verifySmall()
+		err = e.tables.verifySmall(e.opts.verifiedIndexBytes)
 	}
 	if !errors.Is(err, errIndexLost) {
 		return state, err
@@ -202,19 +199,22 @@ func (e *Engine) rebuildIndex(reason error) error {
 }
 
 func (e *Engine) tryIndex(ids, sorted []uint32) (stored.EngineState, error) {
-	o := indexOptions(e.fs, false)
-	o.FS = scheduledFS{o.FS, e.background.index, &e.counts.written[causeIndex]}
-	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
-	o.CompactionConcurrencyRange = func() (int, int) { return 1, e.opts.CopyJobs } // more than one only if they fall behind
-	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
-	x, err := openIndex(e.dir, o, e.indexOwner())
+	x, err := openIndex(indexConfig{
+		fs: e.fs, dir: e.dir, cacheBytes: e.opts.IndexCacheBytes, openFiles: e.opts.IndexOpenFiles, compactions: e.opts.CopyJobs,
+		limits: e.opts.indexLimits, task: e.background.index, written: &e.counts.written[causeIndex], tables: &e.tables,
+		errClosed:    asStorageError(ErrClosed),
+		onCorruption: func(err error) { _ = e.handleIndexError(err) },
+		onFailure: func(cause error) error {
+			e.fail(fmt.Errorf("index: %w", cause))
+			return e.Failed()
+		},
+	})
 	if err != nil {
 		return stored.EngineState{}, err
 	}
 	e.index = x
-	x.summaries.limits = e.opts.indexLimits
 	state, err := e.loadIndex(ids, sorted)
-	if err != nil && !diskio.IsDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, pebbledb.ErrRetry) {
+	if err != nil && !diskio.IsDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, errRetry) {
 		err = fmt.Errorf("%w: %w", errIndexLost, err)
 	}
 	return state, err
@@ -225,16 +225,13 @@ var errOtherDirectory = errors.New("the index belongs to another directory")
 // loadIndex reads a few dozen bytes for each file and each log. Everything else is read from the index when it is needed.
 func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err error) {
 	if e.resumed != nil {
-		*e.resumed, err = e.index.rebuildProgress()
+		e.resumed.sourceWAL, e.resumed.file, err = e.index.rebuildProgress()
 	}
 	if err != nil {
 		return state, err
 	}
-	v, err := e.index.get([]byte{indexkey.Engine})
-	if err != nil || v == nil {
-		return state, err
-	}
-	if err := state.Decode(v); err != nil {
+	state, found, err := e.index.loadEngineState()
+	if err != nil || !found {
 		return state, err
 	}
 	if state.Directory != e.opts.Directory.ID() && state.Version <= stored.ImportedIndexVersion {
@@ -249,47 +246,45 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err 
 	if state.Sealed == 0 && e.opts.Directory.Imported() && e.resumed == nil {
 		return state, errors.New("the index build was interrupted") // replay.insertTable needs an empty one
 	}
-	e.index.hasDeltas.Store(state.HasDeltas)
 	if err := e.loadFiles(ids, sorted); err != nil {
 		return state, err
 	}
-	err = e.index.scan([]byte{indexkey.Meta}, []byte{indexkey.Meta + 1}, func(k, v []byte) (bool, error) {
-		id, err := indexkey.DecodeLog(k)
-		if err != nil {
-			return false, err
-		}
-		var m stored.Meta
-		if err := m.Decode(v); err != nil {
-			return false, err
-		}
-		if m.IsDeleted() {
-			e.index.removals.apply(map[tp]pendingRemoval{id: removalLog})
-			return true, nil
-		}
-		e.logs[id] = e.logOf(id, &m)
+	err = e.index.loadLogs(func(id tp, m *stored.Meta) {
+		e.logs[id] = e.logOf(id, m)
 		e.logs[id].since.lastChange = state.Sealed
 		e.sorted.invalidate()
-		return true, nil
 	})
 	if err != nil {
 		return state, err
 	}
-	return state, errors.Join(e.loadHoles(), e.index.loadDeletedPrefixes(e.logs), e.index.loadTiered(e.logs), e.index.loadRetention(e.logs), e.index.loadGarbage(),
-		e.index.loadRemovals(), e.index.loadSummaries(e.seal.catalog.Infos))
+	return state, errors.Join(e.loadHoles(), e.loadDeletedPrefixes(), e.loadTiered(), e.loadRetention(), e.index.loadBookkeeping(e.seal.catalog.Infos))
 }
 
 // loadDeletedPrefixes loads rareState.deletedPrefix of each log (see segments.go). It ignores a value that was stored
 // for another log start offset: an older release, which does not know these keys, has advanced the offset since.
-func (x *index) loadDeletedPrefixes(logs map[tp]*Log) error {
-	return x.scan([]byte{indexkey.Segment}, []byte{indexkey.Segment + 1}, func(k, v []byte) (bool, error) {
-		id, err := indexkey.DecodeLog(k)
-		if err != nil || len(v) != 8+stored.SegmentLen {
-			return false, errors.Join(err, indexkey.ErrMalformed)
+func (e *Engine) loadDeletedPrefixes() error {
+	return e.index.loadDeletedPrefixes(func(id tp, start offset, prefix *stored.Segment) {
+		if l := e.logs[id]; l != nil && l.start == start {
+			l.mutableRare().deletedPrefix = prefix
 		}
-		if l := logs[id]; l != nil && l.start == offset(binary.BigEndian.Uint64(v)) {
-			l.mutableRare().deletedPrefix = stored.DecodeSegment(v[8:])
+	})
+}
+
+// loadTiered loads the tiered range of each log.
+func (e *Engine) loadTiered() error {
+	return e.index.loadTiered(func(id tp, t *tieredRange) {
+		if l := e.logs[id]; l != nil {
+			l.mutableRare().tiered = (*Tiered)(t)
 		}
-		return true, nil
+	})
+}
+
+// loadRetention sets the stored retention of each log. It ignores the key of an earlier incarnation, which an older release has left.
+func (e *Engine) loadRetention() error {
+	return e.index.loadRetention(func(id tp, incarnation uint64, limits storedRetention) {
+		if l := e.logs[id]; l != nil && l.incarnation == incarnation {
+			l.expiry.stored = unique.Make(limits)
+		}
 	})
 }
 
@@ -305,32 +300,14 @@ func (e *Engine) logOf(id tp, m *stored.Meta) *Log {
 }
 
 func (e *Engine) loadFiles(ids, sorted []uint32) error {
-	stats := map[uint32]catalog.Stats{}
-	err := e.index.scan([]byte{indexkey.Stats}, []byte{indexkey.Stats + 1}, func(k, v []byte) (bool, error) {
-		var s catalog.Stats
-		id, err := indexkey.DecodeFile(k)
-		err = errors.Join(err, s.Decode(v))
-		stats[id] = s
-		return true, err
-	})
-	if err != nil {
-		return err
-	}
-	err = e.index.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, v []byte) (bool, error) {
-		var f catalog.File
-		if err := f.Decode(k, v); err != nil {
-			return false, err
-		}
-		f.Stats = stats[f.ID]
-		delete(stats, f.ID)
+	orphans, err := e.index.loadFiles(func(f *catalog.File) {
 		f.ClampTimes(e.env.Clock.Now())
-		e.seal.catalog.Put(&f)
+		e.seal.catalog.Put(f)
 		if f.Kind != format.FileLinked && !f.ExistsIn(ids, sorted) {
 			e.seal.catalog.MarkUnlinked(f.ID)
 		}
-		return true, nil
 	})
-	for id := range stats {
+	for _, id := range orphans {
 		e.seal.catalog.MarkUnlinked(id) // an older release has removed the file and left these keys
 	}
 	return err

@@ -1,12 +1,10 @@
 package log
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -30,10 +28,9 @@ func (l *Log) repairAborted(force bool) error {
 		return err
 	}
 	first := offset(-1)
-	lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, l.id, 0), indexkey.OfOffset(nil, indexkey.Aborted, l.id, end)
-	err = e.index.scan(lower, upper, func(k, _ []byte) (_ bool, err error) {
-		_, first, err = indexkey.DecodeOffset(k)
-		return false, err
+	err = e.index.eachAbortMarker(l.id, 0, end, func(marker offset) (bool, error) {
+		first = marker
+		return false, nil
 	})
 	if err != nil || first < 0 {
 		return err
@@ -50,8 +47,8 @@ func (l *Log) repairAborted(force bool) error {
 		if err := change.dropAbortedWithoutMarker(l.id, first, end); err != nil {
 			return err
 		}
-		if len(change.sets) > 0 {
-			if err := e.index.ingest(change.write()); err != nil {
+		if change.hasKeys() {
+			if err := change.apply(); err != nil {
 				return err
 			}
 		}
@@ -66,28 +63,6 @@ func (l *Log) repairAborted(force bool) error {
 		e.seal.checked[l.id] = files
 		return nil
 	})
-}
-
-// cleanedFiles returns the files that have cleaned runs of a log, and whether all of them are checked: by the index's record, or by
-// being in unstored.
-func (x *index) cleanedFiles(id tp, unstored []uint32) (files []uint32, checked bool, err error) {
-	value, err := x.get(indexkey.OfLog(nil, indexkey.Checked, id))
-	if err != nil {
-		return nil, false, err
-	}
-	known := slices.Clone(unstored)
-	for ; len(value) >= 4; value = value[4:] {
-		known = append(known, binary.BigEndian.Uint32(value))
-	}
-	checked = true
-	err = x.runs(id, 0, 1<<62, func(r *stored.Run) (bool, error) {
-		if r.Cleaned && !slices.Contains(files, r.File) {
-			files = append(files, r.File)
-			checked = checked && slices.Contains(known, r.File)
-		}
-		return r.Cleaned, nil // like CleanedEnd
-	})
-	return files, checked, err
 }
 
 // extendChecked adds a file to a log's record when its cleaned runs are committed, provided that the log's earlier ones are checked.
@@ -110,14 +85,6 @@ func (b *indexChange) storeChecked() {
 	b.s.checked = nil
 }
 
-func (b *indexChange) setChecked(id tp, files []uint32) {
-	var value []byte
-	for _, file := range files {
-		value = binary.BigEndian.AppendUint32(value, file)
-	}
-	b.set(indexkey.OfLog(nil, indexkey.Checked, id), value)
-}
-
 // dropAbortedWithoutMarker is dropAborted for the entries that the index already has.
 func (b *indexChange) dropAbortedWithoutMarker(id tp, from, to offset) error {
 	var entries []stored.Entry
@@ -136,15 +103,10 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []stored.Entry
 	if from >= to {
 		return nil
 	}
-	lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, id, from), indexkey.OfOffset(nil, indexkey.Aborted, id, to)
-	return b.s.e.index.scan(lower, upper, func(k, _ []byte) (bool, error) {
-		_, marker, err := indexkey.DecodeOffset(k)
-		if err != nil {
-			return false, err
-		}
+	return b.s.e.index.eachAbortMarker(id, from, to, func(marker offset) (bool, error) {
 		removed, err := b.markers.isRemoved(b.s.e, entries, marker)
 		if err == nil && removed {
-			b.set(slices.Clone(k), nil)
+			b.deleteAborted(id, marker)
 		}
 		return true, err
 	})

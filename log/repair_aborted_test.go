@@ -62,7 +62,7 @@ func TestMarkersAreReadOnce(t *testing.T) {
 
 func setIndexKey(t *testing.T, e *Engine, key, value []byte) {
 	t.Helper()
-	must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{{key, value}}}) }))
+	must(t, e.seal.runJob(func() error { return ingestRaw(e.index, rawKey{key, value}) }))
 }
 
 // An older release keeps the record of checked files as it is, and writes new files.
@@ -77,7 +77,7 @@ func TestRepairOnceNoticesCompactionByOlderRelease(t *testing.T) {
 	var record []byte
 	for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
 		var err error
-		record, err = e.index.get(key)
+		record, err = rawIndex(e.index).Get(key)
 		must(t, err)
 		w.clock.Advance(time.Duration(pass) * time.Hour)
 		write(t, l, w.clock.Now(), "key", "value")

@@ -6,7 +6,6 @@ import (
 
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -19,7 +18,7 @@ import (
 
 // incompleteRun is a run that extends beyond the end of its truncated or missing file.
 type incompleteRun struct {
-	sourceRun
+	logRun
 	intact stored.Run // the entries that are still in the file
 	lost   stored.Hole
 }
@@ -48,7 +47,7 @@ func (r *replay) findIncompleteRuns(sizes map[uint32]int64) (incomplete []incomp
 	}
 	for _, x := range runs {
 		size := sizes[x.File]
-		c := incompleteRun{sourceRun: x}
+		c := incompleteRun{logRun: x}
 		err := r.e.index.entries(x.log, x.Base, x.Last+1, func(e *stored.Entry) (bool, error) {
 			if int64(e.Pos)+int64(e.Length) <= size {
 				c.intact.Add(e)
@@ -74,17 +73,16 @@ func (r *replay) markIncompleteRuns(incomplete []incompleteRun) error {
 	}
 	change := r.e.seal.newChange()
 	for _, c := range incomplete {
-		change.set(indexkey.OfOffset(nil, indexkey.Hole, c.log, c.Last), c.lost.Encode())
-		change.set(indexkey.OfOffset(nil, indexkey.Run, c.log, c.Last), nil)
-		change.del(indexkey.OfOffset(nil, indexkey.Entry, c.log, c.lost.First), indexkey.OfOffset(nil, indexkey.Entry, c.log, c.Last+1))
-		change.countRun(c.log, &c.Run, -1)
+		change.setHole(c.log, &c.lost)
+		change.removeRun(c.log, &c.Run)
+		change.deleteEntries(c.log, c.lost.First, c.Last)
 		change.addRun(c.log, &c.intact)
 		if l := r.e.lookup(c.log); l != nil {
 			l.addHole(c.lost)
 		}
 	}
 	change.setFiles()
-	if err := r.e.index.ingest(change.write()); err != nil {
+	if err := change.apply(); err != nil {
 		return err
 	}
 	change.updateCatalog()
@@ -171,17 +169,17 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 			h.First = x.First
 			h.Last = x.Last
 			l.addHole(h)
-			change.set(indexkey.OfOffset(nil, indexkey.Hole, l.id, h.Last), h.Encode())
+			change.setHole(l.id, &h)
 		}
 		l.mu.Unlock()
 		if err != nil {
 			return err
 		}
 	}
-	if len(change.sets) == 0 {
+	if !change.hasKeys() {
 		return nil
 	}
-	return r.e.index.ingest(change.write())
+	return change.apply()
 }
 
 // lostOffsets returns the offsets of a log that no entry, hole or claim accounts for. The log's lock is held.

@@ -11,7 +11,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -22,7 +21,7 @@ const maxBatchEntries = 1 << 19
 type runBatch struct {
 	change *indexChange // nil if the batch is empty
 	// appended has a key for each log that the batch changes, and the entries of the runs that replace nothing.
-	appended map[tp][]logEntries
+	appended map[tp][][]stored.Entry
 	entries  int
 }
 
@@ -38,7 +37,7 @@ func (r *replay) insertGroup(f *sortedFile, runs []int, before uint32) error {
 		}
 	}
 	if r.batch.change == nil {
-		r.batch = runBatch{change: r.e.seal.newChange(), appended: map[tp][]logEntries{}}
+		r.batch = runBatch{change: r.e.seal.newChange(), appended: map[tp][][]stored.Entry{}}
 	}
 	b := r.batch.change
 	b.addSortedFile(f)
@@ -80,7 +79,7 @@ func (x *runBatch) appendRuns(f *sortedFile, runs []int) {
 		}
 		sum.RunOrigin = t.RunOrigin
 		x.change.addRun(t.log, &sum)
-		x.appended[t.log] = append(x.appended[t.log], logEntries{t.log, f.entries[i]})
+		x.appended[t.log] = append(x.appended[t.log], f.entries[i])
 	}
 }
 
@@ -98,16 +97,17 @@ func (r *replay) ingestBatch() error {
 	}
 	r.batch = runBatch{}
 	for _, id := range slices.SortedFunc(maps.Keys(batch.appended), tp.Compare) {
-		b.entries = append(b.entries, batch.appended[id]...)
+		for _, entries := range batch.appended[id] {
+			b.addEntries(id, entries)
+		}
 		l := r.e.lookup(id)
 		l.mu.Lock()
 		m := l.meta()
 		l.mu.Unlock()
-		b.set(indexkey.OfLog(nil, indexkey.Meta, id), m.Encode())
+		b.setMeta(id, m.Encode())
 	}
 	if !r.e.opts.AcceptCorruption {
-		progress := r.inserted.progressKey()
-		b.set(progress.key, progress.value)
+		b.setRebuildProgress(r.inserted.sourceWAL, r.inserted.file)
 	}
 	r.e.seal.worker.Resume()
 	if err := b.commit(); err != nil {

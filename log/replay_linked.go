@@ -7,7 +7,6 @@ import (
 
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -67,8 +66,8 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 		}
 		e.logs[l.id] = e.logOf(l.id, &l.meta)
 		e.sorted.invalidate()
-		b.set(indexkey.OfLog(nil, indexkey.Meta, l.id), l.meta.Encode())
-		b.set(indexkey.OfLog(nil, indexkey.State, l.id), l.state)
+		b.setMeta(l.id, l.meta.Encode())
+		b.setState(l.id, l.state, false)
 		aborted := l.aborted
 		for _, f := range files {
 			dead := e.linked.state(f.File) == linkDead
@@ -81,16 +80,15 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 			needed := !dead || exists(f.File)
 			for ; len(aborted) > 0 && aborted[0].Last <= f.Last; aborted = aborted[1:] {
 				if needed {
-					b.set(indexkey.OfOffset(nil, indexkey.Aborted, l.id, aborted[0].Last), stored.EncodeAborted(nil, &aborted[0]))
+					b.setAborted(l.id, &aborted[0])
 				}
 			}
 		}
 	}
 	b.setFiles()
-	state := e.seal.engineKey(stored.EngineState{})
-	b.set(state.key, state.value)
+	b.storeEngineState(stored.EngineState{})
 	b.updateCatalog()
-	return e.index.ingest(b.write())
+	return b.apply()
 }
 
 // checkMissingLinks reports the missing linked files in which a log still has records, and turns those records into

@@ -105,7 +105,7 @@ func (r *replay) survey() error {
 	defer files.close()
 	r.progress.total += len(r.chain)
 	r.progress.done += len(r.chain) - len(rest)
-	var keys []keyValue
+	b, surveys := r.e.seal.newChange(), 0
 	for _, s := range rest {
 		if err := r.progress.interrupted(); err != nil {
 			return err
@@ -113,16 +113,19 @@ func (r *replay) survey() error {
 		s.surveyed = files.next()
 		r.countFile()
 		if s.surveyed != nil && s != r.chain[len(r.chain)-1] {
-			keys = append(keys, r.surveyKey(s))
+			b.setSurvey(s.id, r.validEnd(s), s.surveyed)
+			surveys++
 		}
-		if len(keys) < surveysPerChange {
+		if surveys < surveysPerChange {
 			continue
 		}
 		r.hasRebuildKeys = true
-		if err := r.e.index.ingest(&indexWrite{sets: keys}); err != nil {
+		err := b.apply()
+		if err != nil {
 			return err
 		}
-		keys = nil
+		b = r.e.seal.newChange()
+		surveys = 0
 	}
 	return nil
 }

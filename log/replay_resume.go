@@ -50,35 +50,18 @@ func (g groupID) compare(other groupID) int {
 	return cmp.Or(cmp.Compare(g.sourceWAL, other.sourceWAL), cmp.Compare(g.file, other.file))
 }
 
-// progressKey records that the index has all groups up to g.
-func (g groupID) progressKey() keyValue {
-	return keyValue{[]byte{indexkey.Rebuild}, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, g.sourceWAL), g.file)}
-}
-
-// rebuildProgress returns the last group that an interrupted rebuild has inserted.
-func (x *index) rebuildProgress() (groupID, error) {
-	v, err := x.get([]byte{indexkey.Rebuild})
-	if err != nil {
-		return groupID{}, err
-	}
-	if len(v) != 8 {
-		return groupID{}, errors.New("the interrupted rebuild cannot be resumed")
-	}
-	return groupID{binary.BigEndian.Uint32(v), binary.BigEndian.Uint32(v[4:])}, nil
-}
-
 // markResumable follows markIncomplete and the insertion of linked files.
 func (r *replay) markResumable() error {
 	if !r.hasRebuildMarker || r.e.resumed != nil || r.e.opts.AcceptCorruption {
 		return nil
 	}
 	r.hasRebuildKeys = true
-	digest := keyValue{digestKey(), r.digest}
-	return r.e.index.ingest(&indexWrite{sets: []keyValue{groupID{}.progressKey(), digest, r.e.seal.engineKey(stored.EngineState{})}})
+	b := r.e.seal.newChange()
+	b.setRebuildProgress(0, 0)
+	b.setRebuildDigest(r.digest)
+	b.storeEngineState(stored.EngineState{})
+	return b.apply()
 }
-
-// digestKey stores replay.digest. No file has the number 0.
-func digestKey() []byte { return indexkey.OfFile(indexkey.Rebuild, 0) }
 
 // computeDigest sets replay.digest to a hash of the valid sorted files, the incarnations and the erasure lists. It follows prepare, when
 // only sorted files are registered. The chain is not included, because each attempt may add a file to it.
@@ -120,7 +103,7 @@ func (r *replay) checkResumed() error {
 	if r.e.resumed == nil {
 		return nil
 	}
-	stored, err := r.e.index.get(digestKey())
+	digest, err := r.e.index.rebuildDigest()
 	if err != nil {
 		return err
 	}
@@ -135,7 +118,7 @@ func (r *replay) checkResumed() error {
 			prefix = append(prefix, s.id)
 		}
 	}
-	if bytes.Equal(stored, r.digest) && slices.Equal(sealed, prefix) {
+	if bytes.Equal(digest, r.digest) && slices.Equal(sealed, prefix) {
 		return nil
 	}
 	if err := r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte(errFilesChanged.Error()+"\n")); err != nil {
@@ -154,31 +137,20 @@ func (r *replay) skipSealed() []*scanner {
 	return rest
 }
 
-// surveyKey returns the key that stores scanner.surveyed.
-func (r *replay) surveyKey(s *scanner) keyValue {
-	v := binary.BigEndian.AppendUint32(nil, uint32(r.validEnd(s)))
-	for _, off := range s.surveyed {
-		v = binary.BigEndian.AppendUint32(v, off)
-	}
-	return keyValue{indexkey.OfFile(indexkey.Rebuild, s.id), v}
-}
-
 // loadSurveys sets scanner.surveyed for the files that an earlier attempt has surveyed, and returns the others.
 func (r *replay) loadSurveys() (rest []*scanner, err error) {
 	for _, s := range r.chain {
-		v, err := r.e.index.get(indexkey.OfFile(indexkey.Rebuild, s.id))
+		survey, err := r.e.index.survey(s.id)
 		if err != nil {
 			return nil, err
 		}
-		r.hasRebuildKeys = r.hasRebuildKeys || v != nil
+		r.hasRebuildKeys = r.hasRebuildKeys || survey != nil
 		end := r.validEnd(s)
-		if len(v) == 0 || len(v)%4 != 0 || int64(binary.BigEndian.Uint32(v)) != end || s.size < end || r.e.opts.AcceptCorruption {
+		if survey == nil || survey.end != end || s.size < end || r.e.opts.AcceptCorruption {
 			rest = append(rest, s)
 			continue
 		}
-		for v = v[4:]; len(v) > 0; v = v[4:] {
-			s.surveyed = append(s.surveyed, binary.BigEndian.Uint32(v))
-		}
+		s.surveyed = append(s.surveyed, survey.positions...)
 	}
 	return rest, nil
 }
@@ -188,5 +160,7 @@ func (r *replay) removeRebuildKeys() error {
 	if !r.hasRebuildKeys {
 		return nil
 	}
-	return r.e.index.ingest(&indexWrite{dels: []keyRange{{[]byte{indexkey.Rebuild}, []byte{indexkey.Rebuild + 1}}}})
+	b := r.e.seal.newChange()
+	b.deleteRebuildKeys()
+	return b.apply()
 }

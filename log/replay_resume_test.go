@@ -116,7 +116,8 @@ func rebuildProgressOf(t *testing.T, w *world) string {
 		return ""
 	}
 	state, _ := x.engineState()
-	group, _ := x.rebuildProgress()
+	var group groupID
+	group.sourceWAL, group.file, _ = x.rebuildProgress()
 	must(t, x.close())
 	return fmt.Sprint(state.Sealed, group)
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -373,21 +372,13 @@ func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
 func (r *replay) dropRevivedAborted() error {
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
-		lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, x.Log, x.First), indexkey.OfOffset(nil, indexkey.Aborted, x.Log, x.Last+1)
-		err := r.e.index.scan(lower, upper, func(k, v []byte) (bool, error) {
-			_, marker, err := indexkey.DecodeOffset(k)
-			if err != nil {
-				return false, err
-			}
-			a, err := stored.DecodeAborted(marker, v)
-			if err != nil {
-				return false, err
-			}
+		err := r.e.index.eachAborted(x.Log, x.First, x.Last+1, func(a AbortedTxn) (bool, error) {
+			marker := a.Last
 			// After a truncation the offsets may belong to a new transaction. If corruption has destroyed its marker,
 			// its records must stay aborted. So the entry is dropped only if the whole transaction lies in cleaned
 			// runs, which have no aborted records.
 			cleaned := true
-			err = r.e.index.runs(x.Log, a.First, marker+1, func(o *stored.Run) (bool, error) {
+			err := r.e.index.runs(x.Log, a.First, marker+1, func(o *stored.Run) (bool, error) {
 				cleaned = o.Cleaned
 				return cleaned, nil
 			})
@@ -400,10 +391,10 @@ func (r *replay) dropRevivedAborted() error {
 			return err
 		}
 	}
-	if len(b.sets) == 0 {
+	if !b.hasKeys() {
 		return nil
 	}
-	return r.e.index.ingest(b.write())
+	return b.apply()
 }
 
 // extendLog raises the log end offset to the end of a sorted run, if it is lower. The log's other state, such as

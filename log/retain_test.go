@@ -34,7 +34,7 @@ func TestRetentionThatDeletesNothingReadsTheFirstSegmentOnce(t *testing.T) {
 			l.Size() // asks for a summary
 			finishUpkeep(t, e)
 			for i, malformed := range []offset{20, 2} {
-				must(t, pebbledb.DB(e.index.db).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, malformed), []byte{0xff}, pebble.NoSync))
+				must(t, pebbledb.DB(rawIndex(e.index)).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, malformed), []byte{0xff}, pebble.NoSync))
 				start := e.maintenance.newStart(l, testTime.Add(time.Duration(61+4*i)*time.Minute))
 				if read := e.Stats().IndexCorrupt; read || start != -1 {
 					t.Errorf("by %s: start %d; run %d was read: %v", name, start, malformed, read)

@@ -286,7 +286,7 @@ func (c *rewriter) await(results <-chan stepResult, background bool, failure err
 
 // compactIndex drops the index's deleted keys if that is due. It can take minutes, so in the background the steps do not wait for it.
 func (c *rewriter) compactIndex(running []*catalog.Step, background bool) {
-	if c.e.index.garbage.bytes.Load() < minIndexGarbage || background && c.compacting.IsLocked() {
+	if !c.e.index.hasGarbage() || background && c.compacting.IsLocked() {
 		return
 	}
 	space := c.picker().ReclaimSpace

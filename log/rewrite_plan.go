@@ -52,6 +52,17 @@ func (m *copyTask) extend(r *stored.Run) {
 
 func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m.to == o.to }
 
+// sourceRun is a run of a file that is to be copied.
+type sourceRun struct {
+	logRun
+
+	// Set by planning.
+	class     catalog.RetentionClass
+	remaining float64 // milliseconds until it expires
+	long      bool
+	to        destination
+}
+
 func (c *LogConfig) class() catalog.RetentionClass {
 	switch {
 	case c.Internal:
@@ -94,7 +105,7 @@ func (c *rewriter) sourceLog(id tp) sourceLog {
 
 // movable reports whether a run may be copied. Runs next to a hole may not: their copy would claim the hole's offsets,
 // and an index rebuild would mistake it for an ordinary gap.
-func (l *sourceLog) movable(r *sourceRun) bool {
+func (l *sourceLog) movable(r *logRun) bool {
 	return l.exists && !slices.ContainsFunc(l.holes, func(h stored.Hole) bool { return h.Last+1 >= r.after && h.First <= r.Last+1 })
 }
 
@@ -113,9 +124,13 @@ func (c *rewriter) plan(s catalog.Step) (p stepPlan, err error) {
 		}
 	}
 	claimed := c.cleaner.claims() // before the runs are read: a pass that ends in between has replaced them
-	runs, err := c.e.index.runsIn(files)
+	indexed, err := c.e.index.runsIn(files)
 	if err != nil {
 		return p, c.e.handleIndexError(err)
+	}
+	runs := make([]sourceRun, len(indexed))
+	for i := range indexed {
+		runs[i].logRun = indexed[i]
 	}
 	now := c.e.env.Clock.Now()
 	logs := map[tp]sourceLog{}
@@ -132,7 +147,7 @@ func (c *rewriter) plan(s catalog.Step) (p stepPlan, err error) {
 		if s.Kind == catalog.JobReclaim && r.Base < claimed[r.log] {
 			c.cleaner.noteBlocking()
 		}
-		stays := !l.movable(&r) || r.Base < claimed[r.log] || c.faults.isUnreadable(r.File, now)
+		stays := !l.movable(&r.logRun) || r.Base < claimed[r.log] || c.faults.isUnreadable(r.File, now)
 		pinned[r.File] = pinned[r.File] || stays
 		return stays
 	})

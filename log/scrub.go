@@ -147,7 +147,7 @@ func (s *scrubber) indexTables() (more bool) {
 	failed, more := t.scrub(s.worker, s.keepPace)
 	for _, name := range failed {
 		s.watchFailed(filepath.Join(indexDir, name), func(w *iosched.Worker) error {
-			_, err := t.scrubTable(filepath.Join(t.dir, name), w)
+			_, err := t.scrubTable(filepath.Join(s.e.dir, indexDir, name), w)
 			return err
 		})
 	}

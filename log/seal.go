@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
@@ -195,6 +194,13 @@ func (s *sealer) progress() (sealed uint32, lagging bool) {
 	return s.sealed, len(s.full) > 0
 }
 
+// fileInfo returns the catalog's record of a file, nil if there is none. The caller must not modify it.
+func (s *sealer) fileInfo(id uint32) *catalog.File {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.catalog.Infos[id]
+}
+
 // sealedFiles returns the files in the index, sorted by number. It includes linked files only if linked is set.
 func (s *sealer) sealedFiles(linked bool) []catalog.File {
 	s.mu.Lock()
@@ -245,14 +251,14 @@ func (s *sealer) run() {
 			err = retryRepaired(func() error { return s.trimAndSeal(f) })
 		}
 		if err == nil && f.last {
-			err = retryRepaired(s.mergeDeltas)
+			err = retryRepaired(s.e.index.mergeDeltas)
 		}
 		if err != nil && s.e.Failed() == nil {
 			s.reportFailure(f, err)
 		}
 		s.mu.Lock()
 		s.failed = err
-		if s.e.index.removals.count() > 0 {
+		if s.e.index.removalCount() > 0 {
 			s.queueUpkeep()
 		}
 		s.cond.Broadcast()
@@ -277,7 +283,7 @@ func durableBeforeSeal(f *file) position {
 // rebuilds the index.
 func (s *sealer) reportFailure(f *file, err error) {
 	cause := s.e.handleIndexError(err)
-	if pebbledb.IsBadSector(err) && s.e.indexCorruption.found.Load() { // the repair has given up
+	if isBadSector(err) && s.e.indexCorruption.found.Load() { // the repair has given up
 		cause = fmt.Errorf("%w: %w", errIndexLost, err)
 	}
 	if errors.Is(cause, errIndexLost) {
@@ -370,10 +376,7 @@ func (s *sealer) seal(f *file) error {
 
 // ingest applies a change to the index.
 func (s *sealer) ingest(b *indexChange) error {
-	w := b.write()
-	w.worker = s.worker
-	w.written = &s.e.counts.written[causeIndex]
-	err := s.e.index.ingest(w)
+	err := b.applyScheduled(&s.e.counts.written[causeIndex])
 	if err == nil {
 		s.e.background.indexSublevels.Store(s.e.index.sublevels())
 	}

@@ -1,10 +1,6 @@
 package log
 
 import (
-	"fmt"
-	"maps"
-	"math"
-	"slices"
 	"strconv"
 
 	"github.com/streambus/streambus/internal/invariants"
@@ -39,39 +35,6 @@ func (s *sealer) checkLive(captures []*capture) {
 		}
 		invariants.Check(false, "file %d counts %d live bytes, its runs have %d, after sealing %d:%s", id, info.Live, live[id], s.sealed, details)
 	}
-}
-
-// compareSummaries describes a summary that differs from the runs of its log, or from its keys. The index must not change meanwhile.
-func (x *index) compareSummaries() (difference string, err error) {
-	x.summaries.mu.RLock()
-	logs := maps.Clone(x.summaries.logs)
-	x.summaries.mu.RUnlock()
-	for id, m := range logs {
-		scanned := make(summary, len(m))
-		err := x.runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
-			scanned[m.sectionFor(r.Last)].add(sectionOf(r))
-			return true, nil
-		})
-		if err != nil {
-			return "", err
-		}
-		for i, s := range m {
-			want := scanned[i]
-			if s.loose {
-				want.add(s) // which must widen the bounds to those of s, and no further
-				want.bytes, want.runs = scanned[i].bytes, scanned[i].runs
-			}
-			want.from, want.loose, want.irregular = s.from, s.loose, want.irregular || s.irregular
-			if s != want {
-				return fmt.Sprintf("log %s has the section %+v, but its runs are %+v", id, s, scanned[i]), nil
-			}
-		}
-	}
-	inIndex, err := x.storedSummaries()
-	if err == nil && !x.summaries.stale && !maps.EqualFunc(inIndex, logs, slices.Equal) {
-		difference = fmt.Sprintf("the index has the summaries %+v, and the memory %+v", inIndex, logs)
-	}
-	return difference, err
 }
 
 func (c *capture) describe() string {

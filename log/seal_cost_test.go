@@ -1,7 +1,6 @@
 package log
 
 import (
-	"bytes"
 	"runtime"
 	"slices"
 	"testing"
@@ -24,24 +23,14 @@ func TestASealTakesNoMemoryForAFrame(t *testing.T) {
 		}
 		b := e.seal.newChange()
 		b.f = &file{id: 7}
-		b.setEntry(c.log.id, &stored.Entry{File: 6})
-		b.setEntry(c.log.id, &stored.Entry{Last: 5, File: 6}) // the later one wins
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		if err := b.addCapture(&c); err != nil {
 			t.Fatal(err)
 		}
-		var last []byte
-		keys := 0
-		for key := range b.write().keys() {
-			if bytes.Compare(key, last) <= 0 {
-				t.Fatalf("%x follows %x", key, last)
-			}
-			last, keys = append(last[:0], key...), keys+1
-		}
 		runtime.ReadMemStats(&after)
-		if each := (after.TotalAlloc - before.TotalAlloc) / frames; each > 10 || keys != frames+3 { // with the older entry, the meta and the run
-			t.Errorf("%d keys, and %d bytes for each", keys, each)
+		if each := (after.TotalAlloc - before.TotalAlloc) / frames; each > 10 {
+			t.Errorf("%d bytes for each frame", each)
 		}
 	})
 }

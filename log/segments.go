@@ -95,7 +95,7 @@ func (w *segmentWalk) skipTo(boundary offset) {
 // following returns the exact size of the batches that the walk has not reached. It may have to read all their runs, and a deletion
 // asks after each segment. So it measures again only if the index has changed, because compaction by key may then have removed batches.
 func (w *segmentWalk) following() (int64, error) {
-	changes := w.l.e.index.changes.Load()
+	changes := w.l.e.index.changeCount()
 	if w.total > 0 && changes == w.totalChanges && changes%2 == 0 {
 		return w.total - w.walked, nil
 	}

@@ -28,6 +28,7 @@ type sizedGenerator struct {
 	t      testing.TB
 	y      *sizedLayout
 	x      *index
+	dir    string
 	tables []string
 	table  *sstable.Writer
 }
@@ -41,9 +42,8 @@ func (y *sizedLayout) meta(log int) stored.Meta {
 
 // generate writes the index and the last WAL file, as a clean shutdown leaves them.
 func (y *sizedLayout) generate(t testing.TB, dir string) {
-	x, err := openIndex(dir, indexOptions(env.NewOSFS(), false), pebbledb.Owner{})
-	must(t, err)
-	g := &sizedGenerator{t: t, y: y, x: x}
+	x := openBareIndex(t, env.NewOSFS(), dir)
+	g := &sizedGenerator{t: t, y: y, x: x, dir: dir}
 	last := y.writeLastWAL(t, dir)
 	g.writeEntries()
 	g.eachFile(indexkey.File, last, func(f *sizedFile) []byte { return f.File.Encode(nil) })
@@ -60,7 +60,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g.eachFile(indexkey.Frames, nil, func(f *sizedFile) []byte {
 		var frames frameMap
 		for _, frame := range y.frames(f, 0, f.End) {
-			frames = append(frames, mappedFrame{sizedLog(frame.log), uint32(frame.pos + format.FrameHeaderLen), uint32(frame.end() - frame.pos - format.FrameHeaderLen)})
+			frames.add(sizedLog(frame.log), stored.Entry{Pos: uint32(frame.pos + format.FrameHeaderLen), Length: uint32(frame.end() - frame.pos - format.FrameHeaderLen)})
 		}
 		return frames.encode()
 	})
@@ -69,7 +69,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	state := stored.EngineState{Version: stored.IndexVersion, Directory: y.directory, Sealed: last.ID, End: last.End, Sequence: last.Sequence}
 	g.set([]byte{indexkey.Engine}, state.Encode())
 	must(t, g.table.Close())
-	must(t, pebbledb.DB(x.db).Ingest(context.Background(), g.tables))
+	must(t, pebbledb.DB(rawIndex(x)).Ingest(context.Background(), g.tables))
 	must(t, x.close())
 }
 
@@ -89,17 +89,17 @@ func (y *sizedLayout) writeLastWAL(t testing.TB, dir string) *sizedFile {
 }
 
 func (g *sizedGenerator) set(key, value []byte) {
-	options := pebbledb.Options(g.x.db)
+	options := pebbledb.Options(rawIndex(g.x))
 	if g.table != nil && int64(g.table.Raw().EstimatedSize()) >= options.TargetFileSizes[len(options.TargetFileSizes)-1] {
 		must(g.t, g.table.Close())
 		g.table = nil
 	}
 	if g.table == nil {
-		path := fmt.Sprintf("%s.%d", g.x.table, len(g.tables))
-		f, err := g.x.fs.Create(path, vfs.WriteCategoryUnspecified)
+		path := filepath.Join(g.dir, fmt.Sprintf("index.seal.%d", len(g.tables)))
+		f, err := options.FS.Create(path, vfs.WriteCategoryUnspecified)
 		must(g.t, err)
 		g.tables = append(g.tables, path)
-		g.table = sstable.NewWriter(objstorageprovider.NewFileWritable(f), options.MakeWriterOptions(len(options.Levels)-1, pebbledb.DB(g.x.db).TableFormat()))
+		g.table = sstable.NewWriter(objstorageprovider.NewFileWritable(f), options.MakeWriterOptions(len(options.Levels)-1, pebbledb.DB(rawIndex(g.x)).TableFormat()))
 	}
 	if err := g.table.Set(key, value); err != nil { // must would take longer than Set
 		g.t.Fatal(err)

@@ -211,7 +211,7 @@ func (n *sizedNode) measure(f func()) (c sizedCost) {
 	}
 	stop := every(50*time.Millisecond, sampleHeap)
 	if n.e != nil {
-		n.e.index.runsRead.Store(0)
+		runsRead(n.e.index).Store(0)
 	}
 	began := time.Now()
 	cpuBefore, readBefore := usage()
@@ -220,7 +220,7 @@ func (n *sizedNode) measure(f func()) (c sizedCost) {
 	stop()
 	sampleHeap()
 	c.took = time.Since(began)
-	c.runs = n.e.index.runsRead.Load()
+	c.runs = runsRead(n.e.index).Load()
 	c.cpu = cpu - cpuBefore
 	c.kernelRead = read - readBefore
 	c.volumeCounts, c.descriptors = n.disk.reset()
@@ -476,7 +476,7 @@ func TestGeneratedDirectoryEqualsItsRebuild(t *testing.T) {
 		n := newSizedNode(t, t.TempDir(), 50e6, 20, sorted, false)
 		keys := func() (all []string) {
 			for _, kind := range []byte{indexkey.Entry, indexkey.Run} {
-				must(t, n.e.index.scan([]byte{kind}, []byte{kind + 1}, func(k, v []byte) (bool, error) {
+				must(t, scanRaw(n.e.index, []byte{kind}, []byte{kind + 1}, func(k, v []byte) (bool, error) {
 					all = append(all, string(k)+string(v))
 					return true, nil
 				}))

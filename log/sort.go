@@ -32,14 +32,14 @@ func (b *indexChange) setSortState() {
 	f, limits := b.infos[b.f.id], b.s.e.opts.fileLimits()
 	var long, longFrames int64
 	var sizes []int64
-	for _, l := range b.entries {
+	for entries := range b.addedEntries() {
 		var shape catalog.RunShape
-		for i := range l.entries {
-			shape.Add(&l.entries[i])
+		for i := range entries {
+			shape.Add(&entries[i])
 		}
 		if limits.IsLong(shape) {
 			long += shape.Bytes
-			longFrames += int64(len(l.entries))
+			longFrames += int64(len(entries))
 		}
 		sizes = append(sizes, shape.Bytes)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -120,9 +119,9 @@ func (b *indexChange) addSortedFile(f *sortedFile) {
 	for _, r := range f.table {
 		contents = stored.Extent{Log: r.log, First: r.first, Last: r.last}.Append(contents)
 	}
-	b.set(indexkey.OfFile(indexkey.Contents, f.id), contents)
+	b.setContents(f.id, contents)
 	if len(f.holes) == 0 {
-		b.set(indexkey.OfFile(indexkey.Frames, f.id), f.frameMap().encode())
+		b.setFrames(f.id, f.frameMap())
 	}
 	b.infos[f.id] = &catalog.File{ID: f.id, Kind: format.FileSorted, End: f.end, SourceWAL: f.sourceWAL(), Total: f.bytes() + f.erased}
 	b.infos[f.id].Sort = f.sort
@@ -261,10 +260,9 @@ func (p *replacement) removeReplaced() error {
 	b := p.b
 	for i := range p.replaced {
 		o := &p.replaced[i]
-		b.countRun(p.id, o, -1)
+		b.removeRun(p.id, o)
 		b.markDeleted(p.id, o.File) // a later deletion would not find the original any more
-		b.set(indexkey.OfOffset(nil, indexkey.Run, p.id, o.Last), nil)
-		if p.replacesAll(o) { // the usual case, which must not cost the sealer a lookup for each frame
+		if p.replacesAll(o) {       // the usual case, which must not cost the sealer a lookup for each frame
 			p.removeEntries(o.Base, o.Last)
 			p.end = max(p.end, o.Last+1)
 			continue
@@ -317,7 +315,7 @@ func (p *replacement) removeReplaced() error {
 
 func (p *replacement) removeEntries(first, last offset) {
 	if first >= 0 {
-		p.b.del(indexkey.OfOffset(nil, indexkey.Entry, p.id, first), indexkey.OfOffset(nil, indexkey.Entry, p.id, last+1))
+		p.b.deleteEntries(p.id, first, last)
 	}
 }
 
@@ -358,17 +356,6 @@ func (p *replacement) insertRun(i int, start, end offset) error {
 		p.b.markDeleted(p.id, p.f.id)
 	}
 	return nil
-}
-
-// logStart returns the local log start offset that is stored in the index.
-func (x *index) logStart(id tp) (offset, error) {
-	v, err := x.get(indexkey.OfLog(nil, indexkey.Meta, id))
-	if err != nil || v == nil {
-		return 0, err
-	}
-	var m stored.Meta
-	err = m.Decode(v)
-	return m.Start, err
 }
 
 // bytes returns the size of all records in the file.

@@ -208,7 +208,7 @@ func BenchmarkStorageWriteAmplification(b *testing.B) {
 			s.settle()
 		}
 	}
-	index := pebbledb.DB(s.e.index.db).Metrics().Total()
+	index := pebbledb.DB(rawIndex(s.e.index)).Metrics().Total()
 	written := s.fs.written.Load() + int64(index.TableBytesFlushed+index.TableBytesCompacted)
 	b.ReportMetric(float64(written)/float64(s.e.Stats().AppendedBytes), "written-B/B")
 }

@@ -1,11 +1,8 @@
 package log
 
 import (
-	"encoding/binary"
-
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -203,32 +200,4 @@ func (l *Log) truncateTiered(to offset) {
 func appendTiered(dst []byte, id tp, t *Tiered) []byte {
 	dst = format.AppendControlInt(dst, format.CtlLogStart, id, int64(t.Start))
 	return format.AppendControlInt(dst, format.CtlTieredEnd, id, int64(t.End))
-}
-
-const tieredLen = 8 + 8
-
-func (t *Tiered) encode() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(t.Start)), uint64(t.End))
-}
-
-func decodeTiered(b []byte) (*Tiered, error) {
-	if len(b) != tieredLen {
-		return nil, indexkey.ErrMalformed
-	}
-	return &Tiered{offset(binary.BigEndian.Uint64(b)), offset(binary.BigEndian.Uint64(b[8:]))}, nil
-}
-
-// loadTiered loads the tiered range of each log from the index.
-func (x *index) loadTiered(logs map[tp]*Log) error {
-	return x.scan([]byte{indexkey.Tiered}, []byte{indexkey.Tiered + 1}, func(k, v []byte) (bool, error) {
-		id, err := indexkey.DecodeLog(k)
-		if err != nil {
-			return false, err
-		}
-		t, err := decodeTiered(v)
-		if l := logs[id]; l != nil && err == nil {
-			l.mutableRare().tiered = t
-		}
-		return true, err
-	})
 }

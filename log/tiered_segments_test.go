@@ -28,7 +28,7 @@ func TestBookmarkReadsOnlyNewRecords(t *testing.T) {
 		_, _, err := Carry(l).Complete(0, &mark)
 		must(t, err)
 		for _, last := range []offset{5, 15, 32} {
-			must(t, pebbledb.DB(e.index.db).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, last), []byte{0xff}, pebble.NoSync))
+			must(t, pebbledb.DB(rawIndex(e.index)).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, last), []byte{0xff}, pebble.NoSync))
 		}
 		mustAppend(t, l, sized(t, 100, testTime))
 		reads := 0

@@ -6,8 +6,6 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log/internal/indexkey"
-	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // Producers returns the state of all producers that the log knows, sorted by id.
@@ -96,19 +94,10 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 // is below to. stopped reports that no transaction with a later marker can have begun below to, so the search need not
 // continue in memory.
 func (l *Log) sealedAborted(from, bound, to offset) (out []AbortedTxn, stopped bool, err error) {
-	lower, upper := indexkey.OfOffset(nil, indexkey.Aborted, l.id, from), indexkey.OfOffset(nil, indexkey.Aborted, l.id, bound)
 	if from >= bound {
 		return nil, false, nil
 	}
-	err = l.e.index.scan(lower, upper, func(k, v []byte) (bool, error) {
-		_, last, err := indexkey.DecodeOffset(k)
-		if err != nil {
-			return false, err
-		}
-		a, err := stored.DecodeAborted(last, v)
-		if err != nil {
-			return false, err
-		}
+	err = l.e.index.eachAborted(l.id, from, bound, func(a AbortedTxn) (bool, error) {
 		if a.First < to {
 			out = append(out, a)
 		}

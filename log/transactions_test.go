@@ -53,8 +53,8 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 		}
 		acrossRestarts(t, w, l, wantAborted(t, 0))
 
-		stale := keyValue{indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), stored.EncodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
-		must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{stale}}) }))
+		stale := rawKey{indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), stored.EncodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
+		must(t, e.seal.runJob(func() error { return ingestRaw(e.index, stale) }))
 		wantAborted(t, 1)("as an earlier release left it", l)
 		Repair(l)
 		acrossRestarts(t, w, l, wantAborted(t, 0))

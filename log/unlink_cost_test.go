@@ -203,7 +203,7 @@ func TestIdleStateCausesNoIO(t *testing.T) {
 				for _, when := range []string{"at first", "after a restart"} {
 					k.run(8, 12*time.Hour) // the state moves out of files with deleted records
 					// The tables of the setup are compacted once, at a moment that varies.
-					must(t, pebbledb.DB(k.e.index.db).Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+					must(t, pebbledb.DB(rawIndex(k.e.index)).Compact(t.Context(), []byte{0}, []byte{0xff}, false))
 					unlinks := k.e.Stats().Unlinks
 					perRound := k.run(20, 12*time.Hour)
 					t.Logf("%s: %d bytes per round", when, perRound)

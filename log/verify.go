@@ -9,15 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -225,24 +221,12 @@ func (v *verifier) openIndex() (*index, error) {
 	if err != nil {
 		return nil, err
 	}
-	v.infos = map[uint32]*catalog.File{}
-	err = x.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, val []byte) (bool, error) {
-		var f catalog.File
-		err := f.Decode(k, val)
-		if stats, getErr := x.get(indexkey.OfFile(indexkey.Stats, f.ID)); stats != nil || getErr != nil {
-			err = errors.Join(err, getErr, f.Stats.Decode(stats))
-		}
-		v.infos[f.ID] = &f
-		return true, err
-	})
+	v.infos, err = x.allFiles()
 	if err == nil {
-		var state []byte
-		if state, err = x.get([]byte{indexkey.Engine}); err == nil && state != nil {
-			err = v.state.Decode(state)
-		}
+		v.state, err = x.engineState()
 	}
 	if err == nil {
-		err = pebbledb.Use(x.db, func(db *pebble.DB) error { return db.CheckLevels(&pebble.CheckLevelsStats{}) })
+		err = x.checkLevels()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", errIndexLost, err), x.close())
@@ -429,40 +413,12 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 
 // entries checks every key of the index.
 func (v *verifier) entries(x *index) error {
-	return x.scan([]byte{0}, []byte{0xff}, func(k, val []byte) (bool, error) {
-		switch k[0] {
-		case indexkey.Entry:
-			return true, v.entry(x, k, val)
-		case indexkey.Meta:
-			return true, v.meta(x, k, val)
-		case indexkey.Run:
-			_, last, err := indexkey.DecodeOffset(k)
-			if err == nil {
-				err = new(stored.Run).Decode(last, val)
-			}
-			return true, err
-		case indexkey.Aborted:
-			_, last, err := indexkey.DecodeOffset(k)
-			if err == nil {
-				_, err = stored.DecodeAborted(last, val)
-			}
-			return true, err
-		case indexkey.State, indexkey.Delta:
-			return true, new(stored.LogState).Decode(val)
-		}
-		return true, nil
-	})
+	return x.checkKeys(
+		func(id tp, e *stored.Entry) error { return v.entry(x, id, *e) },
+		func(id tp, m *stored.Meta) error { return v.meta(x, id, m) })
 }
 
-func (v *verifier) entry(x *index, k, val []byte) error {
-	id, last, err := indexkey.DecodeOffset(k)
-	if err != nil {
-		return err
-	}
-	var e stored.Entry
-	if err := e.Decode(last, val); err != nil {
-		return err
-	}
+func (v *verifier) entry(x *index, id tp, e stored.Entry) error {
 	v.report.Entries++
 	gaps, err := v.gapFinder(x, id)
 	if err != nil {
@@ -564,15 +520,7 @@ func (v *verifier) closeFile() {
 	}
 }
 
-func (v *verifier) meta(x *index, k, val []byte) error {
-	id, err := indexkey.DecodeLog(k)
-	if err != nil {
-		return err
-	}
-	var m stored.Meta
-	if err := m.Decode(val); err != nil {
-		return err
-	}
+func (v *verifier) meta(x *index, id tp, m *stored.Meta) error {
 	if m.IsDeleted() {
 		return nil
 	}

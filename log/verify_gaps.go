@@ -8,7 +8,6 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -103,10 +102,8 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 	}
 	g := &gapFinder{v: v, log: id, compacted: v.claims[id].cleaned}
 	v.gaps[id] = g
-	value, err := x.get(indexkey.OfLog(nil, indexkey.Meta, id))
-	if err == nil && value != nil {
-		err = g.meta.Decode(value)
-	}
+	var err error
+	g.meta, err = x.meta(id)
 	if err != nil {
 		return nil, err
 	}

@@ -336,7 +336,7 @@ func TestNoFileIsUnlinkedWhileLogStateIsUnreadable(t *testing.T) {
 		closeEngine(t, e)
 		e = w.open(nil)
 		l, _ = e.Log(topic(1, 0))
-		if err := pebbledb.DB(e.index.db).Set(indexkey.OfLog(nil, indexkey.State, l.id), []byte{0xff}, pebble.NoSync); err != nil {
+		if err := pebbledb.DB(rawIndex(e.index)).Set(indexkey.OfLog(nil, indexkey.State, l.id), []byte{0xff}, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
 		err := e.unlink.checkpoint(e.unlink.describe([]uint32{l.checkpoint}), false)
@@ -424,7 +424,7 @@ func TestCorruptIndexThatBlocksSealingIsRebuilt(t *testing.T) {
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
-		if err := pebbledb.DB(e.index.db).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, 4), []byte{0xff}, pebble.NoSync); err != nil {
+		if err := pebbledb.DB(rawIndex(e.index)).Set(indexkey.OfOffset(nil, indexkey.Run, l.id, 4), []byte{0xff}, pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
 		if err := l.AdvanceStart(2); err != nil {

@@ -1,64 +1,30 @@
 package log
 
 import (
-	"bytes"
-	"encoding/binary"
 	"maps"
 	"math"
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/catalog"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// indexChange collects the changes of the index that are ingested together: those of a WAL file or of a sorted file.
+// indexChange is a batch of the index together with the sealer's decisions about it: those for a WAL file or for a sorted file.
 type indexChange struct {
-	s     *sealer
-	f     *file               // the WAL file that is sealed, nil for a sorted file
-	sets  map[byte][]keyValue // by the key's first byte
-	dels  []keyRange
-	arena arena
-	// candidates has the ranges of delExisting, by the key's first byte.
-	candidates map[byte][]keyRange
-	// entries are those of f, in the order of their logs.
-	entries  []logEntries
-	infos    map[uint32]*catalog.File // of the files that change
-	unlinked []uint32                 // files that the change removes from the index
-	contents []byte                   // the extents of f
+	*indexBatch
+	s        *sealer
+	f        *file  // the WAL file that is sealed, nil for a sorted file
+	contents []byte // the extents of f
 	markers  markerFinder
 	deleted  map[tp]bool      // logs of which the change removes everything that the index has
 	erased   catalog.TopicSet // topics with explicit deletions, of logs that may have expired records on the disk
 	// untiered has the new log start offset of the logs whose records have left an object store.
 	untiered map[tp]offset
-
-	runsRead     int // see isFull
-	removals     map[tp]pendingRemoval
-	summaryEdits map[tp]*summaryEdit
-	summaries    summaryUpdate
 }
 
 // newChange returns an empty change of the index.
 func (s *sealer) newChange() *indexChange {
-	return &indexChange{
-		s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*catalog.File{}, untiered: map[tp]offset{},
-		candidates: map[byte][]keyRange{}, removals: map[tp]pendingRemoval{}, summaryEdits: map[tp]*summaryEdit{},
-		summaries: summaryUpdate{logs: map[tp]summary{}, firstSegments: map[tp]firstSegment{}},
-	}
-}
-
-// info returns a file's info for modification, nil if there is none. It is a copy: the catalog must not change before the index has.
-func (b *indexChange) info(id uint32) *catalog.File {
-	if info := b.infos[id]; info != nil {
-		return info
-	}
-	b.s.mu.Lock()
-	defer b.s.mu.Unlock()
-	if old := b.s.catalog.Infos[id]; old != nil {
-		own := *old
-		b.infos[id] = &own
-	}
-	return b.infos[id]
+	return &indexChange{indexBatch: s.e.index.newBatch(s.worker, s.fileInfo), s: s, deleted: map[tp]bool{}, untiered: map[tp]offset{}}
 }
 
 // updateCatalog applies the change to the catalog after the index has ingested it. sealer.mu is held.
@@ -105,16 +71,6 @@ func (b *indexChange) commit() error {
 	return nil
 }
 
-// countRun adds a run to its file and to the summary of its log (sign +1), or subtracts it (-1). Every change of a run must call it.
-func (b *indexChange) countRun(id tp, r *stored.Run, sign int) {
-	b.countInSummary(id, r, sign)
-	if info := b.info(r.File); info != nil {
-		info.Live += int64(sign) * r.Bytes
-		info.Runs += sign
-		b.summaries.checksum += liveChecksum(r.File, int64(sign)*r.Bytes)
-	}
-}
-
 // buildChange collects everything that the index must change to seal a file.
 func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error) {
 	b := s.newChange()
@@ -133,10 +89,10 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 		return nil, err
 	}
 	for _, h := range holes {
-		b.set(indexkey.OfOffset(nil, indexkey.Hole, h.log, h.hole.Last), h.hole.Encode())
+		b.setHole(h.log, &h.hole)
 	}
 	b.storeChecked()
-	b.set(indexkey.OfFile(indexkey.Contents, f.id), b.contents)
+	b.setContents(f.id, b.contents)
 	b.setSortState()
 	b.setFrameMap(captures)
 	b.markSkipped(f.id)
@@ -149,42 +105,23 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	if newest := max(s.e.sync.syncedPosition().File(), s.storedNewest); newest > f.id {
 		state.Newest = newest
 	}
-	kv := s.engineKey(state)
-	b.set(kv.key, kv.value)
+	b.storeEngineState(state)
 	return b, nil
 }
 
 // storeNewestFile stores the number of the newest WAL file in the index.
 func (s *sealer) storeNewestFile(state stored.EngineState, newest uint32) error {
 	state.Newest, s.storedNewest = newest, newest
-	return s.e.index.ingest(&indexWrite{sets: []keyValue{s.engineKey(state)}})
+	b := s.newChange()
+	b.storeEngineState(state)
+	return b.apply()
 }
 
-func (s *sealer) engineKey(state stored.EngineState) keyValue {
-	state.Version, state.Directory = s.e.opts.Directory.indexVersion(), s.e.opts.Directory.ID()
-	state.HasDeltas = s.e.index.hasDeltas.Load()
-	return keyValue{[]byte{indexkey.Engine}, state.Encode()}
-}
-
-func (b *indexChange) set(k, v []byte) { b.sets[k[0]] = append(b.sets[k[0]], keyValue{k, v}) }
-
-func (b *indexChange) del(start, end []byte) {
-	if string(start) < string(end) {
-		b.dels = append(b.dels, keyRange{start, end})
-	}
-}
-
-// setFiles writes the info of each file that changed, and removes the files that were unlinked.
-func (b *indexChange) setFiles() {
-	for id, info := range b.infos {
-		b.set(indexkey.OfFile(indexkey.File, id), info.Encode(nil))
-		b.set(indexkey.OfFile(indexkey.Stats, id), info.Stats.Encode())
-	}
-	for _, id := range b.unlinked {
-		for _, kind := range []byte{indexkey.File, indexkey.Stats, indexkey.Contents, indexkey.Frames} {
-			b.set(indexkey.OfFile(kind, id), nil)
-		}
-	}
+// storeEngineState stores the state together with the version and the ID of the directory.
+func (b *indexChange) storeEngineState(state stored.EngineState) {
+	state.Version = b.s.e.opts.Directory.indexVersion()
+	state.Directory = b.s.e.opts.Directory.ID()
+	b.setEngineState(state)
 }
 
 // addCapture converts the file's changes to one log into index keys.
@@ -203,31 +140,24 @@ func (b *indexChange) addCapture(c *capture) error {
 	if err := b.noteTiered(c); err != nil {
 		return err
 	}
-	b.set(indexkey.OfLog(nil, indexkey.Meta, id), c.meta)
+	b.setMeta(id, c.meta)
 	if c.retention != nil {
-		b.set(indexkey.OfLog(nil, indexkey.Retention, id), c.retention)
+		b.setRetention(id, c.retention)
 	}
 	if c.changes.started {
-		b.set(indexkey.OfLog(nil, indexkey.Segment, id), nil)
-		if c.prefix != nil {
-			b.set(indexkey.OfLog(nil, indexkey.Segment, id), c.prefix.Encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
-		}
+		b.setDeletedPrefix(id, c.start, c.prefix)
 	}
 	if c.changes.tiered {
-		b.set(indexkey.OfLog(nil, indexkey.Tiered, id), nil)
-		if c.tiered != nil {
-			b.set(indexkey.OfLog(nil, indexkey.Tiered, id), c.tiered.encode())
-		}
+		b.setTiered(id, (*tieredRange)(c.tiered))
 	}
 	if c.state != nil {
 		b.setState(id, c.state, c.delta)
 	}
 	if c.changes.restored {
-		b.delExisting(indexkey.OfLog(nil, indexkey.Aborted, id), indexkey.AfterLog(nil, indexkey.Aborted, id))
+		b.deleteAllAborted(id)
 	}
 	for i := range c.aborted {
-		a := &c.aborted[i]
-		b.set(indexkey.OfOffset(nil, indexkey.Aborted, id, a.Last), stored.EncodeAborted(nil, a))
+		b.setAborted(id, &c.aborted[i])
 	}
 	// Entries in older files are already in the index. If a truncation has shortened one, trimRun looks it up again,
 	// because a rewrite may have copied it to another file meanwhile. Entries below the log start offset are dead.
@@ -240,7 +170,7 @@ func (b *indexChange) addCapture(c *capture) error {
 	for i := range entries {
 		r.Add(&entries[i])
 	}
-	b.entries = append(b.entries, logEntries{id, entries})
+	b.addEntries(id, entries)
 	b.addRun(id, &r)
 	if info := b.info(b.f.id); info != nil && len(entries) > 0 {
 		info.Frames += int64(len(entries))
@@ -248,19 +178,6 @@ func (b *indexChange) addCapture(c *capture) error {
 		b.contents = stored.Extent{Log: id, First: r.Base, Last: r.Last}.Append(b.contents)
 	}
 	return nil
-}
-
-func (b *indexChange) setEntry(id tp, e *stored.Entry) {
-	key := b.arena.keep(indexkey.OfOffset(b.arena.reserve(indexkey.LogLen+8), indexkey.Entry, id, e.Last))
-	b.set(key, b.arena.keep(e.Encode(b.arena.reserve(stored.MaxEntryLen))))
-}
-
-func (b *indexChange) addRun(id tp, r *stored.Run) {
-	if r.Bytes == 0 {
-		return
-	}
-	b.set(indexkey.OfOffset(nil, indexkey.Run, id, r.Last), r.Encode(nil))
-	b.countRun(id, r, +1)
 }
 
 // removeRuns is removeObsoleteKeys without a limit. It also completes a pending removal. oldStart is the log start offset in the index.
@@ -272,8 +189,7 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 		merged.changes.started = true
 		merged.changes.erased = c.changes.erased || pending == removalDeleted
 		c = &merged
-		b.removals[id] = removalNone
-		b.set(indexkey.OfLog(nil, indexkey.Removal, id), nil)
+		b.endRemoval(id)
 	}
 	ch := &c.changes
 	if ch.deleted || ch.truncated >= 0 { // new records may hide that the log has shrunk
@@ -309,19 +225,13 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 	switch {
 	case ch.deleted:
 		b.deleted[id] = true
-		for _, kind := range indexkey.LogKinds {
-			b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.AfterLog(nil, kind, id))
-		}
+		b.deleteLog(id)
 		return nil
 	case ch.started:
-		for _, kind := range []byte{indexkey.Aborted, indexkey.Entry, indexkey.Hole, indexkey.Run} {
-			b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.OfOffset(nil, kind, id, c.start))
-		}
+		b.deleteBelow(id, c.start)
 	}
 	if ch.truncated >= 0 {
-		for _, kind := range []byte{indexkey.Aborted, indexkey.Entry, indexkey.Hole, indexkey.Run} {
-			b.del(indexkey.OfOffset(nil, kind, id, ch.truncated), indexkey.AfterLog(nil, kind, id))
-		}
+		b.deleteFrom(id, ch.truncated)
 	}
 	return nil
 }
@@ -364,49 +274,4 @@ func (b *indexChange) truncatedEntry(c *capture, e *stored.Entry, to offset) (*s
 	}
 	k, err := b.s.e.truncateEntry(c.log.id, e, to)
 	return &k.Entry, err
-}
-
-// write sorts the keys and merges overlapping ranges, as an sstable requires. If a key was set twice, the later value
-// wins.
-func (b *indexChange) write() *indexWrite {
-	b.setSummaries()
-	n := 0
-	for _, sets := range b.sets {
-		n += len(sets)
-	}
-	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries, summaries: b.summaries, removals: b.removals}
-	byKey := func(a, c keyValue) int { return bytes.Compare(a.key, c.key) }
-	for _, kind := range slices.Sorted(maps.Keys(b.sets)) {
-		sets := b.sets[kind]
-		if !slices.IsSortedFunc(sets, byKey) {
-			slices.SortStableFunc(sets, byKey)
-		}
-		for _, kv := range sets {
-			if n := len(w.sets); n > 0 && bytes.Equal(w.sets[n-1].key, kv.key) {
-				w.sets[n-1] = kv
-				continue
-			}
-			w.sets = append(w.sets, kv)
-		}
-	}
-	b.dels = mergeKeyRanges(b.dels)
-	w.dels = b.dels
-	return w
-}
-
-// arena stores many small byte slices in large blocks, to save an allocation for each.
-type arena struct{ free []byte }
-
-// reserve returns an empty slice with a capacity of n bytes, to be filled and passed to keep.
-func (a *arena) reserve(n int) []byte {
-	if cap(a.free) < n {
-		a.free = make([]byte, 0, max(64<<10, n))
-	}
-	return a.free[:0:n]
-}
-
-// keep retains b, which was appended to the slice that reserve returned last.
-func (a *arena) keep(b []byte) []byte {
-	a.free = a.free[len(b):cap(a.free)][:0]
-	return b[:len(b):len(b)]
 }
