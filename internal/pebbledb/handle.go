@@ -52,7 +52,11 @@ func Iterate(h *Handle, o *pebble.IterOptions, call func(*pebble.Iterator) error
 		if err == nil {
 			err = call(it)
 		}
-		return cmp.Or(err, it.Close()) // Close repeats an error of the iterator
+		closeErr := it.Close() // it repeats an error of the iterator
+		if err != nil {        // not cmp.Or, whose arguments would be allocated on every indexed read
+			return err
+		}
+		return closeErr
 	})
 }
 
